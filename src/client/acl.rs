@@ -1,10 +1,12 @@
-//! Access control lists: which user may run which commands on which keys and channels.
+//! Access control lists: which user may run which commands on which keys, channels and databases.
 //!
 //! Users are replicated state, stored as rule strings (`holdfast_engine::users`). This module
 //! parses those strings and checks each command against them.
 //!
 //! - `rule`: rule errors and password hashes
 //! - `selector`: one set of command, key and channel rules
+//! - `databases`: the database rules of a selector
+//! - `categories`: the names of command categories
 //! - `permissions`: a user's passwords and selectors
 //! - `check`: checks a command against a selector
 //! - `users`: the user table that sessions share
@@ -17,8 +19,10 @@
 //! the SHA-256 of a password is stored.
 
 pub(crate) mod accounts;
+pub(crate) mod categories;
 pub(crate) mod check;
 pub(crate) mod configured;
+mod databases;
 pub(crate) mod level;
 pub(crate) mod log;
 pub(crate) mod permissions;
@@ -27,7 +31,7 @@ mod selector;
 pub(crate) mod users;
 
 pub use check::Denied;
-pub(crate) use selector::{category, module_category};
+pub(crate) use databases::DatabaseScope;
 pub use users::{User, Users};
 
 /// The user of a connection that has not authenticated.

@@ -51,6 +51,8 @@ pub struct Session {
     pub need: u64,
     /// The selected database.
     pub database: DatabaseIndex,
+    /// The database that is selected after the queued commands, if there are any.
+    pub(crate) queued_database: DatabaseIndex,
     /// The name given by `CLIENT SETNAME`.
     pub name: Box<[u8]>,
     /// `CLIENT SETINFO LIB-NAME` and `LIB-VER`.
@@ -153,6 +155,7 @@ impl Session {
             out: ReplyQueue::new(Protocol::Resp2),
             need: 0,
             database: DatabaseIndex::default(),
+            queued_database: DatabaseIndex::default(),
             name: Box::default(),
             library: Default::default(),
             is_authenticated: user.is_passwordless(),
@@ -284,6 +287,15 @@ impl Session {
     /// Whether the client has authenticated, or its user needs no password.
     pub(crate) fn may_run_commands(&self) -> bool {
         self.is_authenticated || self.user.is_passwordless()
+    }
+
+    /// The database on which the next command will run. Inside MULTI, a queued SELECT decides.
+    #[inline]
+    pub(crate) fn next_database(&self) -> DatabaseIndex {
+        match &self.transaction {
+            Some(transaction) if !transaction.commands.is_empty() => self.queued_database,
+            _ => self.database,
+        }
     }
 
     /// Whether either side is closing the connection.

@@ -334,13 +334,16 @@ fn an_acl_file_that_is_empty_or_mistyped_is_explained() {
 #[test]
 fn errors_in_options_and_users_are_reported_together() {
     let mut host = Host::new("true");
-    host.put("a.conf", "hz x\nuser a on db=1\nnosuch 1\nuser b +@json\n");
+    host.put(
+        "a.conf",
+        "hz x\nuser a on db=x\nnosuch 1\nuser b +@nosuch\n",
+    );
     let log = host.refusal(&["a.conf"]);
     for part in [
         "a.conf:1: hz",
-        "a.conf:2: user 'a': 'db=1': Database rules",
+        "a.conf:2: user 'a': 'db=x': Syntax error",
         "a.conf:3: nosuch",
-        "a.conf:4: user 'b': '+@json'",
+        "a.conf:4: user 'b': '+@nosuch'",
     ] {
         assert!(log.contains(part), "{part}: {log}");
     }

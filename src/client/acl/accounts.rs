@@ -31,7 +31,7 @@ impl AccountList {
             let account = Account {
                 is_nopass: permissions.is_nopass,
                 passwords: permissions.passwords.clone(),
-                may_run_info: info.is_some_and(|info| user.check(info, &[b"info"]).is_ok()),
+                may_run_info: info.is_some_and(|info| user.may_run(info, &[b"info"])),
             };
             permissions.is_enabled.then(|| (user.name.clone(), account))
         });

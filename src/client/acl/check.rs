@@ -1,8 +1,9 @@
-//! Checks a command's name, keys and channels against one selector, and words the resulting
+//! Checks a command's databases, name, keys and channels against one selector, and words the resulting
 //! denials.
 
 use holdfast_engine::options::Compatibility;
 
+use super::DatabaseScope;
 use super::selector::{Access, Selector};
 use crate::client::keys;
 use crate::client::registry::Registered;
@@ -10,6 +11,8 @@ use crate::client::registry::Registered;
 /// The reason for a denial. If several selectors deny a command, the greatest reason is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Denied {
+    /// The database at this argument index is not allowed. 0 stands for one that is not named.
+    Database(usize),
     /// The command is not allowed.
     Command,
     /// The key at this argument index is not allowed.
@@ -36,6 +39,7 @@ impl Denied {
                     command.full_name
                 );
             }
+            Self::Database(_) => return "NOPERM No permissions to access database".to_owned(),
             Self::Key(_) => "keys",
             Self::Channel(_) => "channels",
         };
@@ -45,6 +49,7 @@ impl Denied {
     /// The reason given by EXEC for a command whose permission was revoked after it was queued.
     pub(crate) const fn text_at_exec(self) -> &'static str {
         match self {
+            Self::Database(_) => "no permission to access the database",
             Self::Command => "no permission to execute the command or subcommand",
             Self::Key(_) => "no permission to touch the specified keys",
             Self::Channel(_) => "no permission to access one of the channels used as arguments",
@@ -65,6 +70,7 @@ impl Denied {
             );
         }
         let text = match self {
+            Self::Database(_) => "ERR ACL failure in script: No permissions to access database",
             Self::Command => {
                 "ERR The user executing the script can't run this command or subcommand"
             }
@@ -86,6 +92,7 @@ impl Denied {
                 String::from_utf8_lossy(user),
                 command.full_name
             ),
+            Self::Database(_) => "No permissions to access database".to_owned(),
             _ => format!("No permissions to access a {}", self.reason()),
         }
     }
@@ -100,6 +107,10 @@ impl Denied {
     ) -> Vec<u8> {
         let object = self.object(command, arguments);
         let (doing, kind): (&[u8], &[u8]) = match self {
+            Self::Database(_) => {
+                let text = b" has no permissions to access database ";
+                return [b"User ", user, text, object].concat();
+            }
             Self::Command => (b"run", b"command"),
             Self::Key(_) => (b"access", b"key"),
             Self::Channel(_) => (b"access", b"channel"),
@@ -120,17 +131,20 @@ impl Denied {
         parts.concat()
     }
 
-    /// The denied command name, key or channel.
+    /// The denied command name, key, channel or database.
     pub(crate) fn object<'a>(self, command: &Registered, arguments: &[&'a [u8]]) -> &'a [u8] {
         match self {
-            Self::Command => command.full_name.as_bytes(),
-            Self::Key(at) | Self::Channel(at) => arguments.get(at).copied().unwrap_or_default(),
+            Self::Command | Self::Database(0) => command.full_name.as_bytes(),
+            Self::Key(at) | Self::Channel(at) | Self::Database(at) => {
+                arguments.get(at).copied().unwrap_or_default()
+            }
         }
     }
 
     /// The `reason` field of `ACL LOG`.
     pub(crate) const fn reason(self) -> &'static str {
         match self {
+            Self::Database(_) => "database",
             Self::Command => "command",
             Self::Key(_) => "key",
             Self::Channel(_) => "channel",
@@ -138,12 +152,14 @@ impl Denied {
     }
 }
 
-/// Checks that the selector allows the command and all of its keys and channels.
+/// Checks that the selector allows the command and all of its keys, channels and databases.
 pub(super) fn check(
     selector: &Selector,
     command: &Registered,
     arguments: &[&[u8]],
+    scope: DatabaseScope,
 ) -> Result<(), Denied> {
+    selector.databases.check(command, arguments, scope)?;
     if !selector.allows_command(command, arguments) {
         return Err(Denied::Command);
     }

@@ -1,8 +1,15 @@
-//! The ACL rules that need format level 2. A node of level 1 turns a user off if one of its rules
-//! names a command that it does not know.
+//! The format level that an ACL rule needs. A node turns a user off if it cannot parse one of its
+//! rules, so a rule may be stored only once every member knows what it names.
 
-/// The commands that release 0.1.0 does not have.
-const NEWER_COMMANDS: [&str; 18] = [
+use holdfast_engine::level::FormatLevel;
+
+use super::categories;
+
+/// The commands and categories that each level added, newest first. A container stands for its
+/// subcommands too, and a name that ends in a dot for every command with that prefix.
+const ADDED: [(FormatLevel, &[&str]); 2] = [(FormatLevel::THREE, THREE), (FormatLevel::TWO, TWO)];
+
+const TWO: &[&str] = &[
     "cluster|cancelslotmigrations",
     "cluster|getslotmigrations",
     "cluster|migrateslots",
@@ -23,17 +30,49 @@ const NEWER_COMMANDS: [&str; 18] = [
     "shard",
 ];
 
-/// The first of a user's stored rules that a node of format level 1 would not understand.
-pub(crate) fn first_newer_rule(rules: &[u8]) -> Option<String> {
-    let is_newer = |rule: &&str| {
-        let name = rule.strip_prefix(['+', '-']).unwrap_or_default();
-        // A rule may also name a command's first argument, as in `+once|key`.
-        let command = name.split('|').next().unwrap_or_default();
-        let is_named =
-            |newer: &&str| newer.eq_ignore_ascii_case(name) || newer.eq_ignore_ascii_case(command);
-        NEWER_COMMANDS.iter().any(is_named)
-    };
+const THREE: &[&str] = &[
+    "@json",
+    "client|capa",
+    "client|import-source",
+    "clusterscan",
+    "cluster|flushslot",
+    "commandlog",
+    "delex",
+    "delifeq",
+    "digest",
+    "hotkeys",
+    "increx",
+    "json.",
+    "msetex",
+    "script|show",
+    "xackdel",
+    "xcfgset",
+    "xdelex",
+    "xidmprecord",
+    "xnack",
+];
+
+/// The first of a user's stored rules that needs a level above `level`, with the level that it
+/// needs.
+pub(crate) fn first_newer_rule(rules: &[u8], level: FormatLevel) -> Option<(String, FormatLevel)> {
     let rules = String::from_utf8_lossy(rules);
-    let mut words = rules.split(' ').map(|word| word.trim_matches(['(', ')']));
-    words.find(is_newer).map(str::to_owned)
+    let words = rules.split(' ').map(|word| word.trim_matches(['(', ')']));
+    let mut levels = words.map(|rule| (rule, level_of(&rule.to_ascii_lowercase())));
+    let (rule, needed) = levels.find(|(_, needed)| *needed > level)?;
+    Some((rule.to_owned(), needed))
+}
+
+fn level_of(rule: &str) -> FormatLevel {
+    let name = rule.strip_prefix(['+', '-']).unwrap_or_default();
+    let category = name.strip_prefix('@').unwrap_or_default();
+    if rule == "resetdbs" || rule.starts_with("db=") || categories::is_empty(category.as_bytes()) {
+        return FormatLevel::THREE;
+    }
+    // A rule may also name a command's first argument, as in `+once|key`.
+    let command = name.split('|').next().unwrap_or_default();
+    let is_named = |added: &&str| {
+        *added == name || *added == command || added.ends_with('.') && name.starts_with(added)
+    };
+    let added = ADDED.iter().find(|(_, names)| names.iter().any(is_named));
+    added.map_or(FormatLevel::ONE, |(level, _)| *level)
 }

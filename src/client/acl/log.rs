@@ -30,7 +30,7 @@ impl DenialContext {
 /// The fields that identify a denial. Equal denials are grouped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Denial {
-    /// `command`, `key`, `channel` or `auth`.
+    /// `command`, `key`, `channel`, `database` or `auth`.
     pub(crate) reason: &'static str,
     pub(crate) context: DenialContext,
     pub(crate) object: Box<[u8]>,
@@ -59,6 +59,7 @@ pub(crate) struct DenialCounts {
     pub(crate) command: u64,
     pub(crate) key: u64,
     pub(crate) channel: u64,
+    pub(crate) database: u64,
 }
 
 /// The entries of the ACL LOG, and the totals.
@@ -77,6 +78,7 @@ impl AclLog {
             "auth" => &mut counts.auth,
             "command" => &mut counts.command,
             "key" => &mut counts.key,
+            "database" => &mut counts.database,
             _ => &mut counts.channel,
         };
         *counter += 1;

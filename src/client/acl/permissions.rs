@@ -5,6 +5,7 @@ use holdfast_config::ChannelDefault;
 use holdfast_engine::command::LinkedKey;
 
 use super::check::Denied;
+use super::databases::{DatabaseScope, Databases};
 use super::rule::{PasswordHash, RuleError};
 use super::selector::{Access, Selector};
 use crate::client::registry::{Registered, Registry};
@@ -127,7 +128,8 @@ impl Permissions {
 
     /// Whether the user may do everything.
     pub(super) fn is_unrestricted(&self) -> bool {
-        self.root.all_commands && self.root.all_keys && self.root.all_channels
+        let root = &self.root;
+        root.all_commands && root.all_keys && root.all_channels && root.databases == Databases::All
     }
 
     fn all_selectors(&self) -> impl Iterator<Item = &Selector> {
@@ -138,10 +140,15 @@ impl Permissions {
     ///
     /// # Errors
     /// The denial of the selector that came closest to allowing it.
-    pub(crate) fn check(&self, command: &Registered, arguments: &[&[u8]]) -> Result<(), Denied> {
-        let mut denied = Denied::Command;
+    pub(crate) fn check(
+        &self,
+        command: &Registered,
+        arguments: &[&[u8]],
+        scope: DatabaseScope,
+    ) -> Result<(), Denied> {
+        let mut denied = Denied::Database(0);
         for selector in self.all_selectors() {
-            match super::check::check(selector, command, arguments) {
+            match super::check::check(selector, command, arguments, scope) {
                 Ok(()) => return Ok(()),
                 Err(other) => denied = denied.max(other),
             }
@@ -150,9 +157,15 @@ impl Permissions {
     }
 
     /// Whether the command is allowed by a selector that may read every key.
-    pub(crate) fn reads_all_keys(&self, command: &Registered, arguments: &[&[u8]]) -> bool {
+    pub(crate) fn reads_all_keys(
+        &self,
+        command: &Registered,
+        arguments: &[&[u8]],
+        scope: DatabaseScope,
+    ) -> bool {
         self.all_selectors().any(|selector| {
-            selector.reads_all_keys() && super::check::check(selector, command, arguments).is_ok()
+            selector.reads_all_keys()
+                && super::check::check(selector, command, arguments, scope).is_ok()
         })
     }
 
@@ -162,13 +175,14 @@ impl Permissions {
         &self,
         command: &Registered,
         arguments: &[&[u8]],
+        scope: DatabaseScope,
         linked: &[LinkedKey],
     ) -> bool {
         self.all_selectors().any(|selector| {
             let is_allowed =
                 |key: &LinkedKey| selector.allows_key(&key.name, Access::of(key.access));
             linked.iter().all(is_allowed)
-                && super::check::check(selector, command, arguments).is_ok()
+                && super::check::check(selector, command, arguments, scope).is_ok()
         })
     }
 
@@ -217,13 +231,14 @@ impl Permissions {
         self.passwords.iter().map(|known| known.to_hex()).collect()
     }
 
-    /// The command, key and channel rules of each selector, the root selector first.
-    pub(crate) fn selector_texts(&self) -> Vec<[Vec<u8>; 3]> {
+    /// The command, key, channel and database rules of each selector, the root selector first.
+    pub(crate) fn selector_texts(&self) -> Vec<[Vec<u8>; 4]> {
         let texts = |selector: &Selector| {
             [
                 selector.commands_text().into_bytes(),
                 selector.keys_text(),
                 selector.channels_text(),
+                selector.databases.text().into_bytes(),
             ]
         };
         self.all_selectors().map(texts).collect()

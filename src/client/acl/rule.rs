@@ -30,10 +30,8 @@ pub(crate) enum RuleError {
     Hash,
     #[error("Duplicate user found. A user can only be defined once in config files")]
     DuplicateUser,
-    #[error(
-        "Database rules (db=, resetdbs) are not supported: a user always has access to all databases"
-    )]
-    Databases,
+    #[error("The provided database ID is out of range")]
+    DatabaseOutOfRange,
 }
 
 /// The SHA-256 of a password. The password itself is never stored.

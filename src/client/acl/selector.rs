@@ -1,9 +1,13 @@
-//! A selector: one set of command, key and channel rules. A command may run if one selector of its
-//! user allows the command and all of its keys and channels.
+//! A selector: one set of command, key, channel and database rules. A command may run if one
+//! selector of its user allows the command and all of its keys, channels and databases.
+
+use std::collections::BTreeSet;
 
 use holdfast_engine::command::{Categories, Flags};
 use holdfast_engine::pattern;
 
+use super::categories;
+use super::databases::Databases;
 use super::rule::{RuleError, is_one_word};
 use crate::client::registry::{Registered, Registry};
 
@@ -16,6 +20,7 @@ pub(super) struct Selector {
     pub(super) all_keys: bool,
     /// All channels.
     pub(super) all_channels: bool,
+    pub(super) databases: Databases,
     /// The command rules start with `+@all` instead of `-@all`.
     begins_with_all: bool,
     /// The command rules after that, without those that later rules override.
@@ -94,9 +99,9 @@ impl Selector {
             }
             b"allcommands" | b"+@all" => self.reset_commands(registry, true),
             b"nocommands" | b"-@all" => self.reset_commands(registry, false),
-            // Valkey's rules for databases. Ignoring a restriction would grant access.
-            b"alldbs" => {}
-            b"resetdbs" | [b'd', b'b', b'=' | b'+' | b'-', ..] => return Err(RuleError::Databases),
+            b"alldbs" => self.databases = Databases::All,
+            b"resetdbs" => self.databases = Databases::Only(BTreeSet::new()),
+            [b'd', b'b', b'=', list @ ..] => self.databases = Databases::parse(list)?,
             [b'~', ..] => self.add_keys(&rule[1..], Access::BOTH)?,
             [b'%', ..] => self.add_keys_with_access(&rule[1..])?,
             [b'&', ..] => self.add_channels(&rule[1..])?,
@@ -129,16 +134,18 @@ impl Selector {
         name: &[u8],
     ) -> Result<(), RuleError> {
         // Stored as single commands, which a node of release 0.1.0 can parse too.
-        if let Some(commands) = module_category(registry, name) {
+        if let Some(commands) = categories::by_prefix(registry, name) {
             for command in commands {
                 self.set_with_subcommands(command, sign);
                 self.remember_rule(sign, command.full_name.to_owned());
             }
             return Ok(());
         }
-        let category = category(name).ok_or(RuleError::Unknown)?;
-        for command in registry.iter() {
-            self.set_if_in_category(command, category, sign);
+        if !categories::is_empty(name) {
+            let category = categories::named(name).ok_or(RuleError::Unknown)?;
+            for command in registry.iter() {
+                self.set_if_in_category(command, category, sign);
+            }
         }
         self.remember_rule(sign, format!("@{}", String::from_utf8_lossy(name)));
         Ok(())
@@ -369,6 +376,7 @@ impl Selector {
         let parts = [
             self.keys_text(),
             channels,
+            self.databases.rule().into_bytes(),
             self.commands_text().into_bytes(),
         ];
         let parts: Vec<_> = parts.into_iter().filter(|part| !part.is_empty()).collect();
@@ -385,30 +393,4 @@ impl KeyPattern {
         };
         [sign, &self.pattern].concat()
     }
-}
-
-/// The commands of a category that Redis 8 gets from one of its modules, ordered by name.
-pub(crate) fn module_category<'r>(
-    registry: &'r Registry,
-    name: &[u8],
-) -> Option<Vec<&'r Registered>> {
-    let prefix = match name.to_ascii_lowercase().as_slice() {
-        b"bloom" => "bf.",
-        b"timeseries" => "ts.",
-        _ => return None,
-    };
-    let commands = registry.iter();
-    let mut commands: Vec<_> = commands
-        .filter(|command| command.full_name.starts_with(prefix))
-        .collect();
-    commands.sort_unstable_by_key(|command| command.full_name);
-    Some(commands)
-}
-
-/// Finds a command category by name, ignoring case.
-pub(crate) fn category(name: &[u8]) -> Option<Categories> {
-    let mut known = Categories::NAMES.iter();
-    known
-        .find(|(_, known)| name.eq_ignore_ascii_case(known.as_bytes()))
-        .map(|&(category, _)| category)
 }

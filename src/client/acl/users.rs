@@ -11,12 +11,12 @@ use holdfast_config::{ChannelDefault, Config};
 use holdfast_engine::users::UserStore;
 use tracing::error;
 
-use super::DEFAULT_USER;
 use super::check::Denied;
 use super::configured::ConfiguredUsers;
 use super::log::AclLog;
 use super::permissions::Permissions;
 use super::rule::PasswordHash;
+use super::{DEFAULT_USER, DatabaseScope};
 use crate::client::registry::{Registered, Registry};
 use crate::client::session::Session;
 use crate::storage::marker::Marker;
@@ -54,7 +54,7 @@ impl User {
         Rc::clone(&self.current.borrow().1)
     }
 
-    /// Whether the user may run all commands on all keys and channels.
+    /// Whether the user may run all commands on all keys, channels and databases.
     #[inline]
     pub(crate) fn is_unrestricted(&self) -> bool {
         self.is_unrestricted.get()
@@ -63,13 +63,24 @@ impl User {
     /// Checks that the user may run the command with these arguments.
     ///
     /// # Errors
-    /// The command, a key or a channel is not allowed.
+    /// The command, a key, a channel or a database is not allowed.
     #[inline]
-    pub(crate) fn check(&self, command: &Registered, arguments: &[&[u8]]) -> Result<(), Denied> {
+    pub(crate) fn check(
+        &self,
+        command: &Registered,
+        arguments: &[&[u8]],
+        scope: DatabaseScope,
+    ) -> Result<(), Denied> {
         if self.is_unrestricted() {
             return Ok(());
         }
-        self.permissions().check(command, arguments)
+        self.permissions().check(command, arguments, scope)
+    }
+
+    /// Whether the user may run a command that uses no database.
+    pub(crate) fn may_run(&self, command: &Registered, arguments: &[&[u8]]) -> bool {
+        self.check(command, arguments, DatabaseScope::default())
+            .is_ok()
     }
 
     /// Whether the user is enabled and needs no password.

@@ -4,6 +4,7 @@
 use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::DatabaseIndex;
 
+use crate::client::acl::DatabaseScope;
 use crate::client::registry::{Found, Registry};
 use crate::client::session::{OwnedCommand, Session, Transaction};
 
@@ -40,14 +41,18 @@ impl SessionChanges {
             let Found::Command(command) = registry.find(&arguments) else {
                 continue;
             };
+            let scope = DatabaseScope {
+                selected: session_changes.database.unwrap_or(session.database),
+                count: databases_count,
+            };
             // The user may have lost the permission since the command was queued.
-            let is_allowed = || session.user.check(command, &arguments).is_ok();
+            let is_allowed = || session.user.check(command, &arguments, scope).is_ok();
             // SSUBSCRIBE is refused inside a transaction.
             let subscribes =
                 command.has(Flags::CHANGES_SUBSCRIPTIONS) && command.full_name != "ssubscribe";
             if command.full_name == "select" && is_allowed() {
-                session_changes.database =
-                    selected_database(databases_count, &arguments).or(session_changes.database);
+                let named = arguments.get(1).and_then(|index| scope.named(index));
+                session_changes.database = named.or(session_changes.database);
             } else if subscribes && is_allowed() {
                 let change = (command.full_name, owned.clone());
                 session_changes.subscriptions.push(change);
@@ -93,13 +98,6 @@ pub(super) fn note_push(session: &mut Session, message: &[u8]) {
     if let Some(channel) = ended() {
         session.subscriptions.shard_channels.swap_remove(channel);
     }
-}
-
-/// The database that SELECT names, if it exists.
-fn selected_database(databases_count: u32, arguments: &[&[u8]]) -> Option<DatabaseIndex> {
-    let index = holdfast_engine::number::parse_i64(arguments.get(1)?)?;
-    let index = u32::try_from(index).ok()?;
-    (index < databases_count).then_some(DatabaseIndex(index))
 }
 
 /// Applies the subscribe or unsubscribe command `name` to the follower's session.

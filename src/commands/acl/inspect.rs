@@ -77,7 +77,7 @@ fn get_user(
         return Ok(());
     };
     let permissions = user.permissions();
-    reply.map(6);
+    reply.map(7);
     reply.bulk(b"flags");
     let flags = permissions.flags();
     reply.set(flags.len());
@@ -94,18 +94,25 @@ fn get_user(
     let (root, others) = selectors
         .split_first()
         .expect("every user has a root selector");
-    write_selector(reply, root);
+    let [rules @ .., databases] = root;
+    write_selector(reply, rules);
     reply.bulk(b"selectors");
     reply.array(others.len());
     for selector in others {
-        reply.map(3);
+        reply.map(4);
         write_selector(reply, selector);
     }
+    // Last, because some clients read the fields of Redis 7.0 by position.
+    reply.bulk(b"databases");
+    reply.bulk(databases);
     Ok(())
 }
 
-fn write_selector(reply: &mut Reply, texts: &[Vec<u8>; 3]) {
-    for (name, text) in ["commands", "keys", "channels"].iter().zip(texts) {
+fn write_selector(reply: &mut Reply, texts: &[Vec<u8>]) {
+    for (name, text) in ["commands", "keys", "channels", "databases"]
+        .iter()
+        .zip(texts)
+    {
         reply.bulk(name.as_bytes());
         reply.bulk(text);
     }

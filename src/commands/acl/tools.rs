@@ -7,7 +7,7 @@ use holdfast_engine::command::{Argument, Categories, Command};
 use holdfast_engine::{Args, CommandError};
 
 use super::{READ_FLAGS, command, shown};
-use crate::client::acl::{category, module_category};
+use crate::client::acl::{DatabaseScope, categories};
 use crate::client::registry::{Found, Registered};
 use crate::client::session::Session;
 use crate::commands::{ANYTIME, ServerHandler};
@@ -53,12 +53,19 @@ fn cat(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
     let reply = &mut session.out.reply;
     match args.take_rest() {
         [] => {
-            reply.array(Categories::NAMES.len());
-            for (_, name) in Categories::NAMES {
+            let mut names: Vec<_> = Categories::NAMES.iter().map(|(_, name)| *name).collect();
+            names.extend(categories::EMPTY);
+            // A Redis 7.0 program may expect a rule for a listed category to read back unchanged.
+            if core.config.engine.compatibility.is_eight() {
+                names.extend(categories::BY_PREFIX.map(|(name, _)| name));
+            }
+            reply.array(names.len());
+            for name in names {
                 reply.bulk(name.as_bytes());
             }
         }
-        [name] if let Some(commands) = module_category(core.execution.registry(), name) => {
+        [name] if categories::is_empty(name) => reply.array(0),
+        [name] if let Some(commands) = categories::by_prefix(core.execution.registry(), name) => {
             reply.array(commands.len());
             for command in commands {
                 reply.bulk(command.full_name.as_bytes());
@@ -66,7 +73,7 @@ fn cat(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
         }
         [name] => {
             let unknown = || CommandError::UnknownCategory(shown(name));
-            let category = category(name).ok_or_else(unknown)?;
+            let category = categories::named(name).ok_or_else(unknown)?;
             let mut names = Vec::new();
             for command in core.execution.registry().iter() {
                 add_if_in_category(command, category, &mut names);
@@ -111,8 +118,9 @@ fn dry_run(
     }
     let wrapped = once::wrapped(&registry, command, words);
     let mut lines = std::iter::once((command, words)).chain(wrapped);
+    let scope = DatabaseScope::new(core.shard.keyspace(), session.database);
     let denial = lines.find_map(|(command, words)| {
-        let denied = user.check(command, words).err()?;
+        let denied = user.check(command, words, scope).err()?;
         Some(denied.dry_run_text(core.compatibility(), name, command, words))
     });
     match denial {

@@ -86,7 +86,7 @@ fn admit(
     if !command.spec.arity.accepts(line.len()) {
         return Err(Refusal::Arity(command.full_name));
     }
-    if let Err(denied) = session.user.check(command, line) {
+    if let Err(denied) = acl::check(core, session, command, line) {
         acl::log_denial(core, session, command, line, denied);
         let text = denied.text(core.compatibility(), &session.user.name, command);
         return Err(Refusal::Denied(text));

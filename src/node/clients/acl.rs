@@ -7,13 +7,13 @@ use holdfast_engine::level::FormatLevel;
 use holdfast_engine::{CommandError, Keyspace};
 use tracing::{error, warn};
 
-use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::check::Denied;
 use crate::client::acl::configured::{ConfiguredUsers, UserDefinition};
 use crate::client::acl::level::first_newer_rule;
 use crate::client::acl::log::{Denial, DenialContext};
 use crate::client::acl::permissions::split_rules;
 use crate::client::acl::users::must_close;
+use crate::client::acl::{DEFAULT_USER, DatabaseScope};
 use crate::client::describe::describe;
 use crate::client::registry::Registered;
 use crate::client::session::{Closing, Session};
@@ -98,6 +98,24 @@ pub(crate) fn refresh_users(core: &mut Core, running: Option<&mut Session>) {
     {
         session.closing = Closing::AfterReplies;
     }
+}
+
+/// Checks that a session's user may run a command on the database that it would run on.
+///
+/// # Errors
+/// The command, a key, a channel or a database is not allowed.
+#[inline]
+pub(crate) fn check(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Result<(), Denied> {
+    if session.user.is_unrestricted() {
+        return Ok(());
+    }
+    let scope = DatabaseScope::new(core.shard.keyspace(), session.next_database());
+    session.user.check(command, arguments, scope)
 }
 
 /// Logs a command that was denied at the top level or while being queued by MULTI.
@@ -218,15 +236,19 @@ pub(crate) fn replace_all(
 /// Checks that every member of the cluster would understand a user's rules.
 ///
 /// # Errors
-/// A rule names a command that needs a higher format level.
+/// A rule needs a higher format level.
 pub(crate) fn check_format_level(keyspace: &Keyspace, rules: &[u8]) -> Result<(), CommandError> {
-    match first_newer_rule(rules).filter(|_| keyspace.format_level() < FormatLevel::TWO) {
-        None => Ok(()),
-        Some(rule) => Err(CommandError::UserRule {
-            rule: rule.into(),
-            reason: "release 0.1.0 would turn this user off; run RAFT UPGRADE first".into(),
-        }),
-    }
+    let Some((rule, needed)) = first_newer_rule(rules, keyspace.format_level()) else {
+        return Ok(());
+    };
+    let older = match needed {
+        FormatLevel::TWO => "release 0.1.0".to_owned(),
+        _ => format!("a node without format level {needed}"),
+    };
+    Err(CommandError::UserRule {
+        rule: rule.into(),
+        reason: format!("{older} would turn this user off; run RAFT UPGRADE first").into(),
+    })
 }
 
 /// Replaces a user's rules and records the change in the Raft log.

@@ -114,7 +114,7 @@ fn check_permissions(
     if command.has(Flags::PROTECTED) && !core.config.debug_command.allows(&session.stream) {
         return Err(Refusal::protected(command.spec.name));
     }
-    if let Err(denied) = session.user.check(command, arguments)
+    if let Err(denied) = acl::check(core, session, command, arguments)
         && !(session.is_forwarded() && command.has(Flags::SENT_BY_FOLLOWER))
     {
         acl::log_denial(core, session, command, arguments, denied);

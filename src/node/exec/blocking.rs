@@ -152,7 +152,9 @@ fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: 
     };
     let wrapped = once::wrapped(&registry, command, &arguments);
     let mut lines = std::iter::once((command, arguments.as_slice())).chain(wrapped);
-    let denial = lines.find_map(|line| Some((line, session.user.check(line.0, line.1).err()?)));
+    // A blocked session cannot select another database, so its own is that of the command.
+    let denial =
+        lines.find_map(|line| Some((line, acl::check(core, session, line.0, line.1).err()?)));
     if let Some(((refused, line), denied)) = denial {
         let waiting = wrapped.map_or(command, |(inner, _)| inner);
         if !is_key_ready(core.shard.keyspace(), waiting, blocked.database, key) {

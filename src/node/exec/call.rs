@@ -5,6 +5,7 @@ use holdfast_engine::command::{Flags, UnnamedKeys};
 use holdfast_engine::{Args, Caller, CommandError};
 
 use super::{blocking, once};
+use crate::client::acl::DatabaseScope;
 use crate::client::forwarding::report::CallFlags;
 use crate::client::registry::{HandlerIndex, Registered, Run};
 use crate::client::replicas::Grouping;
@@ -226,16 +227,18 @@ fn is_confined(core: &Core, session: &Session, command: &Registered, arguments: 
     if session.user.is_unrestricted() {
         return false;
     }
+    let scope = DatabaseScope::new(core.shard.keyspace(), session.database);
     match command.spec.unnamed_keys {
         UnnamedKeys::None => false,
         UnnamedKeys::ReadsAny => !session
             .user
             .permissions()
-            .reads_all_keys(command, arguments),
+            .reads_all_keys(command, arguments, scope),
         UnnamedKeys::Linked(find) => {
             let linked = find(core.shard.keyspace(), session.database, arguments);
             let permissions = session.user.permissions();
-            !linked.is_empty() && !permissions.allows_linked_keys(command, arguments, &linked)
+            !linked.is_empty()
+                && !permissions.allows_linked_keys(command, arguments, scope, &linked)
         }
     }
 }

@@ -141,7 +141,7 @@ pub(crate) fn look_up_transaction(
     let registry = Rc::clone(core.execution.registry());
     // The user and the eviction policy may have changed since ONCE was queued.
     if let Found::Command(once) = registry.find(&line)
-        && let Err(denied) = session.user.check(once, &line)
+        && let Err(denied) = acl::check(core, session, once, &line)
     {
         acl::log_denial_in(core, DenialContext::Multi, session, once, &line, denied);
         session.count_rejected(once);

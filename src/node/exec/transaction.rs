@@ -41,6 +41,13 @@ pub(crate) fn queue(
     arguments: &[&[u8]],
 ) {
     let bytes_max = core.config.transactions.queued_bytes_max;
+    let selected = match arguments {
+        [_, index] if command.full_name == "select" => {
+            core.shard.keyspace().database_named(index).ok()
+        }
+        _ => None,
+    };
+    session.queued_database = selected.unwrap_or_else(|| session.next_database());
     let Some(transaction) = &mut session.transaction else {
         return;
     };
@@ -127,7 +134,7 @@ fn check(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Result<(), String> {
-    if let Err(denied) = session.user.check(command, arguments) {
+    if let Err(denied) = acl::check(core, session, command, arguments) {
         acl::log_denial_in(
             core,
             DenialContext::Multi,

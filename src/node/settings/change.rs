@@ -286,7 +286,7 @@ fn check_may_set<'a>(
     mut names: impl Iterator<Item = &'a [u8]>,
 ) -> Result<(), CommandError> {
     let set = core.execution.registry().named(b"config|set");
-    if set.is_some_and(|set| session.user.check(set, &[b"config", b"set"]).is_ok()) {
+    if set.is_some_and(|set| session.user.may_run(set, &[b"config", b"set"])) {
         return Ok(());
     }
     Err(refused(

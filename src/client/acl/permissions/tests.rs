@@ -24,7 +24,14 @@ fn check(rules: &str, line: &str) -> Result<(), Denied> {
     let Found::Command(command) = registry.find(&words) else {
         panic!("{line} is no command");
     };
-    user(rules).expect("valid rules").check(command, &words)
+    user(rules).expect("valid rules").check(
+        command,
+        &words,
+        DatabaseScope {
+            count: 16,
+            ..DatabaseScope::default()
+        },
+    )
 }
 
 #[test]
@@ -196,9 +203,10 @@ fn the_categories_of_filters_and_series_name_their_commands() {
 }
 
 #[test]
-fn a_restriction_to_databases_is_refused() {
-    assert_eq!(text("on alldbs (alldbs +get)"), text("on (+get)"));
-    for rules in ["db=0,1", "resetdbs", "(DB=2 +get)"] {
-        assert_eq!(user(rules), Err(RuleError::Databases), "{rules}");
-    }
+fn database_rules_are_shown_only_if_they_restrict() {
+    assert_eq!(text("on db=1 alldbs (alldbs +get)"), text("on (+get)"));
+    assert_eq!(
+        text("db=2 DB=3,01,1 (resetdbs)"),
+        "off resetchannels db=1,3 -@all (resetchannels resetdbs -@all)"
+    );
 }

@@ -337,7 +337,7 @@ impl Running {
         if command.has(Flags::NO_SCRIPT) && !core.execution.scripts().allows_noscript_commands {
             return Err("ERR This Redis command is not allowed from script".into());
         }
-        if let Err(denied) = self.session.user.check(command, arguments) {
+        if let Err(denied) = acl::check(core, &self.session, command, arguments) {
             acl::log_denial_in(
                 core,
                 DenialContext::Script,
@@ -409,7 +409,9 @@ impl Running {
             {
                 return vm.refuse_check("Wrong number of args for redis.acl_check_cmd()");
             }
-            Found::Command(command) => Some(self.session.user.check(command, arguments).is_ok()),
+            Found::Command(command) => {
+                Some(acl::check(core, &self.session, command, arguments).is_ok())
+            }
             Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
         };
         vm.set_permission(permission);
