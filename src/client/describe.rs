@@ -47,7 +47,7 @@ pub(crate) fn describe(session: &Session) -> String {
         Protocol::Resp3 => 3,
     };
     // Writing to a string cannot fail.
-    let _ = writeln!(
+    let _ = write!(
         line,
         " multi={queued} qbuf={} qbuf-free={} argv-mem={} multi-mem={multi_bytes} rbs={} rbp={output_bytes} obl={buffer_bytes} oll={} \
          omem={list_bytes} tot-mem={} events={} cmd={} user={} redir={} resp={resp} lib-name={} lib-ver={}",
@@ -68,7 +68,32 @@ pub(crate) fn describe(session: &Session) -> String {
         String::from_utf8_lossy(&session.library.0),
         String::from_utf8_lossy(&session.library.1),
     );
+    add_newer_fields(&mut line, session, list_bytes);
     line
+}
+
+/// Ends a line with the fields of Redis 8 and Valkey. Those servers put some in the middle, which
+/// would disturb programs that read the line of Redis 7.0 by position.
+fn add_newer_fields(line: &mut String, session: &Session, list_bytes: usize) {
+    let (totals, upstream) = (&session.totals, session.upstream.as_deref());
+    // Writing to a string cannot fail.
+    let _ = writeln!(
+        line,
+        " watch={} capa={} omem-shared=0 omem-unshared={list_bytes} tot-net-in={} tot-net-out={} tot-cmds={} \
+         avg-pipeline-len-sum={} avg-pipeline-len-cnt={}",
+        session.watched.len() + upstream.map_or(0, Upstream::watched_count),
+        capabilities(session),
+        totals.consumed_bytes + session.input_bytes as u64,
+        session.out.sent_bytes(),
+        totals.calls_count.get(),
+        totals.pipelined_count,
+        totals.pipelines_count,
+    );
+}
+
+/// The letters of `capa=`.
+pub(crate) const fn capabilities(session: &Session) -> &'static str {
+    if session.follows_redirects { "r" } else { "" }
 }
 
 /// The id of the session that receives the invalidations: 0 without a redirect, and -1 if tracking
@@ -122,7 +147,8 @@ fn names_bytes(session: &Session) -> usize {
         .sum()
 }
 
-fn flags(session: &Session) -> String {
+/// The letters of `flags=`.
+pub(crate) fn flags(session: &Session) -> String {
     let options = session.tracking.as_ref();
     let is_unix = matches!(*session.stream, Stream::Unix(_));
     let upstream = session.upstream.as_deref();

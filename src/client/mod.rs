@@ -11,7 +11,7 @@
 //! | `registry`, `keys`, `refusal` | the command table; a command's keys; why one is refused |
 //! | `acl`, `redaction` | users and permissions; secrets that logs must not show |
 //! | `pubsub`, `tracking`, `pending_pushes` | subscriptions; client-side caching; their messages |
-//! | `pause`, `replicas`, `stats` | CLIENT PAUSE; Redis replicas; counters and the slow log |
+//! | `pause`, `replicas`, `stats` | CLIENT PAUSE; Redis replicas; counters, command logs and hot keys |
 //! | `blocked_timeout` | the timeout argument of a blocking command |
 //! | `forwarding` | the state of a client whose commands a follower forwards to the leader |
 

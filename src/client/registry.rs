@@ -11,6 +11,7 @@ use holdfast_engine::Handler;
 use holdfast_engine::command::{Arity, Categories, Command, Flags, Group, Spec};
 use holdfast_engine::options::Compatibility;
 
+use crate::client::stats::command_log::SlowCalls;
 use crate::platform::latency::histogram::Histogram;
 use eight::Metadata;
 
@@ -54,6 +55,7 @@ pub struct Registered {
     pub subcommands: Vec<Registered>,
     /// The counters for `INFO commandstats`.
     pub calls: Calls,
+    pub(crate) slow_calls: SlowCalls,
     /// Whether the slot of its first argument is all that strict mode has to check.
     pub(crate) has_one_key: bool,
     /// The flags and the arity that apply in the current mode.
@@ -158,6 +160,7 @@ impl Registered {
                 .map(|subcommand| Self::of(subcommand, Some(name), run, ids))
                 .collect(),
             calls: Calls::default(),
+            slow_calls: SlowCalls::default(),
             flags: Cell::new(command.spec.flags),
             arity: Cell::new(command.spec.arity),
             has_one_key: command.spec.has_one_key() && name != "move",

@@ -247,6 +247,11 @@ impl ReplyQueue {
         self.reply.len()
     }
 
+    /// The number of bytes sent since the client connected.
+    pub(crate) const fn sent_bytes(&self) -> u64 {
+        self.sent
+    }
+
     /// Records that RESET has ended the session's authentication at this position.
     pub(crate) fn note_reset(&mut self) {
         self.reset_at = self.end();

@@ -26,7 +26,7 @@ use crate::platform::rates::Traffic;
 pub use parts::{
     Blocked, Closing, Reads, ReplyMode, Requirements, Subscriptions, Transaction, Watched,
 };
-pub(crate) use parts::{BlockedCall, BufferLimit, OutputActivity, ShardLink, WriterMark};
+pub(crate) use parts::{BlockedCall, BufferLimit, OutputActivity, ShardLink, Totals, WriterMark};
 
 /// Identifies a session. A process never reuses an id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -61,6 +61,8 @@ pub struct Session {
     pub user: Rc<User>,
     /// Whether the client has authenticated, or connected without needing to.
     pub is_authenticated: bool,
+    /// `CLIENT CAPA redirect`.
+    pub(crate) follows_redirects: bool,
     /// `CLIENT NO-EVICT`.
     pub no_evict: bool,
     /// `CLIENT NO-TOUCH`.
@@ -128,6 +130,8 @@ pub struct Session {
     pub last_command: &'static str,
     /// The number of commands dispatched.
     pub commands_count: u64,
+    /// What CLIENT LIST shows of the connection's past.
+    pub(crate) totals: Totals,
     /// Bytes read and not executed, as `CLIENT LIST` shows them.
     pub input_bytes: usize,
     /// Unused capacity of the input buffer.
@@ -160,6 +164,7 @@ impl Session {
             library: Default::default(),
             is_authenticated: user.is_passwordless(),
             user,
+            follows_redirects: false,
             no_evict: false,
             no_touch: false,
             is_script: false,
@@ -193,6 +198,7 @@ impl Session {
             writer_mark: WriterMark::default(),
             last_command: NO_COMMAND,
             commands_count: 0,
+            totals: Totals::default(),
             input_bytes: 0,
             input_free_bytes: 0,
             gives_input_back: false,

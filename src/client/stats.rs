@@ -1,25 +1,36 @@
-//! Server statistics: the counters of INFO, and the slow log.
+//! Server statistics: the counters of INFO, and what finds expensive commands and keys.
+//!
+//! - `command_log`: the slow log, and the logs of large requests and replies
+//! - `hot_keys`, `top_keys`: HOTKEYS
+//! - `slots`: the metrics of CLUSTER SLOT-STATS
 
-use std::collections::{HashMap, VecDeque};
+pub(crate) mod command_log;
+pub(crate) mod hot_keys;
+pub(crate) mod slots;
+mod top_keys;
+
+use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use holdfast_config::Config;
+use holdfast_config::{Config, LogLimits, Metrics};
 use holdfast_engine::CommandError;
 use holdfast_engine::command::Flags;
+use holdfast_engine::slots::LAST_SLOT;
 
-use crate::client::redaction;
 use crate::client::registry::Registered;
-use crate::client::session::{BufferLimit, OwnedCommand, Session};
+use crate::client::session::{BufferLimit, Session};
 use crate::platform::clock;
 use crate::platform::rates::{Rates, Traffic};
+pub use command_log::{CommandLog as Slowlog, Entry as SlowlogEntry};
+use command_log::{CommandLog, SlowCalls, request_bytes, request_bytes_max};
+use hot_keys::HotKeys;
+use slots::SlotStats;
 
 /// How many error codes get a counter of their own. Further codes count only in the total, so that
 /// scripts cannot grow the table without bound.
 const ERROR_CODES_MAX: usize = 128;
 /// Longer error codes are truncated.
 const ERROR_CODE_BYTES_MAX: usize = 256;
-const SLOWLOG_ARGUMENTS_MAX: usize = 32;
-const SLOWLOG_ARGUMENT_BYTES_MAX: usize = 128;
 
 /// Counters since the process started or since `CONFIG RESETSTAT`.
 #[derive(Debug)]
@@ -49,7 +60,14 @@ pub struct Stats {
     /// Memory in use before the first command, in bytes.
     pub used_at_start_bytes: usize,
     /// The slow log.
-    pub slowlog: Slowlog,
+    pub slowlog: CommandLog,
+    pub(crate) large_requests: CommandLog,
+    pub(crate) large_replies: CommandLog,
+    pub(crate) slow_calls: SlowCalls,
+    /// The running or last collection of HOTKEYS.
+    pub(crate) hot_keys: Option<Box<HotKeys>>,
+    /// Set while `cluster-slot-stats-enabled` names a metric.
+    pub(crate) slots: Option<SlotStats>,
     pub(crate) strict_violations: StrictViolations,
     pub(crate) activity: Activity,
 }
@@ -93,6 +111,31 @@ impl Activity {
     }
 }
 
+/// What one call has cost, or several.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Cost {
+    pub(crate) nanos: u64,
+    pub(crate) request_bytes: u64,
+    pub(crate) reply_bytes: u64,
+}
+
+impl Cost {
+    const fn add(&mut self, more: Self) {
+        self.nanos += more.nanos;
+        self.request_bytes += more.request_bytes;
+        self.reply_bytes += more.reply_bytes;
+    }
+
+    /// The execution time. It is rounded up, because most commands take less than a microsecond.
+    pub(crate) const fn micros(self) -> u64 {
+        self.nanos.div_ceil(1000)
+    }
+
+    pub(crate) const fn network_bytes(self) -> u64 {
+        self.request_bytes + self.reply_bytes
+    }
+}
+
 /// The commands that ran in open mode, and that strict mode would have refused.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct StrictViolations {
@@ -104,39 +147,10 @@ pub(crate) struct StrictViolations {
     pub(crate) other: u64,
 }
 
-/// The commands that took longer than `slowlog-log-slower-than`.
-#[derive(Debug, Default)]
-pub struct Slowlog {
-    /// Newest first.
-    pub entries: VecDeque<SlowlogEntry>,
-    next_id: u64,
-    /// The threshold in microseconds. A negative value disables the slow log.
-    pub slower_than_micros: i64,
-    /// The maximum number of entries.
-    pub length_max: usize,
-}
-
-/// One slow command.
-#[derive(Clone, Debug)]
-pub struct SlowlogEntry {
-    /// A unique, increasing id.
-    pub id: u64,
-    /// When the command ran, in Unix seconds.
-    pub at_seconds: i64,
-    /// The execution time.
-    pub micros: u64,
-    /// The arguments, truncated and with secrets redacted.
-    pub command: OwnedCommand,
-    /// The client's address.
-    pub address: String,
-    /// The client's name.
-    pub name: Box<[u8]>,
-}
-
 impl Stats {
-    /// Creates zeroed counters and an empty slow log.
+    /// Creates zeroed counters and empty command logs.
     pub fn new(config: &Config) -> Self {
-        Self {
+        let mut stats = Self {
             since: clock::now(),
             connections: 0,
             connections_rejected: 0,
@@ -151,12 +165,15 @@ impl Stats {
             strict_violations: StrictViolations::default(),
             activity: Activity::default(),
             used_at_start_bytes: crate::platform::allocator::used_bytes(),
-            slowlog: Slowlog {
-                slower_than_micros: config.slowlog_slower_than_micros,
-                length_max: config.slowlog_length_max,
-                ..Slowlog::default()
-            },
-        }
+            slowlog: CommandLog::default(),
+            large_requests: CommandLog::default(),
+            large_replies: CommandLog::default(),
+            slow_calls: SlowCalls::default(),
+            hot_keys: None,
+            slots: None,
+        };
+        stats.configure(config);
+        stats
     }
 
     /// Counts an error reply under its error code.
@@ -203,6 +220,55 @@ impl Stats {
         if self.slowlog.takes(micros) && !command.has(Flags::SKIP_SLOWLOG) && !arguments.is_empty()
         {
             self.slowlog.add(micros, arguments, session);
+            self.slow_calls.note(micros);
+            command.slow_calls.note(micros);
+        }
+    }
+
+    /// Adds a client's command to the logs of large requests and replies that take it.
+    #[inline]
+    pub(crate) fn record_sizes(
+        &mut self,
+        command: &Registered,
+        arguments: &[&[u8]],
+        reply_bytes: usize,
+        session: &Session,
+    ) {
+        if command.has(Flags::SKIP_SLOWLOG) {
+            return;
+        }
+        if self.large_requests.takes(request_bytes_max(arguments)) {
+            let bytes = request_bytes(arguments);
+            if self.large_requests.takes(bytes) {
+                self.large_requests.add(bytes, arguments, session);
+            }
+        }
+        if self.large_replies.takes(reply_bytes as u64) {
+            self.large_replies
+                .add(reply_bytes as u64, arguments, session);
+        }
+    }
+
+    /// Applies the options of the command logs and of the slot statistics.
+    pub(crate) fn configure(&mut self, config: &Config) {
+        let options = &config.command_log;
+        let slow = LogLimits {
+            threshold: config.slowlog_slower_than_micros,
+            length_max: config.slowlog_length_max,
+        };
+        self.slowlog.configure(slow, options.entry);
+        self.large_requests
+            .configure(options.requests, options.entry);
+        self.large_replies.configure(options.replies, options.entry);
+        let metrics = config.sharding.slot_metrics;
+        if self
+            .slots
+            .as_ref()
+            .map(SlotStats::metrics)
+            .unwrap_or_default()
+            != metrics
+        {
+            self.slots = (metrics != Metrics::default()).then(|| SlotStats::new(metrics));
         }
     }
 
@@ -229,69 +295,11 @@ impl Stats {
         self.errors_count = 0;
         self.traffic = Traffic::default();
         self.longest_turn_micros = 0;
+        self.slow_calls.reset();
+        if let Some(slots) = &mut self.slots {
+            slots.reset(0..=LAST_SLOT);
+        }
         self.strict_violations = StrictViolations::default();
         self.activity = Activity::default();
-    }
-}
-
-impl Slowlog {
-    /// Whether a command of this duration belongs in the slow log.
-    pub fn takes(&self, micros: u64) -> bool {
-        u64::try_from(self.slower_than_micros).is_ok_and(|threshold| micros >= threshold)
-    }
-
-    fn add(&mut self, micros: u64, arguments: &[&[u8]], session: &Session) {
-        let entry = SlowlogEntry {
-            id: self.next_id,
-            at_seconds: crate::platform::clock::wall_ms() / 1000,
-            micros,
-            command: slowlog_arguments(arguments),
-            address: session.address(),
-            name: session.name.clone(),
-        };
-        self.next_id += 1;
-        self.entries.push_front(entry);
-        self.entries.truncate(self.length_max);
-    }
-}
-
-fn slowlog_arguments(arguments: &[&[u8]]) -> OwnedCommand {
-    let count = arguments.len();
-    let kept = if count > SLOWLOG_ARGUMENTS_MAX {
-        SLOWLOG_ARGUMENTS_MAX - 1
-    } else {
-        count
-    };
-    let mut command: OwnedCommand = arguments
-        .iter()
-        .take(kept)
-        .enumerate()
-        .map(|(at, argument)| {
-            if redaction::is_secret(arguments, at) {
-                redaction::REDACTED.into()
-            } else {
-                truncate_argument(argument)
-            }
-        })
-        .collect();
-    if kept < count {
-        command.push(
-            format!("... ({} more arguments)", count - kept)
-                .into_bytes()
-                .into(),
-        );
-    }
-    command
-}
-
-fn truncate_argument(argument: &[u8]) -> Box<[u8]> {
-    match argument.get(..SLOWLOG_ARGUMENT_BYTES_MAX) {
-        Some(start) if argument.len() > SLOWLOG_ARGUMENT_BYTES_MAX => {
-            let more = argument.len() - SLOWLOG_ARGUMENT_BYTES_MAX;
-            [start, format!("... ({more} more bytes)").as_bytes()]
-                .concat()
-                .into()
-        }
-        _ => argument.into(),
     }
 }

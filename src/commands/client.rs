@@ -1,12 +1,14 @@
 //! The CLIENT command.
 //!
-//! - here: ID, GETNAME, SETNAME, SETINFO, REPLY, UNBLOCK, NO-EVICT, NO-TOUCH, HELP
+//! - here: ID, GETNAME, SETNAME, SETINFO, CAPA, IMPORT-SOURCE, REPLY, UNBLOCK, NO-EVICT, NO-TOUCH,
+//!   HELP
 //! - `list`: LIST, INFO
 //! - `kill`: KILL
-//! - `survey`: what LIST and KILL share
+//! - `filters`, `survey`: what LIST and KILL share
 //! - `pause`: PAUSE, UNPAUSE
 //! - `tracking`: client-side caching
 
+mod filters;
 mod kill;
 mod list;
 mod pause;
@@ -19,6 +21,7 @@ pub use crate::client::pause::Pause;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
+use holdfast_engine::error::AdminError;
 use holdfast_engine::{Args, CommandError};
 
 use super::connection::checked_name;
@@ -39,6 +42,8 @@ const CLIENT: Command<ServerHandler> =
             GETNAME,
             SETNAME,
             SETINFO,
+            CAPA,
+            IMPORT_SOURCE,
             REPLY,
             UNBLOCK,
             NO_EVICT,
@@ -105,6 +110,25 @@ const SETINFO: Command<ServerHandler> = command("setinfo", set_info)
                 Argument::string("libver").token("LIB-VER"),
             ],
         )],
+    );
+
+const CAPA: Command<ServerHandler> = command("capa", announce_capabilities)
+    .arity(AtLeast(3))
+    .flags(Flags::CHANGES_CONNECTION.with(Flags::ALLOW_BUSY))
+    .doc(
+        "8.0.0",
+        "O(1)",
+        "Announces what this connection's client can handle.",
+        &[Argument::string("capability").multiple()],
+    );
+
+const IMPORT_SOURCE: Command<ServerHandler> = command("import-source", import_source)
+    .arity(Exactly(3))
+    .doc(
+        "8.1.0",
+        "O(1)",
+        "Accepts only OFF, because there is no import mode.",
+        ON_OFF,
     );
 
 const REPLY: Command<ServerHandler> = command("reply", reply)
@@ -225,6 +249,31 @@ fn set_info(
     Ok(())
 }
 
+/// Followers forward commands instead of redirecting them, so `redirect` is only recorded. As in
+/// Valkey, unknown capabilities are ignored.
+fn announce_capabilities(
+    _core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    let mut capabilities = args.take_rest().iter();
+    session.follows_redirects |= capabilities.any(|name| name.eq_ignore_ascii_case(b"redirect"));
+    session.out.reply.ok();
+    Ok(())
+}
+
+fn import_source(
+    _core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    if !args.accept("OFF") {
+        return Err(AdminError::NoImportMode.into());
+    }
+    session.out.reply.ok();
+    Ok(())
+}
+
 fn reply(_core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     if args.accept("ON") {
         session.reply_mode = ReplyMode::On;
@@ -311,12 +360,20 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
             "    Returns the id of this connection.",
             "INFO",
             "    Returns this connection's line of CLIENT LIST.",
-            "LIST [NODE <id>|LOCAL|ALL] [TYPE <type>] [ID <id> ...]",
-            "    Lists the connections of all nodes, one per line.",
+            "LIST [<filter> ...]",
+            "    Lists the connections of all nodes that match all filters, one per line. The filters are:",
+            "    ID <id> [<id> ...], USER <name>, ADDR <ip:port>, LADDR <ip:port>, IP <ip>, NAME <name>, DB <index>,",
+            "    LIB-NAME <name>, LIB-VER <version>, TYPE <type>, FLAGS <letters>, CAPA <letters>, each also with NOT-,",
+            "    and MAXAGE <seconds>, IDLE <seconds>, SKIPME yes|no, NODE <id>|LOCAL|ALL.",
             "KILL <ip:port>",
             "    Closes the connection from this address.",
-            "KILL [ID <id>] [TYPE <type>] [ADDR <ip:port>] [LADDR <ip:port>] [USER <name>] [MAXAGE <seconds>] [SKIPME yes|no] [NODE <id>|LOCAL|ALL]",
-            "    Closes the connections that match all filters. Without ID, ADDR, LADDR, USER or NODE, only on this node.",
+            "KILL <filter> [<filter> ...]",
+            "    Closes the connections that match all filters. With only TYPE, FLAGS, CAPA, MAXAGE, IDLE and NOT-",
+            "    filters, only on this node.",
+            "CAPA <capability> [<capability> ...]",
+            "    Announces what the client can handle. Only REDIRECT is known.",
+            "IMPORT-SOURCE ON|OFF",
+            "    ON is refused, because import-mode is not supported.",
             "GETNAME",
             "    Returns the name of this connection.",
             "SETNAME <name>",

@@ -177,7 +177,7 @@ const SLOT_STATS: Command<ServerHandler> = command("slot-stats", AtLeast(4), key
     .doc(
         "8.2.0",
         "O(N) in the slots",
-        "Returns the number of keys in each of several slots.",
+        "Returns the key count and the load of each of several slots.",
         STATS_FILTER,
     );
 
@@ -401,8 +401,8 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
         "    Returns the number of keys in a slot.",
         "GETKEYSINSLOT <slot> <count>",
         "    Returns keys in a slot.",
-        "SLOT-STATS (SLOTSRANGE <start> <end> | ORDERBY KEY-COUNT [LIMIT <count>] [ASC|DESC])",
-        "    Returns the number of keys in each of several slots.",
+        "SLOT-STATS (SLOTSRANGE <start> <end> | ORDERBY <metric> [LIMIT <count>] [ASC|DESC])",
+        "    Returns the key count and the load of each of several slots.",
         "MIGRATION (IMPORT <start> <end> ... | (CANCEL|STATUS) (ID <task-id> | ALL))",
         "    Starts, cancels or lists moves of slots to this shard, as in Redis.",
         "MIGRATESLOTS SLOTSRANGE <start> <end> ... NODE <node-id> ...",

@@ -190,9 +190,9 @@ fn reset_statistics(
     core.shard.keyspace_mut().stats = Default::default();
     core.shard.keyspace().observed.reset_lookups();
     for command in core.execution.registry().iter() {
-        command.calls.reset();
-        for subcommand in &command.subcommands {
-            subcommand.calls.reset();
+        for command in std::iter::once(command).chain(&command.subcommands) {
+            command.calls.reset();
+            command.slow_calls.reset();
         }
     }
     session.out.reply.ok();

@@ -10,6 +10,7 @@ pub mod connection;
 pub mod debug;
 pub mod functions;
 pub mod holdfast;
+mod hotkeys;
 pub mod info;
 pub mod latency;
 pub mod memory;
@@ -61,6 +62,7 @@ pub const FAMILIES: &[&[Command<ServerHandler>]] = &[
     holdfast::COMMANDS,
     sentinel::COMMANDS,
     slowlog::COMMANDS,
+    hotkeys::COMMANDS,
     server::COMMANDS,
     transactions::COMMANDS,
     once::COMMANDS,

@@ -9,6 +9,7 @@ use super::ServerHandler;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
+use crate::shard::snapshots::cancel::{self, Cancelled};
 use crate::shard::snapshots::{self, AfterSave, Purpose};
 
 /// The commands of this module.
@@ -39,8 +40,15 @@ const BGSAVE: Command<ServerHandler> = command("bgsave", bgsave)
     .doc(
         "1.0.0",
         "O(1)",
-        "Starts writing a snapshot as an RDB file in the background.",
-        &[Argument::word("schedule", "SCHEDULE").optional()],
+        "Starts writing a snapshot as an RDB file in the background, or cancels it.",
+        &[Argument::one_of(
+            "operation",
+            &[
+                Argument::word("schedule", "SCHEDULE"),
+                Argument::word("cancel", "CANCEL"),
+            ],
+        )
+        .optional()],
     );
 
 const BGREWRITEAOF: Command<ServerHandler> = command("bgrewriteaof", bgrewriteaof)
@@ -91,6 +99,15 @@ pub(super) fn block_for_save(
 }
 
 fn bgsave(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
+    if args.accept("CANCEL") {
+        args.finish()?;
+        let answer = match cancel::cancel(&mut core.shard)? {
+            Cancelled::Current => "Background saving cancelled",
+            Cancelled::Scheduled => "Scheduled background saving cancelled",
+        };
+        session.out.reply.simple(answer);
+        return Ok(());
+    }
     let may_wait = args.accept("SCHEDULE");
     args.finish()?;
     let answer = match core.shard.snapshots().underway_for() {
@@ -101,7 +118,7 @@ fn bgsave(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
         Some(Purpose::Rewrite) if may_wait => "Background saving scheduled",
         Some(Purpose::Rewrite) => return Err(CommandError::SaveDuringRewrite),
     };
-    snapshots::request(&mut core.shard, Purpose::Save);
+    cancel::request_cancellable(&mut core.shard);
     session.out.reply.simple(answer);
     Ok(())
 }

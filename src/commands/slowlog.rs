@@ -1,17 +1,20 @@
-//! The SLOWLOG command: commands that took longer than `slowlog-log-slower-than`.
+//! COMMANDLOG, which shows the logs of slow commands, large requests and large replies, and
+//! SLOWLOG, which is COMMANDLOG for the first of them.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
+use holdfast_engine::error::AdminError;
 use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Reply;
 
 use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
-use crate::client::stats::SlowlogEntry;
+use crate::client::stats::Stats;
+use crate::client::stats::command_log::{CommandLog, Entry};
 use crate::node::core::Core;
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[SLOWLOG];
+pub const COMMANDS: &[Command<ServerHandler>] = &[SLOWLOG, COMMANDLOG];
 
 /// How many entries SLOWLOG GET returns without a count.
 const SHOWN_BY_DEFAULT: usize = 10;
@@ -33,7 +36,7 @@ const SLOWLOG: Command<ServerHandler> = command("slowlog", no_subcommand)
     )
     .subcommands(&[GET, LEN, RESET, HELP]);
 
-const GET: Command<ServerHandler> = command("get", get)
+const GET: Command<ServerHandler> = command("get", get_slow)
     .tips(&["request_policy:all_nodes", "nondeterministic_output"])
     .arity(AtLeast(2))
     .flags(FLAGS)
@@ -77,22 +80,105 @@ const HELP: Command<ServerHandler> = command("help", help).arity(Exactly(2)).fla
     &[],
 );
 
+const TYPE: Argument = Argument::one_of(
+    "type",
+    &[
+        Argument::word("slow", "SLOW"),
+        Argument::word("large-request", "LARGE-REQUEST"),
+        Argument::word("large-reply", "LARGE-REPLY"),
+    ],
+);
+
+const COMMANDLOG: Command<ServerHandler> = command("commandlog", no_subcommand)
+    .arity(AtLeast(2))
+    .doc(
+        "8.1.0",
+        "Depends on the subcommand",
+        "Inspects and clears the logs of slow commands, large requests and large replies.",
+        &[],
+    )
+    .subcommands(&[GET_ANY, LEN_ANY, RESET_ANY, HELP_ANY]);
+
+const GET_ANY: Command<ServerHandler> = command("get", get)
+    .tips(GET.spec.tips)
+    .arity(Exactly(4))
+    .flags(FLAGS)
+    .doc(
+        "8.1.0",
+        "O(N) where N is the number of entries returned",
+        "Returns the newest entries of a command log.",
+        &[Argument::integer("count"), TYPE],
+    );
+
+const LEN_ANY: Command<ServerHandler> = command("len", len)
+    .tips(LEN.spec.tips)
+    .arity(Exactly(3))
+    .flags(FLAGS)
+    .doc(
+        "8.1.0",
+        "O(1)",
+        "Returns the number of entries in a command log.",
+        &[TYPE],
+    );
+
+const RESET_ANY: Command<ServerHandler> = command("reset", reset)
+    .tips(RESET.spec.tips)
+    .arity(Exactly(3))
+    .flags(FLAGS)
+    .doc(
+        "8.1.0",
+        "O(N) where N is the number of entries",
+        "Empties a command log.",
+        &[TYPE],
+    );
+
+const HELP_ANY: Command<ServerHandler> = command("help", help_any)
+    .arity(Exactly(2))
+    .flags(ANYTIME)
+    .doc("8.1.0", "O(1)", "Lists the subcommands.", &[]);
+
+/// Finds one of the logs.
+type Which = fn(&mut Stats) -> &mut CommandLog;
+
+const SLOW: Which = |stats| &mut stats.slowlog;
+
+/// Reads the type argument of COMMANDLOG. SLOWLOG has none.
+fn read_type(args: &mut Args<'_>) -> Result<Which, CommandError> {
+    if args.is_done() || args.accept("SLOW") {
+        Ok(SLOW)
+    } else if args.accept("LARGE-REQUEST") {
+        Ok(|stats| &mut stats.large_requests)
+    } else if args.accept("LARGE-REPLY") {
+        Ok(|stats| &mut stats.large_replies)
+    } else {
+        Err(AdminError::CommandLogType.into())
+    }
+}
+
+fn get_slow(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    if args.remaining() > 1 {
+        return Err(args.wrong_arguments("SLOWLOG"));
+    }
+    get(core, session, args)
+}
+
 fn get(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    let count = match args.take_rest() {
-        [] => SHOWN_BY_DEFAULT,
-        [count] => {
-            let count = holdfast_engine::number::parse_i64(count)
-                .filter(|&count| count >= -1)
-                .ok_or(CommandError::SlowlogCount)?;
-            // -1 means all entries.
-            usize::try_from(count).unwrap_or(usize::MAX)
-        }
-        _ => {
-            return Err(args.wrong_arguments("SLOWLOG"));
-        }
+    let count = if args.is_done() {
+        SHOWN_BY_DEFAULT
+    } else {
+        let count = holdfast_engine::number::parse_i64(args.next()?)
+            .filter(|&count| count >= -1)
+            .ok_or(CommandError::SlowlogCount)?;
+        // -1 means all entries.
+        usize::try_from(count).unwrap_or(usize::MAX)
     };
+    let which = read_type(args)?;
     core.shard.keyspace().observe_all(); // Entries reveal written values.
-    let entries = &core.process.stats().slowlog.entries;
+    let entries = &which(core.process.stats_mut()).entries;
     session.out.reply.array(entries.len().min(count));
     for entry in entries.iter().take(count) {
         write_entry(entry, &mut session.out.reply);
@@ -100,7 +186,7 @@ fn get(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
     Ok(())
 }
 
-fn write_entry(entry: &SlowlogEntry, reply: &mut Reply) {
+fn write_entry(entry: &Entry, reply: &mut Reply) {
     reply.array(6);
     reply.integer(i64::try_from(entry.id).unwrap_or(i64::MAX));
     reply.integer(entry.at_seconds);
@@ -113,8 +199,8 @@ fn write_entry(entry: &SlowlogEntry, reply: &mut Reply) {
     reply.bulk(&entry.name);
 }
 
-fn len(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    let len = core.process.stats().slowlog.entries.len();
+fn len(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
+    let len = read_type(args)?(core.process.stats_mut()).entries.len();
     session
         .out
         .reply
@@ -122,8 +208,8 @@ fn len(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(
     Ok(())
 }
 
-fn reset(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    core.process.stats_mut().slowlog.entries.clear();
+fn reset(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
+    read_type(args)?(core.process.stats_mut()).entries.clear();
     session.out.reply.ok();
     Ok(())
 }
@@ -139,6 +225,27 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
             "LEN",
             "    Returns the number of entries.",
             "RESET",
+            "    Removes all entries.",
+        ],
+    );
+    Ok(())
+}
+
+fn help_any(
+    _core: &mut Core,
+    session: &mut Session,
+    _args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    write_help(
+        session,
+        "COMMANDLOG",
+        &[
+            "GET <count> SLOW|LARGE-REQUEST|LARGE-REPLY",
+            "    Returns the newest entries (-1 for all). Each has an id, time, duration in microseconds or size",
+            "    in bytes, arguments, client address and client name.",
+            "LEN SLOW|LARGE-REQUEST|LARGE-REPLY",
+            "    Returns the number of entries.",
+            "RESET SLOW|LARGE-REQUEST|LARGE-REPLY",
             "    Removes all entries.",
         ],
     );

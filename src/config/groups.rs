@@ -170,10 +170,21 @@ pub struct Announced {
     pub tls_port: u16,
 }
 
+/// What is measured for each slot or key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Metrics {
+    /// The execution time of commands.
+    pub cpu: bool,
+    /// The size of requests and replies.
+    pub network: bool,
+}
+
 /// The options of cluster mode. An empty text or a port of 0 is not set.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct ShardingOptions {
+    /// `cluster-slot-stats-enabled`.
+    pub slot_metrics: Metrics,
     /// `cluster-enabled`.
     pub is_enabled: bool,
     /// `holdfast-rebalance-slot-keys-max`.

@@ -10,12 +10,13 @@
 //! - `environment`, `secret_file`  options from environment variables; secrets from files
 //! - `directives`         applies the lines of all these sources
 //! - `layers`             local, replicated and configured values of an option
-//! - `groups`, `limits`, `logging`, `export`  the typed parts of [`Config`]
+//! - `groups`, `limits`, `logging`, `command_log`, `export`  the typed parts of [`Config`]
 //! - `nodes`, `renames`   the values of `cluster` and `replicaof`; `rename-command`
 //! - `hostname`           finds the node id by the host name
 //! - `generate`           the sample configuration, the manual page and completion scripts
 //! - `descriptors`        fits `maxclients` to the limit on open files
 
+mod command_log;
 pub mod descriptors;
 mod directives;
 mod environment;
@@ -53,10 +54,11 @@ use tracing::warn;
 use kind::{Origin, Value};
 use options::{Changes, Definition, Meaning, Settings};
 
+pub use command_log::{CommandLogOptions, EntryLimits, LogLimits};
 pub use export::{ExportOptions, ExportTarget, ReplicaFormat};
 pub use groups::{
     AclOptions, Announced, ChannelDefault, EndpointType, ForwardingLimits, HistoryLimits,
-    LagLimits, LastSnapshot, LogArchive, LogFiles, MinReplicas, MoveLimits, Permission,
+    LagLimits, LastSnapshot, LogArchive, LogFiles, Metrics, MinReplicas, MoveLimits, Permission,
     RedisReplication, SavePoint, ScriptLimits, ShardingOptions, StartupFlags, TransactionLimits,
     TransferOptions,
 };
@@ -231,6 +233,8 @@ pub struct Config {
     pub slowlog_slower_than_micros: i64,
     /// `slowlog-max-len`.
     pub slowlog_length_max: usize,
+    /// The other options of SLOWLOG, and those of COMMANDLOG.
+    pub command_log: CommandLogOptions,
     /// `latency-monitor-threshold`, in milliseconds; 0: never.
     pub latency_threshold_ms: u64,
     /// `latency-tracking`.
@@ -360,6 +364,7 @@ impl Config {
             maxmemory_policy: EvictionPolicy::NoEviction,
             slowlog_slower_than_micros: 0,
             slowlog_length_max: 0,
+            command_log: CommandLogOptions::default(),
             latency_threshold_ms: 0,
             latency_tracking: false,
             latency_percentiles: Vec::new(),

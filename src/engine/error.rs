@@ -1,6 +1,7 @@
 //! Every error that a command can return. `Display` produces the exact text on the wire, including
 //! the error code. `eight` has the few texts that differ with `holdfast-compatibility 8`.
 
+mod admin;
 mod cluster;
 mod eight;
 mod json;
@@ -10,6 +11,7 @@ mod time_series;
 
 use thiserror::Error;
 
+pub use admin::AdminError;
 pub use cluster::ClusterError;
 pub use json::JsonError;
 pub use moves::MoveError;
@@ -768,6 +770,8 @@ pub enum CommandError {
          local connection, otherwise you need to set this option in the configuration file, and then restart the server."
     )]
     NoModules,
+    #[error(transparent)]
+    Admin(Box<AdminError>),
     /// Boxed, so that it does not enlarge the result of every command.
     #[error(transparent)]
     Cluster(Box<ClusterError>),

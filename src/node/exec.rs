@@ -2,6 +2,7 @@
 //!
 //! 1. `admission` checks the command, and `backpressure` makes it wait if necessary.
 //! 2. `call` runs its handler. `transaction`, `scripts`, `once` and `blocking` call it too.
+//!    `costs` charges the call to COMMANDLOG, HOTKEYS and the slot statistics.
 //! 3. `completion` holds the reply until its batch commits, and propagates the effects.
 //!
 //! `internal` executes the writes that the server makes without a client.
@@ -11,6 +12,7 @@ pub(crate) mod backpressure;
 pub mod blocking;
 pub(crate) mod call;
 pub(crate) mod completion;
+mod costs;
 pub mod dispatch;
 pub(crate) mod inspect;
 pub mod internal;

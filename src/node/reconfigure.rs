@@ -30,10 +30,7 @@ pub(crate) fn apply(core: &mut Core) {
     if let Some(history) = core.shard.snapshots().history() {
         history.set_limits(config.history);
     }
-    let slowlog = &mut core.process.stats_mut().slowlog;
-    slowlog.slower_than_micros = config.slowlog_slower_than_micros;
-    slowlog.length_max = config.slowlog_length_max;
-    slowlog.entries.truncate(config.slowlog_length_max);
+    core.process.stats_mut().configure(config);
     config.logging.level_control.set(config.logging.level);
     let length_max = config.acl.log_length_max;
     core.clients.users_mut().log.entries.truncate(length_max);

@@ -3,10 +3,12 @@
 //!
 //! - `capture` copies the keyspace to the writer thread, in steps between commands.
 //! - `triggers` decides when to take a snapshot that no client has asked for.
+//! - `cancel` ends one early, for BGSAVE CANCEL.
 //! - `disk_space` keeps enough of the disk free for the next one.
 //!
 //! The log is purged only up to a snapshot that has been written, synced and read back.
 
+pub(crate) mod cancel;
 pub(crate) mod capture;
 pub(crate) mod disk_space;
 #[cfg(feature = "simulation")]
@@ -31,6 +33,7 @@ use crate::shard::Shard;
 use crate::storage::history::History;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::writer::{Published, SaveError};
+use cancel::Cancellation;
 use capture::Capture;
 use disk_space::SizeSample;
 
@@ -95,6 +98,7 @@ pub struct Snapshots {
     /// A snapshot starts at the next batch boundary.
     is_requested: bool,
     capture: Option<Capture>,
+    cancellation: Cancellation,
     /// The backup of all shards that the requested snapshot is for.
     backup: Option<Vec<u8>>,
     /// What to do once `ended_count` has reached each number.
@@ -135,6 +139,7 @@ impl Default for Snapshots {
             },
             is_requested: false,
             capture: None,
+            cancellation: Cancellation::default(),
             backup: None,
             waiting: Vec::new(),
             generations: VecDeque::new(),
@@ -162,6 +167,11 @@ impl Snapshots {
     /// The keys that the snapshot in progress has written, and its total of keys.
     pub fn progress(&self) -> (u64, u64) {
         self.capture.as_ref().map_or((0, 0), Capture::keys_progress)
+    }
+
+    /// The snapshots that have neither succeeded nor been cancelled.
+    pub(crate) const fn failures_count(&self) -> u64 {
+        self.facts.ended_count - self.facts.saves_count - self.cancellation.count
     }
 
     /// Whether a snapshot waits for a batch boundary.
@@ -262,8 +272,12 @@ pub(crate) fn request(shard: &mut Shard, purpose: Purpose) -> u64 {
     let ended_count = snapshots.facts.ended_count;
     if snapshots.is_busy() {
         snapshots.facts.scheduled = Some(purpose);
+        // Replicas and backups take the next snapshot that starts, which may be the current one.
+        snapshots.cancellation.allows_current &= !snapshots.is_requested;
+        snapshots.cancellation.allows_scheduled = false;
         return ended_count + 2;
     }
+    snapshots.cancellation.allows_current = false;
     snapshots.is_requested = true;
     snapshots.facts.purpose = purpose;
     snapshots.facts.since = Some(clock::now());
@@ -282,6 +296,8 @@ pub(crate) fn request_then(shard: &mut Shard, after: AfterSave) {
 pub(crate) fn request_scheduled(shard: &mut Shard) {
     if let Some(purpose) = shard.snapshots.facts.scheduled.take() {
         request(shard, purpose);
+        let cancellation = &mut shard.snapshots.cancellation;
+        cancellation.allows_current = std::mem::take(&mut cancellation.allows_scheduled);
     }
 }
 
@@ -294,13 +310,18 @@ pub(crate) fn finish(
 ) -> Vec<AfterSave> {
     capture::abort(shard);
     let capture = shard.snapshots.capture.take();
+    let is_cancelled = std::mem::take(&mut shard.snapshots.cancellation.is_pending)
+        && matches!(result, Err(SaveError::GivenUp));
     let stats = &mut shard.snapshots.facts;
     stats.last_duration = stats.since.take().map(clock::elapsed);
-    stats.last_succeeded = result.is_ok();
+    if !is_cancelled {
+        stats.last_succeeded = result.is_ok();
+    }
     stats.ended_count += 1;
     let ended_count = stats.ended_count;
     match result {
         Ok(published) => on_published(shard, config, published, capture),
+        Err(_) if is_cancelled => shard.snapshots.cancellation.count += 1,
         Err(error) => on_failure(shard, &config.dir, &error),
     }
     let waiting = &mut shard.snapshots.waiting;

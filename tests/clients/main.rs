@@ -3,6 +3,8 @@
 mod batches;
 mod blocked;
 mod compatibility;
+mod client_filters;
+mod database_permissions;
 mod diagnostics;
 mod ends;
 mod expired_fields;
@@ -14,7 +16,9 @@ mod installation;
 mod key_permissions;
 mod node;
 mod once;
+mod profiling;
 mod removal;
+mod save_cancel;
 mod scripts;
 mod sentinel;
 mod settings;

@@ -9,8 +9,9 @@ mod disconnect;
 mod link;
 mod relay;
 mod request;
+mod sizes;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -59,6 +60,12 @@ pub(crate) trait Host {
     /// Makes the session's next transaction fail.
     fn fail_watches(&mut self, id: SessionId);
 
+    /// Whether a command log takes a request or a reply of this size.
+    fn is_large(&self, request_bytes: usize, reply_bytes: usize) -> bool;
+
+    /// Offers a command that the leader has answered to the logs of large requests and replies.
+    fn log_if_large(&mut self, session: &Session, command: &OwnedCommand, reply_bytes: usize);
+
     /// Counts the calls in a report from the leader. `commands` parses the command lines that the
     /// report covers, which only the slow log needs.
     fn count_report(
@@ -98,8 +105,8 @@ pub struct Upstream {
     state: SessionSettings,
     /// How many unanswered commands may change the session's database or subscriptions.
     session_changes_count: usize,
-    /// The session watches keys at the leader.
-    watches: bool,
+    /// The keys that the session watches at the leader.
+    watched: BTreeSet<(DatabaseIndex, Box<[u8]>)>,
     /// The session has subscriptions at the leader.
     is_subscribed: bool,
     /// The session has subscriptions that no leader knows of.
@@ -321,18 +328,23 @@ impl Upstream {
     }
 
     /// Whether keys are watched at the leader.
-    pub(crate) const fn watches(&self) -> bool {
-        self.watches
+    pub(crate) fn watches(&self) -> bool {
+        !self.watched.is_empty()
+    }
+
+    pub(crate) fn watched_count(&self) -> usize {
+        self.watched.len()
     }
 
     /// Records that keys are watched at the leader.
-    pub(crate) const fn watch(&mut self) {
-        self.watches = true;
+    pub(crate) fn watch(&mut self, database: DatabaseIndex, keys: &[&[u8]]) {
+        self.watched
+            .extend(keys.iter().map(|&key| (database, key.into())));
     }
 
     /// Sends UNWATCH if keys are watched at the leader.
     pub(crate) fn unwatch(&mut self, session: &Session) {
-        if std::mem::take(&mut self.watches) && self.is_connected() {
+        if self.take_watch() && self.is_connected() {
             self.push(session, Request::Internal, &[&[b"UNWATCH"]]);
         }
     }
@@ -347,7 +359,7 @@ impl Upstream {
 
     /// Ends the watch at the leader, as EXEC does there. Returns whether keys were watched.
     pub(crate) fn take_watch(&mut self) -> bool {
-        std::mem::take(&mut self.watches)
+        !std::mem::take(&mut self.watched).is_empty()
     }
 
     /// Schedules a command that was blocked on this node to be dispatched again, before all other

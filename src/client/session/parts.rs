@@ -1,5 +1,6 @@
 //! The parts of a session's state: its modes, blocked command, transaction and subscriptions.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use holdfast_engine::OnTimeout;
@@ -172,6 +173,28 @@ pub struct Watched {
     pub key: Box<[u8]>,
     /// Whether the key existed when it was watched. If so, its expiry counts as a change.
     pub was_alive: bool,
+}
+
+/// Counters since a client connected.
+#[derive(Debug, Default)]
+pub(crate) struct Totals {
+    /// The input that has been executed.
+    pub(crate) consumed_bytes: u64,
+    /// The commands that have run, here or at the leader.
+    pub(crate) calls_count: Cell<u64>,
+    /// The time slices in which commands were dispatched, and the sum of those commands.
+    pub(crate) pipelines_count: u64,
+    pub(crate) pipelined_count: u64,
+}
+
+impl Totals {
+    /// Counts the input of one time slice.
+    #[inline]
+    pub(crate) fn note_slice(&mut self, consumed_bytes: usize, commands_count: usize) {
+        self.consumed_bytes += consumed_bytes as u64;
+        self.pipelines_count += u64::from(commands_count > 0);
+        self.pipelined_count += commands_count as u64;
+    }
 }
 
 /// The period and the batch in which a pipelining writer was last counted.

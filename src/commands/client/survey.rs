@@ -1,50 +1,13 @@
-//! What CLIENT LIST and CLIENT KILL share: their TYPE and NODE filters, and the wait for the other
-//! nodes.
+//! Runs CLIENT LIST or CLIENT KILL, and waits for the other nodes.
 
-use holdfast_engine::command::Argument;
-use holdfast_engine::{Args, CommandError, number};
+use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Reply;
 
-use crate::client::filter::ClientType;
 use crate::client::forwarding::survey::{Completion, Found, Survey, one_per_client};
 use crate::client::session::Session;
 use crate::node::clients::survey;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
-
-pub(super) const TYPES: &[Argument] = &[
-    Argument::word("normal", "NORMAL"),
-    Argument::word("master", "MASTER"),
-    Argument::word("replica", "REPLICA"),
-    Argument::word("pubsub", "PUBSUB"),
-];
-
-pub(super) const NODE: Argument = Argument::string("node").token("NODE").optional();
-
-/// Parses the value of TYPE.
-pub(super) fn read_type(name: &[u8]) -> Result<ClientType, CommandError> {
-    match name.to_ascii_lowercase().as_slice() {
-        b"normal" => Ok(ClientType::Normal),
-        b"pubsub" => Ok(ClientType::PubSub),
-        b"slave" | b"replica" => Ok(ClientType::Replica),
-        b"master" => Ok(ClientType::Master),
-        _ => Err(CommandError::UnknownClientType(
-            String::from_utf8_lossy(name).into(),
-        )),
-    }
-}
-
-/// Parses the value of NODE: a node id, `LOCAL` or `ALL`. Returns `None` for all nodes.
-pub(super) fn read_node(core: &Core, value: &[u8]) -> Result<Option<u64>, CommandError> {
-    match value.to_ascii_lowercase().as_slice() {
-        b"all" => Ok(None),
-        b"local" => Ok(Some(core.shard.raft().id())),
-        _ => {
-            let id = number::parse_i64(value).and_then(|id| u64::try_from(id).ok());
-            id.map(Some).ok_or(CommandError::Syntax)
-        }
-    }
-}
 
 /// Runs a survey, and has `write` reply with the clients that it has found. `includes_caller` adds
 /// the session itself, and closes it after the reply of CLIENT KILL.

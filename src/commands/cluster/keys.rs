@@ -8,6 +8,7 @@ use holdfast_engine::{Args, CommandError, Keyspace};
 
 use super::slot_map;
 use crate::client::session::Session;
+use crate::client::stats::Cost;
 use crate::node::core::Core;
 use crate::shard::replication::Phase;
 
@@ -56,13 +57,41 @@ pub(super) fn list(
     Ok(())
 }
 
-/// Reports `key-count`, the only metric that is collected.
+/// A metric of SLOT-STATS: its name, and its value for a slot.
+type Metric<'a> = (&'static str, Box<dyn Fn(u16) -> i64 + 'a>);
+
+/// `key-count`, and the metrics that `cluster-slot-stats-enabled` names.
+fn metrics(core: &Core) -> Vec<Metric<'_>> {
+    let keyspace = core.shard.keyspace();
+    let mut metrics: Vec<Metric<'_>> = Vec::new();
+    metrics.push((
+        "key-count",
+        Box::new(move |slot| keys_count(keyspace, slot)),
+    ));
+    let Some(stats) = &core.process.stats().slots else {
+        return metrics;
+    };
+    let mut add = |name, part: fn(Cost) -> u64| {
+        let value = move |slot| i64::try_from(part(stats.of(slot))).unwrap_or(i64::MAX);
+        metrics.push((name, Box::new(value)));
+    };
+    if stats.metrics().cpu {
+        add("cpu-usec", Cost::micros);
+    }
+    if stats.metrics().network {
+        add("network-bytes-in", |cost| cost.request_bytes);
+        add("network-bytes-out", |cost| cost.reply_bytes);
+    }
+    metrics
+}
+
 pub(super) fn stats(
     core: &mut Core,
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let keyspace = observe(core)?;
+    let metrics = metrics(core);
     let slots = if args.remaining() == 3 && args.accept("SLOTSRANGE") {
         let mut slot = || {
             args.next_i64()
@@ -78,7 +107,7 @@ pub(super) fn stats(
             .filter(|slot| is_own(keyspace, *slot))
             .collect()
     } else if args.accept("ORDERBY") {
-        ordered_slots(keyspace, args)?
+        ordered_slots(keyspace, &metrics, args)?
     } else {
         return Err(args.wrong_arguments("CLUSTER"));
     };
@@ -87,17 +116,25 @@ pub(super) fn stats(
     for slot in slots {
         reply.array(2);
         reply.integer(slot.into());
-        reply.map(1);
-        reply.bulk(b"key-count");
-        reply.integer(keys_count(keyspace, slot));
+        reply.map(metrics.len());
+        for (name, value) in &metrics {
+            reply.bulk(name.as_bytes());
+            reply.integer(value(slot));
+        }
     }
     Ok(())
 }
 
-fn ordered_slots(keyspace: &Keyspace, args: &mut Args<'_>) -> Result<Vec<u16>, CommandError> {
-    if !args.accept("KEY-COUNT") {
-        return Err(ClusterError::Metric.into());
-    }
+fn ordered_slots(
+    keyspace: &Keyspace,
+    metrics: &[Metric<'_>],
+    args: &mut Args<'_>,
+) -> Result<Vec<u16>, CommandError> {
+    let wanted = args.next()?;
+    let metric = metrics
+        .iter()
+        .find(|(name, _)| wanted.eq_ignore_ascii_case(name.as_bytes()));
+    let (_, value) = metric.ok_or(ClusterError::Metric)?;
     let mut slots: Vec<u16> = (0..=LAST_SLOT).filter(|it| is_own(keyspace, *it)).collect();
     let (mut limit, mut sign) = (None, None);
     while !args.is_done() {
@@ -120,7 +157,7 @@ fn ordered_slots(keyspace: &Keyspace, args: &mut Args<'_>) -> Result<Vec<u16>, C
         }
     }
     // The sort is stable, so equal counts stay in the order of their slots.
-    slots.sort_by_key(|slot| sign.unwrap_or(-1) * keys_count(keyspace, *slot));
+    slots.sort_by_key(|slot| sign.unwrap_or(-1) * value(*slot));
     slots.truncate(limit.unwrap_or(DEFAULT_LIMIT));
     Ok(slots)
 }

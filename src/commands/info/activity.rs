@@ -146,7 +146,7 @@ fn snapshots(shard: &Shard, text: &mut Text) {
         "snapshot_beyond_stock_redis",
         losses.map_or_else(String::new, Losses::in_one_line),
     );
-    text.line("snapshot_failures", saves.ended_count - saves.saves_count);
+    text.line("snapshot_failures", shard.snapshots().failures_count());
     text.line("snapshot_last_error", error.replace(['\r', '\n'], " "));
     text.line(
         "snapshot_longest_step_cpu_usec",
@@ -315,6 +315,7 @@ pub(super) fn stats(core: &Core, session: &Session, text: &mut Text) {
     text.line("acl_access_denied_key", denied.key);
     text.line("acl_access_denied_channel", denied.channel);
     text.line("acl_access_denied_db", denied.database);
+    slow_calls(stats, text);
     text.line("longest_turn_usec", stats.longest_turn_micros);
 }
 
@@ -354,6 +355,27 @@ fn connections(activity: &Activity, text: &mut Text) {
     text.line("avg_pipeline_length_cnt", activity.pipelines);
     let mean = activity.pipelined_commands as f64 / activity.pipelines.max(1) as f64;
     text.line("avg_pipeline_length", format_args!("{mean:.2}"));
+}
+
+fn slow_calls(stats: &Stats, text: &mut Text) {
+    let slow = &stats.slow_calls;
+    text.line("slowlog_commands_count", slow.count());
+    text.line(
+        "slowlog_commands_time_ms_max",
+        format_args!("{:.2}", slow.max_ms()),
+    );
+    text.line(
+        "slowlog_commands_time_ms_sum",
+        format_args!("{:.2}", slow.sum_ms()),
+    );
+}
+
+/// `# Hotkeys`.
+pub(super) fn hot_keys(core: &Core, _: &Session, text: &mut Text) {
+    if let Some(hot_keys) = &core.process.stats().hot_keys {
+        text.line("hotkeys-tracking-active", u8::from(hot_keys.is_active()));
+        text.line("hotkeys-cmd-cpu-time", hot_keys.overhead.as_millis());
+    }
 }
 
 /// `# CPU`.

@@ -12,14 +12,14 @@ use crate::shard::replication::Phase;
 /// `# Commandstats`: one line per command that has been called.
 pub(super) fn commands(core: &Core, _: &Session, text: &mut Text) {
     for command in core.execution.registry().iter() {
-        write_calls(command, text);
+        write_calls(&core.config, command, text);
         for subcommand in &command.subcommands {
-            write_calls(subcommand, text);
+            write_calls(&core.config, subcommand, text);
         }
     }
 }
 
-fn write_calls(command: &Registered, text: &mut Text) {
+fn write_calls(config: &Config, command: &Registered, text: &mut Text) {
     let calls = &command.calls;
     let (count, micros) = (calls.count.get(), calls.micros.get());
     let (rejected, failed) = (calls.rejected.get(), calls.failed.get());
@@ -27,10 +27,20 @@ fn write_calls(command: &Registered, text: &mut Text) {
         return;
     }
     let mean = micros as f64 / count.max(1) as f64;
+    // A Redis 7.0 program may expect the line to end with `failed_calls`.
+    let slow = match &command.slow_calls {
+        slow if slow.count() == 0 || !config.engine.compatibility.is_eight() => String::new(),
+        slow => format!(
+            ",slowlog_count={},slowlog_time_ms_sum={:.2},slowlog_time_ms_max={:.2}",
+            slow.count(),
+            slow.sum_ms(),
+            slow.max_ms()
+        ),
+    };
     text.line(
         &format!("cmdstat_{}", command.full_name),
         format_args!(
-            "calls={count},usec={micros},usec_per_call={mean:.2},rejected_calls={rejected},failed_calls={failed}"
+            "calls={count},usec={micros},usec_per_call={mean:.2},rejected_calls={rejected},failed_calls={failed}{slow}"
         ),
     );
 }

@@ -4,7 +4,7 @@
 //! | module | sections |
 //! |---|---|
 //! | `node` | server, tls, clients, memory, cluster, scriptingengines |
-//! | `activity` | persistence, stats, cpu |
+//! | `activity` | persistence, stats, cpu, hotkeys |
 //! | `replication` | replication, raft |
 //! | `counters` | commandstats, errorstats, latencystats, keyspace |
 
@@ -65,6 +65,7 @@ const SECTIONS: &[Section] = &[
         replication::replication,
     ),
     section("cpu", "CPU", Shown::ByDefault, activity::cpu),
+    section("hotkeys", "Hotkeys", Shown::ByDefault, activity::hot_keys),
     section("modules", "Modules", Shown::ByDefault, |_, _, _| {}),
     section(
         "commandstats",

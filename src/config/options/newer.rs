@@ -6,14 +6,12 @@ use crate::kind::Origin;
 use crate::parsers;
 
 const ARRAYS: &str = "Arrays and vector sets are not supported.";
-const COMMAND_LOG: &str = "Only slow commands are logged, not large requests or replies.";
-const SLOW_LOG: &str = "A slow log entry keeps at most 32 arguments of 128 bytes.";
 const TUNING: &str = "It tunes internals of Redis or Valkey that Holdfast does not have.";
 const TESTING: &str = "It exists for the tests of Redis or Valkey.";
 const LUA: &str = "Scripts cannot use the deprecated Lua functions.";
 const TRANSPORTS: &str = "RDMA and Multipath TCP are not supported.";
 const FULL_SYNC: &str = "A full sync uses one connection.";
-const NO_SLOTS: &str = "There is no cluster bus, moves have `holdfast-move-*` options, and slots have only key counts.";
+const NO_SLOTS: &str = "There is no cluster bus, and moves have `holdfast-move-*` options.";
 
 pub(super) const OPTIONS: &[Definition] = &[
     words("tls-auth-clients-user", certificate_user, "off").only_default(
@@ -53,12 +51,6 @@ pub(super) const OPTIONS: &[Definition] = &[
     integer("array-sparse-kmax", 0, 256, "10").ignored(ARRAYS),
     integer("array-sparse-kmin", 0, 256, "5").ignored(ARRAYS),
     yes_no("vset-force-single-threaded-execution", "no").ignored(ARRAYS),
-    integer("slowlog-entry-max-argc", 2, INT_MAX, "32").only_default(SLOW_LOG),
-    integer("slowlog-entry-max-string-len", 1, LONG_MAX, "128").only_default(SLOW_LOG),
-    integer("commandlog-request-larger-than", -1, LONG_MAX, "1048576").only("-1", COMMAND_LOG),
-    integer("commandlog-reply-larger-than", -1, LONG_MAX, "1048576").only("-1", COMMAND_LOG),
-    integer("commandlog-large-request-max-len", 0, LONG_MAX, "128").ignored(COMMAND_LOG),
-    integer("commandlog-large-reply-max-len", 0, LONG_MAX, "128").ignored(COMMAND_LOG),
     integer("active-defrag-cycle-us", 0, 100_000, "500").ignored(TUNING),
     integer("lookahead", 1, INT_MAX, "16").ignored(TUNING),
     integer("prefetch-batch-max-size", 0, 128, "16").ignored(TUNING),
@@ -117,7 +109,6 @@ pub(super) const OPTIONS: &[Definition] = &[
     integer("cluster-ping-interval", 0, LONG_MAX, "0")
         .ignored(NO_SLOTS)
         .hidden(),
-    words("cluster-slot-stats-enabled", parsers::plain, "no").ignored(NO_SLOTS),
     integer("cluster-slot-migration-log-max-len", 0, LONG_MAX, "1000").ignored(NO_SLOTS),
     memory(
         "cluster-slot-migration-handoff-max-lag-bytes",

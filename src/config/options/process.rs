@@ -70,6 +70,48 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    integer("slowlog-entry-max-argc", 2, INT_MAX, "32").sets(
+        "Maximum number of arguments in an entry of SLOWLOG or COMMANDLOG.",
+        |config, value| {
+            config.command_log.entry.arguments_max = value.size();
+            Ok(())
+        },
+    ),
+    integer("slowlog-entry-max-string-len", 1, LONG_MAX, "128").sets(
+        "Maximum bytes of each argument in an entry of SLOWLOG or COMMANDLOG.",
+        |config, value| {
+            config.command_log.entry.argument_bytes_max = value.size();
+            Ok(())
+        },
+    ),
+    integer("commandlog-request-larger-than", -1, LONG_MAX, "1048576").sets(
+        "Commands of at least this many bytes enter the log of large requests; -1 disables it.",
+        |config, value| {
+            config.command_log.requests.threshold = value.number;
+            Ok(())
+        },
+    ),
+    integer("commandlog-large-request-max-len", 0, LONG_MAX, "128").sets(
+        "Maximum number of entries in the log of large requests.",
+        |config, value| {
+            config.command_log.requests.length_max = value.size();
+            Ok(())
+        },
+    ),
+    integer("commandlog-reply-larger-than", -1, LONG_MAX, "1048576").sets(
+        "Commands with a reply of at least this many bytes enter the log of large replies; -1 disables it.",
+        |config, value| {
+            config.command_log.replies.threshold = value.number;
+            Ok(())
+        },
+    ),
+    integer("commandlog-large-reply-max-len", 0, LONG_MAX, "128").sets(
+        "Maximum number of entries in the log of large replies.",
+        |config, value| {
+            config.command_log.replies.length_max = value.size();
+            Ok(())
+        },
+    ),
     integer("latency-monitor-threshold", 0, LONG_MAX, "0").sets(
         "LATENCY records events that take at least this many milliseconds; 0 disables it.",
         |config, value| {

@@ -4,9 +4,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, yes_no};
-use crate::EndpointType;
+use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 use crate::kind::Value;
+use crate::{EndpointType, Metrics, parsers};
 
 const NO_BUS: &str =
     "There is no cluster bus: Raft replicates, detects failures and elects the leader.";
@@ -19,6 +19,13 @@ pub(super) const OPTIONS: &[Definition] = &[
         "Turns cluster mode on, as SHARD INIT does: one shard serves both plain and cluster clients. The mode is stored with the data.",
         |config, value| {
             config.sharding.is_enabled = value.is_yes();
+            Ok(())
+        },
+    ),
+    words("cluster-slot-stats-enabled", parsers::plain, "no").sets(
+        "What CLUSTER SLOT-STATS measures besides key counts: `no`, `yes` for everything, or `cpu` and `net`. `mem` has no effect.",
+        |config, value| {
+            config.sharding.slot_metrics = slot_metrics(&value.text)?;
             Ok(())
         },
     ),
@@ -210,4 +217,22 @@ fn host_name(value: &Value) -> Result<String, String> {
         );
     }
     Ok(text)
+}
+
+fn slot_metrics(text: &[u8]) -> Result<Metrics, String> {
+    let mut metrics = Metrics::default();
+    for word in text.to_ascii_lowercase().split(|&byte| byte == b' ') {
+        match word {
+            b"yes" => (metrics.cpu, metrics.network) = (true, true),
+            b"cpu" => metrics.cpu = true,
+            b"net" => metrics.network = true,
+            b"no" | b"mem" | b"" => {}
+            _ => {
+                return Err(
+                    "argument(s) must be one of the following: no, yes, cpu, net, mem".to_owned(),
+                );
+            }
+        }
+    }
+    Ok(metrics)
 }

@@ -18,7 +18,7 @@ use holdfast_engine::value::ValueRef;
 use holdfast_engine::{Block, Caller, Keyspace, OnTimeout};
 use holdfast_resp::Reply;
 
-use super::{call, completion, dispatch, once};
+use super::{call, completion, costs, dispatch, once};
 use crate::client::forwarding::report::CallFlags;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered};
@@ -197,7 +197,13 @@ fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: 
     session.blocked = None;
     stop_waiting(&mut core.shard, session.id, &blocked);
     let error = executed.error.map(|error| error.to_string());
-    record_blocked_call(core, session, &blocked, error.as_deref());
+    record_blocked_call(
+        core,
+        session,
+        &blocked,
+        error.as_deref(),
+        executed.reply_bytes,
+    );
     session.apply_reply_mode(reply_start);
     completion::end_command(core, session, executed.required_seq);
     session.wake();
@@ -240,6 +246,7 @@ fn record_blocked_call(
     session: &mut Session,
     blocked: &Blocked,
     error: Option<&str>,
+    reply_bytes: usize,
 ) {
     let BlockedCall { original, nanos } = std::mem::take(&mut session.blocked_call);
     let sent = original.as_ref().unwrap_or(&blocked.command);
@@ -263,6 +270,7 @@ fn record_blocked_call(
         ..CallFlags::default()
     };
     call::count(core, session, command, &arguments, nanos, call_flags);
+    costs::charge(core, session, (command, &arguments), nanos, reply_bytes);
     if let Some(forwarded) = &session.passed {
         forwarded.note_run(command, nanos, call_flags, "");
     }
@@ -291,9 +299,10 @@ pub(crate) fn time_out(core: &mut Core, session: &mut Session) {
         return;
     }
     stop_waiting(&mut core.shard, session.id, &blocked);
-    record_blocked_call(core, session, &blocked, None);
     let reply_start = session.out.reply.len();
     blocked.on_timeout.write(&mut session.out.reply);
+    let reply_bytes = session.out.reply.len() - reply_start;
+    record_blocked_call(core, session, &blocked, None, reply_bytes);
     // A timeout asserts that the keys stayed empty, so it depends on every executed write.
     let required_seq = core.shard.keyspace().dirty.need_of_all();
     let required_seq = dispatch::refuse_if_stale(core, session, reply_start, required_seq);
@@ -334,9 +343,10 @@ fn unblock(
     };
     if let Some(blocked) = session.blocked.take() {
         stop_waiting(&mut core.shard, id, &blocked);
-        record_blocked_call(core, &mut session, &blocked, error);
         let reply_start = session.out.reply.len();
         write(&mut session.out.reply);
+        let reply_bytes = session.out.reply.len() - reply_start;
+        record_blocked_call(core, &mut session, &blocked, error, reply_bytes);
         session.apply_reply_mode(reply_start);
         completion::end_command(core, &mut session, required_seq);
         session.wake();

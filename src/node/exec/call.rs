@@ -4,7 +4,7 @@
 use holdfast_engine::command::{Flags, UnnamedKeys};
 use holdfast_engine::{Args, Caller, CommandError};
 
-use super::{blocking, once};
+use super::{blocking, costs, once};
 use crate::client::acl::DatabaseScope;
 use crate::client::forwarding::report::CallFlags;
 use crate::client::registry::{HandlerIndex, Registered, Run};
@@ -22,6 +22,8 @@ pub(crate) struct Executed {
     pub(crate) required_seq: u64,
     /// How long the attempt took.
     pub(crate) nanos: u64,
+    /// The size of its reply.
+    pub(crate) reply_bytes: usize,
     /// The error that it replied with.
     pub(crate) error: Option<CommandError>,
 }
@@ -80,6 +82,7 @@ pub(crate) fn execute(
     caller: Caller,
 ) -> Executed {
     let began = core.execution.command_began();
+    let reply_start = session.out.reply.len();
     let is_in_atomic_block = !caller.may_block;
     if is_in_atomic_block {
         core.execution.open_atomic_block();
@@ -111,6 +114,7 @@ pub(crate) fn execute(
             run_server_handler(core, session, index, command, arguments)
         }
     };
+    let reply_bytes = session.out.reply.len().saturating_sub(reply_start);
     if is_in_atomic_block && !core.shard.keyspace().notices.is_empty() {
         // These precede whatever the next command of the block publishes.
         push::publish_notifications(core);
@@ -127,6 +131,7 @@ pub(crate) fn execute(
     Executed {
         required_seq,
         nanos: u64::try_from(nanos).unwrap_or(u64::MAX),
+        reply_bytes,
         error,
     }
 }
@@ -186,6 +191,8 @@ pub(super) fn record(
     };
     let error = error.and_then(|error| core.process.stats_mut().count_error_of(error));
     count(core, session, command, arguments, executed.nanos, how);
+    let line = (command, arguments);
+    costs::charge(core, session, line, executed.nanos, executed.reply_bytes);
     if let Some(passed) = &session.passed {
         passed.note_run(command, executed.nanos, how, &error.unwrap_or_default());
     }
@@ -212,6 +219,8 @@ pub(crate) fn count(
     };
     let threshold_ms = core.config.latency_threshold_ms;
     core.process.latency_mut().note(event, micros, threshold_ms);
+    let of_session = &session.totals.calls_count;
+    of_session.set(of_session.get() + 1);
     calls.count.set(calls.count.get() + 1);
     calls.micros.set(calls.micros.get() + micros);
     if how.failed {

@@ -49,6 +49,20 @@ impl Host for Core {
         self.shard.watches_mut().fail(id);
     }
 
+    fn is_large(&self, request_bytes: usize, reply_bytes: usize) -> bool {
+        let stats = self.process.stats();
+        stats.large_requests.takes(request_bytes as u64)
+            || stats.large_replies.takes(reply_bytes as u64)
+    }
+
+    fn log_if_large(&mut self, session: &Session, command: &OwnedCommand, reply_bytes: usize) {
+        let arguments: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
+        if let Found::Command(found) = self.execution.registry().find(&arguments) {
+            let stats = self.process.stats_mut();
+            stats.record_sizes(found, &arguments, reply_bytes, session);
+        }
+    }
+
     fn count_report(
         &mut self,
         session: &Session,

@@ -232,7 +232,7 @@ fn record_leader_state(
 ) {
     upstream.has_caching_choice &= command.has(Flags::KEEPS_CACHING_CHOICE);
     match command.full_name {
-        "watch" => upstream.watch(),
+        "watch" => upstream.watch(session.database, &arguments[1..]),
         // Also for OFF, because the leader may refuse it.
         "client|tracking" => upstream.is_tracking = true,
         "client|caching" => upstream.has_caching_choice = true,

@@ -136,7 +136,7 @@ fn storage(shard: &Shard, status: &Status) -> Storage {
         log_written_bytes: status.wal.written_bytes,
         fsync_running_seconds: status.wal.sync_running.as_secs_f64(),
         snapshots_count: saves.saves_count,
-        snapshot_failures_count: saves.ended_count - saves.saves_count,
+        snapshot_failures_count: shard.snapshots().failures_count(),
         has_snapshot_failed: !saves.last_succeeded,
         is_snapshot_running: shard.snapshots().underway_for().is_some(),
         last_snapshot: saves.last_published.as_ref().map(|last| Snapshot {

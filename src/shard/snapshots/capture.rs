@@ -217,6 +217,14 @@ pub(crate) fn abort(shard: &mut Shard) {
     }
 }
 
+/// Like [`abort`], and also stops a writer that has been sent every key.
+pub(super) fn cancel(shard: &mut Shard) {
+    if let Some(capture) = &shard.snapshots.capture {
+        capture.progress.is_cancelled.store(true, Ordering::Relaxed);
+    }
+    abort(shard);
+}
+
 /// The bytes of captured keys that wait to be written.
 pub(crate) fn backlog_bytes(shard: &Shard) -> usize {
     let sent = shard.snapshots.capture.as_ref().map_or(0, |capture| {

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender};
 use std::time::{Duration, Instant};
 
@@ -30,6 +30,8 @@ use crate::storage::history::History;
 /// The file is synced at this interval, because a sync of the log waits behind pending writes to
 /// the same disk.
 const SYNC_INTERVAL_BYTES: u64 = 1 << 20;
+/// How often a writer that waits for the rate limit checks for BGSAVE CANCEL.
+const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// How often progress is logged.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -56,8 +58,16 @@ pub(crate) struct Progress {
     pub(crate) bytes_written: AtomicU64,
     /// The rate limit in bytes per second; 0 for none.
     pub(crate) rate_bytes_max: AtomicU64,
+    /// Set by BGSAVE CANCEL.
+    pub(crate) is_cancelled: AtomicBool,
     /// It gives way if the snapshot runs out of space.
     pub(crate) history: Option<History>,
+}
+
+impl Progress {
+    fn is_cancelled(&self) -> bool {
+        self.is_cancelled.load(Ordering::Relaxed)
+    }
 }
 
 /// The parameters of one snapshot.
@@ -139,7 +149,10 @@ fn is_disk_full(error: &io::Error) -> bool {
 /// See [`SaveError`]. The partial file is removed.
 pub(crate) fn run(job: &Job, messages: &Receiver<Message>) -> Result<Published, SaveError> {
     super::lower_priority();
-    let result = write_and_publish(job, messages);
+    let result = write_and_publish(job, messages).map_err(|error| match error {
+        SaveError::Io { .. } if job.progress.is_cancelled() => SaveError::GivenUp,
+        error => error,
+    });
     if result.is_err()
         && let Err(error) = files::remove_temporaries(&job.dir)
     {
@@ -208,6 +221,9 @@ pub(crate) fn write_and_publish(
         }
     })?;
     let verified_in = started.elapsed();
+    if job.progress.is_cancelled() {
+        return Err(SaveError::GivenUp);
+    }
 
     let generation = files::publish(&job.dir, position.position.index).map_err(failed("rename"))?;
     if !job.dump_file.is_empty() {
@@ -361,15 +377,22 @@ impl ThrottledFile {
     }
 
     /// Sleeps until the bytes written so far are within the rate limit.
-    fn throttle(&self) {
-        let rate = self.progress.rate_bytes_max.load(Ordering::Relaxed);
-        if rate == 0 {
-            return;
+    ///
+    /// # Errors
+    /// The snapshot has been cancelled.
+    fn throttle(&self) -> io::Result<()> {
+        while !self.progress.is_cancelled() {
+            let rate = self.progress.rate_bytes_max.load(Ordering::Relaxed);
+            if rate == 0 {
+                return Ok(());
+            }
+            let due = Duration::from_secs_f64(self.written as f64 / rate as f64);
+            match due.checked_sub(self.started.elapsed()) {
+                Some(early) => std::thread::sleep(early.min(CANCEL_CHECK_INTERVAL)),
+                None => return Ok(()),
+            }
         }
-        let due = Duration::from_secs_f64(self.written as f64 / rate as f64);
-        if let Some(early) = due.checked_sub(self.started.elapsed()) {
-            std::thread::sleep(early);
-        }
+        Err(io::Error::other("cancelled"))
     }
 }
 
@@ -387,7 +410,7 @@ impl Write for ThrottledFile {
             let _ = uncached::forget(&self.file, self.synced, self.written);
             self.synced = self.written;
         }
-        self.throttle();
+        self.throttle()?;
         Ok(count)
     }
 

@@ -150,7 +150,7 @@ impl Upstream {
         self.blocked_since = None;
         self.rewritten = None;
         self.session_changes_count = 0;
-        if std::mem::take(&mut self.watches) {
+        if self.take_watch() {
             // Nothing watches the keys any longer, so the transaction must not run.
             host.fail_watches(session.id);
         }

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::disconnect::read_commands;
 use super::request::Pending;
-use super::{Disconnect, Host, Link, Request, Upstream, send_to_client};
+use super::{Disconnect, Host, Link, Request, Upstream, send_to_client, sizes};
 use crate::client::forwarding::frame::{FrameKind, HEAD_BYTES, read_head};
 use crate::client::forwarding::mirror;
 use crate::client::session::{Closing, Session};
@@ -241,6 +241,12 @@ impl Upstream {
             return Ok(());
         }
         if let Some(answered) = self.pending.pop_front() {
+            if answered.command().is_some()
+                && let Some(request) = self.commands.get(answered.state_bytes..answered.bytes)
+                && host.is_large(request.len(), reply.len())
+            {
+                sizes::log(host, session, request, reply);
+            }
             self.commands.advance(answered.bytes);
             // Only a protocol error answers a command before it is complete.
             let is_rejected = self.sent < answered.bytes;

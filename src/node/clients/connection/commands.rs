@@ -59,6 +59,9 @@ impl Connection {
         stats.record_task_time(took);
         stats.activity.count_slice(slice.commands_count);
         commit::end_time_slice(core, session, slice.commands_count);
+        session
+            .totals
+            .note_slice(slice.consumed_bytes, slice.commands_count);
         self.consume(slice.consumed_bytes);
         // If the last command used up the slice, nothing is left, and a client that has hung up can
         // be closed.

@@ -130,6 +130,9 @@ pub(crate) fn on_give(core: &mut Core, slots: RangeInclusive<u16>) {
     let is_leaving = |key: &[u8]| slots.contains(&hash_slot(key));
     core.shard.watches_mut().fail_where(is_leaving);
     core.clients.tracking_mut().invalidate_where(is_leaving);
+    if let Some(stats) = &mut core.process.stats_mut().slots {
+        stats.reset(slots);
+    }
 }
 
 /// Redirects the blocked clients of slots that have left, and ends their shard subscriptions.
