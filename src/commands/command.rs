@@ -13,7 +13,7 @@ use holdfast_engine::pattern::matches;
 use holdfast_engine::{Args, CommandError};
 
 use super::{ServerHandler, write_help};
-use crate::client::acl::category;
+use crate::client::acl::categories;
 use crate::client::keys;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
@@ -184,7 +184,7 @@ impl<'a> Filter<'a> {
             return Ok(Self::Module);
         }
         if args.accept("ACLCAT") {
-            return Ok(Self::Category(category(args.next()?)));
+            return Ok(Self::Category(categories::named(args.next()?)));
         }
         if args.accept("PATTERN") {
             return Ok(Self::Pattern(args.next()?));

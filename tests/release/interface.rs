@@ -9,6 +9,17 @@ use crate::nodes::Nodes;
 
 const UNKNOWN_OPTION: &str = "no-such-option";
 
+const RELEASED_CATEGORIES: &str = "keyspace read write set sortedset list hash string bitmap \
+    hyperloglog geo stream pubsub admin fast slow blocking dangerous connection transaction scripting";
+
+/// The commands that format level 2 added, besides ONCE. Every later one needs level 3.
+const LEVEL_TWO_COMMANDS: &str = "cluster|cancelslotmigrations cluster|getslotmigrations \
+    cluster|migrateslots cluster|migration cluster|slot-stats config|set-local config|unset \
+    holdfast|history raft|upgrade sentinel|failover sentinel|flushconfig sentinel|monitor \
+    sentinel|pending-scripts sentinel|remove sentinel|reset sentinel|set shard shard|add \
+    shard|backup shard|cancel shard|claim shard|each shard|forget shard|help shard|import \
+    shard|init shard|mode shard|move shard|peer shard|rebalance shard|remove shard|status";
+
 #[test]
 fn every_command_and_subcommand_exists() {
     let mut nodes = Nodes::single();
@@ -35,9 +46,17 @@ fn acl_rules_name_newer_commands_only_after_the_upgrade() {
     assert!(newer.contains(&"once"), "{newer:?}");
     let mut rules: Vec<_> = newer.iter().map(|name| format!("+{name}")).collect();
     rules.extend(["(+@all -ONCE)", "+once|key", "(~k +get +once)"].map(String::from));
+    let categories = client.ask(&["ACL", "CAT"]);
+    let mut categories = words(&categories);
+    categories.retain(|name| !RELEASED_CATEGORIES.split(' ').any(|known| known == *name));
+    rules.extend(categories.iter().map(|name| format!("+@{name}")));
+    rules.extend(["db=1", "(resetdbs)"].map(String::from));
     for rule in &rules {
         let reply = client.ask(&["ACL", "SETUSER", "new", rule]).to_string();
         assert!(reply.contains("RAFT UPGRADE"), "{rule}: {reply}");
+        let is_level_two = rule.to_lowercase().contains("once")
+            || LEVEL_TWO_COMMANDS.split(' ').any(|name| *name == rule[1..]);
+        assert_eq!(reply.contains("level 3"), !is_level_two, "{rule}: {reply}");
     }
     assert_eq!(
         client.ask(&["ACL", "SETUSER", "old", "~once", "+get"]),
