@@ -2,8 +2,8 @@
 
 mod batches;
 mod blocked;
-mod compatibility;
 mod client_filters;
+mod compatibility;
 mod database_permissions;
 mod diagnostics;
 mod ends;

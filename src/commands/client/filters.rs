@@ -12,6 +12,7 @@ const TYPES: &[Argument] = &[
     Argument::word("normal", "NORMAL"),
     Argument::word("master", "MASTER"),
     Argument::word("primary", "PRIMARY"),
+    Argument::word("slave", "SLAVE"),
     Argument::word("replica", "REPLICA"),
     Argument::word("pubsub", "PUBSUB"),
 ];
