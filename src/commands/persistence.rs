@@ -102,8 +102,10 @@ fn bgsave(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     if args.accept("CANCEL") {
         args.finish()?;
         let answer = match cancel::cancel(&mut core.shard)? {
-            Cancelled::Current => "Background saving cancelled",
-            Cancelled::Scheduled => "Scheduled background saving cancelled",
+            Cancelled::Started => "Background saving cancelled",
+            // Outside a transaction, BGSAVE has answered that it started.
+            Cancelled::Requested if session.may_block => "Background saving cancelled",
+            Cancelled::Requested | Cancelled::Scheduled => "Scheduled background saving cancelled",
         };
         session.out.reply.simple(answer);
         return Ok(());

@@ -31,7 +31,7 @@ fn a_cancelled_snapshot_is_neither_a_success_nor_a_failure() {
             ("BGSAVE CANCEL", "QUEUED"),
             (
                 "EXEC",
-                "[Background saving scheduled Background saving cancelled]",
+                "[Background saving scheduled Scheduled background saving cancelled]",
             ),
             ("BGSAVE", "Background saving started"),
         ],

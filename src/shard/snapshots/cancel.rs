@@ -23,7 +23,11 @@ pub(super) struct Cancellation {
 /// What was cancelled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cancelled {
-    Current,
+    /// A snapshot in progress.
+    Started,
+    /// One that waited for a batch boundary.
+    Requested,
+    /// One that waited for another snapshot.
     Scheduled,
 }
 
@@ -60,9 +64,9 @@ pub(crate) fn cancel(shard: &mut Shard) -> Result<Cancelled, AdminError> {
     info!("BGSAVE CANCEL: the snapshot is cancelled");
     if std::mem::take(&mut snapshots.is_requested) {
         snapshots.facts.since = None;
-    } else {
-        snapshots.cancellation.is_pending = true;
-        capture::cancel(shard);
+        return Ok(Cancelled::Requested);
     }
-    Ok(Cancelled::Current)
+    snapshots.cancellation.is_pending = true;
+    capture::cancel(shard);
+    Ok(Cancelled::Started)
 }
