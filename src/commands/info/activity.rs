@@ -8,6 +8,7 @@ use super::sections::Text;
 use crate::client::pubsub::ChannelKind;
 use crate::client::session::Session;
 use crate::client::stats::Activity;
+use crate::client::stats::command_log::SlowCalls;
 use crate::node::core::Core;
 use crate::node::transfers::jobs::Jobs;
 use crate::platform::process_info;
@@ -315,7 +316,7 @@ pub(super) fn stats(core: &Core, session: &Session, text: &mut Text) {
     text.line("acl_access_denied_key", denied.key);
     text.line("acl_access_denied_channel", denied.channel);
     text.line("acl_access_denied_db", denied.database);
-    slow_calls(stats, text);
+    slow_calls(&stats.slow_calls, text);
     text.line("longest_turn_usec", stats.longest_turn_micros);
 }
 
@@ -357,8 +358,7 @@ fn connections(activity: &Activity, text: &mut Text) {
     text.line("avg_pipeline_length", format_args!("{mean:.2}"));
 }
 
-fn slow_calls(stats: &Stats, text: &mut Text) {
-    let slow = &stats.slow_calls;
+fn slow_calls(slow: &SlowCalls, text: &mut Text) {
     text.line("slowlog_commands_count", slow.count());
     text.line(
         "slowlog_commands_time_ms_max",
