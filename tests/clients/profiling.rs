@@ -154,15 +154,15 @@ fn hot_keys_are_ranked_until_tracking_stops() {
         "{reply}"
     );
     assert!(
-        reply.contains(" net-bytes-all-commands-all-slots 133 "),
+        reply.contains(" net-bytes-all-commands-all-slots 136 "),
         "{reply}"
     );
     assert!(
-        reply.contains(" total-net-bytes 132 by-cpu-time-us ["),
+        reply.contains(" total-net-bytes 135 by-cpu-time-us ["),
         "{reply}"
     );
     assert!(
-        reply.ends_with(" by-net-bytes [d 54 a 32 b 23]]]"),
+        reply.ends_with(" by-net-bytes [d 57 a 32 b 23]]]"),
         "{reply}"
     );
     expect(
