@@ -3,6 +3,7 @@
 
 use holdfast_engine::CommandError;
 use holdfast_engine::command::{Flags, KeyAccess, KeySpec};
+use holdfast_engine::commands::generic::slots;
 
 use crate::client::registry::{Found, Registered, Registry};
 
@@ -41,6 +42,15 @@ pub(crate) fn find<'a>(
 /// The position of each key in a command line, with its access. The line need not be well-formed.
 pub(crate) fn accesses(command: &Registered, arguments: &[&[u8]]) -> Vec<(usize, KeyAccess)> {
     command.spec.key_accesses(arguments)
+}
+
+/// The slot of a command line that works on a whole slot instead of on named keys.
+pub(crate) fn whole_slot(command: &Registered, arguments: &[&[u8]]) -> Option<u16> {
+    match (command.full_name, arguments) {
+        ("clusterscan", [_, cursor, ..]) => slots::cursor_slot(cursor),
+        ("cluster|flushslot", [_, _, slot, ..]) => slots::parse_slot(slot),
+        _ => None,
+    }
 }
 
 /// The flags that COMMAND GETKEYSANDFLAGS prints for an access.

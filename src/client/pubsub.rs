@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use holdfast_engine::notify::{Notice, NotifyClasses};
+use holdfast_engine::notify::{self, Notice, NotifyClasses};
 use holdfast_engine::pattern;
 use holdfast_resp::{Protocol, Reply};
 use indexmap::IndexMap;
@@ -261,19 +261,12 @@ impl PubSub {
     }
 }
 
-/// The channels and payloads of a keyspace notification: `__keyspace@…` and `__keyevent@…`.
+/// The channels and payloads of one keyspace notification: `__keyspace@…` and `__keyevent@…`.
 pub fn notification(notice: &Notice, classes: NotifyClasses) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut messages = Vec::new();
-    let database = notice.database.0;
-    if classes.has(NotifyClasses::KEYSPACE) {
-        let mut channel = format!("__keyspace@{database}__:").into_bytes();
-        channel.extend_from_slice(&notice.key);
-        messages.push((channel, notice.event.as_bytes().to_vec()));
-    }
-    if classes.has(NotifyClasses::KEYEVENT) {
-        let channel = format!("__keyevent@{database}__:{}", notice.event).into_bytes();
-        messages.push((channel, notice.key.to_vec()));
-    }
+    notify::publish(std::slice::from_ref(notice), classes, |channel, payload| {
+        messages.push((channel.to_vec(), payload.to_vec()));
+    });
     messages
 }
 

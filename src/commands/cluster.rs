@@ -1,4 +1,4 @@
-//! CLUSTER and ASKING. With cluster mode off, they reply as Redis does then.
+//! CLUSTER, CLUSTERSCAN and ASKING. With cluster mode off, they reply as Redis does then.
 //!
 //! - here: the table, FAILOVER, and the subcommands that do not apply
 //! - `topology`: INFO, SLOTS, SHARDS, NODES and the ids
@@ -12,7 +12,9 @@ mod topology;
 use std::borrow::Cow;
 
 use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
+use holdfast_engine::command::{
+    Argument, ArgumentKind, Categories, Command, Flags, Group, KeySpec,
+};
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::slots::SlotMap;
 use holdfast_engine::{Args, CommandError};
@@ -25,7 +27,7 @@ use crate::shard::leadership::{self, TransferRequest};
 use crate::shard::replication::Phase;
 
 /// The commands of this module.
-pub(super) const COMMANDS: &[Command<ServerHandler>] = &[ASKING, CLUSTER];
+pub(super) const COMMANDS: &[Command<ServerHandler>] = &[ASKING, CLUSTER, CLUSTERSCAN];
 
 const RANDOM: &[&str] = &["nondeterministic_output"];
 /// The flags of subcommands that change the cluster.
@@ -74,6 +76,7 @@ const CLUSTER: Command<ServerHandler> =
             refused("delslots", AtLeast(3), CHANGE, "3.0.0", SLOTS_LIST),
             refused("delslotsrange", AtLeast(4), CHANGE, "7.0.0", SLOT_RANGES),
             FAILOVER,
+            FLUSHSLOT,
             refused("flushslots", Exactly(2), CHANGE, "3.0.0", &[]),
             refused("forget", Exactly(3), CHANGE, "3.0.0", NODE),
             GETKEYSINSLOT,
@@ -180,6 +183,58 @@ const SLOT_STATS: Command<ServerHandler> = command("slot-stats", AtLeast(4), key
         "Returns the key count and the load of each of several slots.",
         STATS_FILTER,
     );
+
+const CLUSTERSCAN: Command<ServerHandler> =
+    Command::<ServerHandler>::new("clusterscan", Group::Cluster, keys::scan)
+        .arity(AtLeast(2))
+        .flags(Flags::READONLY.with(Flags::REPEATABLE))
+        .categories(Categories::KEYSPACE)
+        .keys(&[KeySpec::PEEK.not_key()])
+        .tips(&[
+            "nondeterministic_output",
+            "request_policy:special",
+            "response_policy:special",
+        ])
+        .doc(
+            "9.1.0",
+            "O(N) in the count",
+            "Iterates over the keys of all shards. The cursor is routed like a key.",
+            &[
+                Argument::string("cursor"),
+                Argument::new("match-pattern", ArgumentKind::Pattern)
+                    .token("MATCH")
+                    .optional(),
+                Argument::integer("count").token("COUNT").optional(),
+                Argument::string("type").token("TYPE").optional(),
+                Argument::integer("slot").token("SLOT").optional(),
+            ],
+        );
+
+const FLUSHSLOT: Command<ServerHandler> =
+    Command::<ServerHandler>::new("flushslot", Group::Cluster, keys::flush)
+        .arity(AtLeast(3))
+        .flags(
+            Flags::WRITE
+                .with(Flags::ADMIN)
+                .with(Flags::NO_ASYNC_LOADING),
+        )
+        .categories(Categories::KEYSPACE)
+        .doc(
+            "9.0.0",
+            "O(N) in the keys of the slot",
+            "Deletes all keys in a slot.",
+            &[
+                Argument::integer("slot"),
+                Argument::one_of(
+                    "flush-type",
+                    &[
+                        Argument::word("async", "ASYNC"),
+                        Argument::word("sync", "SYNC"),
+                    ],
+                )
+                .optional(),
+            ],
+        );
 
 const KEYSLOT: Command<ServerHandler> = command("keyslot", Exactly(3), keys::key_slot)
     .flags(Flags::STALE)
@@ -401,6 +456,8 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
         "    Returns the number of keys in a slot.",
         "GETKEYSINSLOT <slot> <count>",
         "    Returns keys in a slot.",
+        "FLUSHSLOT <slot> [ASYNC|SYNC]",
+        "    Deletes all keys in a slot.",
         "SLOT-STATS (SLOTSRANGE <start> <end> | ORDERBY <metric> [LIMIT <count>] [ASC|DESC])",
         "    Returns the key count and the load of each of several slots.",
         "MIGRATION (IMPORT <start> <end> ... | (CANCEL|STATUS) (ID <task-id> | ALL))",

@@ -21,7 +21,7 @@ mod tls;
 use super::Config;
 use super::kind::{Kind, Origin, Reader, Value};
 pub use http::HttpOptions;
-pub use replicated::PRIMARY_LOGIN;
+pub use replicated::{PRIMARY_LOGIN, level_of_value};
 
 /// The options by topic, in the order of `--help` and the configuration reference.
 pub const SECTIONS: &[(&str, &[Definition])] = &[

@@ -140,7 +140,7 @@ pub(super) fn parse_output_limits(text: &[u8]) -> OutputLimits {
 pub(super) fn notify(_: &[u8], words: &[&[u8]], _: Origin) -> Result<Vec<u8>, String> {
     let letters = String::from_utf8_lossy(&words.concat()).into_owned();
     let classes = NotifyClasses::parse(&letters)
-        .ok_or_else(|| "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.".to_owned())?;
+        .ok_or_else(|| "Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'.".to_owned())?;
     Ok(classes.letters().into_bytes())
 }
 

@@ -365,10 +365,44 @@ impl<'a> WriteContext<'a> {
             .notice(self.database, NotifyClasses::NEW, "new", key.bytes);
     }
 
-    /// Stores a string. The canonical text of an integer is stored as an integer.
+    /// Stores the result of a command in place of any old value and TTL, and emits `overwritten`
+    /// and `type_changed`.
+    pub(crate) fn overwrite(&mut self, key: Key<'_>, value: Value) {
+        let old_type = self.type_before_overwrite(key);
+        self.put(key, value, Expiry::Never);
+        self.notify_overwritten(key, old_type);
+    }
+
+    /// The type of the value that is about to be replaced, for [`Self::notify_overwritten`]. `None`
+    /// if there is no value, or if neither notification class is enabled.
+    #[inline]
+    pub(crate) fn type_before_overwrite(&self, key: Key<'_>) -> Option<&'static str> {
+        let classes = NotifyClasses::OVERWRITTEN.with(NotifyClasses::TYPE_CHANGED);
+        if !self.keyspace.notify.has_any(classes) {
+            return None;
+        }
+        let entry = self.keyspace.stored(self.database, key)?;
+        (!entry.is_expired(self.now_ms())).then(|| entry.value().type_name())
+    }
+
+    /// Emits `overwritten` if the key had a value, and `type_changed` if the new type differs.
+    #[inline]
+    pub(crate) fn notify_overwritten(&mut self, key: Key<'_>, old_type: Option<&'static str>) {
+        let Some(old_type) = old_type else { return };
+        self.notify(key, NotifyClasses::OVERWRITTEN, "overwritten");
+        let new = self.keyspace.stored(self.database, key);
+        if new.is_some_and(|entry| entry.value().type_name() != old_type) {
+            self.notify(key, NotifyClasses::TYPE_CHANGED, "type_changed");
+        }
+    }
+
+    /// Stores a string, with the events of an overwrite. The canonical text of an integer is
+    /// stored as an integer.
     pub fn put_string(&mut self, key: Key<'_>, bytes: &[u8], expiry: Expiry) {
         let string = StringRef::from_bytes(bytes);
+        let old_type = self.type_before_overwrite(key);
         self.put_contents(key, Contents::String(string), expiry);
+        self.notify_overwritten(key, old_type);
     }
 
     /// Changes the bytes of a string in place; an absent one starts empty.
@@ -467,6 +501,28 @@ impl<'a> WriteContext<'a> {
     pub fn changed(&mut self, key: Key<'_>, class: NotifyClasses, event: &'static str) {
         self.keyspace.mark_changed(self.database, key);
         self.keyspace.notice(self.database, class, event, key.bytes);
+    }
+
+    /// Like [`Self::changed`], for an event that concerns some fields of a hash.
+    pub(crate) fn changed_fields(
+        &mut self,
+        key: Key<'_>,
+        event: &'static str,
+        fields: impl IntoIterator<Item: AsRef<[u8]>>,
+    ) {
+        self.keyspace.mark_changed(self.database, key);
+        self.notify_fields(key, event, fields);
+    }
+
+    /// Like [`Self::notify`], for an event that concerns some fields of a hash.
+    pub(crate) fn notify_fields(
+        &mut self,
+        key: Key<'_>,
+        event: &'static str,
+        fields: impl IntoIterator<Item: AsRef<[u8]>>,
+    ) {
+        self.keyspace
+            .notice_fields(self.database, event, key.bytes, fields);
     }
 
     /// Like [`Self::changed`], without a notification.

@@ -3,6 +3,7 @@
 
 mod admin;
 mod cluster;
+mod data;
 mod eight;
 mod json;
 mod moves;
@@ -13,6 +14,7 @@ use thiserror::Error;
 
 pub use admin::AdminError;
 pub use cluster::ClusterError;
+pub use data::DataError;
 pub use json::JsonError;
 pub use moves::MoveError;
 pub use streams::StreamError;
@@ -95,6 +97,9 @@ pub enum CommandError {
     LcsLengthAndIndexes,
     #[error("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")]
     LcsTooLarge,
+
+    #[error(transparent)]
+    Data(#[from] DataError),
 
     // Keys.
     #[error("ERR source and destination objects are the same")]

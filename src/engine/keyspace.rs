@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `entry`, `database`, `counts` | one key, one database, and key counts per hash slot |
 //! | `dirty`, `observed` | uncommitted changes, and the reads that depend on them |
-//! | `interest`, `changed` | changed keys, for WATCH, blocked commands and client tracking |
+//! | `interest`, `changed`, `notices` | changed keys, for WATCH, blocked commands, client tracking and subscribers |
 //! | `access`, `evict`, `expiry` | LRU and LFU clocks, eviction and expiry |
 //! | `capture`, `replacement` | taking a snapshot, and installing one |
 //! | `discarded` | removed data that another thread frees |
@@ -27,6 +27,7 @@ mod entry;
 mod evict;
 mod expiry;
 mod interest;
+mod notices;
 mod observed;
 mod replacement;
 mod series_index;
@@ -627,7 +628,7 @@ impl Keyspace {
     /// Marks a key as changed: readers wait for this batch, watchers and waiters learn of it.
     /// What the log says happened is committed already: nobody waits for that.
     pub(crate) fn mark_changed(&mut self, index: DatabaseIndex, key: Key<'_>) {
-        self.changes_count += 1;
+        self.count_change(index, key);
         if self.mode == Mode::Execute {
             self.dirty.mark(index, key.place.hash);
             let touch =
@@ -639,7 +640,7 @@ impl Keyspace {
 
     /// Marks a key as changed in something that watchers and waiters do not look at.
     pub(crate) fn mark_changed_beside(&mut self, index: DatabaseIndex, key: Key<'_>) {
-        self.changes_count += 1;
+        self.count_change(index, key);
         if self.mode == Mode::Execute {
             self.dirty.mark(index, key.place.hash);
         }
@@ -686,31 +687,6 @@ impl Keyspace {
     pub(crate) fn note_flush(&mut self) {
         if self.mode == Mode::Execute {
             self.changed.note_all();
-        }
-    }
-
-    /// Notes an event for subscribers, where anybody can have asked for it.
-    pub(crate) fn notice(
-        &mut self,
-        index: DatabaseIndex,
-        class: NotifyClasses,
-        event: &'static str,
-        key: &[u8],
-    ) {
-        if self.notify.has(class) {
-            // What the command has looked for in vain came first.
-            let missing = self.observed.take_missing();
-            let missing = missing.into_iter().map(|met| Notice {
-                database: met.database,
-                event: "keymiss",
-                key: met.key,
-            });
-            self.notices.extend(missing);
-            self.notices.push(Notice {
-                database: index,
-                event,
-                key: key.into(),
-            });
         }
     }
 

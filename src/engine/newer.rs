@@ -5,15 +5,11 @@
 //!
 //! | file | forms |
 //! |---|---|
-//! | `strings` | SET and DELEX with conditions, MSETEX, the new operators of BITOP |
-//! | `collections` | options after FIELDS, AGGREGATE COUNT |
 //! | `streams` | logged forms of XADD, XTRIM and XSETID; IDMP and XNACK below format level 3 |
 //! | `keys` | flushed slots, payloads, and the commands of types that the engine lacks |
 
-mod collections;
 mod keys;
 mod streams;
-mod strings;
 
 pub use keys::{omitted_module, omitted_stream_state};
 pub use streams::{claim_by_nobody, reduce_stream};
@@ -56,14 +52,6 @@ pub fn translate(
     name.copy_from_slice(words[0]);
     name.make_ascii_lowercase();
     let translator = match &*name {
-        b"set" => strings::set,
-        b"delex" => strings::delex,
-        b"delifeq" => strings::delifeq,
-        b"msetex" => strings::msetex,
-        b"bitop" => strings::bitop,
-        b"hsetex" => collections::hsetex,
-        b"hexpire" | b"hpexpire" | b"hexpireat" | b"hpexpireat" => collections::hexpire,
-        b"zunionstore" | b"zinterstore" => collections::aggregate_count,
         b"xadd" | b"xtrim" => streams::add_or_trim,
         b"xdelex" => streams::xdelex,
         b"xsetid" => streams::xsetid,

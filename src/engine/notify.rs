@@ -1,11 +1,15 @@
 //! Keyspace notifications: what happened to which key, noted by handlers as they change things.
 //! Classes and letters are those of Redis's `notify-keyspace-events`.
 
+mod messages;
+
+pub use messages::publish;
+
 use crate::keyspace::DatabaseIndex;
 
 /// A set of notification classes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct NotifyClasses(u16);
+pub struct NotifyClasses(u32);
 
 impl NotifyClasses {
     /// Nothing.
@@ -38,7 +42,23 @@ impl NotifyClasses {
     pub const MODULE: Self = Self(1 << 12);
     /// `n`: new keys. Not part of `A`.
     pub const NEW: Self = Self(1 << 13);
-    /// `A`: every class but `m` and `n`.
+    /// `o`: a whole value was replaced. Not part of `A`.
+    pub const OVERWRITTEN: Self = Self(1 << 14);
+    /// `c`: a value was replaced by one of another type. Not part of `A`.
+    pub const TYPE_CHANGED: Self = Self(1 << 15);
+    /// `a`: arrays. It is accepted, but there is no such type.
+    const ARRAY: Self = Self(1 << 16);
+    /// `S`: published to `__subkeyspace@<db>__:<key>`.
+    pub const SUBKEYSPACE: Self = Self(1 << 17);
+    /// `T`: published to `__subkeyevent@<db>__:<event>`.
+    pub const SUBKEYEVENT: Self = Self(1 << 18);
+    /// `I`: published to `__subkeyspaceitem@<db>__:<key>\n<subkey>`.
+    pub const SUBKEYSPACE_ITEM: Self = Self(1 << 19);
+    /// `V`: published to `__subkeyspaceevent@<db>__:<event>|<key>`.
+    pub const SUBKEYSPACE_EVENT: Self = Self(1 << 20);
+    /// The four kinds of channel that name hash fields.
+    pub(crate) const SUBKEYS: Self = Self(0b1111 << 17);
+    /// `A`: the classes of the data types, with `g`, `x` and `e`.
     pub const ALL: Self = Self(0b1_0111_1111_1100);
 
     const LETTERS: &[(char, Self)] = &[
@@ -52,12 +72,19 @@ impl NotifyClasses {
         ('e', Self::EVICTED),
         ('t', Self::STREAM),
         ('d', Self::MODULE),
+        ('a', Self::ARRAY),
     ];
     const LETTERS_BESIDE_ALL: &[(char, Self)] = &[
+        ('n', Self::NEW),
+        ('o', Self::OVERWRITTEN),
+        ('c', Self::TYPE_CHANGED),
         ('K', Self::KEYSPACE),
         ('E', Self::KEYEVENT),
         ('m', Self::KEY_MISS),
-        ('n', Self::NEW),
+        ('S', Self::SUBKEYSPACE),
+        ('T', Self::SUBKEYEVENT),
+        ('I', Self::SUBKEYSPACE_ITEM),
+        ('V', Self::SUBKEYSPACE_EVENT),
     ];
 
     /// Both sets together.
@@ -68,6 +95,11 @@ impl NotifyClasses {
     /// Whether every class of `other` is in it.
     pub const fn has(self, other: Self) -> bool {
         self.0 & other.0 == other.0
+    }
+
+    /// Whether any class of `other` is in it.
+    pub(crate) const fn has_any(self, other: Self) -> bool {
+        self.0 & other.0 != 0
     }
 
     /// Reads the letters of `notify-keyspace-events`; `None` for an unknown letter.
@@ -84,7 +116,8 @@ impl NotifyClasses {
         })
     }
 
-    /// The letters, in the order in which Redis prints them.
+    /// The letters, in the order in which Redis prints them. Redis omits `n`, `o` and `c` after
+    /// `A`; here they stay, because the text is what is replicated and rewritten.
     pub fn letters(self) -> String {
         let mut letters = String::new();
         if self.has(Self::ALL) {
@@ -102,6 +135,10 @@ impl NotifyClasses {
         letters
     }
 }
+
+/// The [`Notice::event`] of a subkey: its `key` is a hash field that the last event concerned. Such
+/// notices exist only while a subkey class is enabled.
+pub(crate) const SUBKEY: &str = "";
 
 /// One thing that happened to one key.
 #[derive(Clone, Debug, PartialEq, Eq)]

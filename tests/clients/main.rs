@@ -4,6 +4,7 @@ mod batches;
 mod blocked;
 mod client_filters;
 mod compatibility;
+mod conditional;
 mod database_permissions;
 mod diagnostics;
 mod ends;

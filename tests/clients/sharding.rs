@@ -11,6 +11,7 @@ const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot"
 const VIOLATIONS: &[(&str, &str)] = &[
     ("MGET a b", CROSS_SLOT),
     ("ZUNIONSTORE a 1 b", CROSS_SLOT),
+    ("MSETEX 2 a 1 b 1 XX", CROSS_SLOT),
     ("XREAD STREAMS a b 0 0", CROSS_SLOT),
     ("WATCH a b", CROSS_SLOT),
     ("SORT a STORE b", CROSS_SLOT),
@@ -327,5 +328,47 @@ fn a_host_name_that_the_first_release_accepted_still_starts_a_node() {
             "CONFIG GET cluster-announce-ip",
             "[cluster-announce-ip redis_1]",
         )],
+    );
+}
+
+#[test]
+fn clusterscan_and_flushslot_reply_as_in_valkey() {
+    let disabled = "ERR This instance has cluster support disabled";
+    let plain = Node::start();
+    let lines = [
+        ("CLUSTERSCAN 0", disabled),
+        ("CLUSTER FLUSHSLOT 0", disabled),
+    ];
+    expect(&mut plain.client(), &lines);
+    let node = open_node();
+    expect(
+        &mut node.client(),
+        &[
+            ("SET a 1", "OK"),
+            ("RPUSH b 1", "1"),
+            ("CLUSTERSCAN 0", "[0-{06S}-0 []]"),
+            ("CLUSTERSCAN 0-{06S}-0", "[0 [b a]]"),
+            ("CLUSTERSCAN 0-{06S}-0 TYPE list", "[0 [b]]"),
+            ("CLUSTERSCAN 0 SLOT 5", "[0-{460}-0 []]"),
+            ("CLUSTERSCAN 0-{b}-0 SLOT 3300", "[0 [b]]"),
+            ("CLUSTERSCAN 0-{b}-0 MATCH {a}*", "[0-{a}-0 []]"),
+            ("CLUSTERSCAN 0 SLOT 15495 MATCH {b}*", "[0 []]"),
+            ("CLUSTERSCAN 1", "ERR Invalid cursor"),
+            ("CLUSTERSCAN 0 TYPE x", "ERR unknown type name 'x'"),
+            (
+                "CLUSTERSCAN 0-{a}-0 SLOT 5",
+                "ERR Cursor slot mismatch with SLOT argument",
+            ),
+            (
+                "CLUSTER FLUSHSLOT 16384",
+                "ERR Invalid or out of range slot",
+            ),
+            ("CLUSTER FLUSHSLOT 15495 LATER", "ERR syntax error"),
+            ("COPY a a DB 1", "1"),
+            ("CLUSTER FLUSHSLOT 15495 ASYNC", "OK"),
+            ("KEYS *", "[b]"),
+            ("SELECT 1", "OK"),
+            ("DBSIZE", "0"),
+        ],
     );
 }

@@ -1,10 +1,11 @@
-//! The CLUSTER subcommands about the keys in each slot. They look at database 0.
+//! The commands about the keys in each slot. Those that count or list them look at database 0.
 
+use holdfast_engine::commands::generic::slots;
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::slots::LAST_SLOT;
-use holdfast_engine::{Args, CommandError, Keyspace};
+use holdfast_engine::{Args, Caller, CommandError, Handler, Keyspace};
 
 use super::slot_map;
 use crate::client::session::Session;
@@ -55,6 +56,42 @@ pub(super) fn list(
         session.out.reply.bulk(entry.key());
     }
     Ok(())
+}
+
+pub(super) fn scan(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    run_in_engine(core, session, args, slots::CLUSTERSCAN)
+}
+
+pub(super) fn flush(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    run_in_engine(core, session, args, slots::FLUSHSLOT)
+}
+
+/// Runs an engine handler if cluster mode is on.
+fn run_in_engine(
+    core: &mut Core,
+    session: &mut Session,
+    args: &Args<'_>,
+    handler: Handler,
+) -> Result<(), CommandError> {
+    slot_map(core)?;
+    let outcome = core.shard.engine().execute(
+        handler,
+        args.all(),
+        args.all().len() - args.remaining(),
+        session.database,
+        Caller::default(),
+        &mut session.out.reply,
+    );
+    session.need = session.need.max(outcome.need);
+    outcome.error.map_or(Ok(()), Err)
 }
 
 /// A metric of SLOT-STATS: its name, and its value for a slot.

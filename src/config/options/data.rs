@@ -218,9 +218,11 @@ const POLICIES: &[&str] = &[
     "volatile-lfu",
     "volatile-random",
     "volatile-ttl",
+    "volatile-lrm",
     "allkeys-lru",
     "allkeys-lfu",
     "allkeys-random",
+    "allkeys-lrm",
     "noeviction",
 ];
 
@@ -230,9 +232,11 @@ const fn policy(index: i64) -> EvictionPolicy {
         1 => EvictionPolicy::VolatileLfu,
         2 => EvictionPolicy::VolatileRandom,
         3 => EvictionPolicy::VolatileTtl,
-        4 => EvictionPolicy::AllKeysLru,
-        5 => EvictionPolicy::AllKeysLfu,
-        6 => EvictionPolicy::AllKeysRandom,
+        4 => EvictionPolicy::VolatileLrm,
+        5 => EvictionPolicy::AllKeysLru,
+        6 => EvictionPolicy::AllKeysLfu,
+        7 => EvictionPolicy::AllKeysRandom,
+        8 => EvictionPolicy::AllKeysLrm,
         _ => EvictionPolicy::NoEviction,
     }
 }

@@ -3,6 +3,8 @@
 //! Their values are written to the Raft log and to snapshots, so none may be a path or an address. The only
 //! secret is the login for a primary, which is replicated only between REPLICAOF and REPLICAOF NO ONE.
 
+use holdfast_engine::level::FormatLevel;
+
 /// The login for a primary. A node neither logs nor announces these values.
 pub const PRIMARY_LOGIN: [&str; 2] = ["masteruser", "masterauth"];
 
@@ -49,6 +51,21 @@ pub(super) const NAMES: &[&str] = &[
     "zset-max-listpack-entries",
     "zset-max-listpack-value",
 ];
+
+/// The format level at which every node understands this canonical value of a replicated option.
+#[must_use]
+pub fn level_of_value(name: &[u8], value: &[u8]) -> FormatLevel {
+    let is_new = match name {
+        b"maxmemory-policy" => value.ends_with(b"-lrm"),
+        b"notify-keyspace-events" => value.iter().any(|letter| b"aocSTIV".contains(letter)),
+        _ => false,
+    };
+    if is_new {
+        FormatLevel::THREE
+    } else {
+        FormatLevel::TWO
+    }
+}
 
 #[cfg(test)]
 mod tests {

@@ -2,13 +2,14 @@
 //!
 //! - `keys` being there, removing, touching · `moving` RENAME, COPY, MOVE
 //! - `listing` KEYS, SCAN, RANDOMKEY · `object` OBJECT · `dump` DUMP, RESTORE
-//! - `sort`, `sort_options`, `sort_patterns` SORT
+//! - `sort`, `sort_options`, `sort_patterns` SORT · `slots` CLUSTERSCAN, CLUSTER FLUSHSLOT
 
 mod dump;
 mod keys;
 mod listing;
 mod moving;
 mod object;
+pub mod slots;
 mod sort;
 mod sort_options;
 mod sort_patterns;

@@ -2,7 +2,7 @@
 //!
 //! - `add` GEOADD · `read` distances and places of members · `units` what distances are given in
 //! - `search` the commands that search, in their old and new forms · `search_options` what they
-//!   take · `found` what they find, of which `nearest` are the first · `store` what they keep
+//!   take · `found` what they find, of which `nearest` are the first
 
 mod add;
 mod found;
@@ -10,7 +10,6 @@ mod nearest;
 mod read;
 mod search;
 mod search_options;
-mod store;
 mod units;
 
 use holdfast_resp::Reply;

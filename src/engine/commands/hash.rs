@@ -2,6 +2,7 @@
 
 mod expiring_fields;
 mod expiry;
+mod field_list;
 mod random;
 mod read;
 mod write;

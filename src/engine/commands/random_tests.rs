@@ -51,17 +51,22 @@ impl Random {
 
     fn words(&mut self, template: &str, harness: &mut Harness) -> Vec<Vec<u8>> {
         let now_ms = harness.keyspace.now_ms();
-        let words = template.split(' ');
-        words
-            .map(|word| match word {
+        let mut words: Vec<Vec<u8>> = Vec::new();
+        for word in template.split(' ') {
+            words.push(match word {
                 "P" => {
                     let kind = ["l", "S", "z", "H"][self.index(4)];
                     harness.dumped(&format!("{kind}:{}", self.below(3)))
                 }
                 "E" => self.stream_entry(harness).into_bytes(),
+                "=" => {
+                    let reply = harness.run_words(&[b"GET", &words[1]]);
+                    reply.rsplit('|').next().unwrap_or_default().into()
+                }
                 word => self.word(word, now_ms).into_bytes(),
-            })
-            .collect()
+            });
+        }
+        words
     }
 
     /// The id of an entry of the first key, if that is a stream.

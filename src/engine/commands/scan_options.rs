@@ -3,7 +3,8 @@
 use holdfast_resp::Reply;
 
 use crate::args::Args;
-use crate::error::CommandError;
+use crate::context::ReadContext;
+use crate::error::{CommandError, DataError};
 use crate::keyspace::Keyspace;
 use crate::number::parse_i64;
 use crate::pattern;
@@ -21,6 +22,13 @@ pub(crate) struct ScanOptions<'a> {
 }
 
 impl<'a> ScanOptions<'a> {
+    /// The first position, without options.
+    pub(crate) const START: Self = Self {
+        from: 0,
+        count: COUNT_DEFAULT,
+        pattern: None,
+    };
+
     /// Reads the cursor.
     pub(crate) fn cursor(keyspace: &Keyspace, args: &mut Args<'a>) -> Result<Self, CommandError> {
         let text = std::str::from_utf8(args.next()?).map_err(|_| CommandError::InvalidCursor)?;
@@ -43,8 +51,7 @@ impl<'a> ScanOptions<'a> {
         };
         Ok(Self {
             from: from.map_err(|_| CommandError::InvalidCursor)?,
-            count: COUNT_DEFAULT,
-            pattern: None,
+            ..Self::START
         })
     }
 
@@ -67,19 +74,37 @@ impl<'a> ScanOptions<'a> {
     }
 
     /// Reads all that is left, which must be options that all forms have.
-    pub(crate) fn rest(mut self, args: &mut Args<'a>) -> Result<Self, CommandError> {
+    pub(crate) fn rest(
+        mut self,
+        context: &ReadContext<'_>,
+        args: &mut Args<'a>,
+    ) -> Result<Self, CommandError> {
         while !args.is_done() {
             if !self.accept(args)? {
-                return Err(CommandError::Syntax);
+                return Err(unknown(context, args));
             }
         }
         Ok(self)
+    }
+
+    /// The pattern of MATCH, unless everything matches.
+    pub(crate) const fn pattern(&self) -> Option<&'a [u8]> {
+        self.pattern
     }
 
     /// Whether an element is to be shown.
     pub(crate) fn shows(&self, text: &[u8]) -> bool {
         self.pattern
             .is_none_or(|pattern| pattern::matches(pattern, text))
+    }
+}
+
+/// The error for the next argument, which is no option of this command.
+pub(crate) fn unknown(context: &ReadContext<'_>, args: &Args<'_>) -> CommandError {
+    if context.keyspace.compatibility().is_eight() && args.next_is("NOVALUES") {
+        DataError::NoValuesOutsideHscan.into()
+    } else {
+        CommandError::Syntax
     }
 }
 

@@ -8,10 +8,12 @@ mod range;
 mod read;
 mod remove;
 mod selection;
+mod store;
 
 pub(super) use add::{Options as AddOptions, add};
 use holdfast_formats::Element;
 use holdfast_resp::{Protocol, Reply};
+pub(super) use store::store_resolved;
 
 use crate::command::Command;
 use crate::commands::element::write_element;

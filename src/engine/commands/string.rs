@@ -2,11 +2,15 @@
 //!
 //! - `read` commands that only look · `set` commands that put whole values
 //! - `edit` commands that change a part · `count` the INCR commands · `lcs` common subsequences
-//! - `options` what SET and GETEX take after the key
+//! - `options` what SET and GETEX take after the key · `multiple` MSETEX · `bounded` INCREX
+//! - `compare` conditions on the current value: DIGEST, DELEX, DELIFEQ
 
+mod bounded;
+mod compare;
 mod count;
 mod edit;
 mod lcs;
+mod multiple;
 mod options;
 mod read;
 mod set;
@@ -29,6 +33,10 @@ pub const COMMANDS: &[Command<Handler>] = &[
     set::GETSET,
     set::MSET,
     set::MSETNX,
+    multiple::MSETEX,
+    compare::DIGEST,
+    compare::DELEX,
+    compare::DELIFEQ,
     edit::GETDEL,
     edit::GETEX,
     edit::APPEND,
@@ -38,7 +46,10 @@ pub const COMMANDS: &[Command<Handler>] = &[
     count::INCRBY,
     count::DECRBY,
     count::INCRBYFLOAT,
+    bounded::INCREX,
 ];
 
+#[cfg(test)]
+mod conditional_tests;
 #[cfg(test)]
 mod tests;

@@ -195,6 +195,14 @@ impl Harness {
         }
     }
 
+    /// Runs each line and compares its reply and its effects.
+    pub(crate) fn expect_logged(&mut self, cases: &[(&str, &str, &str)]) {
+        for (line, reply, logged) in cases {
+            assert_eq!(self.run(line), *reply, "{line}");
+            assert_eq!(self.logged, *logged, "{line}");
+        }
+    }
+
     /// Runs a line that must succeed; whether it has changed anything.
     pub(crate) fn changes(&mut self, line: &str) -> bool {
         self.run(line);

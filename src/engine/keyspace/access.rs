@@ -1,8 +1,9 @@
-//! The 24-bit access clock of each key: seconds for LRU, a decaying logarithmic counter for LFU.
+//! The 24-bit access clock of each key: seconds for LRU and LRM, a decaying logarithmic counter for LFU.
 //! The scheme (16 bits of minutes, 8 bits of counter, probabilistic increments) is the one that
 //! Redis documents for `maxmemory-policy`, so that OBJECT FREQ and IDLETIME mean the same.
 
 use super::entry::Entry;
+use super::{DatabaseIndex, Key, Keyspace};
 
 const CLOCK_MASK: u32 = (1 << 24) - 1;
 const COUNTER_OF_NEW_KEYS: u32 = 5;
@@ -20,6 +21,8 @@ pub enum EvictionPolicy {
     VolatileTtl,
     #[default]
     NoEviction,
+    VolatileLrm,
+    AllKeysLrm,
 }
 
 impl EvictionPolicy {
@@ -28,11 +31,20 @@ impl EvictionPolicy {
         matches!(self, Self::VolatileLfu | Self::AllKeysLfu)
     }
 
+    /// Whether only writes count as a use: least recently modified.
+    pub const fn counts_only_writes(self) -> bool {
+        matches!(self, Self::VolatileLrm | Self::AllKeysLrm)
+    }
+
     /// Whether it takes only keys with a deadline.
     pub const fn is_volatile(self) -> bool {
         matches!(
             self,
-            Self::VolatileLru | Self::VolatileLfu | Self::VolatileRandom | Self::VolatileTtl
+            Self::VolatileLru
+                | Self::VolatileLfu
+                | Self::VolatileLrm
+                | Self::VolatileRandom
+                | Self::VolatileTtl
         )
     }
 }
@@ -93,7 +105,7 @@ impl AccessClock {
         if self.policy.counts_uses() {
             let counter = self.grown(self.counter(entry), random);
             entry.set_access(self.minutes << 8 | counter);
-        } else {
+        } else if !self.policy.counts_only_writes() {
             entry.set_access(self.seconds);
         }
     }
@@ -121,13 +133,14 @@ impl AccessClock {
 
     /// How a key was used, where the policy looks at that.
     pub fn usage(&self, entry: &Entry) -> Usage {
-        let is_lru = matches!(
-            self.policy,
-            EvictionPolicy::AllKeysLru | EvictionPolicy::VolatileLru
-        );
+        let keeps_idle_time = self.policy.counts_only_writes()
+            || matches!(
+                self.policy,
+                EvictionPolicy::AllKeysLru | EvictionPolicy::VolatileLru
+            );
         let counter = || u8::try_from(self.counter(entry)).unwrap_or(u8::MAX);
         Usage {
-            idle_seconds: is_lru.then(|| self.idle_seconds(entry)),
+            idle_seconds: keeps_idle_time.then(|| self.idle_seconds(entry)),
             frequency: self.policy.counts_uses().then(counter),
         }
     }
@@ -145,5 +158,18 @@ impl AccessClock {
     /// The clock of a key with this LFU counter (`RESTORE … FREQ`).
     pub const fn with_counter(&self, counter: u8) -> u32 {
         self.minutes << 8 | counter as u32
+    }
+}
+
+impl Keyspace {
+    /// Counts a change of a key. Under an LRM policy, it resets the key's idle time.
+    #[inline]
+    pub(super) fn count_change(&mut self, index: DatabaseIndex, key: Key<'_>) {
+        self.changes_count += 1;
+        if self.access.policy.counts_only_writes()
+            && let Some(entry) = self.stored(index, key)
+        {
+            entry.set_access(self.access.seconds);
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Eviction under memory pressure. Every eviction is logged as a DEL. Before a command that may
 //! allocate, the server calls [`Keyspace::evict_one`] until enough memory is free.
 //!
-//! As Redis documents, LRU and LFU sample a few random keys each time and keep the best candidates
+//! As Redis documents, LRU, LRM and LFU sample a few random keys each time and keep the best candidates
 //! in a small pool. This approximates the exact order at the cost of a few lookups. `volatile-ttl`
 //! needs no sampling, because the expiry index is already sorted.
 
@@ -70,6 +70,8 @@ impl Keyspace {
             }
             EvictionPolicy::AllKeysLru
             | EvictionPolicy::AllKeysLfu
+            | EvictionPolicy::AllKeysLrm
+            | EvictionPolicy::VolatileLrm
             | EvictionPolicy::VolatileLru
             | EvictionPolicy::VolatileLfu => self.choose_from_pool(policy, samples),
         }?;
@@ -244,6 +246,33 @@ mod tests {
             let evicted = evict(&mut harness, policy, 15);
             let old = evicted.iter().filter(|&&number| number < 50).count();
             assert!(old >= 14, "{policy:?} evicted {evicted:?}");
+            if policy.is_volatile() {
+                assert!(evicted.iter().all(|number| number % 2 == 1), "{evicted:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn under_lrm_only_a_change_resets_the_idle_time() {
+        for policy in [EvictionPolicy::AllKeysLrm, EvictionPolicy::VolatileLrm] {
+            let mut harness = filled();
+            harness.keyspace.access.policy = policy;
+            harness.wait_ms(5_000);
+            for (line, idle) in [
+                ("GET key:1", ":105"),
+                ("TOUCH key:1", ":105"),
+                ("SET key:1 w IFEQ x", ":105"),
+                ("APPEND key:1 w", ":0"),
+            ] {
+                harness.run(line);
+                assert_eq!(harness.run("OBJECT IDLETIME key:1"), idle, "{line}");
+            }
+            for number in 0..50 {
+                harness.run(&format!("GET key:{number}"));
+            }
+            let evicted = evict(&mut harness, policy, 10);
+            let old = evicted.iter().filter(|&&number| number < 50).count();
+            assert!(old >= 9, "{policy:?} evicted {evicted:?}");
             if policy.is_volatile() {
                 assert!(evicted.iter().all(|number| number % 2 == 1), "{evicted:?}");
             }

@@ -76,34 +76,41 @@ impl Keyspace {
         key: Key<'_>,
         count_max: usize,
     ) -> (usize, bool) {
-        let (count, is_last) = match self.stored(index, key).map(Entry::value) {
+        let (count, is_last, names) = match self.stored(index, key).map(Entry::value) {
             Some(ValueRef::Hash(hash))
                 if hash.len() > FIELDS_IN_ONE_EFFECT_MAX && hash.is_all_due(self.now_ms) =>
             {
                 effects.push_expiry(index, &[b"DEL", key.bytes]);
-                (hash.len(), true)
+                let mut names = Vec::new();
+                if self.notices_fields() {
+                    names.extend(hash.iter().map(|(field, _)| field.to_vec().into()));
+                }
+                (hash.len(), true, names)
             }
-            _ => self.take_due_fields(effects, index, key, count_max),
+            _ => {
+                let (names, is_last) = self.take_due_fields(effects, index, key, count_max);
+                (names.len(), is_last, names)
+            }
         };
         if count > 0 {
             self.stats.expired_fields += count as u64;
-            self.notice(index, NotifyClasses::HASH, "hexpired", key.bytes);
+            self.notice_fields(index, "hexpired", key.bytes, names);
         }
         (count, is_last)
     }
 
-    /// Takes them out one by one, as effects: how many, and whether the hash is empty then.
+    /// Takes them out one by one, as effects: their names, and whether the hash is empty then.
     fn take_due_fields(
         &mut self,
         effects: &mut Effects,
         index: DatabaseIndex,
         key: Key<'_>,
         count_max: usize,
-    ) -> (usize, bool) {
+    ) -> (Vec<Box<[u8]>>, bool) {
         let now_ms = self.now_ms;
         let entry = self.entry_mut(index, key);
         let Some(mut hash) = entry.and_then(|entry| entry.collection_mut::<HashValue>()) else {
-            return (0, false);
+            return (Vec::new(), false);
         };
         let names = hash.take_due(now_ms, count_max);
         let is_empty = hash.as_ref().is_empty();
@@ -114,7 +121,7 @@ impl Keyspace {
             command.extend(part.iter().map(|name| &**name));
             effects.push_expiry(index, &command);
         }
-        (names.len(), is_empty)
+        (names, is_empty)
     }
 
     /// Whether a field of some hash of this database may be due. It looks no key up.

@@ -39,49 +39,8 @@ fn after_in(mut harness: Harness, log: &str, question: &str) -> String {
 }
 
 #[test]
-fn strings_hashes_and_sorted_sets_end_as_on_the_server() {
-    const BITS: &str = "SET a 7; SET b 5; SET c 1";
+fn flushed_slots_end_as_on_the_server() {
     for (log, question, want) in [
-        ("SET k a; set k b IFEQ a", "GET k", "b"),
-        ("SET k a; set k b IFEQ x", "GET k", "a"),
-        (
-            "set k b PXAT 9999999999999 IFNE x",
-            "PEXPIRETIME k",
-            ":9999999999999",
-        ),
-        ("SET k a; delex k", "EXISTS k", ":0"),
-        ("SET k a; delex k IFNE a; DELIFEQ k b", "EXISTS k", ":1"),
-        (
-            "msetex 2 a 1 b 2 PXAT 9999999999999",
-            "PEXPIRETIME b",
-            ":9999999999999",
-        ),
-        ("SET a 0; msetex 2 a 1 b 2 NX", "MGET a b", "0"),
-        ("SET a 0; msetex 1 a NX XX KEEPTTL", "GET a", "NX"),
-        (&format!("{BITS}; bitop DIFF d a b c"), "GET d", "\x02"),
-        (&format!("{BITS}; bitop DIFF1 d c a b"), "GET d", "\x06"),
-        (&format!("{BITS}; bitop ANDOR d a c missing"), "GET d", "1"),
-        (&format!("{BITS}; bitop ONE d a b c"), "GET d", "\x02"),
-        (
-            "hsetex h FIELDS 1 f v PXAT 9999999999999",
-            "HPEXPIRETIME h FIELDS 1 f",
-            ":9999999999999",
-        ),
-        (
-            "HSET h f v; HPEXPIREAT h 9999999999999 FIELDS 1 f NX",
-            "HPEXPIRETIME h FIELDS 1 f",
-            ":9999999999999",
-        ),
-        (
-            "ZADD y 9 a 9 b; SADD z b; zunionstore d 2 y z WEIGHTS 1 2.5 AGGREGATE COUNT",
-            "ZRANGE d 0 -1 WITHSCORES",
-            "a 1 b 3.5",
-        ),
-        (
-            "ZADD y 9 a 9 b; SADD z b; zinterstore d 2 y z AGGREGATE COUNT",
-            "ZRANGE d 0 -1 WITHSCORES",
-            "b 2",
-        ),
         (
             "SET k1 a; SET k2 b; CLUSTER FLUSHSLOT 12706",
             "KEYS *",
@@ -193,21 +152,14 @@ fn what_the_engine_cannot_hold_is_named() {
 fn old_and_unknown_forms_are_left_to_the_engine() {
     let harness = Harness::new();
     for line in [
-        "SET k IFEQ",
-        "SET k v IFEQ",
         "SET k v LATER x",
         "XADD s MAXLEN 2 1-0 KEEPREF v",
         "XADD s KEEPREF LATER 1-0 f v",
         "XTRIM s MAXLEN 2 KEEPREF LATER",
         "XADD",
-        "HSETEX h PXAT 1 FIELDS 1 f v",
-        "msetex 1 a 1 LATER",
-        "msetex 9 a 1",
-        "bitop AND d a b",
         "xdelex s LATER IDS 1 1-0",
         "xcfgset s LATER 1",
         "CLUSTER FLUSHSLOT 16384",
-        "ZUNIONSTORE d 1 z AGGREGATE MAX",
     ] {
         assert_eq!(translated(&harness, line), None, "{line}");
     }

@@ -4,6 +4,8 @@
 //! Always holds: the value is `mantissa * 2^exponent` with the sign, and the mantissa's top bit is
 //! set unless the number is zero or smaller than any normal one.
 
+use std::cmp::Ordering;
+
 use super::decimal::Natural;
 
 /// Texts of this many bytes and more are not numbers to Redis.
@@ -37,6 +39,15 @@ impl LongDouble {
         magnitude: Magnitude::Finite {
             mantissa: 0,
             exponent: 0,
+        },
+    };
+
+    /// The largest finite number.
+    pub(crate) const LARGEST: Self = Self {
+        is_negative: false,
+        magnitude: Magnitude::Finite {
+            mantissa: u64::MAX,
+            exponent: EXPONENT_MAX,
         },
     };
 
@@ -107,6 +118,28 @@ impl LongDouble {
             magnitude: rounded(sum, exponent)?,
         };
         Some(sum.or_positive_zero())
+    }
+
+    /// The same number with the other sign.
+    pub(crate) const fn negated(self) -> Self {
+        Self {
+            is_negative: !self.is_negative,
+            ..self
+        }
+    }
+
+    /// Compares by value, so both zeros are equal.
+    pub(crate) fn order(self, other: Self) -> Ordering {
+        let (one, two) = (self.or_positive_zero(), other.or_positive_zero());
+        let by_magnitude = one
+            .exponent_and_mantissa()
+            .cmp(&two.exponent_and_mantissa());
+        match (one.is_negative, two.is_negative) {
+            (false, false) => by_magnitude,
+            (true, true) => by_magnitude.reverse(),
+            (false, true) => Ordering::Greater,
+            (true, false) => Ordering::Less,
+        }
     }
 
     fn or_positive_zero(self) -> Self {

@@ -6,13 +6,16 @@
 //! members lie on the edge of a shape, come out the same to the last bit.
 //!
 //! Files: `cell` the grid, and cells beside each other · `sphere` distances · `shape` circles and
-//! boxes, and the cells that cover them.
+//! boxes, and the cells that cover them · `polygon` polygons.
 
 mod cell;
+mod polygon;
 mod shape;
 mod sphere;
 
 pub use cell::{Cell, STEPS_MAX};
+pub(crate) use polygon::Polygon;
+pub(crate) use shape::Region;
 pub use shape::{Area, Shape};
 pub use sphere::distance_m;
 

@@ -15,13 +15,12 @@ use crate::shard::replication::Phase;
 /// Publishes the keyspace notifications that the engine has collected.
 pub(crate) fn publish_notifications(core: &mut Core) {
     let classes = core.shard.keyspace().notify;
-    for notice in std::mem::take(&mut core.shard.keyspace_mut().notices) {
-        for (channel, payload) in pubsub::notification(&notice, classes) {
-            for (id, message) in core.clients.pubsub().deliveries(&channel, &payload) {
-                deliver(core, id, message);
-            }
+    let notices = std::mem::take(&mut core.shard.keyspace_mut().notices);
+    holdfast_engine::notify::publish(&notices, classes, |channel, payload| {
+        for (id, message) in core.clients.pubsub().deliveries(channel, payload) {
+            deliver(core, id, message);
         }
-    }
+    });
 }
 
 /// Delivers a message to a session, or queues it if the session is running a command.

@@ -88,6 +88,9 @@ pub(crate) fn set(
     let password = new_password(core, pairs, &changed)?;
     let names = || pairs.iter().map(|[name, _]| *name);
     let is_for_all = applies_to_all_nodes(core, session, names())?;
+    if is_for_all {
+        check_format_level(core, &values)?;
+    }
     // The follower applies the node-local options of a forwarded command.
     if !(session.is_forwarded() && are_replicated(core)) {
         install(core, pairs, changed)?;
@@ -185,6 +188,13 @@ fn applies_to_all_nodes<'a>(
         )),
         (Some(_), obstacle) => Ok(obstacle.is_none()),
     }
+}
+
+/// Refuses values that a node of an older version would skip, so that a failover would undo them.
+fn check_format_level(core: &Core, values: &Values) -> Result<(), CommandError> {
+    let level = core.shard.keyspace().format_level();
+    let mut values = values.iter();
+    values.try_for_each(|(name, value)| level.require(options::level_of_value(name, value)))
 }
 
 fn log_for_all_nodes<'a>(core: &mut Core, names: impl Iterator<Item = &'a [u8]>, change: Change) {

@@ -47,6 +47,10 @@ impl Placement {
             self.has_keys = true;
             self.add_slot(hash_slot(key))?;
         }
+        if let Some(slot) = keys::whole_slot(command, line) {
+            self.has_keys = true;
+            self.add_slot(slot)?;
+        }
         let channels = match command.full_name {
             "spublish" => line.get(1..2),
             "ssubscribe" => line.get(1..),

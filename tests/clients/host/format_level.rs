@@ -109,3 +109,23 @@ fn raise_segment(file: &mut [u8]) {
         file[at + 88..at + 92].copy_from_slice(&checksum.to_le_bytes());
     }
 }
+
+#[test]
+fn option_values_that_older_nodes_lack_are_replicated_only_at_level_3() {
+    let group = super::shards::Group::start_on(1, vec![Host::at_level(2)], &[]);
+    let mut client = group.client();
+    let lines = [
+        "CONFIG SET maxmemory-policy allkeys-lrm",
+        "CONFIG SET notify-keyspace-events Sh",
+    ];
+    for line in lines {
+        let reply = client.ask(line);
+        assert!(reply.contains("RAFT UPGRADE"), "{line}: {reply}");
+    }
+    let policy = client.ask("CONFIG GET maxmemory-policy");
+    assert_eq!(policy, "[maxmemory-policy noeviction]");
+    assert_eq!(client.ask("RAFT UPGRADE"), "OK");
+    for line in lines {
+        eventually(line, || client.ask(line) == "OK");
+    }
+}

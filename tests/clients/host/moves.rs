@@ -328,6 +328,47 @@ fn slots_move_to_a_lower_format_level_only_after_its_upgrade() {
 }
 
 #[test]
+fn clusterscan_returns_the_keys_of_all_shards_although_a_slot_moves_meanwhile() {
+    let hosts = two_shards(&[]);
+    let mut clients = hosts.each_ref().map(Host::client);
+    // `b` is in a slot before the one that moves, and `x` in one after it.
+    let mut missing: Vec<_> = (0..30).map(|number| format!("{{a}}{number}")).collect();
+    missing.extend(["b", "x"].map(String::from));
+    for key in &missing {
+        expect(&mut clients[0], &[(&format!("SET {key} 1"), "OK")]);
+    }
+    let (mut cursor, mut has_moved) = ("0".to_owned(), false);
+    loop {
+        let line = format!("CLUSTERSCAN {cursor} COUNT 5");
+        let mut reply = String::new();
+        eventually(&line, || {
+            clients.iter_mut().any(|client| {
+                reply = client.ask(&line);
+                reply.starts_with('[')
+            })
+        });
+        let words: Vec<_> = reply.split(['[', ']', ' ']).collect();
+        missing.retain(|key| !words.contains(&key.as_str()));
+        cursor = words[1].to_owned();
+        if cursor == "0" {
+            break;
+        }
+        if !has_moved && cursor.contains("{a}") {
+            move_to(&hosts, 1);
+            has_moved = true;
+        }
+    }
+    assert!(has_moved);
+    assert_eq!(missing, [""; 0]);
+
+    let flush = format!("CLUSTER FLUSHSLOT {SLOT}");
+    assert!(is_moved(&clients[0].ask(&flush)));
+    assert_eq!(ask_owner(&mut clients, &flush), "OK");
+    expect(&mut clients[1], &[("DBSIZE", "0")]);
+    expect(&mut clients[0], &[("GET b", "1")]);
+}
+
+#[test]
 fn a_move_is_refused_with_its_reason() {
     for (at, obstacle, reason) in [
         (

@@ -1,4 +1,7 @@
 //! BITCOUNT and BITPOS: how many bits are set, and where the first one of a kind is.
+//!
+//! Redis 7.0 looks at the key before the range, so a missing key hides a bad range. Redis 8 checks
+//! the range first. `holdfast-compatibility` selects the order.
 
 use std::ops::RangeInclusive;
 
@@ -10,8 +13,10 @@ use crate::command::{Argument, Command, Group, KeySpec};
 use crate::context::ReadContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
+use crate::keyspace::Key;
+use crate::options::Compatibility;
 use crate::values::bits;
-use crate::values::string::IntegerText;
+use crate::values::string::{IntegerText, StringRef};
 
 pub(super) const BITCOUNT: Command<Handler> = Command::read("bitcount", Group::Bitmap, bitcount)
     .arity(AtLeast(2))
@@ -26,8 +31,8 @@ pub(super) const BITCOUNT: Command<Handler> = Command::read("bitcount", Group::B
                 "index",
                 &[
                     Argument::integer("start"),
-                    Argument::integer("end"),
-                    INDEX_UNIT,
+                    Argument::block("end_index", &[Argument::integer("end"), INDEX_UNIT])
+                        .optional(),
                 ],
             )
             .optional(),
@@ -116,14 +121,80 @@ impl Unit {
 )]
 const EMPTY: RangeInclusive<u64> = 1..=0;
 
+/// A range as the client gave it.
+#[derive(Clone, Copy)]
+struct Range {
+    start: i64,
+    end: Option<i64>,
+    unit: Unit,
+}
+
+impl Range {
+    /// Reads the range of BITCOUNT.
+    fn read_to_count(mut args: Args<'_>, mode: Compatibility) -> Result<Self, CommandError> {
+        let (start, end) = match args.remaining() {
+            0 => (0, None),
+            // Valkey's form. Redis refuses it, and a program for 7.0 may rely on that.
+            1 if mode.is_eight() => (args.next_i64().map_err(|_| CommandError::Syntax)?, None),
+            2 | 3 => (args.next_i64()?, Some(args.next_i64()?)),
+            _ => return Err(CommandError::Syntax),
+        };
+        let unit = Unit::Byte;
+        let mut range = Self { start, end, unit };
+        if mode.is_eight() || !range.is_reversed() {
+            range.unit = Unit::read(&mut args)?;
+        }
+        Ok(range)
+    }
+
+    /// Reads the range of BITPOS.
+    fn read_to_find(mut args: Args<'_>, mode: Compatibility) -> Result<Self, CommandError> {
+        if args.remaining() > 3 {
+            return Err(CommandError::Syntax);
+        }
+        let start = if args.is_done() { 0 } else { args.next_i64()? };
+        let end = (!args.is_done()).then(|| args.next_i64()).transpose();
+        let unit = Unit::read(&mut args);
+        if mode.is_eight() && unit.is_err() {
+            return Err(CommandError::Syntax);
+        }
+        let (end, unit) = (end?, unit?);
+        Ok(Self { start, end, unit })
+    }
+
+    /// Whether both ends are negative and in the wrong order. BITCOUNT then counts nothing, even if
+    /// both are clamped to the first byte.
+    fn is_reversed(self) -> bool {
+        self.start < 0 && self.end.is_some_and(|end| self.start > end)
+    }
+
+    fn bits(self, bytes: &[u8]) -> RangeInclusive<u64> {
+        let end = self.end.unwrap_or(-1);
+        self.unit.bits_between(self.start, end, bytes.len())
+    }
+}
+
+/// Reads the range with `read` and looks the string up, in the order of the compatibility mode.
+fn string_and_range<'a>(
+    context: &ReadContext<'a>,
+    key: Key<'_>,
+    args: Args<'_>,
+    read: fn(Args<'_>, Compatibility) -> Result<Range, CommandError>,
+) -> Result<Option<(StringRef<'a>, Range)>, CommandError> {
+    let mode = context.keyspace.compatibility();
+    match read(args, mode) {
+        Err(error) if mode.is_eight() => Err(error),
+        range => context.string(key)?.map(|it| Ok((it, range?))).transpose(),
+    }
+}
+
 fn bitcount(
     context: &ReadContext<'_>,
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    // Redis looks at the key first: one that is absent has no bits, whatever the other words are.
-    let Some(string) = context.string(key)? else {
+    let Some((string, range)) = string_and_range(context, key, *args, Range::read_to_count)? else {
         reply.integer(0);
         return Ok(());
     };
@@ -131,18 +202,10 @@ fn bitcount(
     let bytes = string.bytes(&mut text);
     let count = if args.is_done() {
         bits::count(bytes)
+    } else if range.is_reversed() {
+        0
     } else {
-        if !matches!(args.remaining(), 2 | 3) {
-            return Err(CommandError::Syntax);
-        }
-        let (start, end) = (args.next_i64()?, args.next_i64()?);
-        if start < 0 && end < 0 && start > end {
-            // Nothing lies between these, and Redis does not read on.
-            reply.integer(0);
-            return Ok(());
-        }
-        let unit = Unit::read(args)?;
-        bits::count_between(bytes, &unit.bits_between(start, end, bytes.len()))
+        bits::count_between(bytes, &range.bits(bytes))
     };
     reply.integer(count.cast_signed());
     Ok(())
@@ -159,28 +222,18 @@ fn bitpos(
         1 => true,
         _ => return Err(CommandError::BitNeitherOneNorZero),
     };
-    let Some(string) = context.string(key)? else {
+    let Some((string, given)) = string_and_range(context, key, *args, Range::read_to_find)? else {
         // An absent string is an endless row of zeros.
         reply.integer(if bit { -1 } else { 0 });
         return Ok(());
     };
     let mut text = IntegerText::default();
     let bytes = string.bytes(&mut text);
-    if args.remaining() > 3 {
-        return Err(CommandError::Syntax);
-    }
-    let start = if args.is_done() { 0 } else { args.next_i64()? };
-    let (end, ends_before_zeros) = if args.is_done() {
-        (-1, false)
-    } else {
-        (args.next_i64()?, true)
-    };
-    let unit = Unit::read(args)?;
-    let range = unit.bits_between(start, end, bytes.len());
+    let range = given.bits(bytes);
     let found = bits::position(bytes, &range, bit).map(u64::cast_signed);
     // Without an end, what comes after the string counts as zeros.
     let behind =
-        (!bit && !ends_before_zeros && !range.is_empty()).then(|| range.end().cast_signed() + 1);
+        (!bit && given.end.is_none() && !range.is_empty()).then(|| range.end().cast_signed() + 1);
     reply.integer(found.or(behind).unwrap_or(-1));
     Ok(())
 }

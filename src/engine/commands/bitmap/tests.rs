@@ -198,3 +198,62 @@ fn fields_are_read_and_written() {
         );
     }
 }
+
+#[test]
+fn newer_operations_are_logged_as_older_ones() {
+    let mut harness = Harness::new();
+    harness.expect_logged(&[
+        ("MSET a 7 b 5 c 1x", "+OK", "MSET a 7 b 5 c 1x"),
+        (
+            "BITOP DIFF d a b c",
+            ":2",
+            "BITOP OR d b c; BITOP AND d d a; BITOP XOR d d a",
+        ),
+        ("GET d", "$2|\x02\0", ""),
+        (
+            "BITOP DIFF1 d c a b",
+            ":2",
+            "BITOP OR d c a b; BITOP XOR d d c",
+        ),
+        ("GET d", "$2|\x06\0", ""),
+        (
+            "BITOP ANDOR d a d none",
+            ":2",
+            "BITOP OR d d none; BITOP AND d d a",
+        ),
+        ("GET d", "$2|\x06\0", ""),
+        ("BITOP ONE d a b", ":1", "BITOP XOR d a b"),
+        ("BITOP ONE d a b c", ":2", "SET d \x02x"),
+        ("BITOP ANDOR a a b", ":1", "SET a 5"),
+        ("BITOP DIFF d none none", ":0", "DEL d"),
+        (
+            "BITOP diff1 d a",
+            "-ERR BITOP DIFF1 must be called with at least two source keys.",
+            "",
+        ),
+    ]);
+}
+
+#[test]
+fn mode_8_checks_the_range_before_the_key() {
+    let mut harness = Harness::new();
+    harness.keyspace.options.compatibility = crate::options::Compatibility::Eight;
+    harness.expect(&[
+        ("SET a abc", "+OK"),
+        ("BITCOUNT a 1", ":7"),
+        ("BITCOUNT a -1", ":4"),
+        ("BITCOUNT a x", "-ERR syntax error"),
+        ("BITCOUNT a -1 -2 NOSUCH", "-ERR syntax error"),
+        (
+            "BITCOUNT none 0 x",
+            "-ERR value is not an integer or out of range",
+        ),
+        ("BITCOUNT none 0 1", ":0"),
+        (
+            "BITPOS none 1 x",
+            "-ERR value is not an integer or out of range",
+        ),
+        ("BITPOS none 1 0 x NOSUCH", "-ERR syntax error"),
+        ("BITPOS none 0 5 1", ":0"),
+    ]);
+}

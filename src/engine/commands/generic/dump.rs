@@ -271,7 +271,11 @@ fn put(
     deadline: Option<i64>,
     usage: Use,
 ) {
+    let old_type = context.type_before_overwrite(key);
     context.put_anew(key, value, deadline.map_or(Expiry::Never, Expiry::At));
+    // Under an LRM policy this resets the idle time, so IDLETIME is applied after it.
+    context.changed(key, NotifyClasses::GENERIC, "restore");
+    context.notify_overwritten(key, old_type);
     let clock = &context.keyspace.access;
     let access = match usage {
         Use::IdleSeconds(seconds) if !clock.policy.counts_uses() => Some(clock.idle_since(seconds)),
@@ -281,5 +285,4 @@ fn put(
     if let Some(access) = access {
         context.set_access(key, access);
     }
-    context.changed(key, NotifyClasses::GENERIC, "restore");
 }

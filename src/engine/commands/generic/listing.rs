@@ -6,7 +6,7 @@ use holdfast_resp::Reply;
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, ArgumentKind, Categories, Command, Group};
-use crate::commands::scan_options::ScanOptions;
+use crate::commands::scan_options::{self, ScanOptions};
 use crate::context::ReadContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -51,7 +51,7 @@ pub(super) const SCAN: Command<Handler> = Command::read("scan", Group::Generic, 
     );
 
 /// Whether a client may see the key; one whose time has come is removed after the command.
-fn is_visible(context: &ReadContext<'_>, entry: &Entry) -> bool {
+pub(super) fn is_visible(context: &ReadContext<'_>, entry: &Entry) -> bool {
     let is_expired = context.keyspace.mode() == Mode::Execute && entry.is_expired(context.now_ms());
     if is_expired {
         context
@@ -115,7 +115,7 @@ fn scan(
         if args.accept("TYPE") {
             type_name = Some(args.next()?);
         } else if !options.accept(args)? {
-            return Err(CommandError::Syntax);
+            return Err(scan_options::unknown(context, args));
         }
     }
     let selects = |entry: &Entry| {

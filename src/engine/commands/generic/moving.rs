@@ -115,10 +115,12 @@ fn renamenx(
 
 fn give_name(context: &mut WriteContext<'_>, from: Key<'_>, to: Key<'_>) {
     context.expire_if_due(to);
+    let old_type = context.type_before_overwrite(to);
     relocate(context, from, to, context.database);
     time_series::renamed(context, from.bytes, to);
     context.changed(from, NotifyClasses::GENERIC, "rename_from");
     context.changed(to, NotifyClasses::GENERIC, "rename_to");
+    context.notify_overwritten(to, old_type);
     context.log_as_given();
 }
 
@@ -175,8 +177,10 @@ fn copy(
     if let Some((mut value, deadline)) = copied {
         untie(&mut value);
         context.in_database(database, |context| {
+            let old_type = context.type_before_overwrite(to);
             context.put_anew(to, value, deadline.map_or(Expiry::Never, Expiry::At));
             context.changed(to, NotifyClasses::GENERIC, "copy_to");
+            context.notify_overwritten(to, old_type);
         });
         context.log_as_given();
     }

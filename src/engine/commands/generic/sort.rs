@@ -17,7 +17,7 @@ use crate::commands::output_budget::OutputBudget;
 use crate::context::{Caller, ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::keyspace::{Expiry, Key};
+use crate::keyspace::Key;
 use crate::notify::NotifyClasses;
 use crate::value::{Collection, ValueRef};
 use crate::values::direction::Direction;
@@ -168,7 +168,7 @@ fn store(context: &mut WriteContext<'_>, target: Key<'_>, output: Output) {
         list.push(End::Back, item, &encodings);
         effect.push(item);
     }
-    context.put(target, list.into_value(), Expiry::Never);
+    context.overwrite(target, list.into_value());
     context.log(&effect);
     context.changed(target, NotifyClasses::LIST, "sortstore");
 }

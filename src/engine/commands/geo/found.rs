@@ -13,13 +13,13 @@ use crate::context::ReadContext;
 use crate::error::CommandError;
 use crate::keyspace::Key;
 use crate::values::direction::Direction;
-use crate::values::geo::{Area, Cell, Place};
+use crate::values::geo::{Cell, Place, Region};
 use crate::values::sorted_set::{ScoreBound, ScoreRange, SortedSet, SortedSetRef};
 
 /// A member within the shape.
-pub(super) struct Point {
-    pub(super) member: Vec<u8>,
-    pub(super) score: f64,
+struct Point {
+    member: Vec<u8>,
+    score: f64,
     place: Place,
     distance_m: f64,
 }
@@ -27,7 +27,7 @@ pub(super) struct Point {
 /// The outcome of a search.
 pub(super) struct Found<'a> {
     pub(super) options: Options<'a>,
-    pub(super) points: Vec<Point>,
+    points: Vec<Point>,
     unit: Unit,
 }
 
@@ -41,8 +41,9 @@ impl<'a> Found<'a> {
     ) -> Result<Self, CommandError> {
         let set = context.get::<SortedSet>(key)?;
         let options = Options::read(args, form, set)?;
-        let (points, unit) = match (set, options.area()) {
-            (Some(set), Some((area, unit))) => (find(set, &area, &options), unit),
+        let (points, unit) = match (set, options.area(), &options.polygon) {
+            (Some(set), Some((area, unit)), _) => (find(set, &area, &options), unit),
+            (Some(set), _, Some(polygon)) => (find(set, polygon, &options), Unit::METRE),
             _ => (Vec::new(), Unit::METRE),
         };
         Ok(Self {
@@ -53,8 +54,18 @@ impl<'a> Found<'a> {
     }
 
     /// How far a member is from the middle, in the unit that the command named.
-    pub(super) fn distance(&self, point: &Point) -> f64 {
+    fn distance(&self, point: &Point) -> f64 {
         self.unit.of_metres(point.distance_m)
+    }
+
+    /// The members with the scores to store: their places, or their distances.
+    pub(super) fn into_elements(self) -> Vec<(Vec<u8>, f64)> {
+        let (unit, stores_distances) = (self.unit, self.options.stores_distances);
+        let element = |point: Point| match stores_distances {
+            true => (point.member, unit.of_metres(point.distance_m)),
+            false => (point.member, point.score),
+        };
+        self.points.into_iter().map(element).collect()
     }
 
     /// Answers the members, each with what the options ask for.
@@ -86,7 +97,7 @@ impl<'a> Found<'a> {
 }
 
 /// All members in the area, or as many as are wanted.
-fn find(set: SortedSetRef<'_>, area: &Area, options: &Options<'_>) -> Vec<Point> {
+fn find(set: SortedSetRef<'_>, area: &impl Region, options: &Options<'_>) -> Vec<Point> {
     let enough = options.count.filter(|_| options.any).unwrap_or(usize::MAX);
     let mut points = Vec::new();
     for cell in area.cells() {
@@ -110,7 +121,7 @@ fn nearer(one: &Point, two: &Point) -> Ordering {
 
 fn find_in_cell(
     set: SortedSetRef<'_>,
-    area: &Area,
+    area: &impl Region,
     cell: Cell,
     enough: usize,
     points: &mut Vec<Point>,

@@ -1,14 +1,16 @@
 //! GEOSEARCH and GEOSEARCHSTORE, and GEORADIUS and GEORADIUSBYMEMBER, which they replaced.
+//!
+//! A stored result is logged member by member, because sines and cosines differ between machines.
 
 use holdfast_resp::Reply;
 
 use super::found::Found;
 use super::search_options::{Form, Storing, radius_keys};
-use super::store::store;
 use super::units::Unit;
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, ArgumentKind, Command, Flags, Group, KeySpec};
+use crate::commands::sorted_set::store_resolved;
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -48,7 +50,8 @@ const FROM: Argument = Argument::one_of(
         MEMBER.token("FROMMEMBER"),
         Argument::block("longitude_latitude", &[LONGITUDE, LATITUDE]).token("FROMLONLAT"),
     ],
-);
+)
+.optional();
 const BY: Argument = Argument::one_of(
     "by",
     &[
@@ -59,6 +62,13 @@ const BY: Argument = Argument::one_of(
                 Argument::double("width").token("BYBOX"),
                 Argument::double("height"),
                 Unit::ARGUMENT,
+            ],
+        ),
+        Argument::block(
+            "polygon",
+            &[
+                Argument::integer("num-vertices").token("BYPOLYGON"),
+                Argument::block("vertices", &[LONGITUDE, LATITUDE]).multiple(),
             ],
         ),
     ],
@@ -184,7 +194,7 @@ pub(super) const GEOSEARCH: Command<Handler> = Command::read("geosearch", Group:
     .doc(
         "6.2.0",
         COST,
-        "Returns the members within a circle or a box.",
+        "Returns the members within a circle, a box or a polygon.",
         &[
             KEY,
             FROM,
@@ -205,7 +215,7 @@ pub(super) const GEOSEARCHSTORE: Command<Handler> =
         .doc(
             "6.2.0",
             COST,
-            "Stores the members within a circle or a box.",
+            "Stores the members within a circle, a box or a polygon.",
             &[
                 Argument::key("destination"),
                 Argument::new("source", ArgumentKind::Key(1)),
@@ -242,7 +252,13 @@ fn answer_or_store(
         None => found.write(reply),
         Some(destination) => {
             let destination = context.key(destination);
-            store(context, destination, &found, "georadiusstore", reply);
+            store_resolved(
+                context,
+                destination,
+                found.into_elements(),
+                "georadiusstore",
+                reply,
+            );
         }
     }
     Ok(())
@@ -295,6 +311,12 @@ fn geosearchstore(
 ) -> Result<(), CommandError> {
     let (destination, key) = (context.key(args.next()?), context.key(args.next()?));
     let found = Found::search(&context.reading(&[key]), key, args, Form::SearchStore)?;
-    store(context, destination, &found, "geosearchstore", reply);
+    store_resolved(
+        context,
+        destination,
+        found.into_elements(),
+        "geosearchstore",
+        reply,
+    );
     Ok(())
 }

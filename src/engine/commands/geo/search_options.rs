@@ -4,10 +4,10 @@ use super::read_place;
 use super::units::Unit;
 use crate::args::Args;
 use crate::command::{KeyAccess, KeySpec};
-use crate::error::CommandError;
-use crate::number::parse_f64;
+use crate::error::{CommandError, DataError};
+use crate::number::{parse_f64, parse_i64};
 use crate::values::direction::Direction;
-use crate::values::geo::{Area, Place, Shape};
+use crate::values::geo::{Area, Place, Polygon, Shape};
 use crate::values::sorted_set::SortedSetRef;
 
 /// Which command it is.
@@ -47,6 +47,8 @@ impl Form {
 pub(super) struct Options<'a> {
     centre: Option<Place>,
     shape: Option<(Shape, Unit)>,
+    /// BYPOLYGON, which excludes a centre and any other shape.
+    pub(super) polygon: Option<Polygon>,
     from_member: bool,
     /// The reply has the distance of each member.
     pub(super) with_distance: bool,
@@ -77,6 +79,7 @@ impl<'a> Options<'a> {
         let mut options = Self {
             centre: None,
             shape: None,
+            polygon: None,
             from_member: false,
             with_distance: false,
             with_score: false,
@@ -181,7 +184,14 @@ impl<'a> Options<'a> {
         let is_box = |shape: Option<(Shape, Unit)>| matches!(shape, Some((Shape::Box { .. }, _)));
         let is_circle = |shape| matches!(shape, Some((Shape::Circle { .. }, _)));
         let follow = args.remaining() - 1;
-        if follow >= 1 && !self.has_place() && args.accept("FROMMEMBER") {
+        let has_area = self.has_member() || self.has_place() || self.shape.is_some();
+        if form == Form::SearchStore && args.accept("STOREDIST") {
+            self.stores_distances = true;
+        } else if follow >= 2 && !has_area && args.accept("BYPOLYGON") {
+            self.polygon = Some(read_polygon(args)?);
+        } else if self.polygon.is_some() {
+            return Ok(false);
+        } else if follow >= 1 && !self.has_place() && args.accept("FROMMEMBER") {
             self.centre = find(args.next()?, set)?;
             self.from_member = true;
         } else if follow >= 2 && !self.has_member() && args.accept("FROMLONLAT") {
@@ -190,8 +200,6 @@ impl<'a> Options<'a> {
             self.shape = Some(read_circle(args)?);
         } else if follow >= 3 && !is_circle(self.shape) && args.accept("BYBOX") {
             self.shape = Some(read_box(args)?);
-        } else if form == Form::SearchStore && args.accept("STOREDIST") {
-            self.stores_distances = true;
         } else {
             return Ok(false);
         }
@@ -217,10 +225,11 @@ impl<'a> Options<'a> {
             return Err(CommandError::StoredWithDetails("STORE option in GEORADIUS"));
         }
         let name = || String::from_utf8_lossy(args.name()).into();
-        if form.is_search() && !self.has_member() && !self.has_place() {
+        let needs_area = form.is_search() && self.polygon.is_none();
+        if needs_area && !self.has_member() && !self.has_place() {
             return Err(CommandError::NoCentre(name()));
         }
-        if form.is_search() && self.shape.is_none() {
+        if needs_area && self.shape.is_none() {
             return Err(CommandError::NoShape(name()));
         }
         if self.any && self.count.is_none() {
@@ -276,6 +285,16 @@ fn read_circle(args: &mut Args<'_>) -> Result<(Shape, Unit), CommandError> {
     let unit = Unit::read(args)?;
     let radius_m = unit.to_metres(radius);
     Ok((Shape::Circle { radius_m }, unit))
+}
+
+fn read_polygon(args: &mut Args<'_>) -> Result<Polygon, CommandError> {
+    let count = parse_i64(args.next()?).and_then(|count| i32::try_from(count).ok());
+    let count = usize::try_from(count.ok_or(DataError::VerticesCount)?).unwrap_or(0);
+    if count < 3 || args.remaining() / 2 < count {
+        return Err(DataError::VerticesTooFew.into());
+    }
+    let vertices = (0..count).map(|_| read_place(args));
+    Ok(Polygon::new(vertices.collect::<Result<_, _>>()?))
 }
 
 fn read_box(args: &mut Args<'_>) -> Result<(Shape, Unit), CommandError> {

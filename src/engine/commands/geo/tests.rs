@@ -190,3 +190,33 @@ fn places_are_numbers_in_resp3_and_distances_are_texts() {
         ("GEODIST s Palermo none", "_"),
     ]);
 }
+
+#[test]
+fn polygons_are_searched_as_in_valkey() {
+    let mut harness = Harness::new();
+    harness.expect(&[
+        ("GEOADD g 1 1 a 0.5 0.5 b 3 3 c", ":3"),
+        (
+            "GEOSEARCH g BYPOLYGON 3 0 0 0 2 2 0 WITHDIST",
+            "*2|*2|$1|b|$10|26228.7012|*2|$1|a|$10|52416.7087",
+        ),
+        ("GEOSEARCH g BYPOLYGON 4 0 4 2 2 4 4 2 0", "*0"),
+        ("GEOSEARCHSTORE d g BYPOLYGON 3 0 0 0 9 9 0 COUNT 2", ":2"),
+        (
+            "GEOSEARCH g BYPOLYGON x 0 0 0 2 2 0",
+            "-ERR invalid number of vertices",
+        ),
+        (
+            "GEOSEARCH g BYPOLYGON 4 0 0 0 2 2 0",
+            "-ERR GEOSEARCH BYPOLYGON must have at least 3 vertices",
+        ),
+        (
+            "GEOSEARCH g FROMMEMBER a BYPOLYGON 3 0 0 0 2 2 0",
+            "-ERR syntax error",
+        ),
+        (
+            "GEOSEARCH g BYPOLYGON 3 0 0 0 2 2 0 BYRADIUS 1 m",
+            "-ERR syntax error",
+        ),
+    ]);
+}

@@ -3,8 +3,10 @@
 use holdfast_resp::Reply;
 
 use super::expiry::{
-    FIELDS, deadline_of, deadlines_removed, deadlines_set, is_past, read_fields, removed_fields,
+    FIELDS, deadline_of, deadlines_removed, deadlines_set, is_past, log_removed, read_fields,
+    removed_fields,
 };
+use super::field_list::Form;
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Flags, Group, KeySpec};
@@ -15,7 +17,7 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::Key;
 use crate::notify::NotifyClasses;
-use crate::number::{DecimalBuffer, parse_i64};
+use crate::number::DecimalBuffer;
 use crate::values::hash::HashValue;
 
 pub(super) const HGETEX: Command<Handler> = Command::write("hgetex", Group::Hash, hgetex)
@@ -48,6 +50,11 @@ pub(super) const HSETEX: Command<Handler> = Command::write("hsetex", Group::Hash
         "Sets fields with a deadline.",
         &[
             Argument::key("key"),
+            Argument::one_of(
+                "key-condition",
+                &[Argument::word("nx", "NX"), Argument::word("xx", "XX")],
+            )
+            .optional(),
             Argument::one_of(
                 "condition",
                 &[Argument::word("fnx", "FNX"), Argument::word("fxx", "FXX")],
@@ -161,8 +168,12 @@ fn hgetex(
     let key = context.key(args.next()?);
     context.get::<HashValue>(key)?;
     let mut expiration = Expiration::Unsaid;
-    expiration.read(context, args, "hgetex", "PERSIST")?;
-    let fields = read_fields(args, CommandError::FieldsCount)?;
+    let mode = context.keyspace.compatibility();
+    let fields = Form::Get.read(args, mode, |args| {
+        // In mode 7, a second expiration gets the error of any misplaced word.
+        let may_read = mode.is_eight() || expiration == Expiration::Unsaid;
+        Ok(may_read && expiration.read(context, args, "hgetex", "PERSIST")?)
+    })?;
     if let Expiration::At(at_ms) = expiration
         && is_past(context, at_ms)
     {
@@ -230,16 +241,52 @@ fn hgetdel(
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
     context.get::<HashValue>(key)?;
-    let fields = read_fields(args, CommandError::FieldsCount)?;
+    let fields = read_fields(args)?;
     take(context, key, fields, reply)
 }
 
-/// Which fields must be there.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Condition {
-    Unsaid,
-    None,
-    All,
+/// When HSETEX sets. Each member says whether something must exist; `None` if it does not matter.
+#[derive(Clone, Copy, Debug, Default)]
+struct Conditions {
+    /// Valkey's XX and NX.
+    key_exists: Option<bool>,
+    /// FXX and FNX, for every field.
+    fields_exist: Option<bool>,
+}
+
+impl Conditions {
+    /// Reads a condition, if one is next.
+    fn read(&mut self, args: &mut Args<'_>) -> Result<bool, CommandError> {
+        let must_exist = args.next_is("XX") || args.next_is("FXX");
+        if args.accept("FNX") || args.accept("FXX") {
+            if self.fields_exist.replace(must_exist).is_some() {
+                return Err(CommandError::FieldConditions);
+            }
+        } else if args.accept("NX") || args.accept("XX") {
+            if self.key_exists.replace(must_exist) == Some(!must_exist) {
+                return Err(CommandError::Syntax);
+            }
+        } else {
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    fn hold(
+        self,
+        context: &mut WriteContext<'_>,
+        key: Key<'_>,
+        pairs: &[&[u8]],
+    ) -> Result<bool, CommandError> {
+        // A hash whose fields have all expired is empty here.
+        let hash = context.get::<HashValue>(key)?.filter(|it| !it.is_empty());
+        let exists = |field: &[u8]| hash.is_some_and(|hash| hash.contains(field));
+        let all_fields = |wanted| pairs.iter().step_by(2).all(|it| exists(it) == wanted);
+        Ok(self
+            .key_exists
+            .is_none_or(|wanted| hash.is_some() == wanted)
+            && self.fields_exist.is_none_or(all_fields))
+    }
 }
 
 fn hsetex(
@@ -248,48 +295,26 @@ fn hsetex(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let (mut condition, mut expiration) = (Condition::Unsaid, Expiration::Unsaid);
-    while !args.next_is("FIELDS") {
-        let is_none = args.accept("FNX");
-        if is_none || args.accept("FXX") {
-            if condition != Condition::Unsaid {
-                return Err(CommandError::FieldConditions);
-            }
-            condition = if is_none {
-                Condition::None
-            } else {
-                Condition::All
-            };
-        } else if !expiration.read(context, args, "hsetex", "KEEPTTL")? {
-            return Err(match args.peek() {
-                Some(word) => CommandError::UnknownArgument(String::from_utf8_lossy(word).into()),
-                None => CommandError::WrongArity("hsetex".into()),
-            });
-        }
-    }
-    let pairs = read_pairs(args)?;
+    let (mut conditions, mut expiration) = (Conditions::default(), Expiration::Unsaid);
+    let pairs = Form::Set.read(args, context.keyspace.compatibility(), |args| {
+        Ok(conditions.read(args)? || expiration.read(context, args, "hsetex", "KEEPTTL")?)
+    })?;
     let is_set = context.keeping_hash(key, |context| {
-        set_if(context, key, pairs, condition, expiration)
+        set_if(context, key, pairs, conditions, expiration)
     })?;
     reply.integer(i64::from(is_set));
     Ok(())
 }
 
-/// Sets the fields if the condition holds. Returns whether it did.
+/// Sets the fields if the conditions hold. Returns whether it did.
 fn set_if(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
     pairs: &[&[u8]],
-    condition: Condition,
+    conditions: Conditions,
     expiration: Expiration,
 ) -> Result<bool, CommandError> {
-    let hash = context.get::<HashValue>(key)?;
-    let is_there = |pair: &[&[u8]]| hash.is_some_and(|hash| hash.contains(pair[0]));
-    let is_met = match condition {
-        Condition::Unsaid => true,
-        Condition::None => !pairs.chunks_exact(2).any(is_there),
-        Condition::All => pairs.chunks_exact(2).all(is_there),
-    };
+    let is_met = conditions.hold(context, key, pairs)?;
     if is_met {
         match expiration {
             Expiration::At(at_ms) if is_past(context, at_ms) => {
@@ -299,22 +324,6 @@ fn set_if(
         }
     }
     Ok(is_met)
-}
-
-/// Reads `FIELDS numfields field value …`.
-fn read_pairs<'a>(args: &mut Args<'a>) -> Result<&'a [&'a [u8]], CommandError> {
-    args.next()?;
-    let count = args.next().ok().and_then(parse_i64);
-    let count = count.and_then(|count| usize::try_from(count).ok());
-    let count = count
-        .filter(|&count| count > 0)
-        .ok_or(CommandError::FieldsCountInvalid)?;
-    let pairs = args.take_rest();
-    if pairs.len().is_multiple_of(2) && pairs.len() / 2 == count {
-        Ok(pairs)
-    } else {
-        Err(CommandError::WrongArity("hsetex".into()))
-    }
 }
 
 /// Fields that are set with a deadline which has passed are gone at once. Subscribers are told of the
@@ -328,13 +337,13 @@ fn set_in_the_past(
     if is_new {
         context.notify(key, NotifyClasses::NEW, "new");
     }
-    context.notify(key, NotifyClasses::HASH, "hset");
     let names: Vec<&[u8]> = pairs.iter().step_by(2).copied().collect();
+    context.notify_fields(key, "hset", &names);
     let removed = change_fields(context, key, &names, HashValue::remove)?;
-    if removed.is_empty() {
-        context.notify(key, NotifyClasses::HASH, "hdel");
-    } else {
-        removed_fields(context, key, &removed);
+    context.notify_fields(key, "hdel", &names);
+    if !removed.is_empty() {
+        context.changed_quietly(key);
+        log_removed(context, key, &removed);
     }
     if is_new {
         context.notify(key, NotifyClasses::GENERIC, "del");
@@ -362,14 +371,14 @@ fn set_pairs(
     }
     drop(hash);
     context.field_deadlines_changed(key);
-    context.changed(key, NotifyClasses::HASH, "hset");
+    context.changed_fields(key, "hset", pairs.iter().step_by(2));
     let mut time = DecimalBuffer::new();
     let mut command: Vec<&[u8]> = vec![b"HSETEX", key.bytes];
     match expiration {
         Expiration::Unsaid => {}
         Expiration::Word => command.push(b"KEEPTTL"),
         Expiration::At(at_ms) => {
-            context.notify(key, NotifyClasses::HASH, "hexpire");
+            context.notify_fields(key, "hexpire", pairs.iter().step_by(2));
             command.extend_from_slice(&[b"PXAT", time.format(at_ms)]);
         }
     }
@@ -387,11 +396,7 @@ mod tests {
     use crate::notify::NotifyClasses;
 
     fn run_all(cases: &[(&str, &str, &str)]) {
-        let mut harness = Harness::new();
-        for (line, reply, logged) in cases {
-            assert_eq!(harness.run(line), *reply, "{line}");
-            assert_eq!(harness.logged, *logged, "{line}");
-        }
+        Harness::new().expect_logged(cases);
     }
 
     #[test]

@@ -5,17 +5,18 @@
 
 use holdfast_resp::Reply;
 
+use super::field_list::Form;
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, ArgumentKind, Command, Flags, Group, KeySpec};
 use crate::commands::expiry::CONDITION;
 use crate::commands::time_unit::{GivenTime, TimeUnit};
 use crate::context::{ReadContext, WriteContext};
-use crate::error::CommandError;
+use crate::error::{CommandError, DataError};
 use crate::execute::Handler;
 use crate::keyspace::{Key, Mode};
-use crate::notify::NotifyClasses;
 use crate::number::{DecimalBuffer, parse_i64};
+use crate::options::Compatibility;
 use crate::values::hash::HashValue;
 
 /// The latest deadline of a field, as in Redis.
@@ -178,16 +179,15 @@ pub(super) fn deadline_of(
 }
 
 /// Reads `FIELDS numfields field …`, which nothing follows.
-pub(super) fn read_fields<'a>(
-    args: &mut Args<'a>,
-    bad_count: CommandError,
-) -> Result<&'a [&'a [u8]], CommandError> {
+pub(super) fn read_fields<'a>(args: &mut Args<'a>) -> Result<&'a [&'a [u8]], CommandError> {
     if !args.accept("FIELDS") {
         return Err(CommandError::FieldsMissing);
     }
     let count = args.peek().and_then(parse_i64);
     let count = count.and_then(|count| usize::try_from(count).ok());
-    let count = count.filter(|&count| count > 0).ok_or(bad_count)?;
+    let count = count
+        .filter(|&count| count > 0)
+        .ok_or(CommandError::FieldsCount)?;
     args.next()?;
     let fields = args.take_rest();
     if fields.len() == count {
@@ -209,8 +209,13 @@ pub(super) fn log_of_fields(context: &mut WriteContext<'_>, words: &[&[u8]], fie
 
 /// Says that fields were removed, and removes the hash that they may have left empty.
 pub(super) fn removed_fields(context: &mut WriteContext<'_>, key: Key<'_>, fields: &[&[u8]]) {
+    context.changed_fields(key, "hdel", fields);
+    log_removed(context, key, fields);
+}
+
+/// Logs that fields were removed, and removes the hash if that left it empty.
+pub(super) fn log_removed(context: &mut WriteContext<'_>, key: Key<'_>, fields: &[&[u8]]) {
     context.field_deadlines_changed(key);
-    context.changed(key, NotifyClasses::HASH, "hdel");
     context.remove_if_empty::<HashValue>(key);
     let mut command: Vec<&[u8]> = vec![b"HDEL", key.bytes];
     command.extend_from_slice(fields);
@@ -225,7 +230,7 @@ pub(super) fn deadlines_set(
     fields: &[&[u8]],
 ) {
     context.field_deadlines_changed(key);
-    context.changed(key, NotifyClasses::HASH, "hexpire");
+    context.changed_fields(key, "hexpire", fields);
     let mut text = DecimalBuffer::new();
     let words: [&[u8]; 3] = [b"HPEXPIREAT", key.bytes, text.format(deadline)];
     log_of_fields(context, &words, fields);
@@ -234,7 +239,7 @@ pub(super) fn deadlines_set(
 /// Says that fields have lost their deadlines.
 pub(super) fn deadlines_removed(context: &mut WriteContext<'_>, key: Key<'_>, fields: &[&[u8]]) {
     context.field_deadlines_changed(key);
-    context.changed(key, NotifyClasses::HASH, "hpersist");
+    context.changed_fields(key, "hpersist", fields);
     log_of_fields(context, &[b"HPERSIST", key.bytes], fields);
 }
 
@@ -244,7 +249,7 @@ pub(super) fn is_past(context: &WriteContext<'_>, deadline: i64) -> bool {
 }
 
 /// When a field gets the new deadline.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Condition {
     Always,
     IfNone,
@@ -254,7 +259,27 @@ enum Condition {
 }
 
 impl Condition {
-    fn read(args: &mut Args<'_>) -> Self {
+    /// Reads the fields, and a condition before or after them. A condition may be repeated.
+    fn read_with_fields<'a>(
+        args: &mut Args<'a>,
+        mode: Compatibility,
+    ) -> Result<(Self, &'a [&'a [u8]]), CommandError> {
+        let (mut condition, mut has_conflict) = (None, false);
+        let fields = Form::Expire.read(args, mode, |args| {
+            let Some(new) = Self::read(args) else {
+                return Ok(false);
+            };
+            has_conflict |= condition.replace(new).is_some_and(|old| old != new);
+            Ok(true)
+        })?;
+        match (has_conflict, mode) {
+            (false, _) => Ok((condition.unwrap_or(Self::Always), fields)),
+            (true, Compatibility::Seven) => Err(CommandError::FieldsMissing),
+            (true, Compatibility::Eight) => Err(DataError::SeveralConditions.into()),
+        }
+    }
+
+    fn read(args: &mut Args<'_>) -> Option<Self> {
         let words = [
             ("NX", Self::IfNone),
             ("XX", Self::IfAny),
@@ -262,7 +287,7 @@ impl Condition {
             ("LT", Self::IfEarlier),
         ];
         let found = words.into_iter().find(|(word, _)| args.accept(word));
-        found.map_or(Self::Always, |(_, condition)| condition)
+        found.map(|(_, condition)| condition)
     }
 
     /// Whether a field with the deadline `old` may get `new`. No deadline is the latest of all.
@@ -334,8 +359,7 @@ fn set_deadlines(
     let key = context.key(args.next()?);
     context.get::<HashValue>(key)?;
     let deadline = deadline_of((unit, args.next()?), context.now_ms(), command)?;
-    let condition = Condition::read(args);
-    let fields = read_fields(args, CommandError::FieldsParameter)?;
+    let (condition, fields) = Condition::read_with_fields(args, context.keyspace.compatibility())?;
     let is_past = is_past(context, deadline);
     let seed = context.encodings().seed;
     reply.array(fields.len());
@@ -377,7 +401,7 @@ fn hpersist(
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
     context.get::<HashValue>(key)?;
-    let fields = read_fields(args, CommandError::FieldsCount)?;
+    let fields = read_fields(args)?;
     let seed = context.encodings().seed;
     reply.array(fields.len());
     let Some(mut hash) = context.get_mut::<HashValue>(key)? else {
@@ -451,7 +475,7 @@ fn reply_deadlines(
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
     let hash = context.fields(key)?;
-    let fields = read_fields(args, CommandError::FieldsCount)?;
+    let fields = read_fields(args)?;
     reply.array(fields.len());
     for field in fields {
         let found = hash.filter(|hash| hash.contains(field));

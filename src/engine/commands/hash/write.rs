@@ -2,6 +2,7 @@
 
 use holdfast_formats::{DecimalBuffer, Element};
 use holdfast_resp::Reply;
+use smallvec::SmallVec;
 
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
@@ -10,7 +11,6 @@ use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::{Entry, Key};
-use crate::notify::NotifyClasses;
 use crate::number::{LongDouble, parse_i64};
 use crate::value::Collection;
 use crate::values::hash::{HashValue, SetField};
@@ -125,7 +125,7 @@ fn set_pairs(
         if lost_ttls {
             context.field_deadlines_changed(key);
         }
-        context.changed(key, NotifyClasses::HASH, "hset");
+        context.changed_fields(key, "hset", pairs.iter().step_by(2));
         context.log_as_given();
         Ok(added)
     })
@@ -205,7 +205,7 @@ fn set_one(
     context
         .get_or_create::<HashValue>(key)?
         .set_value(field, value, &encodings);
-    context.changed(key, NotifyClasses::HASH, event);
+    context.changed_fields(key, event, [field]);
     Ok(())
 }
 
@@ -215,20 +215,20 @@ fn hdel(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, fields) = (context.key(args.next()?), args.take_rest());
-    let (mut removed, mut lost_ttls) = (0, false);
+    let (mut removed, mut lost_ttls) = (SmallVec::<[&[u8]; 8]>::new(), false);
     if let Some(mut hash) = context.get_mut::<HashValue>(key)? {
-        removed = fields.iter().filter(|field| hash.remove(field)).count();
+        removed.extend(fields.iter().copied().filter(|field| hash.remove(field)));
         lost_ttls = hash.as_ref().has_lost_deadlines();
     }
     if lost_ttls {
         context.field_deadlines_changed(key);
     }
-    if removed > 0 {
-        context.changed(key, NotifyClasses::HASH, "hdel");
+    if !removed.is_empty() {
+        context.changed_fields(key, "hdel", &removed);
         context.remove_if_empty::<HashValue>(key);
         context.log_as_given();
     }
-    reply.integer(i64::try_from(removed).unwrap_or(i64::MAX));
+    reply.integer(i64::try_from(removed.len()).unwrap_or(i64::MAX));
     Ok(())
 }
 

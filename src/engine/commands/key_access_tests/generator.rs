@@ -108,7 +108,6 @@ impl Generator {
             (_, "id" | "last-id" | "stream-id") => &["0", "1", "5", ">"],
             (_, "json" | "json-string") => &["1", "\"m\""],
             (_, "path") => &["$", "$.*", ".a"],
-            (_, "operation") => &["AND", "OR", "NOT"],
             (_, "subcommand") => &["GETREG", "TODENSE"],
             (_, "start" | "min" | "fromTimestamp" | "bt") => &["-", "0"],
             (_, "end" | "stop" | "max" | "toTimestamp") => &["+", "2"],

@@ -10,7 +10,7 @@ use crate::commands::element::write_element;
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::keyspace::{Expiry, Key};
+use crate::keyspace::Key;
 use crate::notify::NotifyClasses;
 use crate::value::Collection;
 use crate::values::encodings::Encodings;
@@ -238,7 +238,7 @@ impl Algebra {
         let result = self.to_set(&sets(&context.reading(&keys), &keys)?, &encodings);
         let count = result.len();
         if count > 0 {
-            context.put(destination, result.into_value(), Expiry::Never);
+            context.overwrite(destination, result.into_value());
             context.changed(destination, NotifyClasses::SET, event);
             context.log_as_given();
         } else if context.remove(destination) {

@@ -134,7 +134,7 @@ fn sscan(
     let mut found = Vec::new();
     let mut next = None;
     if let Some(set) = context.get::<SetValue>(key)? {
-        let options = options.rest(args)?;
+        let options = options.rest(context, args)?;
         // Redis returns a listpack at once, whatever the cursor and the count are.
         let (from, count) = match set.counts_as_listpack(&context.keyspace.options) {
             true => (0, usize::MAX),

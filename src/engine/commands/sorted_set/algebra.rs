@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use holdfast_formats::{DecimalBuffer, Element};
 use holdfast_resp::Reply;
 
+use super::store::{store, store_resolved};
 use super::{write_header, write_member};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
@@ -12,10 +13,9 @@ use crate::command::{Argument, ArgumentKind, Command, Flags, Group, KeySpec};
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::keyspace::{Expiry, Key};
-use crate::notify::NotifyClasses;
+use crate::keyspace::Key;
 use crate::number::{parse_f64, parse_i64};
-use crate::value::{Collection, ValueRef};
+use crate::value::ValueRef;
 use crate::values::set::SetValue;
 use crate::values::sorted_set::{SortedSet, SortedSetRef};
 
@@ -33,6 +33,7 @@ const AGGREGATE: Argument = Argument::one_of(
         Argument::word("sum", "SUM"),
         Argument::word("min", "MIN"),
         Argument::word("max", "MAX"),
+        Argument::word("count", "COUNT"),
     ],
 )
 .token("AGGREGATE")
@@ -139,6 +140,8 @@ enum Aggregate {
     Sum,
     Min,
     Max,
+    /// The sum of the weights of the sets that have the member.
+    Count,
 }
 
 impl Aggregate {
@@ -149,15 +152,25 @@ impl Aggregate {
             Ok(Self::Min)
         } else if args.accept("MAX") {
             Ok(Self::Max)
+        } else if args.accept("COUNT") {
+            Ok(Self::Count)
         } else {
             Err(CommandError::Syntax)
+        }
+    }
+
+    /// What one set contributes.
+    fn weighted(self, score: f64, weight: f64) -> f64 {
+        match self {
+            Self::Count => weight,
+            Self::Sum | Self::Min | Self::Max => score * weight,
         }
     }
 
     fn of(self, one: f64, two: f64) -> f64 {
         match self {
             // Infinities of both signs cancel out.
-            Self::Sum => number_or_zero(one + two),
+            Self::Sum | Self::Count => number_or_zero(one + two),
             Self::Min => one.min(two),
             Self::Max => one.max(two),
         }
@@ -174,6 +187,8 @@ struct Operands<'a> {
     weights: Vec<f64>,
     aggregate: Aggregate,
     with_scores: bool,
+    /// The line has AGGREGATE COUNT, even if a later AGGREGATE overrides it.
+    names_count: bool,
 }
 
 /// Reads `numkeys key [key …]`.
@@ -196,6 +211,7 @@ impl<'a> Operands<'a> {
             sources,
             aggregate: Aggregate::Sum,
             with_scores: false,
+            names_count: false,
         };
         let scores_count = algebra != Algebra::Difference;
         while !args.is_done() {
@@ -205,6 +221,7 @@ impl<'a> Operands<'a> {
                 }
             } else if scores_count && args.remaining() >= 2 && args.accept("AGGREGATE") {
                 operands.aggregate = Aggregate::read(args)?;
+                operands.names_count |= matches!(operands.aggregate, Aggregate::Count);
             } else if !is_stored && args.accept("WITHSCORES") {
                 operands.with_scores = true;
             } else {
@@ -292,7 +309,7 @@ fn unite(sources: &[(Source<'_>, f64)], aggregate: Aggregate) -> Vec<(Vec<u8>, f
     let mut text = DecimalBuffer::new();
     for &(source, weight) in sources {
         for (member, score) in source.iter() {
-            let score = number_or_zero(score * weight);
+            let score = number_or_zero(aggregate.weighted(score, weight));
             let member = member.to_bytes(&mut text);
             if let Some(known) = scores.get_mut(member) {
                 *known = aggregate.of(*known, score);
@@ -316,12 +333,12 @@ fn intersect(
     let mut text = DecimalBuffer::new();
     for (member, score) in first.iter() {
         let member = member.to_bytes(&mut text);
-        let start = number_or_zero(score * weight);
+        let start = number_or_zero(aggregate.weighted(score, weight));
         let total = others.iter().try_fold(start, |total, &(source, weight)| {
             let score = source.score(member)?;
             // What is no number (infinity times zero) takes a sum along, but is neither least nor largest: as in Redis,
             // unlike for the first set and in unions.
-            Some(aggregate.of(total, score * weight))
+            Some(aggregate.of(total, aggregate.weighted(score, weight)))
         });
         if let Some(total) = total
             && !visit(member, total)
@@ -344,32 +361,6 @@ fn subtract(sources: &[(Source<'_>, f64)]) -> Vec<(Vec<u8>, f64)> {
                 .all(|(other, _)| other.score(member).is_none())
         })
         .collect()
-}
-
-/// Stores elements, none of them twice, in place of what is at a key; removes it for none.
-pub(super) fn store(
-    context: &mut WriteContext<'_>,
-    destination: Key<'_>,
-    elements: Vec<(Vec<u8>, f64)>,
-    event: &'static str,
-    reply: &mut Reply,
-) {
-    let count = elements.len();
-    let encodings = context.encodings();
-    match SortedSet::from_elements(elements, &encodings).filter(|set| !set.as_ref().is_empty()) {
-        Some(set) => {
-            context.put(destination, set.into_value(), Expiry::Never);
-            context.changed(destination, NotifyClasses::SORTED_SET, event);
-            context.log_as_given();
-        }
-        None => {
-            if context.remove(destination) {
-                context.changed(destination, NotifyClasses::GENERIC, "del");
-                context.log_as_given();
-            }
-        }
-    }
-    reply.integer(i64::try_from(count).unwrap_or(i64::MAX));
 }
 
 impl Algebra {
@@ -408,6 +399,12 @@ impl Algebra {
         let keys: Vec<Key<'_>> = keys.iter().map(|key| context.key(key)).collect();
         let reading = context.reading(&keys);
         let operands = Operands::read(args, sources(&reading, &keys)?, self, true)?;
+        // Older nodes cannot replay AGGREGATE COUNT.
+        let store = if operands.names_count {
+            store_resolved
+        } else {
+            store
+        };
         let elements = operands.compute(self);
         store(context, destination, elements, name, reply);
         Ok(())

@@ -266,7 +266,7 @@ fn zrangestore(
     };
     let selection = Selection::read(args, form)?;
     let elements = copy(&context.reading(&[source]), source, &selection)?;
-    super::algebra::store(context, destination, elements, "zrangestore", reply);
+    super::store::store(context, destination, elements, "zrangestore", reply);
     Ok(())
 }
 

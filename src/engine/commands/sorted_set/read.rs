@@ -116,6 +116,7 @@ pub(super) const ZSCAN: Command<Handler> = Command::read("zscan", Group::SortedS
                 .token("MATCH")
                 .optional(),
             Argument::integer("count").token("COUNT").optional(),
+            Argument::word("noscores", "NOSCORES").optional(),
         ],
     );
 
@@ -240,16 +241,23 @@ fn zscan(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let options = ScanOptions::cursor(context.keyspace, args)?;
+    let mut options = ScanOptions::cursor(context.keyspace, args)?;
     let mut found = Vec::new();
     let mut next = None;
     if let Some(set) = context.get::<SortedSet>(key)? {
-        let options = options.rest(args)?;
+        let mut with_scores = true;
+        while !args.is_done() {
+            if args.accept("NOSCORES") {
+                with_scores = false;
+            } else if !options.accept(args)? {
+                return Err(scan_options::unknown(context, args));
+            }
+        }
         next = set.scan(options.from, options.count, &mut |member, score| {
             let member = member.to_vec();
             if options.shows(&member) {
                 found.push(member);
-                found.push(DoubleText::new().format(score).to_vec());
+                found.extend(with_scores.then(|| DoubleText::new().format(score).to_vec()));
             }
         });
     }

@@ -653,3 +653,34 @@ fn members_with_other_scores_are_walked_from_the_lowest() {
         ("ZRANGEBYLEX z [x +", "*0"),
     ]);
 }
+
+#[test]
+fn aggregate_count_sums_weights_and_logs_the_members() {
+    let mut harness = Harness::new();
+    harness.expect_logged(&[
+        ("ZADD y 9 a 9 b", ":2", "ZADD y 9 a 9 b"),
+        ("SADD z b", ":1", "SADD z b"),
+        (
+            "ZINTER 2 y z AGGREGATE COUNT WITHSCORES",
+            "*2|$1|b|$1|2",
+            "",
+        ),
+        (
+            "ZUNIONSTORE d 2 y z WEIGHTS 1 2.5 AGGREGATE COUNT",
+            ":2",
+            "ZADD d 1 a 3.5 b",
+        ),
+        (
+            "ZINTERSTORE d 2 y z WEIGHTS inf -inf AGGREGATE COUNT",
+            ":1",
+            "DEL d; ZADD d 0 b",
+        ),
+        (
+            "ZINTERSTORE d 2 y z AGGREGATE COUNT AGGREGATE SUM",
+            ":1",
+            "DEL d; ZADD d 10 b",
+        ),
+        ("ZINTERSTORE d 2 y none AGGREGATE COUNT", ":0", "DEL d"),
+        ("ZSCAN y 0 NOSCORES", "*2|$1|0|*2|$1|a|$1|b", ""),
+    ]);
+}

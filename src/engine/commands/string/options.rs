@@ -1,8 +1,10 @@
-//! What SET and GETEX take after the key: conditions and times to live.
+//! The options of SET, MSETEX and GETEX: conditions and TTLs.
 
+use super::compare::Comparison;
 use crate::args::Args;
 use crate::commands::time_unit::{GivenTime, TimeUnit};
 use crate::error::CommandError;
+use crate::keyspace::Expiry;
 use crate::number;
 
 /// The deadline, in milliseconds since 1970, that a time means to `command`.
@@ -29,6 +31,17 @@ pub(super) enum Lifetime<'a> {
     Given(GivenTime<'a>),
 }
 
+impl Lifetime<'_> {
+    /// The TTL of a string that `command` stores.
+    pub(super) fn expiry(self, now_ms: i64, command: &'static str) -> Result<Expiry, CommandError> {
+        Ok(match self {
+            Self::Given(time) => Expiry::At(deadline_of(time, now_ms, command)?),
+            Self::Keep => Expiry::Keep,
+            Self::Unsaid | Self::Persist => Expiry::Never,
+        })
+    }
+}
+
 /// When SET sets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Condition {
@@ -40,37 +53,86 @@ pub(super) enum Condition {
     IfPresent,
 }
 
-/// The options of SET.
+impl Condition {
+    /// Whether a key that exists, or not, may be set.
+    pub(super) const fn allows(self, exists: bool) -> bool {
+        match self {
+            Self::Always => true,
+            Self::IfAbsent => !exists,
+            Self::IfPresent => exists,
+        }
+    }
+}
+
+/// The options of SET. MSETEX has only the first two.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SetOptions<'a> {
     pub(super) condition: Condition,
     pub(super) lifetime: Lifetime<'a>,
     pub(super) returns_old: bool,
+    /// `IFEQ` or a similar keyword, with its operand.
+    pub(super) comparison: Option<(Comparison, &'a [u8])>,
 }
 
 impl<'a> SetOptions<'a> {
+    const NONE: Self = Self {
+        condition: Condition::Always,
+        lifetime: Lifetime::Unsaid,
+        returns_old: false,
+        comparison: None,
+    };
+
     pub(super) fn read(args: &mut Args<'a>) -> Result<Self, CommandError> {
-        let mut options = Self {
-            condition: Condition::Always,
-            lifetime: Lifetime::Unsaid,
-            returns_old: false,
-        };
+        let mut options = Self::NONE;
         while !args.is_done() {
-            if options.condition != Condition::IfPresent && args.accept("NX") {
-                options.condition = Condition::IfAbsent;
-            } else if options.condition != Condition::IfAbsent && args.accept("XX") {
-                options.condition = Condition::IfPresent;
-            } else if args.accept("GET") {
+            if args.accept("GET") {
                 options.returns_old = true;
-            } else if matches!(options.lifetime, Lifetime::Unsaid | Lifetime::Keep)
-                && args.accept("KEEPTTL")
-            {
-                options.lifetime = Lifetime::Keep;
+            } else if let Some(comparison) = args.peek().and_then(Comparison::named) {
+                options.read_comparison(args, comparison)?;
             } else {
-                options.lifetime = read_time(args, options.lifetime)?;
+                options.read_shared(args)?;
             }
         }
         Ok(options)
+    }
+
+    pub(super) fn read_msetex(args: &mut Args<'a>) -> Result<Self, CommandError> {
+        let mut options = Self::NONE;
+        while !args.is_done() {
+            options.read_shared(args)?;
+        }
+        Ok(options)
+    }
+
+    /// Redis refuses NX or XX before a comparison. After one it accepts them, and both must hold.
+    fn read_comparison(
+        &mut self,
+        args: &mut Args<'a>,
+        comparison: Comparison,
+    ) -> Result<(), CommandError> {
+        let has_other = self.comparison.is_some_and(|(old, _)| old != comparison);
+        if has_other || self.condition != Condition::Always {
+            return Err(CommandError::Syntax);
+        }
+        args.next()?;
+        self.comparison = Some((comparison, args.next()?));
+        Ok(())
+    }
+
+    /// Reads an option that both commands have.
+    fn read_shared(&mut self, args: &mut Args<'a>) -> Result<(), CommandError> {
+        if self.condition != Condition::IfPresent && args.accept("NX") {
+            self.condition = Condition::IfAbsent;
+        } else if self.condition != Condition::IfAbsent && args.accept("XX") {
+            self.condition = Condition::IfPresent;
+        } else if matches!(self.lifetime, Lifetime::Unsaid | Lifetime::Keep)
+            && args.accept("KEEPTTL")
+        {
+            self.lifetime = Lifetime::Keep;
+        } else {
+            self.lifetime = read_time(args, self.lifetime)?;
+        }
+        Ok(())
     }
 }
 

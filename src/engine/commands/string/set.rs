@@ -2,7 +2,8 @@
 
 use holdfast_resp::Reply;
 
-use super::options::{Condition, Lifetime, SetOptions, deadline_of};
+use super::compare::{Comparison, IFDEQ, IFDNE, IFEQ, IFNE};
+use super::options::{Condition, SetOptions, deadline_of};
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Command, Flags, Group, KeyAccess, KeySpec};
@@ -24,6 +25,14 @@ const INSERTED: KeySpec = KeySpec {
     ..KeySpec::OVERWRITE
 };
 
+pub(super) const NX: Argument = Argument::word("nx", "NX");
+pub(super) const XX: Argument = Argument::word("xx", "XX");
+pub(super) const EXPIRATION: Argument = Argument::one_of(
+    "expiration",
+    &[EX, PX, EXAT, PXAT, Argument::word("keepttl", "KEEPTTL")],
+)
+.optional();
+
 pub(super) const SET: Command<Handler> = Command::write("set", Group::String, set)
     .arity(AtLeast(3))
     .flags(Flags::DENY_OOM)
@@ -36,19 +45,9 @@ pub(super) const SET: Command<Handler> = Command::write("set", Group::String, se
         &[
             Argument::key("key"),
             Argument::string("value"),
-            Argument::one_of("condition", &[Argument::word("nx", "NX"), Argument::word("xx", "XX")]).optional(),
+            Argument::one_of("condition", &[NX, XX, IFEQ, IFNE, IFDEQ, IFDNE]).optional(),
             Argument::word("get", "GET").optional(),
-            Argument::one_of(
-                "expiration",
-                &[
-                    EX,
-                    PX,
-                    EXAT,
-                    PXAT,
-                    Argument::word("keepttl", "KEEPTTL"),
-                ],
-            )
-            .optional(),
+            EXPIRATION,
         ],
     );
 
@@ -140,11 +139,13 @@ const KEYS_AND_VALUES: &[Argument] = &[Argument::block(
 )
 .multiple()];
 
-/// SET reads its key only with the GET option.
+/// SET returns the old value only with GET, and looks at it only with GET or a comparison.
 fn set_keys(words: &[&[u8]]) -> Vec<(usize, KeyAccess)> {
-    let mut options = words.iter().skip(3);
-    let spec = if options.any(|word| word.eq_ignore_ascii_case(b"GET")) {
+    let options = words.get(3..).unwrap_or_default();
+    let spec = if options.iter().any(|word| word.eq_ignore_ascii_case(b"GET")) {
         KeySpec::UPDATE
+    } else if options.iter().any(|word| Comparison::named(word).is_some()) {
+        KeySpec::CHANGE
     } else {
         KeySpec::OVERWRITE
     };
@@ -164,11 +165,7 @@ fn set(
         return Ok(());
     }
     let options = SetOptions::read(args)?;
-    let expiry = match options.lifetime {
-        Lifetime::Given(time) => Expiry::At(deadline_of(time, context.now_ms(), "set")?),
-        Lifetime::Keep => Expiry::Keep,
-        Lifetime::Unsaid | Lifetime::Persist => Expiry::Never,
-    };
+    let expiry = options.lifetime.expiry(context.now_ms(), "set")?;
     let is_there = if options.returns_old {
         let old = context.reading(&[key]).string(key)?;
         let mut text = IntegerText::default();
@@ -177,11 +174,11 @@ fn set(
     } else {
         options.condition != Condition::Always && context.exists(key)
     };
-    let meets_condition = match options.condition {
-        Condition::Always => true,
-        Condition::IfAbsent => !is_there,
-        Condition::IfPresent => is_there,
-    };
+    let meets_condition = options.condition.allows(is_there)
+        && match options.comparison {
+            Some((comparison, operand)) => comparison.holds(context.string(key)?, operand)?,
+            None => true,
+        };
     if meets_condition {
         store(context, key, value, expiry);
     }
@@ -198,11 +195,19 @@ fn store(context: &mut WriteContext<'_>, key: Key<'_>, value: &[u8], expiry: Exp
     context.expire_if_due(key);
     context.put_string(key, value, expiry);
     context.changed(key, NotifyClasses::STRING, "set");
+    if let Expiry::At(_) = expiry {
+        context.notify(key, NotifyClasses::GENERIC, "expire");
+    }
+    log_set(context, key, value, expiry);
+}
+
+/// Logs a SET with an absolute expiry time.
+#[inline]
+pub(super) fn log_set(context: &mut WriteContext<'_>, key: Key<'_>, value: &[u8], expiry: Expiry) {
     match expiry {
         Expiry::Never => context.log(&[b"SET", key.bytes, value]),
         Expiry::Keep => context.log(&[b"SET", key.bytes, value, b"KEEPTTL"]),
         Expiry::At(deadline) => {
-            context.notify(key, NotifyClasses::GENERIC, "expire");
             let mut text = DecimalBuffer::new();
             context.log(&[b"SET", key.bytes, value, b"PXAT", text.format(deadline)]);
         }

@@ -7,6 +7,14 @@ use super::{LATITUDE_MAX, Place};
 /// Half of the map's width at the equator, in metres, as a square map has it.
 const MAP_M: f64 = 20_037_726.37;
 
+/// A part of the map that can be searched.
+pub(crate) trait Region {
+    /// The cells that cover it, in search order.
+    fn cells(&self) -> Vec<Cell>;
+    /// The distance of a place from its centre in metres, if the place lies within.
+    fn distance_within(&self, place: Place) -> Option<f64>;
+}
+
 /// What is searched around a place; metres.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Shape {
@@ -37,11 +45,11 @@ pub struct Area {
 
 /// Edges in degrees.
 #[derive(Clone, Copy)]
-struct Bounds {
-    west: f64,
-    east: f64,
-    south: f64,
-    north: f64,
+pub(super) struct Bounds {
+    pub(super) west: f64,
+    pub(super) east: f64,
+    pub(super) south: f64,
+    pub(super) north: f64,
 }
 
 impl Area {
@@ -73,37 +81,11 @@ impl Area {
     /// The cells that cover it, in the order in which they are searched: the one in the middle and
     /// those around it that are needed.
     pub fn cells(&self) -> Vec<Cell> {
-        let bounds = self.bounds();
-        let mut steps = self.steps();
-        let mut middle = Cell::of(self.centre, steps, LATITUDE_MAX);
-        if steps > 1 && !reaches(middle, bounds) {
-            steps -= 1;
-            middle = Cell::of(self.centre, steps, LATITUDE_MAX);
-        }
-        let mut cells = vec![middle];
-        for (east, north) in [
-            (0, 1),
-            (0, -1),
-            (1, 0),
-            (-1, 0),
-            (1, 1),
-            (-1, 1),
-            (1, -1),
-            (-1, -1),
-        ] {
-            // On the coarsest grid all cells are neighbours in more than one direction.
-            if steps >= 2 && is_needless(middle, bounds, east, north) {
-                continue;
-            }
-            let cell = middle.beside(east, north);
-            // Two directions may lead to the same cell around the edge of the map. Redis passes over
-            // it only directly after the other one, which is where it always comes, and counts the
-            // middle as no cell before.
-            if cells.len() == 1 || cells.last() != Some(&cell) {
-                cells.push(cell);
-            }
-        }
-        cells
+        let reach_m = match self.shape {
+            Shape::Circle { radius_m } => radius_m,
+            Shape::Box { corner_m, .. } => corner_m,
+        };
+        covering(self.centre, self.bounds(), reach_m)
     }
 
     fn bounds(&self) -> Bounds {
@@ -131,27 +113,67 @@ impl Area {
             north: latitude + rows,
         }
     }
+}
 
-    /// How fine the grid may be for nine cells to cover the shape.
-    fn steps(&self) -> u32 {
-        let mut reach_m = match self.shape {
-            Shape::Circle { radius_m } => radius_m,
-            Shape::Box { corner_m, .. } => corner_m,
-        };
-        if reach_m == 0.0 {
-            return STEPS_MAX;
-        }
-        let mut steps = 1_i32;
-        while reach_m < MAP_M {
-            reach_m *= 2.0;
-            steps += 1;
-        }
-        // Two less, so that the shape is covered mostly; less again where meridians are close.
-        steps -= 2;
-        let latitude = self.centre.latitude.abs();
-        steps -= i32::from(latitude > 66.0) + i32::from(latitude > 80.0);
-        u32::try_from(steps.max(1)).map_or(STEPS_MAX, |steps| steps.min(STEPS_MAX))
+impl Region for Area {
+    fn cells(&self) -> Vec<Cell> {
+        Self::cells(self)
     }
+
+    fn distance_within(&self, place: Place) -> Option<f64> {
+        Self::distance_within(self, place)
+    }
+}
+
+/// The cells that cover `bounds`, whose farthest point is `reach_m` from `centre`.
+pub(super) fn covering(centre: Place, bounds: Bounds, reach_m: f64) -> Vec<Cell> {
+    let mut steps = steps_for(centre, reach_m);
+    let mut middle = Cell::of(centre, steps, LATITUDE_MAX);
+    if steps > 1 && !reaches(middle, bounds) {
+        steps -= 1;
+        middle = Cell::of(centre, steps, LATITUDE_MAX);
+    }
+    let mut cells = vec![middle];
+    for (east, north) in [
+        (0, 1),
+        (0, -1),
+        (1, 0),
+        (-1, 0),
+        (1, 1),
+        (-1, 1),
+        (1, -1),
+        (-1, -1),
+    ] {
+        // On the coarsest grid all cells are neighbours in more than one direction.
+        if steps >= 2 && is_needless(middle, bounds, east, north) {
+            continue;
+        }
+        let cell = middle.beside(east, north);
+        // Two directions may lead to the same cell around the edge of the map. Redis passes over
+        // it only directly after the other one, which is where it always comes, and counts the
+        // middle as no cell before.
+        if cells.len() == 1 || cells.last() != Some(&cell) {
+            cells.push(cell);
+        }
+    }
+    cells
+}
+
+/// How fine the grid may be for nine cells to cover a shape.
+fn steps_for(centre: Place, mut reach_m: f64) -> u32 {
+    if reach_m == 0.0 {
+        return STEPS_MAX;
+    }
+    let mut steps = 1_i32;
+    while reach_m < MAP_M {
+        reach_m *= 2.0;
+        steps += 1;
+    }
+    // Two less, so that the shape is covered mostly; less again where meridians are close.
+    steps -= 2;
+    let latitude = centre.latitude.abs();
+    steps -= i32::from(latitude > 66.0) + i32::from(latitude > 80.0);
+    u32::try_from(steps.max(1)).map_or(STEPS_MAX, |steps| steps.min(STEPS_MAX))
 }
 
 /// Whether the cells around one reach the edges in all four directions.

@@ -32,3 +32,18 @@ pub fn distance_m(one: Place, two: Place) -> f64 {
         along * along + one_latitude.cos() * two_latitude.cos() * across * across;
     2.0 * EARTH_RADIUS_M * half_chord_squared.sqrt().asin()
 }
+
+/// The place that the sum of the vectors from the centre of Earth to `places` points at.
+pub(super) fn centroid(places: &[Place]) -> Place {
+    let (mut x, mut y, mut z) = (0.0_f64, 0.0_f64, 0.0_f64);
+    for place in places {
+        let (longitude, latitude) = (radians(place.longitude), radians(place.latitude));
+        x += latitude.cos() * longitude.cos();
+        y += latitude.cos() * longitude.sin();
+        z += latitude.sin();
+    }
+    Place {
+        longitude: y.atan2(x) / RADIANS_PER_DEGREE,
+        latitude: z.atan2((x * x + y * y).sqrt()) / RADIANS_PER_DEGREE,
+    }
+}

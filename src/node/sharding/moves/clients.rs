@@ -69,8 +69,10 @@ pub(crate) fn parks(
     };
     let writes = |command: &Registered, arguments: &[&[u8]]| {
         let positions = keys::accesses(command, arguments).into_iter();
-        let mut keys = positions.filter_map(|(at, _)| arguments.get(at));
-        keys.any(|key| slots.contains(&hash_slot(key)))
+        let keys = positions.filter_map(|(at, _)| arguments.get(at));
+        let whole_slot = keys::whole_slot(command, arguments);
+        let mut used = keys.map(|key| hash_slot(key)).chain(whole_slot);
+        used.any(|slot| slots.contains(&slot))
             && inspect::writes_or_publishes(core, command, arguments)
     };
     let registry = core.execution.registry();

@@ -232,3 +232,63 @@ fn active_expiry_is_bounded_and_meets_what_moved() {
         ("HLEN base", ":1"),
     ]);
 }
+
+#[test]
+fn options_may_follow_the_fields() {
+    let mut harness = Harness::new();
+    harness.expect_logged(&[
+        ("HSETEX h XX FIELDS 1 f v", ":0", ""),
+        (
+            "HSETEX h FIELDS 1 f v PX 5 NX",
+            ":1",
+            "HSETEX h PXAT 1700000000005 FIELDS 1 f v",
+        ),
+        ("HSETEX h NX FIELDS 1 g v", ":0", ""),
+        (
+            "HSETEX h XX FNX FIELDS 1 NX v",
+            ":1",
+            "HSETEX h FIELDS 1 NX v",
+        ),
+        ("HSETEX h NX XX FIELDS 1 g v", "-ERR syntax error", ""),
+        (
+            "HPEXPIRE h 9 FIELDS 2 f NX NX",
+            "*2|:0|:1",
+            "HPEXPIREAT h 1700000000009 FIELDS 1 NX",
+        ),
+        (
+            "HGETEX h FIELDS 1 f PERSIST",
+            "*1|$1|v",
+            "HPERSIST h FIELDS 1 f",
+        ),
+    ]);
+}
+
+#[test]
+fn mode_8_has_the_newer_errors_about_fields() {
+    let mut harness = Harness::new();
+    harness.keyspace.options.compatibility = crate::options::Compatibility::Eight;
+    harness.expect(&[
+        (
+            "HEXPIRE h 1 NX XX FIELDS 1 f",
+            "-ERR Multiple condition flags specified",
+        ),
+        ("HEXPIRE h 1 NX XX x", "-ERR unknown argument: x"),
+        ("HEXPIRE h 1 NX NX NX", "-ERR missing FIELDS argument"),
+        (
+            "HEXPIRE h 1 NX FIELDS 1",
+            "-ERR FIELDS requires at least numfields and one field argument",
+        ),
+        ("HEXPIRE h 1 FIELDS 2 f", "-ERR wrong number of arguments"),
+        (
+            "HGETEX h FIELDS 1 f FIELDS",
+            "-ERR FIELDS keyword specified multiple times",
+        ),
+        ("HGETEX h FIELDS 0 f", "-ERR invalid number of fields"),
+        (
+            "HGETEX h EX 1 FIELDS",
+            "-ERR wrong number of arguments for 'hgetex' command",
+        ),
+        ("HSETEX h FIELDS 1 f v EX", "-ERR missing expire time"),
+        ("HSETEX h FIELDS 1 f v g", "-ERR unknown argument: g"),
+    ]);
+}

@@ -1,0 +1,72 @@
+//! Errors of the commands and options that Redis 8 and Valkey added to the classic data types.
+
+use thiserror::Error;
+
+/// The texts are those of Redis 8.8, or of Valkey 9.1 for its own options.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the text of each variant says what it is")]
+pub enum DataError {
+    // Conditional writes and MSETEX.
+    #[error("ERR must be exactly 16 hexadecimal characters")]
+    DigestLength,
+    #[error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")]
+    UnknownComparison,
+    #[error("ERR Key should be of string type if conditions are specified")]
+    ComparedNotString,
+    #[error("ERR invalid numkeys value")]
+    PairsCount,
+    #[error("ERR wrong number of key-value pairs")]
+    PairsMissing,
+
+    // INCREX.
+    #[error("ERR {0} is not an integer or out of range")]
+    NotAnInteger(&'static str),
+    #[error("ERR {0} is not a valid float")]
+    NotAFloat(&'static str),
+    #[error("ERR BYFLOAT increment cannot be Infinity")]
+    IncrementInfinite,
+    #[error("ERR value cannot be Infinity")]
+    ValueInfinite,
+    #[error("ERR LBOUND can't be greater than UBOUND")]
+    BoundsReversed,
+    #[error("ERR ENX flag requires an expiration")]
+    EnxWithoutTtl,
+    #[error("ERR applied increment would overflow")]
+    AppliedOverflow,
+    #[error("ERR applied increment would be Infinity")]
+    AppliedInfinite,
+
+    // Bitmaps.
+    #[error("ERR BITOP {0} must be called with at least two source keys.")]
+    SingleSource(&'static str),
+
+    // Hashes.
+    #[error("ERR missing FIELDS argument")]
+    FieldsAbsent,
+    #[error("ERR FIELDS keyword specified multiple times")]
+    FieldsRepeated,
+    #[error("ERR FIELDS requires at least numfields and one field argument")]
+    FieldsEmpty,
+    #[error("ERR wrong number of arguments")]
+    FieldsTooFew,
+    #[error("ERR Multiple condition flags specified")]
+    SeveralConditions,
+    #[error("ERR NOVALUES option can only be used in HSCAN")]
+    NoValuesOutsideHscan,
+
+    // Geospatial commands.
+    #[error("ERR invalid number of vertices")]
+    VerticesCount,
+    #[error("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices")]
+    VerticesTooFew,
+
+    // CLUSTERSCAN.
+    #[error("ERR Invalid cursor")]
+    ClusterCursor,
+    #[error("ERR Cursor slot mismatch with SLOT argument")]
+    CursorOfOtherSlot,
+    #[error("ERR SLOT option can only be specified once")]
+    SlotRepeated,
+    #[error("ERR unknown type name '{0}'")]
+    UnknownType(Box<str>),
+}

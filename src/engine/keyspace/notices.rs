@@ -1,0 +1,56 @@
+//! Collects keyspace notifications of the enabled classes. The server publishes them after the
+//! command.
+
+use super::{DatabaseIndex, Keyspace};
+use crate::notify::{Notice, NotifyClasses, SUBKEY};
+
+impl Keyspace {
+    /// Notes an event for subscribers, where anybody can have asked for it.
+    pub(crate) fn notice(
+        &mut self,
+        index: DatabaseIndex,
+        class: NotifyClasses,
+        event: &'static str,
+        key: &[u8],
+    ) {
+        if self.notify.has(class) {
+            // What the command has looked for in vain came first.
+            let missing = self.observed.take_missing();
+            let missing = missing.into_iter().map(|met| Notice {
+                database: met.database,
+                event: "keymiss",
+                key: met.key,
+            });
+            self.notices.extend(missing);
+            self.notices.push(Notice {
+                database: index,
+                event,
+                key: key.into(),
+            });
+        }
+    }
+
+    /// Notes an event of a hash with the fields that it concerns. `fields` is not read unless a
+    /// subkey class is enabled.
+    pub(crate) fn notice_fields(
+        &mut self,
+        index: DatabaseIndex,
+        event: &'static str,
+        key: &[u8],
+        fields: impl IntoIterator<Item: AsRef<[u8]>>,
+    ) {
+        self.notice(index, NotifyClasses::HASH, event, key);
+        if self.notices_fields() {
+            self.notices.extend(fields.into_iter().map(|field| Notice {
+                database: index,
+                event: SUBKEY,
+                key: field.as_ref().into(),
+            }));
+        }
+    }
+
+    /// Whether subscribers are told which fields a hash event concerns.
+    pub(super) const fn notices_fields(&self) -> bool {
+        self.notify.has(NotifyClasses::HASH) && self.notify.has_any(NotifyClasses::SUBKEYS)
+    }
+}
