@@ -263,12 +263,17 @@ fn announce_capabilities(
 }
 
 fn import_source(
-    _core: &mut Core,
+    core: &mut Core,
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     if !args.accept("OFF") {
-        return Err(AdminError::NoImportMode.into());
+        let is_wanted = core.config.settings.text("import-mode") == Some(b"yes".as_slice());
+        let error = match is_wanted {
+            true => AdminError::ImportModeUnsupported,
+            false => AdminError::NoImportMode,
+        };
+        return Err(error.into());
     }
     session.out.reply.ok();
     Ok(())

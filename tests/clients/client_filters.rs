@@ -73,6 +73,7 @@ fn each_filter_and_its_negation_select_the_right_clients() {
     }
     assert_eq!(listed(&mut a, &format!("ID {ids} DB 0")), "a");
     assert_eq!(listed(&mut a, "SKIPME yes NOT-NAME c"), "b");
+    assert_eq!(listed(&mut a, "NOT-NAME a NOT-NAME b"), "ac");
     assert_eq!(listed(&mut a, "IDLE 9999"), "");
     eventually("they are idle", || {
         listed(&mut a, "IDLE 1 MAXAGE 1 SKIPME yes") == "bc"
@@ -102,11 +103,18 @@ fn a_bad_filter_kills_nobody() {
             assert_eq!(client.ask(&line), format!("ERR {error}"), "{line}");
         }
     }
-    expect(&mut other, &[("CLIENT IMPORT-SOURCE OFF", "OK")]);
-    let reply = other.ask("CLIENT IMPORT-SOURCE ON");
-    assert!(
-        reply.starts_with("ERR Server is not in import mode"),
-        "{reply}"
+    let unsupported = "ERR import-mode is not supported; use REPLICAOF or HOLDFAST IMPORT";
+    expect(
+        &mut other,
+        &[
+            ("CLIENT IMPORT-SOURCE OFF", "OK"),
+            (
+                "CLIENT IMPORT-SOURCE ON",
+                "ERR Server is not in import mode",
+            ),
+            ("CONFIG SET import-mode yes", "OK"),
+            ("CLIENT IMPORT-SOURCE ON", unsupported),
+        ],
     );
 }
 

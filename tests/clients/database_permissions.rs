@@ -201,7 +201,7 @@ fn rules_are_shown_saved_and_kept() {
             ),
             (
                 "ACL DRYRUN u DBSIZE",
-                "User u has no permissions to access database dbsize",
+                "User u has no permissions to access database DBSIZE",
             ),
             ("ACL CAT array", "[]"),
             ("ACL LIST", list),

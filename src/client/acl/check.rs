@@ -107,9 +107,10 @@ impl Denied {
     ) -> Vec<u8> {
         let object = self.object(command, arguments);
         let (doing, kind): (&[u8], &[u8]) = match self {
-            Self::Database(_) => {
+            Self::Database(at) => {
                 let text = b" has no permissions to access database ";
-                return [b"User ", user, text, object].concat();
+                let word = arguments.get(at).copied().unwrap_or_default();
+                return [b"User ", user, text, word].concat();
             }
             Self::Command => (b"run", b"command"),
             Self::Key(_) => (b"access", b"key"),

@@ -71,6 +71,7 @@ fn get_user(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
+    let is_eight = core.compatibility().is_eight();
     let reply = &mut session.out.reply;
     let Some(user) = core.clients.users().named(args.next()?) else {
         reply.null();
@@ -99,8 +100,11 @@ fn get_user(
     reply.bulk(b"selectors");
     reply.array(others.len());
     for selector in others {
-        reply.map(4);
-        write_selector(reply, selector);
+        // A Redis 7.0 program may compare a whole selector, so the default is left out for it.
+        let is_default = selector[3].as_slice() == b"alldbs";
+        let count = if is_default && !is_eight { 3 } else { 4 };
+        reply.map(count);
+        write_selector(reply, &selector[..count]);
     }
     // Last, because some clients read the fields of Redis 7.0 by position.
     reply.bulk(b"databases");

@@ -113,7 +113,7 @@ fn dry_run(
         let name = words.first().copied().unwrap_or_default();
         return Err(CommandError::CommandNotFound(shown(name)));
     };
-    if !command.spec.arity.accepts(words.len()) {
+    if !command.arity().accepts(words.len()) {
         return Err(CommandError::WrongArity(command.full_name.into()));
     }
     let wrapped = once::wrapped(&registry, command, words);

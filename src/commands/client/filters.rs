@@ -1,5 +1,7 @@
 //! Parses the filters that CLIENT LIST and CLIENT KILL share.
 
+use std::collections::BTreeMap;
+
 use holdfast_engine::command::Argument;
 use holdfast_engine::error::AdminError;
 use holdfast_engine::{Args, CommandError, number};
@@ -111,6 +113,8 @@ impl Filters {
             names_node: false,
             includes_caller: action == Action::List,
         };
+        // A repeated filter replaces the earlier one, apart from NOT-ID.
+        let mut excluded_by_name = BTreeMap::new();
         while !args.is_done() {
             if args.remaining() < 2 {
                 return Err(CommandError::Syntax);
@@ -119,8 +123,11 @@ impl Filters {
             let filter = &mut filters.filter;
             match name.as_slice() {
                 b"id" => filter.ids = Some(read_ids(action, args)?),
+                b"not-id" if args.peek().and_then(number::parse_i64).is_none() => {
+                    return Err(CommandError::Syntax);
+                }
                 b"not-id" => filter.excluded.push(ClientFilter {
-                    ids: Some(read_ids(action, args)?),
+                    ids: Some(read_ids(Action::Kill, args)?),
                     ..ClientFilter::default()
                 }),
                 b"maxage" => filter.age_seconds_min = Some(read_age(args.next()?)?),
@@ -133,11 +140,15 @@ impl Filters {
                 [b'n', b'o', b't', b'-', name @ ..] => {
                     let mut excluded = ClientFilter::default();
                     add(core, &mut excluded, Sense::Excluded, name, args.next()?)?;
-                    filter.excluded.push(excluded);
+                    excluded_by_name.insert(name.to_vec(), excluded);
                 }
                 name => add(core, filter, Sense::Wanted, name, args.next()?)?,
             }
         }
+        filters
+            .filter
+            .excluded
+            .extend(excluded_by_name.into_values());
         Ok(filters)
     }
 }
@@ -179,7 +190,7 @@ fn add(
 }
 
 /// Reads one id or more, up to the next filter. The errors are those of Redis, where each command
-/// has its own.
+/// has its own. NOT-ID has those of CLIENT KILL.
 fn read_ids(action: Action, args: &mut Args<'_>) -> Result<Vec<u64>, CommandError> {
     let mut ids = Vec::new();
     while let Some(word) = args.peek() {

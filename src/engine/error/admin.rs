@@ -22,10 +22,10 @@ pub enum AdminError {
         filter: &'static str,
         letters: Box<str>,
     },
-    #[error(
-        "ERR Server is not in import mode: import-mode is not supported, use REPLICAOF or HOLDFAST IMPORT"
-    )]
+    #[error("ERR Server is not in import mode")]
     NoImportMode,
+    #[error("ERR import-mode is not supported; use REPLICAOF or HOLDFAST IMPORT")]
+    ImportModeUnsupported,
 
     // COMMANDLOG.
     #[error("ERR type should be one of the following: slow, large-request, large-reply")]
