@@ -13,6 +13,9 @@ use tracing::{error, warn};
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
+/// The stack of the command thread: what Linux gives a main thread by default.
+const CORE_STACK_BYTES: usize = 8 << 20;
+
 fn main() -> ExitCode {
     abort_on_panic();
     match command_line::parse(std::env::args_os().skip(1)) {
@@ -21,7 +24,7 @@ fn main() -> ExitCode {
             let _ = std::io::stdout().write_all(text.as_bytes());
             ExitCode::SUCCESS
         }
-        Ok(Start::Serve(config)) => serve(*config),
+        Ok(Start::Serve(config)) => serve_on_core_thread(*config),
         Err(error) => fail_early(&error.to_string()),
     }
 }
@@ -46,6 +49,18 @@ fn abort_on_panic() {
 fn fail_early(reason: &str) -> ExitCode {
     let _ = writeln!(std::io::stderr(), "holdfast: {reason}");
     ExitCode::FAILURE
+}
+
+/// The command thread is not the main thread, because the name of that one is the process name
+/// that `pgrep`, `pidof` and systemd show.
+fn serve_on_core_thread(config: Config) -> ExitCode {
+    let thread = std::thread::Builder::new()
+        .name("core".to_owned())
+        .stack_size(CORE_STACK_BYTES);
+    match thread.spawn(|| serve(config)) {
+        Ok(thread) => thread.join().unwrap_or(ExitCode::FAILURE),
+        Err(error) => fail_early(&format!("cannot start the command thread: {error}")),
+    }
 }
 
 fn serve(mut config: Config) -> ExitCode {

@@ -3,10 +3,10 @@
 use std::fmt::Write;
 use std::os::fd::AsRawFd;
 
-use holdfast_net::Stream;
 use holdfast_resp::Protocol;
 
 use crate::client::forwarding::upstream::Upstream;
+use crate::client::io_threads::Pipe;
 use crate::client::session::{Closing, Session};
 use crate::platform::clock;
 
@@ -15,7 +15,7 @@ const REDIS_BUFFER_BYTES: usize = 16 * 1024;
 
 /// The CLIENT LIST line of a session, including the newline.
 pub(crate) fn describe(session: &Session) -> String {
-    let output_bytes = session.out.len();
+    let output_bytes = session.unsent_bytes();
     // Redis has a fixed buffer and an overflow list. The single buffer here is shown as one of
     // them.
     let (buffer_bytes, list_bytes) = match output_bytes {
@@ -50,7 +50,8 @@ pub(crate) fn describe(session: &Session) -> String {
     let _ = write!(
         line,
         " multi={queued} qbuf={} qbuf-free={} argv-mem={} multi-mem={multi_bytes} rbs={} rbp={output_bytes} obl={buffer_bytes} oll={} \
-         omem={list_bytes} tot-mem={} events={} cmd={} user={} redir={} resp={resp} lib-name={} lib-ver={}",
+         omem={list_bytes} tot-mem={} events={} cmd={} user={} redir={} resp={resp} lib-name={} lib-ver={} \
+         io-thread={}",
         session.input_bytes,
         session.input_free_bytes,
         blocked_arguments_bytes(session),
@@ -67,6 +68,7 @@ pub(crate) fn describe(session: &Session) -> String {
         redirection(session),
         String::from_utf8_lossy(&session.library.0),
         String::from_utf8_lossy(&session.library.1),
+        session.pipe.as_deref().map_or(0, Pipe::thread_number),
     );
     add_newer_fields(&mut line, session, list_bytes);
     line
@@ -125,6 +127,7 @@ pub(crate) fn total_bytes(session: &Session) -> usize {
         + session.input_free_bytes
         + blocked_arguments_bytes(session)
         + session.out.reply.capacity()
+        + session.pipe.as_deref().map_or(0, Pipe::memory_bytes)
         + multi
         + names_bytes(session)
 }
@@ -150,7 +153,7 @@ fn names_bytes(session: &Session) -> usize {
 /// The letters of `flags=`.
 pub(crate) fn flags(session: &Session) -> String {
     let options = session.tracking.as_ref();
-    let is_unix = matches!(*session.stream, Stream::Unix(_));
+    let is_unix = session.stream.is_unix();
     let upstream = session.upstream.as_deref();
     let is_blocked = session.blocked.is_some() || upstream.is_some_and(Upstream::is_blocked);
     let shown: String = [

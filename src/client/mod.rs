@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `session`, `sessions`, `describe`, `filter` | one connection's state; all of them; their CLIENT LIST line; its filters |
 //! | `pipeline` | parses several commands at once and prefetches their keys |
+//! | `io_threads` | serves sockets on other threads |
 //! | `reply_queue`, `output_limits` | hold replies until their batch commits; bound them |
 //! | `registry`, `keys`, `refusal` | the command table; a command's keys; why one is refused |
 //! | `acl`, `redaction` | users and permissions; secrets that logs must not show |
@@ -20,6 +21,7 @@ pub(crate) mod blocked_timeout;
 pub(crate) mod describe;
 pub(crate) mod filter;
 pub(crate) mod forwarding;
+pub(crate) mod io_threads;
 pub(crate) mod keys;
 pub mod output_limits;
 pub mod pause;
@@ -37,10 +39,12 @@ pub mod stats;
 pub(crate) mod tracking;
 
 use std::collections::VecDeque;
+use std::rc::Rc;
 
 use crate::platform::rates::Traffic;
 use acl::users::Users;
 use forwarding::trunks::Trunks;
+use io_threads::IoThreads;
 use pause::Pause;
 use pending_pushes::PendingPushes;
 use pubsub::PubSub;
@@ -53,6 +57,7 @@ use tracking::table::Tracking;
 #[derive(Debug)]
 pub(crate) struct Clients {
     sessions: Sessions,
+    io_threads: Rc<IoThreads>,
     users: Users,
     pubsub: PubSub,
     tracking: Tracking,
@@ -74,6 +79,7 @@ impl Clients {
     pub(crate) fn new(users: Users) -> Self {
         Self {
             sessions: Sessions::default(),
+            io_threads: Rc::default(),
             users,
             pubsub: PubSub::default(),
             tracking: Tracking::default(),
@@ -188,6 +194,14 @@ impl Clients {
     /// Lets the sessions that CLIENT PAUSE holds dispatch their commands again.
     pub(crate) fn wake_paused(&mut self) {
         for id in self.pause.take_waiting() {
+            // A paused command ends with its client, also if an I/O thread has yet to report that.
+            if let Some(session) = self.sessions.get_mut(id)
+                && session.pipe.is_some()
+                && session.upstream.is_none()
+                && session.has_left()
+            {
+                session.close_after_replies();
+            }
             self.wake(id);
         }
     }
@@ -249,6 +263,14 @@ impl Clients {
 
     pub(crate) const fn sessions_mut(&mut self) -> &mut Sessions {
         &mut self.sessions
+    }
+
+    pub(crate) fn io_threads(&self) -> &IoThreads {
+        &self.io_threads
+    }
+
+    pub(crate) fn set_io_threads(&mut self, threads: Rc<IoThreads>) {
+        self.io_threads = threads;
     }
 
     pub(crate) const fn users(&self) -> &Users {

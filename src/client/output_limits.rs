@@ -26,13 +26,13 @@ pub(crate) fn output_limit(limits: &OutputLimits, session: &Session) -> OutputLi
 /// Whether the session's output exceeds the hard limit, or has exceeded the soft limit for too
 /// long.
 pub(crate) fn exceeds_output_limit(limits: &OutputLimits, session: &mut Session) -> bool {
+    let bytes = session.unsent_bytes();
     if !session.may_run_commands()
-        && session.out.len_since_reset() > UNAUTHENTICATED_OUTPUT_BYTES_MAX
+        && bytes.min(session.out.written_since_reset()) > UNAUTHENTICATED_OUTPUT_BYTES_MAX
     {
         return true;
     }
     let limit = output_limit(limits, session);
-    let bytes = session.out.len();
     if limit.soft_bytes == 0 || bytes < limit.soft_bytes {
         session.over_soft_limit_since = None;
     } else {

@@ -1,9 +1,13 @@
 //! Parses several pipelined commands at once, so that their keys can be prefetched together.
 
+mod parsed;
+
 use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::{DatabaseIndex, KEYS_WARMED_AT_ONCE};
 use holdfast_resp::{CommandParser, Limits, Progress, ProtocolError};
 use smallvec::SmallVec;
+
+pub(crate) use parsed::ParsedCommands;
 
 /// How many arguments fit on the stack. More cost one allocation for all commands together.
 const ARGUMENTS_INLINE: usize = 4 * KEYS_WARMED_AT_ONCE;
@@ -12,6 +16,8 @@ const ARGUMENTS_INLINE: usize = 4 * KEYS_WARMED_AT_ONCE;
 pub(crate) struct Pipeline<'a> {
     arguments: SmallVec<[&'a [u8]; ARGUMENTS_INLINE]>,
     commands: SmallVec<[Bounds; KEYS_WARMED_AT_ONCE]>,
+    /// At least this many bytes of the unfinished command at the end have yet to arrive.
+    pub(crate) missing_bytes: usize,
 }
 
 /// Where a command ends: in the list of arguments, and in the input.
@@ -35,6 +41,15 @@ pub(crate) enum Rest {
 }
 
 impl<'a> Pipeline<'a> {
+    #[inline]
+    fn new() -> Self {
+        Self {
+            arguments: SmallVec::new(),
+            commands: SmallVec::new(),
+            missing_bytes: 0,
+        }
+    }
+
     /// Parses up to `count_max` commands. The parser keeps its progress in an incomplete command.
     pub(crate) fn parse(
         parser: &mut CommandParser,
@@ -42,10 +57,7 @@ impl<'a> Pipeline<'a> {
         limits: &Limits,
         count_max: usize,
     ) -> (Self, Rest) {
-        let mut pipeline = Self {
-            arguments: SmallVec::new(),
-            commands: SmallVec::new(),
-        };
+        let mut pipeline = Self::new();
         let mut at = 0;
         for _ in 0..count_max.min(KEYS_WARMED_AT_ONCE) {
             let input = input.get(at..).unwrap_or_default();
@@ -62,7 +74,10 @@ impl<'a> Pipeline<'a> {
                         input_end: at,
                     });
                 }
-                Ok(Progress::Incomplete { .. }) => return (pipeline, Rest::Unfinished),
+                Ok(Progress::Incomplete { missing_bytes_hint }) => {
+                    pipeline.missing_bytes = missing_bytes_hint;
+                    return (pipeline, Rest::Unfinished);
+                }
                 Err(error) => {
                     parser.reset();
                     return (pipeline, Rest::Malformed(error));

@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
+use bytes::BytesMut;
 use holdfast_resp::{Protocol, Reply};
 use smallvec::SmallVec;
 
@@ -211,6 +212,21 @@ impl ReplyQueue {
     /// # Panics
     /// They had not been released.
     pub fn advance(&mut self, count: usize) {
+        self.note_sent(count);
+        self.reply.advance(count);
+        self.shrink();
+    }
+
+    /// Takes out the first `count` bytes of [`Self::sendable`], for another thread to send.
+    pub(crate) fn take(&mut self, count: usize) -> BytesMut {
+        let taken = self.reply.take_front(count);
+        self.note_sent(taken.len());
+        self.shrink();
+        taken
+    }
+
+    #[inline]
+    fn note_sent(&mut self, count: usize) {
         assert!(
             self.sent + count as u64 <= self.released,
             "sent {count} bytes past {}, but the output is held from {}",
@@ -218,7 +234,10 @@ impl ReplyQueue {
             self.released
         );
         self.sent += count as u64;
-        self.reply.advance(count);
+    }
+
+    #[inline]
+    fn shrink(&mut self) {
         self.reply.shrink(KEPT_BYTES_MAX);
         if self.reply.capacity() == 0 {
             self.message_memory.end();
@@ -257,10 +276,9 @@ impl ReplyQueue {
         self.reset_at = self.end();
     }
 
-    /// The number of unsent bytes that were written after the last RESET.
-    pub(crate) fn len_since_reset(&self) -> usize {
-        let before = usize::try_from(self.reset_at.saturating_sub(self.sent));
-        self.len().saturating_sub(before.unwrap_or(usize::MAX))
+    /// The number of bytes that were written after the last RESET, sent or not.
+    pub(crate) fn written_since_reset(&self) -> usize {
+        usize::try_from(self.end().saturating_sub(self.reset_at)).unwrap_or(usize::MAX)
     }
 
     /// Fails all held output, because this node will not learn whether its batches commit. Writes

@@ -16,6 +16,7 @@ use holdfast_wal::mutants::{Mutant, has};
 use crate::client::acl::User;
 use crate::client::forwarding::forwarded::{ForwardedClient, OnTrunk};
 use crate::client::forwarding::upstream::Upstream;
+use crate::client::io_threads::Pipe;
 use crate::client::registry::Registered;
 use crate::client::replicas::Replica;
 use crate::client::replicas::options::ReplicaOptions;
@@ -45,6 +46,8 @@ pub struct Session {
     pub id: SessionId,
     /// The socket.
     pub stream: Rc<Stream>,
+    /// Set if an I/O thread serves the socket. All input and output then goes through it.
+    pub(crate) pipe: Option<Box<Pipe>>,
     /// Replies and push messages that have not been sent yet.
     pub out: ReplyQueue,
     /// The batch that the current reply depends on. Set by the handlers of server commands.
@@ -156,6 +159,7 @@ impl Session {
         Self {
             id,
             stream,
+            pipe: None,
             out: ReplyQueue::new(Protocol::Resp2),
             need: 0,
             database: DatabaseIndex::default(),
@@ -326,6 +330,13 @@ impl Session {
     /// # Errors
     /// The connection is broken.
     pub fn send(&mut self, traffic: &mut Traffic) -> std::io::Result<bool> {
+        if let Some(pipe) = &self.pipe {
+            let is_sent = pipe.send(&mut self.out, traffic)?;
+            if pipe.stalled_bytes() > 0 {
+                self.note_socket_full();
+            }
+            return Ok(is_sent);
+        }
         loop {
             let bytes = self.out.sendable();
             if bytes.is_empty() {
@@ -340,14 +351,42 @@ impl Session {
                     self.out.advance(count);
                 }
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {
-                    if self.replica.is_none() {
-                        self.out.message_memory.end();
-                    }
+                    self.note_socket_full();
                     return Ok(false);
                 }
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    fn note_socket_full(&mut self) {
+        if self.replica.is_none() {
+            self.out.message_memory.end();
+        }
+    }
+
+    /// The output that counts against the client's limits.
+    pub(crate) fn unsent_bytes(&self) -> usize {
+        self.out.len() + self.pipe.as_deref().map_or(0, Pipe::stalled_bytes)
+    }
+
+    /// Whether released output has yet to reach the socket.
+    pub(crate) fn is_sending(&self) -> bool {
+        !self.out.sendable().is_empty() || self.pipe.as_deref().is_some_and(Pipe::has_output)
+    }
+
+    /// Samples the output activity. Returns for how long there has been none.
+    pub(crate) fn sample_output(&mut self, now: Instant, waits_for_server: bool) -> Duration {
+        self.output_activity.has_sent |= self.pipe.as_deref().is_some_and(Pipe::take_has_written);
+        self.output_activity.sample(now, waits_for_server)
+    }
+
+    /// Whether a command that has waited must not run any more, because its client is leaving.
+    ///
+    /// One thread sees a disconnect before any command that was sent after it. I/O threads can
+    /// overtake each other, so the kernel is asked.
+    pub(crate) fn has_left(&self) -> bool {
+        self.is_ending() || self.pipe.as_deref().is_some_and(Pipe::has_hung_up)
     }
 
     /// Whether a follower forwards this session's commands on behalf of one of its clients.

@@ -25,6 +25,8 @@ pub struct Sessions {
     // Boxed, so that taking a session out moves only a pointer.
     all: HashMap<SessionId, Option<Box<Session>>, std::hash::BuildHasherDefault<IdHasher>>,
     newest: u64,
+    /// The session that ran commands last.
+    last_active: Option<SessionId>,
     /// The memory of all sessions. Maintained only while `maxmemory-clients` is set.
     pub(crate) counted_bytes: usize,
 }
@@ -62,6 +64,11 @@ impl Sessions {
     pub fn next_id(&mut self) -> SessionId {
         self.newest += 1;
         SessionId(self.newest)
+    }
+
+    /// Notes that a session has run commands. Returns whether another one did so last.
+    pub(crate) fn note_active(&mut self, id: SessionId) -> bool {
+        self.last_active.replace(id).is_some_and(|last| last != id)
     }
 
     /// Adds a session.

@@ -186,6 +186,7 @@ fn reset_statistics(
     core.process.stats_mut().reset();
     core.clients.users_mut().log.counts = Default::default();
     core.shard.snapshots_mut().facts.longest_step = std::time::Duration::ZERO;
+    core.clients.io_threads().reset_stats();
     core.process.lazy_free_mut().reset();
     core.shard.keyspace_mut().stats = Default::default();
     core.shard.keyspace().observed.reset_lookups();

@@ -7,6 +7,7 @@ pub(crate) mod leader_counts;
 pub(crate) mod node;
 pub(crate) mod replication;
 pub mod sections;
+mod threads;
 
 use holdfast_engine::command::Arity::AtLeast;
 use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};

@@ -21,6 +21,8 @@ const RESERVED_PER_PEER: u64 = 8;
 const UNLISTED_PEERS_COUNT: u64 = 2;
 /// The HTTP thread's runtime, listeners and files, and a connection that is about to replace another.
 const RESERVED_FOR_HTTP: u64 = 8;
+/// The runtime of one I/O thread.
+const RESERVED_PER_IO_THREAD: u64 = 4;
 
 /// How a node spends its descriptors.
 #[derive(Clone, Copy, Debug)]
@@ -32,6 +34,7 @@ struct Budget {
 impl Budget {
     fn for_config(config: &Config) -> Self {
         let mut budget = Self::of(config.cluster.len());
+        budget.reserved += (config.io_threads_count() as u64 - 1) * RESERVED_PER_IO_THREAD;
         if config.http.port != 0 {
             budget.reserved += RESERVED_FOR_HTTP + config.http.connections_max as u64;
         }

@@ -14,6 +14,7 @@
 //! - `nodes`, `renames`   the values of `cluster` and `replicaof`; `rename-command`
 //! - `hostname`           finds the node id by the host name
 //! - `generate`           the sample configuration, the manual page and completion scripts
+//! - `io_threads`         chooses the number of I/O threads
 //! - `descriptors`        fits `maxclients` to the limit on open files
 
 mod command_log;
@@ -26,6 +27,7 @@ mod generate;
 mod groups;
 mod help;
 mod hostname;
+mod io_threads;
 pub mod kind;
 pub mod layers;
 mod limits;
@@ -139,6 +141,8 @@ pub struct Config {
     pub unix_socket_mode: Option<u32>,
     /// `holdfast-file-mode`, if it is set.
     pub file_mode: Option<u32>,
+    /// `io-threads`; 0 to choose by the cores.
+    io_threads: usize,
     /// `tcp-backlog`.
     pub tcp_backlog: u32,
     /// `tcp-keepalive`, in seconds; 0 for none.
@@ -317,6 +321,7 @@ impl Config {
             unix_socket: None,
             unix_socket_mode: None,
             file_mode: None,
+            io_threads: 0,
             tcp_backlog: 0,
             tcp_keepalive_seconds: 0,
             timeout_seconds: 0,

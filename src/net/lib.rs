@@ -1,6 +1,7 @@
 //! Sockets and TLS for clients, peers and outgoing connections. This crate does not know commands or options.
 //!
 //! - `stream`    a non-blocking client connection: TCP, TLS or a Unix socket
+//! - `shared_stream`  a client connection that another thread serves
 //! - `mux`       many streams over one connection, with flow control for each
 //! - `address`   where clients reach a node
 //! - `bind`      listening sockets
@@ -11,11 +12,13 @@ mod address;
 pub mod bind;
 pub mod blocking;
 pub mod mux;
+mod shared_stream;
 mod stream;
 pub mod tls;
 mod virtual_stream;
 
 pub use address::{Address, Port};
+pub use shared_stream::SharedStream;
 pub use stream::Stream;
 pub use tls::stream::TlsStream;
 pub use virtual_stream::{VirtualPeer, VirtualStream};

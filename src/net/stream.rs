@@ -11,7 +11,7 @@ use holdfast_raft::PeerStream;
 use tokio::io::Interest;
 use tokio::net::{TcpStream, UnixStream};
 
-use crate::{TlsStream, VirtualPeer, VirtualStream};
+use crate::{SharedStream, TlsStream, VirtualPeer, VirtualStream};
 
 /// A client's socket.
 #[derive(Debug)]
@@ -24,6 +24,8 @@ pub enum Stream {
     Tls(Box<RefCell<TlsStream>>),
     /// Without a socket of its own.
     Virtual(Arc<dyn VirtualStream>),
+    /// A socket that is registered with another thread's runtime.
+    Shared(SharedStream),
 }
 
 impl Stream {
@@ -43,6 +45,19 @@ impl Stream {
         let stream = stream.downcast::<Box<dyn VirtualPeer>>();
         let stream: Box<dyn VirtualStream> = *stream.map_err(|_| io::ErrorKind::Unsupported)?;
         Ok(Self::Virtual(stream.into()))
+    }
+
+    /// Registers the socket with the runtime that this thread has entered, in place of its present one.
+    ///
+    /// # Errors
+    /// The socket cannot be registered.
+    pub fn adopt(self) -> io::Result<Self> {
+        Ok(match self {
+            Self::Tcp(stream) => Self::Tcp(TcpStream::from_std(stream.into_std()?)?),
+            Self::Unix(stream) => Self::Unix(UnixStream::from_std(stream.into_std()?)?),
+            Self::Tls(stream) => Self::Tls(Box::new(RefCell::new(stream.into_inner().adopt()?))),
+            Self::Virtual(_) | Self::Shared(_) => self,
+        })
     }
 
     /// Lets the other end of a peer connection leave its input unread for any time. The kernel would
@@ -68,6 +83,7 @@ impl Stream {
             Self::Unix(stream) => stream.try_write(bytes),
             Self::Tls(stream) => stream.borrow_mut().write(bytes),
             Self::Virtual(stream) => stream.try_write(bytes),
+            Self::Shared(stream) => stream.lock().try_write(bytes),
         }
     }
 
@@ -81,6 +97,7 @@ impl Stream {
             Self::Unix(stream) => stream.try_read_buf(buffer),
             Self::Tls(stream) => stream.borrow_mut().read(buffer),
             Self::Virtual(stream) => stream.try_read(buffer),
+            Self::Shared(stream) => stream.lock().try_read(buffer),
         }
     }
 
@@ -93,7 +110,7 @@ impl Stream {
             Self::Tcp(stream) => stream.try_io(Interest::READABLE, nothing),
             Self::Unix(stream) => stream.try_io(Interest::READABLE, nothing),
             Self::Tls(stream) => return stream.borrow().note_drained(),
-            Self::Virtual(_) => return,
+            Self::Virtual(_) | Self::Shared(_) => return,
         });
     }
 
@@ -104,6 +121,7 @@ impl Stream {
             Self::Unix(stream) => stream.poll_read_ready(context),
             Self::Tls(stream) => stream.borrow_mut().poll_readable(context),
             Self::Virtual(stream) => stream.poll_readable(context).map(Ok),
+            Self::Shared(stream) => stream.lock().poll_readable(context),
         }
     }
 
@@ -114,6 +132,7 @@ impl Stream {
             Self::Unix(stream) => stream.poll_write_ready(context),
             Self::Tls(stream) => stream.borrow_mut().poll_writable(context),
             Self::Virtual(stream) => stream.poll_writable(context).map(Ok),
+            Self::Shared(stream) => stream.lock().poll_writable(context),
         }
     }
 
@@ -123,6 +142,7 @@ impl Stream {
             Self::Tcp(stream) => stream.peer_addr().ok(),
             Self::Tls(stream) => stream.borrow().socket().peer_addr().ok(),
             Self::Virtual(stream) => stream.addresses().map(|(_, peer)| peer),
+            Self::Shared(stream) => stream.peer,
             Self::Unix(_) => None,
         }
     }
@@ -133,17 +153,33 @@ impl Stream {
             Self::Tcp(stream) => stream.local_addr().ok(),
             Self::Tls(stream) => stream.borrow().socket().local_addr().ok(),
             Self::Virtual(stream) => stream.addresses().map(|(local, _)| local),
+            Self::Shared(stream) => stream.local,
             Self::Unix(_) => None,
         }
     }
 
     /// The path of the socket, if it is a Unix socket.
     pub fn unix_path(&self) -> Option<String> {
-        let Self::Unix(stream) = self else {
-            return None;
-        };
-        let address = stream.local_addr().ok()?;
-        Some(address.as_pathname()?.display().to_string())
+        match self {
+            Self::Unix(stream) => Some(
+                stream
+                    .local_addr()
+                    .ok()?
+                    .as_pathname()?
+                    .display()
+                    .to_string(),
+            ),
+            Self::Shared(stream) => stream.unix_path.clone(),
+            Self::Tcp(_) | Self::Tls(_) | Self::Virtual(_) => None,
+        }
+    }
+
+    /// Whether this is a Unix socket.
+    pub fn is_unix(&self) -> bool {
+        match self {
+            Self::Shared(stream) => stream.is_unix,
+            other => matches!(other, Self::Unix(_)),
+        }
     }
 
     /// Whether this is a socket, and not a virtual stream.
@@ -165,19 +201,24 @@ impl Stream {
             Self::Tcp(stream) => act(stream.as_fd()),
             Self::Unix(stream) => act(stream.as_fd()),
             Self::Tls(stream) => act(stream.borrow().socket().as_fd()),
+            Self::Shared(stream) => stream.lock().with_socket(act),
             Self::Virtual(_) => panic!("a virtual stream has no socket"),
         }
     }
 
     /// Whether the connection uses TLS.
     pub const fn is_tls(&self) -> bool {
-        matches!(self, Self::Tls(_))
+        matches!(
+            self,
+            Self::Tls(_) | Self::Shared(SharedStream { is_tls: true, .. })
+        )
     }
 
     /// Whether a TLS handshake is in progress.
     pub fn is_handshaking(&self) -> bool {
         match self {
             Self::Tls(stream) => stream.borrow().is_handshaking(),
+            Self::Shared(stream) => stream.is_tls && stream.lock().is_handshaking(),
             Self::Tcp(_) | Self::Unix(_) | Self::Virtual(_) => false,
         }
     }
@@ -187,6 +228,7 @@ impl Stream {
         match self {
             Self::Tls(stream) => stream.borrow_mut().end(),
             Self::Virtual(stream) => stream.close(),
+            Self::Shared(stream) => stream.lock().end(),
             Self::Tcp(_) | Self::Unix(_) => {}
         }
     }
@@ -195,9 +237,10 @@ impl Stream {
 impl AsRawFd for Stream {
     /// The descriptor, or -1 for a virtual stream.
     fn as_raw_fd(&self) -> RawFd {
-        if !self.has_socket() {
-            return -1;
+        match self {
+            Self::Virtual(_) => -1,
+            Self::Shared(stream) => stream.descriptor,
+            _ => self.with_socket(|socket| socket.as_raw_fd()),
         }
-        self.with_socket(|socket| socket.as_raw_fd())
     }
 }

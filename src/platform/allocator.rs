@@ -119,9 +119,17 @@ impl Exemption {
         }
     }
 
+    /// Takes over another exemption.
+    pub(crate) fn absorb(&mut self, mut other: Self) {
+        self.0 += std::mem::take(&mut other.0);
+    }
+
     /// Ends the exemption.
     pub(crate) fn end(&mut self) {
-        EXEMPT.fetch_sub(std::mem::take(&mut self.0), Ordering::Relaxed);
+        // Most are empty, and I/O threads would contend for the counter on every reply.
+        if self.0 > 0 {
+            EXEMPT.fetch_sub(std::mem::take(&mut self.0), Ordering::Relaxed);
+        }
     }
 }
 

@@ -359,6 +359,11 @@ impl Reply {
         self.out.advance(count);
     }
 
+    /// Takes up to `count` bytes of [`Reply::front`] out, without copying them.
+    pub fn take_front(&mut self, count: usize) -> bytes::BytesMut {
+        self.out.take_front(count)
+    }
+
     /// Gives an empty buffer back that has room for more than this.
     pub fn shrink(&mut self, kept_bytes_max: usize) {
         self.out.shrink(kept_bytes_max);

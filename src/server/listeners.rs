@@ -123,10 +123,15 @@ pub(super) fn open_session(shared: &Shared, stream: Stream) {
     if let Err(error) = set_socket_options(&stream, core.config.tcp_keepalive_seconds) {
         warn!(%error, "cannot set socket options");
     }
+    let (stream, pipe) = match core.clients.io_threads().attach(stream) {
+        Ok(attached) => attached,
+        Err(error) => return warn!(%error, "cannot pass a connection to an I/O thread"),
+    };
     let stream = Rc::new(stream);
     let id = core.clients.sessions_mut().next_id();
     let user = Rc::clone(core.clients.users().default_user());
     let mut session = Session::new(id, Rc::clone(&stream), user);
+    session.pipe = pipe;
     if let Some(refusal) = refusal {
         // A TLS client can be told only after the handshake, which the connection's task performs.
         session.out.reply.raw(refusal);
@@ -171,6 +176,7 @@ pub(super) fn set_socket_options(stream: &Stream, keepalive_seconds: u32) -> io:
     match stream {
         Stream::Tcp(socket) => set_tcp_options(socket, keepalive_seconds),
         Stream::Tls(stream) => set_tcp_options(stream.borrow().socket(), keepalive_seconds),
+        Stream::Shared(stream) => set_socket_options(&stream.lock(), keepalive_seconds),
         Stream::Unix(_) | Stream::Virtual(_) => Ok(()),
     }
 }

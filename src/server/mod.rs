@@ -45,6 +45,7 @@ use holdfast_raft::{Events, Loss};
 use tokio::sync::mpsc::unbounded_channel;
 use tracing::info;
 
+use crate::client::io_threads::IoThreads;
 use crate::node::core::Shared;
 use crate::node::listeners::listen;
 use crate::node::monitoring;
@@ -125,7 +126,10 @@ fn run_from(
     options.clients = Some(clients);
     let (raft, events) = startup::start_raft(config, options)?;
     umasks.restrict_existing(config, &identity.log_id);
-    let runtime = tokio::runtime::Builder::new_current_thread()
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let io_threads = IoThreads::start(config.io_threads_count() - 1, &mut runtime);
+    let io_threads = Rc::new(io_threads.map_err(ServerError::Runtime)?);
+    let runtime = runtime
         .enable_all()
         .event_interval(TASKS_PER_POLL)
         .global_queue_interval(TASKS_PER_POLL)
@@ -134,14 +138,16 @@ fn run_from(
     let mut core = startup::build_core(config, claim, &raft)?;
     startup::open_history(&mut core, identity.log_id, &start_point);
     core.shard.snapshots_mut().facts.last_error = start_point.fallback_reason;
+    core.clients.set_io_threads(Rc::clone(&io_threads));
     core.process.set_http(http);
     monitoring::configure(&core);
     let shared = Rc::new(RefCell::new(core));
     let local = tokio::task::LocalSet::new();
     tasks::spawn_cluster_tasks(&local, &shared, forwarded);
     let mut runtime_files = RuntimeFiles::new(umasks);
-    let result = local.block_on(
+    let result = io_threads.block_on(
         &runtime,
+        &local,
         serve(
             &shared,
             events,

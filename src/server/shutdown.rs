@@ -135,17 +135,19 @@ fn has_pending_replies(session: &Session) -> bool {
 /// Waits until the executed writes have committed and their replies have been sent.
 async fn drain(shared: &Shared, deadline: Instant) {
     info!("shutting down: waiting for the last writes to be committed");
-    let (mut sent_bytes, mut sent_at) = (0, Instant::now());
+    let (mut progress, mut sent_at) = ((0, 0), Instant::now());
     loop {
         {
             let mut core = shared.borrow_mut();
-            if core.process.stats().traffic.sent_bytes != sent_bytes {
-                (sent_bytes, sent_at) = (core.process.stats().traffic.sent_bytes, Instant::now());
+            let sent_bytes = core.process.stats().traffic.sent_bytes;
+            let sent = (sent_bytes, core.clients.io_threads().total().writes_count);
+            if sent != progress {
+                (progress, sent_at) = (sent, Instant::now());
             }
             let is_sending = sent_at.elapsed() < STALL_MAX;
-            let is_waiting = |session: &Session| match session.out.sendable() {
-                [] => has_pending_replies(session),
-                _ => is_sending,
+            let is_waiting = |session: &Session| match session.is_sending() {
+                true => is_sending,
+                false => has_pending_replies(session),
             };
             if core.execution.scripts().is_busy() {
                 // Drop the unfinished script's effects, so that none of them reaches the log.

@@ -14,6 +14,7 @@ mod http;
 mod import;
 mod info;
 mod installation;
+mod io_threads;
 mod key_permissions;
 mod node;
 mod once;

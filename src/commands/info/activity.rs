@@ -299,14 +299,8 @@ pub(super) fn stats(core: &Core, session: &Session, text: &mut Text) {
     text.line("unexpected_error_replies", 0);
     text.line("total_error_replies", stats.errors_count);
     text.line("dump_payload_sanitizations", 0);
-    text.line("total_reads_processed", stats.traffic.reads_count);
-    text.line("total_writes_processed", stats.traffic.writes_count);
-    for name in [
-        "io_threaded_reads_processed",
-        "io_threaded_writes_processed",
-        "reply_buffer_shrinks",
-        "reply_buffer_expands",
-    ] {
+    super::threads::socket_calls(core, text);
+    for name in ["reply_buffer_shrinks", "reply_buffer_expands"] {
         text.line(name, 0);
     }
     connections(&stats.activity, text);

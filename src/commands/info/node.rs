@@ -60,7 +60,8 @@ pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
     text.line("executable", program.display());
     let file = config.file.clone().unwrap_or_default();
     text.line("config_file", file.display());
-    text.line("io_threads_active", 0);
+    let has_io_threads = core.clients.io_threads().are_running();
+    text.line("io_threads_active", u8::from(has_io_threads));
     listeners(core, text);
 }
 

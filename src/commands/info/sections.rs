@@ -5,12 +5,13 @@
 //! |---|---|
 //! | `node` | server, tls, clients, memory, cluster, scriptingengines |
 //! | `activity` | persistence, stats, cpu, hotkeys |
+//! | `threads` | threads |
 //! | `replication` | replication, raft |
 //! | `counters` | commandstats, errorstats, latencystats, keyspace |
 
 use std::fmt::Display;
 
-use super::{activity, counters, node, replication};
+use super::{activity, counters, node, replication, threads};
 use crate::client::session::Session;
 use crate::node::core::Core;
 
@@ -57,6 +58,7 @@ const SECTIONS: &[Section] = &[
         Shown::ByDefault,
         activity::persistence,
     ),
+    section("threads", "Threads", Shown::ByDefault, threads::threads),
     section("stats", "Stats", Shown::ByDefault, activity::stats),
     section(
         "replication",

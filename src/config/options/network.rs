@@ -148,12 +148,17 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    integer("io-threads", 1, 256, "1")
-        .at_start()
-        .only_default("One thread runs commands and serves all client sockets."),
+    integer("io-threads", 0, 256, "0").at_start().sets(
+        "Number of threads that serve clients, including the command thread; 1 disables I/O threads. 0 chooses by the available \
+         cores: 1 with fewer than four, and otherwise three quarters of them, up to 8.",
+        |config, value| {
+            config.io_threads = value.size();
+            Ok(())
+        },
+    ),
     yes_no("io-threads-do-reads", "no")
         .at_start()
-        .only_default("One thread runs commands and serves all client sockets."),
+        .sets("Has no effect: I/O threads always read and write.", |_, _| Ok(())),
     integer("socket-mark-id", 0, UINT_MAX, "0")
         .at_start()
         .only_default("Sockets are not marked."),

@@ -1,5 +1,6 @@
 //! The task of one client connection: it reads the socket, dispatches commands, and sends the
-//! replies that have been released. `commands` parses and dispatches.
+//! replies that have been released. `commands` parses and dispatches. If an I/O thread
+//! serves the socket, the task reads and writes the session's pipe instead.
 //!
 //! Each poll runs one bounded time slice of commands, so that no client starves the others. See
 //! "Bounded work" in `docs/internals/invariants.md`.
@@ -19,6 +20,7 @@ use tracing::debug;
 
 use super::{memory_limit, tracking};
 use crate::client::forwarding::upstream;
+use crate::client::io_threads::Received;
 use crate::client::output_limits::{close_for_output, exceeds_output_limit, output_limit};
 use crate::client::session::{Closing, Session, SessionId};
 use crate::node::core::{Core, Shared};
@@ -122,6 +124,9 @@ impl Connection {
         remember_waker(session, context);
         if std::mem::take(&mut session.gives_input_back) && self.input.is_empty() {
             self.input = BytesMut::new();
+            if let Some(pipe) = &mut session.pipe {
+                pipe.free_input();
+            }
         }
         if session.closing == Closing::Now || session.has_lost_channel() {
             return Next::End;
@@ -159,7 +164,7 @@ impl Connection {
                 return Next::End;
             }
         };
-        if sent && self.may_end(core, session) {
+        if sent && self.may_end(core, session) && is_flushed(session, context) {
             return Next::End;
         }
         if was_held_back && !is_held_back(session) {
@@ -169,7 +174,7 @@ impl Connection {
             // Reading was skipped, so no waker is registered for input that has arrived since.
             read = Next::Again;
         }
-        if !sent && self.await_writable(context) == Next::Again {
+        if !sent && self.await_writable(session, context) == Next::Again {
             return Next::Again;
         }
         if exceeds_output_limit(&core.config.output_limits, session) {
@@ -185,15 +190,17 @@ impl Connection {
 
     /// Whether to let the other ready connections run before these replies are sent. Sending
     /// between the commands of other connections would wake each client just after it has gone to
-    /// sleep, which costs more than small commands do.
-    fn defers_send(&mut self, core: &Core, session: &Session, has_run: bool) -> bool {
+    /// sleep, which costs more than small commands do. The second poll is not worth it for the only
+    /// active client, or if an I/O thread sends.
+    fn defers_send(&mut self, core: &mut Core, session: &Session, has_run: bool) -> bool {
         let bytes = session.out.sendable().len();
         self.is_send_deferred = has_run
+            && core.clients.sessions_mut().note_active(session.id)
             && !self.is_send_deferred
             && (1..SENT_AT_ONCE_BYTES_MIN).contains(&bytes)
             && session.closing == Closing::No
             && session.stream.has_socket()
-            && core.clients.sessions().len() > 1;
+            && session.pipe.is_none();
         self.is_send_deferred
     }
 
@@ -222,48 +229,58 @@ impl Connection {
         {
             return Next::Wait;
         }
+        let growth_bytes = READ_BYTES.max(self.growth_bytes());
+        let traffic = &mut core.process.stats_mut().traffic;
+        let received = match &mut session.pipe {
+            Some(pipe) => pipe.receive(&mut self.input, growth_bytes, context),
+            None => self.read_socket(growth_bytes, context),
+        };
+        let (count, next) = match received {
+            Received::Nothing => return Next::Wait,
+            Received::All(count) => (count, Next::Wait),
+            Received::Part(count) => (count, Next::Again),
+            Received::End => {
+                session.has_hung_up = true;
+                return Next::Again;
+            }
+            Received::Broken(error) => {
+                debug!(id = session.id.0, %error, "connection closed: read failed");
+                session.closing = Closing::Now;
+                return Next::Again;
+            }
+        };
+        traffic.received_bytes += count as u64;
+        // An I/O thread counts its own reads.
+        traffic.reads_count += u64::from(session.pipe.is_none());
+        session.active = clock::now();
+        next
+    }
+
+    #[inline]
+    fn read_socket(&mut self, growth_bytes: usize, context: &mut Context<'_>) -> Received {
         loop {
             match self.stream.poll_readable(context) {
-                Poll::Pending => return Next::Wait,
-                Poll::Ready(Err(_)) => {
-                    session.closing = Closing::Now;
-                    return Next::Again;
-                }
+                Poll::Pending => return Received::Nothing,
+                Poll::Ready(Err(error)) => return Received::Broken(error),
                 Poll::Ready(Ok(())) => {}
             }
-            self.input.reserve(READ_BYTES.max(self.growth_bytes()));
+            self.input.reserve(growth_bytes);
             match self.stream.try_read(&mut self.input) {
-                Ok(0) => {
-                    session.has_hung_up = true;
-                    return Next::Again;
+                Ok(0) => return Received::End,
+                // A full buffer suggests more input, which the next poll reads.
+                Ok(count) if self.input.len() == self.input.capacity() => {
+                    return Received::Part(count);
                 }
                 Ok(count) => {
-                    core.process.stats_mut().traffic.received_bytes += count as u64;
-                    core.process.stats_mut().traffic.reads_count += 1;
-                    session.active = clock::now();
-                    // A full buffer suggests more input, which the next poll reads.
-                    return if self.input.len() == self.input.capacity() {
-                        Next::Again
-                    } else {
-                        self.await_readable(context)
+                    self.stream.note_drained();
+                    return match self.stream.poll_readable(context) {
+                        Poll::Pending => Received::All(count),
+                        Poll::Ready(_) => Received::Part(count),
                     };
                 }
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {}
-                Err(error) => {
-                    debug!(id = session.id.0, %error, "connection closed: read failed");
-                    session.closing = Closing::Now;
-                    return Next::Again;
-                }
+                Err(error) => return Received::Broken(error),
             }
-        }
-    }
-
-    /// Registers the waker for the next input, after a read has emptied the socket.
-    fn await_readable(&self, context: &mut Context<'_>) -> Next {
-        self.stream.note_drained();
-        match self.stream.poll_readable(context) {
-            Poll::Pending => Next::Wait,
-            Poll::Ready(_) => Next::Again,
         }
     }
 
@@ -342,12 +359,20 @@ impl Connection {
         }
     }
 
-    fn await_writable(&self, context: &mut Context<'_>) -> Next {
-        match self.stream.poll_writable(context) {
-            Poll::Pending => Next::Wait,
-            Poll::Ready(_) => Next::Again,
-        }
+    fn await_writable(&self, session: &Session, context: &mut Context<'_>) -> Next {
+        let is_writable = match &session.pipe {
+            Some(pipe) => pipe.poll_flushed(context).is_ready(),
+            None => self.stream.poll_writable(context).is_ready(),
+        };
+        if is_writable { Next::Again } else { Next::Wait }
     }
+}
+
+/// Whether the connection can close without losing output that it has sent. If not, the task is
+/// woken when it can.
+fn is_flushed(session: &Session, context: &Context<'_>) -> bool {
+    let pipe = session.pipe.as_ref();
+    session.closing == Closing::Now || pipe.is_none_or(|pipe| pipe.poll_flushed(context).is_ready())
 }
 
 /// Whether the leader's stream stays unread until the replica has accepted more of it.
@@ -394,7 +419,10 @@ impl Future for Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        self.stream.end();
+        // An I/O thread ends its stream itself, after the last output.
+        if !matches!(*self.stream, Stream::Shared(_)) {
+            self.stream.end();
+        }
         // The core can be borrowed here only when the runtime drops its tasks at exit.
         if let Ok(mut core) = self.core.try_borrow_mut() {
             remove_session(&mut core, self.id);

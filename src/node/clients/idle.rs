@@ -27,7 +27,7 @@ pub(crate) fn check_sessions(core: &mut Core, last_check: &mut Instant) {
     for session in core.clients.sessions_mut().iter_mut() {
         let idle = now.duration_since(session.active);
         let is_waiting = waits_for_server(session);
-        let output_idle = session.output_activity.sample(now, is_waiting);
+        let output_idle = session.sample_output(now, is_waiting);
         // Only a client's own node knows whether a command is on its way.
         let is_idle =
             !timeout.is_zero() && idle.min(output_idle) > timeout && session.on_trunk().is_none();
@@ -54,5 +54,5 @@ fn waits_for_server(session: &Session) -> bool {
             .upstream
             .as_ref()
             .is_some_and(|one| one.has_pending());
-    listens || session.blocked.is_some() || expects_reply && session.out.sendable().is_empty()
+    listens || session.blocked.is_some() || expects_reply && !session.is_sending()
 }

@@ -135,7 +135,7 @@ fn retry(core: &mut Core, id: SessionId, key: &[u8]) -> Retried {
     };
     // A closing session may remain to send its last replies. An element that it popped would be
     // lost.
-    let is_ending = session.is_ending();
+    let is_ending = session.has_left();
     let retried = match session.blocked.take_if(|_| !is_ending) {
         Some(blocked) => retry_command(core, &mut session, blocked, key),
         None => Retried::Skipped,

@@ -87,7 +87,8 @@ async fn linger(shared: &Shared) {
             }
             _ => return,
         }
-        // The runtime polls the sockets before it resumes this task.
+        // The runtime polls its own sockets before it resumes this task.
+        shared.borrow().clients.io_threads().receive_wakeups();
         tokio::task::yield_now().await;
     }
 }
@@ -127,7 +128,10 @@ pub(crate) async fn await_events(shared: &Shared, events: &Events) {
         }
         match take_strategy() {
             Some(IdleStrategy::BusyPoll) => busy_poll(shared, events).await,
-            Some(IdleStrategy::TimedWait) => events.nap(TIMED_WAIT_MAX),
+            Some(IdleStrategy::TimedWait) => {
+                shared.borrow().clients.io_threads().send_wakeups();
+                events.nap(TIMED_WAIT_MAX);
+            }
             None => {}
         }
     }

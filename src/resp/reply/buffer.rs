@@ -11,6 +11,8 @@ use bytes::{Buf, BytesMut};
 
 /// So many bytes are still moved to make room; and so much room a new part has, beyond what it is begun with.
 const PART_BYTES: usize = 128 * 1024;
+/// Fewer bytes than this are copied out of a part whose front is taken, so that they do not keep all of it allocated.
+const COPIED_REST_BYTES_MAX: usize = 16 * 1024;
 
 /// Bytes that are added at the end and taken from the front.
 #[derive(Debug, Default)]
@@ -152,6 +154,21 @@ impl Buffer {
         self.last.advance(count.min(self.last.len()));
     }
 
+    /// Takes up to `count` bytes of the first part out, with their memory.
+    pub(super) fn take_front(&mut self, count: usize) -> BytesMut {
+        let Some(first) = self.closed.front_mut() else {
+            let taken = self.last.split_to(count.min(self.last.len()));
+            if self.last.len() < COPIED_REST_BYTES_MAX {
+                self.last = BytesMut::from(&*self.last);
+            }
+            return taken;
+        };
+        let taken = first.split_to(count.min(first.len()));
+        self.closed_bytes = self.closed_bytes.saturating_sub(taken.len());
+        self.closed.pop_front_if(|first| first.is_empty());
+        taken
+    }
+
     /// A copy only if they are not all in the last part.
     pub(super) fn bytes_from(&self, start: usize) -> Cow<'_, [u8]> {
         if let Some(at) = start.checked_sub(self.closed_bytes) {
@@ -212,7 +229,7 @@ mod tests {
     proptest! {
         #[test]
         fn whatever_is_done_it_holds_what_a_vector_would(
-            steps in prop::collection::vec((0..9, prop_oneof![0..20_usize, 0..3 * PART_BYTES], 0..=16_usize), 1..40),
+            steps in prop::collection::vec((0..10, prop_oneof![0..20_usize, 0..3 * PART_BYTES], 0..=16_usize), 1..40),
         ) {
             let (mut buffer, mut model) = (Buffer::default(), Vec::new());
             for (seed, (kind, len, sixteenths)) in steps.into_iter().enumerate() {
@@ -241,6 +258,10 @@ mod tests {
                         buffer.advance(at);
                         buffer.shrink(len);
                         model.drain(..at);
+                    }
+                    8 => {
+                        let count = at.min(buffer.front().len());
+                        assert!(*buffer.take_front(at) == *model.drain(..count).as_slice());
                     }
                     _ => {
                         buffer.join();

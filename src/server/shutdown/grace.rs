@@ -113,7 +113,7 @@ impl Grace {
             if session.is_forwarded() {
                 continue;
             }
-            let has_sent = session.output_activity.sample(now, false).is_zero();
+            let has_sent = session.sample_output(now, false).is_zero();
             let Some(departure) = self.open.get_mut(&session.id) else {
                 self.open.insert(session.id, Departure::cork(session));
                 continue;
@@ -136,8 +136,9 @@ impl Grace {
         self.open.retain(|id, departure| {
             let is_open = core.clients.sessions().get(*id).is_some();
             if !is_open {
-                // This fails only if the client has already gone.
                 let stream = &departure.stream;
+                stream.end(); // An I/O thread may not have done that yet.
+                // This fails only if the client has already gone.
                 let _ = stream.with_socket(|socket| shutdown(socket, Shutdown::Write));
                 self.half_closed.push(Rc::clone(stream));
             }
@@ -203,6 +204,7 @@ fn is_at_rest(session: &Session) -> bool {
     let upstream = session.upstream.as_deref();
     session.input_bytes == 0
         && session.out.is_empty()
+        && session.pipe.as_ref().is_none_or(|pipe| pipe.is_empty())
         && session.blocked.is_none()
         && session.transaction.is_none()
         && session.watched.is_empty()

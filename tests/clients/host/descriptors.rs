@@ -32,7 +32,7 @@ fn first_client(host: &Host) -> Client {
 
 #[test]
 fn the_soft_limit_is_raised_to_the_hard_limit() {
-    let mut host = Host::new("ulimit -Sn 64 && ulimit -Hn 500");
+    let mut host = Host::new("export HOLDFAST_IO_THREADS=1 && ulimit -Sn 64 && ulimit -Hn 500");
     let mut client = host.start(&["--maxclients", "10"]);
     let id = host.process.as_ref().expect("it runs").id();
     let limits = std::fs::read_to_string(format!("/proc/{id}/limits")).expect("readable");
@@ -48,7 +48,7 @@ fn the_soft_limit_is_raised_to_the_hard_limit() {
 
 #[test]
 fn a_full_node_refuses_clients_and_still_grows_its_log_and_saves() {
-    let mut host = Host::new("ulimit -n 100");
+    let mut host = Host::new("export HOLDFAST_IO_THREADS=1 && ulimit -n 100");
     let mut client = host.start(&[]);
     let room = maxclients(&mut client);
     assert_eq!(room, 36);
@@ -65,7 +65,8 @@ fn a_full_node_refuses_clients_and_still_grows_its_log_and_saves() {
 
 #[test]
 fn a_follower_has_two_descriptors_for_each_client() {
-    let [_leader, follower, _other] = Host::cluster("ulimit -n 256", &[]);
+    let [_leader, follower, _other] =
+        Host::cluster("export HOLDFAST_IO_THREADS=1 && ulimit -n 256", &[]);
     let mut client = first_client(&follower);
     let room = maxclients(&mut client);
     assert_eq!(room, 80);
@@ -94,7 +95,7 @@ fn forwarded_clients_count_at_the_leader() {
 
 /// Starts a server with a hard limit of 200 and returns a function that sets its soft limit.
 fn start_with_adjustable_limit() -> (Host, Client, impl Fn(u64)) {
-    let mut host = Host::new("ulimit -n 200");
+    let mut host = Host::new("export HOLDFAST_IO_THREADS=1 && ulimit -n 200");
     // Only the same user may change the limit without a privilege.
     let owner = rustix::process::geteuid().as_raw();
     std::os::unix::fs::chown(host.path(""), Some(owner), None).expect("taken back");

@@ -1,0 +1,41 @@
+"""Measures what one load costs the thread that executes commands, from the scheduler's counters in /proc."""
+
+import pathlib
+import re
+from typing import NamedTuple
+
+import load
+from servers import Server
+
+_KEYS_COUNT = 10_000
+
+
+class Cost(NamedTuple):
+    """Per command, except for the rate."""
+
+    thread_micros: float
+    sleeps: float
+    process_micros: float
+    per_second: float
+
+
+def measure(server: Server, command: str, clients_count: int, requests_count: int) -> Cost:
+    """Runs `command` without pipelining."""
+    thread = _command_thread(server)
+    before = _counters(server, thread)
+    figures = load.run(server.port, clients_count, 1, requests_count, ["-t", command], _KEYS_COUNT)
+    used = [(after - start) / requests_count for start, after in zip(before, _counters(server, thread), strict=True)]
+    return Cost(*used, figures.rps)
+
+
+def _command_thread(server: Server) -> pathlib.Path:
+    """The oldest thread named `core`, or else the main thread."""
+    tasks = pathlib.Path(f"/proc/{server.pid}/task")
+    named = (task for task in tasks.iterdir() if (task / "comm").read_text() == "core\n")
+    return next(named, tasks / str(server.pid))
+
+
+def _counters(server: Server, thread: pathlib.Path) -> tuple[float, float, float]:
+    nanoseconds = int((thread / "schedstat").read_text().split()[0])
+    [sleeps] = re.findall(r"^voluntary_ctxt_switches:\s+(\d+)", (thread / "status").read_text(), re.MULTILINE)
+    return nanoseconds / 1000, int(sleeps), server.seconds_worked() * 1e6
