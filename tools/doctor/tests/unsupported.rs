@@ -195,3 +195,49 @@ fn csv_reports_the_field_ttls_that_it_drops() {
         "{said}"
     );
 }
+
+/// As Redis 8.8 logs it. The consumer with the empty name is a real one.
+const STREAM_LOG: &[&str] = &[
+    "XADD s 1-0 f v",
+    "XADD s 2-0 f v",
+    "xadd s IDMP p i 9999999999999-0 f v",
+    "xadd s IDMP p i * f v",
+    "XGROUP CREATE s g 0",
+    "XCLAIM s g  0 1-0 2-0 9999999999999-0 TIME 0 RETRYCOUNT 1 FORCE JUSTID",
+    "xnack s g SILENT IDS 2 9999999999999-0 1-0",
+];
+
+#[test]
+fn forms_that_hold_released_entries_and_idempotent_ids_keep_all_of_them() {
+    let folder = folder_of(&[("in", &commands(STREAM_LOG))]);
+    for form in ["rdb14", "aof", "json"] {
+        for line in [
+            format!("convert in --to {form} --output {form}"),
+            format!("diff in {form}"),
+            format!("convert {form} --to json --output {form}.json"),
+        ] {
+            let (status, said) = run(folder.path(), &line);
+            assert_eq!(status, 0, "{line}: {said}");
+        }
+        let path = folder.path().join(format!("{form}.json"));
+        let text = fs::read_to_string(path).expect("the output");
+        let key: serde_json::Value = serde_json::from_str(&text).expect("one key");
+        let released = serde_json::json!(["9999999999999-0", "1-0"]);
+        assert_eq!(key["groups"][0]["released"], released, "{form}");
+        let producers = serde_json::json!([{"name": "p", "ids": [["i", "9999999999999-0"]]}]);
+        assert_eq!(key["idmp"]["producers"], producers, "{form}");
+        assert_eq!(key["idmp"]["duplicates"], 1, "{form}");
+    }
+}
+
+#[test]
+fn an_older_form_reports_the_stream_state_that_it_drops_and_keeps_the_entries_pending() {
+    let folder = folder_of(&[("in", &commands(STREAM_LOG))]);
+    let (status, said) = run(folder.path(), "convert in --to rdb10 --output out");
+    assert_eq!(status, 1, "{said}");
+    assert!(said.contains("(IDMP)") && said.contains("XNACK"), "{said}");
+    let (status, said) = run(folder.path(), "convert out --to json --output json");
+    assert_eq!(status, 0, "{said}");
+    let text = fs::read_to_string(folder.path().join("json")).expect("the output");
+    assert_eq!(text.matches("\"delivered_ms\":0").count(), 3, "{text}");
+}

@@ -98,7 +98,7 @@ fn read<'a>(
     while wanted.keys.is_empty() {
         let has_value = args.remaining() > 1;
         if has_value && args.accept("BLOCK") {
-            if context.caller.in_script {
+            if context.caller.in_script && !is_eight {
                 let name = String::from_utf8_lossy(args.name()).into();
                 return Err(CommandError::WaitInScript(name));
             }
@@ -303,7 +303,7 @@ fn xreadgroup(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (wanted, reader) = read(args, context, true)?;
-    let reader = reader.ok_or(CommandError::GroupMissing)?;
+    let mut reader = reader.ok_or(CommandError::GroupMissing)?;
     let mut streams = Vec::new();
     for (key, after) in wanted.streams(context) {
         check_group(context, key, reader.group)?;
@@ -324,7 +324,11 @@ fn xreadgroup(
     let found_any = write_streams(reply, |reply| {
         let written = streams.iter().filter(|&&(key, from)| match from {
             From::New => reader.deliver(context, key, reply),
-            From::Id(after) => reader.deliver_again(context, key, after, reply),
+            From::Id(after) => {
+                // As in Redis, this also ends CLAIM for the streams that follow.
+                reader.claim_idle_ms = None;
+                reader.deliver_again(context, key, after, reply)
+            }
         });
         written.count()
     });
