@@ -94,12 +94,14 @@ fn xsetid(
             return Err(CommandError::Syntax);
         }
     }
-    // Older logs hold such commands.
     let is_replay = context.keyspace.mode() == Mode::Replay;
+    let is_eight = context.keyspace.compatibility().is_eight();
     let Some(stream) = context.get_mut::<StreamValue>(key)? else {
         return Err(CommandError::NoSuchKey);
     };
-    if last_id < stream.max_deleted_id() && !is_replay {
+    // Older logs hold such commands. Where Redis 7.0 has an error too, mode 7 gives that one.
+    let is_below_deleted = last_id < stream.max_deleted_id() && !is_replay;
+    if is_below_deleted && is_eight {
         return Err(StreamError::SetIdBelowMaxDeleted.into());
     }
     if stream.last().is_some_and(|last| last_id < last.id) {
@@ -107,6 +109,9 @@ fn xsetid(
     }
     if added.is_some_and(|added| added < stream.len()) {
         return Err(CommandError::EntriesAddedBelowLength);
+    }
+    if is_below_deleted {
+        return Err(StreamError::SetIdBelowMaxDeleted.into());
     }
     stream.set_ids(last_id, added, max_deleted);
     context.changed_beside(key);

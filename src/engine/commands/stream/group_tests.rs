@@ -252,6 +252,20 @@ fn bad_arguments_change_nothing() {
 }
 
 #[test]
+fn a_last_id_that_is_too_small_in_two_ways_gets_the_error_of_the_mode() {
+    let mut harness = filled(Harness::new());
+    harness.changes("XDEL s 5");
+    for (mode, end) in [
+        (Compatibility::Seven, "the target stream top item"),
+        (Compatibility::Eight, "current max_deleted_entry_id"),
+    ] {
+        harness.keyspace.options.compatibility = mode;
+        let reply = harness.run("XSETID s 1");
+        assert!(reply.ends_with(end), "{reply}");
+    }
+}
+
+#[test]
 fn new_state_needs_format_level_3() {
     let mut harness = filled(Harness::new());
     for line in [
