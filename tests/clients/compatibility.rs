@@ -1,9 +1,9 @@
 //! What `holdfast-compatibility` changes, and what newer servers added to scripts. The replies are
 //! those of Redis 7.0.15, Redis 8.8.0 and Valkey 9.1.0.
 
-use crate::expect;
 use crate::host::Host;
 use crate::node::{Client, Node, eventually};
+use crate::{expect, expect_silence};
 
 const EIGHT: [&str; 2] = ["--holdfast-compatibility", "8"];
 const LUA_VERSION: &str = "EVAL 'return {redis.REDIS_VERSION, redis.REDIS_VERSION_NUM}' 0";
@@ -220,6 +220,53 @@ fn encodings_have_the_names_of_the_mode() {
 }
 
 #[test]
+fn replies_have_the_details_of_the_mode() {
+    let members: String = (0..100).map(|number| format!(" m{number}")).collect();
+    let before = ["ZADD z 0.1 a", &format!("SADD s{members}")];
+    expect_by_mode(
+        &before,
+        &[
+            ("ZSCAN z 0", "[0 [a 0.10000000000000001]]", "[0 [a 0.1]]"),
+            (
+                r#"EVAL "return redis.call('sscan','s',0,'count',1)[1] == '0'" 0"#,
+                "nil",
+                "1",
+            ),
+            (
+                "ACL LIST",
+                "[user default on nopass ~* &* +@all]",
+                "[user default on nopass sanitize-payload ~* &* +@all]",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn set_with_a_past_expiry_time_deletes_the_key_in_mode_8() {
+    let node = Node::start_with(&EIGHT);
+    let [mut client, mut listener] = [node.client(), node.client()];
+    listener.ask("SUBSCRIBE __keyspace@0__:k");
+    expect(
+        &mut client,
+        &[
+            ("CONFIG SET notify-keyspace-events KA", "OK"),
+            ("SET k a EXAT 1", "OK"),
+            ("SET k b", "OK"),
+            ("SET k c NX EXAT 1", "nil"),
+            ("SET k d GET PXAT 1", "b"),
+            ("DBSIZE", "0"),
+        ],
+    );
+    for event in ["set", "del"] {
+        assert_eq!(
+            listener.next(),
+            format!("[message __keyspace@0__:k {event}]")
+        );
+    }
+    expect_silence(&mut listener);
+}
+
+#[test]
 fn blocking_commands_run_in_scripts_of_mode_8() {
     let refused = "ERR This Redis command is not allowed from script";
     let cases = [
@@ -239,6 +286,9 @@ fn blocking_commands_run_in_scripts_of_mode_8() {
         .map(|(line, reply)| (line.as_str(), refused, *reply))
         .collect();
     expect_by_mode(&["RPUSH l a"], &cases);
+    let xread = r#"EVAL "return redis.pcall('xread','block',0,'streams','s','$')" 0"#;
+    let refused = "ERR xread command is not allowed with BLOCK option from scripts";
+    expect_by_mode(&[], &[(xread, refused, "nil")]);
 }
 
 #[test]

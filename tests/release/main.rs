@@ -8,6 +8,7 @@ mod client;
 mod fixtures;
 mod format_level;
 mod interface;
+mod libraries;
 mod nodes;
 mod rust_paths;
 mod stored_data;

@@ -37,6 +37,14 @@ fn a_reply_may_gain_map_fields_but_not_differ_otherwise() {
     }
 }
 
+#[test]
+fn a_double_may_lose_digits_but_not_its_value() {
+    let recorded = json!("3.6000000000000001");
+    assert!(agrees(&json!("3.6"), &recorded));
+    assert!(!agrees(&json!("3.600000000000001"), &recorded));
+    assert!(!agrees(&json!("3.6"), &json!("3.60")));
+}
+
 /// Compares the contents, again after a snapshot by this version, and then writes to them.
 fn check_fixture(mut nodes: Nodes, fixture: &str) {
     let reads = format!("{fixture}/reads.jsonl.zst");
@@ -70,7 +78,7 @@ fn check_replies(client: &mut Client, file: &str) {
 }
 
 /// Equality, except that maps may have more fields: replies such as XINFO's grow with versions.
-/// For hashes, the recorded HLEN rules that out.
+/// For hashes, the recorded HLEN rules that out. Doubles may be shorter.
 fn agrees(reply: &Json, recorded: &Json) -> bool {
     match (reply, recorded) {
         (Json::Object(reply), Json::Object(recorded)) => recorded
@@ -79,6 +87,17 @@ fn agrees(reply: &Json, recorded: &Json) -> bool {
         (Json::Array(reply), Json::Array(recorded)) => {
             reply.len() == recorded.len() && reply.iter().zip(recorded).all(|(a, b)| agrees(a, b))
         }
+        (Json::String(reply), Json::String(recorded)) => {
+            reply == recorded || is_short_form(reply, recorded)
+        }
         _ => reply == recorded,
     }
+}
+
+/// Whether `recorded` has the 17 or more digits that older versions printed for the double `reply`.
+fn is_short_form(reply: &str, recorded: &str) -> bool {
+    let bits = |text: &str| text.parse().map(f64::to_bits).ok();
+    recorded.contains('.')
+        && recorded.len() > reply.len().max(17)
+        && bits(reply).is_some_and(|found| Some(found) == bits(recorded))
 }

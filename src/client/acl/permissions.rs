@@ -3,6 +3,7 @@
 
 use holdfast_config::ChannelDefault;
 use holdfast_engine::command::LinkedKey;
+use holdfast_engine::options::Compatibility;
 
 use super::check::Denied;
 use super::databases::{DatabaseScope, Databases};
@@ -217,6 +218,16 @@ impl Permissions {
     }
 
     // ---- formatting ----------------------------------------------------------------------------
+
+    /// The permissions as ACL LIST and GETUSER show them. Redis 8.8 also names the default of the
+    /// `sanitize-payload` flag.
+    pub(crate) fn shown(&self, compatibility: Compatibility) -> Self {
+        let default = compatibility.is_eight().then_some(SANITIZE_PAYLOAD);
+        Self {
+            sanitize_flag: self.sanitize_flag.or(default),
+            ..self.clone()
+        }
+    }
 
     /// The `flags` field of `ACL GETUSER`.
     pub(crate) fn flags(&self) -> Vec<&'static str> {

@@ -1,7 +1,10 @@
 //! How the metadata of commands differs in Redis 8.8 from their definitions, which follow Redis 7.0.
 
 use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
-use holdfast_engine::command::{Categories, Flags, Spec};
+use holdfast_engine::command::{Categories, Flags, KeySpec, Spec};
+
+/// A destination that is overwritten, and its sources.
+const STORE_KEYS: &[KeySpec] = &[KeySpec::OVERWRITE, KeySpec::READ.index(2).range(-1, 1)];
 
 /// The part of a command's definition that depends on `holdfast-compatibility`.
 #[derive(Clone, Copy, Debug)]
@@ -10,6 +13,7 @@ pub(crate) struct Metadata {
     pub(crate) flags: Flags,
     pub(crate) categories: Categories,
     pub(crate) tips: &'static [&'static str],
+    pub(crate) keys: &'static [KeySpec],
 }
 
 impl Metadata {
@@ -19,6 +23,7 @@ impl Metadata {
             flags: spec.flags,
             categories,
             tips: spec.tips,
+            keys: spec.keys,
         }
     }
 
@@ -51,6 +56,7 @@ impl Metadata {
                 self.categories = self.categories.with(Categories::BLOCKING);
             }
             "waitaof" => self.categories = self.categories.without(Categories::KEYSPACE),
+            "sinterstore" => self.keys = STORE_KEYS,
             // Users and slots are part of the data that is being loaded.
             "acl|deluser"
             | "acl|load"

@@ -155,6 +155,19 @@ mod tests {
     }
 
     #[test]
+    fn in_mode_8_a_transaction_begins_before_it_selects() {
+        let mut effects = Effects::default();
+        effects.push(DatabaseIndex(9), &[b"DEL", b"a"]);
+        effects.push(DatabaseIndex(9), &[b"DEL", b"b"]);
+        let (database, unit) = effects.take_unit();
+        let stream = encode_unit(database, unit, true, Compatibility::Eight, &mut None);
+        assert_eq!(
+            String::from_utf8_lossy(&stream).replace("\r\n", " "),
+            "*1 $5 MULTI *2 $6 SELECT $1 9 *2 $3 DEL $1 a *2 $3 DEL $1 b *1 $4 EXEC "
+        );
+    }
+
+    #[test]
     fn several_effects_form_a_transaction_that_selects_its_databases() {
         let mut effects = Effects::default();
         let mut selected = None;

@@ -80,7 +80,7 @@ fn get_user(
     let permissions = user.permissions();
     reply.map(7);
     reply.bulk(b"flags");
-    let flags = permissions.flags();
+    let flags = permissions.shown(core.compatibility()).flags();
     reply.set(flags.len());
     for flag in flags {
         reply.bulk(flag.as_bytes());
@@ -127,7 +127,7 @@ fn list(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     let reply = &mut session.out.reply;
     reply.array(users.len());
     for user in users {
-        let text = user.permissions().text();
+        let text = user.permissions().shown(core.compatibility()).text();
         reply.bulk(&[b"user ", &*user.name, b" ", &text].concat());
     }
     Ok(())

@@ -31,8 +31,8 @@ pub(super) fn write(reply: &mut Reply, command: &Registered, compatibility: Comp
     for tip in shown.tips {
         reply.bulk(tip.as_bytes());
     }
-    reply.set(spec.keys.len());
-    for keys in spec.keys {
+    reply.set(shown.keys.len());
+    for keys in shown.keys {
         write_key_spec(reply, keys);
     }
     if command.subcommands.is_empty() {

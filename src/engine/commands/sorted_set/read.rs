@@ -257,10 +257,19 @@ fn zscan(
             let member = member.to_vec();
             if options.shows(&member) {
                 found.push(member);
-                found.extend(with_scores.then(|| DoubleText::new().format(score).to_vec()));
+                found.extend(with_scores.then(|| scanned_score(context, set, score)));
             }
         });
     }
     scan_options::write(reply, next, &found);
     Ok(())
+}
+
+/// A score as ZSCAN shows it. Redis 8.8 still prints those of a skiplist with 17 digits.
+fn scanned_score(context: &ReadContext<'_>, set: SortedSetRef<'_>, score: f64) -> Vec<u8> {
+    let mut text = DoubleText::new();
+    match context.keyspace.compatibility().is_eight() && set.as_listpack().is_some() {
+        true => text.shortest(score).to_vec(),
+        false => text.format(score).to_vec(),
+    }
 }

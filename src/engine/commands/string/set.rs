@@ -179,7 +179,10 @@ fn set(
             Some((comparison, operand)) => comparison.holds(context.string(key)?, operand)?,
             None => true,
         };
-    if meets_condition {
+    let is_past = matches!(expiry, Expiry::At(deadline) if deadline <= context.now_ms());
+    if meets_condition && is_past && context.keyspace.compatibility().is_eight() {
+        delete(context, key);
+    } else if meets_condition {
         store(context, key, value, expiry);
     }
     match (options.returns_old, meets_condition) {
@@ -188,6 +191,15 @@ fn set(
         (false, false) => reply.null(),
     }
     Ok(())
+}
+
+/// Removes the key if it exists, in place of storing a value that has already expired.
+fn delete(context: &mut WriteContext<'_>, key: Key<'_>) {
+    if context.exists(key) {
+        context.remove(key);
+        context.changed(key, NotifyClasses::GENERIC, "del");
+        context.log(&[b"DEL", key.bytes]);
+    }
 }
 
 /// Puts a string and says so to everybody.
