@@ -82,3 +82,8 @@ const fn writer(
         .categories(Categories::JSON)
         .keys(&[KeySpec::UPDATE])
 }
+
+#[cfg(test)]
+mod limit_tests;
+#[cfg(test)]
+mod tests;

@@ -84,3 +84,6 @@ impl Collection for Document {
         false
     }
 }
+
+#[cfg(test)]
+mod tests;
