@@ -12,6 +12,7 @@ mod growth;
 mod history;
 mod info;
 mod initial_import;
+mod json;
 mod links;
 mod modes;
 mod moves;
