@@ -167,11 +167,14 @@ fn arrpop(
         }
     }
     let path = PathArgument::optional(args)?;
-    let index = args.next().map_or(Ok(-1), integer)?;
+    // A bad index is an error only if there is an array to apply it to.
+    let index = args.next().map_or(Ok(-1), integer);
     if path.is_legacy() && format != Format::Strings {
         return Err(JsonError::FormatNeedsJsonPath.into());
     }
-    let results = arrays(context, key, path)?.edit(context, "json.arrpop", |editor, location| {
+    let targets = arrays(context, key, path)?;
+    let index = if targets.is_empty() { -1 } else { index? };
+    let results = targets.edit(context, "json.arrpop", |editor, location| {
         let popped = editor.edit(location, |node| {
             let array = node.as_array_mut()?;
             array.remove(nearest(index, array.len())?)

@@ -16,7 +16,7 @@ use crate::command::{Argument, Command, Flags};
 use crate::context::WriteContext;
 use crate::error::{CommandError, JsonError};
 use crate::execute::Handler;
-use crate::values::json::{Location, Node};
+use crate::values::json::{Location, Node, Step};
 
 const ARITHMETIC: &[Argument] = &[KEY, PATH, Argument::double("number")];
 
@@ -73,18 +73,18 @@ pub(super) const STRAPPEND: Command<Handler> = writer("json.strappend", strappen
 /// Two integers give an integer, and any other pair gives a float.
 struct Operation {
     event: &'static str,
-    on_integers: fn(i64, i64) -> Option<i64>,
+    on_integers: fn(i128, i128) -> Option<i128>,
     on_floats: fn(f64, f64) -> f64,
 }
 
 const ADD: Operation = Operation {
     event: "json.numincrby",
-    on_integers: i64::checked_add,
+    on_integers: i128::checked_add,
     on_floats: |left, right| left + right,
 };
 const MULTIPLY: Operation = Operation {
     event: "json.nummultby",
-    on_integers: i64::checked_mul,
+    on_integers: i128::checked_mul,
     on_floats: |left, right| left * right,
 };
 const RAISE: Operation = Operation {
@@ -94,17 +94,30 @@ const RAISE: Operation = Operation {
 };
 
 impl Operation {
-    fn apply(&self, left: &Node, right: &Node) -> Result<Node, JsonError> {
-        if let (Node::Integer(left), Node::Integer(right)) = (left, right) {
-            let result = (self.on_integers)(*left, *right);
-            return result.map(Node::Integer).ok_or(JsonError::Overflow);
+    /// RedisJSON has packed arrays of numbers with rules of their own: integers stay exact up to
+    /// `u64::MAX`, and an infinite result is an overflow.
+    fn apply(&self, location: &Location, left: &Node, right: &Node) -> Result<Node, JsonError> {
+        let is_element = matches!(location.0.last(), Some(Step::Index(_)));
+        let exact = |node: &Node| match *node {
+            Node::Integer(number) => Some(i128::from(number)),
+            Node::Unsigned(number) if is_element => Some(i128::from(number)),
+            _ => None,
+        };
+        if let Some((left, right)) = exact(left).zip(exact(right)) {
+            let result = (self.on_integers)(left, right).ok_or(JsonError::Overflow)?;
+            return match (i64::try_from(result), u64::try_from(result)) {
+                (Ok(result), _) => Ok(Node::Integer(result)),
+                (_, Ok(result)) if is_element => Ok(Node::Unsigned(result)),
+                _ => Err(JsonError::Overflow),
+            };
         }
-        let (left, right) = left
-            .as_f64()
-            .zip(right.as_f64())
-            .ok_or(JsonError::NotANumber)?;
-        let result = Some((self.on_floats)(left, right)).filter(|result| result.is_finite());
-        result.map(Node::Float).ok_or(JsonError::NotFinite)
+        let operands = left.as_f64().zip(right.as_f64());
+        let (left, right) = operands.ok_or(JsonError::NotANumber)?;
+        match (self.on_floats)(left, right) {
+            result if result.is_finite() => Ok(Node::Float(result)),
+            _ if is_element => Err(JsonError::Overflow),
+            _ => Err(JsonError::NotFinite),
+        }
     }
 }
 
@@ -125,7 +138,7 @@ fn calculate(
             return Ok(false);
         }
         let left = planned.entry(location.clone()).or_insert(node.clone());
-        *left = operation.apply(left, right.as_ref().map_err(Clone::clone)?)?;
+        *left = operation.apply(location, left, right.as_ref().map_err(Clone::clone)?)?;
         Ok(true)
     })?;
     let shape = match reply.protocol() {
@@ -135,7 +148,7 @@ fn calculate(
     let targets = targets.or_error(shape, "does not contains a number")?;
     let results = targets.edit(context, operation.event, |editor, location| {
         editor.replace(location, |left| {
-            operation.apply(left, right.as_ref().ok()?).ok()
+            operation.apply(location, left, right.as_ref().ok()?).ok()
         })
     });
     match (reply.protocol(), shape) {

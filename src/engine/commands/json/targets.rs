@@ -56,9 +56,13 @@ impl<'k> Targets<'k> {
         })
     }
 
+    pub(super) const fn is_empty(&self) -> bool {
+        self.locations.is_empty()
+    }
+
     /// Fails if the reply needs a result and there is nothing to edit. `problem` ends the error's text.
     pub(super) fn or_error(self, shape: Shape, problem: &'static str) -> Result<Self, JsonError> {
-        if shape == Shape::Last && self.locations.is_empty() {
+        if shape == Shape::Last && self.is_empty() {
             return Err(JsonError::NoMatchOr(problem));
         }
         Ok(self)

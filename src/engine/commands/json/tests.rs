@@ -224,9 +224,9 @@ fn a_write_that_fails_for_one_match_changes_none() {
     expect(
         &mut harness,
         r#"
-        JSON.NUMMULTBY j $.n[0,1] 2 -> -ERR numeric overflow
-        JSON.NUMINCRBY j $.n[0,0] 4611686018427387904 -> -ERR numeric overflow
-        JSON.NUMMULTBY j $.n[0,2] 2 -> -ERR result is not a number
+        JSON.NUMMULTBY j $.n[0,1] 4 -> -ERR numeric overflow
+        JSON.NUMINCRBY j $.n[0,0] 9223372036854775808 -> -ERR numeric overflow
+        JSON.NUMMULTBY j $.n[0,2] 2 -> -ERR numeric overflow
         JSON.NUMINCRBY j $.n[0] true -> -bad input number
         JSON.NUMINCRBY j l 1 -> -ERR Path does not exist or does not contains a number
         JSON.ARRINSERT j $.l[*] 1 0 -> -ERR index out of bounds
@@ -236,6 +236,22 @@ fn a_write_that_fails_for_one_match_changes_none() {
     "#,
     );
     assert_eq!(run(&mut harness, "JSON.GET j"), document);
+}
+
+#[test]
+fn integers_stay_exact_or_overflow() {
+    expect(
+        &mut with(r#"{"n":9223372036854775807,"l":[9223372036854775807]}"#),
+        r"
+        JSON.NUMINCRBY j n 1 -> -ERR numeric overflow
+        JSON.NUMMULTBY j n 1e300 -> -ERR result is not a number
+        JSON.NUMPOWBY j n -1 -> -ERR numeric overflow
+        JSON.NUMINCRBY j l[0] 2 -> 9223372036854775809
+        JSON.NUMMULTBY j l[0] 2 -> -ERR numeric overflow
+        JSON.NUMINCRBY j l[0] -10 -> 9223372036854775799
+        JSON.NUMMULTBY j l[0] 0.0 -> 0.0
+    ",
+    );
 }
 
 #[test]

@@ -14,7 +14,7 @@ pub(crate) enum Node {
     Null,
     Bool(bool),
     Integer(i64),
-    /// An integer above `i64::MAX`. Arithmetic and comparisons treat it as a float.
+    /// An integer above `i64::MAX`.
     Unsigned(u64),
     /// Always finite.
     Float(f64),
