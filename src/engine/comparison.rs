@@ -10,6 +10,7 @@ use crate::digest::{self, Digest};
 use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Entry, Keyspace, SLOTS};
 use crate::value::ValueRef;
+use crate::values::stream::Idempotence;
 
 /// The name of the effect. Its arguments are the first slot, the last slot and their digest.
 pub const EFFECT: &[u8] = b"HOLDFAST.DIGEST";
@@ -131,7 +132,10 @@ pub(crate) fn is_small(entry: &Entry) -> bool {
         ValueRef::Set(set) => set.len() <= ELEMENTS_MAX,
         ValueRef::Hash(hash) => hash.len() <= ELEMENTS_MAX,
         ValueRef::SortedSet(set) => set.len() <= ELEMENTS_MAX,
-        ValueRef::Stream(stream) => stream.len() <= ELEMENTS_MAX as u64,
+        ValueRef::Stream(stream) => {
+            let ids_count = stream.idempotence().map_or(0, Idempotence::ids_count);
+            stream.len() <= ELEMENTS_MAX as u64 && ids_count <= ELEMENTS_MAX
+        }
         ValueRef::Json(document) => document.allocated_bytes() <= STRING_BYTES_MAX,
         // Bloom filters and time series can be of any size.
         _ => false,

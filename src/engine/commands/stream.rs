@@ -9,6 +9,13 @@
 //! - `add`, `edit`, `delete`, `read` entries · `reading` XREAD and XREADGROUP · `delivery` what a consumer gets
 //! - `group`, `pending`, `claim`, `release` consumer groups · `info` XINFO
 
+/// The handler of a write whose first argument is a stream. It also frees expired idempotent ids.
+macro_rules! expiring {
+    ($handler:ident) => {
+        |context, args, reply| super::idempotence::run_and_expire($handler, context, args, reply)
+    };
+}
+
 mod add;
 mod claim;
 mod delete;

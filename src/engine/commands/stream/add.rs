@@ -16,13 +16,13 @@ use crate::command::{Argument, Command, Flags, Group, KeySpec};
 use crate::context::WriteContext;
 use crate::error::{CommandError, StreamError};
 use crate::execute::Handler;
-use crate::keyspace::{Key, Mode};
+use crate::keyspace::Key;
 use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::values::encodings::Encodings;
 use crate::values::stream::StreamValue;
 
-pub(super) const XADD: Command<Handler> = Command::write("xadd", Group::Stream, xadd)
+pub(super) const XADD: Command<Handler> = Command::write("xadd", Group::Stream, expiring!(xadd))
     .tips(&["nondeterministic_output"])
     .arity(AtLeast(5))
     .flags(Flags::DENY_OOM)
@@ -50,7 +50,7 @@ pub(super) const XADD: Command<Handler> = Command::write("xadd", Group::Stream, 
         ],
     );
 
-pub(super) const XTRIM: Command<Handler> = Command::write("xtrim", Group::Stream, xtrim)
+pub(super) const XTRIM: Command<Handler> = Command::write("xtrim", Group::Stream, expiring!(xtrim))
     .tips(&["nondeterministic_output"])
     .arity(AtLeast(4))
     .keys(&[KeySpec::DELETE])
@@ -145,7 +145,7 @@ fn xadd(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (encodings, now_ms) = (context.encodings(), context.now_ms());
-    let (level, mode) = (context.keyspace.format_level(), context.keyspace.mode());
+    let level = context.keyspace.format_level();
     let key = context.key(args.next()?);
     let addition = Addition::read(args, &encodings)?;
     let idempotent_id = addition.idempotent_id();
@@ -171,7 +171,6 @@ fn xadd(
     }
     let stream = context.get_or_create::<StreamValue>(key)?;
     stream.append(id, addition.fields, &encodings);
-    let expiry = idempotence::due_expiry(stream, now_ms).filter(|_| mode == Mode::Execute);
     let trimming = addition.trimming.map(|it| it.apply(stream, level));
     let mut trimmed = trimming.unwrap_or_default();
     context.changed(key, NotifyClasses::STREAM, "xadd");
@@ -183,9 +182,6 @@ fn xadd(
     log(context, key, id, length.flatten(), addition.fields);
     if is_new {
         idempotence::adopt_options(context, key);
-    }
-    if let Some(through_ms) = expiry {
-        idempotence::expire(context, key, through_ms);
     }
     if let Some((producer, idempotent_id)) = &idempotent_id {
         idempotence::record(context, key, (producer, idempotent_id), id);

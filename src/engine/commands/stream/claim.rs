@@ -24,34 +24,35 @@ const CONSUMER: Argument = Argument::string("consumer");
 const MIN_IDLE_TIME: Argument = Argument::string("min-idle-time");
 const JUST_ID: Argument = Argument::word("justid", "JUSTID").optional();
 
-pub(super) const XCLAIM: Command<Handler> = Command::write("xclaim", CommandGroup::Stream, xclaim)
-    .tips(&["nondeterministic_output"])
-    .arity(AtLeast(6))
-    .keys(&[KeySpec::CHANGE])
-    .fast()
-    .doc(
-        "5.0.0",
-        "O(log(N)) for each entry, with N entries pending",
-        "Gives pending entries of a group to a consumer, by their ids.",
-        &[
-            KEY,
-            GROUP,
-            CONSUMER,
-            MIN_IDLE_TIME,
-            Argument::string("id").multiple(),
-            Argument::integer("ms").token("IDLE").optional(),
-            Argument::new("unix-time-milliseconds", ArgumentKind::UnixTime)
-                .token("TIME")
-                .optional(),
-            Argument::integer("count").token("RETRYCOUNT").optional(),
-            Argument::word("force", "FORCE").optional(),
-            JUST_ID,
-            Argument::string("id").token("LASTID").optional(),
-        ],
-    );
+pub(super) const XCLAIM: Command<Handler> =
+    Command::write("xclaim", CommandGroup::Stream, expiring!(xclaim))
+        .tips(&["nondeterministic_output"])
+        .arity(AtLeast(6))
+        .keys(&[KeySpec::CHANGE])
+        .fast()
+        .doc(
+            "5.0.0",
+            "O(log(N)) for each entry, with N entries pending",
+            "Gives pending entries of a group to a consumer, by their ids.",
+            &[
+                KEY,
+                GROUP,
+                CONSUMER,
+                MIN_IDLE_TIME,
+                Argument::string("id").multiple(),
+                Argument::integer("ms").token("IDLE").optional(),
+                Argument::new("unix-time-milliseconds", ArgumentKind::UnixTime)
+                    .token("TIME")
+                    .optional(),
+                Argument::integer("count").token("RETRYCOUNT").optional(),
+                Argument::word("force", "FORCE").optional(),
+                JUST_ID,
+                Argument::string("id").token("LASTID").optional(),
+            ],
+        );
 
 pub(super) const XAUTOCLAIM: Command<Handler> =
-    Command::write("xautoclaim", CommandGroup::Stream, xautoclaim)
+    Command::write("xautoclaim", CommandGroup::Stream, expiring!(xautoclaim))
         .tips(&["nondeterministic_output"])
         .arity(AtLeast(6))
         .keys(&[KeySpec::DELETE])
@@ -84,6 +85,8 @@ struct Claim<'a> {
     deliveries: Option<u64>,
     /// Entries that nobody has may be claimed as well.
     takes_unowned: bool,
+    /// The consumer is created or seen even if it gets no entry, as in Redis 8.
+    always_visits: bool,
     just_ids: bool,
 }
 
@@ -100,10 +103,11 @@ impl Claim<'_> {
     /// Claims the entries among these that it may.
     fn take(&self, stream: &mut StreamValue, name: &[u8], wanted: &[StreamId]) -> Claimed {
         let mut claimed = Claimed::default();
-        let Some(group) = stream.group_mut(name) else {
-            return claimed;
-        };
-        let visit = *claimed.visit.insert(self.clock.visit(group, self.consumer));
+        if self.always_visits
+            && let Some(group) = stream.group_mut(name)
+        {
+            claimed.visit = Some(self.clock.visit(group, self.consumer));
+        }
         for &id in wanted {
             let is_there = stream.get(id).is_some();
             let Some(group) = stream.group_mut(name) else {
@@ -119,6 +123,9 @@ impl Claim<'_> {
             if !self.may_take(before) {
                 continue;
             }
+            let visit = *claimed
+                .visit
+                .get_or_insert_with(|| self.clock.visit(group, self.consumer));
             if let Some(active_ms) = self.active_ms {
                 visit.note_active(group, active_ms);
             }
@@ -290,6 +297,7 @@ fn xclaim(
         delivered_ms,
         deliveries: options.deliveries,
         takes_unowned: options.force,
+        always_visits: context.keyspace.compatibility().is_eight(),
         just_ids: options.just_ids,
     };
     if let Some(mut budget) = PendingBudget::of(context.caller, reply) {
@@ -357,6 +365,7 @@ fn xautoclaim(
         delivered_ms: now_ms,
         deliveries: None,
         takes_unowned: false,
+        always_visits: context.keyspace.compatibility().is_eight(),
         just_ids,
     };
     let budget = PendingBudget::of(context.caller, reply);

@@ -18,32 +18,34 @@ use crate::notify::NotifyClasses;
 use crate::number::parse_i64;
 use crate::values::stream::StreamValue;
 
-pub(super) const XDELEX: Command<Handler> = Command::write("xdelex", Group::Stream, xdelex)
-    .arity(AtLeast(5))
-    .keys(&[KeySpec::DELETE])
-    .fast()
-    .doc(
-        "8.2.0",
-        "O(1) for each entry",
-        "Deletes entries of a stream, with regard to its consumer groups.",
-        &[Argument::key("key"), references::ARGUMENT, ids::COUNTED],
-    );
+pub(super) const XDELEX: Command<Handler> =
+    Command::write("xdelex", Group::Stream, expiring!(xdelex))
+        .arity(AtLeast(5))
+        .keys(&[KeySpec::DELETE])
+        .fast()
+        .doc(
+            "8.2.0",
+            "O(1) for each entry",
+            "Deletes entries of a stream, with regard to its consumer groups.",
+            &[Argument::key("key"), references::ARGUMENT, ids::COUNTED],
+        );
 
-pub(super) const XACKDEL: Command<Handler> = Command::write("xackdel", Group::Stream, xackdel)
-    .arity(AtLeast(6))
-    .keys(&[KeySpec::CHANGE_AND_DELETE])
-    .fast()
-    .doc(
-        "8.2.0",
-        "O(1) for each entry",
-        "Acknowledges entries for a consumer group, and deletes them.",
-        &[
-            Argument::key("key"),
-            Argument::string("group"),
-            references::ARGUMENT,
-            ids::COUNTED,
-        ],
-    );
+pub(super) const XACKDEL: Command<Handler> =
+    Command::write("xackdel", Group::Stream, expiring!(xackdel))
+        .arity(AtLeast(6))
+        .keys(&[KeySpec::CHANGE_AND_DELETE])
+        .fast()
+        .doc(
+            "8.2.0",
+            "O(1) for each entry",
+            "Acknowledges entries for a consumer group, and deletes them.",
+            &[
+                Argument::key("key"),
+                Argument::string("group"),
+                references::ARGUMENT,
+                ids::COUNTED,
+            ],
+        );
 
 /// The answers for one id.
 const NOT_FOUND: i64 = -1;

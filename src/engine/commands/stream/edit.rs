@@ -14,7 +14,7 @@ use crate::keyspace::Mode;
 use crate::notify::NotifyClasses;
 use crate::values::stream::StreamValue;
 
-pub(super) const XDEL: Command<Handler> = Command::write("xdel", Group::Stream, xdel)
+pub(super) const XDEL: Command<Handler> = Command::write("xdel", Group::Stream, expiring!(xdel))
     .arity(AtLeast(3))
     .keys(&[KeySpec::DELETE])
     .fast()
@@ -25,26 +25,27 @@ pub(super) const XDEL: Command<Handler> = Command::write("xdel", Group::Stream, 
         &[Argument::key("key"), Argument::string("id").multiple()],
     );
 
-pub(super) const XSETID: Command<Handler> = Command::write("xsetid", Group::Stream, xsetid)
-    .arity(AtLeast(3))
-    .flags(Flags::DENY_OOM)
-    .keys(&[KeySpec::CHANGE])
-    .fast()
-    .doc(
-        "5.0.0",
-        "O(1)",
-        "Sets what a stream remembers of entries that are gone.",
-        &[
-            Argument::key("key"),
-            Argument::string("last-id"),
-            Argument::integer("entries_added")
-                .token("ENTRIESADDED")
-                .optional(),
-            Argument::string("max_deleted_entry_id")
-                .token("MAXDELETEDID")
-                .optional(),
-        ],
-    );
+pub(super) const XSETID: Command<Handler> =
+    Command::write("xsetid", Group::Stream, expiring!(xsetid))
+        .arity(AtLeast(3))
+        .flags(Flags::DENY_OOM)
+        .keys(&[KeySpec::CHANGE])
+        .fast()
+        .doc(
+            "5.0.0",
+            "O(1)",
+            "Sets what a stream remembers of entries that are gone.",
+            &[
+                Argument::key("key"),
+                Argument::string("last-id"),
+                Argument::integer("entries_added")
+                    .token("ENTRIESADDED")
+                    .optional(),
+                Argument::string("max_deleted_entry_id")
+                    .token("MAXDELETEDID")
+                    .optional(),
+            ],
+        );
 
 fn xdel(
     context: &mut WriteContext<'_>,

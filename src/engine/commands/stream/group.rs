@@ -37,7 +37,7 @@ pub(super) const XGROUP: Command<Handler> = Command::container("xgroup", Command
     )
     .subcommands(&[CREATE, SETID, DESTROY, CREATECONSUMER, DELCONSUMER, HELP]);
 
-const CREATE: Command<Handler> = Command::write("create", CommandGroup::Stream, create)
+const CREATE: Command<Handler> = Command::write("create", CommandGroup::Stream, expiring!(create))
     .arity(AtLeast(5))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT.index(2)])
@@ -54,7 +54,7 @@ const CREATE: Command<Handler> = Command::write("create", CommandGroup::Stream, 
         ],
     );
 
-const SETID: Command<Handler> = Command::write("setid", CommandGroup::Stream, setid)
+const SETID: Command<Handler> = Command::write("setid", CommandGroup::Stream, expiring!(setid))
     .arity(AtLeast(5))
     .keys(&[KeySpec::CHANGE.index(2)])
     .doc(
@@ -64,30 +64,34 @@ const SETID: Command<Handler> = Command::write("setid", CommandGroup::Stream, se
         &[KEY, GROUP, ID, ENTRIES_READ],
     );
 
-const DESTROY: Command<Handler> = Command::write("destroy", CommandGroup::Stream, destroy)
-    .arity(Exactly(4))
-    .keys(&[KeySpec::DELETE.index(2)])
-    .doc(
-        "5.0.0",
-        "O(N) with N entries pending",
-        "Removes a consumer group.",
-        &[KEY, GROUP],
-    );
-
-const CREATECONSUMER: Command<Handler> =
-    Command::write("createconsumer", CommandGroup::Stream, createconsumer)
-        .arity(Exactly(5))
-        .flags(Flags::DENY_OOM)
-        .keys(&[KeySpec::INSERT.index(2)])
+const DESTROY: Command<Handler> =
+    Command::write("destroy", CommandGroup::Stream, expiring!(destroy))
+        .arity(Exactly(4))
+        .keys(&[KeySpec::DELETE.index(2)])
         .doc(
-            "6.2.0",
-            "O(1)",
-            "Makes a consumer in a group.",
-            &[KEY, GROUP, CONSUMER],
+            "5.0.0",
+            "O(N) with N entries pending",
+            "Removes a consumer group.",
+            &[KEY, GROUP],
         );
 
+const CREATECONSUMER: Command<Handler> = Command::write(
+    "createconsumer",
+    CommandGroup::Stream,
+    expiring!(createconsumer),
+)
+.arity(Exactly(5))
+.flags(Flags::DENY_OOM)
+.keys(&[KeySpec::INSERT.index(2)])
+.doc(
+    "6.2.0",
+    "O(1)",
+    "Makes a consumer in a group.",
+    &[KEY, GROUP, CONSUMER],
+);
+
 const DELCONSUMER: Command<Handler> =
-    Command::write("delconsumer", CommandGroup::Stream, delconsumer)
+    Command::write("delconsumer", CommandGroup::Stream, expiring!(delconsumer))
         .arity(Exactly(5))
         .keys(&[KeySpec::DELETE.index(2)])
         .doc(

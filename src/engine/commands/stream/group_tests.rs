@@ -170,6 +170,28 @@ fn a_blocked_claim_is_woken_when_an_entry_is_idle_enough() {
 }
 
 #[test]
+fn a_claim_of_nothing_creates_its_consumer_only_in_mode_8() {
+    for (line, reply, dropped) in [
+        ("XCLAIM s g e 0 9", "", None),
+        ("XCLAIM s g e 1000 1", "", None),
+        ("XCLAIM s g e 0 3", "", Some("XACK s g 3-0")),
+        ("XAUTOCLAIM s g e 0 4", "0-0", None),
+        ("XAUTOCLAIM s g e 1000 0", "0-0 3-0", Some("XACK s g 3-0")),
+    ] {
+        for mode in [Compatibility::Seven, Compatibility::Eight] {
+            let mut harness = filled(Harness::new().at_level(FormatLevel::THREE));
+            harness.keyspace.options.compatibility = mode;
+            harness.changes("XDEL s 3");
+            let created = mode.is_eight().then_some("XGROUP CREATECONSUMER s g e");
+            let logged: Vec<&str> = created.into_iter().chain(dropped).collect();
+            check(&mut harness, &[(line, reply, &logged.join("; "))]);
+            let consumers = ask(&mut harness, "XINFO CONSUMERS s g");
+            assert_eq!(consumers.contains("name e"), mode.is_eight(), "{line}");
+        }
+    }
+}
+
+#[test]
 fn a_consumer_is_made_by_any_read_and_active_only_when_it_gets_an_entry() {
     let mut harness = filled(Harness::new().at_level(FormatLevel::THREE));
     harness.changes("XDEL s 5");
@@ -182,7 +204,6 @@ fn a_consumer_is_made_by_any_read_and_active_only_when_it_gets_an_entry() {
                 "XGROUP CREATECONSUMER s g d",
             ),
             ("XREADGROUP GROUP g d STREAMS s >", "", ""),
-            ("XCLAIM s g e 0 9", "", "XGROUP CREATECONSUMER s g e"),
         ],
     );
     harness.wait_ms(10);

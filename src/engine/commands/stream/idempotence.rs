@@ -19,6 +19,7 @@ use crate::error::{CommandError, StreamError};
 use crate::execute::Handler;
 use crate::keyspace::{Key, Keyspace, Mode};
 use crate::level::FormatLevel;
+use crate::value::Collection;
 use crate::values::stream::{COUNTER_MAX, Idempotence, StreamValue, Window};
 
 /// Expired ids are removed once the oldest is overdue by this much, so that few effects do it.
@@ -34,24 +35,25 @@ pub(super) const ARGUMENT: Argument = Argument::one_of(
 )
 .optional();
 
-pub(super) const XCFGSET: Command<Handler> = Command::write("xcfgset", Group::Stream, xcfgset)
-    .arity(AtLeast(2))
-    .keys(&[KeySpec::CHANGE])
-    .fast()
-    .doc(
-        "8.6.0",
-        "O(1)",
-        "Sets for how long and in what number a stream remembers idempotent ids.",
-        &[
-            Argument::key("key"),
-            Argument::integer("idmp-duration")
-                .token("IDMP-DURATION")
-                .optional(),
-            Argument::integer("idmp-maxsize")
-                .token("IDMP-MAXSIZE")
-                .optional(),
-        ],
-    );
+pub(super) const XCFGSET: Command<Handler> =
+    Command::write("xcfgset", Group::Stream, expiring!(xcfgset))
+        .arity(AtLeast(2))
+        .keys(&[KeySpec::CHANGE])
+        .fast()
+        .doc(
+            "8.6.0",
+            "O(1)",
+            "Sets for how long and in what number a stream remembers idempotent ids.",
+            &[
+                Argument::key("key"),
+                Argument::integer("idmp-duration")
+                    .token("IDMP-DURATION")
+                    .optional(),
+                Argument::integer("idmp-maxsize")
+                    .token("IDMP-MAXSIZE")
+                    .optional(),
+            ],
+        );
 
 pub(super) const XIDMPRECORD: Command<Handler> =
     Command::write("xidmprecord", Group::Stream, xidmprecord)
@@ -181,7 +183,39 @@ pub(crate) fn due_expiry(stream: &StreamValue, now_ms: i64) -> Option<u64> {
     state.expired_through_ms(now_ms)
 }
 
-pub(super) fn expire(context: &mut WriteContext<'_>, key: Key<'_>, through_ms: u64) {
+/// Runs a write whose first argument is a stream and, if it succeeds, [`expire_if_due`].
+pub(super) fn run_and_expire(
+    handler: fn(&mut WriteContext<'_>, &mut Args<'_>, &mut Reply) -> Result<(), CommandError>,
+    context: &mut WriteContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    let key = args.peek().map(|name| context.key(name));
+    handler(context, args, reply)?;
+    if let Some(key) = key {
+        expire_if_due(context, key);
+    }
+    Ok(())
+}
+
+/// Removes a stream's expired ids and logs that. Only the leader's clock decides when.
+pub(super) fn expire_if_due(context: &mut WriteContext<'_>, key: Key<'_>) {
+    if context.keyspace.mode() != Mode::Execute {
+        return;
+    }
+    let now_ms = context.now_ms();
+    let through_ms = context
+        .keyspace
+        .stored(context.database, key)
+        .filter(|entry| !entry.is_expired(now_ms))
+        .and_then(|entry| <StreamValue as Collection>::of(entry.value()))
+        .and_then(|stream| due_expiry(stream, now_ms));
+    if let Some(through_ms) = through_ms {
+        expire(context, key, through_ms);
+    }
+}
+
+fn expire(context: &mut WriteContext<'_>, key: Key<'_>, through_ms: u64) {
     stream(context, key).idempotence_mut().expire(through_ms);
     log_setting(
         context,
@@ -248,6 +282,7 @@ fn xidmprecord(
         }
         let level = context.keyspace.format_level();
         level.require(FormatLevel::THREE)?;
+        expire_if_due(context, key);
         record(context, key, (producer, id), entry);
     }
     reply.ok();

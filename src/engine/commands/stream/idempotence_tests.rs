@@ -6,6 +6,7 @@ use holdfast_formats::rdb::{Compression, KeyAttributes, RdbReader, RdbWriter, Re
 use super::content_id;
 use super::group_tests::{ask, check};
 use crate::commands::testing::{Harness, START_MS};
+use crate::comparison;
 use crate::digest;
 use crate::level::FormatLevel;
 use crate::options::Compatibility;
@@ -116,6 +117,66 @@ fn ids_go_by_time_by_number_and_with_a_new_window() {
     let expiry = format!("XCFGSET s IDMP-EXPIRE {}", START_MS + 1000);
     assert!(harness.logged.ends_with(&expiry), "{}", harness.logged);
     assert_eq!(facts(&mut harness, "s"), "2 2 1 1 6 2");
+}
+
+#[test]
+fn any_write_that_succeeds_frees_expired_ids() {
+    let expiry = format!("XCFGSET s IDMP-EXPIRE {}", START_MS + 1000);
+    for line in [
+        "XADD s * f v",
+        "XTRIM s MAXLEN 9",
+        "XDEL s 9",
+        "XDELEX s IDS 1 9",
+        "XACKDEL s g IDS 1 1",
+        "XSETID s 1800000000000",
+        "XCFGSET s IDMP-MAXSIZE 100",
+        "XIDMPRECORD s q j 1",
+        "XREADGROUP GROUP g c STREAMS s >",
+        "XREADGROUP GROUP g c STREAMS t s > 0",
+        "XGROUP CREATE s other 0",
+        "XGROUP SETID s g 0",
+        "XGROUP DESTROY s g",
+        "XGROUP CREATECONSUMER s g d",
+        "XGROUP DELCONSUMER s g c",
+        "XACK s g 9",
+        "XNACK s g FAIL IDS 1 1",
+        "XCLAIM s g c 0 1",
+        "XAUTOCLAIM s g c 0 0",
+    ] {
+        let mut harness = with_consumer();
+        harness.changes("XGROUP CREATE t g 0 MKSTREAM");
+        harness.changes("XADD s IDMP p i * f v");
+        harness.wait_ms(101_000);
+        check(
+            &mut harness,
+            &[("XTRIM s MAXLEN 9 LATER", "-ERR syntax error", "")],
+        );
+        harness.changes(line);
+        assert!(
+            harness.logged.contains(&expiry),
+            "{line}: {}",
+            harness.logged
+        );
+        let ValueRef::Stream(stream) = value(&harness, "s") else {
+            panic!("not a stream");
+        };
+        assert_eq!(
+            stream.idempotence().unwrap().stored(b"p", b"i"),
+            None,
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn the_consistency_check_skips_a_short_stream_with_many_ids() {
+    let mut harness = Harness::new().at_level(FormatLevel::THREE);
+    for count in 1..=1025 {
+        harness.changes(&format!("XADD s IDMP p{count} i MAXLEN 1 * f v"));
+        let key = harness.keyspace.key(b"s");
+        let entry = harness.keyspace.stored(harness.database, key).unwrap();
+        assert_eq!(comparison::is_small(entry), count <= 1024, "{count}");
+    }
 }
 
 #[test]

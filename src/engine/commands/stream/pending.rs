@@ -12,20 +12,21 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::values::stream::{ConsumerId, Group, Pending, StreamValue};
 
-pub(super) const XACK: Command<Handler> = Command::write("xack", CommandGroup::Stream, xack)
-    .arity(AtLeast(4))
-    .keys(&[KeySpec::CHANGE])
-    .fast()
-    .doc(
-        "5.0.0",
-        "O(1) for each entry",
-        "Acknowledges entries that a consumer group has delivered.",
-        &[
-            Argument::key("key"),
-            Argument::string("group"),
-            Argument::string("id").multiple(),
-        ],
-    );
+pub(super) const XACK: Command<Handler> =
+    Command::write("xack", CommandGroup::Stream, expiring!(xack))
+        .arity(AtLeast(4))
+        .keys(&[KeySpec::CHANGE])
+        .fast()
+        .doc(
+            "5.0.0",
+            "O(1) for each entry",
+            "Acknowledges entries that a consumer group has delivered.",
+            &[
+                Argument::key("key"),
+                Argument::string("group"),
+                Argument::string("id").multiple(),
+            ],
+        );
 
 pub(super) const XPENDING: Command<Handler> =
     Command::read("xpending", CommandGroup::Stream, xpending)

@@ -8,7 +8,7 @@ use holdfast_resp::{Protocol, Reply};
 
 use super::delivery::{From, Reader};
 use super::effects::PendingBudget;
-use super::{ids, no_key_or_group, write_entry};
+use super::{idempotence, ids, no_key_or_group, write_entry};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Flags, Group, KeyAccess, KeySpec};
@@ -332,6 +332,9 @@ fn xreadgroup(
         });
         written.count()
     });
+    for &(key, _) in &streams {
+        idempotence::expire_if_due(context, key);
+    }
     if found_any {
         return Ok(());
     }

@@ -15,7 +15,7 @@ use crate::level::FormatLevel;
 use crate::number::parse_i64;
 use crate::values::stream::{COUNTER_MAX, StreamValue};
 
-pub(super) const XNACK: Command<Handler> = Command::write("xnack", Group::Stream, xnack)
+pub(super) const XNACK: Command<Handler> = Command::write("xnack", Group::Stream, expiring!(xnack))
     .arity(AtLeast(7))
     .keys(&[KeySpec::CHANGE])
     .fast()

@@ -198,7 +198,7 @@ fn claims_are_logged_with_their_times_and_drop_what_is_gone() {
     harness.wait_ms(100);
     let now_ms = START_MS + 100;
     assert_eq!(harness.run("XCLAIM s g bob 1000 1-2"), "*0");
-    assert_eq!(harness.logged, "XGROUP CREATECONSUMER s g bob");
+    assert_eq!(harness.logged, "");
     assert_eq!(harness.run("XCLAIM s g bob 50 1-1 1-2 JUSTID"), "*1|$3|1-2");
     assert_eq!(
         harness.logged,

@@ -171,7 +171,7 @@ impl Idempotence {
     }
 
     /// How many ids are stored, expired ones included.
-    pub(super) const fn ids_count(&self) -> usize {
+    pub(crate) const fn ids_count(&self) -> usize {
         self.ids_count
     }
 
