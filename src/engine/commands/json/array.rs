@@ -116,6 +116,7 @@ fn insert(
         depth = value.depth.max(depth);
         nodes.push(value.node);
     }
+    let mut inserted_count = 0;
     let targets = Targets::find(context, key, path, |allowance, location, node| {
         let Some(array) = node.as_array() else {
             return Ok(false);
@@ -125,6 +126,11 @@ fn insert(
         }
         allowance.nest(location.depth() + 1 + depth)?;
         allowance.resize(Resize::adding(bytes))?;
+        if let Some(index) = index {
+            // The earlier matches may all be this array.
+            allowance.shift(index, array.len() + inserted_count)?;
+            inserted_count += nodes.len();
+        }
         Ok(true)
     })?;
     let targets = targets.or_error(Shape::of(path), NOT_AN_ARRAY)?;
@@ -172,7 +178,7 @@ fn arrpop(
     if path.is_legacy() && format != Format::Strings {
         return Err(JsonError::FormatNeedsJsonPath.into());
     }
-    let targets = arrays(context, key, path)?;
+    let targets = arrays(context, key, path, index.as_ref().ok().copied())?;
     let index = if targets.is_empty() { -1 } else { index? };
     let results = targets.edit(context, "json.arrpop", |editor, location| {
         let popped = editor.edit(location, |node| {
@@ -199,7 +205,8 @@ fn arrtrim(
     let path = PathArgument::new(args.next()?)?;
     let bounds = args.rest();
     let (start, stop) = (integer(args.next()?)?, integer(args.next()?)?);
-    let results = arrays(context, key, path)?.edit(context, "json.arrtrim", |editor, location| {
+    let targets = arrays(context, key, path, None)?;
+    let results = targets.edit(context, "json.arrtrim", |editor, location| {
         let len = editor.edit(location, |node| {
             let array = node.as_array_mut()?;
             let end = nearest(stop, array.len()).map_or(0, |last| last + 1);
@@ -214,13 +221,21 @@ fn arrtrim(
 }
 
 /// The arrays at a path, in an order in which elements can be removed from each.
+/// `popped_index` is `None` if they go only from the ends, which shifts nothing.
 fn arrays<'k>(
     context: &mut WriteContext<'_>,
     key: Key<'k>,
     path: PathArgument<'_>,
+    popped_index: Option<i64>,
 ) -> Result<Targets<'k>, CommandError> {
-    let targets = Targets::find(context, key, path, |_, _, node| {
-        Ok(matches!(node, Node::Array(_)))
+    let targets = Targets::find(context, key, path, |allowance, _, node| {
+        let Node::Array(array) = node else {
+            return Ok(false);
+        };
+        if let Some(index) = popped_index {
+            allowance.shift(index, array.len())?;
+        }
+        Ok(true)
     })?;
     Ok(targets
         .or_error(Shape::of(path), NOT_AN_ARRAY)?

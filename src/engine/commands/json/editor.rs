@@ -21,6 +21,7 @@ pub(super) struct Allowance {
     /// The size that the current document has after the edits planned so far.
     pub(super) document_bytes: usize,
     effects_bytes_left: usize,
+    has_shifted: bool,
 }
 
 impl Allowance {
@@ -34,6 +35,7 @@ impl Allowance {
                 Mode::Replay => usize::MAX,
                 _ => keyspace.output_bytes_max,
             },
+            has_shifted: false,
         }
     }
 
@@ -53,6 +55,17 @@ impl Allowance {
             return Err(JsonError::TooLarge);
         }
         Ok(())
+    }
+
+    /// Plans an insertion or removal at `index` in an array of at most `len` elements, which moves
+    /// the shorter side. A path can match one array many times, so only the first edit is free.
+    pub(super) fn shift(&mut self, index: i64, len: usize) -> Result<(), JsonError> {
+        if !std::mem::replace(&mut self.has_shifted, true) {
+            return Ok(());
+        }
+        let one_side = usize::try_from(index.unsigned_abs()).unwrap_or(usize::MAX);
+        let moved_count = one_side.min(len.saturating_sub(one_side));
+        self.budget.spend_bytes(moved_count * size_of::<Node>())
     }
 
     /// Plans effects that each repeat `repeated_bytes` of the command. One is always allowed.

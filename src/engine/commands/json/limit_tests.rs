@@ -152,6 +152,36 @@ fn the_work_of_a_path_is_limited() {
 }
 
 #[test]
+fn shifting_elements_counts_as_work_after_the_first_match() {
+    let mut harness = with(&format!("[{:?},[1]]", [0; 10_000]).replace(' ', ""));
+    harness.keyspace.options.json.path_steps_max = 1000;
+    let values = " 1".repeat(5000);
+    refuses(
+        &mut harness,
+        JsonError::TooManySteps,
+        &[
+            "JSON.ARRINSERT j $[0,0] 5000 1",
+            "JSON.ARRINSERT j $[0,0] -5000 1",
+            "JSON.ARRPOP j $[0,0] 5000",
+            "JSON.ARRPOP j $[0,0] -5000",
+            // The first insertion puts the index in the middle.
+            &format!("JSON.ARRINSERT j $[0,0] 10000{values}"),
+        ],
+    );
+    expect(
+        &mut harness,
+        "JSON.ARRINSERT j $[0] 5000 1 -> *1|:10001
+        JSON.ARRPOP j $[0] 5000 -> *1|1
+        JSON.ARRINSERT j $[0,0] 0 0 -> *2|:10001|:10002
+        JSON.ARRPOP j $[0,0] -> *2|0|0
+        JSON.ARRPOP j $[0,0] 99999 -> *2|0|0
+        JSON.ARRAPPEND j $[0,0] 0 -> *2|:9999|:10000
+        JSON.ARRTRIM j $[0,0] 1 -1 -> *2|:9999|:9998
+        JSON.DEL j $[0,0][5000] -> :1",
+    );
+}
+
+#[test]
 fn replies_and_effects_are_limited() {
     let mut harness = with(&format!("{:?}", [0; 100]).replace(' ', ""));
     harness.keyspace.output_bytes_max = 1000;
