@@ -112,8 +112,12 @@ fn raise_segment(file: &mut [u8]) {
 
 #[test]
 fn option_values_that_older_nodes_lack_are_replicated_only_at_level_3() {
-    let group = super::shards::Group::start_on(1, vec![Host::at_level(2)], &[]);
+    // An empty directory would form a cluster at the newest level.
+    let mut old = Host::at_level(2);
+    assert_eq!(old.start(&[]).ask("SET key kept"), "OK");
+    let group = super::shards::Group::start_on(1, vec![old], &[]);
     let mut client = group.client();
+    assert_eq!(client.info("raft_format_level"), 2);
     let lines = [
         "CONFIG SET maxmemory-policy allkeys-lrm",
         "CONFIG SET notify-keyspace-events Sh",
