@@ -185,6 +185,22 @@ fn pending_entries_without_a_message_survive_a_conversion_to_commands() {
 }
 
 #[test]
+fn a_replayed_claim_keeps_its_delivery_time_and_expires_nothing() {
+    let bytes = commands(&[
+        "SET overdue 1 PXAT 5",
+        "XADD s 1-1 a 1",
+        "XGROUP CREATE s g 0",
+        "XCLAIM s g c 0 1-1 TIME 1700000000000 RETRYCOUNT 1 FORCE JUSTID",
+        "PERSIST overdue",
+    ]);
+    let folder = folder_of(&[("in", &bytes)]);
+    let (status, said) = run(folder.path(), "convert in --to json --output -");
+    assert_eq!(status, 0, "{said}");
+    assert!(said.contains(r#""delivered_ms":1700000000000"#), "{said}");
+    assert!(said.contains(r#""key":"overdue""#), "{said}");
+}
+
+#[test]
 fn csv_reports_the_field_ttls_that_it_drops() {
     let bytes = commands(&["HSET h f v", "HPEXPIREAT h 9999999999999 FIELDS 1 f"]);
     let folder = folder_of(&[("in", &bytes)]);

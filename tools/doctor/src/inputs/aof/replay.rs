@@ -4,6 +4,7 @@
 //! or execute (module values, some scripts) is stored separately or counted, never skipped
 //! silently.
 
+mod clock;
 mod commands;
 mod foreign;
 mod newer;
@@ -354,6 +355,10 @@ impl Replay {
             return Ran::Failed("wrong number of arguments".to_owned());
         }
         self.reply.truncate(0);
+        let (database, before_ms) = (DatabaseIndex(self.database), self.keyspace.now_ms());
+        if let Some(now_ms) = clock::needed_ms(&self.keyspace, database, words) {
+            self.keyspace.set_now_ms(now_ms);
+        }
         let mut engine = Engine {
             keyspace: &mut self.keyspace,
             effects: &mut self.effects,
@@ -362,10 +367,11 @@ impl Replay {
             handler,
             words,
             skip,
-            DatabaseIndex(self.database),
+            database,
             Caller::default(),
             &mut self.reply,
         );
+        self.keyspace.go_back_to_ms(before_ms);
         drop(self.effects.take());
         self.keyspace.discarded.clear();
         self.keyspace.notices.clear();
