@@ -6,6 +6,7 @@ Run it once for each level. Needs the `zstd` program. `tests/release/stored_data
 """
 
 import json
+import re
 import socket
 import subprocess
 import sys
@@ -16,15 +17,82 @@ from members import IDS, Cluster
 
 # Commands with the replies that every node must give. A map may have more fields than these.
 READS = [
-    (["RAFT", "STATUS"], {"level": 2}),
+    (["RAFT", "STATUS"], {"level": 3}),
     (["SHARD", "STATUS"], {"shard": 1, "mode": "open"}),
     (["CONFIG", "GET", "maxmemory-policy"], {"maxmemory-policy": "volatile-ttl"}),
     (["CONFIG", "GET", "set-max-intset-entries"], {"set-max-intset-entries": "7"}),
-    (["DBSIZE"], 3),
+    (["CONFIG", "GET", "holdfast-json-depth-max"], {"holdfast-json-depth-max": "64"}),
+    (["DBSIZE"], 9),
     (["MGET", "in-snapshot", "in-both"], ["one", "2"]),
     (["LRANGE", "in-log", "0", "-1"], ["a", "b"]),
 ]
 CONTINUATION = [(["INCR", "in-both"], 3)]
+
+# Entry ids of the year 2100, so that their idempotent ids never expire.
+FAR = 4_102_444_800_000
+# Every effect of level 3. They run twice, with `@` as `saved` before the snapshot and as `logged` after it.
+LEVEL_3_WRITES = f"""
+JSON.SET @:doc $ {{"z":[1,2.0,3,4,5,6],"a":"text","gone":null,"n":1}}
+JSON.SET @:doc $.new true
+JSON.MERGE @:doc $ {{"m":{{"k":1e100}}}}
+JSON.DEL @:doc $.gone
+JSON.DEL @:doc $.z[2,4]
+JSON.STRAPPEND @:doc $.a "s"
+JSON.ARRAPPEND @:doc $.z 7 8
+JSON.ARRINSERT @:doc $.z 0 -1 0
+JSON.ARRPOP @:doc $.z
+JSON.ARRTRIM @:doc $.z 1 4
+JSON.NUMINCRBY @:doc $.n 0.5
+XADD @:producers 1-1 old 1
+XCFGSET @:producers IDMP-DURATION 600 IDMP-MAXSIZE 7
+XIDMPRECORD @:producers p expired 1-1
+XCFGSET @:producers IDMP-EXPIRE 1
+XADD @:producers {FAR}-0 first 1
+XADD @:producers IDMP p kept * f 1
+XADD @:producers IDMP p kept * f 1
+XADD @:producers IDMPAUTO q * f 2
+XADD @:producers IDMP p forgotten * f 3
+XCFGSET @:producers IDMP-FORGET p forgotten
+XADD @:groups 1-1 f 1
+XADD @:groups 2-1 f 2
+XADD @:groups 3-1 f 3
+XADD @:groups 4-1 f 4
+XADD @:groups 5-1 f 5
+XGROUP CREATE @:groups g 0
+XREADGROUP GROUP g reader STREAMS @:groups >
+XACK @:groups g 2-1
+XTRIM @:groups MAXLEN 2 ACKED
+XNACK @:groups g FAIL IDS 1 4-1
+XNACK @:groups g FATAL IDS 1 3-1
+XREADGROUP GROUP g reader STREAMS @:groups 0
+ACL SETUSER @-user on nopass ~* +@json +xnack db=0,2
+"""
+# Their replies contain times, so they are recorded from the leader.
+LEVEL_3_READS = """
+JSON.GET @:doc
+XINFO STREAM @:producers FULL
+XINFO STREAM @:groups FULL
+ACL GETUSER @-user
+"""
+LEVEL_3_CONTINUATION = [
+    ("XADD @:producers IDMP p kept * f 1", f"{FAR}-1"),
+    ("XADD @:producers IDMPAUTO q * f 2", f"{FAR}-2"),
+    ("XADD @:producers IDMP p forgotten * f 3", f"{FAR}-4"),
+]
+LOCAL_FIELDS = ("seen-time", "radix-tree-keys", "radix-tree-nodes")
+PREFIXES = ("saved", "logged")
+
+
+def commands(lines: str, prefix: str) -> list[list[str]]:
+    """The words of each line. A leading `@` of a word stands for `prefix`."""
+    return [re.sub(r"(?<= )@", prefix, line).split() for line in lines.strip().splitlines()]
+
+
+def replicated_part(reply: object) -> object:
+    """A reply without the fields that may differ between nodes or versions."""
+    if isinstance(reply, dict):
+        return {name: replicated_part(value) for name, value in reply.items() if name not in LOCAL_FIELDS}
+    return [replicated_part(item) for item in reply] if isinstance(reply, list) else reply
 
 
 def write(cluster, server):
@@ -38,6 +106,9 @@ def write(cluster, server):
     follower("CONFIG", "SET", "maxmemory-policy", "volatile-ttl")
     follower("SET", "in-snapshot", "one")
     follower("INCR", "in-both")
+    for command in commands(LEVEL_3_WRITES, "saved"):
+        follower(*command)
+    follower("CONFIG", "SET", "holdfast-json-depth-max", "64")
     follower("SHARD", "INIT")
     follower("SHARD", "MODE", "STRICT")
     for node in IDS:
@@ -47,6 +118,8 @@ def write(cluster, server):
     cluster.wait_until_current(2)
     follower("CONFIG", "SET", "set-max-intset-entries", "7")
     follower("RPUSH", "in-log", "a", "b")
+    for command in commands(LEVEL_3_WRITES, "logged"):
+        follower(*command)
     # A failover with a command in flight makes the follower resolve its connection.
     follower.socket.sendall(b"BLPOP absent 0\r\n")
     cluster.kill(1)
@@ -70,10 +143,14 @@ def main():
         with Cluster(Path(scratch) / "cluster") as cluster:
             cluster.start_all([server] * len(IDS))
             write(cluster, server)
+            client = cluster.client(2)
+            asked = [words for prefix in PREFIXES for words in commands(LEVEL_3_READS, prefix)]
+            reads = [(words, replicated_part(client(*words))) for words in asked]
         for node in IDS:
             for path, content in cluster.files(node).items():
                 pack(output / path.relative_to(cluster.folder), content)
-    for name, pairs in (("reads.jsonl", READS), ("continuation.jsonl", CONTINUATION)):
+    writes = [(commands(line, prefix)[0], reply) for prefix in PREFIXES for line, reply in LEVEL_3_CONTINUATION]
+    for name, pairs in (("reads.jsonl", READS + reads), ("continuation.jsonl", CONTINUATION + writes)):
         pack(output / name, "".join(f"{json.dumps(pair)}\n" for pair in pairs).encode())
 
 
