@@ -10,10 +10,11 @@ use std::cell::RefCell;
 use std::ffi::{c_char, c_int};
 use std::ptr;
 
+use holdfast_engine::options::Compatibility;
 use holdfast_resp::{Reply, parse_i64};
 use mlua::{Function, LightUserData, Lua, Table, Value, ffi, lua_State};
 
-use crate::argv::{Argv, number_text};
+use crate::argv::{Argv, number_argument};
 use crate::native::VALUES_MAX;
 use crate::vm::KEPT_REPLY_BYTES_MAX;
 
@@ -36,6 +37,11 @@ pub trait Host {
     /// The largest total size of one command's arguments.
     fn arguments_bytes_max(&self) -> usize {
         usize::MAX
+    }
+
+    /// The mode, which decides the text of a number that is passed to a command.
+    fn compatibility(&self) -> Compatibility {
+        Compatibility::Seven
     }
 }
 
@@ -348,7 +354,8 @@ unsafe fn execute(state: *mut lua_State, bridge: &Bridge<'_>) -> Result<(), Refu
                     }
                 }
                 ffi::LUA_TNUMBER => {
-                    number_text(ffi::lua_tonumber(state, place), |text| words.push(text));
+                    let number = ffi::lua_tonumber(state, place);
+                    number_argument(number, bridge.host.compatibility(), |text| words.push(text));
                 }
                 _ => {
                     return Err(Refusal::Arguments(

@@ -1,10 +1,12 @@
 //! Converts a script's return value to a reply, by the rules of Redis's Lua API.
 
+use holdfast_engine::options::Compatibility;
 use holdfast_resp::{Protocol, Reply};
 use mlua::{Lua, String as LuaString, Table, Value};
 
+use crate::argv::number_argument;
 use crate::output::Output;
-use crate::{limits, native, number_text};
+use crate::{limits, native};
 
 /// The deepest nesting. It also stops tables that contain themselves.
 const DEPTH_MAX: usize = 256;
@@ -178,11 +180,11 @@ fn number(value: &Value) -> Option<f64> {
 }
 
 /// Calls `push` with the value as a command argument. Returns false unless it is a string or number.
-pub(crate) fn argument(value: &Value, push: impl FnOnce(&[u8])) -> bool {
+pub(crate) fn argument(value: &Value, mode: Compatibility, push: impl FnOnce(&[u8])) -> bool {
     match value {
         Value::String(text) => push(&text.as_bytes()),
         _ => match number(value) {
-            Some(number) => number_text(number, push),
+            Some(number) => number_argument(number, mode, push),
             None => return false,
         },
     }

@@ -105,11 +105,6 @@ fn corrected_results_do_not_depend_on_the_mode() {
         ("ZADD z 0.1 a 1e17 b 1e-7 c", "3"),
         ("ZMSCORE z a b c", "[0.1 100000000000000000 1e-7]"),
         ("ZINCRBY z 0.2 a", "0.30000000000000004"),
-        (r#"EVAL "return redis.call('echo',0.1)" 0"#, "0.1"),
-        (
-            r#"EVAL "return redis.call('incrby','n',1e17)" 0"#,
-            "100000000000000000",
-        ),
         ("EVAL 'return {double=2.1}' 0", "2.1"),
         ("GEOADD g 13.361389 38.115556 p", "1"),
         ("GEOPOS g p", "[[13.361389338970184 38.1155563954963]]"),
@@ -119,6 +114,22 @@ fn corrected_results_do_not_depend_on_the_mode() {
         ("CLIENT GETNAME", "nil"),
     ];
     expect_by_mode(&[], &cases.map(|(line, reply)| (line, reply, reply)));
+}
+
+#[test]
+fn numbers_that_a_script_passes_to_a_command_have_the_text_of_the_mode() {
+    let echo = r#"EVAL "return redis.call('echo',tonumber(ARGV[1]))" 0"#;
+    let lookup = r#"EVAL "return redis.call('sismember','prices',19.99)" 0"#;
+    expect_by_mode(
+        &["SADD prices 19.989999999999998"],
+        &[
+            (lookup, "1", "0"),
+            (&format!("{echo} 19.99"), "19.989999999999998", "19.99"),
+            (&format!("{echo} -0.0"), "-0", "0"),
+            (&format!("{echo} 1e17"), "1e+17", "100000000000000000"),
+            (&format!("{echo} -12"), "-12", "-12"),
+        ],
+    );
 }
 
 #[test]

@@ -107,6 +107,10 @@ impl Host for Commands<'_> {
     fn arguments_bytes_max(&self) -> usize {
         self.mailbox.limits.get().memory_bytes_max
     }
+
+    fn compatibility(&self) -> Compatibility {
+        self.mailbox.dialect.get().compatibility
+    }
 }
 
 /// `redis.acl_check_cmd`.
@@ -130,9 +134,10 @@ fn give_words(mailbox: &Mailbox, words: &MultiValue) -> Result<(), &'static str>
     let mut given = mailbox.argv.borrow_mut();
     given.clear();
     let bytes_max = mailbox.limits.get().memory_bytes_max;
+    let mode = mailbox.dialect.get().compatibility;
     for word in words {
         let mut fits = true;
-        if !result::argument(word, |word| fits = given.try_push(word, bytes_max)) {
+        if !result::argument(word, mode, |word| fits = given.try_push(word, bytes_max)) {
             return Err("Lua redis lib command arguments must be strings or integers");
         }
         if !fits {
@@ -181,7 +186,7 @@ fn log(lua: &Lua, compatibility: Compatibility, arguments: MultiValue) -> Result
         if (1..kept_bytes_max).contains(&message.len()) {
             message.push(b' ');
         }
-        result::argument(part, |part| {
+        result::argument(part, Compatibility::Seven, |part| {
             bytes += part.len();
             let kept = part.get(..kept_bytes_max - message.len());
             message.extend_from_slice(kept.unwrap_or(part));

@@ -34,10 +34,9 @@ DIFFERENCES = (
 
 # What differs from one release only. The comparison with the other one covers it.
 DIFFERENCES_BY_MODE = {
-    # Additions and the short form of numbers are there in mode 7 too.
+    # Additions are there in mode 7 too.
     "7": (
         ("cjson.new(", ")"), ("RESP", "return os"), ("RESP", "return os.time"), ("RESP", "return os.clock() >= 0"),
-        ("RESP", "return redis.call('get','a')"),
     ),
     # The sign of this NaN depends on the C library that the server was built with.
     "8": (("math.log(-1", ")"),),
