@@ -144,8 +144,8 @@ struct Interpreter<'l> {
     slots: Slots,
     scripts: HashMap<ScriptSha, Slot>,
     libraries: Libraries<'l>,
-    /// The tables that have `REDIS_VERSION`, and the mode that they show.
-    apis: Table,
+    /// The `redis` table of running code, and the mode that its `REDIS_VERSION` shows.
+    api: Table,
     compatibility: Compatibility,
     /// The memory limit that is in force; 0 while none is.
     memory_bytes_max: usize,
@@ -190,7 +190,7 @@ impl<'l> Interpreter<'l> {
             slots: Slots::new(lua)?,
             scripts: HashMap::new(),
             libraries,
-            apis: prelude.raw_get("apis")?,
+            api: prelude.raw_get("redis")?,
             compatibility: Compatibility::Seven,
             memory_bytes_max: 0,
             reserved_bytes: lua.used_memory().saturating_sub(bytes_before),
@@ -221,9 +221,7 @@ impl<'l> Interpreter<'l> {
         }
         let compatibility = self.mailbox.dialect.get().compatibility;
         if compatibility != self.compatibility {
-            for api in self.apis.sequence_values() {
-                redis::set_version(&api?, "REDIS", compatibility.redis_version())?;
-            }
+            redis::set_version(&self.api, "REDIS", compatibility.redis_version())?;
             self.compatibility = compatibility;
         }
         match job {

@@ -160,7 +160,7 @@ impl Vm {
     }
 
     /// Changes the dialect from the next job on. A change of the mode also replaces
-    /// `redis.REDIS_VERSION`.
+    /// `redis.REDIS_VERSION`, except for a library that is loading.
     pub fn set_dialect(&self, dialect: Dialect) {
         self.mailbox.dialect.set(dialect);
     }

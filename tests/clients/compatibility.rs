@@ -97,6 +97,22 @@ fn what_mode_7_logged_is_replayed_in_mode_8() {
 }
 
 #[test]
+fn a_library_loads_alike_in_both_modes() {
+    let library = r##""#!lua name=lib\nredis.register_function('v'..redis.REDIS_VERSION_NUM,function() return redis.REDIS_VERSION end)""##;
+    let (load, call) = (
+        format!("FUNCTION LOAD REPLACE {library}"),
+        "FCALL v458767 0",
+    );
+    let mut host = Host::new("true");
+    expect(&mut host.start(&[]), &[(&load, "lib"), (call, "7.0.15")]);
+    host.kill();
+    expect(
+        &mut host.start(&EIGHT),
+        &[(call, "8.8.0"), (&load, "lib"), (call, "8.8.0")],
+    );
+}
+
+#[test]
 fn corrected_results_do_not_depend_on_the_mode() {
     let beyond = "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807";
     let bad_name = "ERR Client names cannot contain spaces, newlines or special characters.";

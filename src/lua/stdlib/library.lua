@@ -117,9 +117,9 @@ local function register(...)
     end
 end
 
+-- The version here never follows the mode: a stored library must load alike on every node.
 local library_redis = copy(constants)
 library_redis.log, library_redis.register_function = prelude.log, register
-prelude.apis[#prelude.apis + 1] = library_redis
 
 -- An older node lacks Valkey's constants, so it could not load a library that reads them here.
 local function valkey_constant(_, name)

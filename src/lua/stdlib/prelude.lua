@@ -444,7 +444,7 @@ return {
     environment_metatable = environment_metatable,
     globals = globals,
     gmatch_iterator = gmatch_iterator,
-    apis = { redis },
+    redis = redis,
     constants = constants,
     copy = copy,
     log = redis.log,
