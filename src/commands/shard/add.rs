@@ -15,6 +15,7 @@ use holdfast_config::nodes::parse_listed;
 use holdfast_engine::command::Arity::AtLeast;
 use holdfast_engine::command::{Argument, Command};
 use holdfast_engine::error::ClusterError;
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::members::{ShardRecord, ShardState};
 use holdfast_engine::slots::{SlotMap, SlotMode};
 use holdfast_engine::{Args, CommandError};
@@ -169,21 +170,39 @@ async fn await_polls(shared: &Shared, ids: &[i64]) {
 async fn inspect(shared: &Shared, deployment: u128, target: &Target) -> Result<Inspected, String> {
     let peer_address = target.find_peer_port(shared).await?;
     let deployment = deployment.to_string();
-    let answer =
-        link::call_group(shared, &peer_address, &[b"INSPECT", deployment.as_bytes()]).await;
+    let words: [&[u8]; 3] = [b"INSPECT", deployment.as_bytes(), b"WITHLEVEL"];
+    let answer = link::call_group(shared, &peer_address, &words).await;
     let answer = answer.map_err(|error| error.to_string())?;
     if let Some(id) = answer.integer() {
         return Ok(Inspected::Member(id));
     }
-    let record = answer.text().unwrap_or_default().to_owned();
+    let (record, level) = record_and_level(&answer).ok_or(MALFORMED)?;
     let group = ShardRecord::parse(&record).ok_or(MALFORMED)?.group;
     if group == sharding::group_id(&shared.borrow().shard) {
         return Err("it is a node of this group".to_owned());
+    }
+    // The group gets this shard's users and libraries, which may need this shard's level.
+    let needed = shared.borrow().shard.keyspace().format_level();
+    if level < needed {
+        return Err(format!(
+            "it is at format level {level}, and this shard is at {needed}; upgrade its nodes, then run RAFT UPGRADE there"
+        ));
     }
     Ok(Inspected::Empty {
         peer_address,
         record,
     })
+}
+
+/// Parses the answer of an empty group. A node that supports only level 2 ignores WITHLEVEL.
+fn record_and_level(answer: &Answer) -> Option<(String, FormatLevel)> {
+    match answer.items() {
+        Some([record, level]) => {
+            let level = u32::try_from(level.integer()?).ok()?;
+            Some((record.text()?.to_owned(), FormatLevel(level)))
+        }
+        _ => Some((answer.text()?.to_owned(), FormatLevel::TWO)),
+    }
 }
 
 const MALFORMED: &str = "its reply is malformed";

@@ -20,8 +20,8 @@ use crate::node::exec::internal;
 use crate::node::sharding::moves::clients;
 use crate::node::sharding::{self, peers::maps};
 
-/// `INSPECT deployment`: replies with this group's id if it is a shard of that deployment, or else
-/// with its record if it could join.
+/// `INSPECT deployment [WITHLEVEL]`: replies with this group's id if it is a shard of that
+/// deployment. If it could join, replies with its record, or with that and its format level.
 pub(super) fn inspect(
     core: &mut Core,
     session: &mut Session,
@@ -38,7 +38,14 @@ pub(super) fn inspect(
     }
     check_may_join(core)?;
     let record = maps::own_record(core, ShardState::Joining).to_string();
-    session.out.reply.bulk(record.as_bytes());
+    let reply = &mut session.out.reply;
+    if args.next().is_ok_and(|word| word == b"WITHLEVEL") {
+        reply.array(2);
+        reply.bulk(record.as_bytes());
+        reply.integer(core.shard.keyspace().format_level().0.into());
+    } else {
+        reply.bulk(record.as_bytes());
+    }
     Ok(())
 }
 

@@ -328,6 +328,23 @@ fn slots_move_to_a_lower_format_level_only_after_its_upgrade() {
 }
 
 #[test]
+fn a_group_at_a_lower_format_level_is_added_only_after_its_upgrade() {
+    let (source, _) = group(1, &[]);
+    let old = Group::start_on(2, vec![Host::at_level(2)], &[]);
+    let add = format!("SHARD ADD {} NOREBALANCE", old.addresses[0]);
+    let mut client = source.client();
+    for line in ["SHARD INIT", "SHARD MODE STRICT"] {
+        eventually(line, || client.ask(line) == "OK");
+    }
+    let refusal = "it is at format level 2, and this shard is at 3; upgrade its nodes, then run RAFT UPGRADE there";
+    eventually(refusal, || client.ask(&add).ends_with(refusal));
+    let status = client.ask("SHARD STATUS");
+    assert!(!status.contains("[shard 2 "), "{status}");
+    eventually("the upgrade", || old.client().ask("RAFT UPGRADE") == "OK");
+    eventually(&add, || client.ask(&add) == "[2]");
+}
+
+#[test]
 fn clusterscan_returns_the_keys_of_all_shards_although_a_slot_moves_meanwhile() {
     let hosts = two_shards(&[]);
     let mut clients = hosts.each_ref().map(Host::client);
