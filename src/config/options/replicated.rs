@@ -53,9 +53,16 @@ pub(super) const NAMES: &[&str] = &[
 ];
 
 /// The format level at which every node understands this canonical value of a replicated option.
+///
+/// `set-max-listpack-*` and `stream-idmp-*` stay at level 2, because its nodes accept them in
+/// `CONFIG SET` and have nothing that they would change.
 #[must_use]
 pub fn level_of_value(name: &[u8], value: &[u8]) -> FormatLevel {
     let is_new = match name {
+        b"holdfast-compatibility"
+        | b"holdfast-json-bytes-max"
+        | b"holdfast-json-depth-max"
+        | b"holdfast-json-path-steps-max" => true,
         b"maxmemory-policy" => value.ends_with(b"-lrm"),
         b"notify-keyspace-events" => value.iter().any(|letter| b"aocSTIV".contains(letter)),
         _ => false,

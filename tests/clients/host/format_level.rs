@@ -121,6 +121,8 @@ fn option_values_that_older_nodes_lack_are_replicated_only_at_level_3() {
     let lines = [
         "CONFIG SET maxmemory-policy allkeys-lrm",
         "CONFIG SET notify-keyspace-events Sh",
+        "CONFIG SET holdfast-compatibility 8",
+        "CONFIG SET holdfast-json-depth-max 64",
     ];
     for line in lines {
         let reply = client.ask(line);
@@ -132,4 +134,23 @@ fn option_values_that_older_nodes_lack_are_replicated_only_at_level_3() {
     for line in lines {
         eventually(line, || client.ask(line) == "OK");
     }
+}
+
+#[test]
+fn below_level_3_the_mode_can_be_set_for_one_node() {
+    let eight = ["--holdfast-compatibility", "8"];
+    let group = super::shards::Group::start_on(1, vec![Host::at_level(2)], &eight);
+    let mut client = group.client();
+    let mode = client.ask("CONFIG GET holdfast-compatibility");
+    assert_eq!(mode, "[holdfast-compatibility 8]");
+    for line in [
+        "SET a 1",
+        "CONFIG SET-LOCAL holdfast-compatibility 7",
+        "CONFIG SET set-max-listpack-entries 9 stream-idmp-maxsize 9",
+    ] {
+        eventually(line, || client.ask(line) == "OK");
+    }
+    let mut single = Host::at_level(2);
+    let reply = single.start(&[]).ask("CONFIG SET holdfast-compatibility 8");
+    assert_eq!(reply, "OK");
 }
