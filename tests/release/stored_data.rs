@@ -39,16 +39,17 @@ fn a_reply_may_gain_map_fields_but_not_differ_otherwise() {
         (json!([{"b": [1, 2]}]), false),
         (json!({"error": "ERR"}), false),
     ] {
-        assert_eq!(agrees(&reply, &recorded), is_accepted, "{reply}");
+        assert_eq!(agrees(&reply, &recorded, false), is_accepted, "{reply}");
     }
 }
 
 #[test]
 fn a_double_may_lose_digits_but_not_its_value() {
     let recorded = json!("3.6000000000000001");
-    assert!(agrees(&json!("3.6"), &recorded));
-    assert!(!agrees(&json!("3.600000000000001"), &recorded));
-    assert!(!agrees(&json!("3.6"), &json!("3.60")));
+    assert!(agrees(&json!("3.6"), &recorded, true));
+    assert!(!agrees(&json!("3.6"), &recorded, false));
+    assert!(!agrees(&json!("3.600000000000001"), &recorded, true));
+    assert!(!agrees(&json!("3.6"), &json!("3.60"), true));
 }
 
 /// Compares the contents, again after a snapshot by this version, and then writes to them.
@@ -76,25 +77,34 @@ fn check_replies(client: &mut Client, file: &str) {
     for pair in json_lines(file) {
         let (command, recorded) = (words(&pair[0]), &pair[1]);
         let reply = client.ask(&command);
+        let has_doubles = ["Z", "GEO", "TS."]
+            .iter()
+            .any(|it| command[0].starts_with(it));
         assert!(
-            agrees(&reply, recorded),
+            agrees(&reply, recorded, has_doubles),
             "{file}: {command:?}\n   found: {reply}\nrecorded: {recorded}"
         );
     }
 }
 
 /// Equality, except that maps may have more fields: replies such as XINFO's grow with versions.
-/// For hashes, the recorded HLEN rules that out. Doubles may be shorter.
-fn agrees(reply: &Json, recorded: &Json) -> bool {
+/// For hashes, the recorded HLEN rules that out. Doubles may be shorter if `has_doubles`.
+fn agrees(reply: &Json, recorded: &Json, has_doubles: bool) -> bool {
     match (reply, recorded) {
-        (Json::Object(reply), Json::Object(recorded)) => recorded
-            .iter()
-            .all(|(name, value)| reply.get(name).is_some_and(|found| agrees(found, value))),
+        (Json::Object(reply), Json::Object(recorded)) => recorded.iter().all(|(name, value)| {
+            reply
+                .get(name)
+                .is_some_and(|found| agrees(found, value, has_doubles))
+        }),
         (Json::Array(reply), Json::Array(recorded)) => {
-            reply.len() == recorded.len() && reply.iter().zip(recorded).all(|(a, b)| agrees(a, b))
+            reply.len() == recorded.len()
+                && reply
+                    .iter()
+                    .zip(recorded)
+                    .all(|(a, b)| agrees(a, b, has_doubles))
         }
         (Json::String(reply), Json::String(recorded)) => {
-            reply == recorded || is_short_form(reply, recorded)
+            reply == recorded || has_doubles && is_short_form(reply, recorded)
         }
         _ => reply == recorded,
     }
