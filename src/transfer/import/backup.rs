@@ -90,6 +90,8 @@ fn restore_command(config: &Config, source: &Path, output: &Path) -> Command {
     };
     command.arg("restore").arg(source);
     command.arg("--output").arg(output).stdin(Stdio::null());
+    // The doctor's default format lacks the XNACK and IDMP state of streams.
+    command.args(["--to", "rdb14"]);
     if let Some(time) = &config.import_time {
         command.args(["--to-time", time]);
     }

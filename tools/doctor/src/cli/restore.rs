@@ -57,7 +57,7 @@ pub struct RestoreArguments {
     /// The file to write
     #[arg(long, value_name = "PATH")]
     pub output: Option<PathBuf>,
-    /// The output format; rdb12 keeps all of Holdfast's data
+    /// The output format; rdb14 keeps all of Holdfast's data, rdb12 all but the XNACK and IDMP state of streams
     #[arg(long, value_enum, default_value_t = Form::Rdb12)]
     pub to: Form,
     /// The server to restore the keys into: redis://[[user]:password@]host[:port][/database], or rediss:// for TLS

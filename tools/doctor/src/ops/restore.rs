@@ -37,6 +37,7 @@ use crate::base::memory_bound::MemoryBound;
 use crate::base::output_file::OutputFile;
 use crate::base::progress::Interrupt;
 use crate::encode::format::{Form, FormWriter, Losses};
+use crate::encode::rdb_value::Loss;
 use crate::inputs::log::Origin;
 use crate::inputs::timeline::{Next, Timeline};
 use crate::model::{Item, digest, name_digest};
@@ -172,6 +173,11 @@ pub(crate) fn restore_from(
             let output = (path.as_path(), options.form);
             restored.losses = write(timeline, state, selection, output, &mut restored, interrupt)?;
             restored.output = Some(path.clone());
+            let is_lost = |loss: Loss| restored.losses.contains_key(loss.name());
+            if is_lost(Loss::Producers) || is_lost(Loss::ReleasedEntries) {
+                let note = "`--to rdb14` keeps all the state of streams";
+                restored.notes.push(note.to_owned());
+            }
         }
     }
     Ok(restored)
