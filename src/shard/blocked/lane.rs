@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 
+use holdfast_engine::number::parse_i64;
+
 /// What a blocked command waits for at a key. The commands of one lane compete: when the first
 /// finds nothing, neither would those behind it, so a write costs no more than the commands that it
 /// serves.
@@ -13,10 +15,12 @@ pub(crate) enum Lane {
     List,
     /// A member of a sorted set.
     SortedSet,
-    /// An entry that this consumer group has not delivered yet.
-    Group(Rc<[u8]>),
-    /// That, or a pending entry that has been idle for the command's own time.
-    Claim,
+    /// An entry that a consumer group has not delivered yet, or one that has been pending for the
+    /// time given with CLAIM.
+    Group {
+        name: Rc<[u8]>,
+        claim_idle_ms: Option<i64>,
+    },
 }
 
 impl Lane {
@@ -35,11 +39,14 @@ impl Lane {
 
     /// Options come in any order, and a group or consumer may be named like one.
     fn of_group_read(mut arguments: &[&[u8]]) -> Self {
-        let mut group: &[u8] = b"";
+        let (mut group, mut claim_idle_ms) = (&b""[..], None);
         while let [option, rest @ ..] = arguments {
             arguments = match (option.to_ascii_lowercase().as_slice(), rest) {
                 (b"streams", _) => break,
-                (b"claim", _) => return Self::Claim,
+                (b"claim", [idle_ms, rest @ ..]) => {
+                    claim_idle_ms = parse_i64(idle_ms);
+                    rest
+                }
                 (b"group", [name, _consumer, rest @ ..]) => {
                     group = name;
                     rest
@@ -48,17 +55,20 @@ impl Lane {
                 _ => rest,
             };
         }
-        Self::Group(group.into())
+        Self::Group {
+            name: group.into(),
+            claim_idle_ms,
+        }
     }
 
     /// Whether a command that finds nothing shows that the rest of the lane would not either.
     pub(crate) const fn is_competing(&self) -> bool {
-        !matches!(self, Self::Independent | Self::Claim)
+        !matches!(self, Self::Independent)
     }
 
     /// Whether the key's deletion ends the wait. XREADGROUP reports that its group is gone.
     pub(crate) const fn wakes_on_removal(&self) -> bool {
-        matches!(self, Self::Group(_) | Self::Claim)
+        matches!(self, Self::Group { .. })
     }
 }
 
@@ -72,15 +82,21 @@ mod tests {
 
     #[test]
     fn consumers_compete_within_their_group_whatever_it_is_called() {
-        let group = |name: &str| Lane::Group(name.as_bytes().into());
-        assert_eq!(lane("XREADGROUP GROUP g c BLOCK 0 STREAMS s >"), group("g"));
+        let group = |name: &str, claim_idle_ms| Lane::Group {
+            name: name.as_bytes().into(),
+            claim_idle_ms,
+        };
+        assert_eq!(
+            lane("XREADGROUP GROUP g c BLOCK 0 STREAMS s >"),
+            group("g", None)
+        );
         assert_eq!(
             lane("xreadgroup block 0 noack group claim streams streams claim >"),
-            group("claim")
+            group("claim", None)
         );
         assert_eq!(
             lane("XREADGROUP GROUP g c BLOCK 0 CLAIM 5 STREAMS s >"),
-            Lane::Claim
+            group("g", Some(5))
         );
         assert_eq!(lane("XREAD BLOCK 0 STREAMS s $"), Lane::Independent);
     }
