@@ -66,14 +66,9 @@ pub(crate) trait Host {
     /// Offers a command that the leader has answered to the logs of large requests and replies.
     fn log_if_large(&mut self, session: &Session, command: &OwnedCommand, reply_bytes: usize);
 
-    /// Counts the calls in a report from the leader. `commands` parses the command lines that the
-    /// report covers, which only the slow log needs.
-    fn count_report(
-        &mut self,
-        session: &Session,
-        report: &[u8],
-        commands: impl Fn() -> Vec<OwnedCommand>,
-    );
+    /// Counts the calls in a report from the leader. `commands` is the encoded command or
+    /// transaction that the report covers.
+    fn count_report(&mut self, session: &Session, report: &[u8], commands: &[u8]);
 }
 
 /// The leader, as far as a node knows.

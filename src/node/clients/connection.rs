@@ -34,6 +34,8 @@ use commands::check_query_buffer;
 const READ_BYTES: usize = 16 * 1024;
 /// An input buffer larger than this is freed once commands no longer need it.
 const KEPT_INPUT_BYTES_MAX: usize = 64 * 1024;
+/// The buffer of a longer command is freed at once, so that the command's log entries can use that memory.
+const REUSED_INPUT_BYTES_MAX: usize = 8 << 20;
 /// Output of at least this size is sent at once, without yielding to other connections first.
 const SENT_AT_ONCE_BYTES_MIN: usize = 16 * 1024;
 
@@ -312,7 +314,8 @@ impl Connection {
         self.input.advance(bytes);
         // More large commands may follow, so a large buffer is freed only after small ones.
         let is_large = self.input.capacity() > KEPT_INPUT_BYTES_MAX;
-        if is_large && self.input.is_empty() && bytes < KEPT_INPUT_BYTES_MAX {
+        let is_needless = is_large && bytes < KEPT_INPUT_BYTES_MAX;
+        if self.input.is_empty() && (is_needless || bytes > REUSED_INPUT_BYTES_MAX) {
             self.input = BytesMut::with_capacity(READ_BYTES);
         }
         if self.input.is_empty() {

@@ -1,5 +1,6 @@
 //! Implements [`Host`], through which a link to the leader uses this node.
 
+use std::cell::LazyCell;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -63,25 +64,17 @@ impl Host for Core {
         }
     }
 
-    fn count_report(
-        &mut self,
-        session: &Session,
-        report: &[u8],
-        commands: impl Fn() -> Vec<OwnedCommand>,
-    ) {
+    fn count_report(&mut self, session: &Session, report: &[u8], commands: &[u8]) {
         count_report(self, session, report, commands);
     }
 }
 
-/// Counts the calls in a leader's report as if they had run here. `commands` parses the client's
-/// command or transaction, which only the slow log needs.
-fn count_report(
-    core: &mut Core,
-    session: &Session,
-    mut report: &[u8],
-    commands: impl Fn() -> Vec<OwnedCommand>,
-) {
+/// Counts the calls in a leader's report as if they had run here. `commands` is the client's
+/// encoded command or transaction.
+fn count_report(core: &mut Core, session: &Session, mut report: &[u8], commands: &[u8]) {
     let registry = Rc::clone(core.execution.registry());
+    // Only the slow log needs them.
+    let lines = LazyCell::new(|| lines_of(commands));
     let mut position = 0;
     while let Some(reported) = report::read(&mut report) {
         if !reported.error.is_empty() {
@@ -99,16 +92,12 @@ fn count_report(
         }
         let is_slow =
             core.process.stats().slowlog.takes(reported.nanos / 1000) && !reported.how.in_script;
-        let line = is_slow
-            .then(|| commands().into_iter().nth(position))
-            .flatten();
-        let line = line.unwrap_or_default();
-        let arguments: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
+        let line = is_slow.then(|| lines.get(position)).flatten();
         call::count(
             core,
             session,
             command,
-            &arguments,
+            line.map_or(&[], Vec::as_slice),
             reported.nanos,
             reported.how,
         );
@@ -122,4 +111,15 @@ fn find_by_full_name<'r>(registry: &'r Registry, name: &str) -> Option<&'r Regis
         Found::Command(command) => Some(command),
         Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
     }
+}
+
+/// The commands of a request, without a transaction's MULTI.
+fn lines_of(mut commands: &[u8]) -> Vec<Vec<&[u8]>> {
+    let (mut lines, mut line) = (Vec::new(), Vec::new());
+    while let Ok(length) = holdfast_resp::read_command(commands, &mut line) {
+        lines.push(std::mem::take(&mut line));
+        commands = commands.get(length..).unwrap_or_default();
+    }
+    let is_transaction = lines.len() > 1;
+    lines.split_off(usize::from(is_transaction))
 }

@@ -209,13 +209,7 @@ impl Upstream {
         let is_prepared = pending.state_replies == 0 && pending.queued_replies == 0;
         if is_prepared && pending.command().is_some() {
             let commands = self.commands.get(pending.state_bytes..pending.bytes);
-            let parse_commands = || {
-                let mut commands = read_commands(commands.unwrap_or_default());
-                let is_transaction = commands.len() > 1;
-                commands.drain(..usize::from(is_transaction)); // MULTI
-                commands
-            };
-            host.count_report(session, report, parse_commands);
+            host.count_report(session, report, commands.unwrap_or_default());
         }
     }
 
