@@ -1,4 +1,4 @@
-"""What is compared less strictly with one peer only, each with its reason. Callers: `compare.py`, `specials.py`."""
+"""What is compared less strictly with one peer only, each with its reason. Callers: `compare.py`, `rounds.py`."""
 
 import math
 from typing import Any
@@ -19,12 +19,43 @@ def aligned(words: list[str], theirs: Reply, ours: Reply) -> Reply:
     if peers.current is peers.REDIS_8_PEER or not words:
         return ours
     name = words[0].lower()
+    if peers.current is peers.VALKEY_9_PEER and theirs[0] == ours[0] == "-":
+        # Valkey has reworded many errors, and Holdfast follows Redis. Clients act on the code.
+        return theirs if theirs[1].split()[0] == ours[1].split()[0] else ours
     if name.startswith(_WITH_DOUBLES):
         # Redis 8.8 prints the shortest text of a double. Redis 7.0 prints 17 digits, and so does Valkey for coordinates.
         return _with_their_digits(theirs, ours)
     if name == "xinfo":
         return _without_added_fields(ours)
     return ours
+
+
+def preparation(words: list[str]) -> list[list[str]]:
+    """Commands that both servers get first. Redis 7.0 creates a consumer only once it has an entry."""
+    name = words[0].upper()
+    if peers.current is not peers.REDIS_7_PEER or len(words) < 5:
+        return []
+    if name in ("XCLAIM", "XAUTOCLAIM"):
+        return [["XGROUP", "CREATECONSUMER", *words[1:4]]]
+    if name == "XREADGROUP" and "STREAMS" in words:
+        keys = [word for word in words[words.index("STREAMS") + 1 :] if word[:1].isalpha()]
+        return [["XGROUP", "CREATECONSUMER", key, *words[2:4]] for key in keys]
+    return []
+
+
+def ends_round(words: list[str], theirs: Reply, ours: Reply) -> bool:
+    """Whether the replies differ for a known reason, after which the servers may hold different data."""
+    name = words[0].lower()
+    if name == "bitcount" and len(words) == 3:
+        # Valkey's form, with a start and no end.
+        return peers.current is not peers.VALKEY_9_PEER
+    if peers.current is peers.REDIS_7_PEER:
+        if name in ("bitcount", "bitpos"):
+            # Since 7.2 the arguments are checked before the key.
+            return ours[0] == "-" and ours[1].startswith("ERR")
+        # The word too many of a template is a later option, or is queued because the command has one now.
+        return theirs[0] == "-" and "wrong number" in theirs[1] and name in ("zrank", "zrevrank")
+    return False
 
 
 def _with_their_digits(theirs: Any, ours: Any) -> Any:

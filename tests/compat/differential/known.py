@@ -76,6 +76,7 @@ SHAPES = {
     "slowlog|len": "times",
     "time": "a time",
     "wait": "durable writes count: tests/cluster",
+    "waitaof": "every write is synced here, and none by the peer: tests/cluster",
 }
 
 # Facts of XINFO that are not compared. Redis 7.0 miscounts them after XTRIM or XDEL of unread entries and takes any

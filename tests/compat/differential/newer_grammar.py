@@ -40,7 +40,7 @@ XTRIM <x> [{_REFERENCES}] (MAXLEN [(=|~)] <i>|MINID [(=|~)] <xid>) [LIMIT <i>] [
 XDELEX <x> [{_REFERENCES}] {_IDS} [{_REFERENCES}]|XACKDEL <x> <g> [{_REFERENCES}] {_IDS} [{_REFERENCES}]
 XNACK <x> <g> (SILENT|FAIL|FATAL|FAIL|NOSUCH) [FORCE] {_IDS} [RETRYCOUNT <i>] [FORCE]
 XREADGROUP GROUP <g> <c> [COUNT <i>] CLAIM (0|0|<ttlms>) [NOACK] STREAMS <x> (>|>|0)|XREAD CLAIM 0 STREAMS <x> 0
-XCFGSET <x> [IDMP-DURATION <ttl>] [IDMP-MAXSIZE <i>]|XIDMPRECORD <x> <g> <m> <xid>
+XCFGSET <x> [IDMP-DURATION <ttl>] [IDMP-MAXSIZE <i>]|XIDMPRECORD <x> <g> <m> (0-0|0-99|abc|*)
 XADD <x> (IDMP <g> <m>|IDMPAUTO <g>) [IDMPAUTO p] <xid> f v|XDEL <x> <xid>|XACK <x> <g> <xid>
 XPENDING <x> <g>|XPENDING <x> <g> - + 10 [<c>]|XCLAIM <x> <g> <c> 0 <xid>+ [JUSTID]|XAUTOCLAIM <x> <g> <c> 0 0 [COUNT 2]
 XINFO STREAM <x> [FULL]|XINFO GROUPS <x>|XINFO CONSUMERS <x> <g>|XGROUP DELCONSUMER <x> <g> <c>|XREAD STREAMS <x> +
@@ -54,7 +54,7 @@ ZADD <x> <s> <m> <s> <m>|SADD <x> <m>+|ZRANK <x> <m> WITHSCORE|ZREVRANK <x> <m> 
 RENAME <x> <x>|COPY <x> <x> REPLACE|SUNIONSTORE <x> <x>+|SORT <x> ALPHA STORE <x>|SET <x> <v> EXAT 1|DBSIZE
 HOTKEYS START METRICS (0|3|1 NOSUCH|2 CPU CPU|abc)|HOTKEYS START METRICS 1 CPU (COUNT 0|COUNT 65|DURATION -1|SAMPLE 0)
 HOTKEYS (STOP|RESET|NOSUCH|GET)|CONFIG SET notify-keyspace-events <classes>|CONFIG GET notify-keyspace-events
-CLIENT KILL MAXAGE (0|-1|abc|99999)|CLIENT SETINFO (LIB-NAME|LIB-VER|NOSUCH) <m>|WAITAOF (0|abc) (0|-1) <waitms>
+CLIENT KILL MAXAGE (0|-1|abc|99999)|CLIENT SETINFO (LIB-NAME|LIB-VER|NOSUCH) <g>|WAITAOF (abc 0|0 abc) <waitms>
 """
 
 _OF_VALKEY = """

@@ -26,7 +26,7 @@ class NewerRound(Round):
     def __init__(self, links: list[Link], differences: Any, coverage: Coverage, resp: int) -> None:
         super().__init__(links, differences, coverage, resp)
         self.listeners = [Link(link.port) for link in links]
-        self.heard_count = 0
+        self.heard_count, self.has_failed = 0, False
         # Misses are left to the templates: before drawn commands the reference alone is asked for their keys.
         classes = "KEAn" if peers.current.only else "KEAnmocSTIV"
         for link, listener in zip(links, self.listeners, strict=True):
@@ -46,8 +46,15 @@ class NewerRound(Round):
     def _special_for(self, drawn: Drawn) -> Special | None:
         return special_for(drawn) or super()._special_for(drawn)
 
+    def _check(self, words: list[str], one: Reply, two: Reply, same: bool, state: bool = False) -> None:
+        self.has_failed = one[0] == "-" or words[0].upper() == "EXEC"
+        super()._check(words, one, two, same, state)
+
     def _settle(self) -> None:
         heard = [_notifications(listener) for listener in self.listeners]
+        if self.has_failed:
+            # Which keys a command has looked up before it fails is each server's own.
+            heard = [[event for event in events if "keymiss" not in "".join(event)] for events in heard]
         recent, self.heard_count = self.history[self.heard_count :], len(self.history)
         if len(recent) == 1 and recent[0][0].upper() in _DELIVER:
             time.sleep(0.002)

@@ -30,6 +30,8 @@ def special_for(drawn: Drawn) -> Special | None:
         return idempotently
     if drawn.name == "xreadgroup" and "CLAIM" in drawn.words:
         return with_fixed_delivery_times
+    if drawn.name == "config|set" and drawn.words[2].startswith("stream-idmp"):
+        return for_a_new_stream
     if drawn.name == "acl|setuser" and peers.current.only:
         return as_a_limited_user
     return _SPECIALS.get(drawn.name) or _SPECIALS.get(drawn.name.split("|")[0])
@@ -85,13 +87,28 @@ def with_fixed_delivery_times(links: list[Link], drawn: Drawn, generator: Genera
 
 
 def with_pending_ids(links: list[Link], drawn: Drawn, generator: Generator) -> Compared:
-    """XACKDEL, XDELEX, XNACK and XIDMPRECORD: most ids are those of pending entries."""
+    """XACKDEL, XDELEX and XNACK: most ids are those of pending entries."""
     kind, pending = links[0].ask(["XPENDING", drawn.words[1], "g", "-", "+", "20"])
     ids = [entry[1][0][1] for entry in pending] if kind == "*" else []
     for place, word in enumerate(drawn.words):
         if ids and word[0].isdigit() and "-" in word and generator.random.random() < 0.7:
             drawn.words[place] = generator.random.choice(ids)
     yield from _on_both(links, drawn.words, ["XINFO", "STREAM", drawn.words[1], "FULL"])
+
+
+def of_a_future_entry(links: list[Link], drawn: Drawn, _: Generator) -> Compared:
+    """XIDMPRECORD. A record expires by its entry's id, so one with a small id would race with the peer's timer."""
+    key, producer, item = drawn.words[1:4]
+    drawn.words[4] = "4000000000000-1"
+    again = ["XADD", key, "IDMP", producer, item, "*", "f", "v"]
+    yield from _on_both(links, ["DEL", key], ["XADD", key, drawn.words[4], "f", "v"], drawn.words, again)
+    yield from _on_both(links, ["XINFO", "STREAM", key], ["DEL", key])
+
+
+def for_a_new_stream(links: list[Link], drawn: Drawn, _: Generator) -> Compared:
+    """The defaults of IDMP, and back. Redis copies them into a new stream; here they hold for all without XCFGSET."""
+    yield from _on_both(links, drawn.words, ["XADD", "new", "1", "f", "v"], ["XINFO", "STREAM", "new"], ["DEL", "new"])
+    yield from _on_both(links, [*drawn.words[:3], "100"])
 
 
 def during_a_session(links: list[Link], drawn: Drawn, _: Generator) -> Compared:
@@ -131,12 +148,8 @@ def during_a_save(links: list[Link], drawn: Drawn, _: Generator) -> Compared:
 def on_a_new_connection(links: list[Link], drawn: Drawn, _: Generator) -> Compared:
     """CLIENT CAPA and IMPORT-SOURCE, and what CLIENT INFO shows afterwards."""
     with closing(Link(links[0].port)) as one, closing(Link(links[1].port)) as two:
-        for link in links:
-            link.ask(["CONFIG", "SET", "import-mode", "yes"])
         yield from _on_both([one, two], drawn.words)
         facts = [dict(it.split("=", 1) for it in link.ask(["CLIENT", "INFO"])[1].split()) for link in (one, two)]
-        for link in links:
-            link.ask(["CONFIG", "SET", "import-mode", "no"])
         yield _equal(["CLIENT", "INFO"], [("+", (each.get("flags"), each.get("capa"))) for each in facts])
 
 
@@ -149,7 +162,7 @@ def as_a_limited_user(links: list[Link], drawn: Drawn, generator: Generator) -> 
     tries += [["MOVE", "none", "1"], ["COPY", "none", "other", "DB", "2"], ["SWAPDB", "2", "2"]]
     with closing(Link(links[0].port)) as one, closing(Link(links[1].port)) as two:
         yield from _on_both([one, two], ["AUTH", "limited", "any"], *generator.random.sample(tries, 6))
-    yield from _on_both(links, ["ACL", "DRYRUN", "limited", "FLUSHALL"])
+    yield from _on_both(links, ["ACL", "DRYRUN", "limited", "flushall"])
 
 
 # What sets the clients apart among which CLIENT LIST and KILL choose.
@@ -214,7 +227,8 @@ def _filter(option: str, clients: list[Link], random: Random) -> list[str]:
 
 
 _SPECIALS: dict[str, Special] = {
-    **dict.fromkeys(("xackdel", "xdelex", "xnack", "xidmprecord"), with_pending_ids),
+    **dict.fromkeys(("xackdel", "xdelex", "xnack"), with_pending_ids),
+    "xidmprecord": of_a_future_entry,
     "hotkeys": during_a_session,
     "commandlog": with_logged_commands,
     "bgsave": during_a_save,

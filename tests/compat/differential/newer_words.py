@@ -35,9 +35,10 @@ UNLISTED = {
     "redis-8": {**dict.fromkeys(_ANY_ORDER, (_FIELDS_FIRST,)), "config|set": tuple(_SETTINGS)},
     "valkey-9": {"acl|setuser": ("db=", "alldbs", "resetdbs")},
 }
-# Options that these rounds cannot reach, and where they are compared instead.
-_ELSEWHERE = {
+# Options that these rounds cannot make succeed, and why.
+_UNREACHED = {
     ("hotkeys|start", "SLOTS"): "needs cluster mode: cluster_mode.py",
+    ("client|import-source", "ON"): "Holdfast has no import-mode, without which both refuse it",
     ("bgsave", "SCHEDULE"): "of Redis 7.0: tests/snapshots",
 }
 _SCRIPTS = (
@@ -101,6 +102,8 @@ class NewerWords(Words):
     """Also knows the arguments of the newer tables."""
 
     def draw(self, command: str, name: str, kind: str) -> list[str]:
+        if command.startswith("command|getkeys"):
+            return []  # `repairs.py` adds a whole command.
         if name == "script" and not command.endswith("_ro") and self.random.random() < 0.5:
             return [self.random.choice(_SCRIPTS)]
         if maker := _OF.get((command, name)) or _OF.get(name):
@@ -118,7 +121,7 @@ class NewerGenerator(Generator):
         self.words = NewerWords(random)
         for name, options in UNLISTED[peers.current.name].items():
             coverage.expect(name, [*coverage.options[name], *options])
-        for name, option in _ELSEWHERE:
+        for name, option in _UNREACHED:
             if name in self.names:
                 coverage.options[name].remove(option)
                 coverage.successes.pop((name, option))
@@ -139,7 +142,9 @@ class NewerGenerator(Generator):
         """CLIENT LIST or KILL with one to three filters, whose values `newer_specials.py` chooses."""
         options = self.coverage.options[name]
         chosen = [wanted or self.random.choice(options), *self.random.sample(options, self.random.choice((0, 0, 1, 2)))]
-        return Drawn(name, [*name.upper().split("|"), FILTERS], chosen)
+        # Each filter once: of a repeated one Valkey keeps the last, and Holdfast applies both.
+        by_token = {option.split()[0]: option for option in reversed(chosen)}
+        return Drawn(name, [*name.upper().split("|"), FILTERS], list(by_token.values()))
 
 
 def _count_after(token: str, width: int = 1) -> Callable[[Drawn, Words, str | None], None]:

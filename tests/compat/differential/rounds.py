@@ -5,6 +5,7 @@ odd and broken commands of `grammar.py`. Both end with a comparison of all keys.
 """
 
 import compare
+import corrections
 import grammar
 import known
 from generator import Drawn
@@ -47,8 +48,8 @@ class Round:
                     continue
                 special = self._special_for(drawn)
                 if special is None:
-                    self.waiting.append(drawn)
-                    if len(self.waiting) == _AT_ONCE:
+                    self.waiting += [*(Drawn("", words, []) for words in corrections.preparation(drawn.words)), drawn]
+                    if len(self.waiting) >= _AT_ONCE:
                         self._send(generator)
                     continue
                 self._send(generator)
@@ -139,7 +140,7 @@ class Round:
             same = True  # known: SORT converts a sorted set in Redis, for good
         if not state:
             self.history.append(words)
-        if not same and known.is_left_open(words, self.history):
+        if not same and (known.is_left_open(words, self.history) or corrections.ends_round(words, one, two)):
             raise Diverged
         if not same:
             keys = {word for word in words[1:] if len(word) > 1}
@@ -154,13 +155,16 @@ class Round:
         """Some hundred commands from templates; returns how many were compared."""
         queued = []
         try:
-            for _ in range(_TEMPLATE_COMMANDS):
-                words = source.command()
-                if not words or (words[0].upper() in ("HELLO", "RESET") and resp == 3):
+            commands = (source.command() for _ in range(_TEMPLATE_COMMANDS))
+            for words in (each for words in commands if words for each in (*corrections.preparation(words), words)):
+                if words[0].upper() in ("HELLO", "RESET") and resp == 3:
                     continue
                 one, two = (link.ask(words) for link in self.links)
                 self.coverage.note(Drawn(words[0].lower(), words, []), one[0] != "-", None)
                 same = compare.same(words, one, two) or compare.same_exec(words, one, two, queued)
+                if not same and words[0].upper() == "EXEC" and one[0] == two[0] == "*" and one[1] and two[1]:
+                    if any(a != b and corrections.ends_round(each, a, b) for each, a, b in zip(queued, one[1], two[1])):
+                        raise Diverged
                 self._check(words, one, two, same)
                 self._settle()
                 if one[1] == "QUEUED":

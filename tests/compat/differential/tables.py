@@ -12,6 +12,7 @@ _FACTS = ("arity", "flags", "keys", "categories", "tips", "specifications", "kin
 _SENTENCES = {"summary", "complexity", "history", "notes"}
 # An argument's `since` is part of the history.
 _OF_ARGUMENTS = _SENTENCES | {"since"}
+_EXTENDED = ("bgsave", "bitcount", "bitop", "geosearch", "geosearchstore", "set", "xadd", "xreadgroup", "xtrim", "zinter", "zinterstore", "zscan", "zunion", "zunionstore")
 # Where the table of this server says something else on purpose.
 KNOWN = {
     ("acl|deluser", "flags"): "waits for the end of loading, as users live in the log",
@@ -27,6 +28,7 @@ KNOWN = {
     ("readonly", "arguments"): "READONLY LINEARIZABLE is ours",
     ("readonly", "arity"): "READONLY LINEARIZABLE is ours",
     ("waitaof", "present"): "of 7.2",
+    **{(name, "arguments"): "options of Redis 8 or Valkey are there, and are compared with those" for name in _EXTENDED},
     ("zrank", "arguments"): "WITHSCORE of 7.2 is there",
     ("zrank", "arity"): "WITHSCORE of 7.2 is there",
     ("zrevrank", "arguments"): "WITHSCORE of 7.2 is there",
