@@ -109,8 +109,10 @@ def play(options, worker, ports, differences, coverage):
                     compared += this.templates(grammar.Grammar(options.groups, seed), resp)
                 else:
                     generator = (NewerGenerator if is_newer else Generator)(tables[0], coverage, source, apart(tables[0].docs))
-                    policies = ("allkeys-lfu", "allkeys-lrm", "volatile-lrm") if peers.current is peers.REDIS_8_PEER else ("allkeys-lfu",)
-                    compared += this.drawn(generator, source.choice(policies) if source.random() < 0.35 else "noeviction")
+                    policy = "allkeys-lfu" if number % 4 == 3 else "noeviction"
+                    if peers.current is peers.REDIS_8_PEER:
+                        policy = ("allkeys-lrm", "allkeys-lfu", "volatile-lrm", "noeviction")[number // 2 % 4]
+                    compared += this.drawn(generator, policy)
         except (OSError, ValueError, IndexError) as error:
             broken += 1
             print(f"round {number}: {error!r}")

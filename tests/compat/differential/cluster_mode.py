@@ -82,8 +82,15 @@ def _of_valkey(random: Random) -> Iterator[list[str]]:
 def _slot_counts(random: Random) -> Iterator[list[str]]:
     """CLUSTER SLOT-STATS, with another number of keys in each slot so that their order is certain."""
     yield ["FLUSHALL"]
-    yield from (["SET", f"{{{tag}}}{n}", "1"] for count, tag in enumerate(random.sample("abc", 3), 1) for n in range(count))
-    for words in ("SLOTSRANGE 3299 3301", "SLOTSRANGE 5 1", "ORDERBY key-count LIMIT 3", "ORDERBY key-count LIMIT 2 ASC"):
+    yield from (
+        ["SET", f"{{{tag}}}{n}", "1"] for count, tag in enumerate(random.sample("abc", 3), 1) for n in range(count)
+    )
+    for words in (
+        "SLOTSRANGE 3299 3301",
+        "SLOTSRANGE 5 1",
+        "ORDERBY key-count LIMIT 3",
+        "ORDERBY key-count LIMIT 2 ASC",
+    ):
         yield ["CLUSTER", "SLOT-STATS", *words.split()]
 
 

@@ -1,6 +1,7 @@
 """What is compared less strictly with one peer only, each with its reason. Callers: `compare.py`, `rounds.py`."""
 
 import math
+import re
 from typing import Any
 
 import peers
@@ -16,18 +17,50 @@ _ADDED_TO_XINFO = {
 
 def aligned(words: list[str], theirs: Reply, ours: Reply) -> Reply:
     """Holdfast's reply as the peer would give it, where the difference is known."""
-    if peers.current is peers.REDIS_8_PEER or not words:
-        return ours
-    name = words[0].lower()
-    if peers.current is peers.VALKEY_9_PEER and theirs[0] == ours[0] == "-":
-        # Valkey has reworded many errors, and Holdfast follows Redis. Clients act on the code.
-        return theirs if theirs[1].split()[0] == ours[1].split()[0] else ours
-    if name.startswith(_WITH_DOUBLES):
+    name = words[0].lower() if words else ""
+    if peers.current is peers.REDIS_8_PEER:
+        return _as_redis_8(name, theirs, ours)
+    if name.startswith(_WITH_DOUBLES) and ours[0] != "-":
         # Redis 8.8 prints the shortest text of a double. Redis 7.0 prints 17 digits, and so does Valkey for coordinates.
         return _with_their_digits(theirs, ours)
     if name == "xinfo":
         return _without_added_fields(ours)
+    if peers.current is peers.VALKEY_9_PEER:
+        return _as_valkey(name, theirs, ours)
+    if name == "config" and ours[0] == "-":
+        # The error lists the eviction policies, and two were added.
+        return "-", re.sub(r"\w+-lrm, ", "", ours[1])
     return ours
+
+
+def _as_redis_8(name: str, theirs: Reply, ours: Reply) -> Reply:
+    if (theirs[1], ours[1]) == ("listpackex", "listpack"):
+        # Redis converts a hash even for an HEXPIRE that sets no TTL. Holdfast changes nothing that it does not log.
+        return theirs
+    if theirs[0] == ours[0] == "-":
+        # Redis quotes an argument only up to its first NUL.
+        return "-", ours[1].partition("\0")[0]
+    if name == "config":
+        return _without_classes_beside_all(ours)
+    return ours
+
+
+def _without_classes_beside_all(reply: Any) -> Any:
+    """Beside the notification class A, Redis does not show n, o and c, although A does not include them."""
+    if isinstance(reply, (list, tuple)):
+        return type(reply)(map(_without_classes_beside_all, reply))
+    return re.sub("^A[noc]+", "A", reply) if isinstance(reply, str) else reply
+
+
+def _as_valkey(name: str, theirs: Reply, ours: Reply) -> Reply:
+    if theirs[0] == ours[0] == "-":
+        # Valkey has reworded many errors, and Holdfast follows Redis. Clients act on the code.
+        return theirs if theirs[1].split()[0] == ours[1].split()[0] else ours
+    if name in ("copy", "move") and str(ours[1]).startswith("NOPERM"):
+        # Valkey checks only the target database. Holdfast also checks the one that is read.
+        return theirs
+    # Encodings follow Redis.
+    return theirs if name == "object" else ours
 
 
 def preparation(words: list[str]) -> list[list[str]]:
@@ -49,6 +82,9 @@ def ends_round(words: list[str], theirs: Reply, ours: Reply) -> bool:
     if name == "bitcount" and len(words) == 3:
         # Valkey's form, with a start and no end.
         return peers.current is not peers.VALKEY_9_PEER
+    if name == "hsetex" and words[-1] == "NX" and peers.current is peers.REDIS_8_PEER:
+        # Valkey's option.
+        return True
     if peers.current is peers.REDIS_7_PEER:
         if name in ("bitcount", "bitpos"):
             # Since 7.2 the arguments are checked before the key.

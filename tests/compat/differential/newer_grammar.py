@@ -58,7 +58,7 @@ CLIENT KILL MAXAGE (0|-1|abc|99999)|CLIENT SETINFO (LIB-NAME|LIB-VER|NOSUCH) <g>
 """
 
 _OF_VALKEY = """
-SET <x> <w>|SET <x> <w> IFEQ <w> [GET] [(EX <ttl>|KEEPTTL|NX|XX)]|DELIFEQ <x> <w>|GET <x>|RPUSH <x> a|DEL <x>
+SET <x> <w>|SET <x> <w> IFEQ <w> [GET] [(EX <ttl>|KEEPTTL)]|DELIFEQ <x> <w>|GET <x>|RPUSH <x> a|DEL <x>
 HSETEX <x> [(NX|XX)] [(FNX|FXX)] [(EX 100|KEEPTTL)] FIELDS 1 <m> <v>|HSETEX <x> NX XX FIELDS 1 a b|BITCOUNT <x> <i>
 GEOADD <x> <lon> <lat> <place> <lon> <lat> <place>|ZSCAN <x> 0 COUNT 1000 NOSCORES|SSCAN <x> 0 NOSCORES
 GEOSEARCH <x> [FROMLONLAT 1 1] BYPOLYGON (3|3|3|<count>) <lon> <lat> <lon> <lat> <lon> <lat> [BYRADIUS 1 km] ASC

@@ -55,6 +55,9 @@ class NewerRound(Round):
         if self.has_failed:
             # Which keys a command has looked up before it fails is each server's own.
             heard = [[event for event in events if "keymiss" not in "".join(event)] for events in heard]
+        if peers.current.only:
+            # For a key that MSETEX names twice, Valkey has another order than Redis.
+            heard = [sorted(events) for events in heard]
         recent, self.heard_count = self.history[self.heard_count :], len(self.history)
         if len(recent) == 1 and recent[0][0].upper() in _DELIVER:
             time.sleep(0.002)

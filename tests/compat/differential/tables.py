@@ -93,6 +93,8 @@ def _newer_differences(theirs, ours):
         if name not in ours.docs:
             found.append((name, "present", "yes", "no"))
             continue
+        if peers.current.only and name not in peers.current.only:
+            continue
         if missing := _tokens(theirs.docs[name]) - _tokens(ours.docs[name]):
             found.append((name, "tokens", sorted(missing), "missing"))
         if not peers.current.only:

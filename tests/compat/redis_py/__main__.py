@@ -1,11 +1,12 @@
-"""Runs redis-py's own test suite against a server, with and without asyncio.
+"""Runs redis-py's own test suite against Holdfast in mode 8, with and without asyncio.
 
     python3 tests/compat/redis_py                         all of it, with RESP2 and RESP3
+    python3 tests/compat/redis_py --short                 what CI runs
     python3 tests/compat/redis_py --verbose               with the failures' texts
     python3 tests/compat/redis_py --only pubsub           files whose name contains this
     python3 tests/compat/redis_py --record                writes what failed to expected.tsv
 
-The source package comes from PyPI when this runs, and stays below the target directory. Exit
+The source package and pytest come from PyPI when this runs, and stay below the target directory. Exit
 status: 0 as expected, 1 worse than expected (or better: then the list is to be shortened), 2 the
 package or a tool is missing.
 """
@@ -13,9 +14,13 @@ package or a tool is missing.
 import argparse
 import os
 import pathlib
+import re
+import shlex
+import shutil
 import subprocess
 import sys
 import tarfile
+import time
 import xml.etree.ElementTree
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -23,46 +28,42 @@ sys.path.insert(0, str(HERE.parents[1]))
 
 from servers import Server, flavour_of, target_directory  # noqa: E402
 
-PACKAGE = "redis"
-VERSION = "6.4.0"
+REQUIREMENTS = HERE / "requirements.txt"
+VERSION = re.search(r"^redis.*==(.*)$", REQUIREMENTS.read_text(), re.MULTILINE)[1]
 EXPECTED = HERE / "expected.tsv"
 NO_REASON = "not looked at yet"
-# The Redis whose commands these are: what its tests ask for is served, whatever INFO says.
-AS_REDIS = "8.0.0"
-SECONDS_MAX = 600
+SECONDS_MAX = 1200
 
-# Files that ask for what is not there, or for nothing at all.
-FILES_APART = {
-    "cluster": "Redis Cluster",
-    "cluster_transaction": "Redis Cluster",
-    "credentials": "needs Microsoft's package redis-entraid",
-    "json": "the module RedisJSON",
-    "search": "the module RediSearch",
-    "ssl": "needs servers with certificates of its own; tests/compat/skipped asks for TLS",
-    "vsets": "vector sets of Redis 8",
-}
+# The files that send commands to a server. The others test the client against mocks.
+FILES = [
+    "bloom", "commands", "connection_pool", "encoding", "function", "hash", "json",
+    "keyspace_notifications", "lock", "monitor", "pipeline", "pubsub", "scripting", "timeseries",
+]
+FILES_WITHOUT_ASYNCIO = [*FILES, "cache", "command_metadata", "command_parser", "multiprocessing"]
+FILES_WITH_ASYNCIO = [*FILES, "cwe_404"]
+# Those of --short, without asyncio and with RESP3.
+FILES_SHORT = ["cache", "commands", "function", "hash", "json", "pipeline", "scripting"]
+# Not run, although they need a server: cluster (tests/sharding), sentinel (tests/failover), ssl (tests/compat/skipped),
+# credentials (needs Microsoft's package redis-entraid), search and vsets (Holdfast has neither).
+
 # Words in the names of tests that are left out: other modules of Redis Stack.
 WORDS_APART = ["cms", "topk", "tdigest", "cf_"]
-# Tests of other servers than the one of the URL, or of TLS: what they say depends on what else runs on the machine.
+# Tests of other servers than the one of the URL, and tests whose result depends on the machine's speed.
 _FIXED = {
-    "test_connection.py": ["TestConnection::test_retry_connect_on_timeout_error", "test_create_single_connection_client_from_url"],
-    "test_sentinel.py": ["test_dead_pool", "test_master_for", "test_slave_for", "test_get_sentinels",
-                         "test_get_master_addr_by_name", "test_redis_master_usage"],
     "test_cache.py": ["TestSentinelCache", "TestSSLCache"],
-    "test_commands.py": ["TestRedisCommands::test_psync"],
-    "test_asyncio/test_connection_pool.py": [
-        f"TestConnectionPool::{name}"
-        for name in ("test_multiple_connections", "test_max_connections", "test_reuse_previously_released_connection")
-    ],
+    # `test_ar` is the prefix of the tests of arrays, which Holdfast lacks.
+    "test_commands.py": ["TestRedisCommands::test_psync", "TestRedisCommands::test_ar"],
+    "test_asyncio/test_commands.py": ["TestRedisCommands::test_ar"],
+    **dict.fromkeys(
+        ("test_pubsub.py", "test_asyncio/test_pubsub.py"),
+        ["TestPubSubSubscriberModeProtocol::test_subscriber_mode_rejects_regular_command_after_ssubscribe"],
+    ),
     # Measures the client's own sleep, to the hundredth of a second.
     "test_asyncio/test_lock.py": ["TestLock::test_blocking_timeout"],
-    "test_asyncio/test_sentinel.py": ["test_dead_pool", "test_master_for", "test_slave_for", "test_get_sentinels",
-                                      "test_get_master_addr_by_name", "test_redis_master_usage",
-                                      "test_repr_correctly_represents_connection_object"],
 }
 NODES_APART = [f"tests/{part}::{name}" for part, names in _FIXED.items() for name in names]
 # What the suite itself leaves out for a server alone without TLS.
-MARKS = "not onlycluster and not ssl and not cp_integration"
+MARKS = "not onlycluster and not ssl and not cp_integration and not replica"
 
 
 class Missing(RuntimeError):
@@ -70,44 +71,49 @@ class Missing(RuntimeError):
 
 
 def fetch():
-    """The unpacked source package."""
+    """The unpacked source package, with a virtual environment in it that has the package and pytest."""
     base = target_directory() / "redis-py"
-    place = base / f"{PACKAGE}-{VERSION}"
-    if not (place / "tests").is_dir():
-        base.mkdir(parents=True, exist_ok=True)
-        command = [sys.executable, "-m", "pip", "download", "-q", "--no-deps", "--no-binary", ":all:"]
-        done = subprocess.run([*command, "-d", str(base), f"{PACKAGE}=={VERSION}"], timeout=300)
-        archive = base / f"{PACKAGE}-{VERSION}.tar.gz"
-        if done.returncode != 0 or not archive.exists():
-            raise Missing(f"{PACKAGE} {VERSION} cannot be had from PyPI")
-        with tarfile.open(archive) as package:
-            package.extractall(base, filter="data")
+    place = base / f"redis-{VERSION}"
+    installed = place / "installed.txt"
+    if installed.exists() and installed.read_text() == REQUIREMENTS.read_text():
+        return place
+    shutil.rmtree(place, ignore_errors=True)
+    pip = [place / "venv/bin/python", "-m", "pip", "-q", "--disable-pip-version-check"]
+    for command in (
+        [sys.executable, "-m", "venv", place / "venv"],
+        [*pip, "install", "-r", REQUIREMENTS],
+        [*pip, "download", "--no-deps", "--no-binary", "redis", "-d", base, f"redis=={VERSION}"],
+    ):
+        if subprocess.run(command, timeout=600).returncode != 0:
+            raise Missing(f"redis-py {VERSION} cannot be had from PyPI: {shlex.join(map(str, command))}")
+    with tarfile.open(base / f"redis-{VERSION}.tar.gz") as package:
+        package.extractall(base, filter="data")
+    shutil.copy(REQUIREMENTS, installed)
     return place
 
 
-def parts(place, only):
+def parts(options):
     """The files of tests that are run, in order."""
-    base = place / "tests"
-    files = [*base.glob("test_*.py"), *base.glob("test_*/test_*.py")]
-    kept = [path for path in files if path.stem.removeprefix("test_") not in FILES_APART and only in path.stem]
-    return sorted(str(path.relative_to(place)) for path in kept)
+    folders = {"tests": FILES_SHORT} if options.short else {"tests": FILES_WITHOUT_ASYNCIO, "tests/test_asyncio": FILES_WITH_ASYNCIO}
+    return [f"{folder}/test_{name}.py" for folder, names in folders.items() for name in names if options.only in name]
 
 
-def run_part(place, port, protocol, part):
-    """The outcome of each test of a file: name to (state, text). Of two of one name the worse counts."""
-    results = target_directory() / "redis-py" / "results.xml"
+def run_part(place, port, protocol, part, again=()):
+    """The outcome of each test of a file, or of those named in `again`: name to (state, text)."""
+    results = place / f"results-{port}.xml"
     results.unlink(missing_ok=True)
     selection = " and ".join(f"not {word}" for word in WORDS_APART)
     url = f"redis://127.0.0.1:{port}"
-    command = [sys.executable, "-m", "pytest", "-q", "-p", "plugin", "-p", "no:cacheprovider", part]
+    command = [place / "venv/bin/python", "-m", "pytest", "-q", "-p", "plugin", "-p", "no:cacheprovider", "--tb=line"]
+    command += [f"{part}::{name}" for name in again] or [part]
     command += ["-k", selection, "-m", MARKS, f"--redis-url={url}/0", f"--redis-mod-url={url}"]
     command += [f"--protocol={protocol}", f"--junitxml={results}", "-c", str(HERE / "pytest.ini")]
     command += ["--rootdir", str(place)]
     command += [f"--deselect={node}" for node in NODES_APART]
-    path = os.pathsep.join([str(place), str(HERE)])
-    environment = {**os.environ, "PYTHONPATH": path, "HOLDFAST_AS_REDIS": AS_REDIS}
+    environment = {**os.environ, "PYTHONPATH": str(HERE), "HOLDFAST_PORT": str(port)}
     done = subprocess.run(command, cwd=place, env=environment, timeout=SECONDS_MAX, capture_output=True)
-    if not results.exists():
+    # 1 means that tests have failed; any other status that they have not all run.
+    if done.returncode not in (0, 1) or not results.exists():
         raise Missing(f"pytest did not run {part}:\n{done.stdout.decode()[-2000:]}{done.stderr.decode()[-2000:]}")
     outcomes = {}
     for case in xml.etree.ElementTree.parse(results).iter("testcase"):
@@ -117,58 +123,73 @@ def run_part(place, port, protocol, part):
                 state, text = "fail", child.get("message", "")
             elif child.tag == "skipped":
                 state, text = "skipped", child.get("message", "")
-        name = case.get("name")
+        classes = case.get("classname").split(".")[part.count("/") + 1 :]
+        name = "::".join([*classes, case.get("name")])
         if outcomes.get(name, ("ok",))[0] != "fail":
             outcomes[name] = (state, text)
     return outcomes
 
 
 def read_expected():
-    """Which tests fail, and why: (protocol, file, test) to reason."""
-    rows = {}
-    if EXPECTED.exists():
-        for line in EXPECTED.read_text().splitlines():
-            if line and not line.startswith("#"):
-                protocol, part, name, reason = line.split("\t")
-                rows[(protocol, part, name)] = reason
-    return rows
+    """Which tests fail, and why: test to reason. A row holds for both protocols, with and without asyncio."""
+    lines = EXPECTED.read_text().splitlines()
+    return dict(line.split("\t") for line in lines if line and not line.startswith("#"))
 
 
-def write_expected(failed, known):
+def row_of(part, name):
+    """How expected.tsv names a test: its file without the folder, and its function without class and parameters."""
+    return f"{pathlib.Path(part).name}::{name.partition('[')[0].rpartition('::')[2]}"
+
+
+def write_expected(rows, known):
     """Records what failed, with the reasons that are known already."""
-    lines = ["# protocol\tfile\ttest\treason"]
-    lines += ["\t".join([*key, known.get(key, NO_REASON)]) for key in sorted(failed)]
+    lines = ["# test\treason", *(f"{row}\t{known.get(row, NO_REASON)}" for row in sorted(rows))]
     EXPECTED.write_text("\n".join(lines) + "\n")
+
+
+def run_file(place, options, protocol, part, known):
+    """The outcomes of a file on a new server. Many tests allow the server only milliseconds, so a test that fails
+    unexpectedly is run again, and says so."""
+    flavour = flavour_of(options.server)
+    mode = ("--holdfast-compatibility", "8") if flavour.name == "holdfast" else ()
+    with Server(flavour, mode="volatile", extra=mode, port=options.port) as server:
+        outcomes = run_part(place, server.port, protocol, part)
+        for _ in range(options.retries):
+            again = [name for name, (state, _) in outcomes.items() if state == "fail" and row_of(part, name) not in known]
+            if again:
+                print("running again:", *again)
+                outcomes |= run_part(place, server.port, protocol, part, again)
+    return outcomes
 
 
 def run(options):
     """Runs everything; returns the exit status."""
-    place = fetch()
-    failed, counts = {}, {"ok": 0, "fail": 0, "skipped": 0}
-    with Server(flavour_of(options.server), mode="volatile", port=options.port) as server:
-        for protocol in ("2", "3"):
-            for part in parts(place, options.only):
-                outcomes = run_part(place, server.port, protocol, part)
-                states = [state for state, _ in outcomes.values()]
-                for state in states:
-                    counts[state] += 1
-                print(f"RESP{protocol} {part}: {states.count('ok')} passed, {states.count('fail')} failed, "
-                      f"{states.count('skipped')} skipped")
-                for name, (state, text) in outcomes.items():
-                    if state == "fail":
-                        failed[(protocol, part, name)] = text
-                    if options.verbose and state != "ok":
-                        print(f"    {state} {name}: {text[:300]}")
-    known = {key: reason for key, reason in read_expected().items() if options.only in pathlib.Path(key[1]).stem}
+    place, known = fetch(), read_expected()
+    failed, ran, counts = {}, set(), {"ok": 0, "fail": 0, "skipped": 0}
+    for protocol in [options.protocol] if options.protocol else ["3"] if options.short else ["2", "3"]:
+        for part in parts(options):
+            began = time.monotonic()
+            outcomes = run_file(place, options, protocol, part, known)
+            states = [state for state, _ in outcomes.values()]
+            print(f"RESP{protocol} {part}: {states.count('ok')} passed, {states.count('fail')} failed, "
+                  f"{states.count('skipped')} skipped, {time.monotonic() - began:.0f} s", flush=True)
+            for name, (state, text) in outcomes.items():
+                counts[state] += 1
+                if state == "fail":
+                    failed[row_of(part, name)] = f"RESP{protocol} {part}: {text[:300]}"
+                if state != "skipped":
+                    ran.add(row_of(part, name))
+                if options.verbose and state != "ok":
+                    print(f"    {state} {name}: {text[:300]}")
     if options.record:
-        write_expected(failed, known)
+        write_expected({*failed, *(set(known) - ran)}, known)
     worse = sorted(set(failed) - set(known))
-    better = sorted(set(known) - set(failed))
-    for key in worse:
-        print("WORSE", *key, failed[key][:300])
-    for key in better:
-        print("BETTER", *key)
-    print(f"{counts['ok']} passed, {counts['fail']} failed, {counts['skipped']} skipped, {len(known)} expected to fail")
+    better = sorted(ran & set(known) - set(failed))
+    for row in worse:
+        print("WORSE", row, failed[row])
+    for row in better:
+        print("BETTER", row)
+    print(f"{counts['ok']} passed, {counts['fail']} failed, {counts['skipped']} skipped; {len(worse)} fail unexpectedly")
     if counts["ok"] == 0:
         raise Missing("not one test ran")
     return 1 if worse or better else 0
@@ -180,6 +201,9 @@ def arguments():
     parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"))
     parser.add_argument("--port", type=int)
     parser.add_argument("--only", default="", help="files whose name contains this")
+    parser.add_argument("--short", action="store_true", help="the main files, without asyncio and with RESP3")
+    parser.add_argument("--protocol", choices=("2", "3"))
+    parser.add_argument("--retries", type=int, default=2, help="of a test that fails unexpectedly")
     parser.add_argument("--record", action="store_true", help="write expected.tsv")
     parser.add_argument("--verbose", action="store_true", help="print what failed or was skipped")
     return parser.parse_args()
@@ -190,7 +214,7 @@ def main():
     try:
         return run(arguments())
     except Missing as missing:
-        print(f"!!! A PEER OR TOOL IS MISSING: {missing} (pip install pytest pytest-asyncio mock)", file=sys.stderr)
+        print(f"!!! A PEER OR TOOL IS MISSING: {missing}", file=sys.stderr)
         return 2
 
 

@@ -1,24 +1,22 @@
-"""Tells redis-py's tests that they may run: what they ask the version of the server for is there.
+"""Adapts redis-py's suite to one server without search. Loaded by pytest (`-p plugin`).
 
-Loaded by pytest (`-p plugin`), with HOLDFAST_AS_REDIS saying which Redis the commands under test are
-those of. Its client-side cache refuses servers before 7.4; here it is let, as CLIENT TRACKING is older than that.
-What always holds: nothing but the skipping of tests, and that refusal, is changed.
+Nothing in the client is changed: it sees the version that the server reports.
 """
 
 import os
 
 import pytest
+from confinement import confine
+
+
+def pytest_configure():
+    """Runs before the suite first connects."""
+    confine(int(os.environ["HOLDFAST_PORT"]))
 
 
 @pytest.hookimpl(trylast=True)
 def pytest_sessionstart(session):
-    """Runs behind the suite's own hook, which asks the server, and before tests are collected, so that their decorators see this version and these modules."""
-    from redis.connection import CacheProxyConnection
+    """Runs behind the suite's own hook, which asks the server, and before tests are collected, so that those of search are skipped: their decorators fail if the module is not listed at all."""
     from tests import conftest
 
-    conftest.REDIS_INFO["version"] = os.environ["HOLDFAST_AS_REDIS"]
-    CacheProxyConnection.MIN_ALLOWED_VERSION = "7.0.0"
-    conftest.REDIS_INFO["modules"] = [
-        {"name": "bf", "ver": 20800},
-        {"name": "timeseries", "ver": 11200},
-    ]
+    conftest.REDIS_INFO.setdefault("modules", []).append({"name": "search", "ver": 0})
