@@ -71,7 +71,6 @@ fn get_user(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let is_eight = core.compatibility().is_eight();
     let reply = &mut session.out.reply;
     let Some(user) = core.clients.users().named(args.next()?) else {
         reply.null();
@@ -100,9 +99,10 @@ fn get_user(
     reply.bulk(b"selectors");
     reply.array(others.len());
     for selector in others {
-        // A Redis 7.0 program may compare a whole selector, so the default is left out for it.
+        // A program for Redis may compare a whole selector, as redis-py's tests do, so the default
+        // is left out.
         let is_default = selector[3].as_slice() == b"alldbs";
-        let count = if is_default && !is_eight { 3 } else { 4 };
+        let count = if is_default { 3 } else { 4 };
         reply.map(count);
         write_selector(reply, &selector[..count]);
     }
