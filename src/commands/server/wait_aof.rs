@@ -41,7 +41,7 @@ fn wait_aof(
     if !(0..=1).contains(&local) {
         return Err(CommandError::LocalNodesRange);
     }
-    let others = number::parse_i64(args.next()?).ok_or(CommandError::NotAnInteger)?;
+    let others = number::parse_i64(args.next()?).ok_or(CommandError::NotPositive)?;
     let others = u64::try_from(others).map_err(|_| CommandError::NotPositive)?;
     let timeout_ms = super::read_timeout_ms(core, args)?;
     if others == 0 || !session.may_block {
