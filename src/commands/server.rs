@@ -8,7 +8,7 @@
 
 mod art;
 mod failover;
-mod unsupported;
+pub(crate) mod unsupported;
 mod wait_aof;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -162,3 +162,15 @@ fn the_socket_the_peak_and_pipelines_are_described() {
     assert_eq!(names.map(|name| number_in(&info, name)), [2, 2]);
     assert_eq!(field(&mut client, "tls_server_cert_serial"), "none");
 }
+
+#[test]
+fn the_built_in_modules_are_listed_in_mode_8() {
+    let node = Node::start();
+    let mut client = node.client();
+    assert_eq!(client.ask("INFO modules"), "# Modules\r\n");
+    expect(
+        &mut client,
+        &[("CONFIG SET holdfast-compatibility 8", "OK")],
+    );
+    assert!(field(&mut client, "module").starts_with("name=ReJSON,ver=8"));
+}

@@ -1,4 +1,4 @@
-//! The INFO sections `server`, `tls`, `clients`, `memory`, `scriptingengines` and `cluster`.
+//! The INFO sections `server`, `tls`, `clients`, `memory`, `modules`, `scriptingengines` and `cluster`.
 
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use crate::client::Clients;
 use crate::client::pause::PauseScope;
 use crate::client::replicas;
 use crate::client::session::{Closing, Session};
+use crate::commands::server::unsupported::{MODULE_VERSION, module_names};
 use crate::node::core::Core;
 use crate::node::sharding;
 use crate::platform::systemd;
@@ -273,6 +274,17 @@ fn scripts(core: &Core, text: &mut Text) {
     text.bytes("used_memory_vm_total", eval + functions);
     text.line("used_memory_functions", libraries_bytes);
     text.bytes("used_memory_scripts", scripts_bytes + libraries_bytes);
+}
+
+/// `# Modules`: those of MODULE LIST.
+pub(super) fn modules(core: &Core, _: &Session, text: &mut Text) {
+    for name in module_names(core) {
+        let rest = "api=1,filters=0,usedby=[],using=[],options=[]";
+        text.line(
+            "module",
+            format_args!("name={name},ver={MODULE_VERSION},{rest}"),
+        );
+    }
 }
 
 /// `# Scripting Engines`. Lua is the only one.

@@ -3,7 +3,7 @@
 //!
 //! | module | sections |
 //! |---|---|
-//! | `node` | server, tls, clients, memory, cluster, scriptingengines |
+//! | `node` | server, tls, clients, memory, modules, cluster, scriptingengines |
 //! | `activity` | persistence, stats, cpu, hotkeys |
 //! | `threads` | threads |
 //! | `replication` | replication, raft |
@@ -68,7 +68,7 @@ const SECTIONS: &[Section] = &[
     ),
     section("cpu", "CPU", Shown::ByDefault, activity::cpu),
     section("hotkeys", "Hotkeys", Shown::ByDefault, activity::hot_keys),
-    section("modules", "Modules", Shown::ByDefault, |_, _, _| {}),
+    section("modules", "Modules", Shown::ByDefault, node::modules),
     section(
         "commandstats",
         "Commandstats",

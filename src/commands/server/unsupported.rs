@@ -10,7 +10,7 @@ use crate::commands::{ServerHandler, no_subcommand, write_help};
 use crate::node::core::Core;
 
 /// 8.8.0, as modules report it.
-const MODULE_VERSION: i64 = 80_800;
+pub(crate) const MODULE_VERSION: i64 = 80_800;
 const UNORDERED: &[&str] = &["nondeterministic_output_order"];
 const fn command(name: &'static str, group: Group, run: ServerHandler) -> Command<ServerHandler> {
     Command::new(name, group, run)
@@ -83,15 +83,20 @@ fn no_module(_: &mut Core, _: &mut Session, _: &mut Args<'_>) -> Result<(), Comm
     Err(CommandError::NoModules)
 }
 
+/// The built-in data types that Redis 8 ships as modules. Redis 7.0 has none.
+pub(crate) fn module_names(core: &Core) -> &'static [&'static str] {
+    match core.config.engine.compatibility.is_eight() {
+        true => &["ReJSON", "bf", "timeseries"],
+        false => &[],
+    }
+}
+
 fn list_modules(
     core: &mut Core,
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let names: &[&str] = match core.config.engine.compatibility.is_eight() {
-        true => &["ReJSON", "bf", "timeseries"],
-        false => &[],
-    };
+    let names = module_names(core);
     let reply = &mut session.out.reply;
     reply.array(names.len());
     for name in names {
