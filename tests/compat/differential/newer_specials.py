@@ -32,6 +32,8 @@ def special_for(drawn: Drawn) -> Special | None:
         return with_fixed_delivery_times
     if drawn.name == "config|set" and drawn.words[2].startswith("stream-idmp"):
         return for_a_new_stream
+    if drawn.name == "config|set" and drawn.words[2].startswith("set-max-listpack"):
+        return without_data
     if drawn.name == "acl|setuser" and peers.current.only:
         return as_a_limited_user
     return _SPECIALS.get(drawn.name) or _SPECIALS.get(drawn.name.split("|")[0])
@@ -109,6 +111,11 @@ def for_a_new_stream(links: list[Link], drawn: Drawn, _: Generator) -> Compared:
     """The defaults of IDMP, and back. Redis copies them into a new stream; here they hold for all without XCFGSET."""
     yield from _on_both(links, drawn.words, ["XADD", "new", "1", "f", "v"], ["XINFO", "STREAM", "new"], ["DEL", "new"])
     yield from _on_both(links, [*drawn.words[:3], "100"])
+
+
+def without_data(links: list[Link], drawn: Drawn, _: Generator) -> Compared:
+    """A limit of small sets. In Redis an existing set keeps its encoding until it grows; here the name follows at once."""
+    yield from _on_both(links, ["FLUSHALL"], drawn.words)
 
 
 def during_a_session(links: list[Link], drawn: Drawn, _: Generator) -> Compared:
