@@ -90,7 +90,8 @@ class NewerGrammar(grammar.Grammar):
             # SET with GET takes <hex>: for a malformed digest Redis sends two replies.
             return self.random.choice(_DIGESTS + _NO_DIGESTS if kind == "digest" else _DIGESTS)
         if kind == "classes":
-            return "KE" + "".join(self.random.sample("Ag$hztnmocaSTIV?", 4))
+            # No wrong class: Redis undoes a refused change from the value that it shows, which loses n, o and c.
+            return "KE" + "".join(self.random.sample("Ag$hztnmocaSTIV", 4))
         if kind == "next":
             # In step with the ids that `<xid>` draws.
             self.last_id += 1

@@ -6,7 +6,6 @@ Where a server has chosen at random, both are given the same state again.
 """
 
 import compare
-import peers
 from link import Link
 
 _TOKENS = ("WITHVALUES", "WITHSCORES")
@@ -80,7 +79,8 @@ def iterates(links, drawn, _):
     has_pairs = drawn.name in ("hscan", "zscan") and drawn.words[-1] not in ("NOVALUES", "NOSCORES")
     for parts in found:
         items = list(zip(parts[::2], parts[1::2])) if has_pairs else parts
-        if has_pairs and drawn.name == "zscan" and peers.current is not peers.REDIS_8_PEER:
+        if has_pairs and drawn.name == "zscan":
+            # The digits depend on the version, and on the encoding, which SORT changes in Redis.
             items = [(member, float(score[1]) + 0) for member, score in items]
         both.append(("*", sorted({repr(item).replace("'-0'", "'0'") for item in items})))
     yield drawn.words, *both, both[0] == both[1]
