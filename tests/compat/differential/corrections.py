@@ -9,10 +9,12 @@ import peers
 Reply = tuple[str, Any]
 
 _WITH_DOUBLES = ("z", "bz", "geo")
-_ADDED_TO_XINFO = {
+_XINFO_OF_REDIS_8 = {
     *("idmp-duration", "idmp-maxsize", "pids-tracked", "iids-tracked", "iids-added", "iids-duplicates"),
-    *("nacked-count", "active-time", "inactive"),
+    "nacked-count",
 }
+# The fields of XINFO that a peer lacks.
+_ADDED_TO_XINFO = {"valkey-9": _XINFO_OF_REDIS_8, "redis-7": {*_XINFO_OF_REDIS_8, "active-time", "inactive"}}
 
 
 def aligned(words: list[str], theirs: Reply, ours: Reply) -> Reply:
@@ -105,9 +107,10 @@ def _with_their_digits(theirs: Any, ours: Any) -> Any:
 
 def _without_added_fields(reply: Reply) -> Reply:
     kind, value = reply
+    names = _ADDED_TO_XINFO[peers.current.name]
     if kind == "%":
-        return kind, [(name, _without_added_fields(fact)) for name, fact in value if name[1] not in _ADDED_TO_XINFO]
+        return kind, [(name, _without_added_fields(fact)) for name, fact in value if name[1] not in names]
     if kind != "*" or not value:
         return reply
-    added = {place for place, item in enumerate(value) if item[0] == "$" and item[1] in _ADDED_TO_XINFO}
+    added = {place for place, item in enumerate(value) if item[0] == "$" and item[1] in names}
     return kind, [_without_added_fields(item) for place, item in enumerate(value) if not {place, place - 1} & added]
