@@ -39,6 +39,9 @@ def _as_redis_8(name: str, theirs: Reply, ours: Reply) -> Reply:
     if (theirs[1], ours[1]) == ("listpackex", "listpack"):
         # Redis converts a hash even for an HEXPIRE that sets no TTL. Holdfast changes nothing that it does not log.
         return theirs
+    if name == "object" and (theirs[1], ours[1]) in (("quicklist", "listpack"), ("listpack", "quicklist")):
+        # Here the name follows a list's size and the limit. Redis converts on a write, and back only at half the limit.
+        return theirs
     if theirs[0] == ours[0] == "-":
         # Redis quotes an argument only up to its first NUL.
         return "-", ours[1].partition("\0")[0]
