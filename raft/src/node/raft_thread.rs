@@ -99,7 +99,6 @@ pub(crate) async fn build(
     let store = &parts.store;
     let network = Network {
         local: parts.local.clone(),
-        flush_notifier: store.flush_notifier.clone(),
         leadership: Arc::clone(&parts.leadership),
         retention: store.retention.clone(),
     };

@@ -25,13 +25,11 @@ use crate::{Membership, Node, RaftError};
 
 mod catch_up;
 mod early_append;
-mod flush_notifier;
 mod reader;
 mod truncation;
 
 pub(crate) use catch_up::Retention;
 use early_append::EarlyAppends;
-pub(crate) use flush_notifier::FlushNotifier;
 
 /// This crate's Raft group in the log. Other ids are reserved for shards.
 pub(crate) const GROUP: GroupId = GroupId(0);
@@ -45,7 +43,6 @@ pub(crate) struct LogStore {
     wal: Wal,
     pub(crate) leadership: Arc<Leadership>,
     state: Arc<Mutex<State>>,
-    pub(crate) flush_notifier: FlushNotifier,
     pub(crate) retention: Retention,
     /// One past the last index that this reader read from disk.
     read_end: Option<u64>,
@@ -105,7 +102,6 @@ impl LogStore {
             wal,
             leadership,
             state: Arc::new(Mutex::new(state)),
-            flush_notifier: FlushNotifier::default(),
             retention: Retention::default(),
             read_end: None,
         })
@@ -277,7 +273,6 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         assert_vote_advances(self.lock().record.vote, vote);
         self.leadership.voted(vote);
         self.lock().early_appends.ensure_none_pending("vote")?;
-        self.flush_notifier.notify_before_vote();
         if has(Mutant::VoteNotPersisted) {
             self.lock().record.vote = Some(*vote);
             return Ok(());
@@ -413,14 +408,14 @@ impl LogStore {
     ) -> Synced {
         // Do not capture the log itself: it cannot be closed from inside a callback.
         let (state, leadership) = (Arc::clone(&self.state), Arc::clone(&self.leadership));
-        let flush_notifier = self.flush_notifier.clone();
         Box::new(move || {
             if let Some(payload) = decided {
                 leadership.decided(payload);
             }
-            let mut callbacks = lock(&state).early_appends.synced(last_index);
-            callbacks.extend(callback);
-            flush_notifier.synced(last_index, callbacks, || leadership.needs_others());
+            let earlier = lock(&state).early_appends.synced(last_index);
+            for callback in earlier.into_iter().chain(callback) {
+                callback.io_completed(Ok(()));
+            }
         })
     }
 

@@ -25,7 +25,7 @@ use tokio::time::Instant;
 
 use crate::Node;
 use crate::state::leadership::Leadership;
-use crate::storage::log_store::{FlushNotifier, Retention};
+use crate::storage::log_store::Retention;
 use crate::storage::state_machine::SnapshotFile;
 use crate::transport::frame::{Frame, Link, malformed};
 use crate::transport::message::{self, kind};
@@ -47,7 +47,6 @@ pub(crate) struct Network {
     /// `None` for a node that was started without peers.
     pub(crate) local: Option<LocalNode>,
     /// Is told about each acknowledgement.
-    pub(crate) flush_notifier: FlushNotifier,
     pub(crate) leadership: Arc<Leadership>,
     pub(crate) retention: Retention,
 }
@@ -55,7 +54,6 @@ pub(crate) struct Network {
 /// A client of one peer, for one purpose.
 pub(crate) struct Peer {
     local: Option<LocalNode>,
-    flush_notifier: FlushNotifier,
     leadership: Arc<Leadership>,
     retention: Retention,
     target: u64,
@@ -83,7 +81,6 @@ impl Peer {
     fn new(network: &Network, target: u64, node: &Node, purpose: Purpose) -> Self {
         Self {
             local: network.local.clone(),
-            flush_notifier: network.flush_notifier.clone(),
             leadership: Arc::clone(&network.leadership),
             retention: network.retention.clone(),
             target,

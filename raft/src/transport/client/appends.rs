@@ -397,7 +397,6 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
     }
 
     fn note_confirmed(&self, term: u64, index: u64) {
-        self.peer.flush_notifier.confirmed(index);
         let oldest = self.in_flight.front().map(|oldest| oldest.sent_at);
         self.peer
             .leadership

@@ -43,7 +43,6 @@ fn connected(leadership: &Arc<Leadership>, purpose: Purpose) -> (Peer, Link) {
     let (local, there) = tokio::io::duplex(1 << 16);
     let network = Network {
         local: None,
-        flush_notifier: FlushNotifier::default(),
         leadership: Arc::clone(leadership),
         retention: Retention::default(),
     };
