@@ -142,11 +142,6 @@ impl IoThreads {
         }
     }
 
-    /// Passes the replies so far to the threads, before this event-loop iteration ends.
-    pub(crate) fn send_wakeups(&self) {
-        self.event_loop.send();
-    }
-
     /// Whether there is an I/O thread.
     pub(crate) fn are_running(&self) -> bool {
         !self.threads.is_empty()

@@ -22,9 +22,6 @@ use double_buffer::DoubleBuffer;
 
 /// With at most this many clients waiting for a commit, busy-polling beats sleeping.
 const FEW_WAITERS_MAX: usize = 4;
-/// Clients that average more commands per time slice than this are pipelining: they keep the
-/// command thread busy while a batch is synced.
-const UNPIPELINED_COMMANDS_MAX: u64 = 3;
 
 /// The state of the group commit in the current event-loop iteration.
 #[derive(Debug, Default)]
@@ -32,29 +29,13 @@ pub(crate) struct GroupCommit {
     /// Wakes the task that seals batches.
     sealer: Option<Waker>,
     is_scheduled: bool,
-    /// Time slices that connections have had since the last seal.
-    slices_count: usize,
-    /// The server's total of commands at the last seal.
-    commands_at_seal: u64,
-    /// How to spend the wait for the last sealed batch, until that wait starts.
-    idle_strategy: Option<IdleStrategy>,
-    idle_begins: Rc<Notify>,
+    /// Notified when a sealed batch is worth a busy-poll.
+    poll_begins: Rc<Notify>,
     /// `holdfast-busy-poll`.
     may_busy_poll: bool,
     /// Learns whether busy-polling pays off on this disk.
     busy_poll: BusyPoll,
     double_buffer: DoubleBuffer,
-}
-
-/// What the command thread does while the writers of a batch wait for its fsync.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum IdleStrategy {
-    /// Few clients wait and recent commits were quick. A wake-up would add a quarter to their
-    /// latency. Single nodes only: a replicated commit takes longer, and needs the CPU.
-    BusyPoll,
-    /// Every client that was served now waits. The thread sleeps briefly even if input arrives,
-    /// because serving the next writers together is cheaper than waking for each.
-    TimedWait,
 }
 
 /// How a busy-poll for a commit ended.
@@ -92,13 +73,9 @@ impl GroupCommit {
         self.is_scheduled = false;
     }
 
-    /// Notified when there is an idle strategy to take.
-    pub(crate) fn idle_begins(&self) -> Rc<Notify> {
-        Rc::clone(&self.idle_begins)
-    }
-
-    pub(crate) const fn take_idle_strategy(&mut self) -> Option<IdleStrategy> {
-        self.idle_strategy.take()
+    /// Notified when the command thread should busy-poll for a commit.
+    pub(crate) fn poll_begins(&self) -> Rc<Notify> {
+        Rc::clone(&self.poll_begins)
     }
 
     pub(crate) fn record_busy_poll(&mut self, outcome: PollOutcome) {
@@ -129,7 +106,6 @@ pub(crate) fn end_time_slice(
 ) -> bool {
     shard.replication.end_time_slice();
     let group_commit = &mut shard.group_commit;
-    group_commit.slices_count += 1;
     let batch = shard.keyspace.dirty.filling();
     commands_count > 0
         && session.out.is_holding()
@@ -143,23 +119,11 @@ pub(crate) fn seal_early(shard: &mut Shard) {
     shard.replication.seal_early(&mut shard.keyspace);
 }
 
-/// Chooses how to wait for the batch that was just sealed. `commands_total` counts every command
-/// since the statistics were reset.
-pub(crate) fn choose_idle_strategy(shard: &mut Shard, waiters_count: usize, commands_total: u64) {
-    let group_commit = &mut shard.group_commit;
-    let slices_count = std::mem::take(&mut group_commit.slices_count);
-    let commands = commands_total.saturating_sub(group_commit.commands_at_seal);
-    group_commit.commands_at_seal = commands_total;
-    let strategy = if are_few(waiters_count) {
-        should_busy_poll(shard).then_some(IdleStrategy::BusyPoll)
-    } else {
-        let all_wait = (1..=waiters_count).contains(&slices_count);
-        let is_pipelined = commands > slices_count as u64 * UNPIPELINED_COMMANDS_MAX;
-        (all_wait && !is_pipelined).then_some(IdleStrategy::TimedWait)
-    };
-    shard.group_commit.idle_strategy = strategy;
-    if strategy.is_some() {
-        shard.group_commit.idle_begins.notify_one();
+/// Starts a busy-poll for the batch that was just sealed, if few clients wait for it. A wake-up
+/// would add a quarter to their latency.
+pub(crate) fn on_sealed(shard: &mut Shard, waiters_count: usize) {
+    if are_few(waiters_count) && should_busy_poll(shard) {
+        shard.group_commit.poll_begins.notify_waiters();
     }
 }
 
@@ -168,7 +132,8 @@ pub(crate) fn are_few(waiters_count: usize) -> bool {
     (1..=FEW_WAITERS_MAX).contains(&waiters_count)
 }
 
-/// Whether to busy-poll for the next commit.
+/// Whether to busy-poll for the next commit. Single nodes only: a replicated commit takes longer, and
+/// needs the CPU.
 pub(crate) fn should_busy_poll(shard: &mut Shard) -> bool {
     shard.group_commit.may_busy_poll
         && shard.replication.commits_locally()

@@ -5,8 +5,8 @@
 //! ([`EventQueue::capacity`]). All other events are small, and bounded by the number of proposals.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
@@ -24,8 +24,6 @@ struct Shared {
     bytes_max: usize,
     /// Wakes the server's task.
     ready: Notify,
-    /// Wakes the server's thread from [`Events::nap`].
-    arrived: Condvar,
     /// Wakes the state-machine worker.
     capacity: Notify,
     /// The receiver was dropped: events are discarded, and nothing waits for capacity.
@@ -53,7 +51,6 @@ pub(crate) fn events(bytes_max: usize) -> (EventQueue, Events) {
         queued_bytes: AtomicUsize::new(0),
         bytes_max,
         ready: Notify::new(),
-        arrived: Condvar::new(),
         capacity: Notify::new(),
         closed: AtomicBool::new(false),
     });
@@ -99,7 +96,6 @@ impl EventQueue {
             was_empty && !queued.is_empty()
         };
         if wake {
-            self.shared.arrived.notify_one();
             self.shared.ready.notify_one();
         }
     }
@@ -136,17 +132,11 @@ impl Events {
 
     /// Blocks the calling thread until an event is queued or `limit` has passed.
     pub fn nap(&self, limit: Duration) {
-        #[cfg(feature = "simulation")]
-        if crate::types::runtime::seeded::is_running() {
-            return; // The events come from this very thread.
+        const STEP: Duration = Duration::from_micros(50);
+        let began = Instant::now();
+        while !self.is_ready() && began.elapsed() < limit {
+            std::thread::sleep(STEP);
         }
-        let queued = self.shared.lock();
-        // The caller checks the queue afterwards, so the result is not needed.
-        drop(
-            self.shared
-                .arrived
-                .wait_timeout_while(queued, limit, |queued| queued.is_empty()),
-        );
     }
 
     /// Moves all that is queued to the end of `into`, in order.
@@ -242,7 +232,7 @@ mod tests {
     fn a_timed_wait_ends_as_soon_as_an_event_is_queued() {
         let (queue, mut events) = events(1 << 20);
         let long = Duration::from_secs(600);
-        let began = std::time::Instant::now();
+        let began = Instant::now();
         let other = std::thread::spawn(move || {
             queue.push(Event::Unknown { token: 0 });
             queue

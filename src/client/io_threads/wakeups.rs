@@ -92,7 +92,7 @@ impl EventLoop {
     }
 
     /// Empties the outboxes.
-    pub(super) fn send(&self) {
+    fn send(&self) {
         for outbox in &self.outboxes {
             outbox.send();
         }

@@ -12,7 +12,7 @@ use crate::client::session::Session;
 use crate::node::clients::{replicas, tracking};
 use crate::node::core::{Core, Shared};
 use crate::platform::clock;
-use crate::shard::group_commit::{self, IdleStrategy, PollOutcome};
+use crate::shard::group_commit::{self, PollOutcome};
 
 /// How long the first write of a batch waits for others: about the time of one fsync.
 const LINGER_MAX: Duration = Duration::from_micros(500);
@@ -20,9 +20,6 @@ const LINGER_MAX: Duration = Duration::from_micros(500);
 const WRITER_GAP_MAX: Duration = Duration::from_micros(100);
 /// How long the command thread busy-polls for a commit before it sleeps.
 const BUSY_POLL_MAX: Duration = Duration::from_micros(700);
-/// The length of a timed wait: about two fsyncs of a fast disk. This is also the longest that a
-/// read waits for a disk that hangs.
-const TIMED_WAIT_MAX: Duration = Duration::from_micros(300);
 
 /// Seals batches until the process exits. The first effect of a batch schedules this task behind
 /// all connections that are ready.
@@ -57,8 +54,7 @@ pub(crate) fn seal(core: &mut Core) {
     tracking::send_broadcasts(core);
     core.shard.seal_batch();
     let waiters_count = core.clients.commit_waiters_count();
-    let commands_total = core.process.stats().commands;
-    group_commit::choose_idle_strategy(&mut core.shard, waiters_count, commands_total);
+    group_commit::on_sealed(&mut core.shard, waiters_count);
     snapshot::start_if_requested(core);
 }
 
@@ -100,16 +96,9 @@ fn growable_batch_bytes(core: &Core) -> Option<usize> {
     (may_grow && replication.may_seal()).then(|| replication.effects.bytes())
 }
 
-/// Waits until Raft has events, following the idle strategy of each sealed batch.
+/// Waits until Raft has events.
 pub(crate) async fn await_events(shared: &Shared, events: &Events) {
-    let idle_begins = shared.borrow().shard.group_commit().idle_begins();
-    let take_strategy = || {
-        shared
-            .borrow_mut()
-            .shard
-            .group_commit_mut()
-            .take_idle_strategy()
-    };
+    let poll_begins = shared.borrow().shard.group_commit().poll_begins();
     // Busy-poll between the two groups of writers. A wake-up would move this thread to the
     // waker's CPU even when another CPU is idle.
     let is_double_buffering = shared.borrow().shard.group_commit().is_double_buffering();
@@ -119,20 +108,8 @@ pub(crate) async fn await_events(shared: &Shared, events: &Events) {
     loop {
         tokio::select! {
             biased;
-            () = events.ready() => {
-                // The commit may be among the events, so a wait that has not started is dropped.
-                take_strategy();
-                return;
-            }
-            () = idle_begins.notified() => {}
-        }
-        match take_strategy() {
-            Some(IdleStrategy::BusyPoll) => busy_poll(shared, events).await,
-            Some(IdleStrategy::TimedWait) => {
-                shared.borrow().clients.io_threads().send_wakeups();
-                events.nap(TIMED_WAIT_MAX);
-            }
-            None => {}
+            () = events.ready() => return,
+            () = poll_begins.notified() => busy_poll(shared, events).await,
         }
     }
 }
