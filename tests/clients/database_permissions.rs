@@ -69,8 +69,13 @@ fn check_paths(client: Client) {
             ),
         ],
     );
+    check_other_databases(&mut client);
+}
+
+/// From database 1, nothing reaches a database other than 3.
+fn check_other_databases(client: &mut Client) {
     expect_denied(
-        &mut client,
+        client,
         &[
             "SELECT 0",
             "MOVE k 2",

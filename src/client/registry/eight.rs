@@ -48,7 +48,7 @@ impl Metadata {
             "readonly" => self.arity = Exactly(1),
             // A subscription that is renewed after a failover must not be refused.
             "subscribe" | "psubscribe" | "ssubscribe" => {
-                self.flags = self.flags.with(Flags::DENY_OOM)
+                self.flags = self.flags.with(Flags::DENY_OOM);
             }
             // Stored ACL rules must mean the same in both modes.
             "wait" => {

@@ -133,7 +133,7 @@ impl Filters {
                 b"maxage" => filter.age_seconds_min = Some(read_age(args.next()?)?),
                 b"idle" => filter.require(Property::IdleSecondsMin(read_idle(args.next()?)?)),
                 b"node" => {
-                    (filter.node, filters.names_node) = (read_node(core, args.next()?)?, true)
+                    (filter.node, filters.names_node) = (read_node(core, args.next()?)?, true);
                 }
                 b"skipme" if args.accept("YES") => filters.includes_caller = false,
                 b"skipme" if args.accept("NO") => filters.includes_caller = true,

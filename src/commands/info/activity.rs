@@ -24,11 +24,7 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     let is_loading = core.shard.phase() == Phase::Loading || core.transfers.is_loading_import();
     let aof_enabled = core.config.settings.text("appendonly") == Some(b"yes");
     text.line("loading", u8::from(is_loading));
-    text.line("async_loading", 0);
-    text.line("current_cow_peak", 0);
-    text.line("current_cow_size", 0);
-    text.line("current_cow_size_age", 0);
-    text.line("current_fork_perc", "0.00");
+    no_fork(text);
     let (processed, total) = core.shard.snapshots().progress();
     text.line("current_save_keys_processed", processed);
     text.line("current_save_keys_total", total);
@@ -97,6 +93,15 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     if is_loading {
         loading(core, text);
     }
+}
+
+/// Snapshots need no child process, and loading serves no reads.
+fn no_fork(text: &mut Text) {
+    text.line("async_loading", 0);
+    text.line("current_cow_peak", 0);
+    text.line("current_cow_size", 0);
+    text.line("current_cow_size_age", 0);
+    text.line("current_fork_perc", "0.00");
 }
 
 /// Reports the latest snapshot as the AOF base, and the Raft log after it as the rest of the AOF.

@@ -163,13 +163,8 @@ fn every_kind_of_value_moves_with_its_ttls_and_survives_a_restart() {
         (1, 12)
     );
     let sent_bytes = source.info("total_net_cluster_slot_export_bytes");
-    assert!(sent_bytes > 0);
-    assert!(
-        hosts[1]
-            .client()
-            .info("total_net_cluster_slot_import_bytes")
-            >= sent_bytes
-    );
+    let received = "total_net_cluster_slot_import_bytes";
+    assert!((1..=hosts[1].client().info(received)).contains(&sent_bytes));
     for _ in 0..2 {
         let mut target = hosts[1].client();
         assert_eq!(reads.map(|line| target.ask(line)), before);

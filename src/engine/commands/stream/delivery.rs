@@ -11,7 +11,9 @@ use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::keyspace::Key;
 use crate::values::direction::Direction;
-use crate::values::stream::{COUNTER_MAX, ConsumerId, Entry, Pending, StreamValue};
+use crate::values::stream::{
+    COUNTER_MAX, ConsumerId, Entry, Group as ConsumerGroup, Pending, StreamValue,
+};
 
 /// For whom and how a group is read.
 pub(super) struct Reader<'a> {
@@ -118,7 +120,7 @@ impl<'a> Reader<'a> {
         let all = stream
             .group(self.group)
             .into_iter()
-            .flat_map(|it| it.in_claim_order());
+            .flat_map(ConsumerGroup::in_claim_order);
         all.take_while(|(_, pending)| idle_ms(pending, now_ms) >= idle_ms_min)
             .filter(|(id, _)| stream.get(*id).is_some())
             .take(self.count_max)
@@ -136,7 +138,7 @@ impl<'a> Reader<'a> {
         let all = stream
             .group(self.group)
             .into_iter()
-            .flat_map(|it| it.in_claim_order());
+            .flat_map(ConsumerGroup::in_claim_order);
         let oldest = { all }.find(|(id, _)| stream.get(*id).is_some());
         // An entry that becomes pending later cannot be idle enough before one that did so now.
         let since_ms = oldest.map_or(now_ms, |(_, pending)| pending.delivered_ms.min(now_ms));

@@ -13,7 +13,7 @@ use crate::error::{CommandError, StreamError};
 use crate::execute::Handler;
 use crate::level::FormatLevel;
 use crate::number::parse_i64;
-use crate::values::stream::{COUNTER_MAX, StreamValue};
+use crate::values::stream::{COUNTER_MAX, Group as ConsumerGroup, StreamValue};
 
 pub(super) const XNACK: Command<Handler> = Command::write("xnack", Group::Stream, expiring!(xnack))
     .arity(AtLeast(7))
@@ -142,7 +142,7 @@ fn xnack(
     reply.integer(count(released.len()));
     let may_be_awaited = stream
         .group(name)
-        .is_some_and(|group| group.has_claim_order());
+        .is_some_and(ConsumerGroup::has_claim_order);
     if !released.is_empty() {
         context.changed_beside(key);
         effects::log_released(context, place, &released);

@@ -4,7 +4,7 @@ use std::io::Write as _;
 
 use holdfast_engine::Keyspace;
 use holdfast_engine::batch::BatchId;
-use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 use holdfast_engine::level::FormatLevel;
 use holdfast_formats::rdb::{Compression, KeyAttributes, RdbWriter};
 use holdfast_raft::{Membership, SnapshotPosition};
@@ -88,7 +88,7 @@ fn in_one_piece(bytes: &[u8]) -> Replacement {
 fn describe(data: &Replacement) -> String {
     let keyspace = data.keyspace();
     let databases = [0, 1].map(DatabaseIndex).map(|index| {
-        let first = keyspace.first_to_expire(index).map(|entry| entry.key());
+        let first = keyspace.first_to_expire(index).map(Entry::key);
         let mut scanned = 0;
         keyspace.scan(index, 0, usize::MAX, &mut |_| scanned += 1);
         let counts = [keyspace.len(index), keyspace.volatile_len(index), scanned];
