@@ -46,7 +46,6 @@ type AppendStream<'s> = BoxStream<'s, Rpc<StreamAppendResult<TypeConfig>>>;
 pub(crate) struct Network {
     /// `None` for a node that was started without peers.
     pub(crate) local: Option<LocalNode>,
-    /// Is told about each acknowledgement.
     pub(crate) leadership: Arc<Leadership>,
     pub(crate) retention: Retention,
 }
