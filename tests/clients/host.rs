@@ -80,6 +80,14 @@ impl Host {
         host
     }
 
+    /// Like [`Self::at_level`], with a log but no keys. An unused directory would form a cluster at the newest level.
+    pub(crate) fn used_at_level(level: u32) -> Self {
+        let mut host = Self::at_level(level);
+        let mut client = host.start(&[]);
+        assert_eq!([client.ask("SET k v"), client.ask("DEL k")], ["OK", "1"]);
+        host
+    }
+
     /// Three members of a new cluster, not started yet.
     pub(crate) fn members(prelude: &'static str, options: &[&str]) -> [Self; 3] {
         let sockets = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));

@@ -169,9 +169,12 @@ class Run:
         self.run_doctor("check", aof)
         converted = aof.with_name("converted.rdb")
         self.run_doctor("convert", aof, "--to", self.case.rdb_form, "--output", converted)
-        # The doctor does not keep the activity times of consumers through a replay.
-        with self.loader(aof.parent, converted.name) as loader:
-            self.compare(f"the doctor's conversion of {what}", expected, loader, SAVED, REPLAYED)
+        with self.loader(aof.parent, converted.name) as loader, Client(loader.port) as link:
+            found = contents.read(link)
+        # The doctor replays as Redis 7.0 does: without the activity times of consumers, and an XCLAIM that claims
+        # nothing creates no consumer.
+        contents.drop_absent_idle_consumers(expected, found)
+        self.report(f"the doctor's conversion of {what}", contents.differences(expected, found, (SAVED, REPLAYED)))
         converted.unlink(missing_ok=True)
 
     def outward(self) -> None:

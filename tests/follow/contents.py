@@ -44,6 +44,17 @@ def _value(client: Client, kind: str, key: str) -> dict[str, Any]:
     raise AssertionError(f"{key} has the unexpected type {kind}")
 
 
+def drop_absent_idle_consumers(expected: Contents, found: Contents) -> None:
+    """Removes from `expected` the consumers that have never been given an entry, and that `found` lacks."""
+    for place in expected.keys() & found.keys():
+        groups = (side[place].get("info", {}).get("groups", ()) for side in (expected, found))
+        for group, other in zip(*groups, strict=False):
+            names = {one["name"] for one in other["consumers"]}
+            group["consumers"] = [
+                one for one in group["consumers"] if one["name"] in names or one["active-time"] != -1
+            ]
+
+
 def differences(expected: Contents, found: Contents, replayed: tuple[str, ...]) -> list[str]:
     """One line for each difference. Keys with a prefix in `replayed` have arrived as commands."""
     lines = [f"{key}: only one server has it" for key in sorted(expected.keys() ^ found.keys())]

@@ -33,7 +33,8 @@ fn the_environment_overrides_the_file_and_the_command_line_overrides_both() {
 #[test]
 fn service_variables_are_skipped_and_a_misspelling_is_named() {
     let mut host = Host::new(
-        "export HOLDFAST_PORT=tcp://127.0.0.1:1 HOLDFAST_TLS_PORT=tcp://127.0.0.1:1 \
+        "unset HOLDFAST_REDIS_8 HOLDFAST_VALKEY_9; \
+         export HOLDFAST_PORT=tcp://127.0.0.1:1 HOLDFAST_TLS_PORT=tcp://127.0.0.1:1 \
          HOLDFAST_PORT_6379_TCP=tcp://127.0.0.1:1 HOLDFAST_FOO_PORT_6379_TCP_PORT=6379 \
          HOLDFAST_SERVICE_HOST=127.0.0.1 HOLDFAST_FOO_SERVICE_PORT_HTTP=1 HOLDFAST_DOCTOR=x \
          HOLDFAST_REQUIREPAS=hunter2",

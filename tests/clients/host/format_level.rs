@@ -112,10 +112,7 @@ fn raise_segment(file: &mut [u8]) {
 
 #[test]
 fn option_values_that_older_nodes_lack_are_replicated_only_at_level_3() {
-    // An empty directory would form a cluster at the newest level.
-    let mut old = Host::at_level(2);
-    assert_eq!(old.start(&[]).ask("SET key kept"), "OK");
-    let group = super::shards::Group::start_on(1, vec![old], &[]);
+    let group = super::shards::Group::start_on(1, vec![Host::used_at_level(2)], &[]);
     let mut client = group.client();
     assert_eq!(client.info("raft_format_level"), 2);
     let lines = [
@@ -139,8 +136,9 @@ fn option_values_that_older_nodes_lack_are_replicated_only_at_level_3() {
 #[test]
 fn below_level_3_the_mode_can_be_set_for_one_node() {
     let eight = ["--holdfast-compatibility", "8"];
-    let group = super::shards::Group::start_on(1, vec![Host::at_level(2)], &eight);
+    let group = super::shards::Group::start_on(1, vec![Host::used_at_level(2)], &eight);
     let mut client = group.client();
+    assert_eq!(client.info("raft_format_level"), 2);
     let mode = client.ask("CONFIG GET holdfast-compatibility");
     assert_eq!(mode, "[holdfast-compatibility 8]");
     for line in [

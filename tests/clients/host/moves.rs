@@ -325,7 +325,7 @@ fn slots_move_to_a_lower_format_level_only_after_its_upgrade() {
 #[test]
 fn a_group_at_a_lower_format_level_is_added_only_after_its_upgrade() {
     let (source, _) = group(1, &[]);
-    let old = Group::start_on(2, vec![Host::at_level(2)], &[]);
+    let old = Group::start_on(2, vec![Host::used_at_level(2)], &[]);
     let add = format!("SHARD ADD {} NOREBALANCE", old.addresses[0]);
     let mut client = source.client();
     for line in ["SHARD INIT", "SHARD MODE STRICT"] {
