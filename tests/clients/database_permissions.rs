@@ -116,6 +116,13 @@ fn every_path_to_another_database_is_denied_through_a_follower() {
         hosts[1].client().ask("ACL SETUSER probe db=1") == "OK"
     });
     check_paths(hosts[1].client());
+    let own_writes = [
+        ("ACL SETUSER new db=1", "OK"),
+        ("ACL USERS", "[default new probe u]"),
+        ("ACL DELUSER new", "1"),
+        ("ACL GETUSER new", "nil"),
+    ];
+    expect(&mut hosts[1].client(), &own_writes);
 }
 
 #[test]

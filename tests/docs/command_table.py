@@ -30,7 +30,7 @@ def _regenerated(server: Path) -> str:
     _, end, tail = rest.partition(_END)
     if not end:
         raise Failure("docs/commands.md has lost the markers around its generated part")
-    ours = surface_of(server)
+    ours = surface_of(server, "--holdfast-compatibility", "8")
     return head + begin + "\n".join(["", *comparison.lines(ours), ""]) + _tables(ours.commands) + end + tail
 
 

@@ -32,10 +32,10 @@ class Surface:
         return {name.upper().replace("|", " "): docs for name, docs in (*self.commands.items(), *subcommands)}
 
 
-def surface_of(server: Path) -> Surface:
+def surface_of(server: Path, *options: str) -> Surface:
     """Starts the server on a Unix socket, and asks it."""
     with tempfile.TemporaryDirectory() as directory:
-        start = [str(server), "--port", "0", "--unixsocket", "socket", "--logfile", "log"]
+        start = [str(server), "--port", "0", "--unixsocket", "socket", "--logfile", "log", *options]
         with subprocess.Popen(start, cwd=directory) as process:
             try:
                 deadline = time.monotonic() + _START_SECONDS_MAX

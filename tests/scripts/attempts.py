@@ -15,7 +15,7 @@ def assigning(target):
 ESCAPES = [
     nil(name)
     for name in (
-        "io", "os", "os.execute", "debug", "package", "package.loadlib", "require", "module", "loadfile",
+        "io", "os.getenv()", "os.remove()", "os.exit()", "os.execute()", "debug", "package", "package.loadlib", "require", "module", "loadfile",
         "dofile", "print", "getfenv", "setfenv", "newproxy", "jit", "ffi", "__redis__err__handler", "undefined",
     )
 ] + [

@@ -3,6 +3,7 @@
 
 use holdfast_doctor::base::error::DoctorError;
 use holdfast_doctor::base::memory_bound::MemoryBound;
+use holdfast_doctor::base::outcome::Outcome;
 use holdfast_doctor::base::progress::Interrupt;
 use holdfast_doctor::inputs::aof;
 use holdfast_doctor::inputs::aof::repair;
@@ -54,6 +55,8 @@ proptest! {
         past_damage in any::<bool>(),
     ) {
         let mut bytes = bytes;
+        // A name with several changed bytes passes for a command of another server.
+        let may_be_foreign = changes.len() > 1;
         for (at, byte) in changes {
             let at = at.index(bytes.len());
             bytes[at] = byte;
@@ -75,7 +78,9 @@ proptest! {
         match repair(&input, &paths, wish, MemoryBound::NONE, &interrupt) {
             Ok(_) => {
                 let again = aof::check(&output, MemoryBound::NONE, &interrupt).expect("readable");
-                prop_assert_eq!(again.outcome(), holdfast_doctor::base::outcome::Outcome::Good);
+                let outcome = again.outcome();
+                let is_foreign = may_be_foreign && outcome == Outcome::Unsupported;
+                prop_assert!(outcome == Outcome::Good || is_foreign, "{:?}", outcome);
             }
             Err(DoctorError::NothingDone { .. }) => prop_assert!(!output.exists()),
             Err(error) => prop_assert!(false, "{}", error),

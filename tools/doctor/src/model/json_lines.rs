@@ -313,8 +313,7 @@ fn put_stream(line: &Line<'_>, value: &RawValue, builder: &mut ValueBuilder) -> 
     for group in &line.groups {
         put_group(group, &mut |part| builder.part(part).map_err(refused))?;
         let ids: Vec<StreamId> = group.released.iter().map(|id| id.0).collect();
-        let mut consumers = group.consumers.iter();
-        let has_placeholder = consumers.any(|it| it.name.0.is_empty() && it.seen_ms == 0);
+        let has_placeholder = has_placeholder(group, &ids);
         let released = builder
             .group()
             .map_err(refused)?
@@ -322,6 +321,15 @@ fn put_stream(line: &Line<'_>, value: &RawValue, builder: &mut ValueBuilder) -> 
         released.ok_or("released entries that do not fit the pending ones")?;
     }
     Ok(())
+}
+
+/// Whether the consumer with the empty name is there only to own the released entries.
+fn has_placeholder(group: &Group, released: &[StreamId]) -> bool {
+    let mut consumers = group.consumers.iter();
+    let unnamed = consumers.position(|it| it.name.0.is_empty() && it.seen_ms == 0);
+    unnamed.is_some_and(|at| {
+        group.pending.iter().filter(|it| it.consumer == at).count() == released.len()
+    })
 }
 
 fn producer_state(given: &Producers) -> Result<Vec<u8>, String> {
