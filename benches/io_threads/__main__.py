@@ -12,8 +12,7 @@ import pathlib
 import statistics
 import sys
 
-_ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path[1:1] = [str(_ROOT / "tests"), str(_ROOT / "benches" / "side_by_side")]
+sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[2] / "tests"))
 
 import thread_cost
 from servers import Server, flavour_of, target_directory

@@ -2,9 +2,9 @@
 
 import pathlib
 import re
+import subprocess
 from typing import NamedTuple
 
-import load
 from servers import Server
 
 _KEYS_COUNT = 10_000
@@ -23,9 +23,11 @@ def measure(server: Server, command: str, clients_count: int, requests_count: in
     """Runs `command` without pipelining."""
     thread = _command_thread(server)
     before = _counters(server, thread)
-    figures = load.run(server.port, clients_count, 1, requests_count, ["-t", command], _KEYS_COUNT)
+    load = f"-p {server.port} -c {clients_count} -n {requests_count} -d 100 -r {_KEYS_COUNT} -t {command} -q"
+    report = subprocess.run(["redis-benchmark", *load.split()], capture_output=True, text=True, check=True).stdout
+    [rate] = re.findall(r"([\d.]+) requests per second", report)
     used = [(after - start) / requests_count for start, after in zip(before, _counters(server, thread), strict=True)]
-    return Cost(*used, figures.rps)
+    return Cost(used[0], used[1], used[2], float(rate))
 
 
 def _command_thread(server: Server) -> pathlib.Path:
