@@ -39,6 +39,8 @@ pub(crate) struct GroupLog {
     hint: Option<Bytes>,
     tail: VecDeque<TailEntry>,
     tail_bytes: usize,
+    /// Entries from this index on are not evicted.
+    pinned_from: Option<u64>,
     /// The first index of each term. A truncation needs it to find the term of the new last entry.
     terms: VecDeque<LogPosition>,
 }
@@ -174,13 +176,31 @@ impl GroupLog {
         }
     }
 
-    /// Evicts durable entries from the front of the tail until `bytes` are freed or none is left.
+    /// Moves the start of the pinned entries forward.
+    pub(crate) fn pin_from(&mut self, index: u64) {
+        self.pinned_from = self.pinned_from.max(Some(index));
+    }
+
+    fn is_pinned(&self, held: &TailEntry) -> bool {
+        self.pinned_from
+            .is_some_and(|from| held.entry.index >= from)
+    }
+
+    /// The part of [`Self::tail_bytes`] that is not pinned.
+    pub(crate) fn unpinned_bytes(&self) -> usize {
+        let pinned = self.tail.iter().rev();
+        let pinned = pinned.take_while(|held| self.is_pinned(held));
+        let sizes = pinned.map(|held| held.entry.payload.len() + ENTRY_OVERHEAD_BYTES);
+        self.tail_bytes - sizes.sum::<usize>()
+    }
+
+    /// Evicts durable, unpinned entries from the front of the tail until `bytes` are freed or none is left.
     pub(crate) fn evict(&mut self, mut bytes: usize, durable_ticket: u64) {
         while bytes > 0
             && self
                 .tail
                 .front()
-                .is_some_and(|front| front.ticket <= durable_ticket)
+                .is_some_and(|front| front.ticket <= durable_ticket && !self.is_pinned(front))
         {
             let before = self.tail_bytes;
             self.pop_front();
@@ -294,6 +314,17 @@ mod tests {
         assert_eq!(log.bounds().last, Some(LogPosition { index: 2, term: 1 }));
         log.truncate_after(None);
         assert_eq!(log.bounds().last, None);
+    }
+
+    #[test]
+    fn pinned_entries_are_not_evicted_and_do_not_count() {
+        let mut log = log_of(&[(1, 1), (2, 1), (3, 1), (4, 1)]);
+        log.pin_from(3);
+        log.pin_from(2);
+        assert_eq!(log.unpinned_bytes(), log.tail_bytes() / 2);
+        log.evict(usize::MAX, 4);
+        assert!(log.has_left_memory(2));
+        assert_eq!(indexes(&log, 3..5, usize::MAX), [3, 4]);
     }
 
     #[test]

@@ -69,7 +69,7 @@ pub struct WalOptions {
     /// The maximum number of spares, counting recycled segments. They occupy disk space, but halve the bytes written
     /// because they need no zero-filling.
     pub recycled_max: usize,
-    /// Entries kept in memory for readers, in bytes. Entries that are not durable stay regardless.
+    /// Entries kept in memory for readers, in bytes. Entries that are pinned or not durable stay regardless.
     pub tail_bytes_max: usize,
     /// A group commit is closed at this size; one larger record makes one larger frame.
     pub frame_bytes_max: usize,

@@ -131,9 +131,11 @@ impl Replay {
     }
 }
 
-/// Evicts the oldest durable entries until all tails together hold at most `bytes_max`. Returns their new size.
+/// Evicts the oldest durable entries until all tails together hold at most `bytes_max`, apart from pinned entries.
+/// Returns their new size.
 pub(crate) fn evict(groups: &mut Groups, bytes_max: usize, durable_ticket: u64) -> usize {
-    let mut held: usize = groups.values().map(|group| group.log.tail_bytes()).sum();
+    let unpinned = groups.values().map(|group| group.log.unpinned_bytes());
+    let mut held: usize = unpinned.sum();
     for group in groups.values_mut() {
         if held <= bytes_max {
             break;
@@ -142,5 +144,5 @@ pub(crate) fn evict(groups: &mut Groups, bytes_max: usize, durable_ticket: u64) 
         group.log.evict(held - bytes_max, durable_ticket);
         held -= before - group.log.tail_bytes();
     }
-    held
+    groups.values().map(|group| group.log.tail_bytes()).sum()
 }

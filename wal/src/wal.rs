@@ -387,6 +387,14 @@ impl Wal {
         )
     }
 
+    /// Keeps the entries from `index` on in memory, beyond [`WalOptions::tail_bytes_max`], and releases the earlier ones.
+    /// The index only moves forward. The caller must bound how much it pins.
+    pub fn pin_from(&self, group: GroupId, index: u64) {
+        if let Some(found) = self.inner.shared.lock().groups.get_mut(&group) {
+            found.log.pin_from(index);
+        }
+    }
+
     /// Whether a read that begins at this entry goes to the disk.
     pub fn has_left_memory(&self, group: GroupId, index: u64) -> bool {
         let state = self.inner.shared.lock();

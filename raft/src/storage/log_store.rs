@@ -3,6 +3,10 @@
 //! Entries, votes, truncations and purges go into one ordered stream of records. An append is
 //! readable when it returns, and durable when its callback runs. A vote is durable when
 //! [`RaftLogStorage::save_vote`] returns.
+//!
+//! Entries are pinned in memory until the state machine has read them. Otherwise the parts of a
+//! large batch would be read back from disk, once for it and once for each follower. If the state
+//! machine falls behind, the next commit releases them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -64,6 +68,8 @@ struct State {
     reading: Reading,
     /// When the commit index last moved.
     committed_at: Option<Instant>,
+    /// One past the commit index, once it is known.
+    committed_end: Option<u64>,
 }
 
 /// The purpose of a multi-entry read.
@@ -97,6 +103,7 @@ impl LogStore {
             early_appends: EarlyAppends::default(),
             reading: Reading::Entries,
             committed_at: None,
+            committed_end: None,
         };
         Ok(Self {
             wal,
@@ -305,7 +312,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             hint.put_u64_le(committed.leader_id.term);
             hint.put_u64_le(committed.index);
             self.wal.hint_committed(GROUP, hint.freeze());
-            self.lock().committed_at = Some(Instant::now());
+            let earlier_end = {
+                let mut state = self.lock();
+                state.committed_at = Some(Instant::now());
+                state.committed_end.replace(after(Some(committed)))
+            };
+            if let Some(end) = earlier_end {
+                self.wal.pin_from(GROUP, end);
+            }
         }
         Ok(())
     }

@@ -11,6 +11,9 @@ use openraft::storage::RaftLogReader;
 use super::{GROUP, LogStore, READ_BYTES_MAX, Reading};
 use crate::types::{LogEntry, TypeConfig, Vote};
 
+/// The most that the state machine reads at once. The log reads whole frames, of up to this size.
+const APPLIED_BYTES_MAX: usize = 4 << 20;
+
 impl RaftLogReader<TypeConfig> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
@@ -63,7 +66,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
                 if next > start {
                     tokio::task::yield_now().await;
                 }
-                let mut chunk = store.read(next, end, READ_BYTES_MAX)?.into_iter();
+                let mut chunk = store.read(next, end, APPLIED_BYTES_MAX)?.into_iter();
                 let Some(entry) = chunk.next() else {
                     return Err(io::Error::new(
                         io::ErrorKind::UnexpectedEof,
@@ -77,6 +80,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
                     .log_id
                     .index
                     .saturating_add(1);
+                store.wal.pin_from(GROUP, next);
                 Ok(Some((entry, (store, next, chunk))))
             },
         )

@@ -470,3 +470,34 @@ fn a_purge_that_overtakes_a_read_for_a_follower_is_no_failure() {
         assert_eq!(read.expect("no failure").len(), 0);
     });
 }
+
+/// Waits until the log has evicted all that it may, up to `index`.
+fn await_eviction(store: &LogStore, index: u64) {
+    let deadline = std::time::Instant::now() + Duration::from_secs(60);
+    while !store.wal.has_left_memory(GROUP, index) {
+        assert!(std::time::Instant::now() < deadline, "{index} is pinned");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
+#[test]
+fn entries_stay_in_memory_until_they_are_applied_or_a_later_commit_releases_them() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut store = open(&dir);
+    let commit = |store: &mut LogStore, index| {
+        run(store.save_committed(Some(LogId::new(1.into(), index)))).expect("a hint");
+    };
+    run(append_eighths(&mut store, 0..2));
+    let applied: io::Result<Vec<_>> =
+        run(async { store.entries_stream(0..2).await.try_collect().await });
+    assert_eq!(applied.expect("read").len(), 2);
+    run(append_eighths(&mut store, 2..9));
+    commit(&mut store, 4);
+    await_eviction(&store, 1);
+    assert!(!store.wal.has_left_memory(GROUP, 2));
+
+    // The state machine reads no further.
+    commit(&mut store, 6);
+    await_eviction(&store, 4);
+    assert!(!store.wal.has_left_memory(GROUP, 5));
+}
