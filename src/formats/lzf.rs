@@ -40,11 +40,22 @@ pub enum LzfError {
 /// On every stream that does not give exactly that many; nothing large is allocated for a small
 /// stream.
 pub fn decompress(input: &[u8], expected: usize) -> Result<Vec<u8>, LzfError> {
+    let mut output = Vec::new();
+    decompress_into(input, expected, &mut output).map(|()| output)
+}
+
+/// As [`decompress`], in place of whatever `output` held.
+pub(crate) fn decompress_into(
+    input: &[u8],
+    expected: usize,
+    output: &mut Vec<u8>,
+) -> Result<(), LzfError> {
     let size_error = LzfError::Size { expected };
     if expected > input.len().saturating_mul(EXPANSION_MAX) {
         return Err(size_error);
     }
-    let mut output = Vec::with_capacity(expected);
+    output.clear();
+    output.reserve_exact(expected);
     let mut rest = input;
     while let Some((&control, after)) = rest.split_first() {
         let room = expected.saturating_sub(output.len());
@@ -71,11 +82,11 @@ pub fn decompress(input: &[u8], expected: usize) -> Result<Vec<u8>, LzfError> {
         if length > room {
             return Err(size_error);
         }
-        copy_back(&mut output, distance, length)?;
+        copy_back(output, distance, length)?;
         rest = after;
     }
     if output.len() == expected {
-        Ok(output)
+        Ok(())
     } else {
         Err(size_error)
     }
@@ -87,6 +98,10 @@ fn copy_back(output: &mut Vec<u8>, distance: usize, length: usize) -> Result<(),
         .len()
         .checked_sub(distance)
         .ok_or(LzfError::Distance)?;
+    if let Some(&[byte]) = output.get(start..) {
+        output.resize(output.len().saturating_add(length), byte);
+        return Ok(());
+    }
     let mut left = length;
     while left > 0 {
         // The pattern repeats: what was copied so far doubles what can be copied at once.

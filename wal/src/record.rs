@@ -351,12 +351,15 @@ impl RawRecord {
     }
 
     /// Decodes the record. `body` is the frame body that it was split from.
-    pub(crate) fn decode(&self, body: &[u8]) -> Result<Record, Fault> {
+    pub(crate) fn decode(&self, body: &Bytes) -> Result<Record, Fault> {
         let stored = body.get(self.payload.clone()).unwrap_or_default();
-        let payload = if self.flags & FLAG_ZSTD == 0 {
-            Bytes::copy_from_slice(stored)
-        } else {
+        let payload = if self.flags & FLAG_ZSTD != 0 {
             unpack(stored)?
+        } else if self.kind == kinds::ENTRY {
+            body.slice_ref(stored)
+        } else {
+            // It may be kept for long, and must not keep its whole frame in memory.
+            Bytes::copy_from_slice(stored)
         };
         let unreadable = || {
             Fault::broken(
@@ -544,6 +547,7 @@ mod tests {
         let mut sizes = Vec::new();
         for compress in [None, Some(4096)] {
             let (body, count, checksum) = encode(&records, compress);
+            let body = Bytes::from(body);
             sizes.push(body.len());
             let found: Vec<Record> = split(&body, count, checksum)
                 .expect("written whole")
@@ -570,6 +574,7 @@ mod tests {
         for bit in 0..body.len() * 8 {
             let mut rotten = body.clone();
             rotten[bit / 8] ^= 1 << (bit % 8);
+            let rotten = Bytes::from(rotten);
             if let Ok(records) = split(&rotten, count, checksum) {
                 // Only padding is not covered, and it changes nothing.
                 let found: Vec<_> = records.iter().map(|raw| raw.decode(&rotten)).collect();

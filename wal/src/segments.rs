@@ -4,6 +4,8 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use crate::fields::{in_memory, on_disk};
 use crate::frame::{Chain, FRAME_HEADER_BYTES, Fault, FrameHeader};
 use crate::record::{self, RawRecord, Record};
@@ -38,7 +40,7 @@ impl LiveSegment {
 pub struct Frame {
     header: FrameHeader,
     checksum: u32,
-    body: Vec<u8>,
+    body: Bytes,
     records: Vec<RawRecord>,
     file: String,
     offset: u64,
@@ -238,7 +240,7 @@ impl Segments {
         Ok(Ok(Frame {
             header,
             checksum,
-            body,
+            body: body.into(),
             records,
             file,
             offset,

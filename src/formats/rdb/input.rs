@@ -409,10 +409,15 @@ impl<R: Read> Input<R> {
         let text_bytes = self.length()?;
         let text_bytes =
             usize::try_from(text_bytes).map_err(|_| self.corrupt("length beyond memory"))?;
-        let mut packed = Vec::new();
-        self.append(packed_bytes, &mut packed)?;
-        *out = lzf::decompress(&packed, text_bytes).map_err(|_| self.corrupt(BAD_COMPRESSION))?;
-        Ok(())
+        let count = usize::try_from(packed_bytes).unwrap_or(usize::MAX);
+        let result = if let Some(packed) = self.buffered(count) {
+            lzf::decompress_into(packed, text_bytes, out)
+        } else {
+            let mut packed = Vec::new();
+            self.append(packed_bytes, &mut packed)?;
+            lzf::decompress_into(&packed, text_bytes, out)
+        };
+        result.map_err(|_| self.corrupt(BAD_COMPRESSION))
     }
 }
 
