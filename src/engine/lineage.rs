@@ -8,7 +8,7 @@
 use bytes::Bytes;
 use smallvec::{SmallVec, smallvec};
 
-use crate::batch::{BatchError, BatchHeader, BatchId};
+use crate::batch::{BatchError, BatchHeader, BatchId, PART_BYTES_MAX};
 
 /// The last valid batch, and the parts of the next one received so far.
 #[derive(Debug, Default)]
@@ -20,7 +20,26 @@ pub struct Lineage {
 #[derive(Debug)]
 struct Partial {
     header: BatchHeader,
-    body: Body,
+    /// The first parts, if [`Lineage::join_received`] was called.
+    joined: Vec<u8>,
+    /// The parts after those.
+    parts: SmallVec<[Bytes; 1]>,
+}
+
+impl Partial {
+    fn join(&mut self) {
+        for part in self.parts.drain(..) {
+            self.joined.extend_from_slice(&part);
+        }
+    }
+
+    fn into_body(mut self) -> Body {
+        if self.joined.is_empty() {
+            return Body(self.parts);
+        }
+        self.join();
+        Body(smallvec![self.joined.into()])
+    }
 }
 
 /// The effects of a batch, still split into parts. The leader has already executed them and never
@@ -35,13 +54,6 @@ impl Body {
             [only] => only.clone(),
             parts => parts.concat().into(),
         }
-    }
-
-    /// Like [`Self::joined`], but keeps the result in place of the parts.
-    pub fn join(&mut self) -> Bytes {
-        let whole = self.joined();
-        self.0 = smallvec![whole.clone()];
-        whole
     }
 }
 
@@ -101,11 +113,26 @@ impl Lineage {
         Ok(self.add_part(header, body))
     }
 
+    /// Copies the parts received so far into one buffer, and frees them. A node that will replay the
+    /// batch calls this after each part, so that it never holds the batch twice.
+    pub fn join_received(&mut self) {
+        let Some(partial) = &mut self.partial else {
+            return;
+        };
+        let bytes_max = (partial.header.parts as usize).saturating_mul(PART_BYTES_MAX);
+        let missing_bytes = bytes_max.saturating_sub(partial.joined.len());
+        // If the count of parts is absurd, they stay apart.
+        if partial.joined.try_reserve_exact(missing_bytes).is_ok() {
+            partial.join();
+        }
+    }
+
     fn add_part(&mut self, header: BatchHeader, body: Bytes) -> Verdict {
         if header.part == 0 {
             self.partial = Some(Partial {
                 header,
-                body: Body(smallvec![body]),
+                joined: Vec::new(),
+                parts: smallvec![body],
             });
             return Verdict::Incomplete;
         }
@@ -116,10 +143,10 @@ impl Lineage {
         else {
             return Verdict::Void(header.id);
         };
-        partial.body.0.push(body);
+        partial.parts.push(body);
         partial.header = header;
         if header.part + 1 == header.parts {
-            return self.accept(header, partial.body);
+            return self.accept(header, partial.into_body());
         }
         self.partial = Some(partial);
         Verdict::Incomplete
@@ -145,7 +172,7 @@ mod tests {
     use bytes::BytesMut;
 
     use super::*;
-    use crate::batch::{Epoch, PART_BYTES_MAX};
+    use crate::batch::Epoch;
 
     fn id(term: u64, seq: u64) -> BatchId {
         let epoch = Epoch {
@@ -203,6 +230,28 @@ mod tests {
             kinds(&mut lineage, &log.concat()),
             ["valid", "valid", "void"]
         );
+    }
+
+    #[test]
+    fn parts_that_are_joined_early_are_freed_and_give_the_same_body() {
+        let whole: Vec<u8> = (0..3 * PART_BYTES_MAX + 5)
+            .map(|at| (at % 251) as u8)
+            .collect();
+        let header = BatchHeader::decode(&batch(id(1, 1), BatchId::default(), 0)[0]);
+        let entries = header.expect("a batch").0.entries(whole[..].into());
+        // A node may stop or start to join in the middle of a batch.
+        for joins in 0..8 {
+            let mut lineage = Lineage::default();
+            for (number, entry) in entries[..3].iter().enumerate() {
+                assert_eq!(lineage.judge(entry), Ok(Verdict::Incomplete));
+                if joins >> number & 1 == 1 {
+                    lineage.join_received();
+                    assert!(entries.iter().all(Bytes::is_unique));
+                }
+            }
+            let verdict = lineage.judge(&entries[3]);
+            assert!(matches!(verdict, Ok(Verdict::Valid { body, .. }) if body.joined() == whole));
+        }
     }
 
     #[test]

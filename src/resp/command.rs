@@ -21,16 +21,22 @@ pub struct MalformedCommand {
 
 /// The longest header: a marker, a number of nineteen digits, a line end.
 const HEADER_BYTES_MAX: usize = 22;
+/// This fraction of a command's size is reserved behind it. Otherwise the next small command would
+/// double a buffer that a large one has filled.
+const SLACK_DIVISOR: usize = 64;
 
 /// Appends one command. It has at least one argument, its name.
 #[inline]
 pub fn encode_command<A: AsRef<[u8]>>(arguments: &[A], out: &mut BytesMut) {
     debug_assert!(!arguments.is_empty(), "a command has a name");
+    let bytes = arguments.iter().fold(HEADER_BYTES_MAX, |sum, argument| {
+        let framed = argument.as_ref().len().saturating_add(HEADER_BYTES_MAX + 2);
+        sum.saturating_add(framed)
+    });
+    out.reserve(bytes.saturating_add(bytes / SLACK_DIVISOR));
     put_header(out, b'*', arguments.len());
     for argument in arguments {
         let argument = argument.as_ref();
-        // With the line end, which would otherwise double a buffer that a large argument has filled.
-        out.reserve(argument.len().saturating_add(HEADER_BYTES_MAX + 2));
         put_header(out, b'$', argument.len());
         out.extend_from_slice(argument);
         out.extend_from_slice(b"\r\n");

@@ -113,7 +113,6 @@ impl Link {
             if let Some(frame) = self.take()? {
                 return Ok(frame);
             }
-            // Grow the buffer as data arrives, never by an untrusted length.
             self.input.reserve(READ_BYTES);
             if self.reader.read_buf(&mut self.input).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
@@ -134,6 +133,9 @@ impl Link {
             )));
         }
         let Some(covered) = rest.get(..length) else {
+            // Only an authenticated peer can declare a long frame.
+            let missing_bytes = length - rest.len();
+            self.input.reserve(missing_bytes + READ_BYTES);
             return Ok(None);
         };
         let found = crc32fast::hash(covered);

@@ -15,6 +15,7 @@ use holdfast_resp::{Limits, Stage};
 
 use super::IoThread;
 use super::exchange::{Exchange, Input, READ_BYTES_MAX, State, register};
+use crate::client::input_buffer::make_room;
 use crate::client::pipeline::ParsedCommands;
 use crate::client::reply_queue::ReplyQueue;
 use crate::platform::rates::Traffic;
@@ -31,8 +32,6 @@ pub(crate) struct Pipe {
     thread: Rc<IoThread>,
     /// The commands that the I/O thread has found in the connection's input.
     commands: ParsedCommands,
-    /// At least this many bytes of the first command in the input have yet to be received.
-    missing_bytes: usize,
     /// The capacity of the buffer that the I/O thread reads into.
     buffer_bytes: usize,
     /// The output that a full socket had left unsent when the state was last locked.
@@ -61,7 +60,6 @@ impl Pipe {
             exchange,
             thread,
             commands: ParsedCommands::default(),
-            missing_bytes: 0,
             buffer_bytes: 0,
             stalled_bytes: Cell::new(0),
         }
@@ -69,14 +67,14 @@ impl Pipe {
 
     // ---- input ---------------------------------------------------------------------------------
 
-    /// Appends what has arrived to `input`, which grows by at least `growth_bytes` if it must.
+    /// Appends what has arrived to `input`, whose first command lacks at least `missing_bytes`.
     ///
     /// Within a long argument, the I/O thread gets the spare capacity of `input` to read into. The
     /// two halves are joined again here without a copy.
     pub(crate) fn receive(
         &mut self,
         input: &mut BytesMut,
-        growth_bytes: usize,
+        missing_bytes: usize,
         context: &Context<'_>,
     ) -> Received {
         let mut guard = lock(&self.exchange, &self.stalled_bytes);
@@ -100,14 +98,14 @@ impl Pipe {
         if arrived.is_lent {
             input.unsplit(std::mem::take(&mut arrived.bytes));
         } else {
-            input.reserve(growth_bytes);
+            make_room(input, count, missing_bytes);
             input.extend_from_slice(&arrived.bytes);
             arrived.bytes.clear();
         }
-        self.missing_bytes = self.missing_bytes.saturating_sub(count);
-        arrived.is_lent = self.missing_bytes >= READ_BYTES_MAX;
+        let missing_bytes = missing_bytes.saturating_sub(count);
+        arrived.is_lent = missing_bytes >= READ_BYTES_MAX;
         if arrived.is_lent {
-            input.reserve(growth_bytes.max(2 * READ_BYTES_MAX));
+            make_room(input, 2 * READ_BYTES_MAX, missing_bytes);
             arrived.bytes = input.split_off(input.len());
         }
         self.buffer_bytes = arrived.bytes.capacity();
@@ -115,11 +113,6 @@ impl Pipe {
             true => Received::Part(count),
             false => Received::All(count),
         }
-    }
-
-    /// Notes that the input holds only the start of one command, and how much it lacks at least.
-    pub(crate) const fn expect(&mut self, missing_bytes: usize) {
-        self.missing_bytes = missing_bytes;
     }
 
     /// The commands at the front of `input`, which is the end of all that was received, if the I/O

@@ -52,7 +52,8 @@ impl ParsedCommands {
         while !self.is_full() {
             let (from, rest) = (at, input.get(at..).unwrap_or_default());
             parser.reset();
-            let (pipeline, next) = Pipeline::parse(parser, rest, &Limits::default(), usize::MAX);
+            let mut pipeline = Pipeline::new();
+            let next = pipeline.parse(parser, rest, &Limits::default(), usize::MAX);
             for (arguments, end) in pipeline.iter() {
                 let bytes = input.get(at..from + end).unwrap_or_default();
                 self.add(start + at as u64, bytes, arguments);
@@ -100,8 +101,7 @@ impl ParsedCommands {
     }
 
     /// Like [`Pipeline::parse`], for the input at which [`Self::seek`] has found a command.
-    pub(crate) fn pipeline<'a>(&self, input: &'a [u8]) -> (Pipeline<'a>, Rest) {
-        let mut pipeline = Pipeline::new();
+    pub(crate) fn fill<'a>(&self, pipeline: &mut Pipeline<'a>, input: &'a [u8]) -> Rest {
         let position = self.received - input.len() as u64;
         let (mut at, mut arguments) = (0, self.arguments.iter());
         for command in self.commands.iter().take(KEYS_WARMED_AT_ONCE) {
@@ -120,8 +120,8 @@ impl ParsedCommands {
             });
         }
         match at == input.len() {
-            true => (pipeline, Rest::Unfinished),
-            false => (pipeline, Rest::More),
+            true => Rest::Unfinished,
+            false => Rest::More,
         }
     }
 
@@ -176,7 +176,8 @@ mod tests {
                 let is_found = received.seek(stream.len() - start);
                 assert!(is_found || !starts.contains(&cut), "cut at {cut}");
                 if is_found {
-                    let (pipeline, _) = received.pipeline(&stream[start..]);
+                    let mut pipeline = Pipeline::new();
+                    received.fill(&mut pipeline, &stream[start..]);
                     let found: Vec<_> = pipeline.iter().map(|(arguments, _)| arguments).collect();
                     assert_eq!(found, lines[number..number + found.len().max(1)]);
                 }

@@ -20,6 +20,7 @@ use tracing::debug;
 
 use super::{memory_limit, tracking};
 use crate::client::forwarding::upstream;
+use crate::client::input_buffer::make_room;
 use crate::client::io_threads::Received;
 use crate::client::output_limits::{close_for_output, exceeds_output_limit, output_limit};
 use crate::client::session::{Closing, Session, SessionId};
@@ -34,7 +35,7 @@ use commands::check_query_buffer;
 const READ_BYTES: usize = 16 * 1024;
 /// An input buffer larger than this is freed once commands no longer need it.
 const KEPT_INPUT_BYTES_MAX: usize = 64 * 1024;
-/// The buffer of a longer command is freed at once, so that the command's log entries can use that memory.
+/// The buffer of a longer command is freed at once.
 const REUSED_INPUT_BYTES_MAX: usize = 8 << 20;
 /// Output of at least this size is sent at once, without yielding to other connections first.
 const SENT_AT_ONCE_BYTES_MIN: usize = 16 * 1024;
@@ -45,6 +46,8 @@ pub struct Connection {
     id: SessionId,
     stream: Rc<Stream>,
     input: BytesMut,
+    /// If the input holds only the start of one command: how much that lacks at least.
+    missing_bytes: usize,
     parser: CommandParser,
     /// The timer of the command in which the session is blocked.
     block_timer: Option<Pin<Box<Sleep>>>,
@@ -84,6 +87,7 @@ impl Connection {
             id,
             stream,
             input,
+            missing_bytes: 0,
             parser: CommandParser::new(),
             block_timer: None,
             has_backlog: false,
@@ -231,11 +235,10 @@ impl Connection {
         {
             return Next::Wait;
         }
-        let growth_bytes = READ_BYTES.max(self.growth_bytes());
         let traffic = &mut core.process.stats_mut().traffic;
         let received = match &mut session.pipe {
-            Some(pipe) => pipe.receive(&mut self.input, growth_bytes, context),
-            None => self.read_socket(growth_bytes, context),
+            Some(pipe) => pipe.receive(&mut self.input, self.missing_bytes, context),
+            None => self.read_socket(context),
         };
         let (count, next) = match received {
             Received::Nothing => return Next::Wait,
@@ -251,6 +254,7 @@ impl Connection {
                 return Next::Again;
             }
         };
+        self.missing_bytes = self.missing_bytes.saturating_sub(count);
         traffic.received_bytes += count as u64;
         // An I/O thread counts its own reads.
         traffic.reads_count += u64::from(session.pipe.is_none());
@@ -259,14 +263,14 @@ impl Connection {
     }
 
     #[inline]
-    fn read_socket(&mut self, growth_bytes: usize, context: &mut Context<'_>) -> Received {
+    fn read_socket(&mut self, context: &mut Context<'_>) -> Received {
         loop {
             match self.stream.poll_readable(context) {
                 Poll::Pending => return Received::Nothing,
                 Poll::Ready(Err(error)) => return Received::Broken(error),
                 Poll::Ready(Ok(())) => {}
             }
-            self.input.reserve(growth_bytes);
+            make_room(&mut self.input, READ_BYTES, self.missing_bytes);
             match self.stream.try_read(&mut self.input) {
                 Ok(0) => return Received::End,
                 // A full buffer suggests more input, which the next poll reads.
@@ -295,12 +299,6 @@ impl Connection {
         waits
             || self.input.len() >= core.config.query_buffer_bytes_max && session.link.is_none()
             || session.out.len() >= core.config.held_bytes_max && session.out.is_holding()
-    }
-
-    /// How much to grow the buffer for a long argument. It doubles with the data that has arrived,
-    /// because the length that a client declares cannot be trusted.
-    fn growth_bytes(&self) -> usize {
-        self.input.len().min(1 << 20)
     }
 
     /// Copies the state of the input buffer to the session, for CLIENT LIST and the idle check.

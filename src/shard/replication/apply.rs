@@ -51,14 +51,10 @@ impl Replication {
         let (term, index) = (entry.term, entry.index);
         let change = match entry.kind {
             EntryKind::Normal(payload) => match self.check_chain(index, term, &payload)? {
-                Verdict::Valid {
-                    id,
-                    time_ms,
-                    mut body,
-                } => {
+                Verdict::Valid { id, time_ms, body } => {
                     self.log_time_ms = self.log_time_ms.max(time_ms);
                     if self.receipts.is_listening() {
-                        self.receipts.collect(&body.join());
+                        self.receipts.collect(&body.joined());
                     }
                     let batch = ValidBatch {
                         id,
@@ -68,6 +64,10 @@ impl Replication {
                         index,
                     };
                     self.apply_batch(batch, keyspace, table)?
+                }
+                Verdict::Incomplete if self.in_flight.is_empty() => {
+                    self.lineage.join_received();
+                    None
                 }
                 Verdict::Incomplete | Verdict::Void(_) => None,
             },

@@ -11,6 +11,7 @@ use super::request::Pending;
 use super::{Disconnect, Host, Link, Request, Upstream, send_to_client, sizes};
 use crate::client::forwarding::frame::{FrameKind, HEAD_BYTES, read_head};
 use crate::client::forwarding::mirror;
+use crate::client::input_buffer::make_room;
 use crate::client::session::{Closing, Session};
 
 /// An empty buffer with a larger capacity is freed.
@@ -142,6 +143,8 @@ impl Upstream {
             let end = usize::try_from(length)
                 .map_or(usize::MAX, |length| length.saturating_add(HEAD_BYTES));
             let Some(payload) = input.get(HEAD_BYTES..end) else {
+                let missing_bytes = end - input.len();
+                make_room(&mut input, 0, missing_bytes);
                 break;
             };
             self.is_known = true;

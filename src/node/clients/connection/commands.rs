@@ -106,18 +106,20 @@ impl Connection {
         let input = self.input.get(slice.consumed_bytes..).unwrap_or_default();
         let from = slice.consumed_bytes;
         let pipe = session.pipe.as_mut();
-        let (pipeline, rest) = match pipe.and_then(|pipe| pipe.parsed(input, &limits)) {
-            Some(parsed) => parsed.pipeline(input),
-            None => Pipeline::parse(&mut self.parser, input, &limits, count_max),
+        let mut pipeline = Pipeline::new();
+        let rest = match pipe.and_then(|pipe| pipe.parsed(input, &limits)) {
+            Some(parsed) => parsed.fill(&mut pipeline, input),
+            None => pipeline.parse(&mut self.parser, input, &limits, count_max),
         };
-        let missing_bytes = pipeline.missing_bytes;
         if pipeline.is_empty() {
-            let waiting_bytes = input.len();
+            let missing_bytes = pipeline.missing_bytes;
             drop(pipeline);
             return match rest {
                 Rest::Inline => self.run_inline(core, session, slice, &limits),
                 Rest::Unfinished | Rest::More => {
-                    Some(await_input(core, session, waiting_bytes, missing_bytes))
+                    self.missing_bytes = missing_bytes;
+                    check_query_buffer(core, session, self.input.len() - slice.consumed_bytes);
+                    Some(Next::Wait)
                 }
                 Rest::Malformed(error) => {
                     self.refuse_input(core, session, &error);
@@ -141,8 +143,9 @@ impl Connection {
             }
         }
         matches!(rest, Rest::Unfinished).then(|| {
-            let waiting_bytes = self.input.len() - slice.consumed_bytes;
-            await_input(core, session, waiting_bytes, missing_bytes)
+            self.missing_bytes = pipeline.missing_bytes;
+            check_query_buffer(core, session, self.input.len() - slice.consumed_bytes);
+            Next::Wait
         })
     }
 
@@ -251,21 +254,6 @@ fn limits_of(core: &Core, session: &Session) -> Limits {
             Stage::Unauthenticated
         },
     }
-}
-
-/// Ends a time slice after which at most the start of a command is left.
-#[inline]
-fn await_input(
-    core: &Core,
-    session: &mut Session,
-    waiting_bytes: usize,
-    missing_bytes: usize,
-) -> Next {
-    check_query_buffer(core, session, waiting_bytes);
-    if let Some(pipe) = &mut session.pipe {
-        pipe.expect(missing_bytes);
-    }
-    Next::Wait
 }
 
 /// Closes the connection if its unexecuted input has reached `client-query-buffer-limit`.
