@@ -1,6 +1,8 @@
 //! Copies options into the parts of the server that keep their own copy. Called at startup and
 //! after each CONFIG SET.
 
+use holdfast_config::Config;
+use holdfast_engine::Keyspace;
 use holdfast_engine::values::encodings::Encodings;
 
 use crate::node::clients::{acl, memory_limit};
@@ -13,7 +15,21 @@ pub(crate) fn apply(core: &mut Core) {
     core.execution
         .registry()
         .set_compatibility(config.engine.compatibility);
-    let keyspace = core.shard.keyspace_mut();
+    apply_to_keyspace(config, core.shard.keyspace_mut());
+    group_commit::allow_busy_poll(&mut core.shard, config.busy_poll);
+    if let Some(history) = core.shard.snapshots().history() {
+        history.set_limits(config.history);
+    }
+    core.process.stats_mut().configure(config);
+    config.logging.level_control.set(config.logging.level);
+    let length_max = config.acl.log_length_max;
+    core.clients.users_mut().log.entries.truncate(length_max);
+    acl::refresh_users(core, None);
+    memory_limit::count_sessions(core);
+}
+
+/// Applies the options that the engine needs.
+pub(crate) fn apply_to_keyspace(config: &Config, keyspace: &mut Keyspace) {
     keyspace.encodings = Encodings {
         seed: keyspace.encodings.seed,
         list_packed_threshold: keyspace.encodings.list_packed_threshold,
@@ -26,14 +42,4 @@ pub(crate) fn apply(core: &mut Core) {
     keyspace.access.policy = config.maxmemory_policy;
     keyspace.access.lfu_log_factor = config.lfu_log_factor;
     keyspace.access.lfu_decay_minutes = config.lfu_decay_minutes;
-    group_commit::allow_busy_poll(&mut core.shard, config.busy_poll);
-    if let Some(history) = core.shard.snapshots().history() {
-        history.set_limits(config.history);
-    }
-    core.process.stats_mut().configure(config);
-    config.logging.level_control.set(config.logging.level);
-    let length_max = config.acl.log_length_max;
-    core.clients.users_mut().log.entries.truncate(length_max);
-    acl::refresh_users(core, None);
-    memory_limit::count_sessions(core);
 }

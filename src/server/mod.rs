@@ -50,9 +50,10 @@ use crate::node::core::Shared;
 use crate::node::listeners::listen;
 use crate::node::monitoring;
 use crate::node::process::Shutdown;
+use crate::node::tasks::load::StartupLoad;
 use crate::platform::systemd::{Stage, Systemd};
 use crate::shard::cluster;
-use crate::storage::snapshot::files::{self, Generation};
+use crate::storage::snapshot::files;
 use crate::transfer::import::primary;
 use directory::Claim;
 use listeners::{accept, accept_tcp, listen_unix};
@@ -124,7 +125,13 @@ fn run_from(
     let mut options = startup::raft_options(config, identity, peers, &start_point)?;
     let (clients, forwarded) = unbounded_channel();
     options.clients = Some(clients);
-    let (raft, events) = startup::start_raft(config, options)?;
+    let (keyspace, mut load) = startup::begin_load(config, identity, &start_point);
+    let (raft, events) = startup::start_raft(config, options).inspect_err(|_| {
+        let may_start_again = config.once.accept_data_loss || start_point.fallback_reason.is_some();
+        if let Some(load) = load.take_if(|_| may_start_again) {
+            load.discard();
+        }
+    })?;
     umasks.restrict_existing(config, &identity.log_id);
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let io_threads = IoThreads::start(config.io_threads_count() - 1, &mut runtime);
@@ -135,7 +142,7 @@ fn run_from(
         .global_queue_interval(TASKS_PER_POLL)
         .build()
         .map_err(ServerError::Runtime)?;
-    let mut core = startup::build_core(config, claim, &raft)?;
+    let mut core = startup::build_core(config, claim, &raft, keyspace)?;
     startup::open_history(&mut core, identity.log_id, &start_point);
     core.shard.snapshots_mut().facts.last_error = start_point.fallback_reason;
     core.clients.set_io_threads(Rc::clone(&io_threads));
@@ -148,13 +155,7 @@ fn run_from(
     let result = io_threads.block_on(
         &runtime,
         &local,
-        serve(
-            &shared,
-            events,
-            start_point.generation,
-            systemd,
-            &mut runtime_files,
-        ),
+        serve(&shared, events, load, systemd, &mut runtime_files),
     );
     raft.shutdown();
     drop(runtime_files);
@@ -168,7 +169,7 @@ fn run_from(
 async fn serve(
     shared: &Shared,
     events: Events,
-    generation: Option<Generation>,
+    load: Option<StartupLoad>,
     systemd: Option<&Rc<Systemd>>,
     runtime_files: &mut RuntimeFiles,
 ) -> Result<Shutdown, ServerError> {
@@ -186,7 +187,8 @@ async fn serve(
     if config.redis_replication.primary.is_none() && config.once.export.is_none() {
         primary::clear_replica_marker(&config.dir).map_err(ServerError::Directory)?;
     }
-    let event_task = tasks::spawn_node_tasks(shared, &config, events, generation.clone());
+    let path = load.as_ref().map(|load| load.generation.path.clone());
+    let event_task = tasks::spawn_node_tasks(shared, &config, events, load);
     let unix_acceptor =
         unix_listener.map(|listener| tokio::task::spawn_local(accept(Rc::clone(shared), listener)));
     tokio::task::spawn_local(accept_tcp(Rc::clone(shared), [plain, tls]));
@@ -203,7 +205,6 @@ async fn serve(
     let shutdown = shutdown::wait_for_request(shared).await;
     let failure = shared.borrow_mut().shard.loading_mut().failure.take();
     if let Some(source) = failure {
-        let path = generation.map(|generation| generation.path);
         return Err(ServerError::of_snapshot(path.unwrap_or_default(), source));
     }
     if let (Some(task), Some(systemd)) = (supervision, systemd) {

@@ -143,14 +143,15 @@ impl Node {
         let (clients, forwarded) = unbounded_channel();
         options.clients = Some(clients);
         adjust(&mut options);
+        let (keyspace, load) = startup::begin_load(&config, identity, &start_point);
         let started = runtime.block_on(holdfast_raft::simulation::start(options, setup.disk))?;
-        let core = startup::build_core(&config, &claim, &started.raft)?;
+        let core = startup::build_core(&config, &claim, &started.raft, keyspace)?;
         let shared = Rc::new(RefCell::new(core));
         let (relay, events) = Relay::open();
         let tasks = LocalSet::new();
         tasks::spawn_cluster_tasks(&tasks, &shared, forwarded);
         let spawning = tasks.enter();
-        tasks::spawn_node_tasks(&shared, &config, events, start_point.generation);
+        tasks::spawn_node_tasks(&shared, &config, events, load);
         drop((spawning, entered));
         let node = Self {
             tasks,

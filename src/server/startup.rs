@@ -13,6 +13,7 @@ use crate::client::acl::configured::ConfiguredUsers;
 use crate::commands;
 use crate::node::core::Core;
 use crate::node::execution::Execution;
+use crate::node::tasks::load::StartupLoad;
 use crate::node::{reconfigure, source};
 use crate::shard::Shard;
 use crate::shard::replication::Replication;
@@ -101,11 +102,15 @@ pub(super) fn raft_options(
 }
 
 /// Builds the state of a node that has loaded no data yet.
-pub(super) fn build_core(config: &Config, claim: &Claim, raft: &Raft) -> Result<Core, ServerError> {
+pub(super) fn build_core(
+    config: &Config,
+    claim: &Claim,
+    raft: &Raft,
+    keyspace: Keyspace,
+) -> Result<Core, ServerError> {
     let Claim {
         identity, peers, ..
     } = claim;
-    let keyspace = keyspace(config, identity.hash_seed);
     let replication = Replication::new(
         raft.clone(),
         config.replication,
@@ -145,16 +150,25 @@ pub(super) fn open_history(core: &mut Core, log_id: [u8; 16], start_point: &Star
     core.shard.purges_mut().completed_ms = records::last_purge_ms(&core.config.dir);
 }
 
-fn keyspace(config: &Config, hash_seed: u64) -> Keyspace {
+/// Makes the empty keyspace, and begins to read its snapshot if there is one.
+pub(super) fn begin_load(
+    config: &Config,
+    identity: &Identity,
+    start_point: &StartPoint,
+) -> (Keyspace, Option<StartupLoad>) {
     let encodings = Encodings {
-        seed: holdfast_engine::hashing::HashSeed(hash_seed),
+        seed: holdfast_engine::hashing::HashSeed(identity.hash_seed),
         ..config.encodings
     };
-    Keyspace::new(
+    let mut keyspace = Keyspace::new(
         config.databases_count,
         encodings,
         crate::platform::random::random_u64(),
-    )
+    );
+    reconfigure::apply_to_keyspace(config, &mut keyspace);
+    let begin = |generation| StartupLoad::begin(generation, &keyspace, identity.owner());
+    let load = start_point.generation.clone().map(begin);
+    (keyspace, load)
 }
 
 /// Disables transparent huge pages. The first touch of a huge page zeroes 2 MiB, which stalls all

@@ -11,9 +11,9 @@ use super::{cron, timed};
 use crate::node::clients::survey;
 use crate::node::core::Shared;
 use crate::node::exec::scripts::suspended;
+use crate::node::tasks::load::StartupLoad;
 use crate::node::tasks::{admin, commit, events, eviction, expiry, history, snapshot, wait};
 use crate::node::{forward, sharding};
-use crate::storage::snapshot::files::Generation;
 use crate::transfer::import::{self, primary};
 use crate::transfer::{export, jobs, migration};
 
@@ -32,15 +32,15 @@ pub(super) fn spawn_cluster_tasks(
     sharding::spawn_tasks(local, shared);
 }
 
-/// Spawns the tasks that load, commit, expire, import and save data. Returns the task that loads
-/// `generation` and then applies Raft's events.
+/// Spawns the tasks that load, commit, expire, import and save data. Returns the task that finishes
+/// `load` and then applies Raft's events.
 pub(super) fn spawn_node_tasks(
     shared: &Shared,
     config: &Config,
     events: Events,
-    generation: Option<Generation>,
+    load: Option<StartupLoad>,
 ) -> JoinHandle<()> {
-    let event_task = timed::spawn(shared, |shared| events::run(shared, events, generation));
+    let event_task = timed::spawn(shared, |shared| events::run(shared, events, load));
     timed::spawn(shared, commit::run);
     timed::spawn(shared, cron::run);
     timed::spawn(shared, expiry::run);

@@ -159,7 +159,6 @@ pub(crate) fn report(shard: &mut Shard, config: &Config) {
 /// into memory together, and the old data is still on disk.
 pub(crate) fn restart(shard: &mut Shard) {
     shard.replication.begin_install();
-    shard.loading = Loading::default();
     shard.keyspace.reset();
 }
 

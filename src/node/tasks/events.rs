@@ -7,7 +7,8 @@
 use holdfast_raft::{Event, Events};
 use tracing::{error, info};
 
-use super::{commit, eviction, load, snapshot};
+use super::load::{self, StartupLoad};
+use super::{commit, eviction, snapshot};
 use crate::node::clients::{acl, pause, replicas, sentinel, tracking};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
@@ -20,12 +21,11 @@ use crate::shard::leadership::TransferStage;
 use crate::shard::replication::{Change, ReplicationError};
 use crate::shard::snapshots::capture;
 use crate::shard::{clock, read_index};
-use crate::storage::snapshot::files::Generation;
 
 /// Loads the snapshot, if there is one, and then applies events until the process exits.
-pub(crate) async fn run(shared: Shared, mut events: Events, generation: Option<Generation>) {
-    if let Some(generation) = generation
-        && !load::at_startup(&shared, generation).await
+pub(crate) async fn run(shared: Shared, mut events: Events, startup: Option<StartupLoad>) {
+    if let Some(startup) = startup
+        && !load::at_startup(&shared, startup).await
     {
         return;
     }

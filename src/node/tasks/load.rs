@@ -6,6 +6,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::Replacement;
 use holdfast_raft::InstallTicket;
 use tokio::sync::oneshot;
@@ -16,15 +17,74 @@ use crate::node::core::Shared;
 use crate::node::exec::completion;
 use crate::node::settings;
 use crate::platform::thread;
-use crate::shard::loading;
+use crate::shard::loading::{self, Loading};
+use crate::storage::identity::Owner;
 use crate::storage::snapshot::InstallError;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::position::LogPosition;
 use crate::storage::snapshot::reader::{self, ReadMode};
 
-/// Loads this node's own snapshot. Returns whether startup can continue.
-pub(crate) async fn at_startup(shared: &Shared, generation: Generation) -> bool {
-    let loaded = read(shared, generation.path.clone(), ReadMode::Start).await;
+type Loaded = Result<(Replacement, LogPosition), InstallError>;
+
+/// A snapshot that another thread is reading.
+#[derive(Debug)]
+struct Load {
+    state: Loading,
+    result: oneshot::Receiver<Loaded>,
+}
+
+impl Load {
+    /// Starts to read the data for `keyspace`.
+    fn begin(path: PathBuf, mode: ReadMode, keyspace: &Keyspace, owner: Owner) -> Self {
+        let (sender, result) = oneshot::channel();
+        let (encodings, empty) = (keyspace.encodings, keyspace.replacement());
+        let state = Loading::default();
+        let progress = Arc::clone(&state.progress);
+        info!(path = %path.display(), "loading the snapshot");
+        let spawned = thread::spawn("loader", move || {
+            let loaded = reader::load(&path, mode, &encodings, owner, &progress, empty);
+            // Startup may have been abandoned meanwhile.
+            drop(sender.send(loaded));
+        });
+        // If the thread cannot start, the sender is dropped, which `finish` reports.
+        drop(spawned);
+        Self { state, result }
+    }
+
+    /// Waits for the data. INFO and the server log show the progress meanwhile.
+    async fn finish(self, shared: &Shared) -> Loaded {
+        *shared.borrow_mut().shard.loading_mut() = self.state;
+        self.result.await.unwrap_or_else(|_| {
+            let failed = std::io::Error::other("cannot run the thread that reads it");
+            Err(InstallError::Io(failed))
+        })
+    }
+}
+
+/// The load of this node's own snapshot. It begins before the log is opened, so that reading the
+/// snapshot and verifying the log overlap.
+#[derive(Debug)]
+pub(crate) struct StartupLoad {
+    pub(crate) generation: Generation,
+    load: Load,
+}
+
+impl StartupLoad {
+    pub(crate) fn begin(generation: Generation, keyspace: &Keyspace, owner: Owner) -> Self {
+        let load = Load::begin(generation.path.clone(), ReadMode::Start, keyspace, owner);
+        Self { generation, load }
+    }
+
+    /// Waits for the load and frees its data, so that another load has the memory.
+    pub(crate) fn discard(self) {
+        drop(self.load.result.blocking_recv());
+    }
+}
+
+/// Installs this node's own snapshot. Returns whether startup can continue.
+pub(crate) async fn at_startup(shared: &Shared, startup: StartupLoad) -> bool {
+    let StartupLoad { generation, load } = startup;
+    let loaded = load.finish(shared).await;
     let core = &mut *shared.borrow_mut();
     match loaded {
         Ok((data, position)) => {
@@ -47,7 +107,12 @@ pub(crate) async fn at_startup(shared: &Shared, generation: Generation) -> bool 
 pub(crate) async fn from_leader(shared: &Shared, index: u64, path: PathBuf, ticket: InstallTicket) {
     loading::restart(&mut shared.borrow_mut().shard);
     completion::propagate(&mut shared.borrow_mut());
-    let loaded = read(shared, path.clone(), ReadMode::Transfer).await;
+    let load = {
+        let shard = &shared.borrow().shard;
+        let owner = shard.replication().owner();
+        Load::begin(path.clone(), ReadMode::Transfer, shard.keyspace(), owner)
+    };
+    let loaded = load.finish(shared).await;
     let core = &mut *shared.borrow_mut();
     let adopted = loaded.and_then(|(data, position)| {
         if position.position.index != index {
@@ -72,30 +137,4 @@ pub(crate) async fn from_leader(shared: &Shared, index: u64, path: PathBuf, tick
             ticket.done(Err(reason));
         }
     }
-}
-
-async fn read(
-    shared: &Shared,
-    path: PathBuf,
-    occasion: ReadMode,
-) -> Result<(Replacement, LogPosition), InstallError> {
-    let (sender, receiver) = oneshot::channel();
-    {
-        let shard = &shared.borrow().shard;
-        let (encodings, empty) = (shard.keyspace().encodings, shard.keyspace().replacement());
-        let owner = shard.replication().owner();
-        let progress = Arc::clone(&shard.loading().progress);
-        info!(path = %path.display(), "loading the snapshot");
-        let spawned = thread::spawn("loader", move || {
-            let loaded = reader::load(&path, occasion, &encodings, owner, &progress, empty);
-            // Startup may have been abandoned meanwhile.
-            drop(sender.send(loaded));
-        });
-        // If the thread cannot start, the sender is dropped, which is reported below.
-        drop(spawned);
-    }
-    receiver.await.unwrap_or_else(|_| {
-        let failed = std::io::Error::other("cannot run the thread that reads it");
-        Err(InstallError::Io(failed))
-    })
 }
