@@ -24,7 +24,7 @@ pub mod ops;
 
 pub use cli::run;
 
-// The module paths of release 0.1.0. `tests/release_paths.rs` imports every item through them.
+// The module paths of release 0.1.0. `tests/suite/release_paths.rs` imports every item through them.
 #[doc(hidden)]
 pub use {
     base::{

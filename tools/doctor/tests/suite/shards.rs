@@ -1,13 +1,11 @@
 //! `check` on a directory with a snapshot of each shard.
 
-mod program;
-
 use std::fs;
 use std::path::Path;
 
 use holdfast_formats::rdb::{Compression, KeyAttributes, RdbWriter};
 
-use program::doctor;
+use crate::program::doctor;
 
 const HALVES: &str = "0-8191:1:1 8192-16383:2:2";
 

@@ -1,7 +1,5 @@
 //! The program as a user calls it: its output and its exit status.
 
-mod program;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,7 +7,7 @@ use std::process::Command;
 use holdfast_formats::rdb::{Compression, DumpWriter, KeyAttributes, RdbWriter};
 use holdfast_formats::{Listpack, crc64};
 
-use program::doctor;
+use crate::program::doctor;
 
 /// A file of `keys` strings.
 fn write_file(folder: &Path, keys: u32) -> PathBuf {

@@ -1,7 +1,5 @@
 //! What is lost or in doubt is said, by the reports and by the program's status.
 
-mod program;
-
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
@@ -9,7 +7,7 @@ use std::process::Output;
 
 use holdfast_formats::rdb::{Compression, DumpWriter, KeyAttributes, RdbWriter};
 
-use program::doctor;
+use crate::program::doctor;
 
 fn text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()

@@ -1,7 +1,5 @@
 //! Every healthy sample, written in every form that can be read again, holds the same keys.
 
-mod samples;
-
 use holdfast_doctor::base::error::DoctorError;
 use holdfast_doctor::base::memory_bound::MemoryBound;
 use holdfast_doctor::base::progress::Interrupt;
@@ -10,7 +8,8 @@ use holdfast_doctor::ops::convert::Conversion;
 use holdfast_doctor::ops::diff::diff;
 use holdfast_doctor::ops::selection::Selection;
 
-use samples::{bundled_or_external, rows};
+use crate::samples;
+use crate::samples::{bundled_or_external, rows};
 
 #[test]
 fn every_form_holds_the_same_keys() {

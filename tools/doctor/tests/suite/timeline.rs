@@ -1,9 +1,5 @@
 //! What the program says about a history: its ranges, its gaps, its changes, and what is committed.
 
-mod program;
-#[allow(dead_code, reason = "other tests look at more of it")]
-mod world;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -11,7 +7,9 @@ use holdfast_wal::archive::{ArchivedSegment, Base, directory_of};
 use holdfast_wal::{Wal, WalOptions};
 use serde_json::Value;
 use tempfile::TempDir;
-use world::{LOG_ID, World};
+
+use crate::program;
+use crate::world::{LOG_ID, World};
 
 /// A stopped node whose history is in its data directory.
 struct Node {

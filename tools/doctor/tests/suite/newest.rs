@@ -1,14 +1,12 @@
 //! Files of the newest servers: what other servers cannot hold, and what the doctor itself does not know.
 
-mod program;
-
 use std::fs;
 use std::path::Path;
 
 use holdfast_formats::crc64;
 use holdfast_formats::rdb::{ModuleWriter, module_id};
 
-use program::doctor;
+use crate::program::doctor;
 
 /// A file of these records, with the checksum that belongs to it.
 fn write_file(path: &Path, header: &[u8], records: &[&[u8]]) {

@@ -1,9 +1,6 @@
 //! Loads and repairs append-only files of real servers, intact and damaged, and compares the result
 //! with what those servers held.
 
-mod samples;
-mod truth;
-
 use std::path::Path;
 
 use holdfast_doctor::base::memory_bound::MemoryBound;
@@ -14,8 +11,9 @@ use holdfast_doctor::inputs::aof::layout::Layout;
 use holdfast_doctor::inputs::aof::loader::start;
 use holdfast_doctor::inputs::aof::salvage::{Salvage, SalvageOptions, salvage};
 
-use samples::{bundled_or_external, rows};
-use truth::Truth;
+use crate::samples;
+use crate::samples::{bundled_or_external, rows};
+use crate::truth::Truth;
 
 /// The server that is nearest to the one that wrote a sample.
 fn target_of(file: &str) -> Target {

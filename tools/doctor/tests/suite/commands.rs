@@ -1,13 +1,11 @@
 //! Conversions, comparisons and reports as a user calls them.
 
-mod program;
-
 use std::fs;
 use std::path::Path;
 
 use holdfast_formats::rdb::{Compression, KeyAttributes, RdbWriter};
 
-use program::doctor;
+use crate::program::doctor;
 
 fn status(arguments: &[&str], folder: &Path) -> Option<i32> {
     doctor(arguments, folder).status.code()

@@ -1,11 +1,8 @@
 //! What the reports say, and how names and values stand in text, CSV and JSON lines.
 
-mod inputs;
-mod program;
-
 use std::fs;
 
-use inputs::{commands, folder_of, image, run};
+use crate::inputs::{commands, folder_of, image, run};
 
 #[test]
 fn check_opens_with_its_verdict_and_does_not_count_an_unknown_loss() {

@@ -1,8 +1,5 @@
 //! How much a repair saves of damaged RDB files, and how little of what it calls good is wrong.
 
-mod samples;
-mod scoring;
-
 use std::collections::HashSet;
 use std::fs;
 use std::ops::Range;
@@ -12,8 +9,9 @@ use holdfast_formats::rdb::{
     Compression, FileVersion, KeyAttributes, Part, RdbReader, RdbWriter, Record, Refused,
 };
 
-use samples::{bundled_or_external, rows};
-use scoring::{Sample, Score};
+use crate::samples;
+use crate::samples::{bundled_or_external, rows};
+use crate::scoring::{Sample, Score};
 
 /// At most one good key in so many may be wrong or a ghost: 0.05 %.
 const KEYS_PER_ERROR_MIN: u64 = 2000;

@@ -1,9 +1,6 @@
 //! Intact files of real servers hold exactly what those servers held, and truncated ones are checked
 //! and repaired without a panic.
 
-mod samples;
-mod truth;
-
 use std::fs;
 use std::path::Path;
 
@@ -16,8 +13,9 @@ use holdfast_doctor::inputs::rdb::{self, RepairPaths};
 use holdfast_doctor::model::{Item, Value};
 use holdfast_doctor::ops::source::Source;
 
-use samples::{bundled_or_external, rows};
-use truth::Truth;
+use crate::samples;
+use crate::samples::{bundled_or_external, rows};
+use crate::truth::Truth;
 
 /// Samples whose truth is about something else than what a server has of them.
 const OF_THEIR_OWN: [(&str, &str); 4] = [

@@ -1,8 +1,6 @@
 //! States of the past, rebuilt from snapshots, an archive and the log, against a keyspace that lived
 //! through them.
 
-mod world;
-
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
@@ -18,7 +16,9 @@ use holdfast_doctor::ops::restore::{OnDamage, RestoreOptions, Restored, Until, r
 use holdfast_wal::Method;
 use holdfast_wal::scan::Scan;
 use holdfast_wal::storage::FileStorage;
-use world::{Dice, World};
+
+use crate::world;
+use crate::world::{Dice, World};
 
 const STATES: usize = 100;
 

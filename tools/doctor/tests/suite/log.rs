@@ -1,7 +1,5 @@
 //! Holdfast's own log, written by the log itself, whole and damaged.
 
-mod program;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
@@ -14,7 +12,7 @@ use holdfast_engine::effects::Effects;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_wal::{Entry, EntryKind, GroupId, Wal, WalOptions};
 
-use program::doctor;
+use crate::program::doctor;
 
 const GROUP: GroupId = GroupId(0);
 const ENTRIES: u64 = 20;

@@ -1,12 +1,10 @@
 //! JSON documents in RDB files, append-only files and every output format.
 
-mod inputs;
-mod program;
-
 use std::fs;
 
 use holdfast_formats::rdb::{JSON_TYPE, json_payload, module_id};
-use inputs::{commands, folder_of, image, run};
+
+use crate::inputs::{commands, folder_of, image, run};
 
 const TEXT: &str = r#"{"z":[1,2.0,null],"a":"é\""}"#;
 const CBOR: &[u8] = b"\xa2\x61z\x83\x01\xf9\x40\x00\xf6\x61a\x63\xc3\xa9\"";

@@ -1,11 +1,8 @@
 //! What the doctor does not understand is never damage, and what it skips or drops is never silent.
 
-mod inputs;
-mod program;
-
 use std::fs;
 
-use inputs::{commands, folder_of, image, run};
+use crate::inputs::{commands, folder_of, image, run};
 
 const MANIFEST: &[u8] = b"file a.1.base.rdb seq 1 type b\nfile a.1.incr.aof seq 1 type i\n";
 

@@ -1,18 +1,15 @@
 //! Backups in a directory, through the program. `tests/backup` has S3 and running clusters.
 
-mod program;
-#[allow(dead_code, reason = "other tests use the rest")]
-mod world;
-
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::thread;
 
-use program::doctor;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use world::{Dice, World};
+
+use crate::program::doctor;
+use crate::world::{Dice, World};
 
 const SEED: u64 = 0x5eed;
 /// Enough for several snapshots.

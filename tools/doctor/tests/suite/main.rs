@@ -1,0 +1,35 @@
+//! The doctor's integration tests, in one binary because each binary takes seconds to link.
+//!
+//! The tests that count allocations need a process of their own, and are in the parent directory.
+
+// Shared by the tests.
+mod inputs;
+#[path = "../program/mod.rs"]
+mod program;
+mod samples;
+#[path = "../scoring/mod.rs"]
+mod scoring;
+mod truth;
+#[path = "../world/mod.rs"]
+mod world;
+
+mod aof_samples;
+mod backup;
+mod blocks;
+mod cli;
+mod commands;
+mod convert_samples;
+mod damage;
+mod damage_told;
+mod documents;
+mod hostile_aof;
+mod log;
+mod newest;
+mod output;
+mod rdb_samples;
+mod recovery_rates;
+mod release_paths;
+mod restore;
+mod shards;
+mod timeline;
+mod unsupported;
