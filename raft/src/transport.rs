@@ -4,7 +4,7 @@
 //!
 //! | Module | Job |
 //! |---|---|
-//! | `options`, `socket` | configuration; opening and accepting connections |
+//! | `options` | configuration |
 //! | `frame`, `message` | the wire format |
 //! | `handshake`, `secrets`, `pending_handshakes` | mutual authentication, and its connection limit |
 //! | `local_node` | this node's identity; connecting to peers |
@@ -44,18 +44,18 @@ pub(crate) mod secrets;
 pub(crate) mod server;
 pub(crate) mod shards;
 mod snapshot;
-mod socket;
 pub(crate) mod vote_gate;
 
 pub use clocks::PeerClocks;
 pub use forwarding::ClientLink;
-pub use frame::PeerStream;
+pub use holdfast_net::peer::{
+    Accept, Dial, Dialing, Incoming, Listed, PeerStream, TcpAccept, TcpDial,
+};
 pub(crate) use local_node::LocalNode;
 pub(crate) use membership_status::MembershipStatus;
-pub use options::{Listed, PeerOptions, SnapshotFiles};
+pub use options::{PeerOptions, SnapshotFiles};
 pub use probe::{ProbeAnswer, SentinelPorts};
 pub use snapshot::is_incoming_snapshot;
-pub use socket::{Accept, Dial, Dialing, Incoming, TcpAccept, TcpDial};
 
 /// Nodes with different versions refuse each other, and the error names both versions.
 pub(crate) const PROTOCOL_VERSION: u32 = 6;

@@ -2,7 +2,7 @@
 
 use holdfast_engine::{CommandError, number};
 use holdfast_net::Address;
-use holdfast_raft::Listed;
+use holdfast_net::peer::Listed;
 
 /// The default distance from a node's client port to its peer port.
 pub const PEER_PORT_OFFSET: i32 = 10_000;

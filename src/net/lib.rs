@@ -6,12 +6,14 @@
 //! - `address`   where clients reach a node
 //! - `bind`      listening sockets
 //! - `blocking`  blocking outgoing connections, for MIGRATE and REPLICAOF
+//! - `peer`      connections between the nodes of a cluster
 //! - `tls`       certificates, verification and encrypted connections
 
 mod address;
 pub mod bind;
 pub mod blocking;
 pub mod mux;
+pub mod peer;
 mod shared_stream;
 mod stream;
 pub mod tls;

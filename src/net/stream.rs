@@ -7,10 +7,10 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use holdfast_raft::PeerStream;
 use tokio::io::Interest;
 use tokio::net::{TcpStream, UnixStream};
 
+use crate::peer::PeerStream;
 use crate::{SharedStream, TlsStream, VirtualPeer, VirtualStream};
 
 /// A client's socket.

@@ -6,7 +6,8 @@ use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
 use bytes::BytesMut;
-use holdfast_raft::PeerStream;
+
+use crate::peer::PeerStream;
 
 /// A non-blocking byte stream that is not a socket, such as a channel of a multiplexed connection.
 /// The methods behave like those of [`Stream`](crate::Stream).

@@ -8,7 +8,8 @@ use std::io;
 use bytes::{BufMut as _, Bytes, BytesMut};
 
 use crate::Node;
-use crate::transport::frame::{Link, PeerStream, malformed};
+use crate::transport::PeerStream;
+use crate::transport::frame::{Link, malformed};
 use crate::transport::message::kind;
 use crate::transport::{LocalNode, Purpose};
 

@@ -5,15 +5,13 @@
 //! `seq` of its request. A link buffers partial reads and writes, so every future here is
 //! cancel-safe.
 
-use std::any::Any;
 use std::io;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, ReadHalf, WriteHalf};
 
+use crate::transport::PeerStream;
 use crate::transport::announced::Announced;
-use tokio::io::{
-    AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf,
-};
 
 /// The maximum frame length. The server splits large writes into entries of about 1 MiB.
 pub(crate) const FRAME_BYTES_MAX: usize = 64 << 20;
@@ -25,24 +23,6 @@ const OUT_BYTES_MAX: usize = 4 << 20;
 const HEAD_BYTES: usize = 8;
 const KIND_AND_SEQ_BYTES: usize = 9;
 const READ_BYTES: usize = 64 << 10;
-
-/// A byte stream to another node, such as TCP or TLS.
-pub trait PeerStream: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static {
-    /// Allows downcasting to the concrete stream type.
-    fn into_any(self: Box<Self>) -> Box<dyn Any + Send>;
-}
-
-impl<S: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static> PeerStream for S {
-    fn into_any(self: Box<Self>) -> Box<dyn Any + Send> {
-        self
-    }
-}
-
-impl std::fmt::Debug for dyn PeerStream {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str("PeerStream")
-    }
-}
 
 /// A decoded frame.
 #[derive(Clone, Debug, PartialEq, Eq)]

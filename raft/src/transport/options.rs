@@ -6,19 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::transport::{Accept, Dial, PeerClocks};
+use crate::transport::{Accept, Dial, Listed, PeerClocks};
 use crate::{Belonging, ClusterId, SnapshotPosition};
-
-/// One node in the configured node list.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listed {
-    /// Its id.
-    pub id: u64,
-    /// Where peers reach it, as `host:port`.
-    pub peer_address: String,
-    /// Where clients reach it. Opaque to this crate.
-    pub client_address: String,
-}
 
 /// The transport's startup options.
 #[derive(Clone)]

@@ -8,7 +8,8 @@ use std::io;
 
 use bytes::Bytes;
 
-use crate::transport::frame::{Link, PeerStream};
+use crate::transport::PeerStream;
+use crate::transport::frame::Link;
 use crate::transport::{CONNECT_MAX, ClientLink, LocalNode, Purpose, forwarding, handshake};
 
 /// Receives the outcome of opening a connection to another shard.

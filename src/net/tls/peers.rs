@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use holdfast_raft::{Accept, Dial, Dialing, Incoming, PeerStream, TcpAccept, TcpDial};
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{Semaphore, mpsc};
 
 use super::Credentials;
 use crate::TlsStream;
+use crate::peer::{Accept, Dial, Dialing, Incoming, PeerStream, TcpAccept, TcpDial};
 
 /// The time limit of a handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);

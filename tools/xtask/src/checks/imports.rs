@@ -9,12 +9,12 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("holdfast-resp", &[]),
     ("xtask", &[]),
     ("base2histogram", &[]),
-    ("holdfast-raft", &["holdfast-wal"]),
+    ("holdfast-net", &[]),
+    ("holdfast-raft", &["holdfast-wal", "holdfast-net"]),
     ("holdfast-formats", &["holdfast-resp"]),
     ("holdfast-files", &["holdfast-formats"]),
     ("holdfast-engine", &["holdfast-resp", "holdfast-formats"]),
     ("holdfast-lua", &["holdfast-resp", "holdfast-engine"]),
-    ("holdfast-net", &["holdfast-raft"]),
     ("holdfast-http", &["holdfast-net"]),
     ("holdfast-config", BELOW_THE_CONFIG),
     ("holdfast", SERVER),
@@ -41,7 +41,6 @@ const BELOW_THE_CONFIG: &[&str] = &[
     "holdfast-resp",
     "holdfast-engine",
     "holdfast-wal",
-    "holdfast-raft",
     "holdfast-net",
 ];
 
@@ -52,7 +51,6 @@ const BELOW_THE_SERVER: &[&str] = &[
     "holdfast-formats",
     "holdfast-engine",
     "holdfast-wal",
-    "holdfast-raft",
     "holdfast-net",
 ];
 

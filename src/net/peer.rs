@@ -1,6 +1,7 @@
-//! How peer connections are opened and accepted. Plain TCP is implemented here; the server
-//! supplies TLS, and tests supply simulated networks.
+//! How the nodes of a cluster reach each other. Plain TCP is implemented here and TLS in
+//! [`crate::tls`]; tests supply simulated networks.
 
+use std::any::Any;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
@@ -8,9 +9,8 @@ use std::time::Duration;
 
 use futures_util::Stream;
 use rustix::net::sockopt;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-
-use crate::transport::PeerStream;
 
 /// How long a connection is idle before each TCP keepalive probe.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
@@ -18,6 +18,35 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// includes a live peer whose receive buffer is full, so the limit must outlast a slow command.
 /// Raft's own connections have shorter limits.
 const USER_TIMEOUT_MS: u32 = 20_000;
+
+/// One node in the configured node list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Listed {
+    /// Its id.
+    pub id: u64,
+    /// Where peers reach it, as `host:port`.
+    pub peer_address: String,
+    /// Where clients reach it. Opaque to Raft.
+    pub client_address: String,
+}
+
+/// A byte stream to another node, such as TCP or TLS.
+pub trait PeerStream: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static {
+    /// Allows downcasting to the concrete stream type.
+    fn into_any(self: Box<Self>) -> Box<dyn Any + Send>;
+}
+
+impl<S: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static> PeerStream for S {
+    fn into_any(self: Box<Self>) -> Box<dyn Any + Send> {
+        self
+    }
+}
+
+impl std::fmt::Debug for dyn PeerStream {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("PeerStream")
+    }
+}
 
 /// A connection attempt in progress.
 pub type Dialing = Pin<Box<dyn Future<Output = io::Result<Box<dyn PeerStream>>> + Send>>;
