@@ -18,6 +18,10 @@ const CORE_STACK_BYTES: usize = 8 << 20;
 
 fn main() -> ExitCode {
     abort_on_panic();
+    #[cfg(all(feature = "mutants", not(feature = "simulation")))]
+    if let Err(reason) = enable_mutant() {
+        return fail_early(&reason);
+    }
     match command_line::parse(std::env::args_os().skip(1)) {
         Ok(Start::Print(text)) => {
             // A closed pipe, as with `--help | head`, is not an error.
@@ -43,6 +47,20 @@ fn abort_on_panic() {
         );
         std::process::abort();
     }));
+}
+
+/// Enables the deliberate bug that `HOLDFAST_MUTANT` names. This takes `--features mutants` and no
+/// other: a workspace test build and `--all-features` both include `simulation`.
+#[cfg(all(feature = "mutants", not(feature = "simulation")))]
+fn enable_mutant() -> Result<(), String> {
+    use holdfast_wal::mutants;
+    if let Some(name) = std::env::var_os("HOLDFAST_MUTANT") {
+        let name = name.to_string_lossy();
+        let mutant = mutants::named(&name)
+            .ok_or_else(|| format!("HOLDFAST_MUTANT={name} names no mutant"))?;
+        mutants::choose_for_this_process(mutant);
+    }
+    Ok(())
 }
 
 /// Reports a failed start on standard error.

@@ -1,8 +1,10 @@
 //! Deliberate bugs for mutation testing. They prove that `tests/faults` and the simulation detect them.
 //!
-//! Only a build with the `mutants` feature can enable one, through the environment variable `HOLDFAST_MUTANT`. In other
-//! builds [`has`] is constant and the code is optimized away. The module is in this crate because the others all depend
-//! on it.
+//! Only a build with the `mutants` feature can enable one. In other builds [`has`] is constant and the code is optimized
+//! away. The module is in this crate because the others all depend on it.
+//!
+//! Nothing here reads the environment. Cargo unifies features, so any binary that is built beside the tests may have
+//! this one.
 
 /// One deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,25 +70,20 @@ pub fn choose_for_this_thread(mutant: Option<Mutant>) {
     OF_THREAD.set(mutant);
 }
 
+#[cfg(feature = "mutants")]
+static OF_PROCESS: std::sync::OnceLock<Mutant> = std::sync::OnceLock::new();
+
+/// Enables a bug for all threads. Only the first call counts.
+#[cfg(feature = "mutants")]
+pub fn choose_for_this_process(mutant: Mutant) {
+    OF_PROCESS.get_or_init(|| mutant);
+}
+
 /// Whether this bug is enabled for the process or for this thread.
-///
-/// # Panics
-/// If `HOLDFAST_MUTANT` is not the name of a mutant, because the test would then prove nothing.
 #[cfg(feature = "mutants")]
 #[must_use]
 pub fn has(mutant: Mutant) -> bool {
-    use std::sync::OnceLock;
-    if OF_THREAD.get() == Some(mutant) {
-        return true;
-    }
-    static CHOSEN: OnceLock<Option<Mutant>> = OnceLock::new();
-    let chosen = CHOSEN.get_or_init(|| {
-        let name = std::env::var("HOLDFAST_MUTANT").ok()?;
-        let found = named(&name);
-        assert!(found.is_some(), "HOLDFAST_MUTANT={name} names no mutant");
-        found
-    });
-    *chosen == Some(mutant)
+    OF_THREAD.get() == Some(mutant) || OF_PROCESS.get() == Some(&mutant)
 }
 
 /// The mutant with this name.

@@ -15,6 +15,8 @@
 //! | `oracle`, `history` | the correctness checks |
 //! | `trace`, `chance` | the event trace, and the seeded random choices |
 
+#![cfg(feature = "enabled")]
+
 pub mod chance;
 pub mod clients;
 pub mod faults;
