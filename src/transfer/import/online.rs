@@ -55,6 +55,8 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
         let settings = settings(&shared.borrow(), options);
         validate(shared, settings).await?;
     }
+    // The flush must not land between two commands of a suspended script.
+    wait_until(shared, |core| !core.execution.scripts().is_busy()).await;
     let settings = {
         let mut core = shared.borrow_mut();
         if core.shard.phase() != Phase::Leading {
