@@ -91,6 +91,9 @@ mod tests {
             "migrate",
             // The wrapped command goes through the ACL check by itself.
             "once",
+            "assert",
+            // Its key is never used.
+            "atomic",
             // The keys are at fixed positions.
             "memory|usage",
             "watch",

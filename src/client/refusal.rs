@@ -47,6 +47,8 @@ pub enum Refusal {
     #[error("{0}")]
     Once(CommandError),
     #[error("{0}")]
+    Assert(CommandError),
+    #[error("{0}")]
     Cluster(CommandError),
     #[error("OOM command not allowed when used memory > 'maxmemory'.")]
     OutOfMemory,

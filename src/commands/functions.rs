@@ -110,7 +110,7 @@ const KILL: Command<ServerHandler> = of_function("kill", kill, Exactly(2), KILL_
     .doc(
         "7.0.0",
         "O(1)",
-        "Kills the running function, unless it has written.",
+        "Kills the running function, unless it has written without ATOMIC.",
         &[],
     );
 
@@ -431,7 +431,7 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
             "FLUSH [ASYNC|SYNC]",
             "    Removes all libraries. Both modes do the same.",
             "KILL",
-            "    Kills the running function, unless it has written.",
+            "    Kills the running function, unless it has written without ATOMIC.",
             "LIST [LIBRARYNAME <pattern>] [WITHCODE]",
             "    Returns the libraries and their functions.",
             "LOAD [REPLACE] <code>",

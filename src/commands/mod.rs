@@ -2,6 +2,7 @@
 //! module holds one command family. Data commands are in `holdfast_engine::commands`.
 
 pub mod acl;
+mod atomic;
 pub mod client;
 mod cluster;
 pub mod command;
@@ -65,6 +66,7 @@ pub const FAMILIES: &[&[Command<ServerHandler>]] = &[
     hotkeys::COMMANDS,
     server::COMMANDS,
     transactions::COMMANDS,
+    atomic::COMMANDS,
     once::COMMANDS,
     cluster::COMMANDS,
     shard::COMMANDS,

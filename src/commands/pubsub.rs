@@ -8,12 +8,10 @@ use holdfast_engine::{Args, CommandError, pattern};
 use indexmap::IndexSet;
 
 use super::{ServerHandler, no_subcommand, write_help};
-use crate::client::pubsub::{ChannelKind, Message, PubSub};
-use crate::client::session::{Session, SessionId};
-use crate::node::clients::push;
+use crate::client::pubsub::{ChannelKind, PubSub};
+use crate::client::session::Session;
+use crate::node::clients::publish;
 use crate::node::core::Core;
-use crate::node::forward::reply;
-use crate::node::sharding::relay;
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[
@@ -364,16 +362,9 @@ fn publish(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let (channel, payload) = (args.next()?, args.next()?);
-    let deliveries = core.clients.pubsub().deliveries(channel, payload);
-    if relay::is_needed(core) {
-        reply::before_publishing(&mut core.shard, session);
-        relay::publish(core, channel, payload);
-    }
-    deliver(core, session, deliveries);
-    core.clients
-        .replicas_mut()
-        .publish(&[b"PUBLISH", channel, payload]);
+    let message = (args.next()?, args.next()?);
+    let count = publish::message(core, session, ChannelKind::Plain, message);
+    write_count(session, count);
     Ok(())
 }
 
@@ -382,21 +373,10 @@ fn spublish(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let (channel, payload) = (args.next()?, args.next()?);
-    let deliveries = core.clients.pubsub().shard_deliveries(channel, payload);
-    deliver(core, session, deliveries);
+    let message = (args.next()?, args.next()?);
+    let count = publish::message(core, session, ChannelKind::Shard, message);
+    write_count(session, count);
     Ok(())
-}
-
-/// Delivers a published message, and replies with the number of its receivers.
-fn deliver(core: &mut Core, session: &mut Session, deliveries: Vec<(SessionId, Message)>) {
-    if !deliveries.is_empty() {
-        reply::before_publishing(&mut core.shard, session);
-    }
-    write_count(session, deliveries.len());
-    for (id, message) in deliveries {
-        push::deliver(core, id, message);
-    }
 }
 
 fn list_channels(

@@ -169,7 +169,7 @@ const KILL: Command<ServerHandler> = of_script("kill", kill, Exactly(2), KILL_FL
     .doc(
         "2.6.0",
         "O(1)",
-        "Kills the running script, unless it has written.",
+        "Kills the running script, unless it has written without ATOMIC.",
         &[],
     );
 
@@ -463,7 +463,7 @@ fn kill(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     end_running(core, session, Kind::Eval)
 }
 
-/// Kills the running script, if it is of this kind and has not written.
+/// Kills the running script, if it is of this kind and leaves no writes behind.
 pub(super) fn end_running(
     core: &mut Core,
     session: &mut Session,
@@ -478,7 +478,7 @@ pub(super) fn end_running(
     if suspended.kind() != kind {
         return Err(CommandError::Busy(suspended.kind().name()));
     }
-    if suspended.running.wrote {
+    if suspended.running.wrote && !core.execution.can_roll_back() {
         return Err(CommandError::Unkillable);
     }
     suspended.kill();
@@ -509,7 +509,7 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
             "FLUSH [ASYNC|SYNC]",
             "    Removes all scripts from the cache. Both modes do the same.",
             "KILL",
-            "    Kills the running script, unless it has written.",
+            "    Kills the running script, unless it has written without ATOMIC.",
             "LOAD <script>",
             "    Adds a script to the cache; it is durable and replicated.",
             "SHOW <sha1>",

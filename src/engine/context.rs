@@ -11,7 +11,7 @@ use crate::args::Args;
 use crate::effects::Effects;
 use crate::error::CommandError;
 use crate::keyspace::{
-    Contents, Counts, DatabaseIndex, DirtyTable, Entry, Expiry, Key, Keyspace, Mode,
+    Contents, Counts, DatabaseIndex, DirtyTable, Entry, Expiry, Key, Keyspace, Mode, Part,
 };
 use crate::notify::NotifyClasses;
 use crate::number::DecimalBuffer;
@@ -236,20 +236,8 @@ impl<'a> WriteContext<'a> {
     /// Removes the key if it has expired, or else the expired fields of its hash, and logs the
     /// removal. Returns whether the key had expired.
     pub fn expire_if_due(&mut self, key: Key<'_>) -> bool {
-        // A database without TTLs needs no lookup.
-        let due = self.keyspace.mode() == Mode::Execute
-            && self.keyspace.volatile_len(self.database) > 0
-            && self
-                .keyspace
-                .stored(self.database, key)
-                .is_some_and(|entry| entry.is_expired(self.keyspace.now_ms()));
-        if due {
-            self.keyspace.expire(self.effects, self.database, key);
-        } else {
-            self.keyspace
-                .expire_fields_if_due(self.effects, self.database, key);
-        }
-        due
+        self.keyspace
+            .expire_if_due(self.effects, self.database, key)
     }
 
     /// The entry of a key; one that has expired is removed first.
@@ -261,7 +249,8 @@ impl<'a> WriteContext<'a> {
     /// Like [`Self::entry`], but mutable.
     pub(crate) fn entry_mut(&mut self, key: Key<'_>) -> Option<&mut Entry> {
         self.expire_if_due(key);
-        self.keyspace.read_mut(self.database, key, Counts::AsWriter)
+        self.keyspace
+            .read_mut(self.database, key, Counts::AsWriter, Part::All)
     }
 
     /// The value of a key.
@@ -306,6 +295,24 @@ impl<'a> WriteContext<'a> {
             .transpose()
     }
 
+    /// Like [`Self::get_mut`], for a caller that changes only the fields or members in `names`. A
+    /// rollback then needs no copy of a large collection.
+    ///
+    /// # Errors
+    /// As [`Self::get_mut`].
+    pub(crate) fn elements_mut<'n, C: Collection>(
+        &mut self,
+        key: Key<'_>,
+        names: impl IntoIterator<Item = &'n [u8]>,
+    ) -> Result<Option<C::Mut<'_>>, CommandError> {
+        self.expire_if_due(key);
+        let part = Part::Elements(&mut names.into_iter());
+        self.keyspace
+            .read_mut(self.database, key, Counts::AsWriter, part)
+            .map(|entry| entry.collection_mut::<C>().ok_or(CommandError::WrongType))
+            .transpose()
+    }
+
     /// Like [`Self::get_mut`], for commands whose lookup Redis counts as a read (XACK, XCLAIM). It
     /// counts a hit or miss and emits `keymiss`.
     ///
@@ -317,7 +324,7 @@ impl<'a> WriteContext<'a> {
     ) -> Result<Option<C::Mut<'_>>, CommandError> {
         self.expire_if_due(key);
         self.keyspace
-            .read_mut(self.database, key, Counts::AsReader)
+            .read_mut(self.database, key, Counts::AsReader, Part::All)
             .map(|entry| entry.collection_mut::<C>().ok_or(CommandError::WrongType))
             .transpose()
     }
@@ -331,10 +338,35 @@ impl<'a> WriteContext<'a> {
         &mut self,
         key: Key<'_>,
     ) -> Result<C::Mut<'_>, CommandError> {
+        self.part_or_create::<C>(key, Part::All)
+    }
+
+    /// Like [`Self::get_or_create`], with the promise of [`Self::elements_mut`].
+    ///
+    /// # Errors
+    /// As [`Self::get_or_create`].
+    pub(crate) fn elements_or_create<'n, C: Collection>(
+        &mut self,
+        key: Key<'_>,
+        names: impl IntoIterator<Item = &'n [u8]>,
+    ) -> Result<C::Mut<'_>, CommandError> {
+        self.part_or_create::<C>(key, Part::Elements(&mut names.into_iter()))
+    }
+
+    /// Like [`Self::get_or_create`], for a caller that changes only `part`.
+    ///
+    /// # Errors
+    /// As [`Self::get_or_create`].
+    #[inline]
+    pub(crate) fn part_or_create<C: Collection>(
+        &mut self,
+        key: Key<'_>,
+        part: Part<'_, '_>,
+    ) -> Result<C::Mut<'_>, CommandError> {
         if self.entry(key).is_none() {
             self.put(key, C::empty().into_value(), Expiry::Never);
         }
-        let entry = self.keyspace.entry_mut(self.database, key);
+        let entry = self.keyspace.part_mut(self.database, key, part);
         let entry = entry.expect("the key is there or was just put");
         entry.collection_mut::<C>().ok_or(CommandError::WrongType)
     }

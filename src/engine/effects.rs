@@ -10,6 +10,7 @@ pub mod tap;
 use bytes::BytesMut;
 use holdfast_resp::{MalformedCommand, encode_command, read_command};
 
+use crate::control::is_control;
 use crate::keyspace::DatabaseIndex;
 use tap::Tap;
 
@@ -33,6 +34,14 @@ pub struct Effects {
     unit_database: Option<DatabaseIndex>,
     /// Set while slots move away.
     tap: Option<Box<Tap>>,
+}
+
+/// A position in the open batch.
+#[derive(Clone, Copy, Debug)]
+pub struct Mark {
+    bytes: usize,
+    count: usize,
+    database: Option<DatabaseIndex>,
 }
 
 impl Effects {
@@ -71,6 +80,58 @@ impl Effects {
     /// Whether nothing has been recorded.
     pub const fn is_empty(&self) -> bool {
         self.count == 0
+    }
+
+    /// The end of the effects so far. It is valid until [`Self::take`].
+    pub fn mark(&self) -> Mark {
+        Mark {
+            bytes: self.body.len(),
+            count: self.count,
+            database: self.database,
+        }
+    }
+
+    /// Whether an effect follows `mark`.
+    pub const fn has_grown_since(&self, mark: Mark) -> bool {
+        self.count > mark.count
+    }
+
+    /// Drops the data effects after `mark`. Control effects stay: they are not part of a rollback.
+    /// Call [`Self::fault_tap_past`] first.
+    pub fn truncate(&mut self, mark: Mark) {
+        let controls = self.controls_after(mark);
+        let dropped_bytes = self.body.len() - mark.bytes;
+        self.body.truncate(mark.bytes);
+        if dropped_bytes > KEPT_BYTES_MAX {
+            // The remainder would keep the whole allocation alive.
+            self.body = BytesMut::from(&self.body[..]);
+        }
+        (self.count, self.database) = (mark.count, mark.database);
+        if self.unit_at > mark.bytes {
+            (self.unit_at, self.unit_database) = (mark.bytes, mark.database);
+        }
+        if !controls.is_empty() {
+            self.body.extend_from_slice(&controls.body);
+            (self.count, self.database) = (self.count + controls.count, controls.database);
+        }
+    }
+
+    fn controls_after(&self, mark: Mark) -> Self {
+        let (mut controls, mut words) = (Self::default(), Vec::new());
+        let (mut rest, mut database) = (&self.body[mark.bytes..], mark.database);
+        while !rest.is_empty() {
+            words.clear();
+            let (piece, length) = next_piece(rest, &mut words).expect("this process encoded it");
+            rest = &rest[length..];
+            match piece {
+                Piece::Database(index) => database = Some(index),
+                Piece::Command if is_control(&words) => {
+                    controls.push(database.unwrap_or_default(), &words);
+                }
+                Piece::Command => {}
+            }
+        }
+        controls
     }
 
     /// Returns the batch body and starts an empty one.
@@ -128,4 +189,42 @@ pub fn next_piece<'a>(
         return Ok((piece, DATABASE_MARK_BYTES));
     }
     read_command(body, arguments).map(|len| (Piece::Command, len))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::control::RESOLVED;
+
+    fn effects_of(commands: &[(u32, &[&[u8]])]) -> Effects {
+        let mut effects = Effects::default();
+        for (database, command) in commands {
+            effects.push(DatabaseIndex(*database), command);
+        }
+        effects
+    }
+
+    #[test]
+    fn truncation_drops_data_effects_and_keeps_control_effects() {
+        let (before, after): (&[&[u8]], &[&[u8]]) = (&[b"INCR", b"a"], &[b"INCR", b"b"]);
+        let large: &[&[u8]] = &[b"SET", b"c", &[0; KEPT_BYTES_MAX]];
+        for controls in [&[][..], &[(0, &[RESOLVED, b"7"][..])]] {
+            let mut effects = effects_of(&[(1, before)]);
+            let mark = effects.mark();
+            effects.push(DatabaseIndex(2), large);
+            for (database, control) in controls {
+                effects.push(DatabaseIndex(*database), control);
+            }
+            effects.push(DatabaseIndex(2), after);
+            effects.skip_unit();
+            effects.truncate(mark);
+            effects.push(DatabaseIndex(2), after);
+
+            let mut wanted = effects_of(&[&[(1, before)], controls, &[(2, after)]].concat());
+            assert_eq!(effects.count(), wanted.count());
+            let unit = &wanted.body[mark.bytes..];
+            assert_eq!(effects.take_unit(), (Some(DatabaseIndex(1)), unit));
+            assert_eq!(effects.take(), wanted.take());
+        }
+    }
 }

@@ -2,6 +2,7 @@
 //! the error code. `eight` has the few texts that differ with `holdfast-compatibility 8`.
 
 mod admin;
+mod atomic;
 mod cluster;
 mod data;
 mod eight;
@@ -13,6 +14,7 @@ mod time_series;
 use thiserror::Error;
 
 pub use admin::AdminError;
+pub use atomic::AtomicError;
 pub use cluster::ClusterError;
 pub use data::DataError;
 pub use json::JsonError;
@@ -777,6 +779,8 @@ pub enum CommandError {
     NoModules,
     #[error(transparent)]
     Admin(Box<AdminError>),
+    #[error(transparent)]
+    Atomic(Box<AtomicError>),
     /// Boxed, so that it does not enlarge the result of every command.
     #[error(transparent)]
     Cluster(Box<ClusterError>),

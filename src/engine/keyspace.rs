@@ -11,6 +11,7 @@
 //! | `interest`, `changed`, `notices` | changed keys, for WATCH, blocked commands, client tracking and subscribers |
 //! | `access`, `evict`, `expiry` | LRU and LFU clocks, eviction and expiry |
 //! | `capture`, `replacement` | taking a snapshot, and installing one |
+//! | `undo` | taking back the changes of a transaction or script |
 //! | `discarded` | removed data that another thread frees |
 //! | `staging` | keys that leave or arrive with their hash slots |
 //! | `series_index` | the label index of time series |
@@ -32,6 +33,7 @@ mod observed;
 mod replacement;
 mod series_index;
 mod staging;
+mod undo;
 mod warming;
 
 use std::cell::Cell;
@@ -49,10 +51,13 @@ pub use interest::{Interest, Touch};
 pub use observed::{MetKey, Observed, Unseen};
 pub use replacement::{ArrivingKey, Replacement};
 pub use staging::STAGING;
+pub(crate) use undo::Part;
+pub use undo::Restored;
 pub use warming::KEYS_WARMED_AT_ONCE;
 
 use capture::Capture;
 use database::Database;
+use undo::UndoLog;
 
 use crate::error::CommandError;
 use crate::hashing::HashSeed;
@@ -191,6 +196,7 @@ pub struct Keyspace {
     next_to_expire: expiry::Queue,
     /// The snapshot that is being taken.
     capture: Option<Box<Capture>>,
+    undo_log: Option<Box<UndoLog>>,
     /// While this is `Some`, it collects every key name that is hashed for a lookup or a change.
     #[cfg(test)]
     pub(crate) key_trace: std::cell::RefCell<Option<BTreeSet<Vec<u8>>>>,
@@ -234,6 +240,7 @@ impl Keyspace {
             next_to_expire: expiry::Queue::FIRST,
             last_purge_ms: 0,
             capture: None,
+            undo_log: None,
             #[cfg(test)]
             key_trace: std::cell::RefCell::default(),
         }
@@ -502,8 +509,33 @@ impl Keyspace {
 
     // ---- changing ------------------------------------------------------------------------------
 
+    /// Every change of a key passes here first, for a running snapshot and the undo log.
+    #[inline(always)] // So that `part` is built only on the rare path.
+    fn before_change(&mut self, index: DatabaseIndex, key: Key<'_>, part: Part<'_, '_>) {
+        if self.capture.is_some() | self.undo_log.is_some() {
+            self.save_before_change(index, key, part);
+        }
+    }
+
+    #[cold]
+    fn save_before_change(&mut self, index: DatabaseIndex, key: Key<'_>, part: Part<'_, '_>) {
+        self.capture_before_change(index, key);
+        self.save_for_undo(index, key, part);
+    }
+
     pub(crate) fn entry_mut(&mut self, index: DatabaseIndex, key: Key<'_>) -> Option<&mut Entry> {
-        self.before_change(index, key);
+        self.part_mut(index, key, Part::All)
+    }
+
+    /// The same for a caller that changes only `part`.
+    #[inline]
+    pub(crate) fn part_mut(
+        &mut self,
+        index: DatabaseIndex,
+        key: Key<'_>,
+        part: Part<'_, '_>,
+    ) -> Option<&mut Entry> {
+        self.before_change(index, key, part);
         self.database_mut(index).find_mut(key)
     }
 
@@ -514,10 +546,11 @@ impl Keyspace {
         index: DatabaseIndex,
         key: Key<'_>,
         counts: Counts,
+        part: Part<'_, '_>,
     ) -> Option<&mut Entry> {
         self.observed
             .depend_on(self.dirty.need(index, key.place.hash));
-        self.before_change(index, key);
+        self.before_change(index, key, part);
         let found = self.databases[index.0 as usize].find_mut(key);
         if let Some(entry) = &found {
             self.access.touch(entry, || next_random(&self.random));
@@ -537,7 +570,7 @@ impl Keyspace {
         contents: Contents<'_>,
         expiry: Expiry,
     ) -> bool {
-        self.before_change(index, key);
+        self.before_change(index, key, Part::All);
         let access = self.access.fresh();
         let database = &mut self.databases[index.0 as usize];
         database.before_replacing(key);
@@ -591,7 +624,7 @@ impl Keyspace {
         key: Key<'_>,
         expires_at_ms: Option<i64>,
     ) -> bool {
-        self.before_change(index, key);
+        self.before_change(index, key, Part::Ttl);
         self.database_mut(index).set_deadline(key, expires_at_ms)
     }
 
@@ -601,7 +634,7 @@ impl Keyspace {
         index: DatabaseIndex,
         key: Key<'_>,
     ) -> Option<(Value, Option<i64>)> {
-        self.before_change(index, key);
+        self.before_change(index, key, Part::All);
         let entry = self.database_mut(index).remove(key)?;
         let deadline = entry.expires_at_ms();
         Some((entry.into_value(), deadline))
@@ -660,6 +693,7 @@ impl Keyspace {
         if self.mode != Mode::Execute {
             return;
         }
+        assert!(self.undo_log.is_none(), "whole databases cannot be undone");
         self.dirty.mark_all();
         self.changed.note_all();
         let (databases, seed) = (&self.databases, self.seed);
@@ -702,6 +736,7 @@ impl Keyspace {
 
     /// Drops all data, as it is before the first batch: to be rebuilt from the log.
     pub fn reset(&mut self) {
+        self.close_undo_log();
         for number in 0..self.allocated_databases_count() {
             self.flush(DatabaseIndex(number));
         }

@@ -7,6 +7,7 @@ pub(crate) mod idle;
 pub mod memory_limit;
 pub mod monitor;
 pub(crate) mod pause;
+pub(crate) mod publish;
 pub(crate) mod push;
 pub(crate) mod replicas;
 pub(crate) mod sentinel;

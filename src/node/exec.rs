@@ -3,11 +3,14 @@
 //! 1. `admission` checks the command, and `backpressure` makes it wait if necessary.
 //! 2. `call` runs its handler. `transaction`, `scripts`, `once` and `blocking` call it too.
 //!    `costs` charges the call to COMMANDLOG, HOTKEYS and the slot statistics.
+//!    `atomic` rolls a failed transaction or script back, and `assertion` evaluates ASSERT.
 //! 3. `completion` holds the reply until its batch commits, and propagates the effects.
 //!
 //! `internal` executes the writes that the server makes without a client.
 
 pub(crate) mod admission;
+pub(crate) mod assertion;
+pub(crate) mod atomic;
 pub(crate) mod backpressure;
 pub mod blocking;
 pub(crate) mod call;

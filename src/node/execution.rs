@@ -9,6 +9,7 @@ use holdfast_engine::{Args, CommandError};
 use crate::client::registry::{HandlerIndex, Registry};
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::exec::atomic::Block;
 use crate::node::exec::scripts::Scripts;
 use crate::platform::clock;
 
@@ -27,6 +28,8 @@ pub(crate) struct Execution {
     is_atomic_block_open: bool,
     /// The first time that the open transaction or script was told.
     atomic_block_time: Option<SystemTime>,
+    /// Set while the running transaction or script can roll back.
+    block: Option<Block>,
 }
 
 impl Execution {
@@ -41,6 +44,7 @@ impl Execution {
             is_inside_command: false,
             is_atomic_block_open: false,
             atomic_block_time: None,
+            block: None,
         }
     }
 
@@ -93,6 +97,15 @@ impl Execution {
     pub(crate) const fn close_atomic_block(&mut self) {
         self.is_atomic_block_open = false;
         self.atomic_block_time = None;
+    }
+
+    /// Whether the running or suspended transaction or script is undone if it fails.
+    pub(crate) const fn can_roll_back(&self) -> bool {
+        self.block.is_some()
+    }
+
+    pub(crate) const fn block_mut(&mut self) -> &mut Option<Block> {
+        &mut self.block
     }
 
     /// The wall-clock time, which stands still during a transaction or script.

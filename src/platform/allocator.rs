@@ -9,6 +9,7 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicIsize, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use holdfast_resp::Reply;
 use mimalloc::MiMalloc;
 
 /// A thread flushes its local count once it reaches this many bytes, in either direction.
@@ -99,6 +100,11 @@ pub fn resident_bytes() -> Option<usize> {
 /// The exact number of bytes that this thread has allocated minus those it has freed.
 pub(crate) fn thread_bytes() -> isize {
     FLUSHED.get().wrapping_add(unflushed_bytes())
+}
+
+/// [`thread_bytes`] without a reply buffer, which has its own limit.
+pub(crate) fn thread_bytes_besides(reply: &Reply) -> isize {
+    thread_bytes().wrapping_sub_unsigned(reply.capacity())
 }
 
 /// The sum of all [`Exemption`]s.

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `replication` | turns effects into log entries, and committed entries into state |
 //! | `group_commit` | decides when the open batch is sealed |
+//! | `savepoint` | rolls the open batch back to the start of a transaction or script |
 //! | `snapshots`, `loading` | take a snapshot; load one and replay the log |
 //! | `purges` | which purges of the history were requested and done |
 //! | `leadership` | tracks a leadership transfer |
@@ -28,6 +29,7 @@ pub mod loading;
 pub(crate) mod purges;
 pub(crate) mod read_index;
 pub mod replication;
+pub mod savepoint;
 pub mod snapshots;
 pub mod sync_waits;
 pub mod watch;

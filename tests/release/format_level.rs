@@ -20,6 +20,11 @@ fn a_cluster_of_level_two_is_upgraded_on_request() {
     check_upgrade(Nodes::open("../level-2", 3), 2);
 }
 
+#[test]
+fn a_cluster_of_level_three_is_upgraded_on_request() {
+    check_upgrade(Nodes::open("../level-3", 3), 3);
+}
+
 fn check_upgrade(mut nodes: Nodes, old_level: u8) {
     check_level(&mut nodes, old_level);
     for _ in 0..2 {
@@ -30,10 +35,10 @@ fn check_upgrade(mut nodes: Nodes, old_level: u8) {
         });
     }
     nodes.restart();
-    check_level(&mut nodes, 3);
+    check_level(&mut nodes, 4);
     // This start has only the snapshot to tell the level.
     nodes.restart();
-    check_level(&mut nodes, 3);
+    check_level(&mut nodes, 4);
 }
 
 /// Checks the level of each node, its identity file, and a snapshot that it takes now.

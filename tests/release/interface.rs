@@ -12,7 +12,8 @@ const UNKNOWN_OPTION: &str = "no-such-option";
 const RELEASED_CATEGORIES: &str = "keyspace read write set sortedset list hash string bitmap \
     hyperloglog geo stream pubsub admin fast slow blocking dangerous connection transaction scripting";
 
-/// The commands that format level 2 added, besides ONCE. Every later one needs level 3.
+/// The commands that format level 2 added, besides ONCE. Every later one needs level 3, except
+/// ATOMIC and ASSERT.
 const LEVEL_TWO_COMMANDS: &str = "cluster|cancelslotmigrations cluster|getslotmigrations \
     cluster|migrateslots cluster|migration cluster|slot-stats config|set-local config|unset \
     holdfast|history raft|upgrade sentinel|failover sentinel|flushconfig sentinel|monitor \
@@ -56,7 +57,10 @@ fn acl_rules_name_newer_commands_only_after_the_upgrade() {
         assert!(reply.contains("RAFT UPGRADE"), "{rule}: {reply}");
         let is_level_two = rule.to_lowercase().contains("once")
             || LEVEL_TWO_COMMANDS.split(' ').any(|name| *name == rule[1..]);
-        assert_eq!(reply.contains("level 3"), !is_level_two, "{rule}: {reply}");
+        let is_level_four = ["+atomic", "+assert"].contains(&rule.as_str());
+        let is_level_three = !is_level_two && !is_level_four;
+        assert_eq!(reply.contains("level 3"), is_level_three, "{rule}: {reply}");
+        assert_eq!(reply.contains("level 4"), is_level_four, "{rule}: {reply}");
     }
     assert_eq!(
         client.ask(&["ACL", "SETUSER", "old", "~once", "+get"]),

@@ -96,7 +96,7 @@ def rolling_upgrade(cluster, load, old, new):
     cluster.transfer(1)
     for node in (2, 1):
         assert answer(cluster.client(node), ["RAFT", "UPGRADE"]) == "OK"
-    expect_level(cluster, 3)
+    expect_level(cluster, 4)
     lead(3)
     replace(3, new)
 
@@ -106,7 +106,7 @@ def old_version_is_refused(cluster, old, new):
     cluster.stop(2)
     before = cluster.files(2)
     assert cluster.launch(2, old).wait(timeout=60) != 0
-    assert "holdfast-identity 3" in cluster.log(2)
+    assert "holdfast-identity 4" in cluster.log(2)
     assert cluster.files(2) == before
     cluster.start(2, new)
 
@@ -148,7 +148,7 @@ def main():
         for node in IDS:
             cluster.kill(node)
         cluster.start_all([new] * len(IDS))
-        expect_level(cluster, 3)
+        expect_level(cluster, 4)
         load.check()
     for name, programs in (("old-first", [old, new, new]), ("old-last", [new, new, old])):
         with Cluster(folder / name) as cluster:

@@ -17,7 +17,7 @@ from members import IDS, Cluster
 
 # Commands with the replies that every node must give. A map may have more fields than these.
 READS = [
-    (["RAFT", "STATUS"], {"level": 3}),
+    (["RAFT", "STATUS"], {"level": 4}),
     (["SHARD", "STATUS"], {"shard": 1, "mode": "open"}),
     (["CONFIG", "GET", "maxmemory-policy"], {"maxmemory-policy": "volatile-ttl"}),
     (["CONFIG", "GET", "set-max-intset-entries"], {"set-max-intset-entries": "7"}),
@@ -30,8 +30,8 @@ CONTINUATION = [(["INCR", "in-both"], 3)]
 
 # Entry ids of the year 2100, so that their idempotent ids never expire.
 FAR = 4_102_444_800_000
-# Every effect of level 3. They run twice, with `@` as `saved` before the snapshot and as `logged` after it.
-LEVEL_3_WRITES = f"""
+# Every effect of levels 3 and 4. They run twice, with `@` as `saved` before the snapshot and as `logged` after it.
+NEWER_WRITES = f"""
 JSON.SET @:doc $ {{"z":[1,2.0,3,4,5,6],"a":"text","gone":null,"n":1}}
 JSON.SET @:doc $.new true
 JSON.MERGE @:doc $ {{"m":{{"k":1e100}}}}
@@ -66,15 +66,17 @@ XNACK @:groups g FAIL IDS 1 4-1
 XNACK @:groups g FATAL IDS 1 3-1
 XREADGROUP GROUP g reader STREAMS @:groups 0
 ACL SETUSER @-user on nopass ~* +@json +xnack db=0,2
+ACL SETUSER @-teller on nopass ~* +@transaction -assert (~account:* +atomic)
 """
 # Their replies contain times, so they are recorded from the leader.
-LEVEL_3_READS = """
+NEWER_READS = """
 JSON.GET @:doc
 XINFO STREAM @:producers FULL
 XINFO STREAM @:groups FULL
 ACL GETUSER @-user
+ACL GETUSER @-teller
 """
-LEVEL_3_CONTINUATION = [
+NEWER_CONTINUATION = [
     ("XADD @:producers IDMP p kept * f 1", f"{FAR}-1"),
     ("XADD @:producers IDMPAUTO q * f 2", f"{FAR}-2"),
     ("XADD @:producers IDMP p forgotten * f 3", f"{FAR}-4"),
@@ -106,7 +108,7 @@ def write(cluster, server):
     follower("CONFIG", "SET", "maxmemory-policy", "volatile-ttl")
     follower("SET", "in-snapshot", "one")
     follower("INCR", "in-both")
-    for command in commands(LEVEL_3_WRITES, "saved"):
+    for command in commands(NEWER_WRITES, "saved"):
         follower(*command)
     follower("CONFIG", "SET", "holdfast-json-depth-max", "64")
     follower("SHARD", "INIT")
@@ -118,7 +120,7 @@ def write(cluster, server):
     cluster.wait_until_current(2)
     follower("CONFIG", "SET", "set-max-intset-entries", "7")
     follower("RPUSH", "in-log", "a", "b")
-    for command in commands(LEVEL_3_WRITES, "logged"):
+    for command in commands(NEWER_WRITES, "logged"):
         follower(*command)
     # A failover with a command in flight makes the follower resolve its connection.
     follower.socket.sendall(b"BLPOP absent 0\r\n")
@@ -144,12 +146,12 @@ def main():
             cluster.start_all([server] * len(IDS))
             write(cluster, server)
             client = cluster.client(2)
-            asked = [words for prefix in PREFIXES for words in commands(LEVEL_3_READS, prefix)]
+            asked = [words for prefix in PREFIXES for words in commands(NEWER_READS, prefix)]
             reads = [(words, replicated_part(client(*words))) for words in asked]
         for node in IDS:
             for path, content in cluster.files(node).items():
                 pack(output / path.relative_to(cluster.folder), content)
-    writes = [(commands(line, prefix)[0], reply) for prefix in PREFIXES for line, reply in LEVEL_3_CONTINUATION]
+    writes = [(commands(line, prefix)[0], reply) for prefix in PREFIXES for line, reply in NEWER_CONTINUATION]
     for name, pairs in (("reads.jsonl", READS + reads), ("continuation.jsonl", CONTINUATION + writes)):
         pack(output / name, "".join(f"{json.dumps(pair)}\n" for pair in pairs).encode())
 

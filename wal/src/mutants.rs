@@ -50,6 +50,12 @@ pub enum Mutant {
     AbortedDuringGive,
     /// `drop-on-timeout`: the target of a move drops the data when the source does not answer.
     DropOnTimeout,
+    /// `rollback-leaves-batch-empty`: after a rollback, replies wait for a batch that has nothing to seal.
+    RollbackLeavesBatchEmpty,
+    /// `rollback-keeps-tap`: a slot move keeps the effects that a rollback has dropped.
+    RollbackKeepsTap,
+    /// `rollback-revives-expired`: a rollback restores the keys that its commands found expired.
+    RollbackRevivesExpired,
 }
 
 /// Whether this bug is enabled.
@@ -111,6 +117,9 @@ pub fn named(name: &str) -> Option<Mutant> {
         "give-before-commit" => Mutant::GiveBeforeCommit,
         "aborted-during-give" => Mutant::AbortedDuringGive,
         "drop-on-timeout" => Mutant::DropOnTimeout,
+        "rollback-leaves-batch-empty" => Mutant::RollbackLeavesBatchEmpty,
+        "rollback-keeps-tap" => Mutant::RollbackKeepsTap,
+        "rollback-revives-expired" => Mutant::RollbackRevivesExpired,
         _ => return None,
     })
 }

@@ -7,7 +7,11 @@ use super::categories;
 
 /// The commands and categories that each level added, newest first. A container stands for its
 /// subcommands too, and a name that ends in a dot for every command with that prefix.
-const ADDED: [(FormatLevel, &[&str]); 2] = [(FormatLevel::THREE, THREE), (FormatLevel::TWO, TWO)];
+const ADDED: [(FormatLevel, &[&str]); 3] = [
+    (FormatLevel::FOUR, FOUR),
+    (FormatLevel::THREE, THREE),
+    (FormatLevel::TWO, TWO),
+];
 
 const TWO: &[&str] = &[
     "cluster|cancelslotmigrations",
@@ -51,6 +55,8 @@ const THREE: &[&str] = &[
     "xidmprecord",
     "xnack",
 ];
+
+const FOUR: &[&str] = &["assert", "atomic"];
 
 /// The first of a user's stored rules that needs a level above `level`, with the level that it
 /// needs.

@@ -12,6 +12,7 @@ use crate::client::registry::{Found, Registered};
 use crate::client::session::Session;
 use crate::commands::{ANYTIME, ServerHandler};
 use crate::node::core::Core;
+use crate::node::exec::assertion::Assertion;
 use crate::node::exec::once;
 
 const BITS_MAX: i64 = 4096;
@@ -117,7 +118,11 @@ fn dry_run(
         return Err(CommandError::WrongArity(command.full_name.into()));
     }
     let wrapped = once::wrapped(&registry, command, words);
-    let mut lines = std::iter::once((command, words)).chain(wrapped);
+    let assertion = Assertion::of(&registry, command, words);
+    let asserted = assertion.as_ref().map(|it| (it.command, &it.arguments[..]));
+    let mut lines = std::iter::once((command, words))
+        .chain(wrapped)
+        .chain(asserted);
     let scope = DatabaseScope::new(core.shard.keyspace(), session.database);
     let denial = lines.find_map(|(command, words)| {
         let denied = user.check(command, words, scope).err()?;

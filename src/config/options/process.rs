@@ -250,7 +250,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     memory("holdfast-script-growth-max", 1 << 20, LONG_MAX, "1gb").sets(
-        "Maximum memory that one script's commands may allocate for keys, log entries and messages.",
+        "Maximum memory that the commands of one script or atomic transaction may allocate for keys, log entries and messages.",
         |config, value| {
             config.script_growth_bytes_max = value.size();
             Ok(())

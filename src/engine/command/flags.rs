@@ -103,6 +103,8 @@ impl Flags {
     pub const ALLOW_FROM_PRIMARY: Self = Self(1 << 42);
     /// Runs the command that follows its own arguments (ONCE).
     pub const WRAPS_COMMAND: Self = Self(1 << 48);
+    /// Changes data without the undo log, so a transaction or script that can roll back refuses it.
+    pub const IRREVERSIBLE: Self = Self(1 << 49);
 
     const NAMES: &[(Self, &'static str)] = &[
         (Self::WRITE, "write"),

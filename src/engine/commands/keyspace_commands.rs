@@ -4,7 +4,7 @@ use holdfast_resp::Reply;
 
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
-use crate::command::{Argument, Categories, Command, Group};
+use crate::command::{Argument, Categories, Command, Flags, Group};
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -27,6 +27,7 @@ const DBSIZE: Command<Handler> = Command::read("dbsize", Group::Server, dbsize)
     );
 
 const FLUSHDB: Command<Handler> = Command::write("flushdb", Group::Server, flushdb)
+    .flags(Flags::IRREVERSIBLE)
     .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
     .arity(AtLeast(1))
     .categories(Categories::KEYSPACE.with(Categories::DANGEROUS))
@@ -38,6 +39,7 @@ const FLUSHDB: Command<Handler> = Command::write("flushdb", Group::Server, flush
     );
 
 const FLUSHALL: Command<Handler> = Command::write("flushall", Group::Server, flushall)
+    .flags(Flags::IRREVERSIBLE)
     .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
     .arity(AtLeast(1))
     .categories(Categories::KEYSPACE.with(Categories::DANGEROUS))
@@ -58,6 +60,7 @@ const FLUSH_ARGUMENTS: &[Argument] = &[Argument::one_of(
 .optional()];
 
 const SWAPDB: Command<Handler> = Command::write("swapdb", Group::Server, swapdb)
+    .flags(Flags::IRREVERSIBLE)
     .arity(Exactly(3))
     .categories(Categories::KEYSPACE.with(Categories::DANGEROUS))
     .fast()

@@ -3,6 +3,7 @@
 //! Every write command of the engine is among them and
 //! succeeds often. A run that fails names its seed.
 
+mod rollback;
 mod templates;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -27,7 +27,7 @@ const REPLICA_AHEAD_MS: i64 = 86_400_123;
 pub(crate) struct Harness {
     pub(crate) keyspace: Keyspace,
     replica: Keyspace,
-    effects: Effects,
+    pub(crate) effects: Effects,
     commands_count: u32,
     table: CommandTable,
     pub(crate) database: DatabaseIndex,
@@ -117,6 +117,13 @@ impl Harness {
     }
 
     fn execute(&mut self, words: &[&[u8]]) -> Reply {
+        let reply = self.execute_unreplicated(words);
+        self.follow();
+        reply
+    }
+
+    /// Runs a command, and leaves its effects in the open batch.
+    pub(crate) fn execute_unreplicated(&mut self, words: &[&[u8]]) -> Reply {
         let (handler, skip) = self.table.find(words).expect("the command is known");
         let mut reply = Reply::new(self.protocol);
         let mut engine = Engine {
@@ -124,11 +131,11 @@ impl Harness {
             effects: &mut self.effects,
         };
         self.outcome = engine.execute(handler, words, skip, self.database, self.caller, &mut reply);
-        self.follow();
         reply
     }
 
-    fn follow(&mut self) {
+    /// Replays the open batch on the replica.
+    pub(crate) fn follow(&mut self) {
         let body = self.effects.take();
         self.logged = describe(&body);
         replay(

@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use bytes::{Bytes, BytesMut};
 use holdfast_resp::encode_command;
 
-use super::{Effects, Piece, next_piece};
+use super::{Effects, Mark, Piece, next_piece};
 use crate::commands::CommandTable;
 use crate::control::is_control;
 use crate::error::MoveError;
@@ -63,6 +63,13 @@ impl Effects {
         let tap = self.tap.as_deref_mut().ok_or(MoveError::LeaderChanged)?;
         tap.read(&self.body);
         tap.fault.clone().map_or(Ok(tap), Err)
+    }
+
+    /// Faults the tap if it has read effects after `mark`, which are about to be dropped.
+    pub fn fault_tap_past(&mut self, mark: Mark) {
+        if let Some(tap) = self.tap.as_mut().filter(|tap| tap.at > mark.bytes) {
+            tap.fault.get_or_insert(MoveError::Changed);
+        }
     }
 
     /// Appends the removal of something that has expired.

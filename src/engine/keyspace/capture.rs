@@ -179,15 +179,7 @@ impl Keyspace {
 
     /// A key is about to be changed, removed or created: a capture that has not reached it takes it
     /// as it is.
-    #[inline]
-    pub(super) fn before_change(&mut self, index: DatabaseIndex, key: Key<'_>) {
-        if self.capture.is_some() {
-            self.capture_before_change(index, key);
-        }
-    }
-
-    #[cold]
-    fn capture_before_change(&mut self, index: DatabaseIndex, key: Key<'_>) {
+    pub(super) fn capture_before_change(&mut self, index: DatabaseIndex, key: Key<'_>) {
         let Some(mut capture) = self.capture.take() else {
             return;
         };

@@ -544,3 +544,38 @@ pub(super) fn place_of(seed: HashSeed, key: &[u8]) -> KeyHash {
         hash: seed.hash(key),
     }
 }
+
+#[cfg(test)]
+impl super::Keyspace {
+    /// Checks that the counts and the indexes of every database agree with its keys.
+    pub(crate) fn check_indexes(&self, note: &str) {
+        for database in &self.databases {
+            let mut wanted = Database::new(self.seed);
+            for entry in database.iter() {
+                let place = place_of(self.seed, entry.key());
+                wanted.counts.increase(place.slot);
+                if let Some(at_ms) = entry.expires_at_ms() {
+                    wanted.add_deadline(at_ms, place);
+                }
+                match entry.value() {
+                    ValueRef::TimeSeries(series) => wanted.series.note(entry.key(), &series.labels),
+                    ValueRef::Hash(hash) => {
+                        let (noted, first) = (hash.noted_ms(), hash.first_deadline());
+                        assert!(
+                            first.is_none() || noted.is_some() && noted <= first,
+                            "{note}"
+                        );
+                        let listed = noted.map(|at_ms| Deadline::new(at_ms, place));
+                        wanted.field_deadlines.extend(listed);
+                    }
+                    _ => {}
+                }
+            }
+            let sums = |it: &Database| (it.len(), it.volatile_len(), it.deadlines_sum_ms);
+            assert_eq!(sums(database), sums(&wanted), "{note}");
+            assert_eq!(database.deadlines, wanted.deadlines, "{note}");
+            assert_eq!(database.field_deadlines, wanted.field_deadlines, "{note}");
+            assert_eq!(database.series, wanted.series, "{note}");
+        }
+    }
+}

@@ -11,6 +11,29 @@ use crate::values::hash::HashValue;
 const FIELDS_IN_ONE_EFFECT_MAX: usize = 256;
 
 impl Keyspace {
+    /// Removes the key if it has expired, or else the expired fields of its hash, and logs the
+    /// removal. Returns whether the key had expired.
+    #[inline]
+    pub(crate) fn expire_if_due(
+        &mut self,
+        effects: &mut Effects,
+        index: DatabaseIndex,
+        key: Key<'_>,
+    ) -> bool {
+        // A database without TTLs needs no lookup.
+        let is_due = self.mode == Mode::Execute
+            && self.volatile_len(index) > 0
+            && self
+                .stored(index, key)
+                .is_some_and(|entry| entry.is_expired(self.now_ms));
+        if is_due {
+            self.expire(effects, index, key);
+        } else {
+            self.expire_fields_if_due(effects, index, key);
+        }
+        is_due
+    }
+
     /// Removes one expired key, as an effect.
     pub(crate) fn expire(&mut self, effects: &mut Effects, index: DatabaseIndex, key: Key<'_>) {
         if self.remove(index, key) {
@@ -147,12 +170,7 @@ impl Keyspace {
     }
 
     /// Removes all fields of a key's hash whose time has come.
-    pub(crate) fn expire_fields_if_due(
-        &mut self,
-        effects: &mut Effects,
-        index: DatabaseIndex,
-        key: Key<'_>,
-    ) {
+    fn expire_fields_if_due(&mut self, effects: &mut Effects, index: DatabaseIndex, key: Key<'_>) {
         if self.mode == Mode::Execute
             && self.may_have_due_fields(index)
             && let Some(entry) = self.stored(index, key)

@@ -108,6 +108,15 @@ impl Interest {
         !self.touched.is_empty()
     }
 
+    pub(super) const fn touched_count(&self) -> usize {
+        self.touched.len()
+    }
+
+    /// Forgets all but the first `count` changes.
+    pub(super) fn truncate_touched(&mut self, count: usize) {
+        self.touched.truncate(count);
+    }
+
     /// What happened to registered keys, in order.
     pub fn take_touched(&mut self) -> Vec<(Place, Touch)> {
         std::mem::take(&mut self.touched)

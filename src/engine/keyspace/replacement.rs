@@ -151,6 +151,7 @@ impl Keyspace {
     /// for: what is dirty stays dirty.
     pub fn install(&mut self, replacement: Replacement) {
         let Replacement(mut fresh) = replacement;
+        self.close_undo_log();
         std::mem::swap(&mut self.databases, &mut fresh.databases);
         self.format_level = fresh.format_level;
         self.last_purge_ms = fresh.last_purge_ms;

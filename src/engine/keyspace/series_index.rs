@@ -16,6 +16,7 @@ type Values = BTreeMap<Box<[u8]>, Names>;
 
 /// The series of one database by their labels.
 #[derive(Debug, Default)]
+#[cfg_attr(test, derive(PartialEq))]
 pub(super) struct SeriesIndex {
     /// Every series, with the labels under which it is known.
     labels: BTreeMap<Arc<[u8]>, Box<[Label]>>,

@@ -105,7 +105,7 @@ impl Keyspace {
         for name in &names {
             let key = self.key(name);
             for &database in databases {
-                self.before_change(database, key);
+                self.capture_before_change(database, key);
             }
         }
     }

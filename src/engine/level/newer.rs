@@ -143,7 +143,8 @@ mod tests {
             ("REDIS0010", "2", None),
             ("REDIS0010", "x", None),
             ("REDIS0010", "3", None),
-            ("REDIS0010", "4", Some(("format level", 4))),
+            ("REDIS0010", "4", None),
+            ("REDIS0010", "5", Some(("format level", 5))),
             ("REDIS0099", "10", Some(("format level", 10))),
             ("REDIS0099", "2", Some(("RDB version", 99))),
         ] {
@@ -168,9 +169,9 @@ mod tests {
             let body = format!("*1\r\n$1\r\nX\r\n*2\r\n$14\r\nHOLDFAST.LEVEL\r\n$1\r\n{level}\r\n");
             header.entries(body.as_bytes().into()).remove(0)
         };
-        assert_eq!(newer_batch(&entry(3)), None);
-        let newer = NewerFormat::new("format level", 4);
-        assert_eq!(newer_batch(&entry(4)), Some(newer));
+        assert_eq!(newer_batch(&entry(4)), None);
+        let newer = NewerFormat::new("format level", 5);
+        assert_eq!(newer_batch(&entry(5)), Some(newer));
         let mut later = entry(2).to_vec();
         later[0] = 2;
         let newer = NewerFormat::new("batch version", 2);

@@ -53,6 +53,13 @@ struct Stream {
     idempotence: Option<Arc<Idempotence>>,
 }
 
+/// The counters of a stream before an entry is appended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct End {
+    last_id: StreamId,
+    entries_added: u64,
+}
+
 impl StreamValue {
     /// A stream without entries.
     #[must_use]
@@ -160,6 +167,22 @@ impl StreamValue {
         stream.entries.push(id, fields, encodings);
         stream.last_id = id;
         stream.entries_added = stream.entries_added.saturating_add(1);
+    }
+
+    /// What [`Self::append`] changes besides the entries.
+    pub(crate) fn end(&self) -> End {
+        End {
+            last_id: self.0.last_id,
+            entries_added: self.0.entries_added,
+        }
+    }
+
+    /// Takes back the last change, which was one [`Self::append`] at `end`.
+    pub(crate) fn undo_append(&mut self, end: End) {
+        let stream = &mut *self.0;
+        assert!(stream.last_id > end.last_id, "nothing was appended");
+        stream.entries.pop();
+        (stream.last_id, stream.entries_added) = (end.last_id, end.entries_added);
     }
 
     /// Deletes an entry; whether it was there.

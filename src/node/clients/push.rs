@@ -12,17 +12,6 @@ use crate::node::core::Core;
 use crate::platform::allocator;
 use crate::shard::replication::Phase;
 
-/// Publishes the keyspace notifications that the engine has collected.
-pub(crate) fn publish_notifications(core: &mut Core) {
-    let classes = core.shard.keyspace().notify;
-    let notices = std::mem::take(&mut core.shard.keyspace_mut().notices);
-    holdfast_engine::notify::publish(&notices, classes, |channel, payload| {
-        for (id, message) in core.clients.pubsub().deliveries(channel, payload) {
-            deliver(core, id, message);
-        }
-    });
-}
-
 /// Delivers a message to a session, or queues it if the session is running a command.
 pub(crate) fn deliver(core: &mut Core, id: SessionId, message: Message) {
     if let Some(mut session) = core.clients.sessions_mut().take(id) {

@@ -33,6 +33,10 @@ pub(crate) fn feed(core: &mut Core) {
         core.shard.replication_mut().effects.skip_unit();
         return;
     }
+    // The effects of a suspended script may still be dropped.
+    if core.execution.can_roll_back() {
+        return;
+    }
     let engine = core.shard.engine();
     let (database, effects) = engine.effects.take_unit();
     // An effect that marks no key as dirty (FLUSHALL without keys) must still commit first.

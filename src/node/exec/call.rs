@@ -10,7 +10,7 @@ use crate::client::forwarding::report::CallFlags;
 use crate::client::registry::{HandlerIndex, Registered, Run};
 use crate::client::replicas::Grouping;
 use crate::client::session::{ReplyMode, Session};
-use crate::node::clients::{monitor, push, tracking};
+use crate::node::clients::{monitor, publish, tracking};
 use crate::node::core::Core;
 use crate::platform::clock;
 use crate::platform::latency::Event;
@@ -117,7 +117,7 @@ pub(crate) fn execute(
     let reply_bytes = session.out.reply.len().saturating_sub(reply_start);
     if is_in_atomic_block && !core.shard.keyspace().notices.is_empty() {
         // These precede whatever the next command of the block publishes.
-        push::publish_notifications(core);
+        publish::notifications(core);
     }
     if core.shard.keyspace().changed.any() {
         tracking::note_changed_keys(core, Some(session.id));

@@ -6,7 +6,7 @@
 
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::session::Session;
-use crate::node::clients::{push, replicas, tracking};
+use crate::node::clients::{publish, push, replicas, tracking};
 use crate::node::core::Core;
 use crate::node::forward::reply;
 use crate::shard::group_commit;
@@ -61,7 +61,7 @@ pub(crate) fn propagate(core: &mut Core) {
         core.process.lazy_free_mut().free(discarded);
     }
     if !core.shard.keyspace().notices.is_empty() {
-        push::publish_notifications(core);
+        publish::notifications(core);
     }
     if core.shard.keyspace().changed.any() {
         tracking::note_changed_keys(core, None);

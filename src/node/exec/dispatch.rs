@@ -7,7 +7,7 @@ use holdfast_engine::command::Flags;
 use smallvec::SmallVec;
 use tracing::warn;
 
-use super::{admission, backpressure, blocking, call, completion, once, transaction};
+use super::{admission, assertion, backpressure, blocking, call, completion, once, transaction};
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Run};
 use crate::client::session::{Closing, NO_COMMAND, Session};
@@ -44,17 +44,25 @@ pub(crate) fn dispatch_renamed(
     let renames = &core.config.acl.renames;
     let unknown = match renames.translate(&mut original) {
         None => Some(arguments),
-        Some([name, _, _, _, ..]) if once::is_once(name) => renames
-            .translate(&mut original[once::PREFIX_LEN..])
-            .is_none()
-            .then(|| &arguments[once::PREFIX_LEN..]),
-        Some(_) => None,
+        Some(line) => inner_command_at(line)
+            .filter(|&at| renames.translate(&mut original[at..]).is_none())
+            .map(|at| &arguments[at..]),
     };
     let Some(unknown) = unknown else {
         return dispatch(core, session, &original);
     };
     session.last_command = NO_COMMAND;
     refuse(core, session, &Refusal::unknown_command(unknown))
+}
+
+/// The position of the command that a line names among its arguments.
+fn inner_command_at(line: &[&[u8]]) -> Option<usize> {
+    let at = match line.first()? {
+        name if once::is_once(name) => once::PREFIX_LEN,
+        name if assertion::is_assert(name) => assertion::COMMAND_AT,
+        _ => return None,
+    };
+    (at < line.len()).then_some(at)
 }
 
 /// Runs one command line of a session.

@@ -1,17 +1,23 @@
 //! Queues the commands of a transaction, and runs them for EXEC. All their effects go into one
-//! batch, so a crash keeps all of them or none.
+//! batch, so a crash keeps all of them or none. With ATOMIC or ASSERT, the first error ends the
+//! transaction and rolls it back.
 
 use std::rc::Rc;
 
 use holdfast_engine::Caller;
+use holdfast_engine::error::AtomicError;
+use smallvec::SmallVec;
 
+use super::assertion::{self, Assertion};
+use super::atomic::{self, Scope};
 use super::{blocking, call, dispatch, inspect};
 use crate::client::acl::log::DenialContext;
 use crate::client::refusal::Refusal;
-use crate::client::registry::{Found, Registered};
+use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{OwnedCommand, Session};
 use crate::node::clients::acl;
 use crate::node::core::Core;
+use crate::platform::allocator;
 use crate::shard::watch;
 
 /// What a queued argument counts for in addition to its bytes.
@@ -27,6 +33,10 @@ pub(crate) struct Progress {
     next: usize,
     /// The size of the open batch when the transaction began.
     effects_bytes_before: usize,
+    /// Whether the transaction rolls back at its first error.
+    is_atomic: bool,
+    /// Net bytes allocated by the commands of an atomic transaction, with the undo log's copies.
+    grown_bytes: isize,
     /// The batch that the reply depends on.
     pub(crate) required_seq: u64,
     /// The reply so far, while a script is suspended.
@@ -40,6 +50,12 @@ pub(crate) fn queue(
     command: &Registered,
     arguments: &[&[u8]],
 ) {
+    if command.full_name == "assert"
+        && let Err(refusal) = assertion::admit(core, session, arguments)
+    {
+        session.count_rejected(command);
+        return dispatch::write_refusal(core, session, &refusal);
+    }
     let bytes_max = core.config.transactions.queued_bytes_max;
     let selected = match arguments {
         [_, index] if command.full_name == "select" => {
@@ -78,87 +94,195 @@ pub(crate) fn is_watch_violated(core: &mut Core, session: &Session) -> bool {
 
 /// Runs the queued commands of a transaction, and writes its reply.
 pub(crate) fn execute(core: &mut Core, session: &mut Session, commands: Vec<OwnedCommand>) {
+    let is_atomic = commands.iter().any(makes_atomic);
+    if is_atomic {
+        let registry = Rc::clone(core.execution.registry());
+        if let Some((position, command, error)) = first_irreversible(&registry, session, &commands)
+        {
+            session.count_rejected(command);
+            return write_rolled_back(core, session, position, error.to_string().as_bytes());
+        }
+        atomic::begin(core, Scope::Transaction);
+    }
     let reply_start = session.out.reply.len();
     session.out.reply.array(commands.len());
     let progress = Progress {
         commands,
         next: 0,
         effects_bytes_before: core.shard.replication().effects.bytes(),
+        is_atomic,
+        grown_bytes: 0,
         required_seq: 0,
         partial: Vec::new(),
     };
-    resume(core, session, progress, reply_start);
+    run_remaining(core, session, progress, reply_start);
+}
+
+fn makes_atomic(line: &OwnedCommand) -> bool {
+    let name = line.first();
+    name.is_some_and(|name| name.eq_ignore_ascii_case(b"atomic") || assertion::is_assert(name))
+}
+
+/// The first command that a rollback could not take back, with its position from 1.
+fn first_irreversible<'r>(
+    registry: &'r Registry,
+    session: &Session,
+    commands: &[OwnedCommand],
+) -> Option<(usize, &'r Registered, AtomicError)> {
+    commands.iter().zip(1..).find_map(|(line, position)| {
+        let names: SmallVec<[&[u8]; 2]> = line.iter().take(2).map(AsRef::as_ref).collect();
+        let Found::Command(command) = registry.find(&names) else {
+            return None;
+        };
+        let error = atomic::check_reversible(session, command).err()?;
+        Some((position, command, error))
+    })
+}
+
+/// Continues EXEC after its suspended script has ended. The script's reply follows the partial one.
+pub(crate) fn resume(
+    core: &mut Core,
+    session: &mut Session,
+    progress: Progress,
+    reply_start: usize,
+) {
+    let script_start = reply_start + progress.partial.len();
+    match progress.failure(session, script_start) {
+        Some(error) => roll_back(core, session, &progress, reply_start, &error),
+        None => run_remaining(core, session, progress, reply_start),
+    }
 }
 
 /// Runs the remaining commands. If a script among them is suspended, EXEC resumes when it ends.
-pub(crate) fn resume(
+fn run_remaining(
     core: &mut Core,
     session: &mut Session,
     mut progress: Progress,
     reply_start: usize,
 ) {
     let registry = Rc::clone(core.execution.registry());
-    let caller = Caller {
-        may_block: false,
-        no_touch: session.no_touch,
-        ..Caller::default()
-    };
-    while let Some(command) = progress.commands.get(progress.next) {
-        let arguments: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
-        // The lookup succeeded when the command was queued.
-        if let Found::Command(found) = registry.find(&arguments) {
-            if let Err(text) = check(core, session, &progress, found, &arguments) {
-                refuse(core, session, found, &text);
-                progress.next += 1;
-                continue;
-            }
-            let required_seq = call::call(core, session, found, &arguments, caller);
-            progress.required_seq = progress.required_seq.max(required_seq);
-        }
-        progress.next += 1;
+    while progress.next < progress.commands.len() {
+        let command_start = session.out.reply.len();
+        progress.run_next(core, session, &registry);
         if let Some(suspended) = &mut core.execution.scripts_mut().suspended {
             progress.partial = session.out.reply.bytes_from(reply_start).into_owned();
             session.out.reply.truncate(reply_start);
             suspended.set_transaction(progress);
             return;
         }
+        if let Some(error) = progress.failure(session, command_start) {
+            return roll_back(core, session, &progress, reply_start, &error);
+        }
     }
+    atomic::commit(core, Scope::Transaction);
     session.need = progress.required_seq;
 }
 
-/// Checks that a queued command may still run. The error is the text of its reply.
-fn check(
+/// Takes back an atomic transaction whose last command has failed, and replaces its reply.
+fn roll_back(
+    core: &mut Core,
+    session: &mut Session,
+    progress: &Progress,
+    reply_start: usize,
+    error: &[u8],
+) {
+    atomic::roll_back(core, Scope::Transaction);
+    session.out.reply.truncate(reply_start);
+    write_rolled_back(core, session, progress.next, error);
+    // The error reveals what the commands have read.
+    session.need = progress.required_seq;
+}
+
+fn write_rolled_back(core: &mut Core, session: &mut Session, position: usize, error: &[u8]) {
+    let start = format!("ROLLEDBACK {position} ");
+    core.process.stats_mut().count_error_for(session, &start);
+    session.out.reply.error([start.as_bytes(), error].concat());
+}
+
+impl Progress {
+    fn run_next(&mut self, core: &mut Core, session: &mut Session, registry: &Registry) {
+        self.next += 1;
+        let line = &self.commands[self.next - 1];
+        let arguments: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
+        // The lookup succeeded when the command was queued.
+        let Found::Command(command) = registry.find(&arguments) else {
+            return;
+        };
+        if let Err(text) = self.check(core, session, registry, command, &arguments) {
+            return refuse(core, session, command, &text);
+        }
+        let caller = Caller {
+            may_block: false,
+            no_touch: session.no_touch,
+            ..Caller::default()
+        };
+        let allocated = |session: &Session| allocator::thread_bytes_besides(&session.out.reply);
+        let bytes_before = self.is_atomic.then(|| allocated(session));
+        let required_seq = call::call(core, session, command, &arguments, caller);
+        self.required_seq = self.required_seq.max(required_seq);
+        if let Some(bytes_before) = bytes_before {
+            self.grown_bytes += allocated(session).wrapping_sub(bytes_before);
+        }
+    }
+
+    /// Checks that a queued command may still run. The error is the text of its reply.
+    fn check(
+        &self,
+        core: &mut Core,
+        session: &Session,
+        registry: &Registry,
+        command: &Registered,
+        arguments: &[&[u8]],
+    ) -> Result<(), String> {
+        check_permission(core, session, command, arguments)?;
+        if self.is_atomic {
+            if !session.user.is_unrestricted()
+                && let Some(assertion) = Assertion::of(registry, command, arguments)
+            {
+                check_permission(core, session, assertion.command, &assertion.arguments)?;
+            }
+            let grown_bytes = usize::try_from(self.grown_bytes).unwrap_or(0);
+            if grown_bytes > core.config.script_growth_bytes_max {
+                return Err(AtomicError::GrownTooMuch.to_string());
+            }
+        }
+        // Queuing bounds the commands that are logged verbatim. SORT, SPOP or a script may log far
+        // more.
+        let in_batch = core.shard.replication().effects.bytes();
+        let written = in_batch.saturating_sub(self.effects_bytes_before);
+        if written > core.config.transactions.effects_bytes_max
+            && inspect::may_write(core, command, arguments)
+        {
+            return Err(TOO_LARGE.to_owned());
+        }
+        Ok(())
+    }
+
+    /// The text of the error that ends an atomic transaction, if the reply at `start` is one.
+    fn failure(&self, session: &Session, start: usize) -> Option<Vec<u8>> {
+        let reply = self
+            .is_atomic
+            .then(|| session.out.reply.bytes_from(start))?;
+        reply.strip_prefix(b"-").map(<[u8]>::to_vec)
+    }
+}
+
+fn check_permission(
     core: &mut Core,
     session: &Session,
-    progress: &Progress,
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Result<(), String> {
-    if let Err(denied) = acl::check(core, session, command, arguments) {
-        acl::log_denial_in(
-            core,
-            DenialContext::Multi,
-            session,
-            command,
-            arguments,
-            denied,
-        );
-        return Err(format!(
-            "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. \
-             This command is no longer allowed for the following reason: {}",
-            denied.text_at_exec()
-        ));
-    }
-    // Queuing bounds the commands that are logged verbatim. SORT, SPOP or a script may log far
-    // more.
-    let in_batch = core.shard.replication().effects.bytes();
-    let written = in_batch.saturating_sub(progress.effects_bytes_before);
-    if written > core.config.transactions.effects_bytes_max
-        && inspect::may_write(core, command, arguments)
-    {
-        return Err(TOO_LARGE.to_owned());
-    }
-    Ok(())
+    let Err(denied) = acl::check(core, session, command, arguments) else {
+        return Ok(());
+    };
+    let context = DenialContext::Multi;
+    acl::log_denial_in(core, context, session, command, arguments, denied);
+    Err(format!(
+        "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. \
+         This command is no longer allowed for the following reason: {}",
+        denied.text_at_exec()
+    ))
 }
 
 /// Writes the error for a queued command that does not run.

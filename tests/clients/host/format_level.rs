@@ -12,10 +12,10 @@ use crate::node::eventually;
 fn expect_newest_level(host: &Host) {
     let mut client = host.client();
     eventually("the level is applied", || {
-        client.info("raft_format_level") == 3
+        client.info("raft_format_level") == 4
     });
     let identity = fs::read_to_string(host.path("data/identity")).expect("an identity");
-    assert!(identity.starts_with("holdfast-identity 3\n"), "{identity}");
+    assert!(identity.starts_with("holdfast-identity 4\n"), "{identity}");
 }
 
 #[test]
@@ -24,9 +24,9 @@ fn a_new_single_node_is_at_the_newest_level_also_after_a_reload_and_a_restart() 
     let mut client = host.start(&["--enable-debug-command", "yes"]);
     for line in ["SET a 1", "DEBUG RELOAD", "FLUSHALL", "SAVE"] {
         assert_eq!(client.ask(line), "OK");
-        assert_eq!(client.info("raft_format_level"), 3, "{line}");
+        assert_eq!(client.info("raft_format_level"), 4, "{line}");
     }
-    assert!(client.ask("RAFT STATUS").ends_with("level 3]] level 3]"));
+    assert!(client.ask("RAFT STATUS").ends_with("level 4]] level 4]"));
     host.start(&[]);
     expect_newest_level(&host);
 }

@@ -4,6 +4,7 @@ use super::Host;
 use super::failover::{await_blocked, cluster};
 use super::shards::Group;
 use super::streams;
+use crate::atomic::{FAIL, transact};
 use crate::expect;
 use crate::node::{Client, eventually};
 
@@ -183,6 +184,50 @@ fn every_kind_of_value_moves_with_its_ttls_and_survives_a_restart() {
 }
 
 #[test]
+fn transactions_and_scripts_that_fail_during_moves_leave_nothing() {
+    let hosts = two_shards(&["--busy-reply-threshold", "1"]);
+    fill(&mut hosts[0].client());
+    let mut clients = hosts.each_ref().map(Host::client);
+    // It is suspended after its write.
+    let script = "EVAL \"redis.call('ATOMIC') redis.call('INCR', KEYS[1]) for i = 1, 1e6 do end \
+                  return {err = 'OWN'}\" 1 {a}counter";
+    let write = |clients: &mut [Client; 2], count: usize| {
+        let passing = format!("ASSERT {{a}}counter GET EQ {count}");
+        let (failed, done) = ("ROLLEDBACK 2 ASSERT failed", format!("[{count} OK]"));
+        for (last, wanted) in [(FAIL, failed), (&passing, &done)] {
+            let lines = format!("MULTI\r\nINCR {{a}}counter\r\n{last}\r\nEXEC");
+            eventually("a shard runs it", || {
+                clients.iter_mut().any(|client| {
+                    client.tell(&lines);
+                    let [.., reply] = [(); 4].map(|()| client.next());
+                    let is_redirected = is_moved(&reply) || reply.starts_with("EXECABORT");
+                    assert!(is_redirected || reply == wanted, "{reply}");
+                    !is_redirected
+                })
+            });
+        }
+        if count.is_multiple_of(8) {
+            assert_eq!(ask_owner(clients, script), "OWN");
+        }
+    };
+    let count = std::thread::scope(|scope| {
+        let mover = scope.spawn(|| [1, 0, 1].into_iter().for_each(|to| move_to(&hosts, to)));
+        let mut count = 0;
+        while !mover.is_finished() {
+            count += 1;
+            write(&mut clients, count);
+        }
+        count
+    });
+    expect(&mut clients[1], &[("GET {a}counter", &count.to_string())]);
+    let reply = transact(&mut clients[1], &["ATOMIC {a}", "ASSERT a EXISTS EQ 0"]);
+    assert_eq!(reply, "[OK OK]");
+    let elsewhere = [("MULTI", "OK"), ("ATOMIC {a}", "QUEUED")];
+    expect(&mut clients[1], &elsewhere);
+    assert!(clients[1].ask("ASSERT b GET EQ 1").starts_with("MOVED"));
+}
+
+#[test]
 fn writes_during_moves_count_exactly_once() {
     let hosts = two_shards(&[]);
     fill(&mut hosts[0].client());
@@ -309,11 +354,11 @@ fn slots_move_to_a_lower_format_level_only_after_its_upgrade() {
     let levels = hosts
         .each_ref()
         .map(|it| it.client().info("raft_format_level"));
-    assert_eq!(levels, [2, 3]);
+    assert_eq!(levels, [2, 4]);
     move_to(&hosts, 1);
 
     begin_move(&hosts, 0);
-    await_status(&hosts[1], "source is at format level 3, and shard 1 is not");
+    await_status(&hosts[1], "source is at format level 4, and shard 1 is not");
     expect(&mut hosts[1].client(), &[("GET {a}key", "kept")]);
     expect(&mut hosts[0].client(), &[("RAFT UPGRADE", "OK")]);
     let line = format!("SHARD MOVE {SLOT} {SLOT} 1");
@@ -331,7 +376,7 @@ fn a_group_at_a_lower_format_level_is_added_only_after_its_upgrade() {
     for line in ["SHARD INIT", "SHARD MODE STRICT"] {
         eventually(line, || client.ask(line) == "OK");
     }
-    let refusal = "it is at format level 2, and this shard is at 3; upgrade its nodes, then run RAFT UPGRADE there";
+    let refusal = "it is at format level 2, and this shard is at 4; upgrade its nodes, then run RAFT UPGRADE there";
     eventually(refusal, || client.ask(&add).ends_with(refusal));
     let status = client.ask("SHARD STATUS");
     assert!(!status.contains("[shard 2 "), "{status}");

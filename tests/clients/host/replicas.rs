@@ -7,6 +7,7 @@ use std::time::Duration;
 use holdfast_formats::rdb::{RdbReader, Record};
 
 use super::Host;
+use crate::atomic::transact;
 use crate::node::{Client, eventually};
 
 const FAR: &str = "4000000000000";
@@ -121,6 +122,25 @@ fn a_replica_gets_newer_stream_commands_as_old_ones() {
         replica.writes(),
         [release, "XACK s g 2", "XDEL s 2-0", "RENAME s t"]
     );
+}
+
+#[test]
+fn a_replica_gets_nothing_of_a_script_that_is_rolled_back_after_its_suspension() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&["--busy-reply-threshold", "1"]);
+    let mut replica = Replica::attach(&host, &["capa eof"]);
+    assert_eq!(replica.snapshot(), "REDIS0010 ");
+    let script = |key: &str, end: &str| {
+        format!(
+            "EVAL \"redis.call('ATOMIC') redis.call('INCR', '{key}') redis.call('PUBLISH', 'c', '{key}') \
+             for i = 1, 3e6 do end {end}\" 0"
+        )
+    };
+    let (failing, succeeding) = (script("b", "return {err = 'OWN'}"), script("c", ""));
+    let reply = transact(&mut client, &["INCR a", &failing, &succeeding]);
+    assert_eq!(reply, "[1 OWN nil]");
+    run(&mut client, &["SET end 1"]);
+    assert_eq!(replica.writes(), ["INCR a", "INCR c", "PUBLISH c c"]);
 }
 
 #[test]

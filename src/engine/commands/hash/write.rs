@@ -111,7 +111,8 @@ fn set_pairs(
     }
     context.keeping_hash(key, |context| {
         let encodings = context.encodings();
-        let mut hash = context.get_or_create::<HashValue>(key)?;
+        let fields = pairs.iter().step_by(2).copied();
+        let mut hash = context.elements_or_create::<HashValue>(key, fields)?;
         let mut added = 0;
         for pair in pairs.chunks_exact(2) {
             if let [field, value] = pair
@@ -203,7 +204,7 @@ fn set_one(
 ) -> Result<(), CommandError> {
     let encodings = context.encodings();
     context
-        .get_or_create::<HashValue>(key)?
+        .elements_or_create::<HashValue>(key, [field])?
         .set_value(field, value, &encodings);
     context.changed_fields(key, event, [field]);
     Ok(())
@@ -216,7 +217,7 @@ fn hdel(
 ) -> Result<(), CommandError> {
     let (key, fields) = (context.key(args.next()?), args.take_rest());
     let (mut removed, mut lost_ttls) = (SmallVec::<[&[u8]; 8]>::new(), false);
-    if let Some(mut hash) = context.get_mut::<HashValue>(key)? {
+    if let Some(mut hash) = context.elements_mut::<HashValue>(key, fields.iter().copied())? {
         removed.extend(fields.iter().copied().filter(|field| hash.remove(field)));
         lost_ttls = hash.as_ref().has_lost_deadlines();
     }

@@ -58,7 +58,7 @@ fn sadd(
 ) -> Result<(), CommandError> {
     let (key, members) = (context.key(args.next()?), args.take_rest());
     let encodings = context.encodings();
-    let set = context.get_or_create::<SetValue>(key)?;
+    let set = context.elements_or_create::<SetValue>(key, members.iter().copied())?;
     let added = members
         .iter()
         .filter(|member| set.add(member, &encodings))
@@ -78,7 +78,7 @@ fn srem(
 ) -> Result<(), CommandError> {
     let (key, members) = (context.key(args.next()?), args.take_rest());
     let mut removed = 0;
-    if let Some(set) = context.get_mut::<SetValue>(key)? {
+    if let Some(set) = context.elements_mut::<SetValue>(key, members.iter().copied())? {
         removed = members.iter().filter(|member| set.remove(member)).count();
     }
     if removed > 0 {
@@ -109,14 +109,14 @@ fn smove(
         reply.integer(i64::from(is_there));
         return Ok(());
     }
-    if let Some(set) = context.get_mut::<SetValue>(source)? {
+    if let Some(set) = context.elements_mut::<SetValue>(source, [member])? {
         set.remove(member);
     }
     context.changed(source, NotifyClasses::SET, "srem");
     context.remove_if_empty::<SetValue>(source);
     let encodings = context.encodings();
     let is_new = context
-        .get_or_create::<SetValue>(destination)?
+        .elements_or_create::<SetValue>(destination, [member])?
         .add(member, &encodings);
     if is_new {
         context.changed(destination, NotifyClasses::SET, "sadd");

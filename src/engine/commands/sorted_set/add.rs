@@ -180,7 +180,8 @@ pub(in crate::commands) fn add(
         return Ok(());
     }
     let encodings = context.encodings();
-    let mut set = context.get_or_create::<SortedSet>(key)?;
+    let names = members.iter().map(|&(_, member)| member);
+    let mut set = context.elements_or_create::<SortedSet>(key, names)?;
     let (mut added, mut updated) = (0, 0);
     let has_conditions =
         options.only_new || options.only_present || options.only_greater || options.only_less;
@@ -223,7 +224,7 @@ fn increment_one(
     };
     let encodings = context.encodings();
     let inserted = context
-        .get_or_create::<SortedSet>(key)?
+        .elements_or_create::<SortedSet>(key, [member])?
         .insert(member, score, &encodings);
     if inserted != Inserted::Same {
         context.changed(key, NotifyClasses::SORTED_SET, "zincr");

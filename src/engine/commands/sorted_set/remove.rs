@@ -97,7 +97,8 @@ fn zrem(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, members) = (context.key(args.next()?), args.take_rest());
-    let removed = context.get_mut::<SortedSet>(key)?.map_or(0, |mut set| {
+    let set = context.elements_mut::<SortedSet>(key, members.iter().copied())?;
+    let removed = set.map_or(0, |mut set| {
         let removed = members.iter().filter(|member| set.remove(member).is_some());
         removed.count()
     });

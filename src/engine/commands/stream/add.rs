@@ -16,7 +16,7 @@ use crate::command::{Argument, Command, Flags, Group, KeySpec};
 use crate::context::WriteContext;
 use crate::error::{CommandError, StreamError};
 use crate::execute::Handler;
-use crate::keyspace::Key;
+use crate::keyspace::{Key, Part};
 use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::values::encodings::Encodings;
@@ -169,7 +169,11 @@ fn xadd(
     if !StreamValue::can_hold(addition.fields) {
         return Err(CommandError::StreamElementsTooLarge);
     }
-    let stream = context.get_or_create::<StreamValue>(key)?;
+    let part = match addition.trimming {
+        None => Part::StreamEnd,
+        Some(_) => Part::All,
+    };
+    let stream = context.part_or_create::<StreamValue>(key, part)?;
     stream.append(id, addition.fields, &encodings);
     let trimming = addition.trimming.map(|it| it.apply(stream, level));
     let mut trimmed = trimming.unwrap_or_default();

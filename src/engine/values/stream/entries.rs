@@ -64,6 +64,20 @@ impl Entries {
         self.insert(id, Node::holding(fields));
     }
 
+    /// Takes back the last change, which was a [`Self::push`].
+    pub(super) fn pop(&mut self) {
+        let (master, node) = self.nodes.last().expect("an entry was pushed");
+        self.length -= 1;
+        if node.entries_count() == 1 {
+            return self.drop_node(master);
+        }
+        if let Some(node) = self.nodes.get_mut(master) {
+            let before = node.block().allocated_bytes();
+            node.pop();
+            self.blocks_bytes = self.blocks_bytes - before + node.block().allocated_bytes();
+        }
+    }
+
     /// Adds a loaded node, whose ids are above all others; whether it is one.
     pub(super) fn push_block(&mut self, master: StreamId, block: Listpack) -> bool {
         let Some(node) = Node::from_block(block) else {

@@ -185,6 +185,14 @@ impl Node {
         self.set_counts(living + 1, None);
     }
 
+    /// Takes the last entry out of the block. It lives, and is not the only one.
+    pub(super) fn pop(&mut self) {
+        let header = self.header();
+        let (at, living) = (self.before(None, &header), header.living);
+        Arc::make_mut(&mut self.block).remove_at(at.expect(WELL_FORMED), usize::MAX);
+        self.set_counts(living - 1, None);
+    }
+
     fn has_fields(&self, fields: &[&[u8]]) -> bool {
         let header = self.header();
         header.fields_count * 2 == fields.len()

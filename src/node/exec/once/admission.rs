@@ -77,9 +77,8 @@ pub(crate) fn check_queued(
     let Some(key) = once_of(&transaction.commands).and_then(|line| line.get(1)) else {
         return Ok(());
     };
-    // These change nothing that a replayed reply would leave undone.
-    let is_harmless = matches!(command.full_name, "ping" | "echo" | "time" | "unwatch");
-    if is_harmless || command.has(Flags::NEVER_QUEUED) || command.has(Flags::WRAPS_COMMAND) {
+    if is_harmless(command) || command.has(Flags::NEVER_QUEUED) || command.has(Flags::WRAPS_COMMAND)
+    {
         return Ok(());
     }
     check_wrapped(key, command, arguments)
@@ -92,9 +91,17 @@ pub(super) fn once_of(commands: &[OwnedCommand]) -> Option<&OwnedCommand> {
         .filter(|line| line.first().is_some_and(|name| is_once(name)))
 }
 
+/// Whether a command changes nothing that a replayed reply would leave undone.
+pub(crate) fn is_harmless(command: &Registered) -> bool {
+    matches!(
+        command.full_name,
+        "ping" | "echo" | "time" | "unwatch" | "atomic" | "assert"
+    )
+}
+
 /// Whether all that a command does is in its batch and its messages. A record cannot stand for a
 /// change to a connection, a node or another server.
-fn is_about_data(command: &Registered) -> bool {
+pub(crate) fn is_about_data(command: &Registered) -> bool {
     const EXCLUDED: [Flags; 5] = [
         Flags::LOCAL,
         Flags::ADMIN,

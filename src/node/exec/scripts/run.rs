@@ -7,11 +7,10 @@ use std::time::{Duration, Instant};
 
 use holdfast_config::Config;
 use holdfast_engine::command::Flags;
-use holdfast_engine::error::ClusterError;
+use holdfast_engine::error::{AtomicError, ClusterError};
 use holdfast_engine::scripts::{Header, HeaderError};
 use holdfast_engine::{Caller, CommandError};
 use holdfast_lua::{Invocation, Job, Kind, Outcome, Request, Vm};
-use holdfast_resp::Reply;
 use smallvec::SmallVec;
 
 use super::suspended::{self, Suspended};
@@ -21,6 +20,7 @@ use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{Session, SessionId};
 use crate::node::clients::{acl, tracking};
 use crate::node::core::Core;
+use crate::node::exec::atomic::{self, Scope};
 use crate::node::exec::{blocking, call};
 use crate::node::sharding;
 use crate::node::sharding::strict::{self, Placement};
@@ -110,8 +110,10 @@ pub(crate) struct Running {
     pub session: Session,
     /// The batch that its reply depends on.
     pub required_seq: u64,
-    /// Whether the script has called a write command. It can no longer be killed then.
+    /// Whether the script has called a write command. Only a rollback can stop it then.
     pub wrote: bool,
+    /// Whether it has called a command that writes or publishes. ATOMIC comes too late then.
+    has_acted: bool,
     pub started: Instant,
     is_read_only: bool,
     allows_oom: bool,
@@ -164,6 +166,7 @@ pub(crate) fn start(
         session: session.for_script(),
         required_seq: start.required_seq,
         wrote: false,
+        has_acted: false,
         started: core.execution.command_began(),
         is_read_only: start.is_read_only || start.flags.no_writes,
         allows_oom: start.flags.allow_oom,
@@ -186,7 +189,7 @@ pub(crate) fn start(
         Step::Done => {
             session.need = session.need.max(running.required_seq);
             let outcome = vm.outcome();
-            let result = finish(session, &vm, outcome);
+            let result = finish(core, session, &vm, outcome);
             core.execution.scripts_mut().put_back(running.kind, vm);
             result
         }
@@ -228,14 +231,23 @@ fn busy_threshold(config: &Config) -> Duration {
     }
 }
 
-/// Writes the script's reply, or returns its error.
-pub(super) fn finish(session: &mut Session, vm: &Vm, outcome: Outcome) -> Result<(), CommandError> {
+/// Writes the script's reply, or returns its error. If the script has called ATOMIC, ends its block.
+pub(super) fn finish(
+    core: &mut Core,
+    session: &mut Session,
+    vm: &Vm,
+    outcome: Outcome,
+) -> Result<(), CommandError> {
     match outcome {
         Outcome::Done | Outcome::Loaded(_) => {
+            atomic::commit(core, Scope::Script);
             vm.take_result(&mut session.out.reply);
             Ok(())
         }
-        failed @ Outcome::Failed { .. } => Err(error(failed)),
+        failed @ Outcome::Failed { .. } => {
+            atomic::roll_back(core, Scope::Script);
+            Err(error(failed))
+        }
     }
 }
 
@@ -275,9 +287,10 @@ impl Running {
         let arguments = translate_renamed(core, &mut named);
         let mut reply = vm.command_reply();
         let registry = Rc::clone(core.execution.registry());
-        match self.admit(core, &registry, arguments) {
+        match self.admit(core, vm, &registry, arguments) {
             Ok(command) => {
                 self.wrote |= command.has(Flags::WRITE);
+                self.has_acted |= self.wrote || command.has(Flags::MAY_REPLICATE);
                 let caller = Caller {
                     no_touch: self.session.no_touch,
                     in_script: true,
@@ -288,12 +301,13 @@ impl Running {
                 if vm.take_has_computed() {
                     core.execution.start_timing(Instant::now());
                 }
-                let bytes_before = allocated_besides(&reply);
+                let bytes_before = allocator::thread_bytes_besides(&reply);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
                 let required_seq = call::call(core, &mut self.session, command, arguments, caller);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
                 self.required_seq = self.required_seq.max(required_seq);
-                self.grown_bytes += allocated_besides(&reply).wrapping_sub(bytes_before);
+                self.grown_bytes +=
+                    allocator::thread_bytes_besides(&reply).wrapping_sub(bytes_before);
             }
             Err(text) => {
                 core.process
@@ -308,13 +322,14 @@ impl Running {
     fn admit<'r>(
         &mut self,
         core: &mut Core,
+        vm: &Vm,
         registry: &'r Registry,
         arguments: &[&[u8]],
     ) -> Result<&'r Registered, Cow<'static, str>> {
         let Found::Command(command) = registry.find(arguments) else {
             return Err("ERR Unknown Redis command called from script".into());
         };
-        let mut checked = self.check_command(core, command, arguments);
+        let mut checked = self.check_command(core, vm, command, arguments);
         if checked.is_ok() && sharding::is_on(core) {
             let placed = strict::check_in_script(core, self.placement.as_mut(), command, arguments);
             checked = strict::enforce(core, placed).map_err(|error| error.to_string().into());
@@ -328,6 +343,7 @@ impl Running {
     fn check_command(
         &self,
         core: &mut Core,
+        vm: &Vm,
         command: &Registered,
         arguments: &[&[u8]],
     ) -> Result<(), Cow<'static, str>> {
@@ -365,15 +381,27 @@ impl Running {
         if needs_memory && self.is_out_of_memory && !self.wrote {
             return Err(OUT_OF_MEMORY.into());
         }
-        self.check_size(core, command, arguments)?;
+        let can_roll_back = core.execution.can_roll_back();
+        if can_roll_back {
+            atomic::check_reversible(&self.session, command).map_err(|it| it.to_string())?;
+        } else if self.has_acted && command.full_name == "atomic" {
+            return Err(AtomicError::AfterWrite.to_string().into());
+        }
+        if let Err(text) = self.check_size(core, command, arguments) {
+            if can_roll_back {
+                // Otherwise `pcall` could keep the writes that came before the limit.
+                vm.abort(text);
+            }
+            return Err(text.into());
+        }
         if core.shard.phase() != Phase::Leading && !command.has(Flags::LOCAL) {
             return Err("CLUSTERDOWN this node is no longer the leader".into());
         }
         Ok(())
     }
 
-    /// Checks the limits on effects and on memory growth. A command cannot be undone, so the last
-    /// one admitted may overshoot. Earlier writes stay, as after any other script error.
+    /// Checks the limits on effects and on memory growth. The last command that is admitted may
+    /// overshoot them.
     fn check_size(
         &self,
         core: &Core,
@@ -416,9 +444,4 @@ impl Running {
         };
         vm.set_permission(permission);
     }
-}
-
-/// The bytes that this thread has allocated, without the reply, which has its own limit.
-fn allocated_besides(reply: &Reply) -> isize {
-    allocator::thread_bytes().wrapping_sub_unsigned(reply.capacity())
 }

@@ -131,7 +131,7 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
         session.out.reply.raw(&progress.partial);
     }
     let outcome = vm.outcome();
-    if let Err(error) = run::finish(&mut session, &vm, outcome) {
+    if let Err(error) = run::finish(core, &mut session, &vm, outcome) {
         session.out.reply.error(error.to_string());
         core.process.stats_mut().count_error_of(&error);
     }

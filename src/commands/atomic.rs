@@ -1,0 +1,87 @@
+//! ATOMIC and ASSERT, which make a transaction or script roll back on failure. `node::exec::atomic`
+//! and `node::exec::assertion` run them.
+
+use holdfast_engine::command::Arity::AtLeast;
+use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
+use holdfast_engine::error::AtomicError;
+use holdfast_engine::{Args, CommandError};
+
+use super::ServerHandler;
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::exec::assertion;
+use crate::node::exec::atomic::{self, Scope};
+
+/// The commands of this module.
+pub(super) const COMMANDS: &[Command<ServerHandler>] = &[ATOMIC, ASSERT];
+
+/// The key only routes the command. Some cluster clients refuse one without keys in a transaction.
+const ATOMIC: Command<ServerHandler> =
+    Command::<ServerHandler>::new("atomic", Group::Transactions, atomic)
+        .arity(AtLeast(1))
+        .flags(Flags::STALE.with(Flags::LOADING).with(Flags::SAFE_TO_RETRY))
+        .flags(Flags::NO_MANDATORY_KEYS)
+        .keys(&[KeySpec::PEEK])
+        .fast()
+        .doc(
+            "7.0.0",
+            "O(1)",
+            "Makes the transaction or script change nothing if it fails.",
+            &[Argument::key("key").optional()],
+        );
+
+/// The access to the key is that of the command, which has its own ACL check.
+const ASSERT: Command<ServerHandler> = Command::<ServerHandler>::new(
+    "assert",
+    Group::Transactions,
+    assert,
+)
+.arity(AtLeast(5))
+.flags(Flags::NO_SCRIPT.with(Flags::SAFE_TO_RETRY))
+.keys(&[KeySpec::PEEK])
+.doc(
+    "7.0.0",
+    "That of the command",
+    "Rolls the transaction back unless the reply of a read-only command satisfies a comparison.",
+    &[
+        Argument::key("key"),
+        Argument::string("command"),
+        Argument::string("arg").optional().multiple(),
+        Argument::one_of(
+            "op",
+            &[
+                Argument::word("eq", "EQ"),
+                Argument::word("ne", "NE"),
+                Argument::word("lt", "LT"),
+                Argument::word("le", "LE"),
+                Argument::word("gt", "GT"),
+                Argument::word("ge", "GE"),
+            ],
+        ),
+        Argument::string("operand"),
+    ],
+);
+
+fn atomic(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
+    if args.remaining() > 1 {
+        return Err(CommandError::WrongArity("atomic".into()));
+    }
+    // In a transaction, EXEC has opened the block.
+    if session.is_script {
+        atomic::begin(core, Scope::Script);
+    } else if !core.execution.can_roll_back() {
+        return Err(AtomicError::Misplaced.into());
+    }
+    session.out.reply.ok();
+    Ok(())
+}
+
+fn assert(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
+    // DEBUG can allow scripts to call any command.
+    if session.is_script || !core.execution.can_roll_back() {
+        return Err(AtomicError::AssertMisplaced.into());
+    }
+    assertion::execute(core, session, args.all())?;
+    session.out.reply.ok();
+    Ok(())
+}

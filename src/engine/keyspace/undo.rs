@@ -1,0 +1,289 @@
+//! The undo log. While it is open, whatever is about to change is saved first, so that the changes
+//! can be taken back. Only the leader opens it, for a transaction or script that can roll back.
+//!
+//! The log is a stack. A key's whole value is saved at most once, and its later changes need no
+//! record. See "Rollbacks" in `docs/internals/invariants.md`.
+
+mod elements;
+
+use hashbrown::HashTable;
+
+use super::{DatabaseIndex, Entry, Expiry, Key, KeyHash, Keyspace, KeyspaceStats};
+use crate::effects::Effects;
+use crate::value::{Collection as _, Value};
+use crate::values::stream::{End, StreamValue};
+use elements::Elements;
+
+/// What a change is about to touch.
+pub(crate) enum Part<'p, 'n> {
+    /// The whole key.
+    All,
+    /// Only its TTL.
+    Ttl,
+    /// Only the end of its stream, by exactly one new entry.
+    StreamEnd,
+    /// Only these fields or members of its hash, set or sorted set.
+    Elements(&'p mut dyn Iterator<Item = &'n [u8]>),
+}
+
+#[derive(Debug)]
+pub(super) struct UndoLog {
+    records: Vec<Record>,
+    /// The positions of the records that hold a whole key, by the key's hash.
+    whole: HashTable<usize>,
+    /// These are as they were when the log was opened.
+    touched_count: usize,
+    changes_count: u64,
+    stats: KeyspaceStats,
+}
+
+#[derive(Debug)]
+struct Record {
+    key: OwnedKey,
+    saved: Saved,
+}
+
+#[derive(Debug)]
+struct OwnedKey {
+    database: DatabaseIndex,
+    bytes: Box<[u8]>,
+    place: KeyHash,
+}
+
+impl OwnedKey {
+    fn as_key(&self) -> Key<'_> {
+        Key {
+            bytes: &self.bytes,
+            place: self.place,
+        }
+    }
+}
+
+#[derive(Debug)]
+enum Saved {
+    Absent,
+    Whole(Value, Option<i64>),
+    Ttl(Option<i64>),
+    StreamEnd(End),
+    Elements(Elements),
+}
+
+/// The keys that [`Keyspace::undo`] has restored. Some may have expired.
+#[derive(Debug, Default)]
+#[must_use = "pass it to `Keyspace::expire_restored`"]
+pub struct Restored(Vec<OwnedKey>);
+
+impl Keyspace {
+    /// Opens the undo log. Until [`Self::undo`] or [`Self::close_undo_log`], no command that is
+    /// flagged [`crate::command::Flags::IRREVERSIBLE`] may run.
+    ///
+    /// # Panics
+    /// The log is open already.
+    pub fn open_undo_log(&mut self) {
+        assert!(self.undo_log.is_none(), "undo logs do not nest");
+        self.undo_log = Some(Box::new(UndoLog {
+            records: Vec::new(),
+            whole: HashTable::new(),
+            touched_count: self.interest.touched_count(),
+            changes_count: self.changes_count,
+            stats: self.stats,
+        }));
+    }
+
+    /// Closes the undo log, if it is open, and keeps the changes.
+    pub fn close_undo_log(&mut self) {
+        let Some(log) = self.undo_log.take() else {
+            return;
+        };
+        for record in log.records {
+            if let Saved::Whole(value, _) = record.saved {
+                self.discard(value);
+            }
+        }
+    }
+
+    /// Closes the undo log and takes back its changes. No watcher, blocked command or subscriber
+    /// hears of them. The caller truncates the effects. The keys stay dirty.
+    pub fn undo(&mut self) -> Restored {
+        let Some(log) = self.undo_log.take() else {
+            return Restored::default();
+        };
+        let mut keys = Vec::with_capacity(log.records.len());
+        for Record { key, saved } in log.records.into_iter().rev() {
+            self.restore(key.database, key.as_key(), saved);
+            keys.push(key);
+        }
+        self.interest.truncate_touched(log.touched_count);
+        self.notices.clear();
+        self.changes_count = log.changes_count;
+        self.stats = log.stats;
+        Restored(keys)
+    }
+
+    /// Removes again the keys and fields that had been found expired. The error of the rollback
+    /// may reveal that they were gone, so their removal has to be in the Raft log.
+    pub fn expire_restored(&mut self, effects: &mut Effects, restored: Restored) {
+        for key in restored.0.iter().rev() {
+            self.expire_if_due(effects, key.database, key.as_key());
+        }
+    }
+
+    /// Goes through the ordinary changes, which maintain the indexes and a running snapshot.
+    fn restore(&mut self, index: DatabaseIndex, key: Key<'_>, saved: Saved) {
+        match saved {
+            Saved::Absent => {
+                self.remove(index, key);
+            }
+            Saved::Whole(value, expires_at_ms) => {
+                let expiry = expires_at_ms.map_or(Expiry::Never, Expiry::At);
+                self.put(index, key, value.into(), expiry);
+            }
+            Saved::Ttl(expires_at_ms) => {
+                self.set_deadline(index, key, expires_at_ms);
+            }
+            Saved::StreamEnd(end) => {
+                let entry = self.entry_mut(index, key);
+                let stream = entry.and_then(Entry::collection_mut::<StreamValue>);
+                stream.expect("later changes are undone").undo_append(end);
+            }
+            Saved::Elements(elements) => {
+                let encodings = self.encodings;
+                let entry = self.entry_mut(index, key);
+                elements.restore(entry.expect("later changes are undone"), &encodings);
+                self.note_field_deadlines(index, key);
+            }
+        }
+    }
+
+    /// Saves what a change is about to touch, if the undo log is open.
+    pub(super) fn save_for_undo(&mut self, index: DatabaseIndex, key: Key<'_>, part: Part<'_, '_>) {
+        if let Some(log) = &mut self.undo_log {
+            log.save(index, key, self.databases[index.0 as usize].find(key), part);
+        }
+    }
+}
+
+impl UndoLog {
+    fn save(
+        &mut self,
+        database: DatabaseIndex,
+        key: Key<'_>,
+        found: Option<&Entry>,
+        part: Part<'_, '_>,
+    ) {
+        let records = &mut self.records;
+        let is_key = |at: &usize| {
+            let known = &records[*at].key;
+            known.database == database && *known.bytes == *key.bytes
+        };
+        if self.whole.find(key.place.hash, is_key).is_some() {
+            return;
+        }
+        let saved = found.map_or(Saved::Absent, |entry| Saved::of(entry, part));
+        if matches!(saved, Saved::Absent | Saved::Whole(..)) {
+            let hash_of = |at: &usize| records[*at].key.place.hash;
+            self.whole
+                .insert_unique(key.place.hash, records.len(), hash_of);
+        }
+        let key = OwnedKey {
+            database,
+            bytes: key.bytes.into(),
+            place: key.place,
+        };
+        records.push(Record { key, saved });
+    }
+}
+
+impl Saved {
+    fn of(entry: &Entry, part: Part<'_, '_>) -> Self {
+        let partial = match part {
+            Part::All => None,
+            Part::Ttl => Some(Self::Ttl(entry.expires_at_ms())),
+            Part::StreamEnd => StreamValue::of(entry.value()).map(|it| Self::StreamEnd(it.end())),
+            Part::Elements(names) => Elements::save(entry.value(), names).map(Self::Elements),
+        };
+        partial.unwrap_or_else(|| Self::Whole(entry.value().to_value(), entry.expires_at_ms()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::testing::Harness;
+
+    fn run_in_block(harness: &mut Harness, lines: &[&str]) {
+        harness.keyspace.open_undo_log();
+        for line in lines {
+            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            harness.execute_unreplicated(&words);
+            assert!(harness.outcome.changed, "{line}");
+        }
+    }
+
+    fn copies_count(harness: &Harness) -> usize {
+        let records = harness.keyspace.undo_log.iter().flat_map(|it| &it.records);
+        let copies = records.filter(|record| matches!(record.saved, Saved::Whole(..)));
+        copies.count()
+    }
+
+    fn with_large_collections() -> Harness {
+        let mut harness = Harness::new();
+        harness.keyspace.encodings.hash_max_listpack_entries = 128;
+        for number in 0..200 {
+            for line in ["HSET h # 1", "SADD s #", "SADD t t#", "ZADD z 1 #"] {
+                harness.run(&line.replace('#', &number.to_string()));
+            }
+        }
+        harness.run("XADD x 1-1 f v");
+        harness
+    }
+
+    #[test]
+    fn commands_that_name_their_elements_copy_no_large_collection() {
+        let mut harness = with_large_collections();
+        harness.run("HEXPIRE h 100 FIELDS 1 1");
+        let lines = [
+            "HSET h 1 2 new 3",
+            "HMSET h 1 2",
+            "HSETNX h other 2",
+            "HINCRBY h 2 5",
+            "HINCRBYFLOAT h 2 0.5",
+            "HDEL h 3 4",
+            "SADD s new",
+            "SREM s 1",
+            "SMOVE s t 2",
+            "ZADD z 5 1 6 new",
+            "ZINCRBY z 5 2",
+            "ZREM z 3",
+            "GEOADD z 13 38 place",
+            "XADD x * f v",
+            "EXPIRE z 100",
+        ];
+        run_in_block(&mut harness, &lines);
+        assert_eq!(copies_count(&harness), 0);
+    }
+
+    #[test]
+    fn a_key_is_copied_once() {
+        let mut harness = with_large_collections();
+        let lines = ["ZPOPMIN z", "ZPOPMIN z", "DEL z", "SET z 1", "INCR z"];
+        run_in_block(&mut harness, &lines);
+        assert_eq!(copies_count(&harness), 1);
+    }
+
+    #[test]
+    fn a_large_collection_that_lost_all_its_elements_comes_back_with_its_ttl() {
+        let mut harness = with_large_collections();
+        let all: Vec<String> = (0..200).map(|it: u32| it.to_string()).collect();
+        for (command, key) in [("HDEL", "h"), ("SREM", "s"), ("ZREM", "z")] {
+            harness.run(&format!("EXPIRE {key} 100"));
+            let mark = harness.effects.mark();
+            let emptying = format!("{command} {key} {}", all.join(" "));
+            run_in_block(&mut harness, &[&emptying, &format!("RPUSH {key} other")]);
+            harness.effects.truncate(mark);
+            drop(harness.keyspace.undo());
+            harness.compare();
+            harness.keyspace.check_indexes(command);
+        }
+    }
+}

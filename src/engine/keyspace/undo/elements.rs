@@ -1,0 +1,106 @@
+//! Saves and restores single elements of a large hash, set or sorted set, which is too costly to
+//! copy for each transaction.
+
+use crate::keyspace::Entry;
+use crate::value::ValueRef;
+use crate::values::encodings::Encodings;
+use crate::values::hash::HashValue;
+use crate::values::set::SetValue;
+use crate::values::sorted_set::SortedSet;
+
+/// A collection with no more elements than this is copied.
+const COPIED_LEN_MAX: usize = 128;
+
+const SAME_TYPE: &str = "later changes are undone, so the key has its old type";
+
+type Name = Box<[u8]>;
+
+/// Some elements as they were, present or not.
+#[derive(Debug)]
+pub(super) enum Elements {
+    Hash(Vec<(Name, Option<Field>)>),
+    Set(Vec<(Name, bool)>),
+    SortedSet(Vec<(Name, Option<f64>)>),
+}
+
+#[derive(Debug)]
+pub(super) struct Field {
+    value: Vec<u8>,
+    expires_at_ms: Option<i64>,
+}
+
+impl Elements {
+    /// Saves the named elements. `None` if the whole value has to be copied instead.
+    pub(super) fn save(
+        value: ValueRef<'_>,
+        names: &mut dyn Iterator<Item = &[u8]>,
+    ) -> Option<Self> {
+        match value {
+            // A listpack keeps its fields in the order of insertion, which only a copy restores.
+            ValueRef::Hash(hash) if hash.len() > COPIED_LEN_MAX && hash.as_listpack().is_none() => {
+                let field = |name: &[u8]| {
+                    hash.get(name).map(|value| Field {
+                        value: value.to_vec(),
+                        expires_at_ms: hash.deadline(name),
+                    })
+                };
+                Some(Self::Hash(states(names, field)))
+            }
+            ValueRef::Set(set) if set.len() > COPIED_LEN_MAX => {
+                Some(Self::Set(states(names, |name| set.contains(name))))
+            }
+            ValueRef::SortedSet(set) if set.len() > COPIED_LEN_MAX => {
+                Some(Self::SortedSet(states(names, |name| set.score(name))))
+            }
+            _ => None,
+        }
+    }
+
+    pub(super) fn restore(self, entry: &mut Entry, encodings: &Encodings) {
+        match self {
+            Self::Hash(fields) => {
+                let mut hash = entry.collection_mut::<HashValue>().expect(SAME_TYPE);
+                for (name, field) in fields {
+                    if let Some(field) = field {
+                        hash.set(&name, &field.value, encodings);
+                        hash.set_deadline(&name, field.expires_at_ms, encodings.seed);
+                    } else {
+                        hash.remove(&name);
+                    }
+                }
+            }
+            Self::Set(members) => {
+                let set = entry.collection_mut::<SetValue>().expect(SAME_TYPE);
+                for (name, was_member) in members {
+                    if was_member {
+                        set.add(&name, encodings);
+                    } else {
+                        set.remove(&name);
+                    }
+                }
+            }
+            Self::SortedSet(members) => {
+                let mut set = entry.collection_mut::<SortedSet>().expect(SAME_TYPE);
+                for (name, score) in members {
+                    if let Some(score) = score {
+                        set.insert(&name, score, encodings);
+                    } else {
+                        set.remove(&name);
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Each distinct name with its state. A command may name one large field many times.
+fn states<State>(
+    names: &mut dyn Iterator<Item = &[u8]>,
+    state_of: impl Fn(&[u8]) -> State,
+) -> Vec<(Name, State)> {
+    let mut names: Vec<&[u8]> = names.collect();
+    names.sort_unstable();
+    names.dedup();
+    let states = names.into_iter().map(|name| (name.into(), state_of(name)));
+    states.collect()
+}

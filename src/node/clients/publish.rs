@@ -1,0 +1,113 @@
+//! Publishes messages and keyspace notifications: to subscribers, other shards and Redis replicas.
+//! A transaction or script that may still roll back keeps them until it has succeeded.
+
+use holdfast_engine::notify::{self, Notice};
+
+use super::push;
+use crate::client::pubsub::{ChannelKind, Message};
+use crate::client::session::{Session, SessionId};
+use crate::node::core::Core;
+use crate::node::forward::reply;
+use crate::node::sharding::relay;
+
+/// Something for subscribers, before its receivers are looked up.
+#[derive(Debug)]
+pub(crate) enum Publication {
+    Notifications(Vec<Notice>),
+    Message {
+        kind: ChannelKind,
+        channel: Box<[u8]>,
+        payload: Box<[u8]>,
+    },
+}
+
+/// Publishes the keyspace notifications that the engine has collected.
+pub(crate) fn notifications(core: &mut Core) {
+    let notices = std::mem::take(&mut core.shard.keyspace_mut().notices);
+    if !notices.is_empty() {
+        send(core, Publication::Notifications(notices));
+    }
+}
+
+/// Publishes at once, or at the end of the transaction or script if that may still roll back.
+pub(crate) fn send(core: &mut Core, publication: Publication) {
+    if let Some(block) = core.execution.block_mut() {
+        return block.publications.push(publication);
+    }
+    match publication {
+        Publication::Notifications(notices) => {
+            let classes = core.shard.keyspace().notify;
+            notify::publish(&notices, classes, |channel, payload| {
+                for (id, message) in core.clients.pubsub().deliveries(channel, payload) {
+                    push::deliver(core, id, message);
+                }
+            });
+        }
+        Publication::Message {
+            kind,
+            channel,
+            payload,
+        } => {
+            let deliveries = receivers(core, kind, &channel, &payload);
+            send_message(core, kind, (&channel, &payload), deliveries);
+        }
+    }
+}
+
+/// Runs PUBLISH or SPUBLISH. Returns the number of receivers in this shard.
+pub(crate) fn message(
+    core: &mut Core,
+    session: &mut Session,
+    kind: ChannelKind,
+    (channel, payload): (&[u8], &[u8]),
+) -> usize {
+    let deliveries = receivers(core, kind, channel, payload);
+    let count = deliveries.len();
+    if count > 0 || is_relayed(core, kind) {
+        reply::before_publishing(&mut core.shard, session);
+    }
+    match core.execution.block_mut() {
+        Some(block) => block.publications.push(Publication::Message {
+            kind,
+            channel: channel.into(),
+            payload: payload.into(),
+        }),
+        None => send_message(core, kind, (channel, payload), deliveries),
+    }
+    count
+}
+
+fn receivers(
+    core: &Core,
+    kind: ChannelKind,
+    channel: &[u8],
+    payload: &[u8],
+) -> Vec<(SessionId, Message)> {
+    match kind {
+        ChannelKind::Plain => core.clients.pubsub().deliveries(channel, payload),
+        ChannelKind::Shard => core.clients.pubsub().shard_deliveries(channel, payload),
+    }
+}
+
+fn is_relayed(core: &Core, kind: ChannelKind) -> bool {
+    kind == ChannelKind::Plain && relay::is_needed(core)
+}
+
+/// Passes a message to its receivers, the other shards and the Redis replicas.
+fn send_message(
+    core: &mut Core,
+    kind: ChannelKind,
+    (channel, payload): (&[u8], &[u8]),
+    deliveries: Vec<(SessionId, Message)>,
+) {
+    if is_relayed(core, kind) {
+        relay::publish(core, channel, payload);
+    }
+    for (id, message) in deliveries {
+        push::deliver(core, id, message);
+    }
+    if kind == ChannelKind::Plain {
+        let replicas = core.clients.replicas_mut();
+        replicas.publish(&[b"PUBLISH", channel, payload]);
+    }
+}

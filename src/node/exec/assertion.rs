@@ -1,0 +1,220 @@
+//! `ASSERT key command [arg ...] op operand`: runs `command key arg ...` in a transaction, and
+//! fails unless its reply satisfies the comparison.
+
+use std::cmp::Ordering;
+use std::rc::Rc;
+
+use holdfast_engine::command::{Flags, UnnamedKeys};
+use holdfast_engine::error::AtomicError;
+use holdfast_engine::{Caller, CommandError, Handler, number};
+use holdfast_resp::{Protocol, Reply};
+use smallvec::SmallVec;
+
+use crate::client::keys;
+use crate::client::refusal::Refusal;
+use crate::client::registry::{Found, Registered, Registry, Run};
+use crate::client::session::Session;
+use crate::node::clients::acl;
+use crate::node::core::Core;
+
+/// The position of the command's name in an ASSERT line.
+pub(crate) const COMMAND_AT: usize = 2;
+
+/// The orderings that satisfy each operator.
+const OPERATORS: [(&str, Operator); 6] = [
+    ("EQ", Operator::Equal),
+    ("NE", Operator::NotEqual),
+    ("LT", Operator::Numeric(Ordering::is_lt)),
+    ("LE", Operator::Numeric(Ordering::is_le)),
+    ("GT", Operator::Numeric(Ordering::is_gt)),
+    ("GE", Operator::Numeric(Ordering::is_ge)),
+];
+
+#[derive(Clone, Copy, Debug)]
+enum Operator {
+    Equal,
+    NotEqual,
+    Numeric(fn(Ordering) -> bool),
+}
+
+/// A well-formed ASSERT line.
+#[derive(Debug)]
+pub(crate) struct Assertion<'r, 'a> {
+    pub(crate) command: &'r Registered,
+    /// `command key arg ...`
+    pub(crate) arguments: SmallVec<[&'a [u8]; 4]>,
+    handler: Handler,
+    operator: Operator,
+    operand: &'a [u8],
+}
+
+/// Whether `name` is the original name of ASSERT.
+pub(crate) fn is_assert(name: &[u8]) -> bool {
+    name.eq_ignore_ascii_case(b"assert")
+}
+
+/// Checks an ASSERT line that is about to be queued.
+///
+/// # Errors
+/// The line is malformed, or the user may not run its command.
+pub(super) fn admit(core: &mut Core, session: &Session, line: &[&[u8]]) -> Result<(), Refusal> {
+    let registry = Rc::clone(core.execution.registry());
+    let Assertion {
+        command, arguments, ..
+    } = Assertion::parse(&registry, line)?;
+    acl::check(core, session, command, &arguments).map_err(|denied| {
+        acl::log_denial(core, session, command, &arguments, denied);
+        Refusal::Denied(denied.text(core.compatibility(), &session.user.name, command))
+    })
+}
+
+/// Runs a queued ASSERT line. Its reply depends on what the command has read.
+///
+/// # Errors
+/// The assertion does not hold, or cannot be evaluated.
+pub(crate) fn execute(
+    core: &mut Core,
+    session: &mut Session,
+    line: &[&[u8]],
+) -> Result<(), CommandError> {
+    let registry = Rc::clone(core.execution.registry());
+    // It was checked when it was queued.
+    let assertion = Assertion::parse(&registry, line).map_err(|_| CommandError::Syntax)?;
+    let mut reply = Reply::new(Protocol::Resp2);
+    reply.set_bytes_max(core.shard.keyspace().output_bytes_max);
+    let caller = Caller {
+        no_touch: session.no_touch,
+        ..Caller::default()
+    };
+    let outcome = core.shard.engine().execute(
+        assertion.handler,
+        &assertion.arguments,
+        1,
+        session.database,
+        caller,
+        &mut reply,
+    );
+    session.need = outcome.need;
+    if let Some(error) = outcome.error {
+        return Err(error);
+    }
+    let value = scalar(reply.joined())?;
+    match assertion.operator.holds(value, assertion.operand)? {
+        true => Ok(()),
+        false => Err(AtomicError::AssertFailed.into()),
+    }
+}
+
+impl<'r, 'a> Assertion<'r, 'a> {
+    /// The assertion in a line of `command`, if that is a well-formed ASSERT.
+    pub(crate) fn of(
+        registry: &'r Registry,
+        command: &Registered,
+        line: &[&'a [u8]],
+    ) -> Option<Self> {
+        let is_assert = command.full_name == "assert";
+        is_assert.then(|| Self::parse(registry, line).ok())?
+    }
+
+    /// Fails if the operator is unknown, or the command is not a valid read of the key alone.
+    fn parse(registry: &'r Registry, line: &[&'a [u8]]) -> Result<Self, Refusal> {
+        let refusal = |error: AtomicError| Refusal::Assert(error.into());
+        let &[_, key, name, ref rest @ .., operator, operand] = line else {
+            return Err(Refusal::Arity("assert"));
+        };
+        let mut operators = OPERATORS.iter();
+        let &(_, operator) = operators
+            .find(|(known, _)| operator.eq_ignore_ascii_case(known.as_bytes()))
+            .ok_or_else(|| refusal(AtomicError::AssertOperator))?;
+        let mut arguments = SmallVec::from_slice(&[name, key]);
+        arguments.extend_from_slice(rest);
+        let command = match registry.find(&arguments[..1]) {
+            Found::Command(command) => command,
+            _ => return Err(Refusal::unknown_command(&arguments)),
+        };
+        let unsuitable = || refusal(AtomicError::AssertCommand(command.full_name));
+        let is_plain_read = command.has(Flags::READONLY)
+            && !command.is_container()
+            && matches!(command.spec.unnamed_keys, UnnamedKeys::None);
+        let (Run::Engine(handler), true) = (command.run, is_plain_read) else {
+            return Err(unsuitable());
+        };
+        if !command.arity().accepts(arguments.len()) {
+            return Err(Refusal::Arity(command.full_name));
+        }
+        if !command.has_one_key && !matches!(keys::accesses(command, &arguments)[..], [(1, _)]) {
+            return Err(unsuitable());
+        }
+        Ok(Self {
+            command,
+            arguments,
+            handler,
+            operator,
+            operand,
+        })
+    }
+}
+
+impl Operator {
+    /// `value` is `None` for nil.
+    fn holds(self, value: Option<&[u8]>, operand: &[u8]) -> Result<bool, AtomicError> {
+        Ok(match (self, value) {
+            (Self::Equal, _) => value == Some(operand),
+            (Self::NotEqual, _) => value != Some(operand),
+            (Self::Numeric(_), None) => false,
+            (Self::Numeric(accepts), Some(value)) => accepts(compare(value, operand)?),
+        })
+    }
+}
+
+fn compare(value: &[u8], operand: &[u8]) -> Result<Ordering, AtomicError> {
+    if let (Some(value), Some(operand)) = (number::parse_i64(value), number::parse_i64(operand)) {
+        return Ok(value.cmp(&operand));
+    }
+    let parse = |text, what| number::parse_f64(text).ok_or(AtomicError::AssertNotANumber(what));
+    let (value, operand) = (parse(value, "the reply")?, parse(operand, "the operand")?);
+    Ok(value.partial_cmp(&operand).expect("neither is NaN"))
+}
+
+/// The text of a RESP2 string or integer, or `None` for nil.
+fn scalar(reply: &[u8]) -> Result<Option<&[u8]>, AtomicError> {
+    match reply {
+        b"$-1\r\n" | b"*-1\r\n" => Ok(None),
+        [b'+' | b':', text @ .., b'\r', b'\n'] => Ok(Some(text)),
+        [b'$', rest @ .., b'\r', b'\n'] => Ok(rest.splitn(2, |byte| *byte == b'\n').nth(1)),
+        _ => Err(AtomicError::AssertReply),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn operators_compare_bytes_integers_and_doubles() {
+        for (reply, operand, satisfied) in [
+            (":5\r\n", "5", "EQ LE GE"),
+            ("$1\r\n5\r\n", "5.0", "NE LE GE"),
+            ("$2\r\n-1\r\n", "0", "NE LT LE"),
+            ("$2\r\n10\r\n", "9", "NE GT GE"),
+            ("$6\r\n100.50\r\n", "100.5", "NE LE GE"),
+            ("$2\r\n-0\r\n", "0", "NE LE GE"),
+            ("$3\r\ninf\r\n", "1e308", "NE GT GE"),
+            // As doubles, these two are equal.
+            (":9007199254740993\r\n", "9007199254740992", "NE GT GE"),
+            ("$-1\r\n", "", "NE"),
+            ("*-1\r\n", "0", "NE"),
+            ("$0\r\n\r\n", "", "EQ"),
+            ("$4\r\na\r\nb\r\n", "a\r\nb", "EQ"),
+            ("+hash\r\n", "hash", "EQ"),
+            ("$3\r\nnan\r\n", "0", "NE"),
+        ] {
+            let value = scalar(reply.as_bytes()).unwrap();
+            let holding = OPERATORS
+                .iter()
+                .filter(|(_, operator)| operator.holds(value, operand.as_bytes()) == Ok(true));
+            let holding: Vec<&str> = holding.map(|(name, _)| *name).collect();
+            assert_eq!(holding.join(" "), satisfied, "{reply:?} {operand:?}");
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Transactions and scripts that roll back on failure (ATOMIC).
+//!
+//! A block has a savepoint, and holds back what it publishes. It belongs to `Execution`, so it
+//! outlasts the suspension of a script. Blocks do not nest: the outermost one decides.
+
+use holdfast_engine::command::{Flags, Group};
+use holdfast_engine::error::AtomicError;
+
+use super::once;
+use crate::client::registry::Registered;
+use crate::client::session::Session;
+use crate::node::clients::publish::{self, Publication};
+use crate::node::core::Core;
+use crate::shard::replication::Phase;
+use crate::shard::savepoint::Savepoint;
+
+/// What a block covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    Transaction,
+    Script,
+}
+
+/// The running transaction or script that can roll back.
+#[derive(Debug)]
+pub(crate) struct Block {
+    scope: Scope,
+    savepoint: Savepoint,
+    /// In order. They are delivered if the block succeeds.
+    pub(crate) publications: Vec<Publication>,
+}
+
+/// Opens a block, unless one is open.
+pub(crate) fn begin(core: &mut Core, scope: Scope) {
+    if core.execution.can_roll_back() {
+        return;
+    }
+    // These are not part of the block.
+    publish::notifications(core);
+    let savepoint = Savepoint::new(core.shard.engine());
+    *core.execution.block_mut() = Some(Block {
+        scope,
+        savepoint,
+        publications: Vec::new(),
+    });
+}
+
+/// Ends the block of this scope, if there is one: keeps its changes and delivers its messages.
+pub(crate) fn commit(core: &mut Core, scope: Scope) {
+    let Some(block) = take(core, scope) else {
+        return;
+    };
+    block.savepoint.release(core.shard.keyspace_mut());
+    for publication in block.publications {
+        publish::send(core, publication);
+    }
+}
+
+/// Ends the block of this scope, if there is one: takes back its changes and drops its messages.
+pub(crate) fn roll_back(core: &mut Core, scope: Scope) {
+    let Some(block) = take(core, scope) else {
+        return;
+    };
+    if core.shard.phase() != Phase::Leading {
+        // A node that steps down during a script drops the whole batch and rebuilds the keyspace.
+        // It may have applied the next leader's entries since, which must not be undone.
+        return block.savepoint.release(core.shard.keyspace_mut());
+    }
+    block.savepoint.roll_back(core.shard.engine());
+    // Keys may have expired again.
+    publish::notifications(core);
+}
+
+fn take(core: &mut Core, scope: Scope) -> Option<Block> {
+    let block = core.execution.block_mut();
+    block.take_if(|block| block.scope == scope)
+}
+
+/// Checks that a block could take back all that a command does.
+///
+/// # Errors
+/// The command acts on whole databases, on scripts, on the connection or on the node.
+pub(crate) fn check_reversible(session: &Session, command: &Registered) -> Result<(), AtomicError> {
+    // A script's SELECT ends with the script.
+    if is_reversible(command) || session.is_script && command.full_name == "select" {
+        return Ok(());
+    }
+    Err(AtomicError::Irreversible(command.full_name))
+}
+
+fn is_reversible(command: &Registered) -> bool {
+    if once::admission::is_harmless(command) || command.has(Flags::WRAPS_COMMAND) {
+        return true;
+    }
+    let only_reads_scripts = || {
+        matches!(
+            command.spec.name,
+            "exists" | "show" | "list" | "dump" | "help"
+        )
+    };
+    once::admission::is_about_data(command)
+        && !command.has(Flags::IRREVERSIBLE)
+        && (command.spec.group != Group::Scripting
+            || command.has(Flags::RUNS_SCRIPT)
+            || only_reads_scripts())
+}
