@@ -151,6 +151,7 @@ impl ReplyQueue {
     /// Ends a reply. It is released once batch `required_seq` has committed and all earlier output
     /// has been released. Returns whether this is the session's first output that waits for that
     /// batch.
+    #[inline]
     pub fn finish(&mut self, required_seq: u64, committed: u64) -> bool {
         let (end, content) = (self.end(), std::mem::take(&mut self.content));
         let (previous_seq, start) = match self.held.back_mut() {

@@ -408,6 +408,7 @@ impl Session {
     }
 
     /// Drops the reply that starts at `reply_start` if CLIENT REPLY has turned it off.
+    #[inline]
     pub(crate) fn apply_reply_mode(&mut self, reply_start: usize) {
         match self.reply_mode {
             ReplyMode::On => {}

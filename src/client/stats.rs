@@ -234,14 +234,27 @@ impl Stats {
         reply_bytes: usize,
         session: &Session,
     ) {
+        if self.large_requests.takes(request_bytes_max(arguments))
+            || self.large_replies.takes(reply_bytes as u64)
+        {
+            self.record_large(command, arguments, reply_bytes, session);
+        }
+    }
+
+    #[cold]
+    fn record_large(
+        &mut self,
+        command: &Registered,
+        arguments: &[&[u8]],
+        reply_bytes: usize,
+        session: &Session,
+    ) {
         if command.has(Flags::SKIP_SLOWLOG) {
             return;
         }
-        if self.large_requests.takes(request_bytes_max(arguments)) {
-            let bytes = request_bytes(arguments);
-            if self.large_requests.takes(bytes) {
-                self.large_requests.add(bytes, arguments, session);
-            }
+        let bytes = request_bytes(arguments);
+        if self.large_requests.takes(bytes) {
+            self.large_requests.add(bytes, arguments, session);
         }
         if self.large_replies.takes(reply_bytes as u64) {
             self.large_replies

@@ -32,6 +32,7 @@ pub fn hash_slot(key: &[u8]) -> u16 {
     crc16(hash_tag(key).unwrap_or(key)) % SLOTS
 }
 
+#[inline]
 fn hash_tag(key: &[u8]) -> Option<&[u8]> {
     if !has_brace(key) {
         return None;
@@ -43,6 +44,7 @@ fn hash_tag(key: &[u8]) -> Option<&[u8]> {
 }
 
 /// Whether there is a `{`, eight bytes at a time: most keys have none, and each command asks.
+#[inline]
 fn has_brace(key: &[u8]) -> bool {
     let Some(last) = key.last_chunk::<STRIDE>() else {
         return key.contains(&b'{');

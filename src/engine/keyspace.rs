@@ -345,6 +345,7 @@ impl Keyspace {
     }
 
     /// The same without touching the access clock (`EXISTS`, `TTL`, `TYPE` …).
+    #[inline]
     pub fn look(&self, index: DatabaseIndex, key: Key<'_>) -> Option<&Entry> {
         let found = self.peek(index, key);
         self.observed

@@ -91,6 +91,7 @@ impl Stream {
     ///
     /// # Errors
     /// `WouldBlock` if there is no input. Any other error means that the connection is broken.
+    #[inline]
     pub fn try_read(&self, buffer: &mut bytes::BytesMut) -> io::Result<usize> {
         match self {
             Self::Tcp(stream) => stream.try_read_buf(buffer),

@@ -149,6 +149,7 @@ fn unflushed_bytes() -> isize {
     UNFLUSHED.try_with(Cell::get).unwrap_or(0)
 }
 
+#[inline]
 fn count(change: isize) {
     // An exiting thread may have lost its thread-local count. Its changes go straight to the global
     // counter.
@@ -165,6 +166,7 @@ fn count(change: isize) {
     }
 }
 
+#[inline]
 fn signed(bytes: usize) -> isize {
     // No allocation is larger than isize::MAX, by the contract of `Layout`.
     bytes as isize
@@ -172,24 +174,28 @@ fn signed(bytes: usize) -> isize {
 
 // SAFETY: every call is forwarded to mimalloc unchanged. Counting neither allocates nor unwinds.
 unsafe impl GlobalAlloc for Counting {
+    #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(signed(layout.size()));
         // SAFETY: mimalloc has the same requirements as this method.
         unsafe { MiMalloc.alloc(layout) }
     }
 
+    #[inline]
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
         count(-signed(layout.size()));
         // SAFETY: mimalloc has the same requirements as this method.
         unsafe { MiMalloc.dealloc(pointer, layout) }
     }
 
+    #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         count(signed(layout.size()));
         // SAFETY: mimalloc has the same requirements as this method.
         unsafe { MiMalloc.alloc_zeroed(layout) }
     }
 
+    #[inline]
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
         count(signed(new_size) - signed(layout.size()));
         // SAFETY: mimalloc has the same requirements as this method.

@@ -9,7 +9,7 @@ use bytes::BytesMut;
 const DECIMAL_BYTES_MAX: usize = 20;
 
 /// A marker, the longest number and the line end.
-const HEADER_BYTES_MAX: usize = 24;
+pub(crate) const HEADER_BYTES_MAX: usize = 24;
 
 /// The texts of 0 to 99. Two digits a division halve the divisions.
 const DIGIT_PAIRS: [[u8; 2]; 100] = digit_pairs();

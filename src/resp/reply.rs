@@ -138,14 +138,7 @@ impl Reply {
             self.has_overflowed = true;
             return;
         }
-        let mut room = HeaderText::new();
-        let header = room.format_len(b'$', bytes.len());
-        // One reservation for all three parts: each part's own check then finds room.
-        self.out
-            .reserve(bytes.len().saturating_add(header.len()).saturating_add(2));
-        self.out.put(header);
-        self.out.put(bytes);
-        self.out.put(b"\r\n");
+        self.out.put_bulk(bytes);
     }
 
     /// A string, or null where there is none.
@@ -365,6 +358,7 @@ impl Reply {
     }
 
     /// Gives an empty buffer back that has room for more than this.
+    #[inline]
     pub fn shrink(&mut self, kept_bytes_max: usize) {
         self.out.shrink(kept_bytes_max);
     }

@@ -5,6 +5,8 @@
 //! Invariant: a header is valid only at the stream position that it names, and with the log id and nonce that it was
 //! written with. Neither the old content of a recycled segment nor a client's payload can therefore pass for a frame.
 
+use bytes::BufMut as _;
+
 use crate::Lsn;
 use crate::fields::Fields;
 use crate::segment::{BLOCK, HEADER_BYTES};
@@ -82,11 +84,9 @@ impl FrameHeader {
             &self.durable_through.0.to_le_bytes(),
             &self.nonce.to_le_bytes(),
         ];
-        let mut places = bytes.iter_mut();
-        for byte in fields.into_iter().flatten() {
-            if let Some(place) = places.next() {
-                *place = *byte;
-            }
+        let mut rest = bytes.as_mut_slice();
+        for field in fields {
+            rest.put_slice(field);
         }
         let checksum = checksum_of(bytes.get(..CHECKED).unwrap_or_default(), log_id);
         if let Some(place) = bytes.get_mut(CHECKED..CHECKED + 4) {

@@ -6,6 +6,7 @@
 
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::output_limits::{close_for_output, output_limit};
+use crate::client::pending_pushes::Pending;
 use crate::client::pubsub::{self, Message};
 use crate::client::session::{Closing, Session, SessionId};
 use crate::node::core::Core;
@@ -28,10 +29,15 @@ pub(crate) fn deliver(core: &mut Core, id: SessionId, message: Message) {
 }
 
 /// Delivers the messages that arrived for a session while it was running a command.
+#[inline]
 pub(crate) fn deliver_pending(core: &mut Core, session: &mut Session) {
-    let Some(pending) = core.clients.pending_pushes_mut().take(session.id) else {
-        return;
-    };
+    if let Some(pending) = core.clients.pending_pushes_mut().take(session.id) {
+        enqueue_all(core, session, &pending);
+    }
+}
+
+#[inline(never)]
+fn enqueue_all(core: &mut Core, session: &mut Session, pending: &Pending) {
     let Some(messages) = pending.messages() else {
         return close_for_output(session);
     };

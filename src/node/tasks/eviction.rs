@@ -129,6 +129,7 @@ fn is_over_limit(core: &Core) -> bool {
 }
 
 /// Evicts for one slice on behalf of a command, unless the task is already evicting.
+#[cold]
 fn begin_evicting(core: &mut Core) -> Headroom {
     if core.execution.is_inside_command() {
         return core.process.eviction().headroom;

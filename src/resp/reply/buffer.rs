@@ -9,6 +9,8 @@ use std::fmt;
 
 use bytes::{Buf, BytesMut};
 
+use crate::decimal::{HEADER_BYTES_MAX, HeaderText, put_header};
+
 /// So many bytes are still moved to make room; and so much room a new part has, beyond what it is begun with.
 const PART_BYTES: usize = 128 * 1024;
 /// Fewer bytes than this are copied out of a part whose front is taken, so that they do not keep all of it allocated.
@@ -53,6 +55,30 @@ impl Buffer {
         } else {
             self.put_beyond_room(bytes);
         }
+    }
+
+    /// Appends a bulk string: its header, its bytes and the line end.
+    #[inline]
+    pub(super) fn put_bulk(&mut self, bytes: &[u8]) {
+        let total_max = bytes.len().saturating_add(HEADER_BYTES_MAX + 2);
+        if total_max <= self.room() {
+            put_header(&mut self.last, b'$', bytes.len());
+            self.last.extend_from_slice(bytes);
+            self.last.extend_from_slice(b"\r\n");
+        } else {
+            self.put_bulk_beyond_room(bytes);
+        }
+    }
+
+    #[cold]
+    fn put_bulk_beyond_room(&mut self, bytes: &[u8]) {
+        let mut room = HeaderText::new();
+        let header = room.format_len(b'$', bytes.len());
+        // One reservation for all three parts: each part's own check then finds room.
+        self.reserve(bytes.len().saturating_add(header.len()).saturating_add(2));
+        self.put(header);
+        self.put(bytes);
+        self.put(b"\r\n");
     }
 
     #[cold]
@@ -197,6 +223,7 @@ impl Buffer {
     }
 
     /// Gives its memory back if it is empty and has room for more than this.
+    #[inline]
     pub(super) fn shrink(&mut self, kept_bytes_max: usize) {
         if self.len() > 0 {
             return;
