@@ -1,11 +1,12 @@
 //! Keeps the node's configuration in step with the replicated settings in the Raft log, and reports
 //! where it differs from the leader's. `holdfast_config::layers` defines the precedence, and
-//! `change` implements CONFIG SET.
+//! `change` implements CONFIG SET. `compatibility` notices a start in another mode.
 //!
 //! A single node neither logs settings nor uses logged ones: as with Redis, its file and command
 //! line decide at each start.
 
 pub(crate) mod change;
+mod compatibility;
 
 use std::time::{Duration, Instant};
 
@@ -13,6 +14,7 @@ use holdfast_config::Config;
 use holdfast_config::layers::{Layers, Replay};
 use holdfast_config::options::PRIMARY_LOGIN;
 use holdfast_engine::level::FormatLevel;
+use holdfast_engine::options::Compatibility;
 use holdfast_engine::settings::{self, Change, Values};
 use tracing::{info, warn};
 
@@ -39,6 +41,8 @@ pub(crate) struct Settings {
     differing_since: Instant,
     /// The differences that the server log last named.
     reported: Vec<&'static str>,
+    /// The compatibility mode that this process has last recorded in the data directory.
+    recorded_mode: Option<Compatibility>,
 }
 
 impl Settings {
@@ -50,6 +54,7 @@ impl Settings {
             differing: layers.differing_from_leader(),
             differing_since: clock::now(),
             reported: Vec::new(),
+            recorded_mode: None,
             layers,
         }
     }
@@ -71,9 +76,13 @@ pub(crate) fn differing(core: &Core) -> &[&'static str] {
 
 /// Applies the replicated settings if they have changed: by a log entry, a rollback or a snapshot.
 pub(crate) fn sync(core: &mut Core) {
-    if core.config.cluster.is_empty() {
-        return;
+    if !core.config.cluster.is_empty() {
+        follow_log(core);
     }
+    compatibility::track(core);
+}
+
+fn follow_log(core: &mut Core) {
     let replay = match core.shard.phase() {
         Phase::Leading => Replay::Done,
         _ if core.shard.replication().has_replayed_log() => Replay::Done,
@@ -98,6 +107,7 @@ fn refresh(core: &mut Core, maxmemory_before: usize) {
         (own.differing, own.differing_since) = (differing, clock::now());
     }
     reconfigure::apply(core);
+    compatibility::track(core);
     if core.config.maxmemory != maxmemory_before {
         eviction::on_limit_changed(core);
     }

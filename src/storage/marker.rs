@@ -26,9 +26,13 @@ impl Marker {
     pub(crate) const REJOINED: Self = Self("rejoined");
     /// The log was created. If it is missing from now on, it was lost.
     pub(crate) const LOG_BEGUN: Self = Self("log-begun");
+    /// The node last ran with `holdfast-compatibility 7`.
+    pub(crate) const COMPATIBILITY_7: Self = Self("compatibility-7");
+    /// The node last ran with `holdfast-compatibility 8`.
+    pub(crate) const COMPATIBILITY_8: Self = Self("compatibility-8");
 
     /// Every marker. `--rejoin` leaves behind a file that is not listed here.
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 9] = [
         Self::UNFINISHED,
         Self::COPY,
         Self::INITIAL_IMPORT,
@@ -36,6 +40,8 @@ impl Marker {
         Self::FORCED,
         Self::REJOINED,
         Self::LOG_BEGUN,
+        Self::COMPATIBILITY_7,
+        Self::COMPATIBILITY_8,
     ];
 
     /// Whether a file in the data directory is a marker, judged by its name.

@@ -1,6 +1,7 @@
 //! The server on an ordinary machine: file modes, a data directory shared with other files, and a low limit on open files.
 
 mod banner;
+mod compatibility;
 mod descriptors;
 mod directory;
 mod documents;

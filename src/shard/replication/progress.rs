@@ -96,6 +96,11 @@ impl Replication {
         applied_end
     }
 
+    /// Whether the log had entries when this process started.
+    pub(crate) const fn started_with_log(&self) -> bool {
+        self.log_end_at_start > 0
+    }
+
     /// Whether the keyspace contains everything that it may have contained before the restart. A
     /// follower needs a leader to learn which of its entries are committed, and has truncated the
     /// others by then.
