@@ -1,4 +1,4 @@
-//! The paths under which release 0.1.0 exported its items. They keep working, hidden from the
+//! The paths under which earlier releases exported their items. They keep working, hidden from the
 //! documentation. Code in this repository uses the current paths.
 
 pub use holdfast_net::{self as net, tls};
@@ -209,12 +209,28 @@ pub mod watch {
 
 /// The names that public methods had in release 0.1.0. Each one calls the current method.
 mod methods {
+    use holdfast_config::{LimitedSession, OutputLimits};
     use holdfast_engine::Keyspace;
     use holdfast_engine::commands::CommandTable;
     use holdfast_raft::{Event, Node, PeerClocks};
 
+    use crate::client::output_limits::exceeds_output_limit;
+    use crate::client::session::Session;
     use crate::shard::clock::LeaderClock;
     use crate::shard::replication::{Change, Replication, ReplicationError};
+
+    impl LimitedSession for Session {
+        fn exceeds(&mut self, limits: &OutputLimits) -> bool {
+            exceeds_output_limit(limits, self)
+        }
+    }
+
+    /// `Sessions::take` returns a box.
+    impl LimitedSession for Box<Session> {
+        fn exceeds(&mut self, limits: &OutputLimits) -> bool {
+            exceeds_output_limit(limits, self)
+        }
+    }
 
     impl Replication {
         #[doc(hidden)]

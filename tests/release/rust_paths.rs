@@ -103,6 +103,10 @@ use holdfast::waiting::SyncWaits as _;
 use holdfast::watch::Watches as _;
 use holdfast_lua::{Entry as _, Host as _, Words as _, number_text as _, with_calls as _};
 
+/// This method now takes a trait object, and the release's calls must still compile.
+const _: fn(holdfast::output_limits::OutputLimits, Box<holdfast::session::Session>) -> bool =
+    |limits, mut session| limits.is_exceeded(&mut session) || limits.is_exceeded(session.as_mut());
+
 #[test]
 fn a_program_written_for_the_release_gets_the_same_results() {
     use holdfast::config::start::{Start, start};

@@ -8,6 +8,7 @@ id, and never outlives the Python process that started it.
 - `flavour.py`  which options make Redis or Holdfast durable or volatile
 - `probe.py`    how long writes take that are due at fixed times
 - `references.py`  where Redis 8.8 and Valkey 9.1 are found, and their installation
+- `releases.py`  the sources and the server of each release
 - `shards.py`   Raft groups on loopback that are joined as shards
 - `wire.py`     a minimal pipelining client, for loads where redis-py would be the bottleneck
 """

@@ -1,6 +1,6 @@
 //! [`Lane`]: which blocked commands compete for the same data.
 
-use std::rc::Rc;
+use std::sync::Arc;
 
 use holdfast_engine::number::parse_i64;
 
@@ -18,7 +18,7 @@ pub(crate) enum Lane {
     /// An entry that a consumer group has not delivered yet, or one that has been pending for the
     /// time given with CLAIM.
     Group {
-        name: Rc<[u8]>,
+        name: Arc<[u8]>,
         claim_idle_ms: Option<i64>,
     },
 }
