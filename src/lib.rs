@@ -16,7 +16,7 @@
 //!
 //! The other folders of `src/` are crates below all of these: `resp` (the protocol), `formats` (RDB
 //! and AOF), `engine` (data types and their commands), `lua` (the script sandbox), `net` (sockets
-//! and TLS) and `config` (options).
+//! and TLS), `config` (options) and `commit` (the build's git commit).
 
 pub mod client;
 pub mod commands;

@@ -13,6 +13,8 @@ use tracing::{error, warn};
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
+const COMMIT: Option<&str> = holdfast_commit::commit!("");
+
 /// The stack of the command thread: what Linux gives a main thread by default.
 const CORE_STACK_BYTES: usize = 8 << 20;
 
@@ -22,7 +24,7 @@ fn main() -> ExitCode {
     if let Err(reason) = enable_mutant() {
         return fail_early(&reason);
     }
-    match command_line::parse(std::env::args_os().skip(1)) {
+    match command_line::parse_with_commit(std::env::args_os().skip(1), COMMIT) {
         Ok(Start::Print(text)) => {
             // A closed pipe, as with `--help | head`, is not an error.
             let _ = std::io::stdout().write_all(text.as_bytes());

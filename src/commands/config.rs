@@ -65,14 +65,14 @@ const SET_LOCAL: Command<ServerHandler> = command("set-local", set_local)
     .arity(AtLeast(4))
     .flags(ADMIN.with(Flags::ALLOW_BUSY))
     .doc(
-        "0.1.0",
+        "0.2.0",
         "O(N) in the options given",
         "Sets options on this node only, even those that CONFIG SET replicates.",
         PAIRS,
     );
 
 const UNSET: Command<ServerHandler> = command("unset", unset).arity(AtLeast(3)).flags(ADMIN).doc(
-    "0.1.0",
+    "0.2.0",
     "O(N) in the options given",
     "Removes replicated values, so that each node's file and command line apply again.",
     &[Argument::string("parameter").multiple()],

@@ -75,7 +75,7 @@ const HISTORY: Command<ServerHandler> = command("history", history)
     .arity(Exactly(3))
     .flags(FLAGS.with(Flags::ACTS_OUTSIDE_LOG))
     .doc(
-        "0.1.0",
+        "0.2.0",
         "O(N) in the keys, since it takes a snapshot",
         "Erases the history, old snapshots and the old log, so that deleted data is gone from the disk.",
         &[Argument::word("purge", "PURGE")],

@@ -50,10 +50,20 @@ const fn change(
     summary: &'static str,
     arguments: &'static [Argument],
 ) -> Command<ServerHandler> {
+    change_since("0.1.0", name, run, summary, arguments)
+}
+
+const fn change_since(
+    since: &'static str,
+    name: &'static str,
+    run: ServerHandler,
+    summary: &'static str,
+    arguments: &'static [Argument],
+) -> Command<ServerHandler> {
     command(name, run)
         .flags(Flags::NO_SCRIPT.with(Flags::ADMIN).with(Flags::NO_MULTI))
         .doc(
-            "0.1.0",
+            since,
             "O(1), plus the time that the cluster takes to apply the change",
             summary,
             arguments,
@@ -120,7 +130,8 @@ const TRANSFER: Command<ServerHandler> = change(
 )
 .arity(Exactly(3));
 
-const UPGRADE: Command<ServerHandler> = change(
+const UPGRADE: Command<ServerHandler> = change_since(
+    "0.2.0",
     "upgrade",
     upgrade,
     "Raises the format level once all nodes support it. Older versions cannot be used afterwards.",

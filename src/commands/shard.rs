@@ -54,7 +54,7 @@ const SHARD: Command<ServerHandler> = command("shard", no_subcommand)
         HELP,
     ])
     .doc(
-        "0.1.0",
+        "0.2.0",
         "Depends on the subcommand",
         "Inspects and changes cluster mode.",
         &[],
@@ -72,14 +72,14 @@ const ASKS_OTHERS: Flags = CHANGE
     .with(Flags::OUTLASTS_LEADERSHIP);
 
 const INIT: Command<ServerHandler> = command("init", init).arity(Exactly(2)).flags(CHANGE).doc(
-    "0.1.0",
+    "0.2.0",
     "O(1)",
     "Turns cluster mode on: this Raft group becomes the shard that owns all slots.",
     &[],
 );
 
 const MODE: Command<ServerHandler> = command("mode", mode).arity(Exactly(3)).flags(CHANGE).doc(
-    "0.1.0",
+    "0.2.0",
     "O(N) in the keys for STRICT, otherwise O(1)",
     "Enforces the rules of Redis Cluster, or stops enforcing them.",
     &[Argument::one_of(
@@ -96,7 +96,7 @@ const STATUS: Command<ServerHandler> = command("status", status::status)
     .flags(ADMIN.with(Flags::STALE).with(Flags::LOCAL))
     .flags(Flags::READS_OWN_WRITES)
     .doc(
-        "0.1.0",
+        "0.2.0",
         "O(N) in the shards",
         "Returns the mode, the slots, the shards and the progress of their plans.",
         &[],
@@ -105,7 +105,7 @@ const STATUS: Command<ServerHandler> = command("status", status::status)
 const HELP: Command<ServerHandler> = command("help", help)
     .arity(Exactly(2))
     .flags(Flags::LOADING.with(Flags::STALE).with(Flags::LOCAL))
-    .doc("0.1.0", "O(1)", "Lists the subcommands.", &[]);
+    .doc("0.2.0", "O(1)", "Lists the subcommands.", &[]);
 
 fn init(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     check_may_log(core)?;

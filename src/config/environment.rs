@@ -18,6 +18,7 @@ const PREFIX: &str = "HOLDFAST_";
 /// How the variables of the other programs and the test suites begin, after the prefix.
 const NOT_OPTIONS: &[&str] = &[
     "AS_REDIS",
+    "BUILD_COMMIT",
     "COMPAT_CACHE",
     "DOCTOR",
     "INSTANCE_CREDENTIALS",

@@ -117,6 +117,8 @@ pub struct Config {
     unknown_variables: Vec<String>,
     /// The configuration file, which `CONFIG REWRITE` updates.
     pub file: Option<PathBuf>,
+    /// The commit from which the running program was built, if it is known. It is not an option.
+    pub commit: Option<&'static str>,
     /// Startup is over, so options that are fixed at startup can no longer be set.
     pub is_running: bool,
     /// The command-line flags that apply to this start only.
@@ -308,6 +310,7 @@ impl Config {
             settings: Settings::default(),
             pending_warnings: Vec::new(),
             unknown_variables: Vec::new(),
+            commit: None,
             file: None,
             is_running: false,
             once: StartupFlags::default(),

@@ -11,6 +11,7 @@ use crate::series::{Point, Series};
 
 #[derive(Debug)]
 pub(crate) struct Board {
+    commit: Option<&'static str>,
     started: Instant,
     started_ms: i64,
     /// The last report, and when it came.
@@ -23,6 +24,8 @@ pub(crate) struct Board {
 /// The board at one moment.
 #[derive(Debug)]
 pub(crate) struct View {
+    /// The commit from which the server was built.
+    pub(crate) commit: Option<&'static str>,
     /// `None` until the Raft log is open.
     pub(crate) report: Option<Arc<Report>>,
     /// The time since the last report, or since the start.
@@ -35,8 +38,9 @@ pub(crate) struct View {
 }
 
 impl Board {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(commit: Option<&'static str>) -> Self {
         Self {
+            commit,
             started: Instant::now(),
             started_ms: wall_ms(),
             report: Mutex::default(),
@@ -83,6 +87,7 @@ impl Board {
                 .or_else(|| (report_age > stall_max).then(|| stalled(report_age))),
         };
         View {
+            commit: self.commit,
             report,
             report_age,
             not_ready,

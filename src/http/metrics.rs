@@ -58,8 +58,14 @@ impl Collector for Scrape {
 }
 
 fn process(out: &mut Writer<'_>, view: &View) -> fmt::Result {
-    out.gauge("holdfast_build_info", "The server's version.")
-        .by("version", [(env!("CARGO_PKG_VERSION"), true)])?;
+    out.gauge("holdfast_build_info", "The server's version and commit.")
+        .labeled(
+            [
+                ("version", env!("CARGO_PKG_VERSION")),
+                ("commit", view.commit.unwrap_or_default()),
+            ],
+            true,
+        )?;
     out.gauge("holdfast_ready", "Whether /ready succeeds.")
         .is(view.not_ready.is_none())?;
     out.gauge(

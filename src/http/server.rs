@@ -77,6 +77,18 @@ impl HttpServer {
         settings: Settings,
         measure: impl Fn() -> Resources + Clone + Send + 'static,
     ) -> Result<Self, BindError> {
+        Self::start_with_commit(settings, None, measure)
+    }
+
+    /// Like [`Self::start`], for a program that knows the commit from which it was built.
+    ///
+    /// # Errors
+    /// The port cannot be bound, or the thread cannot be started.
+    pub fn start_with_commit(
+        settings: Settings,
+        commit: Option<&'static str>,
+        measure: impl Fn() -> Resources + Clone + Send + 'static,
+    ) -> Result<Self, BindError> {
         let address = format!("port {}", settings.port);
         let failed = |source| {
             let address = address.clone();
@@ -89,7 +101,7 @@ impl HttpServer {
             let _context = runtime.enter();
             listen(&settings, &settings.bind)?
         };
-        let board = Arc::new(Board::new());
+        let board = Arc::new(Board::new(commit));
         board.set_resources(measure());
         let (settings, current) = watch::channel(Arc::new(settings));
         let shared = Arc::clone(&board);

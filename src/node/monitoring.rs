@@ -51,7 +51,8 @@ pub(crate) fn start(config: &Config) -> Result<Option<HttpServer>, BindError> {
         });
     }
     let dir = config.dir.clone();
-    HttpServer::start(settings(config, None), move || measure(&dir)).map(Some)
+    HttpServer::start_with_commit(settings(config, None), config.commit, move || measure(&dir))
+        .map(Some)
 }
 
 /// Publishes reports until the process exits.

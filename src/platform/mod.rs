@@ -9,7 +9,7 @@
 //! | `latency`, `rates`, `process_info` | measurements for INFO and LATENCY |
 //! | `mailbox` | a queue to one task |
 //! | `systemd` | notifications to systemd |
-//! | `version` | the versions that this build reports |
+//! | `version` | the versions and test features that this build reports |
 
 pub mod allocator;
 pub(crate) mod clock;

@@ -4,19 +4,29 @@
 //! not open yet.
 
 use holdfast_config::Config;
-use tracing::info;
+use tracing::{Level, event};
 
+use crate::platform::version::TEST_BUILD_WARNING;
 use crate::shard::cluster;
 use crate::storage::identity::{DEFAULT_NODE_ID, Identity};
 
-/// Logs the version, node id, addresses and data directory. Disabled listeners are left out.
+/// No `loglevel` hides the line of a test build.
+const LEVEL: Level = match TEST_BUILD_WARNING {
+    Some(_) => Level::WARN,
+    None => Level::INFO,
+};
+
+/// Logs the build, node id, addresses and data directory. Disabled listeners are left out.
 pub fn log(config: &Config) {
     let node_id = node_id(config);
     let peer_port = node_id.and_then(|id| cluster::peer_port_of(config, id));
     let dir = std::path::absolute(&config.dir).unwrap_or_else(|_| config.dir.clone());
     let unix_socket = config.unix_socket.as_deref();
-    info!(
+    event!(
+        LEVEL,
         version = env!("CARGO_PKG_VERSION"),
+        commit = config.commit,
+        warning = TEST_BUILD_WARNING,
         pid = std::process::id(),
         node_id,
         clients = addresses(&config.bind, config.port),

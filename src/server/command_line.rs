@@ -7,7 +7,7 @@ use holdfast_config::start::{self, Program, Start, StartError};
 
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::registry::Registry;
-use crate::platform::version::REDIS_VERSION;
+use crate::platform::version::{REDIS_VERSION, TEST_BUILD_WARNING};
 
 /// Parses the arguments (without the program name), the configuration file that they name, and the
 /// environment.
@@ -15,14 +15,37 @@ use crate::platform::version::REDIS_VERSION;
 /// # Errors
 /// An argument, a variable or a line of the file is invalid.
 pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Start, StartError> {
-    let version = env!("CARGO_PKG_VERSION");
+    parse_with_commit(arguments, None)
+}
+
+/// Like [`parse`], for a program that knows the commit from which it was built.
+///
+/// # Errors
+/// An argument, a variable or a line of the file is invalid.
+pub fn parse_with_commit(
+    arguments: impl IntoIterator<Item = OsString>,
+    commit: Option<&'static str>,
+) -> Result<Start, StartError> {
     let registry = Registry::new();
     let program = Program {
-        version: format!("holdfast {version} (speaks Redis {REDIS_VERSION})\n"),
+        version: version_line(commit),
         commands: registry.iter().map(|command| command.spec.name).collect(),
     };
-    start::start_with_environment(arguments, std::env::vars_os(), &program, |config| {
-        let error = ConfiguredUsers::read(config, &registry).err();
-        error.as_ref().map(ToString::to_string)
-    })
+    let mut start =
+        start::start_with_environment(arguments, std::env::vars_os(), &program, |config| {
+            let error = ConfiguredUsers::read(config, &registry).err();
+            error.as_ref().map(ToString::to_string)
+        })?;
+    if let Start::Serve(config) = &mut start {
+        config.commit = commit;
+    }
+    Ok(start)
+}
+
+/// What `--version` prints. Additions go at the end, because scripts read the start.
+fn version_line(commit: Option<&str>) -> String {
+    let version = env!("CARGO_PKG_VERSION");
+    let commit = commit.map_or_else(String::new, |commit| format!(" commit {commit}"));
+    let warning = TEST_BUILD_WARNING.map_or_else(String::new, |warning| format!(" {warning}"));
+    format!("holdfast {version} (speaks Redis {REDIS_VERSION}){commit}{warning}\n")
 }

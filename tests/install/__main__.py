@@ -16,13 +16,18 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import commits
 import containers
 import crates
 import packages
 from harness import ROOT, run
 
 # These need the machine's network, for the index of crates.
-WITH_CARGO = {"cargo-package": crates.check_packaged_crates, "cargo-install": crates.check_install_from_git}
+WITH_CARGO = {
+    "cargo-package": crates.check_packaged_crates,
+    "cargo-install": crates.check_install_from_git,
+    "commit": commits.check_commits,
+}
 ISOLATED = {
     "tarball": packages.check_tarball,
     "deb": packages.check_deb,

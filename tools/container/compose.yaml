@@ -2,7 +2,7 @@
 name: holdfast
 
 x-node: &node
-  image: holdfast:0.1.0
+  image: holdfast:0.3.0
   environment:
     HOLDFAST_CLUSTER: 1=node1:6379 2=node2:6379 3=node3:6379
     HOLDFAST_NODE_ID_FROM_HOSTNAME: "yes"

@@ -80,7 +80,7 @@ spec:
                   app.kubernetes.io/name: holdfast
       containers:
         - name: holdfast
-          image: holdfast:0.1.0
+          image: holdfast:0.3.0
           # A recovery flag such as --rejoin must reach one pod only, so it comes from that pod's key in
           # the optional ConfigMap `holdfast-flags`. Kubernetes turns $$ into $.
           command: [sh, -c, "exec holdfast $$(cat /run/flags/$(POD_NAME) 2>/dev/null)"]

@@ -6,6 +6,9 @@
 //! Nothing here reads the environment. Cargo unifies features, so any binary that is built beside the tests may have
 //! this one.
 
+/// Whether this build has the deliberate bugs. Any crate of a build can turn the feature on.
+pub const ARE_BUILT_IN: bool = cfg!(feature = "mutants");
+
 /// One deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mutant {

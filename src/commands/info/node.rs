@@ -31,6 +31,7 @@ pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
     text.line("redis_git_dirty", 0);
     text.line("redis_build_id", format_args!("holdfast-{}", version()));
     text.line("holdfast_version", version());
+    text.line("holdfast_commit", config.commit.unwrap_or_default());
     text.line("redis_mode", sharding::server_mode(core));
     text.line("server_mode", sharding::server_mode(core));
     text.line("os", parts.join(" "));

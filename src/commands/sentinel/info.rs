@@ -42,6 +42,7 @@ fn server(core: &Core) -> Vec<String> {
     vec![
         format!("redis_version:{}", core.compatibility().redis_version()),
         format!("holdfast_version:{}", env!("CARGO_PKG_VERSION")),
+        format!("holdfast_commit:{}", core.config.commit.unwrap_or_default()),
         "redis_mode:sentinel".to_owned(),
         format!("arch_bits:{}", usize::BITS),
         format!("process_id:{}", std::process::id()),

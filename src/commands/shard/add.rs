@@ -36,7 +36,7 @@ pub(super) const ADD: Command<ServerHandler> = command("add", add)
     .arity(AtLeast(3))
     .flags(ASKS_OTHERS)
     .doc(
-        "0.1.0",
+        "0.2.0",
         "O(N) in the groups",
         "Makes empty groups shards of this deployment, and starts a rebalance.",
         &[

@@ -23,7 +23,7 @@ pub(super) const EACH: Command<ServerHandler> = command("each", each)
     .arity(AtLeast(4))
     .flags(ASKS_OTHERS)
     .doc(
-        "0.1.0",
+        "0.2.0",
         "O(N) in the shards",
         "Runs an ACL, FUNCTION, SCRIPT or CONFIG command on the leader of every shard.",
         &[

@@ -19,7 +19,7 @@ pub(super) const FORGET: Command<ServerHandler> = command("forget", forget)
     .arity(AtLeast(3))
     .flags(ASKS_OTHERS)
     .doc(
-        "0.1.0",
+        "0.2.0",
         "O(N) in the shards",
         "Gives up shards that are gone for good. This shard takes their slots, without their keys.",
         &[Argument::integer("shard").multiple(), CONSENT],
@@ -29,7 +29,7 @@ pub(super) const CLAIM: Command<ServerHandler> = command("claim", claim)
     .arity(AtLeast(4))
     .flags(ASKS_OTHERS)
     .doc(
-        "0.1.0",
+        "0.2.0",
         "O(N) in the shards and the slots",
         "Takes the slots of a range that no shard owns, without their keys.",
         &[

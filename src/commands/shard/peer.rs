@@ -38,7 +38,7 @@ pub(super) const PEER: Command<ServerHandler> = command("peer", peer)
     .flags(CHANGE.with(Flags::SKIP_SLOWLOG))
     .flags(Flags::OUTLASTS_LEADERSHIP)
     .doc(
-        "0.1.0",
+        "0.2.0",
         "Depends on the request",
         "Carries a request from another shard. Clients cannot use it.",
         &[

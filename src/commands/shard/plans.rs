@@ -21,7 +21,7 @@ pub(super) const MOVE: Command<ServerHandler> = command("move", move_slots)
     .arity(Exactly(5))
     .flags(CHANGE)
     .doc(
-        "0.1.0",
+        "0.2.0",
         "O(1); the background move is O(N) in the keys of the slots",
         "Starts to move a range of slots to a shard.",
         &[
@@ -37,7 +37,7 @@ pub(super) const REBALANCE: Command<ServerHandler> = command("rebalance", rebala
     .arity(AtLeast(2))
     .flags(CHANGE)
     .doc(
-        "0.1.0",
+        "0.2.0",
         "O(1); the background moves are O(N) in the keys that move",
         "Starts to give each shard its share of the slots.",
         &[Argument::block("weights", WEIGHT)
@@ -50,7 +50,7 @@ pub(super) const REMOVE: Command<ServerHandler> = command("remove", remove)
     .arity(Exactly(3))
     .flags(ASKS_OTHERS)
     .doc(
-        "0.1.0",
+        "0.2.0",
         "O(1); the background moves are O(N) in the shard's keys",
         "Makes a shard give away its slots and leave the deployment.",
         &[Argument::integer("shard")],
@@ -60,7 +60,7 @@ pub(super) const CANCEL: Command<ServerHandler> = command("cancel", cancel)
     .arity(Exactly(2))
     .flags(ASKS_OTHERS)
     .doc(
-        "0.1.0",
+        "0.2.0",
         "O(N) in the shards",
         "Stops the plans of all shards after their current moves.",
         &[],
@@ -70,7 +70,7 @@ pub(super) const BACKUP: Command<ServerHandler> = command("backup", back_up)
     .arity(Exactly(3))
     .flags(ASKS_OTHERS)
     .doc(
-        "0.1.0",
+        "0.2.0",
         "O(N) in the keys",
         "Saves a snapshot of every shard, all of the same moment.",
         &[Argument::string("path")],
@@ -85,7 +85,7 @@ pub(super) const IMPORT: Command<ServerHandler> = command("import", import_all)
     .arity(AtLeast(3))
     .flags(ASKS_OTHERS)
     .doc(
-        "0.1.0",
+        "0.2.0",
         "O(N) in the imported data",
         "Imports a backup of shards, or the dumps of a Redis Cluster, into all shards.",
         &[

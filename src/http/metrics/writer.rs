@@ -63,6 +63,18 @@ impl Metric<'_, '_> {
         write_sample(encoder, self.kind, figure.value())
     }
 
+    /// Writes its only sample, with these labels.
+    pub(super) fn labeled<const COUNT: usize>(
+        self,
+        labels: [(&str, &str); COUNT],
+        figure: impl Figure,
+    ) -> fmt::Result {
+        let mut encoder = self
+            .encoder
+            .encode_descriptor(self.name, self.help, None, self.kind)?;
+        write_sample(encoder.encode_family(&labels)?, self.kind, figure.value())
+    }
+
     /// Writes one sample for each value of `label`.
     pub(super) fn by(
         self,

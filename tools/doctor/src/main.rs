@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
+use clap::{CommandFactory as _, FromArgMatches as _};
 use holdfast_doctor::base::os_memory::Counting;
 use holdfast_doctor::base::stdio::note;
 use holdfast_doctor::cli::Cli;
@@ -10,8 +10,10 @@ use holdfast_doctor::cli::Cli;
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
+const COMMIT: Option<&str> = holdfast_commit::commit!("tools/doctor/");
+
 fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let cli = parse_command_line();
     match holdfast_doctor::run(&cli) {
         Ok(outcome) => outcome.into(),
         Err(error) => {
@@ -19,4 +21,15 @@ fn main() -> ExitCode {
             error.outcome().into()
         }
     }
+}
+
+/// Like `Cli::parse`, with the commit in `--version`.
+fn parse_command_line() -> Cli {
+    let mut command = Cli::command();
+    if let Some(commit) = COMMIT {
+        let version = format!("{} commit {commit}", env!("CARGO_PKG_VERSION"));
+        command = command.version(&*version.leak());
+    }
+    let matches = command.get_matches_mut();
+    Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit())
 }

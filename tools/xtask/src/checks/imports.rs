@@ -7,6 +7,7 @@ use crate::tree::{Package, Tree};
 const LAYERS: &[(&str, &[&str])] = &[
     ("holdfast-wal", &[]),
     ("holdfast-resp", &[]),
+    ("holdfast-commit", &[]),
     ("xtask", &[]),
     ("base2histogram", &[]),
     ("holdfast-net", &[]),
@@ -25,6 +26,7 @@ const LAYERS: &[(&str, &[&str])] = &[
 ];
 
 const SERVER: &[&str] = &[
+    "holdfast-commit",
     "holdfast-files",
     "holdfast-resp",
     "holdfast-formats",
@@ -45,6 +47,7 @@ const BELOW_THE_CONFIG: &[&str] = &[
 ];
 
 const BELOW_THE_SERVER: &[&str] = &[
+    "holdfast-commit",
     "holdfast-files",
     "holdfast-resp",
     "holdfast-lua",
