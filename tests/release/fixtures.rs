@@ -1,10 +1,15 @@
-//! Reads the fixtures of the release, in which files named `*.zst` are compressed. The doctor's
-//! tests include this file too.
+//! Reads `tests/fixtures`, in which files named `*.zst` are compressed. The doctor's tests include
+//! this file too.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value as Json;
+
+pub(crate) const FIRST_RELEASE: &str = "release-0.1.0";
+pub(crate) const NEWEST_RELEASE: &str = "release-0.2.0";
+/// The folders of all releases, oldest first.
+pub(crate) const RELEASES: [&str; 2] = [FIRST_RELEASE, NEWEST_RELEASE];
 
 /// The content of a fixture file.
 fn read(name: impl AsRef<Path>) -> Vec<u8> {
@@ -61,7 +66,7 @@ fn path_of(name: impl AsRef<Path>) -> PathBuf {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut candidates = package
         .ancestors()
-        .map(|folder| folder.join("tests/fixtures/release-0.1.0"));
-    let root = candidates.find(|folder| folder.is_dir());
+        .map(|folder| folder.join("tests/fixtures"));
+    let root = candidates.find(|folder| folder.join(FIRST_RELEASE).is_dir());
     root.expect("the repository has the fixtures").join(name)
 }

@@ -3,26 +3,27 @@
 
 use std::fs;
 
+use crate::fixtures::FIRST_RELEASE;
 use crate::nodes::Nodes;
 
 #[test]
 fn a_single_node_is_upgraded_on_request() {
-    check_upgrade(Nodes::single(), 1);
+    check_upgrade(Nodes::single(FIRST_RELEASE), 1);
 }
 
 #[test]
 fn a_cluster_is_upgraded_on_request_at_a_follower() {
-    check_upgrade(Nodes::cluster(), 1);
+    check_upgrade(Nodes::cluster(FIRST_RELEASE), 1);
 }
 
 #[test]
 fn a_cluster_of_level_two_is_upgraded_on_request() {
-    check_upgrade(Nodes::open("../level-2", 3), 2);
+    check_upgrade(Nodes::open("level-2", 3), 2);
 }
 
 #[test]
 fn a_cluster_of_level_three_is_upgraded_on_request() {
-    check_upgrade(Nodes::open("../level-3", 3), 3);
+    check_upgrade(Nodes::open("level-3", 3), 3);
 }
 
 fn check_upgrade(mut nodes: Nodes, old_level: u8) {

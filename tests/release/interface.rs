@@ -1,10 +1,10 @@
-//! Every command, option, command-line flag and INFO field of the release still exists.
+//! Every command, option, command-line flag and INFO field of each release still exists.
 
 use std::collections::BTreeSet;
 use std::process::{Command, Output};
 
 use crate::client::Client;
-use crate::fixtures::{json_lines, lines, words};
+use crate::fixtures::{FIRST_RELEASE, NEWEST_RELEASE, RELEASES, json_lines, lines, words};
 use crate::nodes::Nodes;
 
 const UNKNOWN_OPTION: &str = "no-such-option";
@@ -23,7 +23,7 @@ const LEVEL_TWO_COMMANDS: &str = "cluster|cancelslotmigrations cluster|getslotmi
 
 #[test]
 fn every_command_and_subcommand_exists() {
-    let mut nodes = Nodes::single();
+    let mut nodes = Nodes::single(NEWEST_RELEASE);
     let client = &mut nodes.clients()[0];
     let list = client.ask(&["COMMAND", "LIST"]);
     let mut found: BTreeSet<_> = words(&list).into_iter().map(str::to_owned).collect();
@@ -32,16 +32,23 @@ fn every_command_and_subcommand_exists() {
         let name = line.split(' ').next().unwrap_or_default();
         found.insert(format!("debug|{}", name.to_lowercase()));
     }
-    assert_none_missing("commands.txt", |name| found.contains(name));
+    for release in RELEASES {
+        assert_none_missing(&format!("{release}/commands.txt"), |name| {
+            found.contains(name)
+        });
+    }
     let unlisted = ["DEBUG", "SET-SKIP-CHECKSUM-VALIDATION", "0"];
     assert_eq!(client.ask(&unlisted), "OK");
 }
 
 #[test]
 fn acl_rules_name_newer_commands_only_after_the_upgrade() {
-    let mut nodes = Nodes::single();
+    let mut nodes = Nodes::single(FIRST_RELEASE);
     let client = &mut nodes.clients()[0];
-    let (released, list) = (lines("commands.txt"), client.ask(&["COMMAND", "LIST"]));
+    let (released, list) = (
+        lines(&format!("{FIRST_RELEASE}/commands.txt")),
+        client.ask(&["COMMAND", "LIST"]),
+    );
     let mut newer = words(&list);
     newer.retain(|name| !released.iter().any(|known| known == name));
     assert!(newer.contains(&"once"), "{newer:?}");
@@ -73,19 +80,49 @@ fn acl_rules_name_newer_commands_only_after_the_upgrade() {
 }
 
 #[test]
-fn config_get_answers_every_option() {
-    let mut nodes = Nodes::single();
-    let client = &mut nodes.clients()[0];
-    assert_none_missing("options.txt", |name| {
-        client.ask(&["CONFIG", "GET", name]).get(name).is_some()
+fn holdfasts_own_commands_name_the_release_that_added_them() {
+    let released = RELEASES.map(|release| (release, lines(&format!("{release}/commands.txt"))));
+    let docs = Nodes::single(NEWEST_RELEASE).clients()[0].ask(&["COMMAND", "DOCS"]);
+    let mut commands: Vec<_> = docs.as_object().expect("a map").iter().collect();
+    let subcommands = commands
+        .iter()
+        .filter_map(|it| it.1["subcommands"].as_object());
+    commands.extend(subcommands.flatten().collect::<Vec<_>>());
+    // Redis has no version 0.
+    commands.retain(|it| {
+        it.1["since"]
+            .as_str()
+            .is_some_and(|it| it.starts_with("0."))
     });
+    assert!(commands.iter().any(|it| it.0 == "shard|add"));
+    for (name, docs) in commands {
+        let first = released.iter().find(|release| release.1.contains(name));
+        let version = first.map_or(env!("CARGO_PKG_VERSION"), |it| &it.0["release-".len()..]);
+        assert_eq!(docs["since"], version, "{name}");
+    }
+}
+
+#[test]
+fn config_get_answers_every_option() {
+    let mut nodes = Nodes::single(NEWEST_RELEASE);
+    let client = &mut nodes.clients()[0];
+    for release in RELEASES {
+        assert_none_missing(&format!("{release}/options.txt"), |name| {
+            client.ask(&["CONFIG", "GET", name]).get(name).is_some()
+        });
+    }
 }
 
 #[test]
 fn the_command_line_accepts_every_flag_and_option() {
     assert!(!accepts(&["--no-such-flag", "1"]));
     assert!(!accepts(&["--port", "none"]));
-    for line in json_lines("flags.jsonl") {
+    let mut lines = RELEASES
+        .map(|release| json_lines(&format!("{release}/flags.jsonl")))
+        .concat();
+    lines.sort_by_key(ToString::to_string);
+    lines.dedup();
+    for line in lines {
         assert!(accepts(&words(&line)), "{line} is refused");
     }
     for flag in ["--help", "-h", "--version", "-v"] {
@@ -97,22 +134,38 @@ fn the_command_line_accepts_every_flag_and_option() {
 
 #[test]
 fn a_single_node_reports_every_info_field() {
-    let mut nodes = Nodes::single();
+    for release in RELEASES {
+        let found = info_fields(&mut Nodes::single(release).clients()[0]);
+        let list = format!("{release}/info-single.txt");
+        assert_none_missing(&list, |field| found.contains(field));
+    }
+}
+
+#[test]
+fn a_shard_reports_every_info_field() {
+    let mut nodes = Nodes::shard(&format!("{NEWEST_RELEASE}/shard-1"));
     let found = info_fields(&mut nodes.clients()[0]);
-    assert_none_missing("info-single.txt", |field| found.contains(field));
+    let list = format!("{NEWEST_RELEASE}/info-shard.txt");
+    assert_none_missing(&list, |field| found.contains(field));
 }
 
 #[test]
 fn leaders_and_followers_report_every_info_field() {
-    let (of_leader, of_follower) = Nodes::cluster().wait_for(|nodes| {
-        let mut clients = nodes.try_clients()?;
-        let fields = (info_fields(&mut clients[0]), info_fields(&mut clients[1]));
-        // On a busy machine the leader may have changed, or not have heard its followers yet.
-        let is_stable = clients[0].info_field("connected_slaves") == "2";
-        is_stable.then_some(fields)
-    });
-    assert_none_missing("info-leader.txt", |field| of_leader.contains(field));
-    assert_none_missing("info-follower.txt", |field| of_follower.contains(field));
+    for release in RELEASES {
+        let (of_leader, of_follower) = Nodes::cluster(release).wait_for(|nodes| {
+            let mut clients = nodes.try_clients()?;
+            let fields = (info_fields(&mut clients[0]), info_fields(&mut clients[1]));
+            // On a busy machine the leader may have changed, or not have heard its followers yet.
+            let is_stable = clients[0].info_field("connected_slaves") == "2";
+            is_stable.then_some(fields)
+        });
+        assert_none_missing(&format!("{release}/info-leader.txt"), |field| {
+            of_leader.contains(field)
+        });
+        assert_none_missing(&format!("{release}/info-follower.txt"), |field| {
+            of_follower.contains(field)
+        });
+    }
 }
 
 fn assert_none_missing(list: &str, mut exists: impl FnMut(&str) -> bool) {

@@ -1,5 +1,6 @@
 //! A cluster accepts only function libraries that each of its nodes can load.
 
+use crate::fixtures::FIRST_RELEASE;
 use crate::nodes::Nodes;
 
 #[test]
@@ -7,7 +8,7 @@ fn a_library_reads_valkeys_constants_while_it_loads_only_from_level_three_on() {
     let at_load = "#!lua name=early\nredis.register_function(redis.SERVER_NAME, function() end)";
     let at_call = "#!lua name=late\n\
         redis.register_function('late', function() return redis.SERVER_NAME end)";
-    let mut nodes = Nodes::single();
+    let mut nodes = Nodes::single(FIRST_RELEASE);
     let mut client = nodes.clients().remove(0);
     assert_eq!(
         client.ask(&["FUNCTION", "LOAD", at_load])["error"],

@@ -1,7 +1,8 @@
 //! Runs the current server on a copy of a fixture's data directories.
 
 use std::fs::{self, File};
-use std::net::TcpListener;
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
@@ -18,37 +19,71 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub(crate) struct Nodes {
     folder: TempDir,
     count: usize,
+    /// Whether the nodes have the option `cluster`.
+    are_members: bool,
+    options: Vec<&'static str>,
+    http_ports: Vec<u16>,
     processes: Vec<Child>,
 }
 
+/// An HTTP response.
+pub(crate) struct Response {
+    /// The status line and the headers.
+    pub(crate) head: String,
+    pub(crate) body: String,
+}
+
 impl Nodes {
-    /// The single-node fixture.
-    pub(crate) fn single() -> Self {
-        Self::open("single", 1)
+    /// A release's single node.
+    pub(crate) fn single(release: &str) -> Self {
+        Self::open(&format!("{release}/single"), 1)
     }
 
-    /// The three-node fixture, on other ports than those in its membership.
-    pub(crate) fn cluster() -> Self {
-        Self::open("cluster", 3)
+    /// A release's three nodes, on other ports than those in their membership.
+    pub(crate) fn cluster(release: &str) -> Self {
+        Self::open(&format!("{release}/cluster"), 3)
+    }
+
+    /// A shard of one node. It does not reach the other shards.
+    pub(crate) fn shard(fixture: &str) -> Self {
+        let mut nodes = Self::unpack(fixture, 1);
+        nodes.are_members = true;
+        nodes.restart();
+        nodes
     }
 
     /// Any fixture with `count` nodes.
     pub(crate) fn open(fixture: &str, count: usize) -> Self {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        fixtures::unpack(fixture, folder.path());
-        let mut nodes = Self {
-            folder,
-            count,
-            processes: Vec::new(),
-        };
+        let mut nodes = Self::unpack(fixture, count);
         nodes.restart();
         nodes
+    }
+
+    /// Like [`Self::open`], but the nodes are not started yet.
+    pub(crate) fn unpack(fixture: &str, count: usize) -> Self {
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        fixtures::unpack(fixture, folder.path());
+        Self {
+            folder,
+            count,
+            are_members: count > 1,
+            options: Vec::new(),
+            http_ports: Vec::new(),
+            processes: Vec::new(),
+        }
+    }
+
+    /// Like [`Self::restart`], with these further options from now on.
+    pub(crate) fn restart_with(&mut self, options: &[&'static str]) {
+        self.options = options.to_vec();
+        self.restart();
     }
 
     /// Kills the nodes and starts them on new ports.
     pub(crate) fn restart(&mut self) {
         self.kill();
-        let ports = free_ports(2 * self.count);
+        let mut ports = free_ports(3 * self.count);
+        self.http_ports = ports.split_off(2 * self.count);
         let (client_ports, peer_ports) = ports.split_at(self.count);
         let members: Vec<_> = (1..)
             .zip(client_ports.iter().zip(peer_ports))
@@ -59,6 +94,8 @@ impl Nodes {
             command
                 .args(["--bind", "127.0.0.1", "--port", &port.to_string()])
                 .args(["--save", "", "--wal-segment-bytes", "1mb"])
+                .args(["--http-port", &self.http_ports[id - 1].to_string()])
+                .args(&self.options)
                 .args(["--enable-debug-command", "yes"])
                 // The fixtures age, and their keys have TTLs.
                 .args(["--holdfast-clock-ahead-max", "0"])
@@ -67,7 +104,7 @@ impl Nodes {
                 .arg("--dir")
                 .arg(self.path("node", id))
                 .stderr(File::create(self.path("log", id)).expect("a log file"));
-            if self.count > 1 {
+            if self.are_members {
                 command.args(["--node-id", &id.to_string()]);
                 command.args(["--cluster", &members.join(" ")]);
                 command.args(["--cluster-secret", "fixture"]);
@@ -113,6 +150,35 @@ impl Nodes {
                 && client.info_field("loading") == "0"
         };
         clients.iter_mut().all(is_current).then_some(clients)
+    }
+
+    /// Requests a page from a running node.
+    pub(crate) fn get(&self, id: usize, path: &str) -> Response {
+        let address = ("127.0.0.1", self.http_ports[id - 1]);
+        let mut stream = TcpStream::connect(address).expect("the node serves HTTP");
+        let request =
+            format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+        stream.write_all(request.as_bytes()).expect("it reads");
+        let mut text = String::new();
+        stream.read_to_string(&mut text).expect("it answers");
+        let (head, body) = text.split_once("\r\n\r\n").expect("a response");
+        Response {
+            head: head.to_owned(),
+            body: body.to_owned(),
+        }
+    }
+
+    /// The server logs of all nodes since their last start, once they serve.
+    pub(crate) fn log_of_start(&mut self) -> String {
+        // Another thread writes the log. Once this warning is there, so is everything before it.
+        for mut client in self.clients() {
+            assert_eq!(client.ask(&["CONFIG", "SET", "appendfsync", "no"]), "OK");
+        }
+        self.wait_for(|nodes| {
+            let logs = nodes.logs();
+            let warnings = logs.lines().filter(|line| line.contains("appendfsync"));
+            (warnings.count() >= nodes.count).then_some(logs)
+        })
     }
 
     /// A node's `node` directory, `socket` or `log`.

@@ -1,30 +1,42 @@
-//! Data directories that the release wrote open with the contents that the release found in them.
+//! Data directories that a release wrote open with the contents that it found in them.
 
 use serde_json::{Value as Json, json};
 
 use crate::client::Client;
-use crate::fixtures::{json_lines, words};
+use crate::fixtures::{NEWEST_RELEASE, RELEASES, json_lines, words};
 use crate::nodes::Nodes;
 
 #[test]
 fn a_single_node_directory_opens_with_all_its_contents() {
-    check_fixture(Nodes::single(), "single");
+    for release in RELEASES {
+        check_fixture(Nodes::single(release), &format!("{release}/single"));
+    }
 }
 
 #[test]
 fn three_node_directories_open_with_all_their_contents_on_every_node() {
-    check_fixture(Nodes::cluster(), "cluster");
+    for release in RELEASES {
+        check_fixture(Nodes::cluster(release), &format!("{release}/cluster"));
+    }
+}
+
+#[test]
+fn two_shards_open_with_the_slots_and_keys_that_their_moves_left_them() {
+    for shard in 1..=2 {
+        let fixture = format!("{NEWEST_RELEASE}/shard-{shard}");
+        check_fixture(Nodes::shard(&fixture), &fixture);
+    }
 }
 
 #[test]
 fn directories_of_format_level_two_open_with_all_their_contents_on_every_node() {
-    let fixture = "../level-2";
+    let fixture = "level-2";
     check_fixture(Nodes::open(fixture, 3), fixture);
 }
 
 #[test]
 fn directories_of_format_level_three_open_with_all_their_contents_on_every_node() {
-    let fixture = "../level-3";
+    let fixture = "level-3";
     check_fixture(Nodes::open(fixture, 3), fixture);
 }
 

@@ -8,21 +8,25 @@ Run it once for each release, with that release's binaries. Needs the `zstd` pro
 import argparse
 import json
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
+sys.path[1:1] = [str(Path(__file__).resolve().parents[2] / folder) for folder in ("", "upgrade")]
 
 import interface
 import workload
-from nodes import Nodes, wait_for
+from nodes import Nodes, address, wait_for
+from servers.resp3 import Client
 
 # A leader logs the digest of 1,024 hash slots each second in which something was written.
 DIGESTS_PER_DATABASE = 16
 FILLER_BYTES = 400_000
+# The hash tags of the slots that each shard has in the end.
+TAGS_BY_SHARD = {1: ["{stays}", "{returns}"], 2: ["{before}", "{across}", "{after}"]}
 
 
 def record_single(arguments, scratch):
@@ -38,18 +42,24 @@ def record_single(arguments, scratch):
         workload.after_snapshot(client)
         reads = workload.reads(client)
         write_lines(arguments.output / "info-single.txt", interface.info_fields(client))
+        write_lines(arguments.output / "http-single.txt", interface.http_names(client))
+        write_json(arguments.output / "routes.jsonl", interface.routes(client))
     record_directories(arguments, "single", directories, reads)
 
 
 def record_cluster(arguments, scratch):
-    """Three nodes, with a leadership transfer and the digests of all of database 0 in their logs."""
+    """Three nodes. Their logs have receipts, settings, a leadership transfer and the digests of all of database 0."""
     directories = [scratch / f"node-{number}" for number in (1, 2, 3)]
     with Nodes(arguments.server, arguments.port, directories) as nodes:
-        workload.before_snapshot(nodes.clients()[0])
+        leader = nodes.clients()[0]
+        workload.before_snapshot(leader)
+        workload.set_options(leader, workload.SETTINGS_IN_SNAPSHOT)
         for client in nodes.clients():
             client("SAVE")
         leader, follower, _ = nodes.clients()
-        workload.after_snapshot(leader)
+        workload.after_snapshot(follower)
+        workload.set_options(follower, workload.SETTINGS_IN_LOG)
+        follower("CONFIG", "UNSET", "maxmemory-samples")
         leader("RAFT", "TRANSFER", follower.info()["raft_node_id"])
         wait_for("the transfer", lambda: follower.info()["raft_phase"] == "leading")
         for _ in range(2 * DIGESTS_PER_DATABASE):
@@ -59,6 +69,7 @@ def record_cluster(arguments, scratch):
         reads = workload.reads(leader)
         write_lines(arguments.output / "info-leader.txt", interface.info_fields(leader))
         write_lines(arguments.output / "info-follower.txt", interface.info_fields(follower))
+        write_lines(arguments.output / "http-leader.txt", interface.http_names(leader))
     logged = doctor(arguments, "inspect", directories[0], "--commands")
     assert logged.count("HOLDFAST.DIGEST") > DIGESTS_PER_DATABASE
     record_directories(arguments, "cluster", directories, reads)
@@ -79,31 +90,101 @@ def record_directories(arguments, name, directories, reads):
         write_json(folder / "continuation.jsonl.zst", workload.continuation(leader))
 
 
-def record_archive(arguments, scratch):
-    """An archive that reaches from the first entry past the workload, and a snapshot from its middle."""
-    folder, directory, archive = arguments.output / "archive", scratch / "node-1", scratch / "log"
-    with Nodes(arguments.server, arguments.port, [directory], "--log-archive-dir", archive) as nodes:
+def record_shards(arguments, scratch):
+    """Two shards of one node, with moves before their snapshots, across that of the target, and after them."""
+    ports, directories = [arguments.port, arguments.port + 1], [scratch / name / "node-1" for name in "12"]
+
+    def start(shard):
+        return Nodes(arguments.server, ports[shard - 1], [directories[shard - 1]], is_shard=True)
+
+    def move(tag, shard, meanwhile=lambda: None):
+        slot = first("CLUSTER", "KEYSLOT", tag)
+        first("SHARD", "MOVE", slot, slot, shard)
+        meanwhile()
+        wait_for("the move", lambda: (first, second)[shard - 1]("EXISTS", f"{tag}int"))
+        wait_for("its plan", lambda: first("SHARD", "STATUS")["state"] == "stable")
+
+    def save_open_move():
+        # The source runs in short steps, until the target has staged some keys. Only its digest shows them.
+        [process] = source.processes
+        process.send_signal(signal.SIGSTOP)
+        while second("DEBUG", "DIGEST") == digest:
+            process.send_signal(signal.SIGCONT)
+            time.sleep(0.0001)
+            process.send_signal(signal.SIGSTOP)
+            time.sleep(0.01)
+        second("SAVE")
+        assert second("DBSIZE") == keys_count, "the move was too fast; record again"
+        process.send_signal(signal.SIGCONT)
+
+    with start(1) as source, start(2) as target:
+        for port in ports:
+            wait_for("a new cluster", lambda port=port: Client(port)("RAFT", "INIT"))
+        [first], [second] = source.clients(), target.clients()
+        first("SHARD", "INIT")
+        first("SHARD", "MODE", "STRICT")
+        for tag in TAGS_BY_SHARD[1] + TAGS_BY_SHARD[2]:
+            workload.fill_slot(first, tag)
+        first("SHARD", "ADD", address(ports[1]), "NOREBALANCE")
+        wait_for("the new shard", lambda: first("SHARD", "STATUS")["state"] == "stable")
+        move("{before}", 2)
+        move("{returns}", 2)
+        first("SAVE")
+        digest, keys_count = second("DEBUG", "DIGEST"), second("DBSIZE")
+        move("{across}", 2, save_open_move)
+        move("{after}", 2)
+        move("{returns}", 1)
+        reads = {1: shard_reads(first), 2: shard_reads(second)}
+    for shard, tags in TAGS_BY_SHARD.items():
+        folder = arguments.output / f"shard-{shard}"
+        assert "HOLDFAST.MOVE" in doctor(arguments, "inspect", directories[shard - 1], "--commands")
+        pack(directories[shard - 1], folder / "node-1")
+        # Alone, as in the tests.
+        with start(shard) as nodes:
+            [client] = nodes.clients()
+            assert shard_reads(client) == reads[shard], "a restart changed the contents"
+            write_json(folder / "reads.jsonl.zst", reads[shard])
+            write_json(folder / "continuation.jsonl.zst", workload.continuation_of_keys(client, tags))
+            if shard == 1:
+                client("SAVE")
+                time.sleep(3)
+                write_lines(arguments.output / "info-shard.txt", interface.info_fields(client))
+                write_lines(arguments.output / "http-shard.txt", interface.http_names(client))
+
+
+def shard_reads(client):
+    status = client("SHARD", "STATUS")
+    stored = {name: status[name] for name in ("deployment", "shard", "mode", "slots")}
+    return [[["SHARD", "STATUS"], stored], *workload.reads(client, databases=[0])]
+
+
+def record_history(arguments, scratch):
+    """A node whose history alone holds the workload, before a FLUSHALL; and a backup of that node."""
+    folder, directory, backup = arguments.output / "history", scratch / "node-1", scratch / "backup"
+    with Nodes(arguments.server, arguments.port, [directory]) as nodes:
         [client] = nodes.clients()
         workload.before_snapshot(client)
         client("SAVE")
-        [snapshot] = directory.glob("snapshot-*.rdb")
-        pack(snapshot, folder / "snapshot.rdb")
         workload.after_snapshot(client)
     # The restart drops what is not logged: when consumers were last seen.
-    with Nodes(arguments.server, arguments.port, [directory], "--log-archive-dir", archive) as nodes:
+    with Nodes(arguments.server, arguments.port, [directory]) as nodes:
         [client] = nodes.clients()
         record_keys(arguments, client, directory, folder)
-        last_index = int(client.info()["log_last_index"])
+        client("FLUSHALL")
+        flush_index = int(client.info()["log_last_index"])
 
         def is_archived():
             # Only full segments are archived. The transaction fills them and leaves no key behind.
             for command in (["MULTI"], ["SET", "filler", "x" * FILLER_BYTES], ["DEL", "filler"], ["EXEC"], ["SAVE"]):
                 client(*command)
             time.sleep(0.5)
-            return int(client.info()["log_archive_last_index"]) >= last_index
+            ends = (path.name.split(".")[1].split("-")[1] for path in directory.glob("history/*/*-*.seg.zst"))
+            return any(int(end) >= flush_index for end in ends)
 
-        wait_for("the archive", is_archived)
-    pack(archive, folder / "log")
+        wait_for("the history", is_archived)
+        doctor(arguments, "backup", directory, "--to", backup)
+    pack(directory, folder / "node-1")
+    pack(backup, folder / "backup")
 
 
 def record_keys(arguments, client, directory, folder):
@@ -151,14 +232,14 @@ def main():
     parser.add_argument("--server", required=True, help="the released holdfast binary")
     parser.add_argument("--doctor", required=True, help="the released holdfast-doctor binary")
     parser.add_argument("--output", required=True, type=Path, help="the folder to create")
-    parser.add_argument("--port", type=int, default=21590, help="the first of six free ports")
+    parser.add_argument("--port", type=int, default=21590, help="the first of nine free ports")
     arguments = parser.parse_args()
     if arguments.output.exists():
         parser.error(f"{arguments.output} exists; the fixtures of a release never change")
     if not shutil.which("zstd"):
         parser.error("the zstd program is missing")
     write_json(arguments.output / "doctor-flags.jsonl", interface.doctor_flags(arguments.doctor))
-    for record in (record_single, record_archive, record_cluster):
+    for record in (record_single, record_history, record_shards, record_cluster):
         with tempfile.TemporaryDirectory() as scratch:
             record(arguments, Path(scratch))
 

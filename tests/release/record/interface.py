@@ -1,11 +1,16 @@
-"""Lists what programs can rely on: commands, options, flags and INFO fields."""
+"""Lists what programs can rely on: commands, options, flags, INFO fields, metrics and HTTP routes."""
 
+import http.client
+import json
 import re
 import subprocess
+
+from nodes import HTTP_PORT_OFFSET
 
 # What neither CONFIG GET nor the option table of --help shows, each with sample arguments.
 FLAGS = [
     ["--import", "dump.rdb"],
+    ["--import", "backup", "--import-time", "2026-01-01T00:00:00Z"],
     ["--export", "dump.rdb"],
     *(["--export", "dump.rdb", "--target", target] for target in ("7.0", "7.4", "8", "stack")),
     ["--rejoin"],
@@ -18,7 +23,8 @@ FLAGS = [
     ["--list-max-ziplist-value", "1"],
     ["--lua-replicate-commands", "yes"],
 ]
-SAMPLE_VALUES = {"FIRST-LAST": "0-8191", "SIZE": "512M"}
+ROUTES = ["/", "/health", "/ready", "/metrics", "/status.json"]
+SAMPLE_VALUES = {"BYTES": "4194304", "DURATION": "1h", "FIRST-LAST": "0-8191", "SIZE": "512M", "URL": "redis://host"}
 UNKNOWN_OPTION = "no-such-option"
 
 
@@ -61,6 +67,40 @@ def info_fields(client):
             fields.add(f"{section}.{name}")
             fields.update(f"{section}.{name}.{part}" for part in re.findall(r"(?:^|,)([a-z][\w.]*)=", value))
     return sorted(fields)
+
+
+def routes(client):
+    """Each route with its status and content type."""
+    responses = ((path, _get(client, path)) for path in ROUTES)
+    return [[path, str(response.status), response.headers["content-type"]] for path, response in responses]
+
+
+def http_names(client):
+    """`metric type`, `sample` and `sample{label}` from /metrics, and `status.field.field` from /status.json."""
+    names = set(_fields("status", json.load(_get(client, "/status.json"))))
+    for line in _get(client, "/metrics").read().decode().splitlines():
+        if line.startswith("# TYPE "):
+            names.add(line.removeprefix("# TYPE "))
+        elif not line.startswith("#"):
+            name = re.match(r"\w+", line)[0]
+            names.update([name], (f"{name}{{{label}}}" for label in re.findall(r'(\w+)="', line)))
+    return sorted(names)
+
+
+def _fields(path, value):
+    yield path
+    if isinstance(value, dict):
+        for name, field in value.items():
+            yield from _fields(f"{path}.{name}", field)
+    elif isinstance(value, list):
+        for item in value:
+            yield from _fields(path, item)
+
+
+def _get(client, path):
+    connection = http.client.HTTPConnection("127.0.0.1", client.socket.getpeername()[1] + HTTP_PORT_OFFSET)
+    connection.request("GET", path)
+    return connection.getresponse()
 
 
 def doctor_flags(doctor):

@@ -7,6 +7,12 @@ from servers.resp3 import Client, ReplyError
 
 OPTIONS = ["--save", "", "--wal-segment-bytes", "1mb", "--enable-debug-command", "yes"]
 WAIT_SECONDS_MAX = 60
+PEER_PORT_OFFSET = 3
+HTTP_PORT_OFFSET = 6
+
+
+def address(port):
+    return f"127.0.0.1:{port}:{port + PEER_PORT_OFFSET}"
 
 
 def wait_for(what, condition):
@@ -23,15 +29,19 @@ def wait_for(what, condition):
 
 
 class Nodes:
-    """One node for each directory; several form a cluster. Leaving the `with` block kills them."""
+    """One node for each directory; several form a cluster. Leaving the `with` block kills them.
 
-    def __init__(self, server, port, directories, *options):
+    They use nine ports from `port` on. With `is_shard`, a single node is a cluster too.
+    """
+
+    def __init__(self, server, port, directories, is_shard=False):
         self.ports = [port + index for index in range(len(directories))]
-        members = " ".join(f"{index + 1}=127.0.0.1:{own}:{own + 3}" for index, own in enumerate(self.ports))
+        members = " ".join(f"{index + 1}={address(own)}" for index, own in enumerate(self.ports))
         self.processes = []
         for index, directory in enumerate(directories):
-            command = [server, *OPTIONS, *options, "--port", str(self.ports[index]), "--dir", directory]
-            if len(directories) > 1:
+            command = [server, *OPTIONS, "--port", str(self.ports[index]), "--dir", directory]
+            command += ["--bind", "127.0.0.1", "--http-port", str(self.ports[index] + HTTP_PORT_OFFSET)]
+            if len(directories) > 1 or is_shard:
                 command += ["--node-id", str(index + 1), "--cluster", members, "--cluster-secret", "fixture"]
             self.processes.append(subprocess.Popen([*command, "--loglevel", "warning"]))
 

@@ -6,6 +6,9 @@ import shlex
 import time
 from pathlib import Path
 
+from record_fixture import NEWER_CONTINUATION, NEWER_WRITES
+from record_fixture import commands as level_commands
+
 PREFIXES = ("snapshot_", "both_", "log_")
 DATABASES = range(16)
 ENCODINGS = {"int", "embstr", "raw", "quicklist", "intset", "hashtable", "listpack", "listpackex", "skiplist", "stream"}
@@ -21,6 +24,7 @@ READS_BY_TYPE = {
     "stream": ["XINFO STREAM {} FULL COUNT 0"],
     "MBbloom--": ["BF.INFO {}", "BF.MEXISTS {} a b {n}*100 more-{n}*120"],
     "TSDB-TYPE": ["TS.INFO {}", "TS.RANGE {} - +"],
+    "ReJSON-RL": ["JSON.GET {}"],
 }
 
 # Commands that depend on state that no read shows, such as the open bucket of a compaction rule.
@@ -33,28 +37,49 @@ PFCOUNT @hll-merged
 GEOPOS @geo palermo
 XADD @stream-empty 50-* f v
 XREADGROUP GROUP readers fifth COUNT 2 STREAMS @stream >
-FCALL @function 0
 """
+
+# They run with the workload, and again as retries that must change nothing. The records last for 900 years.
+ONCE = """
+ONCE @once-number 28000000000000 INCRBY @counted 30
+ONCE @once-array 28000000000000 EVAL 'return {redis.call("INCR", KEYS[1]), "text"}' 1 @counted
+GET @counted
+"""
+SETTINGS_IN_SNAPSHOT = {"maxmemory-policy": "volatile-ttl", "holdfast-json-depth-max": "64", "maxmemory-samples": "9"}
+SETTINGS_IN_LOG = {"holdfast-compatibility": "8", "holdfast-json-depth-max": "99", "notify-keyspace-events": "Ea"}
 
 
 def before_snapshot(client):
     """Keys that only the snapshot holds, and keys that the log changes afterwards."""
-    _run(client, "create.txt", "snapshot_")
-    _run(client, "modify.txt", "snapshot_")
-    _run(client, "create.txt", "both_")
+    _create(client, "snapshot_")
+    _run(client, _text("modify.txt"), "snapshot_")
+    _create(client, "both_")
 
 
 def after_snapshot(client):
     """Changes to keys of the snapshot, and keys that only the log holds."""
-    _run(client, "modify.txt", "both_")
-    _run(client, "create.txt", "log_")
-    _run(client, "modify.txt", "log_")
+    _run(client, _text("modify.txt"), "both_")
+    _create(client, "log_")
+    _run(client, _text("modify.txt"), "log_")
 
 
-def reads(client):
-    """Pairs of command and reply that cover every key, user, script and function library."""
+def set_options(client, settings):
+    client("CONFIG", "SET", *(word for pair in settings.items() for word in pair))
+
+
+def fill_slot(client, tag):
+    """Keys of every type, all with one hash tag."""
+    keys_of_database_0 = _text("create.txt").partition("SELECT")[0]
+    _run(client, keys_of_database_0 + ONCE, tag)
+    for command in level_commands(NEWER_WRITES, tag):
+        if command[0] != "ACL":
+            client(*command)
+
+
+def reads(client, databases=DATABASES):
+    """Pairs of command and reply that cover every key, user, script, function library and replicated setting."""
     commands, encodings = [], set()
-    for database in DATABASES:
+    for database in databases:
         client("SELECT", database)
         commands += [["SELECT", str(database)], ["DBSIZE"]]
         for key in sorted(client("KEYS", "*")):
@@ -67,6 +92,7 @@ def reads(client):
                 commands.append(["HPEXPIRETIME", key, "FIELDS", str(len(fields)), *fields])
     assert encodings >= ENCODINGS, f"no key has the encodings {ENCODINGS - encodings}"
     commands += [["SELECT", "0"], ["DEBUG", "DIGEST"], ["ACL", "LIST"]]
+    commands += [["CONFIG", "GET", name] for name in SETTINGS_IN_SNAPSHOT | SETTINGS_IN_LOG]
     for prefix in PREFIXES:
         commands += [["FUNCTION", "LIST", "WITHCODE", "LIBRARYNAME", f"{prefix}*"]]
     return _ask(client, commands)
@@ -74,12 +100,21 @@ def reads(client):
 
 def continuation(client):
     """Pairs of command and reply that write to the opened data, call its scripts and log in as its users."""
-    commands = []
+    pairs, commands = continuation_of_keys(client, PREFIXES), []
     for prefix in PREFIXES:
-        commands += _commands(CONTINUATION, prefix)
+        commands.append(["FCALL", f"{prefix}function", "0"])
         commands.append(["EVALSHA", hashlib.sha1(f'return "{prefix}script"'.encode()).hexdigest(), "0"])
     for prefix in PREFIXES:
         commands += _commands("AUTH @reader @password\nGET @short", prefix)
+    return pairs + _ask(client, commands)
+
+
+def continuation_of_keys(client, prefixes):
+    """The part of `continuation` that needs only keys."""
+    commands = []
+    for prefix in prefixes:
+        commands += _commands(CONTINUATION + ONCE, prefix)
+        commands += (level_commands(line, prefix)[0] for line, _ in NEWER_CONTINUATION)
     return _ask(client, commands)
 
 
@@ -93,8 +128,18 @@ def _stored(reply):
     return [_stored(item) for item in reply] if isinstance(reply, list) else reply
 
 
-def _run(client, name, prefix):
-    for command in _commands(Path(__file__).with_name(name).read_text(), prefix):
+def _text(name):
+    return Path(__file__).with_name(name).read_text()
+
+
+def _create(client, prefix):
+    _run(client, _text("create.txt") + ONCE, prefix)
+    for command in level_commands(NEWER_WRITES, prefix):
+        client(*command)
+
+
+def _run(client, text, prefix):
+    for command in _commands(text, prefix):
         client(*command)
     # Lets the key and the field with a TTL of 1 ms expire, so that their removal is logged.
     time.sleep(0.5)

@@ -1,5 +1,5 @@
-//! Checks the promises of the release against the current doctor: it restores the release's archive
-//! and data directory with all their contents, and accepts all of the release's command lines.
+//! Checks the promises of each release against the current doctor: it restores their archives,
+//! backups and data directories with all their contents, and accepts all of their command lines.
 
 #[path = "../../../tests/release/fixtures.rs"]
 mod fixtures;
@@ -13,17 +13,19 @@ use holdfast_doctor::model::Item;
 use holdfast_doctor::ops::source::Source;
 use serde_json::Value as Json;
 
-use fixtures::{json_lines, unpack, words};
+use fixtures::{FIRST_RELEASE, NEWEST_RELEASE, RELEASES, json_lines, unpack, words};
 use program::doctor;
+
+const ARCHIVE: &str = "release-0.1.0/archive";
 
 #[test]
 fn the_archive_restores_all_its_contents_from_a_snapshot() {
-    check_restore("archive", &["log", "--snapshot", "snapshot.rdb"]);
+    check_restore(ARCHIVE, &["log", "--snapshot", "snapshot.rdb"]);
 }
 
 #[test]
 fn the_archive_restores_all_its_contents_from_its_first_entry() {
-    check_restore("archive", &["log"]);
+    check_restore(ARCHIVE, &["log"]);
 }
 
 /// The fixture was archived after a purge. Its base is entry 6, and entry 9 is a FLUSHALL.
@@ -45,7 +47,49 @@ fn an_archive_with_a_base_restores_by_itself() {
 
 #[test]
 fn a_data_directory_restores_all_its_contents() {
-    check_restore("single", &["node-1"]);
+    for release in RELEASES {
+        check_restore(&format!("{release}/single"), &["node-1"]);
+    }
+}
+
+#[test]
+fn a_history_restores_all_that_a_flush_has_removed() {
+    let fixture = format!("{NEWEST_RELEASE}/history");
+    check_restore(&fixture, &["node-1", "--before-flush"]);
+    check_restore(&fixture, &["node-1/history", "--before-flush"]);
+}
+
+#[test]
+fn a_backup_restores_all_that_a_flush_has_removed() {
+    let fixture = format!("{NEWEST_RELEASE}/history");
+    check_restore(&fixture, &["backup", "--before-flush"]);
+}
+
+#[test]
+fn the_history_the_backup_and_the_directories_of_members_are_intact() {
+    for (fixture, input) in [
+        ("history", "node-1"),
+        ("history", "backup"),
+        ("cluster", "node-2"),
+        ("shard-1", "node-1"),
+        ("shard-2", "node-1"),
+    ] {
+        let scratch = tempfile::tempdir().expect("a temporary folder");
+        unpack(format!("{NEWEST_RELEASE}/{fixture}"), scratch.path());
+        let checked = doctor(&["check", input], scratch.path());
+        assert!(checked.status.success(), "{fixture}/{input}: {checked:?}");
+    }
+}
+
+#[test]
+fn the_version_names_the_commit_where_it_is_known() {
+    let commit: Option<&str> = holdfast_commit::commit!("tools/doctor/");
+    let mut expected = format!("holdfast-doctor {}", env!("CARGO_PKG_VERSION"));
+    expected.extend(commit.map(|commit| format!(" commit {commit}")));
+    let line = String::from_utf8(doctor(&["--version"], Path::new(".")).stdout).expect("text");
+    // The two programs are not always compiled at the same time.
+    let clean = |text: &str| text.trim_end().trim_end_matches("-dirty").to_owned();
+    assert_eq!(clean(&line), clean(&expected));
 }
 
 #[test]
@@ -60,7 +104,7 @@ fn a_file_of_a_newer_format_is_unsupported_and_not_damaged() {
     ];
     for (name, raise) in cases {
         let scratch = tempfile::tempdir().expect("a temporary folder");
-        unpack("single", scratch.path());
+        unpack("release-0.1.0/single", scratch.path());
         let mut file = fs::read(scratch.path().join(name)).expect("the fixture has it");
         raise(&mut file);
         fs::write(scratch.path().join(name), file).expect("written");
@@ -74,7 +118,7 @@ fn a_file_of_a_newer_format_is_unsupported_and_not_damaged() {
 #[test]
 fn an_archive_of_a_newer_format_is_unsupported_and_not_damaged() {
     let scratch = tempfile::tempdir().expect("a temporary folder");
-    unpack("archive", scratch.path());
+    unpack(ARCHIVE, scratch.path());
     let path = scratch.path().join("log/c90316a9d8d99924e680710c4cfcd559");
     let path = path.join("0000000000000002.00000000000000000223-00000000000000000457.seg.zst");
     let packed = fs::read(&path).expect("the fixture has it");
@@ -124,7 +168,7 @@ fn expect_newer(folder: &Path, input: &str) {
 #[test]
 fn the_archive_is_intact_and_its_commands_can_be_selected() {
     let scratch = tempfile::tempdir().expect("a temporary folder");
-    unpack("archive", scratch.path());
+    unpack(ARCHIVE, scratch.path());
     let said = |line: &[&str]| {
         let output = doctor(line, scratch.path());
         assert!(output.status.success(), "{output:?}");
@@ -151,7 +195,8 @@ fn every_subcommand_flag_and_value_is_accepted() {
     assert!(!accepts(&["no-such-subcommand"]));
     assert!(!accepts(&["check", "--no-such-flag"]));
     assert!(!accepts(&["convert", "--to", "no-such-format"]));
-    for line in json_lines("doctor-flags.jsonl") {
+    let lines = RELEASES.map(|release| json_lines(&format!("{release}/doctor-flags.jsonl")));
+    for line in lines.concat() {
         assert!(accepts(&words(&line)), "{line} is refused");
     }
 }
@@ -163,15 +208,21 @@ fn check_restore(fixture: &str, inputs: &[&str]) {
     let folder = scratch.path();
     unpack(fixture, folder);
 
-    let restore = [&["restore"], inputs, &["--output", "restored.rdb"]].concat();
+    // Later releases have stream state that the default format lacks, and three more users.
+    let (format, users_count): (&[&str], _) = if fixture.starts_with(FIRST_RELEASE) {
+        (&[], 6)
+    } else {
+        (&["--to", "rdb14"], 9)
+    };
+    let restore = [&["restore"], inputs, format, &["--output", "restored.rdb"]].concat();
     let restored = doctor(&restore, folder);
     assert!(restored.status.success(), "{restored:?}");
     let diff = doctor(&["diff", "restored.rdb", "expected.rdb"], folder);
     assert!(diff.status.success(), "{diff:?}");
 
     let expected = other_than_keys(&folder.join("expected.rdb"));
-    // Three each of scripts and libraries, and six users.
-    assert_eq!(expected.len(), 12, "{expected:?}");
+    // Three each of scripts and libraries.
+    assert_eq!(expected.len(), 6 + users_count, "{expected:?}");
     assert_eq!(other_than_keys(&folder.join("restored.rdb")), expected);
 
     let convert = ["convert", "restored.rdb", "--to", "json", "--output", "-"];
