@@ -48,7 +48,7 @@ def _sources(member, directory, crate_directories):
         root = Path(target["src_path"])
         if target["kind"] == ["custom-build"]:
             yield root
-        elif target["kind"] in (["lib"], ["bin"]):
+        elif target["kind"] in (["lib"], ["proc-macro"], ["bin"]):
             for path in root.parent.rglob("*.rs"):
                 owner = next(parent for parent in path.parents if parent in crate_directories)
                 if owner == directory and _NOT_BUILT.isdisjoint(path.relative_to(directory).parts):
@@ -90,6 +90,6 @@ def check_install_from_git(scratch):
         assert f"Installing {name} v{VERSION} (file://" in said, said
     asked = Path(f"{compiler}.asked")
     assert asked.exists(), said
-    # It has no dependencies, so each of the two builds gets as far as this crate.
+    # It has no dependencies, so the server's build gets as far as this crate. The doctor does not need it.
     histograms = [line for line in asked.read_text().splitlines() if line.startswith("base2histogram ")]
-    assert [line.endswith("raft/no-histograms") for line in histograms] == [True, True], (histograms, said)
+    assert [line.endswith("raft/no-histograms") for line in histograms] == [True], (histograms, said)
