@@ -55,10 +55,8 @@ def redis_py_follows_kills(cluster, rounds):
 
 
 def ioredis_follows_kills(cluster, rounds):
-    """ioredis, and leaders that die. Without node and npm nothing is proved, and that is said."""
-    if not (shutil.which("node") and shutil.which("npm")):
-        print("  !!! NOT SHOWN: node or npm is missing (Debian packages: nodejs npm)")
-        return
+    """ioredis, and leaders that die."""
+    assert shutil.which("node") and shutil.which("npm"), "node or npm is missing (Debian packages: nodejs npm)"
     with _ioredis(cluster) as process:
         lines, here = [], threading.Condition()
 

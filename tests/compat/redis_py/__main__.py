@@ -14,22 +14,17 @@ package or a tool is missing.
 import argparse
 import os
 import pathlib
-import re
-import shlex
-import shutil
 import subprocess
 import sys
-import tarfile
 import time
 import xml.etree.ElementTree
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parents[1]))
 
+from package import Missing, fetch  # noqa: E402
 from servers import Server, flavour_of, target_directory  # noqa: E402
 
-REQUIREMENTS = HERE / "requirements.txt"
-VERSION = re.search(r"^redis.*==(.*)$", REQUIREMENTS.read_text(), re.MULTILINE)[1]
 EXPECTED = HERE / "expected.tsv"
 NO_REASON = "not looked at yet"
 SECONDS_MAX = 1200
@@ -66,47 +61,20 @@ NODES_APART = [f"tests/{part}::{name}" for part, names in _FIXED.items() for nam
 MARKS = "not onlycluster and not ssl and not cp_integration and not replica"
 
 
-class Missing(RuntimeError):
-    """The package or a tool is not there."""
-
-
-def fetch():
-    """The unpacked source package, with a virtual environment in it that has the package and pytest."""
-    base = target_directory() / "redis-py"
-    place = base / f"redis-{VERSION}"
-    installed = place / "installed.txt"
-    if installed.exists() and installed.read_text() == REQUIREMENTS.read_text():
-        return place
-    shutil.rmtree(place, ignore_errors=True)
-    pip = [place / "venv/bin/python", "-m", "pip", "-q", "--disable-pip-version-check"]
-    for command in (
-        [sys.executable, "-m", "venv", place / "venv"],
-        [*pip, "install", "-r", REQUIREMENTS],
-        [*pip, "download", "--no-deps", "--no-binary", "redis", "-d", base, f"redis=={VERSION}"],
-    ):
-        if subprocess.run(command, timeout=600).returncode != 0:
-            raise Missing(f"redis-py {VERSION} cannot be had from PyPI: {shlex.join(map(str, command))}")
-    with tarfile.open(base / f"redis-{VERSION}.tar.gz") as package:
-        package.extractall(base, filter="data")
-    shutil.copy(REQUIREMENTS, installed)
-    return place
-
-
 def parts(options):
     """The files of tests that are run, in order."""
     folders = {"tests": FILES_SHORT} if options.short else {"tests": FILES_WITHOUT_ASYNCIO, "tests/test_asyncio": FILES_WITH_ASYNCIO}
     return [f"{folder}/test_{name}.py" for folder, names in folders.items() for name in names if options.only in name]
 
 
-def run_part(place, port, protocol, part, again=()):
-    """The outcome of each test of a file, or of those named in `again`: name to (state, text)."""
+def run_part(place, port, protocol, part):
+    """The outcome of each test of a file: name to (state, text)."""
     results = place / f"results-{port}.xml"
     results.unlink(missing_ok=True)
     selection = " and ".join(f"not {word}" for word in WORDS_APART)
     url = f"redis://127.0.0.1:{port}"
     command = [place / "venv/bin/python", "-m", "pytest", "-q", "-p", "plugin", "-p", "no:cacheprovider", "--tb=line"]
-    command += [f"{part}::{name}" for name in again] or [part]
-    command += ["-k", selection, "-m", MARKS, f"--redis-url={url}/0", f"--redis-mod-url={url}"]
+    command += [part, "-k", selection, "-m", MARKS, f"--redis-url={url}/0", f"--redis-mod-url={url}"]
     command += [f"--protocol={protocol}", f"--junitxml={results}", "-c", str(HERE / "pytest.ini")]
     command += ["--rootdir", str(place)]
     command += [f"--deselect={node}" for node in NODES_APART]
@@ -147,19 +115,12 @@ def write_expected(rows, known):
     EXPECTED.write_text("\n".join(lines) + "\n")
 
 
-def run_file(place, options, protocol, part, known):
-    """The outcomes of a file on a new server. Many tests allow the server only milliseconds, so a test that fails
-    unexpectedly is run again, and says so."""
+def run_file(place, options, protocol, part):
+    """The outcomes of a file on a new server."""
     flavour = flavour_of(options.server)
     mode = ("--holdfast-compatibility", "8") if flavour.name == "holdfast" else ()
     with Server(flavour, mode="volatile", extra=mode, port=options.port) as server:
-        outcomes = run_part(place, server.port, protocol, part)
-        for _ in range(options.retries):
-            again = [name for name, (state, _) in outcomes.items() if state == "fail" and row_of(part, name) not in known]
-            if again:
-                print("running again:", *again)
-                outcomes |= run_part(place, server.port, protocol, part, again)
-    return outcomes
+        return run_part(place, server.port, protocol, part)
 
 
 def run(options):
@@ -169,7 +130,7 @@ def run(options):
     for protocol in [options.protocol] if options.protocol else ["3"] if options.short else ["2", "3"]:
         for part in parts(options):
             began = time.monotonic()
-            outcomes = run_file(place, options, protocol, part, known)
+            outcomes = run_file(place, options, protocol, part)
             states = [state for state, _ in outcomes.values()]
             print(f"RESP{protocol} {part}: {states.count('ok')} passed, {states.count('fail')} failed, "
                   f"{states.count('skipped')} skipped, {time.monotonic() - began:.0f} s", flush=True)
@@ -203,7 +164,6 @@ def arguments():
     parser.add_argument("--only", default="", help="files whose name contains this")
     parser.add_argument("--short", action="store_true", help="the main files, without asyncio and with RESP3")
     parser.add_argument("--protocol", choices=("2", "3"))
-    parser.add_argument("--retries", type=int, default=2, help="of a test that fails unexpectedly")
     parser.add_argument("--record", action="store_true", help="write expected.tsv")
     parser.add_argument("--verbose", action="store_true", help="print what failed or was skipped")
     return parser.parse_args()

@@ -45,6 +45,9 @@ def fetch():
 def _link_tools(place):
     for tool in ("redis-cli", "redis-benchmark"):
         link = place / "src" / tool
+        # Runs that share the cache must not remove each other's links.
+        if link.is_symlink() and str(link.readlink()) == shutil.which(tool):
+            continue
         link.unlink(missing_ok=True)
         if shutil.which(tool):
             link.symlink_to(shutil.which(tool))

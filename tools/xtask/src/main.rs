@@ -5,13 +5,15 @@
 //! | `tree` | finds the files |
 //! | `source`, `paths` | separate Rust code from comments and strings; extract its paths |
 //! | `checks` | the text rules, one per file, each a function from files to findings |
-//! | `steps` | runs rustfmt and clippy |
+//! | `steps` | runs rustfmt, clippy and the long checks |
+//! | `features` | checks what cargo resolves for ordinary builds |
 //! | `fuzz` | builds and runs fuzz targets |
 //! | `package` | makes the tarball and the Debian package |
 //!
 //! `verify` changes nothing. Only `fix` rewrites source files.
 
 mod checks;
+mod features;
 mod finding;
 mod fuzz;
 mod package;
@@ -24,10 +26,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 const USAGE: &str = "\
-cargo xtask verify            check the text rules, the format and the lints; changes nothing
+cargo xtask verify            check the text rules, the format, the features and the lints; changes nothing
 cargo xtask verify --quick    the same without the lints
 cargo xtask verify --text     the text rules alone; compiles nothing else
 cargo xtask fix               format, and apply what the lints suggest
+cargo xtask long [--list] [--only <name>...]
+                              run the checks that are too long for CI; needs root
 cargo xtask fuzz <crate> <target> [seconds]
                               run a fuzz target, as in: cargo xtask fuzz src/resp commands 60
 cargo xtask package [--binaries <server> <doctor>] [--output <directory>] [--no-deb]
@@ -39,10 +43,11 @@ fn main() -> ExitCode {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let root = root();
     let passed = match arguments[..] {
-        ["verify"] => verify(&root) & steps::format(&root) & steps::lints(&root),
-        ["verify", "--quick"] => verify(&root) & steps::format(&root),
+        ["verify"] => verify_quickly(&root) & steps::lints(&root),
+        ["verify", "--quick"] => verify_quickly(&root),
         ["verify", "--text"] => verify(&root),
         ["fix"] => steps::fix(&root),
+        ["long", ref rest @ ..] => steps::long(&root, rest),
         ["fuzz", package, target] => fuzz::run(&root.join(package), target, 60),
         ["fuzz", package, target, seconds] => match seconds.parse() {
             Ok(seconds) => fuzz::run(&root.join(package), target, seconds),
@@ -64,6 +69,11 @@ fn main() -> ExitCode {
 fn usage() -> bool {
     eprintln!("{USAGE}");
     false
+}
+
+/// The checks that compile nothing.
+fn verify_quickly(root: &Path) -> bool {
+    verify(root) & steps::format(root) & features::check(root)
 }
 
 /// Runs the text rules and prints their findings. Returns true if there are none.

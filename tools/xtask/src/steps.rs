@@ -1,4 +1,4 @@
-//! Runs rustfmt and clippy, to check or to fix.
+//! Runs rustfmt and clippy, to check or to fix, and the long checks.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -51,6 +51,14 @@ pub(crate) fn fix(root: &Path) -> bool {
         );
     }
     fixed & formatted
+}
+
+/// Builds the server and runs the long checks, which `tests/suites/catalog.py` lists.
+pub(crate) fn long(root: &Path, arguments: &[&str]) -> bool {
+    let mut suites = Command::new("python3");
+    suites.current_dir(root).args(["tests/suites", "--long"]);
+    (arguments.contains(&"--list") || cargo(root, ["build", "--release"]))
+        && run(suites.args(arguments))
 }
 
 /// The manifests of the fuzz crates. They are separate workspaces because they need nightly Rust.

@@ -1,0 +1,80 @@
+"""The suites of CI and the long checks. The slowest come first, so that the short ones fill the end of a run."""
+
+import shlex
+from collections.abc import Callable
+from pathlib import Path
+
+from scheduler import Suite
+from servers import target_directory
+
+# The Tcl suite expects commands on different connections to run in the order of sending, so it gets one I/O thread.
+_TCL_IO_UNITS = "protocol introspection multi pause pubsub querybuf tracking type/string"
+_HOUR = 3600
+
+
+def _commands_for(server: Path) -> Callable[[str], str]:
+    return lambda suite: f"python3 tests/{suite} --server {shlex.quote(str(server))}"
+
+
+def ci(server: Path) -> list[Suite]:
+    run = _commands_for(server)
+    differential = "compat/differential --seed 1 --seconds 300 --successes 2"
+    io_units = " ".join(f"unit/{unit}" for unit in _TCL_IO_UNITS.split())
+    packages = f'cargo xtask package --binaries {shlex.quote(str(server))} "$HOLDFAST_DOCTOR"'
+    return [
+        Suite("resharding under faults", run("resharding"), 1, 800),
+        Suite("faults", run("faults --mode fast"), 1),
+        Suite("tcl", run("compat/tcl --units fast"), 1, 900),
+        Suite("manual", run("docs"), 1, 1200),
+        Suite("cluster clients", run("sharding"), 1),
+        Suite("failover under client libraries", run("failover --rounds 2"), 1),
+        Suite("three nodes", run("cluster"), 1),
+        Suite("audit", run("audit --mode fast"), 1),
+        Suite("backups in S3", run("backup"), 1, 1200),
+        Suite("installation", f"{packages}; python3 tests/install", 1, 1200, is_online=True),
+        Suite("redis-py", run("compat/redis_py --short"), 1, 900),
+        Suite("what the tcl suite skips", run("compat/skipped"), 1),
+        Suite("commands against Redis 8.8", run(f"{differential} --against redis-8 --commands 6000"), 1),
+        Suite("commands against Valkey 9.1", run(f"{differential} --against valkey-9 --commands 1500"), 1),
+        Suite("scenarios", run("scenarios --members 200000"), 1),
+        Suite("snapshots under crashes", run("audit --mode snapshots --minutes 0.7"), 1),
+        Suite("history on three nodes", run("history"), 1),
+        Suite("faults with io-threads", "HOLDFAST_IO_THREADS=4 " + run("faults --without-scenarios --seconds 30"), 1),
+        Suite("scripts", run("scripts"), 1),
+        Suite("BullMQ and Redlock", run("compat/bullmq --short"), 1),
+        Suite("monitoring", run("monitoring"), 1),
+        Suite("three nodes against Redis", run("cluster_differential --seconds 20"), 1),
+        Suite("following Redis and Valkey", run("follow"), 1),
+        Suite("tcl with io-threads", "HOLDFAST_IO_THREADS=2 " + run(f"compat/tcl --units {io_units}"), 1),
+        Suite("tcl in cluster mode", run("compat/tcl --units slots --cluster-mode"), 1),
+        Suite("point-in-time restore", run("snapshots --only restored"), 1),
+        Suite("restore into a running node", run("undo"), 1),
+        Suite("full disk", run("snapshots --only full"), 1),
+        Suite("Lua environment", run("compat/lua"), 1),
+        Suite("recovery by printed commands", 'tools/doctor/recovery/run "$HOLDFAST_DOCTOR"', 1),
+        Suite("linearizability checker", "python3 -m unittest discover -s tests/faults", 1),
+    ]
+
+
+def long_checks(server: Path) -> list[Suite]:
+    run = _commands_for(server)
+    # A directory of its own, so that this server never replaces the ordinary one.
+    mutants = target_directory().resolve() / "mutants"
+    build_mutants = f"cargo build --features mutants --target-dir {shlex.quote(str(mutants))}"
+    convict = _commands_for(mutants / "debug" / "holdfast")("faults --mutant all")
+    return [
+        Suite("faults", run("faults --mode long --minutes 10"), 1, _HOUR),
+        Suite("resharding under faults", run("resharding --runs 4 --seconds 60"), 1, _HOUR),
+        Suite("power cuts", run("audit --mode long"), 1, _HOUR),
+        Suite("tcl", run("compat/tcl --all"), 1, _HOUR),
+        Suite("tcl at a follower", run("compat/tcl --all --follower"), 1, _HOUR),
+        Suite("tcl in cluster mode", run("compat/tcl --all --cluster-mode"), 1, _HOUR),
+        Suite("redis-py", run("compat/redis_py"), 1, _HOUR),
+        Suite("failover under client libraries", run("failover"), 1, _HOUR),
+        Suite("snapshots", run("snapshots"), 1, _HOUR),
+        Suite("upgrade from 0.1.0", run("upgrade --release 0.1.0"), 2, _HOUR, is_online=True),
+        Suite("upgrade from 0.2.0", run("upgrade --release 0.2.0"), 2, _HOUR, is_online=True),
+        Suite("Rust API", "python3 tests/api", 2, _HOUR, is_online=True),
+        Suite("mutants", f"{build_mutants}; {convict}", 2, _HOUR, is_online=True),
+        Suite("simulation", "cargo simulate --seeds 1000; cargo simulate --seeds 100 --shards 3", 2, _HOUR, is_online=True),
+    ]
