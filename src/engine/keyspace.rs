@@ -46,7 +46,7 @@ pub use counts::SLOTS;
 pub use dirty::DirtyTable;
 pub use discarded::Discarded;
 pub(crate) use entry::Contents;
-pub use entry::{Compact, CompactKind, CompactMut, Entry};
+pub use entry::{Compact, CompactKind, CompactMut, Entry, ONCE_RECORD_TAG};
 pub use interest::{Interest, Touch};
 pub use observed::{MetKey, Observed, Unseen};
 pub use replacement::{ArrivingKey, Replacement};
@@ -599,6 +599,10 @@ impl Keyspace {
         };
         if entry.expires_at_ms() != deadline {
             database.set_deadline(key, deadline);
+        } else if let Some(at_ms) = deadline
+            && entry.is_once_record()
+        {
+            database.note_record(key.place, at_ms);
         }
         if is_known_beside {
             database.after_replacing(key);

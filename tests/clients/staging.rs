@@ -6,7 +6,7 @@ use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::effects::Effects;
 use holdfast_engine::error::MoveError;
 use holdfast_engine::hashing::HashSeed;
-use holdfast_engine::keyspace::{DatabaseIndex, EvictionPolicy, STAGING, Walk};
+use holdfast_engine::keyspace::{DatabaseIndex, EvictionPolicy, ONCE_RECORD_TAG, STAGING, Walk};
 use holdfast_engine::replay::replay;
 use holdfast_engine::slots::moves::{self, OpenMove, Step};
 use holdfast_engine::slots::transfer::{self, Piece};
@@ -56,11 +56,15 @@ impl Shard {
     }
 
     fn run(&mut self, line: &str) {
-        let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+        self.run_words(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+    }
+
+    fn run_words(&mut self, words: &[&[u8]]) {
+        let line = words.join(&b' ').escape_ascii().to_string();
         let (mut engine, table) = self.parts();
-        let (handler, skip) = table.find(&words).expect(line);
+        let (handler, skip) = table.find(words).expect(&line);
         let (caller, mut reply) = (Caller::default(), Reply::default());
-        let outcome = engine.execute(handler, &words, skip, SERVED, caller, &mut reply);
+        let outcome = engine.execute(handler, words, skip, SERVED, caller, &mut reply);
         assert_eq!(outcome.error, None, "{line}");
     }
 
@@ -142,6 +146,21 @@ fn staged_keys_outlast_expiry_eviction_and_flushall_and_follow_later_writes() {
     assert_eq!(source.keyspace.keys_count(), 1);
     source.check_replay();
     target.check_replay();
+}
+
+#[test]
+fn eviction_spares_a_once_record_that_has_moved() {
+    let (mut source, mut target) = (Shard::new(1), Shard::new(2));
+    source.run("SET {a}cache 1 PXAT 200");
+    source.run_words(&[b"SET", b"{a}record", ONCE_RECORD_TAG, b"PXAT", b"100"]);
+    target.log(Step::Expect, EXPECTING);
+    for part in transfer::capture(&source.keyspace, open(GIVING).slots()) {
+        assert_eq!(target.stage(&part.encode()), Ok(()));
+    }
+    target.log(Step::Take, EXPECTING);
+    let policy = EvictionPolicy::VolatileTtl;
+    let evicted = [(); 2].map(|()| target.keyspace.evict_one(&mut target.effects, policy, 5));
+    assert_eq!(evicted, [Some((SERVED, b"{a}cache"[..].into())), None]);
 }
 
 #[test]

@@ -1,10 +1,11 @@
 //! One numbered database: its keys grouped by hash slot, and the indexes of their expiry times.
 //! Only [`super::Keyspace`] uses it.
 //!
-//! Invariants: a key is in `deadlines` if and only if its entry has an expiry time. A hash is in
-//! `field_deadlines` under exactly the time that the hash has recorded. The counts match the
-//! tables.
+//! Invariants: a key with an expiry time is in either `deadlines` or `record_deadlines`, and no
+//! other key is in them. A hash is in `field_deadlines` under exactly the time that the hash has
+//! recorded. The counts match the tables.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use super::counts::{SLOTS, SlotCounts};
@@ -30,8 +31,13 @@ pub(super) struct Database {
     counts: SlotCounts,
     volatile: SlotCounts,
     deadlines: BTreeSet<Deadline>,
-    /// The sum of the times in `deadlines`.
+    /// The keys that held a ONCE record when they got their expiry time or their value. They are
+    /// apart from `deadlines` so that eviction never has to search among them.
+    record_deadlines: BTreeSet<Deadline>,
+    /// The sum of the times in both sets.
     deadlines_sum_ms: i128,
+    /// The table position at which [`Self::next_persistent`] last found a key.
+    persistent_cursor: Cell<u64>,
     /// The hashes with fields that expire, each under a deadline that none of its fields precedes:
     /// the one that the hash itself has noted.
     field_deadlines: BTreeSet<Deadline>,
@@ -63,6 +69,22 @@ impl Deadline {
     }
 }
 
+/// The expiry index that a key belongs in.
+#[derive(Clone, Copy, Debug)]
+enum Index {
+    Ordinary,
+    Records,
+}
+
+impl Index {
+    fn of(entry: &Entry) -> Self {
+        match entry.is_once_record() {
+            true => Self::Records,
+            false => Self::Ordinary,
+        }
+    }
+}
+
 impl Database {
     pub(super) fn new(seed: HashSeed) -> Self {
         Self {
@@ -70,7 +92,9 @@ impl Database {
             counts: SlotCounts::default(),
             volatile: SlotCounts::default(),
             deadlines: BTreeSet::new(),
+            record_deadlines: BTreeSet::new(),
             deadlines_sum_ms: 0,
+            persistent_cursor: Cell::new(0),
             field_deadlines: BTreeSet::new(),
             series: SeriesIndex::default(),
             seed,
@@ -83,6 +107,11 @@ impl Database {
 
     pub(super) const fn volatile_len(&self) -> usize {
         self.volatile.total()
+    }
+
+    /// The number of ONCE records, which all have an expiry time.
+    pub(super) fn records_len(&self) -> usize {
+        self.record_deadlines.len()
     }
 
     pub(super) fn slot_len(&self, slot: u16) -> usize {
@@ -126,7 +155,7 @@ impl Database {
         }
         self.counts.increase(place.slot);
         if let Some(deadline) = entry.expires_at_ms() {
-            self.add_deadline(deadline, place);
+            self.add_deadline(deadline, place, Index::of(&entry));
         }
         if let ValueRef::TimeSeries(series) = entry.value() {
             self.series.note(entry.key(), &series.labels);
@@ -179,7 +208,7 @@ impl Database {
             let place = self.key_of(slot, entry).place;
             self.counts.increase(slot);
             if let Some(deadline) = entry.expires_at_ms() {
-                self.add_deadline(deadline, place);
+                self.add_deadline(deadline, place, Index::of(entry));
             }
             if let ValueRef::TimeSeries(series) = entry.value() {
                 self.series.note(entry.key(), &series.labels);
@@ -216,6 +245,7 @@ impl Database {
         self.counts.add(&other.counts);
         self.volatile.add(&other.volatile);
         self.deadlines.append(&mut other.deadlines);
+        self.record_deadlines.append(&mut other.record_deadlines);
         self.deadlines_sum_ms += other.deadlines_sum_ms;
         self.field_deadlines.append(&mut other.field_deadlines);
         self.series.merge(other.series);
@@ -337,42 +367,76 @@ impl Database {
             return true;
         }
         entry.set_expires_at_ms(expires_at_ms);
+        let index = Index::of(entry);
         if let Some(deadline) = before {
             self.remove_deadline(deadline, key.place);
         }
         if let Some(deadline) = expires_at_ms {
-            self.add_deadline(deadline, key.place);
+            self.add_deadline(deadline, key.place, index);
         }
         true
     }
 
-    fn add_deadline(&mut self, expires_at_ms: i64, place: KeyHash) {
+    /// Notes that a key has become a ONCE record without a change of its expiry time.
+    pub(super) fn note_record(&mut self, place: KeyHash, expires_at_ms: i64) {
+        self.remove_deadline(expires_at_ms, place);
+        self.add_deadline(expires_at_ms, place, Index::Records);
+    }
+
+    fn add_deadline(&mut self, expires_at_ms: i64, place: KeyHash, index: Index) {
         let deadline = Deadline::new(expires_at_ms, place);
-        self.deadlines.insert(deadline);
+        match index {
+            Index::Ordinary => self.deadlines.insert(deadline),
+            Index::Records => self.record_deadlines.insert(deadline),
+        };
         self.deadlines_sum_ms += i128::from(deadline.ms());
         self.volatile.increase(place.slot);
     }
 
     fn remove_deadline(&mut self, expires_at_ms: i64, place: KeyHash) {
         let deadline = Deadline::new(expires_at_ms, place);
-        self.deadlines.remove(&deadline);
+        if !self.deadlines.remove(&deadline) {
+            self.record_deadlines.remove(&deadline);
+        }
         self.deadlines_sum_ms -= i128::from(deadline.ms());
         self.volatile.decrease(place.slot);
     }
 
     /// The key whose deadline comes first, with that deadline.
     pub(super) fn first_to_expire(&self) -> Option<&Entry> {
+        let firsts = [self.deadlines.first(), self.record_deadlines.first()];
+        self.entry_of(*firsts.into_iter().flatten().min()?)
+    }
+
+    /// The key that expires first, apart from ONCE records.
+    pub(super) fn first_ordinary_to_expire(&self) -> Option<&Entry> {
         self.entry_of(*self.deadlines.first()?)
     }
 
     /// A key that no other outlives: one without a deadline, or else the one whose deadline comes last.
     pub(super) fn last_to_expire(&self) -> Option<&Entry> {
         if self.len() == self.volatile_len() {
-            return self.entry_of(*self.deadlines.last()?);
+            return self.entry_of(*self.deadlines.last().max(self.record_deadlines.last())?);
         }
-        let slot = self.counts.first_with_more_than(&self.volatile)?;
-        self.iter_slot(slot)
-            .find(|entry| entry.expires_at_ms().is_none())
+        self.next_persistent()
+    }
+
+    /// A key without an expiry time. The search continues where the last one ended, so removing
+    /// all such keys of a slot takes one pass over it.
+    pub(super) fn next_persistent(&self) -> Option<&Entry> {
+        let table = self.table(self.counts.first_with_more_than(&self.volatile)?)?;
+        [self.persistent_cursor.get(), 0]
+            .into_iter()
+            .find_map(|mut position| {
+                loop {
+                    let (entries, next) = table.segment_at(position)?;
+                    if let Some(entry) = entries.iter().find(|it| it.expires_at_ms().is_none()) {
+                        self.persistent_cursor.set(position);
+                        return Some(entry);
+                    }
+                    position = next?;
+                }
+            })
     }
 
     fn entry_of(&self, deadline: Deadline) -> Option<&Entry> {
@@ -555,7 +619,7 @@ impl super::Keyspace {
                 let place = place_of(self.seed, entry.key());
                 wanted.counts.increase(place.slot);
                 if let Some(at_ms) = entry.expires_at_ms() {
-                    wanted.add_deadline(at_ms, place);
+                    wanted.add_deadline(at_ms, place, Index::of(entry));
                 }
                 match entry.value() {
                     ValueRef::TimeSeries(series) => wanted.series.note(entry.key(), &series.labels),
@@ -573,7 +637,14 @@ impl super::Keyspace {
             }
             let sums = |it: &Database| (it.len(), it.volatile_len(), it.deadlines_sum_ms);
             assert_eq!(sums(database), sums(&wanted), "{note}");
-            assert_eq!(database.deadlines, wanted.deadlines, "{note}");
+            let deadlines = |it: &Database| &it.deadlines | &it.record_deadlines;
+            assert_eq!(deadlines(database), deadlines(&wanted), "{note}");
+            assert!(
+                wanted
+                    .record_deadlines
+                    .is_subset(&database.record_deadlines),
+                "{note}"
+            );
             assert_eq!(database.field_deadlines, wanted.field_deadlines, "{note}");
             assert_eq!(database.series, wanted.series, "{note}");
         }

@@ -21,6 +21,9 @@ use crate::values::hash::HashRef;
 use crate::values::sorted_set::SortedSetRef;
 use crate::values::string::{StringRef, StringValue};
 
+/// Starts every record of ONCE. The last byte is the version of the record's format.
+pub const ONCE_RECORD_TAG: &[u8] = b"\xffONCE1";
+
 /// Longer strings have an allocation of their own, which the next SET gives back at once.
 const COMPACT_STRING_BYTES_MAX: usize = 16 * 1024;
 
@@ -292,6 +295,17 @@ impl Entry {
     pub fn is_expired(&self, now_ms: i64) -> bool {
         self.expires_at_ms()
             .is_some_and(|deadline| deadline <= now_ms)
+    }
+
+    /// Whether it is a record of ONCE. Only the contents tell, because nothing else survives
+    /// snapshots, slot moves and older releases.
+    pub(super) fn is_once_record(&self) -> bool {
+        self.expires_at_ms().is_some()
+            && matches!(
+                self.string(),
+                Some(StringRef::Whole(bytes) | StringRef::Edited(bytes))
+                    if bytes.starts_with(ONCE_RECORD_TAG)
+            )
     }
 
     /// Whether the key, or a field of it, is to expire.

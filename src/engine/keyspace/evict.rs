@@ -4,6 +4,8 @@
 //! As Redis documents, LRU, LRM and LFU sample a few random keys each time and keep the best candidates
 //! in a small pool. This approximates the exact order at the cost of a few lookups. `volatile-ttl`
 //! needs no sampling, because the expiry index is already sorted.
+//!
+//! No policy evicts a ONCE record, because a retry would then run its command again.
 
 use super::{DatabaseIndex, Entry, EvictionPolicy, Keyspace};
 use crate::effects::Effects;
@@ -13,6 +15,8 @@ use crate::notify::NotifyClasses;
 const POOL_MAX: usize = 16;
 /// Rounds of draws that may find no candidate before any key is taken.
 const ROUNDS_MAX: usize = 16;
+/// How many ONCE records a draw may meet before it takes a key from an index instead.
+const RECORDS_DRAWN_MAX: usize = 16;
 
 /// A key that may be evicted; the higher `rank`, the better.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,14 +93,29 @@ impl Keyspace {
     }
 
     fn candidates_count(&self, database: DatabaseIndex, policy: EvictionPolicy) -> usize {
-        if policy.is_volatile() {
+        let keys_count = if policy.is_volatile() {
             self.volatile_len(database)
         } else {
             self.len(database)
-        }
+        };
+        keys_count - self.database(database).records_len()
     }
 
+    /// A key that the policy may evict. It is random unless nearly all keys are ONCE records.
     fn draw(&self, database: DatabaseIndex, policy: EvictionPolicy) -> Option<&Entry> {
+        if self.candidates_count(database, policy) == 0 {
+            return None;
+        }
+        let mut drawn = (0..RECORDS_DRAWN_MAX).filter_map(|_| self.draw_any(database, policy));
+        let keys = self.database(database);
+        drawn
+            .find(|entry| !entry.is_once_record())
+            .or_else(|| keys.first_ordinary_to_expire())
+            // Under a volatile policy, the count above guarantees a key with an expiry time.
+            .or_else(|| keys.next_persistent())
+    }
+
+    fn draw_any(&self, database: DatabaseIndex, policy: EvictionPolicy) -> Option<&Entry> {
         if policy.is_volatile() {
             self.random_volatile_entry(database)
         } else {
@@ -106,8 +125,8 @@ impl Keyspace {
 
     fn choose_first_to_expire(&self) -> Option<(DatabaseIndex, Box<[u8]>)> {
         let first = |database| {
-            self.first_to_expire(database)
-                .map(|entry| (database, entry))
+            let entry = self.database(database).first_ordinary_to_expire()?;
+            Some((database, entry))
         };
         self.databases()
             .filter_map(first)
@@ -188,8 +207,10 @@ impl Keyspace {
         while let Some(Candidate { database, key, .. }) = pool.candidates.pop() {
             let found = self.stored(database, self.key(&key));
             let found = found.filter(|_| database.0 < self.served_databases_count());
-            let may_go =
-                found.is_some_and(|entry| !policy.is_volatile() || entry.expires_at_ms().is_some());
+            let may_go = found.is_some_and(|entry| match entry.expires_at_ms() {
+                Some(_) => !entry.is_once_record(),
+                None => !policy.is_volatile(),
+            });
             if may_go {
                 return Some((database, key));
             }
@@ -199,138 +220,4 @@ impl Keyspace {
 }
 
 #[cfg(test)]
-mod tests {
-    use crate::commands::testing::Harness;
-    use crate::effects::Effects;
-    use crate::keyspace::{DatabaseIndex, EvictionPolicy};
-
-    /// Fifty keys used a hundred seconds ago, fifty used now, a deadline on every other.
-    fn filled() -> Harness {
-        let mut harness = Harness::new();
-        harness.listen();
-        for number in 0..100 {
-            if number == 50 {
-                harness.wait_ms(100_000);
-            }
-            let lifetime = if number % 2 == 0 { "" } else { " EX 100000" };
-            harness.run(&format!("SET key:{number} v{lifetime}"));
-        }
-        harness
-    }
-
-    fn evict(harness: &mut Harness, policy: EvictionPolicy, count: usize) -> Vec<usize> {
-        let mut effects = Effects::default();
-        let evicted = (0..count).map_while(|_| {
-            let (database, key) = harness.keyspace.evict_one(&mut effects, policy, 5)?;
-            assert_eq!(database, DatabaseIndex(0));
-            let key = String::from_utf8(key.into()).expect("the keys are text");
-            key.strip_prefix("key:")
-                .expect("that is how they begin")
-                .parse()
-                .ok()
-        });
-        let evicted: Vec<usize> = evicted.collect();
-        assert_eq!(
-            effects.count(),
-            evicted.len(),
-            "every eviction is an effect"
-        );
-        assert_eq!(harness.keyspace.stats.evicted, evicted.len() as u64);
-        evicted
-    }
-
-    #[test]
-    fn the_least_recently_used_go_first() {
-        for policy in [EvictionPolicy::AllKeysLru, EvictionPolicy::VolatileLru] {
-            let mut harness = filled();
-            let evicted = evict(&mut harness, policy, 15);
-            let old = evicted.iter().filter(|&&number| number < 50).count();
-            assert!(old >= 14, "{policy:?} evicted {evicted:?}");
-            if policy.is_volatile() {
-                assert!(evicted.iter().all(|number| number % 2 == 1), "{evicted:?}");
-            }
-        }
-    }
-
-    #[test]
-    fn under_lrm_only_a_change_resets_the_idle_time() {
-        for policy in [EvictionPolicy::AllKeysLrm, EvictionPolicy::VolatileLrm] {
-            let mut harness = filled();
-            harness.keyspace.access.policy = policy;
-            harness.wait_ms(5_000);
-            for (line, idle) in [
-                ("GET key:1", ":105"),
-                ("TOUCH key:1", ":105"),
-                ("SET key:1 w IFEQ x", ":105"),
-                ("APPEND key:1 w", ":0"),
-            ] {
-                harness.run(line);
-                assert_eq!(harness.run("OBJECT IDLETIME key:1"), idle, "{line}");
-            }
-            for number in 0..50 {
-                harness.run(&format!("GET key:{number}"));
-            }
-            let evicted = evict(&mut harness, policy, 10);
-            let old = evicted.iter().filter(|&&number| number < 50).count();
-            assert!(old >= 9, "{policy:?} evicted {evicted:?}");
-            if policy.is_volatile() {
-                assert!(evicted.iter().all(|number| number % 2 == 1), "{evicted:?}");
-            }
-        }
-    }
-
-    #[test]
-    fn the_least_frequently_used_go_first() {
-        let mut harness = Harness::new();
-        harness.keyspace.access.policy = EvictionPolicy::AllKeysLfu;
-        harness.keyspace.access.lfu_log_factor = 0;
-        for number in 0..100 {
-            harness.run(&format!("SET key:{number} v"));
-        }
-        for number in 50..100 {
-            for _ in 0..5 {
-                harness.run(&format!("GET key:{number}"));
-            }
-        }
-        let evicted = evict(&mut harness, EvictionPolicy::AllKeysLfu, 30);
-        let rare = evicted.iter().filter(|&&number| number < 50).count();
-        assert!(rare >= 28, "evicted {evicted:?}");
-    }
-
-    #[test]
-    fn volatile_ttl_takes_the_earliest_deadline() {
-        let mut harness = Harness::new();
-        for number in [3, 1, 2] {
-            harness.run(&format!("SET key:{number} v EX {number}"));
-        }
-        harness.run("SET key:9 v");
-        assert_eq!(
-            evict(&mut harness, EvictionPolicy::VolatileTtl, 9),
-            [1, 2, 3]
-        );
-    }
-
-    #[test]
-    fn random_policies_take_any_key_they_may() {
-        let mut evicted = evict(&mut filled(), EvictionPolicy::AllKeysRandom, 200);
-        evicted.sort_unstable();
-        assert_eq!(evicted, (0..100).collect::<Vec<_>>());
-        let mut evicted = evict(&mut filled(), EvictionPolicy::VolatileRandom, 200);
-        evicted.sort_unstable();
-        assert_eq!(evicted, (1..100).step_by(2).collect::<Vec<_>>());
-        assert_eq!(evict(&mut filled(), EvictionPolicy::NoEviction, 1), []);
-        assert_eq!(
-            evict(&mut Harness::new(), EvictionPolicy::AllKeysLru, 1),
-            []
-        );
-    }
-
-    #[test]
-    fn an_evicted_key_is_announced() {
-        let mut harness = Harness::new();
-        harness.run("SET key:1 v");
-        harness.listen();
-        evict(&mut harness, EvictionPolicy::AllKeysLru, 1);
-        assert_eq!(harness.heard(), "evicted key:1");
-    }
-}
+mod tests;

@@ -3,7 +3,7 @@
 use super::{block, transact};
 use crate::blocked::start_cluster;
 use crate::expect;
-use crate::node::{Node, eventually};
+use crate::node::{Client, Node, eventually};
 
 const INCR: &str = "ONCE a 600000 INCR n";
 
@@ -15,6 +15,49 @@ fn a_record_survives_a_restart_from_the_log_and_from_a_snapshot() {
         node.client().tell(shutdown);
         node.start_again();
         expect(&mut node.client(), &[(INCR, "1"), ("GET n", "1")]);
+    }
+}
+
+/// Evicts all that each policy allows, and checks that the record of [`INCR`] is left.
+fn expect_record_to_be_spared(client: &mut Client) {
+    for policy in [
+        "volatile-lru",
+        "volatile-lfu",
+        "volatile-lrm",
+        "volatile-random",
+        "volatile-ttl",
+        "allkeys-lru",
+        "allkeys-lfu",
+        "allkeys-lrm",
+        "allkeys-random",
+    ] {
+        let limit = format!("CONFIG SET maxmemory-policy {policy} maxmemory 1");
+        expect(client, &[("SET cache v EX 6000", "OK"), (&limit, "OK")]);
+        eventually("nothing is left to evict", || {
+            client.ask("SET more v EX 6000").starts_with("OOM")
+        });
+        expect(
+            client,
+            &[
+                ("CONFIG SET maxmemory 0", "OK"),
+                ("EXISTS cache", "0"),
+                ("SET n 5", "OK"),
+                (INCR, "1"),
+                ("GET n", "5"),
+            ],
+        );
+    }
+}
+
+#[test]
+fn eviction_spares_a_record_that_is_new_or_from_the_log_or_from_a_snapshot() {
+    let mut node = Node::start();
+    expect(&mut node.client(), &[(INCR, "1")]);
+    expect_record_to_be_spared(&mut node.client());
+    for shutdown in ["SHUTDOWN NOSAVE", "SHUTDOWN SAVE"] {
+        node.client().tell(shutdown);
+        node.start_again();
+        expect_record_to_be_spared(&mut node.client());
     }
 }
 

@@ -17,7 +17,7 @@ const TTL_MS_MAX: i64 = i64::MAX / 2;
 /// Checks a ONCE line's own arguments and its place.
 ///
 /// # Errors
-/// The TTL is invalid, the line has the wrong form for its place, or records could be evicted.
+/// The TTL is invalid, the line has the wrong form for its place, or the node evicts keys.
 pub(crate) fn check_line(
     config: &Config,
     session: &Session,
@@ -38,7 +38,8 @@ pub(crate) fn check_line(
     check_eviction(config)
 }
 
-/// Checks that records cannot be evicted. A retry would otherwise run the command again.
+/// Refuses ONCE while keys can be evicted. Eviction spares records, so new ones could crowd out all
+/// other keys; and a next leader of an older release would evict them.
 pub(super) fn check_eviction(config: &Config) -> Result<(), CommandError> {
     if config.maxmemory > 0 && config.maxmemory_policy != EvictionPolicy::NoEviction {
         return Err(CommandError::OnceEvictable);

@@ -1,12 +1,10 @@
 //! The string that ONCE stores: a tag, the RESP version, the request's digest and the reply. The
 //! reply is absent if it was too large to keep.
 
+use holdfast_engine::keyspace::ONCE_RECORD_TAG as TAG;
 use holdfast_resp::Protocol;
 
 use super::digest::{DIGEST_BYTES, Digest};
-
-/// Starts every record. The last byte is the version of the format.
-const TAG: &[u8] = b"\xffONCE1";
 
 /// What a retry must have in common with the first attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
