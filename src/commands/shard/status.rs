@@ -12,6 +12,9 @@ use crate::node::sharding::plans::{self, fields, number, text};
 use crate::node::sharding::{self, background};
 use crate::shard::replication::Phase;
 
+const USERS_REMEDY: &str = "compare them with SHARD EACH ACL LIST, and set each with SHARD EACH ACL SETUSER name reset ...";
+const FUNCTIONS_REMEDY: &str = "compare them with SHARD EACH FUNCTION LIST, and load each library with SHARD EACH FUNCTION LOAD REPLACE";
+
 pub(super) fn status(
     core: &mut Core,
     session: &mut Session,
@@ -128,13 +131,18 @@ fn warnings(reports: &Reports) -> Vec<Answer> {
         return warnings;
     };
     for (id, report) in answered {
-        for (what, differ) in [
-            ("users", report.users != first.users),
-            ("functions", report.libraries != first.libraries),
+        for (what, differ, remedy) in [
+            ("users", report.users != first.users, USERS_REMEDY),
+            (
+                "functions",
+                report.libraries != first.libraries,
+                FUNCTIONS_REMEDY,
+            ),
         ] {
             if differ {
-                let warning = format!("shards {first_id} and {id} have different {what}");
-                warnings.push(text(warning));
+                warnings.push(text(format!(
+                    "shards {first_id} and {id} have different {what}, so no slot can move between them; {remedy}"
+                )));
             }
         }
     }

@@ -99,6 +99,27 @@ fn a_deployment_grows_is_weighted_and_shrinks() {
 }
 
 #[test]
+fn a_function_on_one_shard_stops_moves_and_the_status_names_the_remedy() {
+    let hosts = deployment::<2>(KEYS_COUNT, "NOREBALANCE");
+    let mut client = hosts[0].client();
+    let load =
+        "FUNCTION LOAD REPLACE \"#!lua name=l\\nredis.register_function('f', function() end)\"";
+    let move_half = ("SHARD MOVE 8192 16383 2", "OK");
+    expect(&mut client, &[(load, "l"), move_half]);
+    let status = await_status(&hosts[1], "move state failed");
+    for advice in [
+        "as the warnings of SHARD STATUS say",
+        "1 and 2 have different functions, so no slot can move between them",
+        "SHARD EACH FUNCTION LOAD REPLACE",
+    ] {
+        assert!(status.contains(advice), "{status}");
+    }
+    let load_everywhere = format!("SHARD EACH {load}");
+    expect(&mut client, &[(&load_everywhere, "[1 l 2 l]"), move_half]);
+    expect_slots(&hosts[1], &[(1, 8192), (2, 8192)]);
+}
+
+#[test]
 fn a_plan_says_why_it_waits_survives_a_restart_and_can_be_cancelled_elsewhere() {
     let mut hosts = deployment::<2>(KEYS_COUNT, "NOREBALANCE");
     let running = "ERR a plan is running; see SHARD STATUS, or stop it with SHARD CANCEL";
