@@ -2,7 +2,7 @@
 
     python3 tests/docs [--server PATH] [--only TEXT] [--write-commands]
 
-Needs redis-cli, redis-benchmark, redis-server, redis-py, openssl, curl, weed, ip and unshare.
+Needs redis-cli, redis-benchmark, redis-server, redis-py, openssl, curl, weed, ip, unshare, pip and npm.
 Each page runs in its own network, mount and process namespaces, which takes root or unprivileged user namespaces.
 docs/contributing.md says how to write a runnable block.
 """
@@ -16,9 +16,13 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
+TESTS = Path(__file__).resolve().parents[1]
+sys.path[1:1] = [str(TESTS), str(TESTS / "failover")]
+
 import command_table
 import links
-from pages import ROOT, Failure, all_pages, steps_of
+import packages
+from pages import DEPLOYMENTS, ROOT, Failure, all_pages, steps_of
 from transcript import Programs, run_steps
 
 README_BYTES_MAX = 8000
@@ -36,8 +40,8 @@ def check_readme_size() -> None:
         raise Failure(f"README.md has {size} bytes; keep it under {README_BYTES_MAX}")
 
 
-def run_page(page: Path, programs: Programs) -> None:
-    steps = steps_of(page)
+def run_page(page: Path, programs: Programs, deployment: str | None = None) -> None:
+    steps = [step for step in steps_of(page) if step.deployment in (None, deployment)]
     if not any(step.expected for step in steps if step.page == page):
         raise Failure("the page has no runnable block with output to check")
     run_steps(steps, programs)
@@ -82,10 +86,16 @@ def main() -> int:
         "command table": partial(command_table.check, server),
     }
     for page in runnable_pages():
-        checks[str(page.relative_to(ROOT))] = partial(run_page, page, Programs(server, doctor))
+        name, run = str(page.relative_to(ROOT)), partial(run_page, page, Programs(server, doctor))
+        if any(step.deployment for step in steps_of(page)):
+            checks |= {f"{name} on {deployment}": partial(run, deployment) for deployment in DEPLOYMENTS}
+        else:
+            checks[name] = run
     checks = {name: check for name, check in checks.items() if options.only in name}
     if not checks:
         parser.error(f"no check has {options.only!r} in its name")
+    # Installed here, because the pages have private networks.
+    os.environ["PINNED_PYTHON_PACKAGES"] = str(packages.install().resolve() / "python")
     with ThreadPoolExecutor(PAGES_AT_ONCE) as pool:
         passed = list(pool.map(attempt, checks.keys(), checks.values()))
     print(f"{sum(passed)} of {len(passed)} checks passed")

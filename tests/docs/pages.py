@@ -1,14 +1,20 @@
-"""Reads the manual's Markdown: its prose, and the commands in its `bash` and `console` blocks."""
+"""Reads the manual's Markdown: its prose, and the commands in its runnable blocks."""
 
 import re
-from dataclasses import dataclass, field
+import shlex
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 
 _BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 _SETUP = re.compile(r"^<!-- run first: (\S+) -->$", re.MULTILINE)
+_MARKER = re.compile(r"^<!-- run(?: on (one node|shards))? -->\n\Z", re.MULTILINE)
 _PROMPT = "$ "
+_SESSION = Path(__file__).with_name("python_session.py")
+
+# A page with a block for one of these is run once for each.
+DEPLOYMENTS = ("one node", "shards")
 
 
 class Failure(Exception):
@@ -23,6 +29,8 @@ class Step:
     line: int
     command: str
     expected: list[str] = field(default_factory=list)
+    # The only deployment that it is run on, if any.
+    deployment: str | None = None
 
     @property
     def place(self) -> str:
@@ -44,11 +52,26 @@ def steps_of(page: Path) -> list[Step]:
     steps = [step for name in _SETUP.findall(prose_of(page)) for step in steps_of(page.parent / name)]
     for block in _BLOCK.finditer(text):
         first_line = text.count("\n", 0, block.start(2)) + 1
-        if block[1] == "bash":
-            steps.append(Step(page, first_line, block[2]))
-        elif block[1] == "console":
-            steps.extend(_console_steps(page, first_line, block[2]))
+        marker = _MARKER.search(text, 0, block.start())
+        if marker or block[1] != "python":
+            found = _block_steps(page, first_line, block[1], block[2])
+            steps += [replace(step, deployment=marker[1]) for step in found] if marker else found
     return steps
+
+
+def _block_steps(page: Path, first_line: int, language: str, block: str) -> list[Step]:
+    here_document = f"<<'END_OF_BLOCK'\n{block}END_OF_BLOCK"
+    match language:
+        case "bash":
+            return [Step(page, first_line, block)]
+        case "console":
+            return _console_steps(page, first_line, block)
+        case "python":
+            return [Step(page, first_line, f"cat >>definitions.py {here_document}")]
+        case "pycon":
+            command = f"python3 {shlex.quote(str(_SESSION))} definitions.py {here_document}"
+            return [Step(page, first_line, command, ["passed"])]
+    return []
 
 
 def _console_steps(page: Path, first_line: int, block: str) -> list[Step]:
