@@ -140,6 +140,8 @@ class Cluster:
         self.network = Network(count)
         self.scratch = pathlib.Path(temporary_directory("faults"))
         self.nodes = [Node(number, self, binary, syncs) for number in self.network.nodes]
+        # The nodes that clients may use.
+        self.joined = self.nodes
 
     def node(self, number):
         """The node of this number."""

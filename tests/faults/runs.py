@@ -7,6 +7,7 @@ import random
 import statistics
 import time
 
+from bank import Bank
 from checker import check
 from clients import Board, Client
 from cluster import Cluster, takes_a_write
@@ -85,6 +86,7 @@ class Run:
         self.board = Board()
         self.findings = []
         self.tally = Tally()
+        self.bank = None
 
     def passes(self):
         """Runs it; says whether nothing was found."""
@@ -109,7 +111,8 @@ class Run:
     def _live(self, cluster):
         clients = [Client(number, cluster, self.history, self.board, self.seed) for number in range(self.options.clients)]
         counters = [RetryingCounter(number, cluster, self.seed) for number in range(_COUNTERS_COUNT)]
-        for client in clients + counters:
+        self.bank = Bank("bank", cluster, self.seed)
+        for client in clients + counters + self.bank.tellers:
             client.start()
         nemesis = Nemesis(cluster, self.random, self.history, kinds(self.options))
         self.tally = nemesis.tally
@@ -122,6 +125,11 @@ class Run:
         self.findings += [finding for counter in counters for finding in counter.finish()]
         acknowledged, retries = (sum(counts) for counts in zip(*((it.acknowledged, it.retries_count) for it in counters)))
         print(f"{acknowledged:,} increments with ONCE were acknowledged, after {retries:,} retries")
+        for teller in self.bank.tellers:
+            teller.stopping.set()
+            # In a cluster that has failed already, its last transfer could take minutes to give up.
+            self.findings += teller.findings if self.findings else teller.finish()
+        print(Bank.summary([self.bank]))
         if not self.findings:
             self._read_everything(cluster)
 
@@ -148,6 +156,10 @@ class Run:
                 if time.monotonic() > deadline:
                     self.findings.append(Stuck(f"{name} cannot be read"))
                     return
+        try:
+            self.bank.audit()
+        except (Wrong, Stuck) as finding:
+            self.findings.append(finding)
 
     def _judge(self, cluster):
         counts = self.history.counts()

@@ -1,4 +1,4 @@
-"""A ledger and random clients while the deployment goes from one shard to three to two, under faults.
+"""A ledger, banks and random clients while the deployment goes from one shard to three to two, under faults.
 
     python3 tests/resharding                            the short run of CI
     python3 tests/resharding --runs 10 --seconds 60     ten seeds, with a minute of moves on three shards in each
@@ -21,6 +21,7 @@ sys.path[1:1] = [str(TESTS), str(TESTS / "faults")]
 
 from accounts import Ledger
 from audit_shim import ShimMissing
+from bank import Bank
 from checker import check
 from failures import Stuck, Wrong, require
 from groups import FAULT_CLASSES, FAULTS, Groups, ask
@@ -69,7 +70,7 @@ class Run:
         self.nemesis = Nemesis(self.cluster, self.random, self.history, FAULTS)
         self.resharder = Resharder(self.cluster, random.Random(f"{seed}-operator"), self.history, options.seconds)
         self.probe = OwnerProbe(self.cluster)
-        self.ledgers, self.findings = [], []
+        self.ledgers, self.banks, self.findings = [], [], []
 
     def passes(self):
         print(f"seed {self.seed}", flush=True)
@@ -112,6 +113,8 @@ class Run:
     def _live(self):
         self.ledgers = [Ledger(tag, self.cluster, self.seed) for tag in TAGS]
         workers = [self.resharder, self.probe, *(worker for ledger in self.ledgers for worker in ledger.workers)]
+        self.banks = [Bank(tag, self.cluster, self.seed) for tag in TAGS[::2]]
+        workers += [teller for bank in self.banks for teller in bank.tellers]
         clients = [self._client(number) for number in range(_CLIENTS_COUNT)]
         for thread in (*clients, *reversed(workers)):
             thread.start()
@@ -158,8 +161,8 @@ class Run:
         shards = list(self.resharder.shards.values())
         statuses = [self.resharder.await_stable(group) for group in shards]
         check_claims([*statuses, self.resharder.command("STATUS", group=self.resharder.removed)])
-        for ledger in self.ledgers:
-            ledger.audit()
+        for books in (*self.ledgers, *self.banks):
+            books.audit()
         reader = self._client(2 * _CLIENTS_COUNT)
         for name in self.board.all_names():
             wait_for(lambda name=name: reader.read(name)[0], f"a read of {name}")
@@ -176,6 +179,7 @@ class Run:
         print(
             f"{self.history.now():.0f} s: {transfers:,} transfers, {retries:,} retries with ONCE; "
             f"{counts[OK]:,} other operations answered, {counts[REFUSED]:,} refused, {counts[UNKNOWN]:,} unknown\n"
+            f"  {Bank.summary(self.banks)}\n"
             f"  busy slots changed their owner at least {self.probe.owner_changes_count} times; "
             f"{self.cluster.leaders_found_moving_count} rounds of faults began in a move\n"
             f"  effective of begun: {faults}",

@@ -3,22 +3,15 @@
 Each hash tag has two accounts, a stream that journals their transfers, a list of jobs, and a lease with a short TTL.
 """
 
-import itertools
-import random
-import re
 import time
 
-from failures import Stuck, Wrong, require
-from link import LinkBroken, Refused
-from routing import Router
-from worker import SECONDS_MAX, Worker
+from failures import Stuck, require
+from once_worker import OnceWorker
 
-_RECORD_TTL_MS = 86_400_000
 _PAUSE_SECONDS = 0.03
 _BLOCK_MS = 500
 # A shard's clock may differ from TIME, and from the clock of the shard before it, by this much.
 _CLOCK_SLACK_MS = 500
-_RETRYABLE = re.compile(r"MOVED|CLUSTERDOWN|LOADING|UNBLOCKED|TRYAGAIN|EXECABORT|MASTERDOWN")
 
 _TRANSFER = """return {redis.call('DECRBY', KEYS[1], ARGV[1]), redis.call('INCRBY', KEYS[2], ARGV[1]),
 redis.call('XADD', KEYS[3], ARGV[2], 'amount', ARGV[1]), redis.call('RPUSH', KEYS[4], ARGV[2])}"""
@@ -27,48 +20,6 @@ local now, before = time[1] * 1000 + math.floor(time[2] / 1000), redis.call('PEX
 if before == -2 then redis.call('SET', KEYS[1], 'held') end
 redis.call('PEXPIREAT', KEYS[1], string.format('%d', now + ARGV[1]))
 return {now, before}"""
-
-
-class OnceWorker(Worker):
-    """Works on the keys of one hash tag."""
-
-    def __init__(self, role, tag, cluster, seed):
-        super().__init__(f"{role} of {{{tag}}}")
-        self.tag, self.random = tag, random.Random(f"{seed}-{role}-{tag}")
-        self.retries_count = 0
-        self._router = Router(cluster, self.random)
-        self._records = (self.key(f"{role}:{number}") for number in itertools.count())
-
-    def key(self, name):
-        return f"{{{self.tag}}}:{name}"
-
-    def once(self):
-        """The first words of a new operation."""
-        return ("ONCE", next(self._records), _RECORD_TTL_MS)
-
-    def call(self, *commands):
-        """Repeats one command, or several as a transaction, until it has a reply."""
-        deadline = time.monotonic() + SECONDS_MAX
-        while True:
-            host = self._router.host_of(self.tag)
-            try:
-                link = self._router.link_to(host)
-                if len(commands) == 1:
-                    return link.call(*commands[0])
-                link.call("MULTI")
-                link.send(*commands, ("EXEC",))
-                return [link.reply() for _ in range(len(commands) + 1)][-1]
-            except (LinkBroken, Refused) as error:
-                if isinstance(error, Refused) and not _RETRYABLE.match(str(error)):
-                    raise Wrong(f"{commands} at {host}: {error}") from None
-                if time.monotonic() > deadline:
-                    raise Stuck(f"{commands} at {host}: {error}") from None
-                self.retries_count += 1
-                self._router.failed(self.tag, host, error)
-
-    def expect(self, wanted, *commands):
-        reply = self.call(*commands)
-        require(reply == wanted, f"{commands} returned {reply!r}, not {wanted!r}")
 
 
 class Teller(OnceWorker):

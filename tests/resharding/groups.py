@@ -27,7 +27,7 @@ class Groups(Cluster):
         timing += ("--holdfast-heartbeat-interval-ms", str(election_timeout_ms // 6))
         super().__init__(binary, count=3 * GROUP_SIZE, sizes=(*_OPTIONS, *timing))
         self.groups = [self.nodes[first : first + GROUP_SIZE] for first in range(0, len(self.nodes), GROUP_SIZE)]
-        # The nodes that clients may use. A group that has not joined would serve any key.
+        # A group that has not joined would serve any key.
         self.joined = list(self.groups[0])
         self.leaders_found_moving_count = 0
         self._random = random
