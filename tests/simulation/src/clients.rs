@@ -22,12 +22,12 @@ use crate::machine::Machine;
 use crate::network::Stream;
 pub(crate) use console::Console;
 pub(crate) use replies::Reply;
-pub(crate) use workload::TAGS;
 use workload::Workload;
 pub use workload::{KEYS, Request};
+pub(crate) use workload::{RECORD_TTL_MS, TAGS};
 
 /// How long a client waits for a reply: longer than a command waits for a leader and then blocks.
-const PATIENCE_MS: u64 = 5000;
+pub(crate) const PATIENCE_MS: u64 = 5000;
 /// How often a client that may move does so without a reason, per hundred requests.
 const MOVES_PERCENT: u64 = 3;
 /// How long a client waits before it follows a MOVED, at most.

@@ -11,12 +11,14 @@
 //! | `machine`, `hosts` | a node with its process, disk and clock, and how nodes are numbered |
 //! | `network` | the connections of nodes and clients |
 //! | `clients` | the client workload |
+//! | `bank` | transfers that must roll back, and their audit |
 //! | `members` | membership changes |
 //! | `oracle`, `history` | the correctness checks |
 //! | `trace`, `chance` | the event trace, and the seeded random choices |
 
 #![cfg(feature = "enabled")]
 
+mod bank;
 pub mod chance;
 pub mod clients;
 pub mod faults;

@@ -18,6 +18,7 @@ use holdfast::server::simulation::Node;
 use holdfast_raft::{Change, EntryKind, Event, Membership};
 use holdfast_wal::mutants::{self, Mutant};
 
+use crate::bank::Bank;
 use crate::chance::Chance;
 use crate::clients::{self, Client, Habit, Request};
 use crate::faults::{self, Active, Counts, Kind};
@@ -154,6 +155,7 @@ struct World {
     machines: BTreeMap<u64, Machine>,
     observer: Observer,
     clients: Vec<Client>,
+    bank: Bank,
     operations: Vec<Operation>,
     followers_reads_count: u64,
     /// One for each group.
@@ -221,6 +223,7 @@ impl World {
             machines,
             observer: Observer::new(groups_count, Trace::new(run.is_loud)),
             clients,
+            bank: Bank::new(Chance::new(!run.seed)),
             operations: Vec::new(),
             followers_reads_count: 0,
             operators: (0..groups_count).map(|_| Operator::default()).collect(),
@@ -290,7 +293,10 @@ impl World {
         }
         self.calm_down();
         if self.is_well() {
-            let wrong = history::check(&self.operations, &self.observer.oracle);
+            let mut wrong = history::check(&self.operations, &self.observer.oracle);
+            if self.run.staged.is_none() {
+                wrong.extend(self.bank.audit(&self.observer.oracle));
+            }
             for what in wrong {
                 self.observer.oracle.violated(what);
             }
@@ -301,6 +307,7 @@ impl World {
         while self.now_ms < FAULTS_MS && self.is_well() {
             self.change_faults();
             self.complete_members();
+            self.bank.begin_transfers(self.now_ms);
             self.send(|_| true);
             self.tick();
         }

@@ -1,4 +1,4 @@
-//! The connection of an operator, who gives one command at a time.
+//! A connection for one command of an operator, or for one transaction of the bank.
 
 use bytes::BytesMut;
 use holdfast_net::VirtualStream as _;
@@ -8,7 +8,7 @@ use super::Reply;
 use crate::machine::Machine;
 use crate::network::Stream;
 
-/// A command that has been sent. Dropping it closes its connection.
+/// Commands that have been sent. Dropping it closes their connection.
 #[derive(Debug)]
 pub(crate) struct Console {
     stream: Option<Stream>,
@@ -19,10 +19,24 @@ pub(crate) struct Console {
 impl Console {
     /// Sends a command, whose words are separated by spaces.
     pub(crate) fn send(machine: &mut Machine, command: &str, gives_up_ms: u64) -> Self {
+        Self::send_all(machine, &[command], gives_up_ms)
+    }
+
+    /// Sends several such commands as a pipeline.
+    pub(crate) fn send_all(
+        machine: &mut Machine,
+        commands: &[impl AsRef<str>],
+        gives_up_ms: u64,
+    ) -> Self {
         let stream = machine.connect();
         if let Some(stream) = &stream {
             let mut output = BytesMut::new();
-            encode_command(&command.split(' ').collect::<Vec<_>>(), &mut output);
+            for command in commands {
+                encode_command(
+                    &command.as_ref().split(' ').collect::<Vec<_>>(),
+                    &mut output,
+                );
+            }
             stream.send(&output);
         }
         Self {
@@ -32,7 +46,7 @@ impl Console {
         }
     }
 
-    /// The reply, once it has come. One that will not come is the error UNKNOWN.
+    /// The next reply, once it has come. One that will not come is the error UNKNOWN.
     ///
     /// # Errors
     /// The reply is malformed.

@@ -70,7 +70,7 @@ impl Reply {
     }
 
     /// The node that a MOVED names.
-    pub(super) fn redirect(&self) -> Result<Option<u64>, String> {
+    pub(crate) fn redirect(&self) -> Result<Option<u64>, String> {
         match self {
             Self::Error(text) if text.starts_with("MOVED ") => {
                 let node = text.split(' ').nth(2).and_then(node_of);
@@ -93,7 +93,7 @@ impl Reply {
     }
 
     /// The answer, if this is an error that faults may cause.
-    pub(super) fn failure(&self) -> Option<Answer> {
+    pub(crate) fn failure(&self) -> Option<Answer> {
         let Self::Error(text) = self else {
             return None;
         };

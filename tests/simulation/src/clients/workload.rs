@@ -35,7 +35,7 @@ const TAG_CHANGES_PERCENT: u64 = 15;
 /// The counter that only ONCE changes. No outcome stays unknown there, so its final value is exact.
 const EXACT_COUNTER: u64 = 2;
 /// The TTL of a ONCE record, which is longer than any run.
-const RECORD_TTL_MS: &str = "600000";
+pub(crate) const RECORD_TTL_MS: &str = "600000";
 
 /// What has one outcome: a command, or a transaction.
 #[derive(Clone, Debug)]

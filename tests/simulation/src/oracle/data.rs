@@ -114,12 +114,9 @@ impl Data {
                 value.extend_from_slice(token);
                 self.put(at, key, Some(value));
             }
-            (b"INCR", [_, key]) => {
-                let value = self.now(key).unwrap_or_else(|| b"0".to_vec());
-                let text = String::from_utf8_lossy(&value).into_owned();
-                let number: i64 = text.parse().map_err(|_| format!("INCR of {text}"))?;
-                self.put(at, key, Some((number + 1).to_string().into_bytes()));
-            }
+            (b"INCR", [_, key]) => self.add(at, key, 1)?,
+            (b"INCRBY", [_, key, amount]) => self.add(at, key, integer(amount)?)?,
+            (b"DECRBY", [_, key, amount]) => self.add(at, key, -integer(amount)?)?,
             (b"DEL" | b"UNLINK", [_, keys @ ..]) => {
                 for key in keys {
                     self.put(at, key, None);
@@ -150,6 +147,12 @@ impl Data {
             }
             _ => return Err(format!("the effect {words:?} is unknown to the oracle")),
         }
+        Ok(())
+    }
+
+    fn add(&mut self, at: Position, key: &[u8], amount: i64) -> Result<(), String> {
+        let before = self.now(key).map_or(Ok(0), |value| integer(&value))?;
+        self.put(at, key, Some((before + amount).to_string().into_bytes()));
         Ok(())
     }
 
@@ -189,6 +192,11 @@ impl Data {
         }
         Ok(())
     }
+}
+
+fn integer(bytes: &[u8]) -> Result<i64, String> {
+    let text = String::from_utf8_lossy(bytes);
+    text.parse().map_err(|_| format!("{text} is no integer"))
 }
 
 /// The keys of an effect.

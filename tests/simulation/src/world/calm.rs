@@ -55,7 +55,7 @@ impl World {
     fn begin_last_reads(&mut self) -> Option<usize> {
         let leaders = self.groups().map(|group| self.leader_of(group));
         let leaders: Vec<u64> = leaders.collect::<Option<_>>()?;
-        if !self.clients.iter().all(Client::rests) {
+        if !self.clients.iter().all(Client::rests) || !self.bank.is_idle() {
             return None;
         }
         let oracle = &self.observer.oracle;

@@ -111,6 +111,7 @@ impl World {
             self.change_faults();
             self.complete_members();
             self.reshard();
+            self.bank.begin_transfers(self.now_ms);
             self.send(|_| true);
             self.tick();
         }

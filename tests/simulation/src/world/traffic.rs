@@ -26,23 +26,31 @@ pub(super) fn clients(are_hasty: bool, chance: &mut Chance) -> Vec<Client> {
         .collect()
 }
 
+/// The nodes that are up, in the groups that clients may use.
+fn usable_nodes(machines: &BTreeMap<u64, Machine>, observer: &Observer) -> Vec<u64> {
+    // A group that has not joined would take any write, and then could not join.
+    let ownership = &observer.oracle.ownership;
+    let has_joined = |id: &u64| group_of(*id) == 0 || ownership.shard_of(group_of(*id)).is_some();
+    let up = machines.values().filter(|machine| machine.is_up());
+    up.map(|machine| machine.id).filter(has_joined).collect()
+}
+
 impl World {
-    /// Lets the chosen clients send, if it is their time.
+    /// Lets the chosen clients and the bank send, if it is their time.
     pub(super) fn send(&mut self, is_chosen: impl Fn(&Client) -> bool) {
+        if self.bank.is_due(self.now_ms) {
+            let mut nodes = usable_nodes(&self.machines, &self.observer);
+            nodes.retain(|id| self.observer.dir_id_of(*id).is_some());
+            self.bank.send(self.now_ms, &nodes, &mut self.machines);
+        }
         for client in &mut self.clients {
             if !client.is_due(self.now_ms) || !is_chosen(client) {
                 continue;
             }
             // Now and then a client tries a node that is not a member.
             let is_lost = self.chance.percent(10) && self.run.staged.is_none();
-            let is_member = |id: &u64| is_lost || self.observer.dir_id_of(*id).is_some();
-            // A group that has not joined would take any write, and then could not join.
-            let ownership = &self.observer.oracle.ownership;
-            let has_joined =
-                |id: &u64| group_of(*id) == 0 || ownership.shard_of(group_of(*id)).is_some();
-            let up = self.machines.values().filter(|machine| machine.is_up());
-            let ids = up.map(|machine| machine.id);
-            let nodes: Vec<u64> = ids.filter(is_member).filter(has_joined).collect();
+            let mut nodes = usable_nodes(&self.machines, &self.observer);
+            nodes.retain(|id| is_lost || self.observer.dir_id_of(*id).is_some());
             client.consider(&nodes);
             if let Some(machine) = self.machines.get_mut(&client.node()) {
                 client.send(self.now_ms, machine, &mut self.operations);
@@ -72,6 +80,9 @@ impl World {
     }
 
     pub(super) fn receive(&mut self) {
+        if let Err(what) = self.bank.receive(self.now_ms, &mut self.observer.trace) {
+            self.observer.oracle.violated(what);
+        }
         for client in self.clients.iter_mut().filter(|client| !client.rests()) {
             let node = client.node();
             let answered = client.receive(self.now_ms, &mut self.operations);

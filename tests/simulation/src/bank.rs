@@ -1,0 +1,157 @@
+//! The bank workload: transfers in transactions, of which a third fail after their first writes.
+//!
+//! Three tellers begin their transfers at the same moment, on the accounts of one hash tag, so that
+//! failed and successful transfers share a batch. `transfer` has the commands, and `audit` compares
+//! the outcomes with the log.
+
+mod audit;
+mod transfer;
+
+use std::collections::BTreeMap;
+
+use crate::chance::Chance;
+use crate::clients::{Console, PATIENCE_MS, Reply, TAGS};
+use crate::history::Answer;
+use crate::machine::Machine;
+use crate::oracle::Oracle;
+use crate::trace::Trace;
+use transfer::{Outcome, Transfer};
+
+const TELLERS_COUNT: usize = 3;
+/// The time between two rounds of transfers.
+const ROUND_MS: u64 = 400;
+/// The pause before a transfer is sent again.
+const RETRY_PAUSE_MS: u64 = 40;
+
+/// The tellers, and the transfers that have ended.
+#[derive(Debug)]
+pub(crate) struct Bank {
+    tellers: Vec<Teller>,
+    ended: Vec<(Transfer, Outcome)>,
+    begun_count: u64,
+    next_round_ms: u64,
+    chance: Chance,
+}
+
+/// A client with a transfer under way.
+#[derive(Debug)]
+struct Teller {
+    transfer: Transfer,
+    /// The connection of the current attempt, and how many replies it still expects.
+    attempt: Option<(Console, usize)>,
+    /// The node that a MOVED has named.
+    redirect: Option<u64>,
+    next_attempt_ms: u64,
+}
+
+impl Bank {
+    pub(crate) const fn new(chance: Chance) -> Self {
+        Self {
+            tellers: Vec::new(),
+            ended: Vec::new(),
+            begun_count: 0,
+            next_round_ms: 0,
+            chance,
+        }
+    }
+
+    /// Gives each idle teller a new transfer, if it is time for a round.
+    pub(crate) fn begin_transfers(&mut self, now_ms: u64) {
+        if now_ms < self.next_round_ms {
+            return;
+        }
+        self.next_round_ms = now_ms + ROUND_MS;
+        let tag = self.chance.one_of(TAGS).expect("there are tags");
+        while self.tellers.len() < TELLERS_COUNT {
+            self.tellers.push(Teller {
+                transfer: Transfer::new(self.begun_count, tag, &mut self.chance),
+                attempt: None,
+                redirect: None,
+                next_attempt_ms: now_ms,
+            });
+            self.begun_count += 1;
+        }
+    }
+
+    /// Whether no transfer is under way.
+    pub(crate) const fn is_idle(&self) -> bool {
+        self.tellers.is_empty()
+    }
+
+    /// Whether a teller has something to send now.
+    pub(crate) fn is_due(&self, now_ms: u64) -> bool {
+        self.tellers.iter().any(|teller| teller.is_due(now_ms))
+    }
+
+    /// Sends the transfers that are due, each to one of `nodes` unless it was redirected.
+    pub(crate) fn send(
+        &mut self,
+        now_ms: u64,
+        nodes: &[u64],
+        machines: &mut BTreeMap<u64, Machine>,
+    ) {
+        for teller in self.tellers.iter_mut().filter(|it| it.is_due(now_ms)) {
+            let node = teller.redirect.take().or_else(|| self.chance.one_of(nodes));
+            if let Some(machine) = node.and_then(|node| machines.get_mut(&node)) {
+                let commands = teller.transfer.commands();
+                let console = Console::send_all(machine, &commands, now_ms + PATIENCE_MS);
+                teller.attempt = Some((console, commands.len()));
+            }
+        }
+    }
+
+    /// Reads the tellers' replies.
+    ///
+    /// # Errors
+    /// A reply that no server may give.
+    pub(crate) fn receive(&mut self, now_ms: u64, trace: &mut Trace) -> Result<(), String> {
+        for index in (0..self.tellers.len()).rev() {
+            if let Some(outcome) = self.tellers[index].receive(now_ms)? {
+                let transfer = self.tellers.remove(index).transfer;
+                trace.add(now_ms, format_args!("transfer {transfer}: {outcome:?}"));
+                self.ended.push((transfer, outcome));
+            }
+        }
+        Ok(())
+    }
+
+    /// Says what is wrong with the transfers, once all have ended.
+    pub(crate) fn audit(&self, oracle: &Oracle) -> Vec<String> {
+        audit::check(&self.ended, oracle)
+    }
+}
+
+impl Teller {
+    const fn is_due(&self, now_ms: u64) -> bool {
+        self.attempt.is_none() && now_ms >= self.next_attempt_ms
+    }
+
+    /// The outcome of its transfer, once that has ended.
+    fn receive(&mut self, now_ms: u64) -> Result<Option<Outcome>, String> {
+        let Some(reply) = self.last_reply(now_ms)? else {
+            return Ok(None);
+        };
+        (self.attempt, self.next_attempt_ms) = (None, now_ms + RETRY_PAUSE_MS);
+        match reply.failure() {
+            None => self.transfer.outcome(&reply).map(Some),
+            Some(Answer::Unknown) if !self.transfer.has_once() => Ok(Some(Outcome::Unknown)),
+            // A refused transfer is sent again, so the audit finds it twice if it ran after all.
+            Some(_) => Ok(None),
+        }
+    }
+
+    /// The reply to EXEC, or the UNKNOWN that ends the attempt before it.
+    fn last_reply(&mut self, now_ms: u64) -> Result<Option<Reply>, String> {
+        let Some((console, expected_count)) = &mut self.attempt else {
+            return Ok(None);
+        };
+        while let Some(reply) = console.receive(now_ms)? {
+            self.redirect = reply.redirect()?.or(self.redirect);
+            *expected_count -= 1;
+            if *expected_count == 0 || reply.failure() == Some(Answer::Unknown) {
+                return Ok(Some(reply));
+            }
+        }
+        Ok(None)
+    }
+}
