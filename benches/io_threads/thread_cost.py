@@ -21,20 +21,13 @@ class Cost(NamedTuple):
 
 def measure(server: Server, command: str, clients_count: int, requests_count: int) -> Cost:
     """Runs `command` without pipelining."""
-    thread = _command_thread(server)
+    thread = server.command_thread()
     before = _counters(server, thread)
     load = f"-p {server.port} -c {clients_count} -n {requests_count} -d 100 -r {_KEYS_COUNT} -t {command} -q"
     report = subprocess.run(["redis-benchmark", *load.split()], capture_output=True, text=True, check=True).stdout
     [rate] = re.findall(r"([\d.]+) requests per second", report)
     used = [(after - start) / requests_count for start, after in zip(before, _counters(server, thread), strict=True)]
     return Cost(used[0], used[1], used[2], float(rate))
-
-
-def _command_thread(server: Server) -> pathlib.Path:
-    """The oldest thread named `core`, or else the main thread."""
-    tasks = pathlib.Path(f"/proc/{server.pid}/task")
-    named = (task for task in tasks.iterdir() if (task / "comm").read_text() == "core\n")
-    return next(named, tasks / str(server.pid))
 
 
 def _counters(server: Server, thread: pathlib.Path) -> tuple[float, float, float]:

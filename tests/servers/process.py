@@ -167,6 +167,12 @@ class Server:
         fields = pathlib.Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
+    def command_thread(self):
+        """The directory in /proc of the oldest thread named `core`, or else of the main thread."""
+        tasks = pathlib.Path(f"/proc/{self.pid}/task")
+        named = (task for task in tasks.iterdir() if (task / "comm").read_text() == "core\n")
+        return next(named, tasks / str(self.pid))
+
     def status_kib(self, name):
         """A figure in KiB from /proc/PID/status, such as VmRSS."""
         for line in pathlib.Path(f"/proc/{self.pid}/status").read_text().splitlines():

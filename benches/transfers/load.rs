@@ -1,0 +1,280 @@
+//! The load generator of the transfer benchmark, for servers that speak RESP. redis-benchmark cannot
+//! send a transaction, or react to a reply.
+//!
+//! Each client sends a pipeline of transfers, and the next one when all are answered. Any error
+//! reply ends the run. It prints the number of committed transfers and the seconds that they took.
+
+use std::error::Error;
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, TcpStream};
+use std::time::{Duration, Instant};
+
+use clap::Parser;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+const READ_BYTES: usize = 64 * 1024;
+const REPLY_WAIT_MAX: Duration = Duration::from_secs(60);
+/// The placeholders in a command. Each is replaced by a number with as many digits.
+const PLACEHOLDERS: [&str; 3] = ["<payer>", "<payee>", "$$"];
+
+type Outcome<T> = Result<T, Box<dyn Error>>;
+
+/// Sends transfers between random accounts for a time.
+#[derive(Parser)]
+struct Options {
+    /// The server's port on this machine.
+    #[arg(long)]
+    port: u16,
+    /// The accounts have seven digits, and count from 0.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(2..=10_000_000))]
+    accounts: u64,
+    /// How many clients send.
+    #[arg(long)]
+    clients: usize,
+    /// Transfers per pipeline. With --check, any depth above 1 sends the next check with the transaction.
+    #[arg(long)]
+    depth: usize,
+    /// How long new transfers begin.
+    #[arg(long)]
+    seconds: f64,
+    /// The commands of a transfer, separated by semicolons. `<payer>` and `<payee>` stand for
+    /// accounts, and `$$` for the amount.
+    #[arg(long)]
+    transfer: String,
+    /// Commands that watch and read the payer's balance first. A transfer whose EXEC returns nil is repeated.
+    #[arg(long)]
+    check: Option<String>,
+}
+
+fn main() -> Outcome<()> {
+    let options = Options::parse();
+    let connect = |_| Client::connect(options.port);
+    let mut clients = (0..options.clients)
+        .map(connect)
+        .collect::<Outcome<Vec<_>>>()?;
+    let began = Instant::now();
+    let mut load = Load {
+        transfer: Template::new(&options.transfer),
+        check: options.check.as_deref().map(Template::new),
+        ends: began + Duration::from_secs_f64(options.seconds),
+        options,
+        random: 0x9e37_79b9_7f4a_7c15,
+        committed_count: 0,
+        output: Vec::new(),
+    };
+    for client in &mut clients {
+        load.send_next(client)?;
+    }
+    let mut buffer = vec![0; READ_BYTES];
+    while !clients.is_empty() {
+        for index in readable(&clients)? {
+            let client = &mut clients[index];
+            match client.stream.read(&mut buffer)? {
+                0 => return Err("the server closed a connection".into()),
+                count => client.input.extend_from_slice(&buffer[..count]),
+            }
+            load.take_replies(client)?;
+        }
+        clients.retain(|client| client.awaited_count > 0);
+    }
+    println!("{} {}", load.committed_count, began.elapsed().as_secs_f64());
+    Ok(())
+}
+
+/// Waits until some clients have input, and returns their indexes.
+fn readable(clients: &[Client]) -> Outcome<Vec<usize>> {
+    let watch = |client| PollFd::new(client, PollFlags::IN);
+    let mut watched: Vec<_> = clients.iter().map(|it| &it.stream).map(watch).collect();
+    if poll(&mut watched, Some(&Timespec::try_from(REPLY_WAIT_MAX)?))? == 0 {
+        return Err("the server does not answer".into());
+    }
+    let indexes = 0..watched.len();
+    Ok(indexes
+        .filter(|&at| !watched[at].revents().is_empty())
+        .collect())
+}
+
+/// The payer, the payee and the amount, in the order of [`PLACEHOLDERS`].
+type Transfer = [u64; 3];
+
+struct Client {
+    stream: TcpStream,
+    input: Vec<u8>,
+    /// How many replies are still to come.
+    awaited_count: usize,
+    /// The transfer whose check is under way.
+    checked: Option<Transfer>,
+    /// The transfer whose transaction was sent last after a check.
+    sent: Transfer,
+    /// A transfer that has met a conflict.
+    repeated: Option<Transfer>,
+}
+
+impl Client {
+    fn connect(port: u16) -> Outcome<Self> {
+        let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+        stream.set_nodelay(true)?;
+        Ok(Self {
+            stream,
+            input: Vec::new(),
+            awaited_count: 0,
+            checked: None,
+            sent: Transfer::default(),
+            repeated: None,
+        })
+    }
+}
+
+struct Load {
+    options: Options,
+    transfer: Template,
+    check: Option<Template>,
+    ends: Instant,
+    random: u64,
+    committed_count: u64,
+    output: Vec<u8>,
+}
+
+impl Load {
+    /// A reply that is an array or an integer means a committed transfer, and a string is a balance.
+    fn take_replies(&mut self, client: &mut Client) -> Outcome<()> {
+        let mut rest = &client.input[..];
+        while let Some(after) = after_reply(rest)? {
+            let reply = &rest[..rest.len() - after.len()];
+            match (reply, client.checked) {
+                (b"*-1\r\n", _) => client.repeated = Some(client.sent),
+                ([b'*' | b':', ..], _) => self.committed_count += 1,
+                ([b'$', ..], Some([.., amount])) => {
+                    let balance = str::from_utf8(reply)?.lines().nth(1);
+                    if balance.ok_or("an account is missing")?.parse::<u64>()? < amount {
+                        return Err("an account is overdrawn".into());
+                    }
+                }
+                _ => {}
+            }
+            client.awaited_count -= 1;
+            rest = after;
+        }
+        client.input.drain(..client.input.len() - rest.len());
+        match client.awaited_count {
+            0 => self.send_next(client),
+            _ => Ok(()),
+        }
+    }
+
+    /// Sends nothing once the time is over.
+    fn send_next(&mut self, client: &mut Client) -> Outcome<()> {
+        if Instant::now() >= self.ends {
+            return Ok(());
+        }
+        self.output.clear();
+        if self.check.is_some() {
+            self.add_watched(client);
+        } else {
+            for _ in 0..self.options.depth {
+                let transfer = self.draw();
+                client.awaited_count += self.transfer.write(transfer, &mut self.output);
+            }
+        }
+        Ok(client.stream.write_all(&self.output)?)
+    }
+
+    /// A connection has one WATCH at a time, so a pipeline holds at most one transaction and the next check.
+    fn add_watched(&mut self, client: &mut Client) {
+        if let Some(transfer) = client.checked.take() {
+            client.sent = transfer;
+            client.awaited_count += self.transfer.write(transfer, &mut self.output);
+            if self.options.depth == 1 {
+                return;
+            }
+        }
+        let transfer = client.repeated.take().unwrap_or_else(|| self.draw());
+        if let Some(check) = &self.check {
+            client.checked = Some(transfer);
+            client.awaited_count += check.write(transfer, &mut self.output);
+        }
+    }
+
+    fn draw(&mut self) -> Transfer {
+        let count = self.options.accounts;
+        let payer = self.below(count);
+        let payee = (payer + 1 + self.below(count - 1)) % count;
+        [payer, payee, 10 + self.below(90)]
+    }
+
+    /// A step of xorshift64.
+    const fn below(&mut self, bound: u64) -> u64 {
+        self.random ^= self.random << 13;
+        self.random ^= self.random >> 7;
+        self.random ^= self.random << 17;
+        self.random % bound
+    }
+}
+
+/// Commands in RESP, with the places of their numbers.
+struct Template {
+    bytes: Vec<u8>,
+    commands_count: usize,
+    /// Each placeholder's offset, and its index in [`PLACEHOLDERS`].
+    places: Vec<(usize, usize)>,
+}
+
+impl Template {
+    fn new(commands: &str) -> Self {
+        let mut text = String::new();
+        for command in commands.split(';') {
+            text += &format!("*{}\r\n", command.split_whitespace().count());
+            for word in command.split_whitespace() {
+                text += &format!("${}\r\n{word}\r\n", word.len());
+            }
+        }
+        let places = PLACEHOLDERS.iter().enumerate().flat_map(|(index, name)| {
+            let offsets = text.match_indices(name);
+            offsets.map(move |(offset, _)| (offset, index))
+        });
+        Self {
+            places: places.collect(),
+            commands_count: commands.split(';').count(),
+            bytes: text.into_bytes(),
+        }
+    }
+
+    /// Appends the commands, and returns their number.
+    fn write(&self, transfer: Transfer, output: &mut Vec<u8>) -> usize {
+        let start = output.len();
+        output.extend_from_slice(&self.bytes);
+        for &(offset, index) in &self.places {
+            let mut number = transfer[index];
+            let digits = &mut output[start + offset..][..PLACEHOLDERS[index].len()];
+            for digit in digits.iter_mut().rev() {
+                *digit = b'0' + (number % 10) as u8;
+                number /= 10;
+            }
+        }
+        self.commands_count
+    }
+}
+
+/// The input after its first RESP2 reply, or `None` if that is incomplete.
+fn after_reply(mut input: &[u8]) -> Outcome<Option<&[u8]>> {
+    let mut missing_count = 1;
+    while missing_count > 0 {
+        let Some(end) = input.iter().position(|&byte| byte == b'\n') else {
+            return Ok(None);
+        };
+        let line = input[..end].trim_ascii_end();
+        input = &input[end + 1..];
+        missing_count -= 1;
+        match line {
+            b"$-1" | b"*-1" | [b'+' | b':', ..] => {}
+            // No string of a transfer contains a line break.
+            [b'$', ..] => match input.iter().position(|&byte| byte == b'\n') {
+                Some(end) => input = &input[end + 1..],
+                None => return Ok(None),
+            },
+            [b'*', count @ ..] => missing_count += str::from_utf8(count)?.parse::<usize>()?,
+            _ => return Err(format!("the server replied {}", line.escape_ascii()).into()),
+        }
+    }
+    Ok(Some(input))
+}
