@@ -36,6 +36,7 @@ def ci(server: Path) -> list[Suite]:
         Suite("what the tcl suite skips", run("compat/skipped"), 1),
         Suite("commands against Redis 8.8", run(f"{differential} --against redis-8 --commands 6000"), 1),
         Suite("commands against Valkey 9.1", run(f"{differential} --against valkey-9 --commands 1500"), 1),
+        Suite("atomic blocks against Redis", run("atomic"), 1),
         Suite("scenarios", run("scenarios --members 200000"), 1),
         Suite("snapshots under crashes", run("audit --mode snapshots --minutes 0.7"), 1),
         Suite("history on three nodes", run("history"), 1),

@@ -16,6 +16,7 @@ import os
 import pathlib
 import subprocess
 import sys
+import tempfile
 import time
 import xml.etree.ElementTree
 
@@ -119,7 +120,9 @@ def run_file(place, options, protocol, part):
     """The outcomes of a file on a new server."""
     flavour = flavour_of(options.server)
     mode = ("--holdfast-compatibility", "8") if flavour.name == "holdfast" else ()
-    with Server(flavour, mode="volatile", extra=mode, port=options.port) as server:
+    # Some tests give a field 50 ms to live and expect it after several more writes. One sync of a busy disk takes longer.
+    directory = tempfile.mkdtemp(dir="/dev/shm") if os.path.isdir("/dev/shm") else None
+    with Server(flavour, mode="volatile", extra=mode, port=options.port, directory=directory, owned=True) as server:
         return run_part(place, server.port, protocol, part)
 
 
