@@ -166,6 +166,20 @@ fn assert_compares_the_reply_of_a_read_in_order_with_the_writes() {
 }
 
 #[test]
+fn an_assert_that_may_log_a_cached_count_waits_for_a_write_pause() {
+    let node = Node::start();
+    let [mut client, mut admin] = [node.client(), node.client()];
+    expect(&mut admin, &[("PFADD h x", "1")]);
+    queue(&mut client, &["ASSERT h PFCOUNT EQ 1"]);
+    expect(&mut admin, &[("CLIENT PAUSE 600000 WRITE", "OK")]);
+    assert_eq!(transact(&mut admin, &["ASSERT h EXISTS EQ 1"]), "[OK]");
+    client.tell("EXEC");
+    eventually("it waits", || admin.info("blocked_clients") == 1);
+    expect(&mut admin, &[("CLIENT UNPAUSE", "OK")]);
+    assert_eq!(client.next(), "[OK]");
+}
+
+#[test]
 fn only_an_error_reply_is_a_failure() {
     let node = Node::start();
     let mut client = node.client();

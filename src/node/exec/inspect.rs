@@ -3,6 +3,7 @@
 
 use holdfast_engine::command::Flags;
 
+use super::assertion::Assertion;
 use super::{once, scripts};
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::Session;
@@ -15,6 +16,9 @@ pub(crate) fn may_write(core: &Core, command: &Registered, arguments: &[&[u8]]) 
 
 /// Whether a command may change keys or publish a message.
 pub(crate) fn writes_or_publishes(core: &Core, command: &Registered, arguments: &[&[u8]]) -> bool {
+    // ASSERT may run PFCOUNT, which logs the count that it caches.
+    let assertion = Assertion::of(core.execution.registry(), command, arguments);
+    let command = assertion.map_or(command, |it| it.command);
     command.has(Flags::MAY_REPLICATE) || may_write(core, command, arguments)
 }
 
