@@ -484,7 +484,9 @@ impl Database {
 
     /// Every key, slot by slot, in no particular order inside one.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Entry> {
-        self.slots.iter().flat_map(Table::iter)
+        let first = self.counts.next_occupied(0);
+        let occupied = std::iter::successors(first, |slot| self.counts.next_occupied(slot + 1));
+        occupied.flat_map(|slot| self.iter_slot(slot))
     }
 
     /// The keys of one hash slot, in no particular order.
@@ -613,7 +615,7 @@ pub(super) fn place_of(seed: HashSeed, key: &[u8]) -> KeyHash {
 impl super::Keyspace {
     /// Checks that the counts and the indexes of every database agree with its keys.
     pub(crate) fn check_indexes(&self, note: &str) {
-        for database in &self.databases {
+        for database in self.databases.iter().filter(|it| !it.slots.is_empty()) {
             let mut wanted = Database::new(self.seed);
             for entry in database.iter() {
                 let place = place_of(self.seed, entry.key());

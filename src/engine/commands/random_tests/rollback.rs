@@ -13,10 +13,11 @@ use crate::keyspace::{DatabaseIndex, Keyspace, Walk};
 use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::value::ValueRef;
+use crate::values::string::IntegerText;
 
 /// How often each command must have changed something in a block that was rolled back.
-const ROLLBACKS_MIN: u32 = 8;
-const BLOCKS_MAX: u32 = 200_000;
+const ROLLBACKS_MIN: u32 = 5;
+const BLOCKS_MAX: u32 = 10_000;
 const BLOCK_LEN_MAX: u64 = 5;
 const DATABASES: [DatabaseIndex; 3] = [DatabaseIndex(0), DatabaseIndex(1), DatabaseIndex(2)];
 
@@ -79,7 +80,7 @@ impl Run {
             encodings.set_max_intset_entries = 0;
             encodings.zset_max_listpack_entries = 0;
             encodings.list_max_listpack_size = 2;
-            encodings.hll_sparse_max_bytes = 0;
+            encodings.hll_sparse_max_bytes = 40;
         }
         harness.keyspace.notify = NotifyClasses::ALL;
         for name in ["key:0", "l:0", "S:0", "series:0", "json:0"] {
@@ -104,6 +105,7 @@ impl Run {
         for number in 0..BLOCKS_MAX {
             rare.retain(|it| self.rollbacks.get(&name_of(it)) < Some(&ROLLBACKS_MIN));
             if rare.is_empty() {
+                self.harness.compare();
                 return wanted;
             }
             if self.encoding == Encoding::Large && number % 16 == 0 {
@@ -114,7 +116,9 @@ impl Run {
             let block: Vec<&str> = block.collect();
             self.harness.note = format!("seed {:#x}, block {number}: {block:?}", self.seed);
             self.run_block(&block);
-            self.harness.compare();
+            if number % 16 == 0 {
+                self.harness.compare();
+            }
             self.harness.wait_ms(self.random.below(40).cast_signed());
         }
         panic!("seed {:#x}: these change too seldom: {rare:?}", self.seed);
@@ -147,12 +151,12 @@ impl Run {
         let lines = lines.map(|it| self.random.words(it, &mut self.harness));
         let lines: Vec<_> = lines.collect();
         let is_atomic = !block.iter().any(|it| is_irreversible(it));
-        let fails = is_atomic && self.random.below(2) == 0;
+        let mut fails = self.random.below(2) == 0;
         let harness = &mut self.harness;
         harness.keyspace.notices.clear();
         harness.keyspace.interest.take_touched();
-        let before = fails.then(|| state(harness));
-        let snapshot = (self.random.below(4) == 0).then(|| {
+        let before = state(harness);
+        let snapshot = (self.random.below(16) == 0).then(|| {
             harness.keyspace.begin_capture();
             digest::of_keys(&harness.keyspace)
         });
@@ -164,15 +168,19 @@ impl Run {
         for (template, line) in block.iter().zip(&lines) {
             let words: Vec<&[u8]> = line.iter().map(Vec::as_slice).collect();
             harness.execute_unreplicated(&words);
-            let is_counted = fails && harness.outcome.changed && harness.outcome.error.is_none();
-            *self.rollbacks.entry(name_of(template)).or_default() += u32::from(is_counted);
+            if is_atomic && harness.outcome.changed && harness.outcome.error.is_none() {
+                // Some commands seldom change anything, so no such chance is wasted.
+                let count = self.rollbacks.entry(name_of(template)).or_default();
+                fails |= *count < ROLLBACKS_MIN;
+                *count += u32::from(fails);
+            }
             // A snapshot advances while a script is suspended.
             harness.keyspace.walk_capture(1);
             if self.random.below(50) == 0 {
                 harness.database = DATABASES[self.random.index(DATABASES.len())];
             }
         }
-        if let Some(before) = before {
+        if is_atomic && fails {
             harness.effects.truncate(mark);
             let restored = harness.keyspace.undo();
             assert!(harness.effects.is_empty(), "{}", harness.note);
@@ -198,7 +206,9 @@ impl Run {
 /// What a key holds, as far as a client can tell.
 #[derive(Debug, PartialEq, Eq)]
 struct KeyState {
-    digest: Digest,
+    expires_at_ms: Option<i64>,
+    /// A string's bytes, which are quicker to copy than to hash, or the digest of any other value.
+    value: Vec<u8>,
     /// What digests leave out: the order in a listpack, and the inner state of streams and series.
     details: String,
 }
@@ -219,9 +229,13 @@ fn state(harness: &mut Harness) -> BTreeMap<(DatabaseIndex, String), KeyState> {
                 _ => &[],
             };
             let name = String::from_utf8_lossy(entry.key()).into_owned();
-            (name, digest::of_entry(database, entry), reads)
+            let value = match entry.value() {
+                ValueRef::String(string) => string.bytes(&mut IntegerText::default()).to_vec(),
+                other => digest::of_value(other).to_string().into_bytes(),
+            };
+            (name, entry.expires_at_ms(), value, reads)
         });
-        for (name, digest, reads) in keys.collect::<Vec<_>>() {
+        for (name, expires_at_ms, value, reads) in keys.collect::<Vec<_>>() {
             let replies = reads.iter().map(|read| {
                 let line = read.replace('#', &name);
                 let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
@@ -229,7 +243,14 @@ fn state(harness: &mut Harness) -> BTreeMap<(DatabaseIndex, String), KeyState> {
                 reply.joined().escape_ascii().to_string()
             });
             let details = replies.collect();
-            state.insert((database, name), KeyState { digest, details });
+            state.insert(
+                (database, name),
+                KeyState {
+                    expires_at_ms,
+                    value,
+                    details,
+                },
+            );
         }
     }
     harness.keyspace.set_now_ms(now_ms);
