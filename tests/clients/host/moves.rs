@@ -206,19 +206,24 @@ fn transactions_and_scripts_that_fail_during_moves_leave_nothing() {
                 })
             });
         }
-        if count.is_multiple_of(8) {
-            assert_eq!(ask_owner(clients, script), "OWN");
-        }
     };
-    let count = std::thread::scope(|scope| {
-        let mover = scope.spawn(|| [1, 0, 1].into_iter().for_each(|to| move_to(&hosts, to)));
-        let mut count = 0;
-        while !mover.is_finished() {
+    let mut count = 0;
+    for to in [1, 0, 1] {
+        begin_move(&hosts, to);
+        // A move waits for scripts, so only its beginning has some.
+        let mut scripts_left = 4;
+        while is_moved(&clients[to].ask("EXISTS {a}none")) {
             count += 1;
             write(&mut clients, count);
+            if scripts_left > 0 {
+                scripts_left -= 1;
+                assert_eq!(ask_owner(&mut clients, script), "OWN");
+            }
         }
-        count
-    });
+        await_move(&hosts, to);
+    }
+    count += 1;
+    write(&mut clients, count);
     expect(&mut clients[1], &[("GET {a}counter", &count.to_string())]);
     let reply = transact(&mut clients[1], &["ATOMIC {a}", "ASSERT a EXISTS EQ 0"]);
     assert_eq!(reply, "[OK OK]");

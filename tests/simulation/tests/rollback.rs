@@ -95,11 +95,14 @@ fn no_reply_waits_forever_after_a_rollback_and_an_empty_batch_is_convicted() {
 fn a_move_sends_no_effect_that_was_rolled_back_and_a_tap_that_keeps_it_is_convicted() {
     assert_convicted(Mutant::RollbackKeepsTap, || {
         let mut group = Group::at_level(FormatLevel::NEWEST);
+        group.run("SET brief 1 PX 10");
+        group.keyspace.set_now_ms(START_MS + 20);
         group.effects.start_tap(ALL_SLOTS, usize::MAX);
+        // At the end of a move, the tap reads the open batch at each expiry.
+        group.effects.tap().expect("no fault").skip_expiry();
         let savepoint = Savepoint::new(group.engine());
         group.run("INCR a");
-        // The move asks for its tap while a script is suspended.
-        group.effects.tap().expect("no fault yet");
+        group.run("GET brief");
         savepoint.roll_back(group.engine());
         let table = CommandTable::default();
         let pieces = transfer::take_changes(&mut group.engine(), &table, ALL_SLOTS);

@@ -207,7 +207,10 @@ async fn copy(shared: &Shared, open: OpenMove) -> Result<(), MoveError> {
         send(shared, open, &piece).await?;
         let core = &mut *shared.borrow_mut();
         running(core, open)?;
-        core.shard.engine().effects.tap()?;
+        // Reading the effects of a suspended script would make its rollback abort the move.
+        if !core.execution.can_roll_back() {
+            core.shard.engine().effects.tap()?;
+        }
         core.sharding.moves.keys.0 = keys_sent;
     }
     Ok(())
