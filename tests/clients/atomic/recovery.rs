@@ -133,7 +133,7 @@ fn a_rollback_works_at_every_format_level_and_only_acl_rules_need_level_4() {
         let mut client = host.client();
         let reply = transact(&mut client, &["INCR a", FAIL]);
         assert_eq!(reply, "ROLLEDBACK 2 ASSERT failed");
-        for rule in ["+atomic", "-ASSERT"] {
+        for rule in ["+atomic", "+@all -ASSERT"] {
             let reply = client.ask(&format!("ACL SETUSER u {rule}"));
             assert!(reply.contains("level 4"), "{reply}");
         }
