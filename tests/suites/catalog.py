@@ -20,7 +20,9 @@ def ci(server: Path) -> list[Suite]:
     run = _commands_for(server)
     differential = "compat/differential --seed 1 --seconds 300 --successes 2"
     io_units = " ".join(f"unit/{unit}" for unit in _TCL_IO_UNITS.split())
-    packages = f'cargo xtask package --binaries {shlex.quote(str(server))} "$HOLDFAST_DOCTOR"'
+    # Its own profile, so that it does not wait for the lock of another build.
+    xtask = "cargo run --quiet --release --package xtask --"
+    packages = f'{xtask} package --binaries {shlex.quote(str(server))} "$HOLDFAST_DOCTOR"'
     return [
         Suite("resharding under faults", run("resharding"), 1, 800),
         Suite("faults", run("faults --mode fast"), 1),
@@ -73,8 +75,7 @@ def long_checks(server: Path) -> list[Suite]:
         Suite("redis-py", run("compat/redis_py"), 1, _HOUR),
         Suite("failover under client libraries", run("failover"), 1, _HOUR),
         Suite("snapshots", run("snapshots"), 1, _HOUR),
-        Suite("upgrade from 0.1.0", run("upgrade --release 0.1.0"), 2, _HOUR, is_online=True),
-        Suite("upgrade from 0.2.0", run("upgrade --release 0.2.0"), 2, _HOUR, is_online=True),
+        Suite("rolling upgrades", run("upgrade"), 2, _HOUR, is_online=True),
         Suite("Rust API", "python3 tests/api", 2, _HOUR, is_online=True),
         Suite("mutants", f"{build_mutants}; {convict}", 2, _HOUR, is_online=True),
         Suite("simulation", "cargo simulate --seeds 1000; cargo simulate --seeds 100 --shards 3", 2, _HOUR, is_online=True),

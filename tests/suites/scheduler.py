@@ -10,9 +10,18 @@ from servers import repository_root, target_directory
 
 # The end of a PID namespace also ends every process that a suite has left behind.
 _UNSHARE = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc"]
-# The suites name their own network namespaces after process ids, which are no longer unique, so each gets its own
-# directory of names.
-_PRIVATE_NETWORK = "ip link set lo up; mkdir -p /run/netns; mount -t tmpfs netns /run/netns; export npm_config_offline=true"
+_PRIVATE_NETWORK = """
+ip link set lo up
+# An address that is not a loopback one, for the test of protected mode. The link leads nowhere.
+ip link add own type veth peer name nowhere
+ip address add 192.0.2.2/24 dev own
+ip link set own up
+ip link set nowhere up
+# Suites name their own network namespaces after process ids, which are no longer unique.
+mkdir -p /run/netns
+mount -t tmpfs netns /run/netns
+export npm_config_offline=true
+"""
 
 
 @dataclass(frozen=True)
@@ -44,9 +53,9 @@ class _Run:
         self.suite = suite
         self.log = target_directory() / "suites" / f"{suite.name.replace(' ', '-')}.log"
         self.log.parent.mkdir(parents=True, exist_ok=True)
-        network, setup = ([], ":") if suite.is_online else (["--net"], _PRIVATE_NETWORK)
+        network, setup = ([], "") if suite.is_online else (["--net"], _PRIVATE_NETWORK)
         # The shell stays, as process 1, to reap orphans.
-        script = f'{setup}; timeout --verbose --kill-after=10 {suite.seconds_max} sh -ec "$1"; exit'
+        script = f'{setup}timeout --verbose --kill-after=10 {suite.seconds_max} sh -ec "$1"; exit'
         self.began = time.monotonic()
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(

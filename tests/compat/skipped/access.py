@@ -70,8 +70,7 @@ def web_pages(place):
 def protected_mode(place):
     """Without a password only the loopback interface is served."""
     address = _own_address()
-    if address is None:
-        return
+    expect(address is not None, True, "whether this machine has an address besides the loopback's")
     with place.server() as (server, link):
         if error_of(link, "CONFIG", "SET", "bind", "*"):
             return
