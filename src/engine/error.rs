@@ -466,7 +466,7 @@ pub enum CommandError {
     #[error("ERR the key of ONCE must differ from the keys of the commands that it covers")]
     OnceKeyInUse,
     #[error(
-        "ERR ONCE is not allowed while keys can be evicted: set maxmemory-policy to noeviction"
+        "ERR ONCE is not allowed while its records can be evicted: set maxmemory-policy to noeviction"
     )]
     OnceEvictable,
     #[error("EXECABORT Transaction discarded because ONCE is no longer allowed: {0}")]

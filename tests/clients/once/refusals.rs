@@ -92,7 +92,7 @@ fn commands_that_a_record_cannot_stand_for_are_refused() {
 #[test]
 fn memory_settings_are_respected() {
     let node = Node::start();
-    let evictable = "ERR ONCE is not allowed while keys can be evicted: \
+    let evictable = "ERR ONCE is not allowed while its records can be evicted: \
                      set maxmemory-policy to noeviction";
     let line = "ONCE a 600000 INCR n";
     expect(
