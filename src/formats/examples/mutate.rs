@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! export CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS=true CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS=true
+//! export CARGO_PROFILE_RELEASE_PANIC=unwind
 //! cargo run --release -p holdfast-formats --example mutate -- file|payload|aof|blocks [--minutes N] [--seed N]
 //! ```
 //!

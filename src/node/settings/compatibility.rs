@@ -52,7 +52,8 @@ fn compare_with_last_run(core: &Core, mode: Compatibility) {
     } else if mode.is_eight() && core.shard.keyspace().format_level() == FormatLevel::ONE {
         warn!(
             "this data is from release 0.1.0, which behaved like holdfast-compatibility 7, and \
-             this node has 8; {RISK}; set the option to 7 unless the change is intended"
+             this node has 8; {RISK}; set the option to 7 unless the node has run with 8 since, \
+             or the change is intended"
         );
     } else {
         info!(

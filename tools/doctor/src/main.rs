@@ -12,7 +12,11 @@ static ALLOCATOR: Counting = Counting;
 
 const COMMIT: Option<&str> = holdfast_commit::commit!("tools/doctor/");
 
+/// The exit status of a Rust program that has panicked.
+const PANIC_STATUS: i32 = 101;
+
 fn main() -> ExitCode {
+    exit_on_panic();
     let cli = parse_command_line();
     match holdfast_doctor::run(&cli) {
         Ok(outcome) => outcome.into(),
@@ -21,6 +25,18 @@ fn main() -> ExitCode {
             error.outcome().into()
         }
     }
+}
+
+/// Optimized builds do not unwind, so a panic removes no temporary file.
+fn exit_on_panic() {
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        note(
+            "holdfast-doctor: this is a bug; temporary files may remain beside the output and in TMPDIR",
+        );
+        std::process::exit(PANIC_STATUS);
+    }));
 }
 
 /// Like `Cli::parse`, with the commit in `--version`.

@@ -132,13 +132,17 @@ impl Release {
     /// Every crate of the workspace has this version.
     const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-    /// Refuses binaries that are swapped, or of another version than the sources.
+    /// Refuses binaries that are swapped, built for tests, or of another version than the sources.
     fn check_binaries(&self) -> io::Result<()> {
         for (name, path) in self.binaries() {
             let found = output(Command::new(path).arg("--version"))?;
             if !found.split_whitespace().take(2).eq([name, Self::VERSION]) {
                 let (path, version, found) = (path.display(), Self::VERSION, found.trim());
                 let reason = format!("{path} should be {name} {version}, but is {found:?}");
+                return Err(io::Error::other(reason));
+            }
+            if found.contains("TEST BUILD") {
+                let reason = format!("{} has features for tests; build it again", path.display());
                 return Err(io::Error::other(reason));
             }
         }

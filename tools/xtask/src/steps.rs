@@ -55,8 +55,8 @@ pub(crate) fn fix(root: &Path) -> bool {
 
 /// Builds the server and runs the long checks, which `tests/suites/catalog.py` lists.
 pub(crate) fn long(root: &Path, arguments: &[&str]) -> bool {
-    let mut suites = Command::new("python3");
-    suites.current_dir(root).args(["tests/suites", "--long"]);
+    let mut suites = command_in(root, "python3".as_ref());
+    suites.args(["tests/suites", "--long"]);
     (arguments.contains(&"--list") || cargo(root, ["build", "--release"]))
         && run(suites.args(arguments))
 }
@@ -85,7 +85,19 @@ fn cargo<S: AsRef<OsStr>>(root: &Path, arguments: impl IntoIterator<Item = S>) -
 /// The cargo that started this program: the one on `PATH` may be another version.
 pub(crate) fn cargo_command(root: &Path) -> Command {
     let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
+    command_in(root, &program)
+}
+
+/// A command without the variables that `cargo run` has set for this package. Some build scripts
+/// watch them, so their crates would be compiled again whenever the caller changes.
+fn command_in(root: &Path, program: &OsStr) -> Command {
     let mut command = Command::new(program);
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(&name);
+        }
+    }
     command.current_dir(root);
     command
 }
