@@ -32,6 +32,7 @@ fn filled() -> Harness {
 
 fn evict(harness: &mut Harness, policy: EvictionPolicy, count: usize) -> Vec<usize> {
     let mut effects = Effects::default();
+    harness.keyspace.stats.evicted = 0;
     let evicted = (0..count).map_while(|_| {
         let (database, key) = harness.keyspace.evict_one(&mut effects, policy, 5)?;
         assert_eq!(database, DatabaseIndex(0));
