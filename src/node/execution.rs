@@ -104,6 +104,11 @@ impl Execution {
         self.block.is_some()
     }
 
+    /// See [`Block::delivery_bytes`].
+    pub(crate) fn delivery_bytes(&self) -> usize {
+        self.block.as_ref().map_or(0, Block::delivery_bytes)
+    }
+
     pub(crate) const fn block_mut(&mut self) -> &mut Option<Block> {
         &mut self.block
     }

@@ -24,16 +24,22 @@ pub(crate) enum Publication {
 /// Publishes the keyspace notifications that the engine has collected.
 pub(crate) fn notifications(core: &mut Core) {
     let notices = std::mem::take(&mut core.shard.keyspace_mut().notices);
-    if !notices.is_empty() {
-        send(core, Publication::Notifications(notices));
+    if notices.is_empty() {
+        return;
     }
+    let Some(block) = core.execution.block_mut() else {
+        return send(core, Publication::Notifications(notices));
+    };
+    let (classes, mut delivery_bytes) = (core.shard.keyspace().notify, 0);
+    notify::publish(&notices, classes, |channel, payload| {
+        let count = core.clients.pubsub().deliveries(channel, payload).len();
+        delivery_bytes += count * (channel.len() + payload.len());
+    });
+    block.hold(Publication::Notifications(notices), delivery_bytes);
 }
 
-/// Publishes at once, or at the end of the transaction or script if that may still roll back.
+/// Publishes at once.
 pub(crate) fn send(core: &mut Core, publication: Publication) {
-    if let Some(block) = core.execution.block_mut() {
-        return block.publications.push(publication);
-    }
     match publication {
         Publication::Notifications(notices) => {
             let classes = core.shard.keyspace().notify;
@@ -67,11 +73,14 @@ pub(crate) fn message(
         reply::before_publishing(&mut core.shard, session);
     }
     match core.execution.block_mut() {
-        Some(block) => block.publications.push(Publication::Message {
-            kind,
-            channel: channel.into(),
-            payload: payload.into(),
-        }),
+        Some(block) => {
+            let message = Publication::Message {
+                kind,
+                channel: channel.into(),
+                payload: payload.into(),
+            };
+            block.hold(message, count * (channel.len() + payload.len()));
+        }
         None => send_message(core, kind, (channel, payload), deliveries),
     }
     count

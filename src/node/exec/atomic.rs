@@ -27,7 +27,21 @@ pub(crate) struct Block {
     scope: Scope,
     savepoint: Savepoint,
     /// In order. They are delivered if the block succeeds.
-    pub(crate) publications: Vec<Publication>,
+    publications: Vec<Publication>,
+    delivery_bytes: usize,
+}
+
+impl Block {
+    /// Keeps a publication whose receivers' copies will take `delivery_bytes`.
+    pub(crate) fn hold(&mut self, publication: Publication, delivery_bytes: usize) {
+        self.publications.push(publication);
+        self.delivery_bytes += delivery_bytes;
+    }
+
+    /// The memory that delivering the publications will take. It counts as growth already.
+    pub(crate) const fn delivery_bytes(&self) -> usize {
+        self.delivery_bytes
+    }
 }
 
 /// Opens a block, unless one is open.
@@ -42,6 +56,7 @@ pub(crate) fn begin(core: &mut Core, scope: Scope) {
         scope,
         savepoint,
         publications: Vec::new(),
+        delivery_bytes: 0,
     });
 }
 

@@ -28,6 +28,7 @@ use crate::node::clients::acl;
 use crate::node::core::Core;
 use crate::platform::clock;
 use crate::shard::blocked::{DatabaseKey, Lane};
+use crate::shard::replication::Phase;
 use crate::shard::{Shard, watch};
 pub(crate) use failover::{take_for_retry, waiting_for_data};
 
@@ -93,7 +94,10 @@ pub(crate) fn serve_touched_keys(core: &mut Core) {
                 watch::on_touch(&mut core.shard, &touched, touch);
                 core.transfers.migrations_mut().touch(&touched);
             }
-            serve_waiting(core, &touched);
+            // After a step-down, the writes of a suspended script are about to be dropped.
+            if core.shard.phase() == Phase::Leading {
+                serve_waiting(core, &touched);
+            }
         }
     }
     core.clients.wake_pending();

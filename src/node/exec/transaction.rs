@@ -241,7 +241,8 @@ impl Progress {
             {
                 check_permission(core, session, assertion.command, &assertion.arguments)?;
             }
-            let grown_bytes = usize::try_from(self.grown_bytes).unwrap_or(0);
+            let grown_bytes =
+                usize::try_from(self.grown_bytes).unwrap_or(0) + core.execution.delivery_bytes();
             if grown_bytes > core.config.script_growth_bytes_max {
                 return Err(AtomicError::GrownTooMuch.to_string());
             }

@@ -6,8 +6,7 @@ use crate::host::Host;
 use crate::node::{Node, eventually};
 use crate::{expect, expect_silence};
 
-const ENDLESS: &str =
-    "EVAL \"redis.call('ATOMIC') redis.call('INCR', 'string') while true do end\" 0";
+const ENDLESS: &str = "EVAL \"redis.call('ATOMIC') redis.call('INCR', 'string') redis.call('RPUSH', 'jobs', 'x') while true do end\" 0";
 
 #[test]
 fn a_restart_finds_the_transactions_that_succeeded_and_no_others() {
@@ -104,7 +103,11 @@ fn a_leader_that_steps_down_during_an_atomic_script_keeps_nothing_of_it() {
     let [leader, mut second, mut third] = Host::cluster("true", &options);
     let mut client = leader.client();
     eventually("it serves", || client.ask("SET string 10") == "OK");
-    let mut running = leader.client();
+    let [mut running, mut waiting] = [leader.client(), leader.client()];
+    waiting.tell("BLPOP jobs 0");
+    eventually("it waits", || {
+        client.ask("INFO clients").contains("blocked_clients:1")
+    });
     running.tell(ENDLESS);
     eventually("it runs", || client.ask("GET string").starts_with("BUSY"));
     second.kill();
@@ -122,6 +125,8 @@ fn a_leader_that_steps_down_during_an_atomic_script_keeps_nothing_of_it() {
     }
     let lines = ["INCR string", "ASSERT string GET EQ 11"];
     assert_eq!(transact(&mut leader.client(), &lines), "[11 OK]");
+    expect(&mut leader.client(), &[("RPUSH jobs y", "1")]);
+    assert_eq!(waiting.next(), "[jobs y]");
     let digest = |host: &Host| host.client().ask("DEBUG DIGEST");
     eventually("all are equal", || digest(&leader) == digest(&second));
 }

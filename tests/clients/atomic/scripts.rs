@@ -167,3 +167,26 @@ fn a_script_that_reaches_a_limit_is_rolled_back_despite_pcall() {
     }
     expect_silence(&mut subscriber);
 }
+
+#[test]
+fn the_copies_of_held_messages_count_as_growth() {
+    let (node, mut client, mut subscriber) = start();
+    let mut others: Vec<Client> = (0..50).map(|_| node.client()).collect();
+    for other in &mut others {
+        other.ask("PSUBSCRIBE *");
+    }
+    expect(
+        &mut client,
+        &[("CONFIG SET holdfast-script-growth-max 1mb", "OK")],
+    );
+    for call in ["'PUBLISH', 'news', text", "'INCR', text"] {
+        let body =
+            format!("local text = string.rep('x', 1000) for i = 1, 100 do redis.call({call}) end");
+        let reply = client.ask(&atomic(&body));
+        assert!(
+            reply.contains("holdfast-script-growth-max"),
+            "{call}: {reply}"
+        );
+    }
+    expect_silence(&mut subscriber);
+}

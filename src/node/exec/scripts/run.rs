@@ -409,7 +409,8 @@ impl Running {
         arguments: &[&[u8]],
     ) -> Result<(), &'static str> {
         let (limits, effects) = (&core.config.scripts, &core.shard.replication().effects);
-        let mut grown_bytes = usize::try_from(self.grown_bytes).unwrap_or(0);
+        let mut grown_bytes =
+            usize::try_from(self.grown_bytes).unwrap_or(0) + core.execution.delivery_bytes();
         if command.has(Flags::WRITE) || command.has(Flags::MAY_REPLICATE) {
             let bytes: usize = arguments.iter().map(|argument| argument.len()).sum();
             let written_bytes = effects.bytes().saturating_sub(self.effects_bytes_before);
