@@ -42,7 +42,7 @@ fn directories_of_format_level_three_open_with_all_their_contents_on_every_node(
 
 #[test]
 fn directories_of_format_level_four_open_with_all_their_contents_on_every_node() {
-    let fixture = "../level-4";
+    let fixture = "level-4";
     check_fixture(Nodes::open(fixture, 3), fixture);
 }
 

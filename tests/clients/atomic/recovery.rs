@@ -118,6 +118,8 @@ fn a_leader_that_steps_down_during_an_atomic_script_keeps_nothing_of_it() {
             .ask("SCRIPT EXISTS x")
             .starts_with("CLUSTERDOWN")
     });
+    // Not UNKNOWN: it has popped nothing, and has waited in vain for a leader.
+    assert!(waiting.next().starts_with("CLUSTERDOWN"));
     second.spawn(&[]);
     third.spawn(&[]);
     for host in [&leader, &second, &third] {
@@ -125,8 +127,6 @@ fn a_leader_that_steps_down_during_an_atomic_script_keeps_nothing_of_it() {
     }
     let lines = ["INCR string", "ASSERT string GET EQ 11"];
     assert_eq!(transact(&mut leader.client(), &lines), "[11 OK]");
-    expect(&mut leader.client(), &[("RPUSH jobs y", "1")]);
-    assert_eq!(waiting.next(), "[jobs y]");
     let digest = |host: &Host| host.client().ask("DEBUG DIGEST");
     eventually("all are equal", || digest(&leader) == digest(&second));
 }
