@@ -1,4 +1,7 @@
-//! Some seeds in every test run. `simulate --seeds N` runs as many as one likes.
+//! Some seeds in every test run. `cargo simulate --seeds N` runs any number.
+//!
+//! The staged runs and the mutants take minutes without optimization, so CI runs them with
+//! `cargo test --profile simulation -p holdfast-simulation --test seeds`.
 
 use holdfast_simulation::{Report, Run, Scenario, run};
 use holdfast_wal::mutants::Mutant;
@@ -81,11 +84,13 @@ fn is_convicted(mutant: Mutant) -> bool {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
 fn a_leader_that_goes_on_in_its_old_term_is_convicted() {
     assert!(is_convicted(Mutant::LeaderRestored));
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
 fn replies_before_the_commit_are_convicted() {
     assert!(is_convicted(Mutant::AcknowledgedEarly));
 }
@@ -116,6 +121,7 @@ fn has_stale_read(reports: &[Report]) -> bool {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
 fn a_batch_behind_a_gap_counts_nowhere_and_a_node_that_counts_it_is_convicted() {
     let sound = run_all(&staged(Scenario::GapInAnEpoch, None));
     assert_eq!(violations(&sound), Vec::<&String>::new());
@@ -134,6 +140,7 @@ fn assert_convicted(scenario: Scenario, mutant: Mutant, by: fn(&[Report]) -> boo
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
 fn a_vote_right_after_a_restart_makes_reads_stale_and_is_convicted() {
     assert_convicted(
         Scenario::LeaseAfterRestart,
@@ -143,6 +150,7 @@ fn a_vote_right_after_a_restart_makes_reads_stale_and_is_convicted() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
 fn a_leader_that_gave_its_leadership_away_answers_no_reads() {
     assert_convicted(
         Scenario::ReadsAfterHandOver,
@@ -152,6 +160,7 @@ fn a_leader_that_gave_its_leadership_away_answers_no_reads() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
 fn a_leader_that_wakes_up_answers_no_reads_and_one_without_a_lease_is_convicted() {
     assert_convicted(
         Scenario::ReadsAfterPause,
@@ -167,6 +176,7 @@ fn has_double(reports: &[Report]) -> bool {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
 fn clients_of_followers_survive_a_kill_of_the_leader_and_a_late_receipt_is_convicted() {
     assert_convicted(
         Scenario::LeaderKilled,
@@ -176,17 +186,20 @@ fn clients_of_followers_survive_a_kill_of_the_leader_and_a_late_receipt_is_convi
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
 fn clients_of_followers_survive_a_leader_that_loses_power() {
     let reports = run_all(&staged(Scenario::LeaderLosesPower, None));
     assert_eq!(violations(&reports), Vec::<&String>::new());
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
 fn clients_survive_a_broken_trunk_and_a_retry_without_the_end_mark_is_convicted() {
     assert_convicted(Scenario::ConnectionsBreak, Mutant::NoEndMark, has_double);
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
 fn a_trunk_executes_nothing_in_a_later_term_and_one_that_does_is_convicted() {
     assert_convicted(
         Scenario::LeaderReturns,
