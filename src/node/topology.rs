@@ -136,7 +136,8 @@ pub(crate) fn leader_address(core: &Core, kind: Port) -> Option<Address> {
         return Some(own_address(core, kind));
     }
     let (_, node) = core.shard.replication().live_leader()?;
-    Some(Address::parse(&node.client_address, kind))
+    // A leader that this node's membership does not list has no address.
+    (!node.client_address.is_empty()).then(|| Address::parse(&node.client_address, kind))
 }
 
 /// The client address of this node.

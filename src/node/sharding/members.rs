@@ -167,11 +167,12 @@ impl Member {
         }
     }
 
-    /// The error that sends a client here.
-    pub(crate) fn moved(&self, core: &Core, slot: u16) -> ClusterError {
+    /// The error that sends a client here, or `None` if its address is unknown. That holds for a
+    /// leader that this node's membership does not list.
+    pub(crate) fn moved(&self, core: &Core, slot: u16) -> Option<ClusterError> {
         let host = self.endpoint(core.config.sharding.endpoint_type);
         let address = format!("{}:{}", host.unwrap_or_default(), self.port).into();
-        ClusterError::Moved { slot, address }
+        (self.port != 0).then_some(ClusterError::Moved { slot, address })
     }
 
     /// The host that clients should connect to; `None` for the one that they already use.
@@ -300,7 +301,8 @@ fn last_known(view: Option<&peers::View>, node: &ShardNode) -> NodeReport {
 pub(crate) fn redirect(core: &Core, stream: &Stream, slot: u16) -> ClusterError {
     let map = core.shard.keyspace().slots.as_ref();
     let owner = map.and_then(|map| Members::of_other(core, stream, map, map.owner_of(slot)));
-    owner.map_or(ClusterError::NotServed, |it| it.master.moved(core, slot))
+    let moved = owner.and_then(|it| it.master.moved(core, slot));
+    moved.unwrap_or(ClusterError::NotServed)
 }
 
 /// The leader, which may be this node.

@@ -196,7 +196,9 @@ fn check_node(
     {
         return Ok(());
     }
-    Err(Member::new(core, &session.stream, *id, node).moved(core, slot))
+    // Without an address to send the client to, the command is forwarded.
+    let moved = Member::new(core, &session.stream, *id, node).moved(core, slot);
+    moved.map_or(Ok(()), Err)
 }
 
 /// Checks a command that a script calls. `script` is the placement of the script's keys so far, or

@@ -44,6 +44,12 @@ fn slots_move_under_random_faults() {
 }
 
 #[test]
+fn no_redirect_lacks_an_address_while_members_change() {
+    passes(300_004, None);
+    passes(400_002, None);
+}
+
+#[test]
 fn one_seed_twice_gives_the_same_trace() {
     let [(first, _), (second, _)] =
         [3, 3].map(|seed| passes(seed, Some(Hazard::SourceLosesQuorum)));
