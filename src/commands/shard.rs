@@ -4,7 +4,7 @@
 //! - `each`: one command on all shards
 //! - `loss`: shards and slots that are lost
 //! - `peer`: the requests of other shards
-//! - `plans`, `status`: moving slots, backups and imports; how far that has come
+//! - `plans`, `status`, `warnings`: moving slots, backups and imports; how far that has come
 
 mod add;
 mod each;
@@ -14,6 +14,7 @@ mod moves;
 mod peer;
 pub(super) mod plans;
 pub(super) mod status;
+mod warnings;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};

@@ -187,6 +187,8 @@ pub struct ShardingOptions {
     pub slot_metrics: Metrics,
     /// `cluster-enabled`.
     pub is_enabled: bool,
+    /// `holdfast-import-as-shard`; `None` for `auto`.
+    pub imports_as_shard: Option<bool>,
     /// `holdfast-rebalance-slot-keys-max`.
     pub rebalance_slot_keys_max: usize,
     /// `holdfast-backup-wait-max-ms`.

@@ -180,6 +180,12 @@ impl Layers {
         self.options.iter().filter(is_unusual).map(pair).collect()
     }
 
+    /// The name and the current value of each replicated option, except for secrets.
+    pub fn current_values(&self) -> impl Iterator<Item = (&'static str, &[u8])> {
+        let shown = self.options.iter().filter(|it| !it.is_secret());
+        shown.map(|it| (it.definition.name, &*it.current().text))
+    }
+
     fn names(&self, is_wanted: impl Fn(&Sources) -> bool) -> Vec<&'static str> {
         let wanted = self.options.iter().filter(|option| is_wanted(option));
         wanted.map(|option| option.definition.name).collect()

@@ -30,6 +30,9 @@ use ranges::Owned;
 
 /// The snapshot field that holds the state.
 pub const FIELD: &[u8] = b"hf-slots";
+/// The field that holds it in a file of `holdfast-doctor restore`. Such files are no parts of a
+/// [`backup`], so they do not use [`FIELD`].
+pub const RESTORED_FIELD: &[u8] = b"hf-shard";
 
 /// The highest hash slot.
 pub const LAST_SLOT: u16 = 16_383;

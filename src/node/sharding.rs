@@ -8,16 +8,19 @@
 //! - `moves`: moving slots to another shard
 //! - `plans`: rebalancing, removing shards, and backups and imports of all shards
 //! - `relay`: PUBLISH across shards
-//! - `claims`: outdated claims to slots, and slots without an owner
+//! - `claims`, `ownerless`: outdated claims to slots, and slots without an owner
+//! - `strangers`: a group at the address of a shard that it is not
 
 pub(crate) mod background;
 pub(crate) mod claims;
 pub(crate) mod link;
 pub(crate) mod members;
 pub(crate) mod moves;
+pub(crate) mod ownerless;
 pub(crate) mod peers;
 pub(crate) mod plans;
 pub(crate) mod relay;
+pub(crate) mod strangers;
 pub(crate) mod strict;
 
 use std::borrow::Cow;
@@ -27,7 +30,7 @@ use std::rc::{Rc, Weak};
 use holdfast_engine::Keyspace;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::members::ShardState;
-use holdfast_engine::slots::{self, SlotMap, SlotMode};
+use holdfast_engine::slots::{self, SlotMap, SlotMode, SlotRange};
 use sha2::{Digest as _, Sha256};
 use tokio::task::LocalSet;
 use tracing::{error, info};
@@ -48,6 +51,9 @@ pub(crate) struct Sharding {
     plans: plans::Plans,
     /// See [`is_fenced`].
     pub(crate) is_fenced: bool,
+    pub(crate) evidence: strangers::Evidence,
+    /// The slots that this node, as the leader, has found its shard to have lost.
+    lost_ranges: Vec<SlotRange>,
     /// Lets a command start a task.
     core: Weak<RefCell<Core>>,
 }
@@ -58,6 +64,7 @@ pub(crate) fn spawn_tasks(local: &LocalSet, shared: &Shared) {
     local.spawn_local(relay::run(Rc::clone(shared)));
     local.spawn_local(plans::driver::run(Rc::clone(shared)));
     if !shared.borrow().config.cluster.is_empty() {
+        strangers::start(&mut shared.borrow_mut());
         local.spawn_local(moves::run(Rc::clone(shared)));
         local.spawn_local(peers::run(Rc::clone(shared)));
         local.spawn_local(peers::maps::run(Rc::clone(shared)));
@@ -134,8 +141,10 @@ pub(crate) fn is_retired(map: &SlotMap) -> bool {
 }
 
 /// Whether this leader's claims to its slots may be out of date. It then serves and moves no keys.
-pub(crate) const fn is_fenced(core: &Core) -> bool {
+#[inline]
+pub(crate) fn is_fenced(core: &Core) -> bool {
     core.sharding.is_fenced
+        || core.sharding.evidence.is_in_doubt() && strangers::mistaken_for(core).is_some()
 }
 
 /// The digest of the users and the function libraries, which should be the same on all shards.

@@ -8,6 +8,7 @@
 //! - `source`, `files`, `modules`: find and read the input on a separate thread.
 //! - `execute`, `commands`, `libraries`, `scripts`: execute the input in short time slices.
 //! - `shards`: directories with a dump of each shard, and what strict mode refuses.
+//! - `identity`: whether a new cluster becomes the shard whose data it imports.
 //! - `dry_run`: checks the input before the node's data is erased for it.
 //!
 //! A marker file records an unfinished `--import`, and the directory is not served until an import
@@ -18,6 +19,7 @@ mod commands;
 mod dry_run;
 mod execute;
 mod files;
+mod identity;
 pub(crate) mod initial;
 mod libraries;
 pub(crate) mod modules;
@@ -204,6 +206,8 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
     }
     Marker::UNFINISHED.set(&dir).map_err(ImportError::Mark)?;
     let input = Input::fetch(shared, path).await?;
+    // A single node becomes no shard, so this only warns or refuses.
+    identity::to_adopt(shared, input.path()).await?;
     let (_, counts) = load_and_verify(shared, input.path(), Present::Absent).await?;
     Marker::UNFINISHED.remove(&dir).map_err(ImportError::Mark)?;
     Ok(counts)

@@ -15,6 +15,7 @@ mod info;
 mod initial_import;
 mod json;
 mod links;
+mod lost_shards;
 mod modes;
 mod moves;
 mod plans;

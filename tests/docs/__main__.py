@@ -31,7 +31,7 @@ PAGES_AT_ONCE = 2
 # These fail if they have nothing to run, as does every runbook.
 MUST_RUN = [ROOT / "README.md", ROOT / "docs" / "getting-started.md"]
 RUNBOOKS = ROOT / "docs" / "runbooks"
-RUNBOOK_NAMES = ["dead-node.md", "lost-quorum.md", "lost-cluster.md", "damaged-disk.md", "full-disk.md"]
+RUNBOOK_NAMES = ["dead-node.md", "lost-quorum.md", "lost-cluster.md", "lost-shard.md", "damaged-disk.md", "full-disk.md"]
 
 
 def check_readme_size() -> None:

@@ -203,6 +203,19 @@ tests:
               description: "Check the quorum of that shard, and the network between the shards."
   - interval: 1m
     input_series:
+      - {series: 'holdfast_shard_slots{job="holdfast", instance="bad", shard="1"}', values: "8192x60"}
+      - {series: 'holdfast_shard_slots{job="holdfast", instance="good", shard="1"}', values: "8192x60"}
+      - {series: 'holdfast_shard_slots{job="holdfast", instance="good", shard="2"}', values: "8192x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastSlotsWithoutOwner
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "critical"}
+            exp_annotations:
+              summary: "bad knows slots without an owner"
+              description: "SHARD STATUS names them, and the command that repairs it."
+  - interval: 1m
+    input_series:
       - {series: 'holdfast_slot_move_running{job="holdfast", instance="bad"}', values: "1x60"}
       - {series: 'holdfast_slot_move_running{job="holdfast", instance="good"}', values: "1x60"}
       - {series: 'holdfast_shard_slots{job="holdfast", instance="bad"}', values: "100x60"}

@@ -107,6 +107,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot reach shard {{ $labels.shard }}"
           description: "Check the quorum of that shard, and the network between the shards."
+      - alert: HoldfastSlotsWithoutOwner
+        expr: sum by (job, instance) (holdfast_shard_slots) < 16384
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} knows slots without an owner"
+          description: "SHARD STATUS names them, and the command that repairs it."
       - alert: HoldfastSlotMoveStuck
         expr: holdfast_slot_move_running == 1 and on (job, instance) sum by (job, instance) (changes(holdfast_shard_slots[10m])) == 0
         for: 10m

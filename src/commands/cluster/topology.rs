@@ -15,6 +15,7 @@ use super::slot_map;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::sharding::members::{Member, Members};
+use crate::node::sharding::{ownerless, peers};
 use crate::node::{probes, sharding};
 
 pub(super) fn info(
@@ -28,21 +29,25 @@ pub(super) fn info(
     let is_down = probes::lacks_quorum(core) || sharding::is_fenced(core);
     // Clients stop using a cluster whose state is `fail`, so only this shard decides it.
     let state = if is_down { "fail" } else { "ok" };
-    let has_failed = |range: &&SlotRange| match range.owner == map.shard {
+    let has_failed = |range: &SlotRange| match range.owner == map.shard {
         true => is_down,
-        false => shards.get(&range.owner).is_none_or(|it| it.master.is_down),
+        false => {
+            shards.get(&range.owner).is_none_or(|it| it.master.is_down)
+                || peers::view(core, range.owner).is_some_and(|it| it.stranger.is_some())
+        }
     };
-    let failed = map.ranges().iter().filter(has_failed);
-    let failed_count: usize = failed.map(|it| usize::from(it.last - it.first) + 1).sum();
+    let owned = ownerless::owned_ranges(core, &map);
+    let served = owned.iter().filter(|range| !has_failed(range));
+    let served_count: usize = served.map(|it| usize::from(it.last - it.first) + 1).sum();
+    let failed_count = slots_count - served_count;
     let owners: BTreeSet<_> = map.ranges().iter().map(|range| range.owner).collect();
     let term = core.shard.raft().status().term;
     let text = format!(
-        "cluster_state:{state}\r\ncluster_slots_assigned:{slots_count}\r\ncluster_slots_ok:{}\r\n\
+        "cluster_state:{state}\r\ncluster_slots_assigned:{slots_count}\r\ncluster_slots_ok:{served_count}\r\n\
          cluster_slots_pfail:0\r\ncluster_slots_fail:{failed_count}\r\ncluster_known_nodes:{}\r\n\
          cluster_size:{}\r\ncluster_current_epoch:{}\r\ncluster_my_epoch:{term}\r\n\
          cluster_stats_messages_sent:0\r\ncluster_stats_messages_received:0\r\n\
          total_cluster_links_buffer_limit_exceeded:0\r\n",
-        slots_count - failed_count,
         shards.values().flat_map(Members::iter).count(),
         owners.len(),
         shards.values().map(|it| it.term).fold(term, u64::max),

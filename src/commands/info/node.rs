@@ -314,6 +314,10 @@ pub(super) fn cluster(core: &Core, _: &Session, text: &mut Text) {
         );
         text.line("shards_down", others().filter(is_down).count());
         text.line(
+            "shard_slots_without_owner",
+            sharding::ownerless::count(core),
+        );
+        text.line(
             "shards_with_other_definitions",
             sharding::peers::differing_count(core),
         );

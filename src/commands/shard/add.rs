@@ -6,7 +6,8 @@
 //! 4. The group logs that it has joined. From then on it polls the others, which so learn of it.
 //! 5. The command waits for the first polls, which tell the nodes what the group announces.
 //!
-//! After a failure at any step, the same command continues with the same ids.
+//! After a failure at any step, the same command continues with the same ids. The exception is a
+//! group that turns out to belong elsewhere: see [`ask_group`].
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use holdfast_engine::command::Arity::AtLeast;
 use holdfast_engine::command::{Argument, Command};
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::level::FormatLevel;
-use holdfast_engine::slots::members::{ShardRecord, ShardState};
+use holdfast_engine::slots::members::{ShardNode, ShardRecord, ShardState};
 use holdfast_engine::slots::{SlotMap, SlotMode};
 use holdfast_engine::{Args, CommandError};
 use holdfast_net::Stream;
@@ -171,13 +172,13 @@ async fn inspect(shared: &Shared, deployment: u128, target: &Target) -> Result<I
     let peer_address = target.find_peer_port(shared).await?;
     let deployment = deployment.to_string();
     let words: [&[u8]; 3] = [b"INSPECT", deployment.as_bytes(), b"WITHLEVEL"];
-    let answer = link::call_group(shared, &peer_address, &words).await;
+    let answer = ask_group(shared, &peer_address, &words).await;
     let answer = answer.map_err(|error| error.to_string())?;
     if let Some(id) = answer.integer() {
         return Ok(Inspected::Member(id));
     }
     let (record, level) = record_and_level(&answer).ok_or(MALFORMED)?;
-    let group = ShardRecord::parse(&record).ok_or(MALFORMED)?.group;
+    let ShardRecord { group, nodes, .. } = ShardRecord::parse(&record).ok_or(MALFORMED)?;
     if group == sharding::group_id(&shared.borrow().shard) {
         return Err("it is a node of this group".to_owned());
     }
@@ -188,10 +189,62 @@ async fn inspect(shared: &Shared, deployment: u128, target: &Target) -> Result<I
             "it is at format level {level}, and this shard is at {needed}; upgrade its nodes, then run RAFT UPGRADE there"
         ));
     }
+    check_passwords(shared, &nodes).await?;
     Ok(Inspected::Empty {
         peer_address,
         record,
     })
+}
+
+/// Refuses nodes that would serve this shard's keys without a password.
+async fn check_passwords(shared: &Shared, nodes: &[ShardNode]) -> Result<(), String> {
+    let relies_on_option = {
+        let core = shared.borrow();
+        let user = core.clients.users().default_user();
+        // The group gets a default user that is in the log, but no option.
+        !user.is_passwordless() && core.shard.keyspace().users.rules(&user.name).is_none()
+    };
+    for node in nodes {
+        if relies_on_option && link::lacks_password(shared, &node.peer_address).await {
+            return Err(format!(
+                "its node {} would serve the keys without a password; give all its nodes this shard's `requirepass`",
+                node.id
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Sends a request to a group that is being added, and frees its id if it belongs elsewhere. A
+/// reserved id keeps this group from joining another, so two that add each other would both be stuck.
+async fn ask_group(shared: &Shared, address: &str, words: &[&[u8]]) -> Result<Answer, LinkError> {
+    let answer = link::call_group(shared, address, words).await;
+    let elsewhere = ClusterError::OtherDeployment.to_string();
+    if matches!(&answer, Err(LinkError::Refused(text)) if text.starts_with(&elsewhere)) {
+        release(&mut shared.borrow_mut(), words, address);
+    }
+    answer
+}
+
+/// Retires the id that a refused request was about. No slot can have moved to it, because no other
+/// shard is live, and this one has not seen it join.
+fn release(core: &mut Core, request: &[&[u8]], address: &str) {
+    let map = core.shard.keyspace().slots.clone();
+    let Some(mut map) = map.filter(|_| sharding::may_log(core)) else {
+        return;
+    };
+    let offered = match request {
+        [b"JOIN", map, ..] => SlotMap::parse(map).map(|map| map.shard),
+        _ => None,
+    };
+    let is_meant = |(id, record): &(u32, &ShardRecord)| {
+        offered == Some(*id) || record.nodes.iter().any(|it| it.peer_address == address)
+    };
+    let reserved = join::first_reservations(&map).find(is_meant);
+    if let Some((id, _)) = reserved {
+        map.shards.set_state(id, ShardState::Retired);
+        sharding::log_and_propagate(core, map);
+    }
 }
 
 /// Parses the answer of an empty group. A node that supports only level 2 ignores WITHLEVEL.
@@ -224,7 +277,7 @@ async fn admit(shared: &Shared, peer_address: &str, record: &str) -> Result<i64,
     let map = map.common_part(shard).to_string();
     let mut arguments: Vec<&[u8]> = vec![b"JOIN", map.as_bytes()];
     arguments.extend(definitions.iter().map(Vec::as_slice));
-    let joined = link::call_group(shared, peer_address, &arguments).await?;
+    let joined = ask_group(shared, peer_address, &arguments).await?;
     if sharding::is_retired(&maps::merge_answer(shared, &joined)?) {
         return Err(refused(ClusterError::ShardsChanged));
     }

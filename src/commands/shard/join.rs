@@ -53,13 +53,27 @@ fn check_may_join(core: &mut Core) -> Result<(), ClusterError> {
     check_may_log(core)?;
     let keyspace = core.shard.keyspace();
     let is_bound = |map: &SlotMap| !sharding::is_retired(map) && !sharding::is_alone(map);
-    if keyspace.slots.as_ref().is_some_and(is_bound) {
-        return Err(ClusterError::OtherDeployment);
+    if let Some(map) = keyspace.slots.as_ref().filter(|map| is_bound(map)) {
+        let error = ClusterError::OtherDeployment;
+        let Some((id, _)) = first_reservations(map).next() else {
+            return Err(error);
+        };
+        let text = format!(
+            "{error}: it has begun a SHARD ADD of its own. Repeat only one of the two, or end that one with SHARD FORGET {id} DATALOSS there"
+        );
+        return Err(ClusterError::Refused(text.into()));
     }
     match keyspace.keys_count() {
         0 => Ok(()),
         count => Err(ClusterError::GroupNotEmpty(count)),
     }
+}
+
+/// The groups that are joining, if none has joined yet.
+pub(super) fn first_reservations(map: &SlotMap) -> impl Iterator<Item = (u32, &ShardRecord)> {
+    let is_first = sharding::other_shards(map).next().is_none();
+    let records = map.shards.iter();
+    records.filter(move |(_, record)| is_first && record.state == ShardState::Joining)
 }
 
 /// The shard that gives out ids.

@@ -4,6 +4,7 @@ use holdfast_engine::error::ClusterError;
 use holdfast_engine::slots::SlotMap;
 use holdfast_engine::{Args, CommandError};
 
+use super::warnings;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::sharding::link::Answer;
@@ -11,9 +12,6 @@ use crate::node::sharding::plans::report::{self, Report, Reports, Scope};
 use crate::node::sharding::plans::{self, fields, number, text};
 use crate::node::sharding::{self, background};
 use crate::shard::replication::Phase;
-
-const USERS_REMEDY: &str = "compare them with SHARD EACH ACL LIST, and set each with SHARD EACH ACL SETUSER name reset ...";
-const FUNCTIONS_REMEDY: &str = "compare them with SHARD EACH FUNCTION LIST, and load each library with SHARD EACH FUNCTION LOAD REPLACE";
 
 pub(super) fn status(
     core: &mut Core,
@@ -64,6 +62,7 @@ fn describe(map: &SlotMap, reports: &Reports) -> Answer {
     let plans = reports
         .iter()
         .filter_map(|(id, it)| plan(*id, it.as_ref().ok()?));
+    let warnings = warnings::all(reports).into_iter().map(text);
     fields([
         ("deployment", text(format!("{:032x}", map.deployment))),
         ("shard", number(map.shard)),
@@ -72,7 +71,7 @@ fn describe(map: &SlotMap, reports: &Reports) -> Answer {
         ("state", text(state(map, reports))),
         ("shards", Answer::Array(shards.collect())),
         ("plans", Answer::Array(plans.collect())),
-        ("warnings", Answer::Array(warnings(reports))),
+        ("warnings", Answer::Array(warnings.collect())),
     ])
 }
 
@@ -84,6 +83,8 @@ fn state(map: &SlotMap, reports: &Reports) -> &'static str {
         "moving"
     } else if reports.values().any(Result::is_err) {
         "unknown"
+    } else if !warnings::unserved(reports).is_empty() {
+        "degraded"
     } else {
         "stable"
     }
@@ -119,32 +120,4 @@ fn plan(shard: u32, report: &Report) -> Option<Answer> {
         ("keys-moved", number(plan.keys_moved)),
         ("note", text(note)),
     ]))
-}
-
-fn warnings(reports: &Reports) -> Vec<Answer> {
-    let errors = reports.values().filter_map(|it| it.as_ref().err());
-    let mut warnings: Vec<_> = errors.map(text).collect();
-    let mut answered = reports
-        .iter()
-        .filter_map(|(id, report)| Some((id, report.as_ref().ok()?)));
-    let Some((first_id, first)) = answered.next() else {
-        return warnings;
-    };
-    for (id, report) in answered {
-        for (what, differ, remedy) in [
-            ("users", report.users != first.users, USERS_REMEDY),
-            (
-                "functions",
-                report.libraries != first.libraries,
-                FUNCTIONS_REMEDY,
-            ),
-        ] {
-            if differ {
-                warnings.push(text(format!(
-                    "shards {first_id} and {id} have different {what}, so no slot can move between them; {remedy}"
-                )));
-            }
-        }
-    }
-    warnings
 }

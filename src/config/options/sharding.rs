@@ -29,6 +29,16 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    choice("holdfast-import-as-shard", &["auto", "yes", "no"], "auto").sets(
+        "Whether a new cluster becomes the shard whose data `--import` loads. With `auto` it does at that shard's addresses.",
+        |config, value| {
+            config.sharding.imports_as_shard = match value.string().as_str() {
+                "auto" => None,
+                word => Some(word == "yes"),
+            };
+            Ok(())
+        },
+    ),
     integer("holdfast-rebalance-slot-keys-max", 0, LONG_MAX, "100000").sets(
         "A rebalance leaves a slot with more keys in place, because moving it would stall both shards.",
         |config, value| {

@@ -14,6 +14,7 @@ use crate::client::session::{Closing, NO_COMMAND, Session};
 use crate::node::clients::push;
 use crate::node::core::Core;
 use crate::node::forward::{route, send};
+use crate::node::sharding::strangers::{self, Objection};
 use crate::node::sharding::{self, moves, strict};
 use crate::shard::replication::Phase;
 use crate::shard::{Shard, watch};
@@ -82,6 +83,12 @@ pub(crate) fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8
     let admitted = admission::admit(core, session, &registry, arguments);
     // Admission may evict keys. Their invalidations precede this command's reply.
     push::deliver_pending(core, session);
+    if core.sharding.evidence.is_in_doubt()
+        && let Ok(command) = admitted
+        && let Some(flow) = stop_at_stranger(core, session, command, arguments)
+    {
+        return flow;
+    }
     match admitted {
         Ok(command)
             if sharding::is_on(core)
@@ -92,6 +99,29 @@ pub(crate) fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8
         Ok(command) => run_admitted(core, session, command, arguments),
         Err(refusal) => reject(core, session, arguments, refusal),
     }
+}
+
+/// Keeps a command from running on a node that may stand in the place of a lost shard.
+#[cold]
+fn stop_at_stranger(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Option<Flow> {
+    Some(
+        match strangers::objection(core, session, command, arguments)? {
+            Objection::Wait => {
+                // Each cron tick wakes it.
+                core.clients.park(session.id);
+                Flow::Park
+            }
+            Objection::Refuse(error) => {
+                session.count_rejected(command);
+                reject(core, session, arguments, Refusal::Cluster(error.into()))
+            }
+        },
+    )
 }
 
 /// Refuses a command that breaks the rules of strict mode. In open mode it runs, and is counted by

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_engine::slots::SlotMap;
 use holdfast_engine::slots::members::ShardNode;
 use holdfast_engine::slots::plan::Plan;
+use holdfast_engine::slots::{SlotMap, SlotRange};
 use holdfast_http::report::{Event, Member, Moves, RaftState, Role, Shard, Sharding};
 use holdfast_net::{Address, Port};
 use holdfast_raft::{NodeState, Status};
@@ -89,13 +89,17 @@ pub(super) fn sharding(core: &Core) -> Option<Sharding> {
     let map = sharding::slot_map(core)?;
     let mut ids: BTreeSet<u32> = map.shards.live().map(|(id, _)| id).collect();
     ids.insert(map.shard);
+    let ranges = sharding::ownerless::owned_ranges(core, &map);
     let counts = core.sharding.moves.counts;
     let plan = map.plan.as_ref().filter(|plan| plan.is_running());
     let (moved, total) = plan.map(Plan::progress).unwrap_or_default();
     Some(Sharding {
         shard: map.shard,
         mode: map.mode.name(),
-        shards: ids.into_iter().map(|id| shard(core, &map, id)).collect(),
+        shards: ids
+            .into_iter()
+            .map(|id| shard(core, &map, &ranges, id))
+            .collect(),
         moves: Moves {
             is_running: map.open_move().is_some(),
             finished_count: counts.done,
@@ -106,8 +110,8 @@ pub(super) fn sharding(core: &Core) -> Option<Sharding> {
     })
 }
 
-fn shard(core: &Core, map: &SlotMap, id: u32) -> Shard {
-    let owned = map.ranges().iter().filter(|range| range.owner == id);
+fn shard(core: &Core, map: &SlotMap, ranges: &[SlotRange], id: u32) -> Shard {
+    let owned = ranges.iter().filter(|range| range.owner == id);
     let (is_up, members) = match id == map.shard {
         true => (Some(true), Vec::new()),
         false => (

@@ -23,6 +23,8 @@ pub(super) fn check(core: &Core, status: &Status, raft: &RaftState) -> Result<()
             "loading",
             "an import or a full sync from the primary is being loaded",
         )
+    } else if let Some(to) = sharding::strangers::mistaken_for(core) {
+        fail("unverified", &sharding::strangers::explain(to))
     } else if sharding::is_fenced(core) {
         fail(
             "unverified",

@@ -6,7 +6,8 @@
 
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::slots::members::{ShardRecord, ShardState};
-use holdfast_engine::slots::{SlotMap, SlotRange};
+use holdfast_engine::slots::moves::{Side, Step};
+use holdfast_engine::slots::{SlotMap, SlotMode, SlotRange};
 use tracing::{debug, error, info, warn};
 
 use super::link::Answer;
@@ -18,6 +19,9 @@ use crate::node::sharding;
 
 /// How far an epoch rises when slots are taken without a move. A lost log may have raised it by one.
 const SEIZURE_STEP: u64 = 2;
+
+/// In a shard's record, a cluster id that no group has.
+const NO_GROUP: u128 = 0;
 
 const INTERRUPTED: &str = "TRYAGAIN this node cannot write now; nothing was changed";
 
@@ -34,6 +38,62 @@ pub(super) fn check(core: &mut Core) {
     if core.sharding.is_fenced {
         warn!("this shard was recovered, and serves no keys until all other shards have answered");
     }
+}
+
+/// Lifts the fence of a former leader whose successor has verified the claims.
+pub(super) fn review(core: &mut Core) {
+    if core.sharding.is_fenced && core.shard.leading_term().is_none() {
+        core.sharding.is_fenced = are_unverified(core);
+    }
+}
+
+/// On the leader, makes this group the shard whose data it has imported. `saved` is that data's map.
+pub(crate) fn adopt(core: &mut Core, saved: &SlotMap) {
+    // The plan is outdated, and the keys of an incoming move were not imported.
+    let mut map = saved.common_part(saved.shard);
+    map.shards.set_state(map.shard, ShardState::Active);
+    // The target may still wait for this decision, with the only copy of the keys.
+    if let Some(open) = saved.open_move().filter(|it| it.side == Side::Giving) {
+        map.apply_step(Step::Give, *open);
+    }
+    mark_unverified(&mut map);
+    warn!(
+        shard = map.shard,
+        "this group replaces a lost shard; writes since its backup are lost"
+    );
+    sharding::log(&mut core.shard, map);
+    sharding::start_leading(core);
+}
+
+/// Whether `ours` is from before the deployment grew. A shard that is alone gives out the next id
+/// itself, so only an old copy of it can hear of a new shard from others.
+pub(super) fn predates(ours: &SlotMap, theirs: &SlotMap) -> bool {
+    sharding::is_alone(ours) && ours.shards.get(theirs.shard).is_none()
+}
+
+/// Makes every leader with this map verify its claims.
+pub(super) fn mark_unverified(map: &mut SlotMap) {
+    if let Some(logged) = map.shards.get(map.shard) {
+        let record = ShardRecord {
+            version: logged.version + 1,
+            group: NO_GROUP,
+            ..logged.clone()
+        };
+        map.shards.put(map.shard, record);
+        map.mode = SlotMode::Strict;
+    }
+}
+
+/// Whether `theirs` shows that another group has since been recovered as this shard.
+pub(super) fn is_replaced(core: &Core, ours: &SlotMap, theirs: &SlotMap) -> bool {
+    let records = ours
+        .shards
+        .get(ours.shard)
+        .zip(theirs.shards.get(ours.shard));
+    let is_outranked = records.is_some_and(|(own, known)| {
+        known.group != own.group && known.version >= own.version && known.state.is_live()
+    });
+    is_outranked && !are_unverified(core)
 }
 
 /// Lifts the fence if all other shards answer.
@@ -105,14 +165,14 @@ pub(super) fn give_up(core: &mut Core, lost: &[SlotRange]) {
         let Some(mut map) = core.shard.keyspace().slots.clone() else {
             return;
         };
-        error!(%range, "ALARM: these slots belong to another shard; dropping an outdated claim");
+        let keys_in = |slot| core.shard.keyspace().slot_len(DatabaseIndex(0), slot);
+        let keys: usize = (range.first..=range.last).map(keys_in).sum();
+        error!(%range, keys, "ALARM: these slots belong to another shard; dropping an outdated claim");
         map.assign(*range);
         let is_forgotten = sharding::is_retired(&map);
         sharding::log(&mut core.shard, map);
         clients::on_give(core, range.first..=range.last);
         clients::on_done(core);
-        sharding::moves::clients::on_give(core, range.first..=range.last);
-        sharding::moves::clients::on_done(core);
         if !is_forgotten {
             (range.first..=range.last).for_each(|slot| delete_keys(core, slot));
         }

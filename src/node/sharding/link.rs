@@ -30,6 +30,10 @@ use wire::{Destination, Introduction, Purpose, Wire};
 
 /// The error code of a node that does not lead. The command has not run.
 const NOT_LEADER: &str = "NOTLEADER";
+/// The greeting for polls, from the leader of another group than the wanted shard.
+pub(super) const STRANGER: &str = "STRANGER this node leads another group";
+/// The greeting of a node without `requirepass`, if the caller needs one.
+const NO_PASSWORD: &str = "NOPASSWORD this node has no `requirepass`";
 /// The errors that replace the reply of a command that may have run.
 const UNDECIDED: [&str; 2] = ["UNKNOWN ", "CLUSTERDOWN no leader"];
 /// The most unused connections that are kept for each shard.
@@ -125,6 +129,26 @@ pub(crate) async fn call_group(
 /// Checks that a node with the same `cluster-secret` listens for peers at `address`.
 pub(crate) async fn knock(shared: &Shared, address: &str) -> io::Result<()> {
     open(shared, address, None).await.map(drop)
+}
+
+/// Whether a node of this shard answers at a peer address.
+pub(crate) async fn belongs_to(shared: &Shared, address: &str, to: Destination) -> bool {
+    match open(shared, address, Some(to)).await {
+        Ok((_, Answer::Error(text))) => text.starts_with(NOT_LEADER),
+        opened => opened.is_ok(),
+    }
+}
+
+/// Whether the node at a peer address says that it has no `requirepass`.
+pub(crate) async fn lacks_password(shared: &Shared, address: &str) -> bool {
+    let introduction = Introduction {
+        purpose: Purpose::Commands,
+        to: None,
+        needs_password: true,
+    };
+    let limit = timeout(&shared.borrow());
+    let opened = Wire::open(shared, address, introduction, limit).await;
+    matches!(opened, Ok((_, Answer::Error(text))) if text == NO_PASSWORD)
 }
 
 /// Waits until everything that this leader has executed so far is committed. Returns false if it
@@ -262,6 +286,7 @@ async fn open(
     let introduction = Introduction {
         purpose: Purpose::Commands,
         to,
+        needs_password: false,
     };
     let limit = timeout(&shared.borrow());
     Wire::open(shared, address, introduction, limit).await

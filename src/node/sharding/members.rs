@@ -16,6 +16,7 @@ use holdfast_raft::Node;
 use serde::{Deserialize, Serialize};
 
 use super::peers::{self, report::NodeReport};
+use super::{ownerless, strangers};
 use crate::node::core::Core;
 use crate::node::topology;
 use crate::shard::replication::Phase;
@@ -40,6 +41,9 @@ pub(crate) struct Description {
     /// It has led, and has stopped serving. Raft may still name it as the leader.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_stepping_down: bool,
+    /// Whether its clients must log in. Release 0.2.0 does not say.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) needs_login: Option<bool>,
 }
 
 /// One member, for one client.
@@ -86,6 +90,7 @@ impl Description {
             0 if tls_port != 0 => (0, first_set(&[announced, tls_port])),
             _ => (first_set(&[announced, port]), tls_port),
         };
+        let users = core.clients.users();
         Self {
             ip: if options.ip.is_empty() {
                 plain.host
@@ -101,6 +106,7 @@ impl Description {
             offset: topology::replication_offset(core),
             lags: BTreeMap::new(),
             is_stepping_down: core.shard.phase() == Phase::Frozen,
+            needs_login: (!users.is_loading).then(|| !users.default_user().is_passwordless()),
         }
     }
 
@@ -300,9 +306,23 @@ fn last_known(view: Option<&peers::View>, node: &ShardNode) -> NodeReport {
 /// The error that sends the client on `stream` to the shard that owns a slot.
 pub(crate) fn redirect(core: &Core, stream: &Stream, slot: u16) -> ClusterError {
     let map = core.shard.keyspace().slots.as_ref();
+    if let Some(reason) = map.and_then(|map| why_unserved(core, map, slot)) {
+        return ClusterError::Refused(format!("CLUSTERDOWN {reason}").into());
+    }
     let owner = map.and_then(|map| Members::of_other(core, stream, map, map.owner_of(slot)));
     let moved = owner.and_then(|it| it.master.moved(core, slot));
     moved.unwrap_or(ClusterError::NotServed)
+}
+
+/// Why a redirect would send a client to a stranger, or in a circle.
+fn why_unserved(core: &Core, map: &SlotMap, slot: u16) -> Option<String> {
+    let owner = map.owner_of(slot);
+    if let Some(address) = peers::view(core, owner).and_then(|view| view.stranger.as_ref()) {
+        return Some(strangers::describe(owner, address));
+    }
+    let mut runs = ownerless::runs(&ownerless::known(core)).into_iter();
+    let run = runs.find(|&(first, last)| (first..=last).contains(&slot));
+    run.map(ownerless::describe)
 }
 
 /// The leader, which may be this node.

@@ -12,7 +12,7 @@ pub(crate) mod report;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use holdfast_engine::slots::SlotMap;
+use holdfast_engine::slots::{SlotMap, SlotRange};
 use tokio::task::JoinHandle;
 
 use super::link::wire::Destination;
@@ -34,6 +34,10 @@ pub(crate) struct View {
     pub(crate) term: u64,
     /// Whether no leader has answered for a while.
     pub(crate) is_down: bool,
+    /// The address at which another group has answered, since the shard itself last did.
+    pub(crate) stranger: Option<String>,
+    /// The slots that its leader knows to have no owner.
+    pub(super) ownerless: Vec<SlotRange>,
     /// The digest of its users and libraries.
     pub(crate) definitions: Option<u64>,
     /// Empty until a node has answered.
@@ -56,6 +60,12 @@ struct Digests {
 /// The view of another shard, once it has been polled.
 pub(crate) fn view(core: &Core, shard: u32) -> Option<&View> {
     core.sharding.peers.views.get(&shard)
+}
+
+/// The views of all shards that have been polled.
+pub(crate) fn views(core: &Core) -> impl Iterator<Item = (u32, &View)> {
+    let views = core.sharding.peers.views.iter();
+    views.map(|(shard, view)| (*shard, view))
 }
 
 /// How many shards were last seen with other users or libraries than this node has.
@@ -102,6 +112,8 @@ pub(crate) async fn run(shared: Shared) {
                 tasks.entry(to).or_insert_with(start);
             }
             update_digests(core);
+            super::strangers::review(core);
+            super::claims::review(core);
             core.config.sharding.poll_period
         };
         tokio::time::sleep(period).await;

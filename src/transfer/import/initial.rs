@@ -15,10 +15,11 @@ use tracing::{info, warn};
 
 use super::backup::Input;
 use super::execute::{can_execute, failed};
-use super::{ImportError, exit_after, load_and_verify, log_success, wait_until};
+use super::{ImportError, exit_after, identity, load_and_verify, log_success, wait_until};
 use crate::node::clients::acl;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{completion, internal};
+use crate::node::sharding::claims;
 use crate::node::source;
 use crate::node::transfers::jobs::{Counts, Present};
 use crate::shard::replication::Phase;
@@ -89,6 +90,8 @@ async fn in_term(shared: &Shared, term: u64, path: &Path) -> Result<Counts, Impo
 }
 
 async fn attempt(shared: &Shared, path: &Path) -> Result<Counts, ImportError> {
+    let shard_map = identity::to_adopt(shared, path).await?;
+    wait_until(shared, can_execute).await;
     remove_earlier_attempt(&mut shared.borrow_mut())?;
     let (tally, counts) = load_and_verify(shared, path, Present::Flushed).await?;
     wait_until(shared, can_execute).await;
@@ -96,6 +99,9 @@ async fn attempt(shared: &Shared, path: &Path) -> Result<Counts, ImportError> {
         let core = &mut *shared.borrow_mut();
         for (name, rules) in &tally.skipped_users {
             acl::record_user(core, name, rules).map_err(failed("ACL SETUSER"))?;
+        }
+        if let Some(map) = &shard_map {
+            claims::adopt(core, map);
         }
         source::log(core, Source::default());
         core.shard.keyspace().dirty.need_of_all()

@@ -136,6 +136,78 @@ fn rival_adds_at_different_shards_agree_on_the_ids() {
 }
 
 #[test]
+fn groups_that_add_each_other_at_once_can_still_be_joined() {
+    let [one, two] = [1, 2].map(|number| Group::start(number, 1, &[]));
+    let mut clients = [&one, &two].map(Group::client);
+    for (client, other) in clients.iter_mut().zip([&two, &one]) {
+        client.tell(&add(other));
+    }
+    let replies = clients.map(|mut client| client.next());
+    let repeated = one.client().ask(&add(&two));
+    assert!(repeated.starts_with('['), "{repeated} after {replies:?}");
+    for group in [&one, &two] {
+        group.await_reply("INFO cluster", "shards_known:2\r");
+    }
+}
+
+#[test]
+fn an_add_that_loses_its_group_to_a_rival_leaves_this_group_free() {
+    let [one, two, three, slow] = [1, 2, 3, 4].map(|number| Group::start(number, 1, &[]));
+    // The pause stops the command between inspecting `two` and asking it to join.
+    expect(&mut slow.client(), &[("CLIENT PAUSE 60000 WRITE", "OK")]);
+    let mut client = one.client();
+    client.tell(&format!(
+        "SHARD ADD {} {}",
+        two.addresses[0], slow.addresses[0]
+    ));
+    two.await_reply("INFO commandstats", "shard|peer");
+    expect(&mut two.client(), &[(&add(&three), "[2]")]);
+    expect(&mut slow.client(), &[("CLIENT UNPAUSE", "OK")]);
+    let refusal = client.next();
+    assert!(refusal.contains("another deployment"), "{refusal}");
+    expect(&mut two.client(), &[(&add(&one), "[3]")]);
+}
+
+#[test]
+fn every_node_of_a_new_shard_needs_a_password_if_this_one_has_one() {
+    let options = [
+        "--cluster-secret",
+        "the-common-secret",
+        "--holdfast-election-timeout-ms",
+        "2000",
+    ];
+    let [one, two] = [1, 2].map(|size| Group::start(size, size, &options));
+    let protect = [("CONFIG SET requirepass word", "OK"), ("AUTH word", "OK")];
+    let mut client = one.client();
+    expect(&mut client, &protect);
+    let mut others = [0, 1].map(|at| two.hosts[at].client());
+    for (other, id) in others.iter_mut().zip(1..) {
+        let refusal = client.ask(&add(&two));
+        let reason = format!("node {id} would serve the keys without a password");
+        assert!(refusal.contains(&reason), "{refusal}");
+        expect(other, &protect);
+    }
+    expect(&mut client, &[(&add(&two), "[2]")]);
+    let mut await_status = |text| eventually(text, || client.ask("SHARD STATUS").contains(text));
+    await_status("warnings []");
+    expect(&mut others[1], &[("CONFIG SET requirepass \"\"", "OK")]);
+    await_status("node 2 of shard 2 asks for no password");
+}
+
+#[test]
+fn the_status_names_the_settings_that_differ_between_shards() {
+    let [one, two] = deployment(&[]);
+    let set = "CONFIG SET maxmemory-policy allkeys-lru";
+    expect(&mut two.client(), &[(set, "OK")]);
+    one.await_reply("SHARD STATUS", "SHARD EACH CONFIG GET maxmemory-policy,");
+    expect(
+        &mut one.client(),
+        &[(&format!("SHARD EACH {set}"), "[1 OK 2 OK]")],
+    );
+    one.await_reply("SHARD STATUS", "warnings []");
+}
+
+#[test]
 fn foreign_keys_are_redirected_to_the_current_leader_of_their_shard() {
     let one = Group::start(1, 3, &["--holdfast-election-timeout-ms", "2000"]);
     let two = Group::start(2, 1, &[]);

@@ -11,12 +11,12 @@ use holdfast_raft::ClientLink;
 use tracing::debug;
 
 use super::wire::{Destination, Introduction, Purpose, Wire};
-use super::{Answer, NOT_LEADER};
+use super::{Answer, NO_PASSWORD, NOT_LEADER, STRANGER};
 use crate::client::acl::User;
 use crate::client::session::{Session, ShardLink};
 use crate::node::clients::connection::Connection;
 use crate::node::core::{Core, Shared};
-use crate::node::sharding::peers;
+use crate::node::sharding::{peers, strangers};
 use crate::shard::replication::Phase;
 
 /// A caller that neither polls nor reads for this long is gone.
@@ -40,6 +40,9 @@ pub(crate) fn start(shared: &Shared, link: ClientLink) -> io::Result<()> {
 }
 
 async fn serve(shared: &Shared, wire: Wire, introduction: Introduction) -> io::Result<()> {
+    if let (Purpose::Polls, Some(to)) = (introduction.purpose, introduction.to) {
+        strangers::note_poll(&mut shared.borrow_mut(), to);
+    }
     let refusal = refusal(&shared.borrow(), introduction);
     if let Some(text) = refusal {
         return wire.send_answer(&Answer::Error(text)).await;
@@ -57,7 +60,14 @@ async fn serve(shared: &Shared, wire: Wire, introduction: Introduction) -> io::R
 
 fn refusal(core: &Core, introduction: Introduction) -> Option<String> {
     if introduction.to.is_some_and(|to| !is_here(core, to)) {
-        return Some(ClusterError::OtherShard.to_string());
+        // Any other node may be a member of that shard that has yet to catch up.
+        return Some(match (introduction.purpose, core.shard.phase()) {
+            (Purpose::Polls, Phase::Leading) => STRANGER.to_owned(),
+            _ => ClusterError::OtherShard.to_string(),
+        });
+    }
+    if introduction.needs_password && core.config.passwords.is_empty() {
+        return Some(NO_PASSWORD.to_owned());
     }
     if introduction.purpose == Purpose::Polls || core.shard.phase() == Phase::Leading {
         return None;
@@ -70,7 +80,7 @@ fn refusal(core: &Core, introduction: Introduction) -> Option<String> {
 /// Whether this node belongs to that shard.
 pub(crate) fn is_here(core: &Core, to: Destination) -> bool {
     let map = core.shard.keyspace().slots.as_ref();
-    map.is_some_and(|map| (map.deployment, map.shard) == (to.deployment, to.shard))
+    map.is_some_and(|map| Destination::of(map) == to)
 }
 
 fn start_session(shared: &Shared, wire: Wire, to: Option<Destination>) {

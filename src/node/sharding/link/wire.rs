@@ -5,6 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{Buf as _, BytesMut};
+use holdfast_engine::slots::SlotMap;
 use holdfast_net::Stream;
 use holdfast_resp::Reply;
 use serde::{Deserialize, Serialize};
@@ -23,6 +24,9 @@ pub(crate) struct Introduction {
     pub(crate) purpose: Purpose,
     /// The shard that the caller wants to reach, or `None` for a group that it wants to add.
     pub(crate) to: Option<Destination>,
+    /// Asks the node to refuse the connection unless it has `requirepass`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) needs_password: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +42,16 @@ pub(crate) enum Purpose {
 pub(crate) struct Destination {
     pub(crate) deployment: u128,
     pub(crate) shard: u32,
+}
+
+impl Destination {
+    /// The shard that a map belongs to.
+    pub(crate) const fn of(map: &SlotMap) -> Self {
+        Self {
+            deployment: map.deployment,
+            shard: map.shard,
+        }
+    }
 }
 
 /// A connection with its unparsed input.
@@ -127,6 +141,7 @@ mod tests {
     fn an_introduction_keeps_its_wire_format() {
         for json in [
             r#"{"purpose":"Commands","to":null}"#,
+            r#"{"purpose":"Commands","to":null,"needs_password":true}"#,
             r#"{"purpose":"Polls","to":{"deployment":340282366920938463463374607431768211455,"shard":2}}"#,
         ] {
             let parsed: Introduction = serde_json::from_str(json).expect(json);

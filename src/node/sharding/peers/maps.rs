@@ -11,7 +11,7 @@ use tracing::debug;
 
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::link::{self, Answer, LinkError};
-use crate::node::sharding::{self, claims};
+use crate::node::sharding::{self, claims, ownerless, strangers};
 use crate::platform::random::random_u64;
 use crate::shard::cluster;
 
@@ -21,13 +21,15 @@ pub(crate) async fn run(shared: Shared) {
         let period = shared.borrow().config.sharding.poll_period;
         tokio::time::sleep(period).await;
         log_own_nodes(&mut shared.borrow_mut());
-        if sharding::is_fenced(&shared.borrow()) {
+        if shared.borrow().sharding.is_fenced && !strangers::awaits_polls(&shared.borrow()) {
             claims::verify(&shared).await;
         }
         let Some((shard, digests)) = next_partner(&shared.borrow()) else {
             continue;
         };
         match exchange(&shared, shard).await {
+            // An old copy that could not log the map does not know whom to ask for it.
+            Ok(theirs) if theirs.shards.iter().count() < 2 => {}
             Ok(_) => {
                 let views = &mut shared.borrow_mut().sharding.peers.views;
                 views
@@ -75,8 +77,19 @@ pub(crate) fn merge(core: &mut Core, theirs: &SlotMap) -> bool {
     if map.deployment != theirs.deployment || core.shard.leading_term().is_none() {
         return false;
     }
+    let is_old_copy = claims::predates(&map, theirs);
+    if core.sharding.evidence.is_replaced()
+        || !is_old_copy && claims::is_replaced(core, &map, theirs)
+    {
+        strangers::note_replacement(core, &map);
+        return false;
+    }
+    ownerless::note(core, theirs);
     map.shards.learn(map.shard, &theirs.shards);
     map.learn(theirs.ranges());
+    if is_old_copy {
+        claims::mark_unverified(&mut map);
+    }
     let lost = claims::superseded(&map, theirs);
     if lost.is_empty() && core.shard.keyspace().slots.as_ref() == Some(&map) {
         return true;
@@ -85,6 +98,9 @@ pub(crate) fn merge(core: &mut Core, theirs: &SlotMap) -> bool {
         return false;
     }
     sharding::log_and_propagate(core, map);
+    if is_old_copy {
+        claims::check(core);
+    }
     claims::give_up(core, &lost);
     true
 }
@@ -115,7 +131,7 @@ fn log_own_nodes(core: &mut Core) {
     let Some(logged) = map
         .shards
         .get(map.shard)
-        .filter(|_| sharding::may_log(core))
+        .filter(|_| sharding::may_log(core) && !core.sharding.evidence.is_replaced())
     else {
         return;
     };

@@ -4,12 +4,14 @@
 use std::io;
 use std::time::Duration;
 
-use tracing::{debug, info, warn};
+use holdfast_engine::slots::SlotRange;
+use tracing::{debug, error, info, warn};
 
 use super::report::Report;
 use crate::node::core::{Core, Shared};
-use crate::node::sharding::link::Answer;
 use crate::node::sharding::link::wire::{Destination, Introduction, Purpose, Wire};
+use crate::node::sharding::link::{Answer, STRANGER};
+use crate::node::sharding::strangers;
 use crate::platform::clock;
 
 /// One in this many polls also asks for the nodes.
@@ -57,10 +59,14 @@ async fn poll_node(
     let introduction = Introduction {
         purpose: Purpose::Polls,
         to: Some(to),
+        needs_password: false,
     };
     let limit = shared.borrow().shard.raft().scale_timeout(SILENCE_MAX);
     let (mut wire, greeting) = Wire::open(shared, address, introduction, limit).await?;
     if let Answer::Error(text) = greeting {
+        if text == STRANGER {
+            set_stranger(&mut shared.borrow_mut(), to.shard, address);
+        }
         return Err(io::Error::other(text));
     }
     for count in (0..NODES_EVERY).cycle() {
@@ -86,10 +92,17 @@ async fn pause(shared: &Shared) {
 
 fn take_report(core: &mut Core, to: Destination, report: Report) {
     let view = core.sharding.peers.views.entry(to.shard).or_default();
+    view.stranger = None;
     if !report.nodes.is_empty() {
         view.nodes = report.nodes;
     }
     if report.leader == Some(report.node) {
+        // A recovered shard may be back at a map that has been exchanged before.
+        if view.map != Some(report.map) {
+            view.exchanged = None;
+        }
+        let ownerless = report.ownerless.iter();
+        view.ownerless = ownerless.filter_map(|it| SlotRange::parse(it)).collect();
         (view.term, view.map) = (report.term, Some(report.map));
         view.definitions = Some(report.definitions);
         if std::mem::take(&mut view.is_down) {
@@ -99,6 +112,13 @@ fn take_report(core: &mut Core, to: Destination, report: Report) {
     if report.leader.is_some() && report.leader != view.leader {
         view.leader = report.leader;
         core.sharding.links.close(to);
+    }
+}
+
+fn set_stranger(core: &mut Core, shard: u32, address: &str) {
+    let view = core.sharding.peers.views.entry(shard).or_default();
+    if view.stranger.replace(address.to_owned()).is_none() {
+        error!("ALARM: {}", strangers::describe(shard, address));
     }
 }
 

@@ -12,6 +12,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::sharding::link::wire::{Destination, Wire};
 use crate::node::sharding::link::{Answer, accept};
 use crate::node::sharding::members::{self, Description};
+use crate::node::sharding::ownerless;
 use crate::shard::cluster;
 
 /// What a node says about its shard.
@@ -28,6 +29,9 @@ pub(crate) struct Report {
     pub(crate) definitions: u64,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) nodes: Vec<NodeReport>,
+    /// The slots that it knows to have no owner, each range in its text form.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) ownerless: Vec<String>,
 }
 
 /// One member of the shard.
@@ -72,6 +76,10 @@ fn summary(core: &Core) -> Report {
         map: digests.map,
         definitions: digests.definitions,
         nodes: Vec::new(),
+        ownerless: ownerless::known(core)
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
     }
 }
 

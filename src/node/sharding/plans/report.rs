@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::link::Answer;
-use crate::node::sharding::{self, moves, peers};
+use crate::node::sharding::members::Description;
+use crate::node::sharding::{self, moves, ownerless, peers, strangers};
 
 /// A shard that the polls have found to be down gets only this fraction of the link timeout.
 const DOWN_WAIT_DIVISOR: u32 = 10;
@@ -34,6 +35,14 @@ pub(crate) struct Report {
     /// The digests of its users and of its function libraries.
     pub(crate) users: u64,
     pub(crate) libraries: u64,
+    /// The digest of each replicated option's value.
+    pub(crate) settings: BTreeMap<String, u64>,
+    /// For each node that has told, whether its clients must log in.
+    pub(crate) needs_login: BTreeMap<u64, bool>,
+    /// Why it serves no keys.
+    pub(crate) fence: Option<String>,
+    /// The slots that it was given and has lost, each range in its text form.
+    lost: Vec<String>,
     /// The slots that a rebalance leaves in place. Only with [`Scope::Sizes`].
     pub(super) huge_slots: Vec<u16>,
 }
@@ -64,6 +73,10 @@ impl Report {
         let users = keyspace.users.iter();
         let libraries = keyspace.scripts.libraries();
         let record = map.shards.get(map.shard);
+        let settings = core.process.settings().layers.current_values();
+        let lost = ownerless::known(core)
+            .into_iter()
+            .filter(|it| it.owner == map.shard);
         Self {
             ranges: map.own_ranges().map(SlotRange::to_string).collect(),
             plan: map.plan.as_ref().map(Plan::to_string),
@@ -73,6 +86,12 @@ impl Report {
             keys_count: keyspace.len(DatabaseIndex(0)) as u64,
             users: sharding::digest(users.flat_map(|(name, rules)| [name, &**rules])),
             libraries: sharding::digest(libraries.map(|library| &*library.code)),
+            settings: settings
+                .map(|(name, value)| (name.to_owned(), sharding::digest([value])))
+                .collect(),
+            needs_login: needs_login(core),
+            fence: fence(core, map.shard),
+            lost: lost.map(|range| range.to_string()).collect(),
             huge_slots: Vec::new(),
         }
     }
@@ -86,9 +105,30 @@ impl Report {
         self.is_moving || self.plan().is_some_and(|plan| plan.is_running())
     }
 
+    /// The slots that it was given and has lost.
+    pub(crate) fn lost(&self) -> impl Iterator<Item = SlotRange> {
+        self.lost.iter().filter_map(|it| SlotRange::parse(it))
+    }
+
     fn ranges(&self) -> impl Iterator<Item = SlotRange> {
         self.ranges.iter().filter_map(|it| SlotRange::parse(it))
     }
+}
+
+fn needs_login(core: &Core) -> BTreeMap<u64, bool> {
+    let nodes = core.shard.raft().membership().nodes.into_iter();
+    nodes
+        .filter_map(|(id, node)| Some((id, Description::of_member(core, id, &node).needs_login?)))
+        .collect()
+}
+
+fn fence(core: &Core, shard: u32) -> Option<String> {
+    sharding::is_fenced(core).then(|| match strangers::mistaken_for(core) {
+        Some(to) => strangers::explain(to),
+        None => format!(
+            "shard {shard} was recovered, and serves no keys until all other shards have answered"
+        ),
+    })
 }
 
 /// Answers `REPORT scope`.
@@ -125,6 +165,10 @@ pub(crate) async fn gather(shared: &Shared, scope: Scope) -> Result<(SlotMap, Re
 }
 
 async fn fetch(shared: Shared, shard: u32, scope: Scope) -> Result<Report, String> {
+    let stranger = peers::view(&shared.borrow(), shard).and_then(|view| view.stranger.clone());
+    if let Some(address) = stranger {
+        return Err(strangers::describe(shard, &address));
+    }
     let is_down = peers::view(&shared.borrow(), shard).is_some_and(|view| view.is_down);
     let request: [&[u8]; 2] = [b"REPORT", scope.word()];
     let asked = super::ask(&shared, shard, &request);

@@ -242,6 +242,12 @@ fn write(
     let failed = || DoctorError::io("write", path);
     let file = OutputFile::create(path)?;
     let mut writer = FormWriter::new(file, form).map_err(failed())?;
+    if form.version().is_some()
+        && selection.is_all()
+        && let Some(field) = state.shard_field()
+    {
+        writer.item(&field).map_err(failed())?;
+    }
     let mut want = KeysDigest::default();
     state.finish(timeline, restored, &mut |part, is_first| {
         hand_over(part, is_first, &mut |item| {

@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 use holdfast_engine::batch::{BatchError, BatchHeader, BatchId};
-use holdfast_engine::control::{LEVEL, MOVE, is_control};
+use holdfast_engine::control::{LEVEL, MOVE, SLOTS, is_control};
 use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_engine::lineage::{Lineage, Verdict};
+use holdfast_engine::slots::SlotMap;
 use holdfast_engine::slots::moves::{self, Step};
 
 /// The batch chain check, for a reader that may start without a base. It then assumes that the
@@ -51,12 +52,19 @@ pub(crate) fn for_each_change<E>(body: &[u8], each: EachChange<'_, E>) -> Result
     })
 }
 
-/// The last step of a slot move in a batch.
-pub(crate) fn last_move_step(body: &[u8]) -> Option<Step> {
+/// Applies a batch to the state of cluster mode. Returns its last step of a slot move.
+pub(crate) fn follow_slots(body: &[u8], map: &mut Option<SlotMap>) -> Option<Step> {
     let mut last = None;
     let note = &mut |_, words: &[&[u8]]| {
-        if let [MOVE, arguments @ ..] = words {
-            last = moves::parse_effect(arguments).map(|(step, _)| step);
+        if let [SLOTS, text] = words {
+            *map = SlotMap::parse(text);
+        } else if let [MOVE, arguments @ ..] = words
+            && let Some((step, open)) = moves::parse_effect(arguments)
+        {
+            last = Some(step);
+            if let Some(map) = map {
+                map.apply_step(step, open);
+            }
         }
         Ok::<(), ()>(())
     };

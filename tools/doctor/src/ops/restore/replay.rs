@@ -13,7 +13,7 @@ use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::{Severity, shown_path};
 use crate::inputs::log::KIND_PROPOSAL;
 use crate::inputs::newer;
-use crate::inputs::timeline::batches::{last_move_step, raises_level};
+use crate::inputs::timeline::batches::{follow_slots, raises_level};
 use crate::inputs::timeline::{CommitWait, Entries, Next, Timeline};
 
 /// Which of the last entries of a stopped node count. On a running node only committed ones do.
@@ -171,7 +171,7 @@ impl Replayer<'_> {
                     if let Some(source) = source::last_in(&body) {
                         self.state.is_partial = source.is_partial();
                     }
-                    if let Some(step) = last_move_step(&body) {
+                    if let Some(step) = follow_slots(&body, &mut self.state.slots) {
                         self.state.is_staging = step == Step::Expect;
                     }
                     self.restored.batches += 1;

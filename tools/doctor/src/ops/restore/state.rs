@@ -8,7 +8,7 @@ use holdfast_engine::effects::Effects;
 use holdfast_engine::hashing::HashSeed;
 use holdfast_engine::keyspace::STAGING;
 use holdfast_engine::lineage::Lineage;
-use holdfast_engine::slots::SlotMap;
+use holdfast_engine::slots::{self, SlotMap};
 use holdfast_engine::source::Source;
 use holdfast_formats::rdb::{Checksum, RdbReader};
 
@@ -22,7 +22,7 @@ use crate::inputs::aof::replay::Replay;
 use crate::inputs::log::snapshot_position::{SnapshotFields, position_in};
 use crate::inputs::rdb::{self, Method, RepairPaths};
 use crate::inputs::timeline::{BaseFile, Timeline};
-use crate::model::{ImageError, Item, read_image_and_fields};
+use crate::model::{AuxField, ImageError, Item, read_image_and_fields};
 
 const BUFFER_BYTES: usize = 1 << 20;
 
@@ -39,6 +39,8 @@ pub(super) struct State {
     pub(super) is_partial: bool,
     /// Whether the staging database holds the keys of an unfinished slot move.
     pub(super) is_staging: bool,
+    /// The state of cluster mode.
+    pub(super) slots: Option<SlotMap>,
 }
 
 impl State {
@@ -49,6 +51,7 @@ impl State {
             index: 0,
             is_partial: false,
             is_staging: false,
+            slots: None,
         }
     }
 
@@ -66,12 +69,13 @@ impl State {
         };
         let mut build = Build::with_seed(HashSeed(place.seed), bound, interrupt);
         match load_into(&mut build, base, interrupt) {
-            Ok((source, is_staging)) => Ok(Ok(Self {
+            Ok((source, slots)) => Ok(Ok(Self {
                 build,
                 lineage: Lineage::from(place.batch),
                 index: place.index,
                 is_partial: source.is_partial(),
-                is_staging,
+                is_staging: slots.as_ref().is_some_and(SlotMap::is_staging),
+                slots,
             })),
             Err(ImageError::Format(error)) => Ok(Err(error.to_string())),
             Err(ImageError::Doctor(
@@ -103,6 +107,15 @@ impl State {
             Some(whole) => Ok(Self::load(&whole, bound, interrupt)?.ok()),
             None => Ok(None),
         }
+    }
+
+    /// The RDB field with which a group that imports the whole state can become its shard.
+    pub(super) fn shard_field(&self) -> Option<Item> {
+        let map = self.slots.as_ref().filter(|_| !self.is_partial)?;
+        Some(Item::Beside(AuxField {
+            name: slots::RESTORED_FIELD.to_vec(),
+            value: map.to_string().into_bytes(),
+        }))
     }
 
     /// Hands over all that it holds, in one part if it fits into memory, with whether that is the first one, and notes
@@ -146,12 +159,12 @@ impl State {
     }
 }
 
-/// Returns the source of the snapshot, and whether it has staged keys.
+/// Returns the source of the snapshot, and its state of cluster mode.
 fn load_into(
     build: &mut Build,
     base: &BaseFile,
     interrupt: &Interrupt,
-) -> Result<(Source, bool), ImageError> {
+) -> Result<(Source, Option<SlotMap>), ImageError> {
     let (path, mut file) = (base.path(), &base.file);
     let wrong = |what: &str| {
         ImageError::Doctor(DoctorError::NothingDone {
@@ -190,9 +203,5 @@ fn load_into(
     let map = fields
         .text("hf-slots")
         .and_then(|text| SlotMap::parse(text.as_bytes()));
-    let is_staging = map.is_some_and(|map| map.is_staging());
-    Ok((
-        source.and_then(Source::parse).unwrap_or_default(),
-        is_staging,
-    ))
+    Ok((source.and_then(Source::parse).unwrap_or_default(), map))
 }

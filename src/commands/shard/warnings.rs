@@ -1,0 +1,75 @@
+//! The warnings of SHARD STATUS. Each says what is wrong, and what repairs it.
+
+use crate::node::sharding::ownerless;
+use crate::node::sharding::plans::report::{Report, Reports};
+
+const USERS_REMEDY: &str = "compare them with SHARD EACH ACL LIST, and set each with SHARD EACH ACL SETUSER name reset ...";
+const FUNCTIONS_REMEDY: &str = "compare them with SHARD EACH FUNCTION LIST, and load each library with SHARD EACH FUNCTION LOAD REPLACE";
+
+/// All warnings, the most urgent first.
+pub(super) fn all(reports: &Reports) -> Vec<String> {
+    let errors = reports.values().filter_map(|it| it.as_ref().err());
+    let mut warnings: Vec<_> = errors.cloned().collect();
+    warnings.extend(unserved(reports));
+    warnings.extend(unprotected(reports));
+    let mut answered = answered(reports);
+    if let Some(first) = answered.next() {
+        warnings.extend(answered.flat_map(|other| differences(first, other)));
+    }
+    warnings
+}
+
+/// The slots that are not served although their shards answer.
+pub(super) fn unserved(reports: &Reports) -> Vec<String> {
+    let fences = reports.values().flatten().filter_map(|it| it.fence.clone());
+    let lost: Vec<_> = reports.values().flatten().flat_map(Report::lost).collect();
+    let runs = ownerless::runs(&lost).into_iter();
+    fences.chain(runs.map(ownerless::describe)).collect()
+}
+
+/// The nodes that ask for no password, if any other does.
+fn unprotected(reports: &Reports) -> Vec<String> {
+    let (protected, open): (Vec<_>, Vec<_>) = answered(reports)
+        .flat_map(|(shard, report)| report.needs_login.iter().map(move |node| (shard, node)))
+        .partition(|(_, (_, needs_login))| **needs_login);
+    let open = open.into_iter().filter(|_| !protected.is_empty());
+    open.map(|(shard, (node, _))| {
+        format!("node {node} of shard {shard} asks for no password, but other nodes do; set `requirepass` there")
+    })
+    .collect()
+}
+
+fn differences((first_id, first): (u32, &Report), (id, other): (u32, &Report)) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (what, differ, remedy) in [
+        ("users", other.users != first.users, USERS_REMEDY),
+        (
+            "functions",
+            other.libraries != first.libraries,
+            FUNCTIONS_REMEDY,
+        ),
+    ] {
+        if differ {
+            warnings.push(format!(
+                "shards {first_id} and {id} have different {what}, so no slot can move between them; {remedy}"
+            ));
+        }
+    }
+    // Another version may lack an option.
+    let settings = first.settings.iter();
+    let differing =
+        settings.filter(|(name, value)| other.settings.get(*name).is_some_and(|it| it != *value));
+    let names: Vec<_> = differing.map(|(name, _)| name.as_str()).collect();
+    if !names.is_empty() {
+        warnings.push(format!(
+            "shards {first_id} and {id} have different settings; compare them with SHARD EACH CONFIG GET {}, and set each with SHARD EACH CONFIG SET",
+            names.join(" ")
+        ));
+    }
+    warnings
+}
+
+fn answered(reports: &Reports) -> impl Iterator<Item = (u32, &Report)> {
+    let all = reports.iter();
+    all.filter_map(|(id, report)| Some((*id, report.as_ref().ok()?)))
+}

@@ -1,0 +1,96 @@
+//! Decides whether a new cluster that imports the data of one shard becomes that shard.
+//!
+//! By default it does so only at the shard's address. A copy that is restored elsewhere, for a test
+//! or an audit, must not take the place of the real shard.
+
+use std::path::Path;
+
+use holdfast_engine::slots::members::ShardState;
+use holdfast_engine::slots::{self, SlotMap};
+use holdfast_files::{leading_fields, locate};
+use tracing::warn;
+
+use super::source::SourceError;
+use super::{files, shards, wait_until};
+use crate::node::core::{Core, Shared};
+use crate::node::sharding::link::wire::Destination;
+use crate::node::sharding::peers::maps;
+use crate::node::sharding::{self, link, strangers};
+
+/// The map of the shard that this group becomes by importing `path`, if any.
+///
+/// # Errors
+/// `holdfast-import-as-shard yes` cannot be honored, or the shard still runs.
+pub(super) async fn to_adopt(shared: &Shared, path: &Path) -> Result<Option<SlotMap>, SourceError> {
+    let refused = |problem: String| SourceError::Shards {
+        path: path.to_owned(),
+        problem,
+    };
+    // Data from before the first SHARD ADD names no address, so only a poll can tell.
+    wait_until(shared, |core| !strangers::awaits_polls(core)).await;
+    let chosen = choose(&shared.borrow(), path);
+    let Some(map) = chosen.map_err(|problem| refused(problem.to_owned()))? else {
+        return Ok(None);
+    };
+    for address in addresses(&map) {
+        if link::belongs_to(shared, address, Destination::of(&map)).await {
+            return Err(refused(format!(
+                "shard {} still has a node at {address}; recover from that node, which loses less, or stop it",
+                map.shard
+            )));
+        }
+    }
+    Ok(Some(map))
+}
+
+fn choose(core: &Core, path: &Path) -> Result<Option<SlotMap>, &'static str> {
+    let has_peer_port = !core.config.cluster.is_empty();
+    match (core.config.sharding.imports_as_shard, map_in(core, path)) {
+        (Some(true), _) if !has_peer_port => {
+            Err("`holdfast-import-as-shard yes` needs `cluster`, which may list only this node")
+        }
+        (Some(true), None) => Err(
+            "`holdfast-import-as-shard yes` needs the backup or the snapshot of one whole shard",
+        ),
+        (Some(true), map) => Ok(map),
+        (Some(false), _) | (None, None) => Ok(None),
+        (None, Some(map)) if has_peer_port && is_in_place_of(core, &map) => Ok(Some(map)),
+        (None, Some(map)) => {
+            if !sharding::is_alone(&map) {
+                warn!(
+                    shard = map.shard,
+                    "importing the keys of one shard as a separate database; to replace that shard, see {}",
+                    strangers::RUNBOOK
+                );
+            }
+            Ok(None)
+        }
+    }
+}
+
+/// The map in the source, if that is one shard's data. The import itself reports a bad source.
+fn map_in(core: &Core, path: &Path) -> Option<SlotMap> {
+    if shards::dumps(path, None).ok()?.is_some() {
+        return None;
+    }
+    let files = locate(path, &files::names(&core.config)).ok()?.data.files();
+    let [of_snapshot, restored] =
+        leading_fields(files.first()?, [slots::FIELD, slots::RESTORED_FIELD]);
+    SlotMap::parse(&of_snapshot.or(restored)?).filter(|map| !sharding::is_retired(map))
+}
+
+fn is_in_place_of(core: &Core, map: &SlotMap) -> bool {
+    let own = maps::own_record(core, ShardState::Active).nodes;
+    let is_own = |address: &str| own.iter().any(|node| node.peer_address == address);
+    addresses(map).any(is_own) || strangers::mistaken_for(core) == Some(Destination::of(map))
+}
+
+/// The peer addresses that the shard had.
+fn addresses(map: &SlotMap) -> impl Iterator<Item = &str> {
+    let nodes = map
+        .shards
+        .get(map.shard)
+        .into_iter()
+        .flat_map(|it| &it.nodes);
+    nodes.map(|node| node.peer_address.as_str())
+}
