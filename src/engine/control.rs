@@ -3,6 +3,7 @@
 //! Replay applies them here. Anything that treats effects as Redis commands, such as the stream to
 //! a Redis replica, must skip those that [`is_control`] accepts.
 
+use crate::clock::ClockRecord;
 use crate::comparison;
 use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
@@ -29,6 +30,8 @@ pub const PURGE: &[u8] = b"HOLDFAST.PURGE";
 pub const SLOTS: &[u8] = b"HOLDFAST.SLOTS";
 /// A [`Step`] of a slot move. Unlike the others, it may change keys. Since format level 2.
 pub const MOVE: &[u8] = b"HOLDFAST.MOVE";
+/// Adds a [`ClockRecord`]. Since format level 4.
+pub const CLOCK: &[u8] = b"HOLDFAST.CLOCK";
 
 const NAMES: &[&[u8]] = &[
     comparison::EFFECT,
@@ -40,6 +43,7 @@ const NAMES: &[&[u8]] = &[
     PURGE,
     SLOTS,
     MOVE,
+    CLOCK,
 ];
 
 /// Whether an effect, given as its name and arguments, is a control effect.
@@ -75,6 +79,7 @@ pub(crate) fn check(words: &[&[u8]]) -> Result<(), ReplayError> {
         [SOURCE, arguments @ ..] => source_of(arguments).map(drop),
         [SLOTS, arguments @ ..] => slots_of(arguments).map(drop),
         [MOVE, arguments @ ..] => step_of(arguments).map(drop),
+        [CLOCK, arguments @ ..] => clock_of(arguments).map(drop),
         _ => Ok(()),
     }
 }
@@ -96,6 +101,7 @@ pub(crate) fn apply(
             let (step, open) = step_of(arguments)?;
             moves::apply(keyspace, step, open);
         }
+        [CLOCK, arguments @ ..] => keyspace.clock_records.apply(clock_of(arguments)?),
         _ => {}
     }
     Ok(())
@@ -125,6 +131,10 @@ fn source_of(arguments: &[&[u8]]) -> Result<Source, ReplayError> {
 
 fn slots_of(arguments: &[&[u8]]) -> Result<SlotMap, ReplayError> {
     state_of(SLOTS, arguments, SlotMap::parse)
+}
+
+fn clock_of(arguments: &[&[u8]]) -> Result<ClockRecord, ReplayError> {
+    state_of(CLOCK, arguments, ClockRecord::parse)
 }
 
 fn step_of(arguments: &[&[u8]]) -> Result<(Step, OpenMove), ReplayError> {

@@ -59,6 +59,7 @@ use capture::Capture;
 use database::Database;
 use undo::UndoLog;
 
+use crate::clock::ClockRecords;
 use crate::error::CommandError;
 use crate::hashing::HashSeed;
 use crate::level::FormatLevel;
@@ -190,6 +191,8 @@ pub struct Keyspace {
     pub changes_count: u64,
     /// The time of the last logged purge of the history; 0 if there was none.
     pub last_purge_ms: i64,
+    /// How the log's time relates to the wall clock.
+    pub clock_records: ClockRecords,
     /// Counters for INFO.
     pub stats: KeyspaceStats,
     eviction_pool: evict::EvictionPool,
@@ -239,6 +242,7 @@ impl Keyspace {
             eviction_pool: evict::EvictionPool::default(),
             next_to_expire: expiry::Queue::FIRST,
             last_purge_ms: 0,
+            clock_records: ClockRecords::default(),
             capture: None,
             undo_log: None,
             #[cfg(test)]
@@ -737,25 +741,6 @@ impl Keyspace {
         let count = old.len();
         self.let_go(index, old);
         count
-    }
-
-    /// Drops all data, as it is before the first batch: to be rebuilt from the log.
-    pub fn reset(&mut self) {
-        self.close_undo_log();
-        for number in 0..self.allocated_databases_count() {
-            self.flush(DatabaseIndex(number));
-        }
-        self.scripts.clear_scripts();
-        self.scripts.clear_libraries();
-        self.users.replace_by(UserStore::default());
-        self.settings = SettingStore::default();
-        self.source = None;
-        self.slots = None;
-        self.format_level = FormatLevel::ONE;
-        self.last_purge_ms = 0;
-        self.dirty.clear();
-        self.notices.clear();
-        self.observed.take_need();
     }
 
     /// Hashes with another seed from now on: when a node that has no data yet joins a cluster.

@@ -10,6 +10,7 @@
 //! | `effects`, `replay` | recording the effects of commands, and applying them from the Raft log |
 //! | `control`, `level` | effects that are not data commands, and the format level |
 //! | `options`, `settings` | the options that handlers read, and the values that are replicated |
+//! | `clock` | the records that relate the log's time to the wall clock |
 //! | `slots` | the replicated state of cluster mode |
 //! | `source` | the replicated state of an import or of REPLICAOF in a cluster |
 //! | `batch`, `lineage` | the batch format, and the batch chain check |
@@ -25,6 +26,7 @@
 pub mod args;
 pub mod batch;
 pub mod captured;
+pub mod clock;
 pub mod command;
 pub mod commands;
 pub mod comparison;

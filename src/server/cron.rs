@@ -64,10 +64,21 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     settings::compare_with_leader(core);
     source::lead(core);
     sharding::log_if_due(core);
+    record_clock(core);
     core.clients.wake_pending();
     if core.may_write_in_background()
         && !core.config.cluster.is_empty()
         && consistency::log_digest_if_due(&mut core.shard)
+    {
+        completion::propagate(core);
+    }
+}
+
+fn record_clock(core: &mut Core) {
+    if core.shard.replication().may_serve()
+        && !core.is_quiesced()
+        && !core.transfers.is_loading_import()
+        && crate::shard::clock::log_record_if_due(&mut core.shard)
     {
         completion::propagate(core);
     }

@@ -4,9 +4,12 @@
 //! The time is monotonic and is slewed towards the wall clock by at most 5 %, so a step of the wall
 //! clock expires nothing at once. A wall clock that is far ahead of the log at the start of a term
 //! is trusted only if a peer's clock agrees, because a wrong one would expire every key with a TTL.
+//! While the two clocks differ, a clock record in the log says by how much.
 
 use std::time::{Duration, Instant};
 
+use holdfast_engine::clock::{self as records, ClockRecord, SLEW_PERCENT};
+use holdfast_engine::level::FormatLevel;
 use holdfast_raft::PeerClocks;
 use tracing::{error, info, warn};
 
@@ -16,8 +19,11 @@ use crate::shard::Shard;
 /// An offset from the wall clock above this is logged as a step.
 const STEP_ALARM_US: i64 = 1_000_000;
 const US_PER_MS: i64 = 1_000;
-/// The clock runs at most this much faster or slower than the monotonic one.
-const SLEW_PERCENT: i64 = 5;
+/// The log's clock records predict the wall clock this closely.
+const RECORD_TOLERANCE_MS: i64 = 20;
+/// A reading of both clocks that takes longer is repeated, because the stall would look like a step.
+const READING_TIME_MAX: Duration = Duration::from_millis(1);
+const READINGS_MAX: usize = 8;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// In a cluster, a clock that is further ahead of the log than this needs a peer's clock that
 /// agrees within the same tolerance.
@@ -30,6 +36,10 @@ pub struct LeaderClock {
     /// In microseconds. Truncating to milliseconds would leave this clock behind, and an expiry
     /// time that a client computes from its own clock would look too far away.
     anchor_us: i64,
+    /// The wall clock at `anchor`.
+    anchor_wall_us: i64,
+    /// The sum of the wall clock's steps that no clock record has yet.
+    unrecorded_step_us: i64,
     has_reported_step: bool,
     /// The clocks of the other nodes, in a cluster.
     peers: Option<PeerClocks>,
@@ -41,12 +51,12 @@ impl LeaderClock {
     /// Starts at the wall clock's time. Later changes of the wall clock are slewed whether or not
     /// this node leads, so a term that starts after a step expires nothing early.
     pub fn start() -> Self {
-        // Read the wall clock first: a stall between the two readings then leaves this clock
-        // behind, which expires nothing early.
-        let anchor_us = wall_us();
+        let (anchor, anchor_us) = read_clocks();
         Self {
-            anchor: clock::now(),
+            anchor,
             anchor_us,
+            anchor_wall_us: anchor_us,
+            unrecorded_step_us: 0,
             has_reported_step: false,
             peers: None,
             is_distrusted: false,
@@ -60,9 +70,8 @@ impl LeaderClock {
 
     /// Advances the clock to `floor_ms`, the latest time in the log, if it is behind.
     pub fn advance_to(&mut self, floor_ms: i64) {
-        let now = clock::now();
-        self.anchor_us = self.us_at(now).max(floor_ms.saturating_mul(US_PER_MS));
-        self.anchor = now;
+        self.set_anchor(read_clocks());
+        self.anchor_us = self.anchor_us.max(floor_ms.saturating_mul(US_PER_MS));
     }
 
     /// How far the clock is ahead of the log, if that exceeds `ahead_max` and no peer's clock
@@ -78,8 +87,9 @@ impl LeaderClock {
 
     /// Distrusts the wall clock, and continues from `log_time_ms`.
     fn continue_from(&mut self, log_time_ms: i64) {
-        self.anchor = clock::now();
+        self.set_anchor(read_clocks());
         self.anchor_us = log_time_ms.saturating_mul(US_PER_MS);
+        self.unrecorded_step_us = self.anchor_wall_us - self.anchor_us;
         self.is_distrusted = true;
     }
 
@@ -92,8 +102,7 @@ impl LeaderClock {
         let wall_us = wall_us();
         let agrees = |peers| agrees(peers, wall_us / US_PER_MS);
         if self.peers.as_ref().is_some_and(agrees) {
-            self.anchor_us = self.now_us().max(wall_us);
-            self.anchor = clock::now();
+            self.advance_to(wall_us / US_PER_MS);
             self.is_distrusted = false;
             info!("another node's clock agrees; the leader's time follows the system clock again");
         }
@@ -105,25 +114,35 @@ impl LeaderClock {
     }
 
     fn now_us(&mut self) -> i64 {
-        self.us_at(clock::now())
-    }
-
-    /// The time at `now`. This must not read the monotonic clock again: the time between two
-    /// readings, which can be minutes if the machine stalls, would be lost.
-    fn us_at(&mut self, now: Instant) -> i64 {
-        let elapsed = now.saturating_duration_since(self.anchor);
-        let now_us = self.anchor_us + i64::try_from(elapsed.as_micros()).unwrap_or(i64::MAX / 2);
-        if elapsed < CHECK_INTERVAL {
-            return now_us;
+        let now = clock::now();
+        if now.saturating_duration_since(self.anchor) >= CHECK_INTERVAL {
+            self.set_anchor(read_clocks());
         }
-        self.anchor_us = self.slew(now_us, wall_us());
-        self.anchor = now;
-        self.anchor_us
+        self.us_at(now)
     }
 
-    /// Moves `now_us` towards the wall clock by as much as the time since the anchor allows.
-    fn slew(&mut self, now_us: i64, wall_us: i64) -> i64 {
-        let offset_us = wall_us - now_us;
+    /// The time at `now`. It approaches the wall clock at the steady rate that clock records assume.
+    fn us_at(&self, now: Instant) -> i64 {
+        let elapsed_us = self.elapsed_us(now);
+        let allowed_us = elapsed_us.saturating_mul(SLEW_PERCENT) / 100;
+        let offset_us = self.anchor_wall_us - self.anchor_us;
+        self.anchor_us + elapsed_us + offset_us.clamp(-allowed_us, allowed_us)
+    }
+
+    fn elapsed_us(&self, now: Instant) -> i64 {
+        let elapsed = now.saturating_duration_since(self.anchor);
+        i64::try_from(elapsed.as_micros()).unwrap_or(i64::MAX / 2)
+    }
+
+    /// Continues from a reading of both clocks. This must not read the monotonic clock again: the
+    /// time between two readings, which can be minutes if the machine stalls, would be lost.
+    fn set_anchor(&mut self, (now, wall_us): (Instant, i64)) {
+        let step_us = wall_us - self.anchor_wall_us - self.elapsed_us(now);
+        if step_us.abs() > RECORD_TOLERANCE_MS * US_PER_MS {
+            self.unrecorded_step_us += step_us;
+        }
+        (self.anchor_us, self.anchor_wall_us, self.anchor) = (self.us_at(now), wall_us, now);
+        let offset_us = wall_us - self.anchor_us;
         if offset_us.abs() > STEP_ALARM_US && !self.has_reported_step {
             warn!(
                 offset_ms = offset_us / US_PER_MS,
@@ -131,9 +150,47 @@ impl LeaderClock {
             );
         }
         self.has_reported_step = offset_us.abs() > STEP_ALARM_US;
-        let allowed = (now_us - self.anchor_us) * SLEW_PERCENT / 100;
-        now_us + offset_us.clamp(-allowed, allowed)
     }
+}
+
+/// The monotonic clock and the wall clock at the same instant.
+fn read_clocks() -> (Instant, i64) {
+    let mut reading = (clock::now(), 0);
+    for _ in 0..READINGS_MAX {
+        // The wall clock is read first, so a stall leaves the time behind and expires nothing early.
+        let (before, wall_us) = (reading.0, wall_us());
+        reading = (clock::now(), wall_us);
+        if reading.0.saturating_duration_since(before) <= READING_TIME_MAX {
+            break;
+        }
+    }
+    reading
+}
+
+/// Adds a clock record to the open batch if the last one no longer predicts the wall clock.
+/// Returns whether it did.
+pub(crate) fn log_record_if_due(shard: &mut Shard) -> bool {
+    if !shard.may_log_control()
+        || shard.keyspace.format_level() < FormatLevel::FOUR
+        || shard.replication.is_quorum_out_of_space()
+    {
+        return false;
+    }
+    let clock = &mut shard.clock;
+    clock.set_anchor(read_clocks());
+    let record = ClockRecord {
+        log_ms: clock.anchor_us / US_PER_MS,
+        wall_ms: clock.anchor_wall_us / US_PER_MS,
+        step_ms: clock.unrecorded_step_us / US_PER_MS,
+    };
+    let predicted_ms = shard.keyspace.clock_records.wall_ms_at(record.log_ms);
+    if (predicted_ms - record.wall_ms).abs() <= RECORD_TOLERANCE_MS {
+        return false;
+    }
+    clock.unrecorded_step_us = 0;
+    shard.update_time();
+    records::log(&mut shard.keyspace, &mut shard.replication.effects, record);
+    true
 }
 
 /// Whether some peer's clock is within the tolerance of `now_ms`.
@@ -152,7 +209,13 @@ pub(crate) struct ClockTooFarAhead;
 /// The clock of a single node is more than `ahead_max` ahead of the log, and keys would expire.
 pub(crate) fn start_term(shard: &mut Shard, ahead_max: Duration) -> Result<(), ClockTooFarAhead> {
     let log_time_ms = shard.replication.log_time_ms();
-    shard.clock.advance_to(log_time_ms);
+    // This leader's clock record must not apply to the last batch of the previous one.
+    let first_ms = log_time_ms.saturating_add(1);
+    shard.clock.advance_to(first_ms);
+    // A wall clock that is ahead of the previous leader's cannot be told from time without writes.
+    let previous_ms = shard.keyspace.clock_records.wall_ms_at(first_ms);
+    let step_us = shard.clock.anchor_wall_us - previous_ms.saturating_mul(US_PER_MS);
+    shard.clock.unrecorded_step_us = step_us.min(0);
     let is_single_node = !shard.has_other_members();
     let plausible = if is_single_node || ahead_max == Duration::MAX {
         ahead_max
@@ -165,7 +228,7 @@ pub(crate) fn start_term(shard: &mut Shard, ahead_max: Duration) -> Result<(), C
     let Some(ahead) = ahead.filter(|_| may_harm) else {
         return Ok(());
     };
-    shard.clock.continue_from(log_time_ms);
+    shard.clock.continue_from(first_ms);
     let ahead_seconds = ahead.as_secs();
     if is_single_node {
         error!(
@@ -192,9 +255,39 @@ mod tests {
     fn a_stepped_wall_clock_is_followed_slowly_and_never_backwards() {
         let mut clock = LeaderClock::start();
         clock.anchor_us = 1_000_000;
-        assert_eq!(clock.slew(1_001_000, 9_999_999), 1_001_050);
-        assert_eq!(clock.slew(1_001_000, 0), 1_000_950);
-        assert_eq!(clock.slew(1_001_000, 1_001_010), 1_001_010);
+        let later = clock.anchor + Duration::from_millis(1);
+        for (wall_us, want) in [
+            (9_999_999, 1_001_050),
+            (0, 1_000_950),
+            (1_000_010, 1_001_010),
+        ] {
+            clock.anchor_wall_us = wall_us;
+            assert_eq!(clock.us_at(later), want);
+        }
+    }
+
+    #[test]
+    fn one_record_predicts_the_wall_clock_throughout_a_slew() {
+        for step_ms in [120_000, -120_000] {
+            let mut clock = LeaderClock::start();
+            let (began, log_ms) = (clock.anchor, clock.anchor_us / US_PER_MS);
+            let wall_ms = log_ms + step_ms;
+            let record = ClockRecord {
+                log_ms,
+                wall_ms,
+                step_ms,
+            };
+            for ms in (0..3_000_000_u32).step_by(103) {
+                let (now, wall_ms) = (
+                    began + Duration::from_millis(ms.into()),
+                    wall_ms + i64::from(ms),
+                );
+                clock.set_anchor((now, wall_ms * US_PER_MS));
+                let error_ms = record.wall_ms_at(clock.anchor_us / US_PER_MS) - wall_ms;
+                assert!(error_ms.abs() <= 2, "{error_ms} ms after {ms} ms");
+            }
+            assert_eq!(clock.anchor_us, clock.anchor_wall_us);
+        }
     }
 
     #[test]
@@ -203,7 +296,7 @@ mod tests {
         let (began, began_us) = (clock.anchor, clock.anchor_us);
         // Each reading is used long after it was taken.
         for seconds in 1..=600 {
-            clock.us_at(began + Duration::from_secs(seconds));
+            clock.set_anchor((began + Duration::from_secs(seconds), wall_us()));
         }
         let passed_us = clock.anchor_us - began_us;
         // The wall clock has barely moved, so slewing towards it may cost 5 %.

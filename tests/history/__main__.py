@@ -1,8 +1,9 @@
 """Point-in-time restore from the history of three running nodes.
 
-    python3 tests/history                   both parts, in under a minute
+    python3 tests/history                   all parts, in under a minute
     python3 tests/history --part moments    100 random moments equal a live replay, across faults
     python3 tests/history --part flushall   at default settings, one command undoes a FLUSHALL
+    python3 tests/history --part clock      times mean wall time after a step of the system clock
 
 A failure prints its seed. The seed fixes the writes and the moments, but not the timing of the faults.
 
@@ -18,12 +19,13 @@ import time
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[1:1] = [str(TESTS), str(TESTS / "cluster")]
 
+import clock_steps
 import flushall
 import moments
 from doctor import Doctor
 from servers import doctor_program, target_directory
 
-PARTS = {"moments": moments.run, "flushall": flushall.run}
+PARTS = {"moments": moments.run, "flushall": flushall.run, "clock": clock_steps.run}
 
 
 def main() -> None:

@@ -1,5 +1,5 @@
-//! The fields of INFO persistence that describe the history. A time is the log's, in Unix milliseconds, and -1 stands
-//! for none.
+//! The fields of INFO persistence that describe the history. A time is the leader's wall time in Unix milliseconds,
+//! and -1 stands for none.
 
 use super::sections::Text;
 use crate::shard::{Shard, purges};
@@ -10,13 +10,14 @@ pub(super) fn write(shard: &Shard, text: &mut Text) {
     let status = status.unwrap_or_default();
     let (replication, purges) = (shard.replication(), shard.purges());
     let index = |index: Option<u64>| index.map_or(-1, i128::from);
+    let wall_ms = |log_ms| shard.keyspace().clock_records.wall_ms_at(log_ms);
     let latest = status.earliest.and(replication.applied_index());
     text.line("history_state", status.state.name());
     for (name, moment) in [
         ("earliest", status.earliest),
         ("gapless_from", status.gapless_from),
     ] {
-        let time_ms = moment.map_or(-1, |it| it.time_ms);
+        let time_ms = moment.map_or(-1, |it| wall_ms(it.time_ms));
         text.line(&format!("history_{name}_time_ms"), time_ms);
         text.line(
             &format!("history_{name}_index"),
@@ -25,7 +26,7 @@ pub(super) fn write(shard: &Shard, text: &mut Text) {
     }
     text.line(
         "history_latest_time_ms",
-        latest.map_or(-1, |_| replication.log_time_ms()),
+        latest.map_or(-1, |_| wall_ms(replication.log_time_ms())),
     );
     text.line("history_latest_index", index(latest));
     text.line("history_bases", status.bases_count);

@@ -6,6 +6,7 @@
 //! [`Replacement::digest`].
 
 use super::{DatabaseIndex, Entry, Keyspace, Mode};
+use crate::clock::ClockRecords;
 use crate::digest::{self, Digest};
 use crate::level::FormatLevel;
 use crate::scripts::ScriptStore;
@@ -107,6 +108,11 @@ impl Replacement {
         self.0.last_purge_ms = time_ms;
     }
 
+    /// Puts the clock records.
+    pub fn put_clock_records(&mut self, records: ClockRecords) {
+        self.0.clock_records = records;
+    }
+
     /// Puts the replicated settings that belong to the data.
     pub fn put_settings(&mut self, settings: SettingStore) {
         self.0.settings = settings;
@@ -147,6 +153,26 @@ impl Keyspace {
         Replacement(fresh)
     }
 
+    /// Drops all data, as it is before the first batch: to be rebuilt from the log.
+    pub fn reset(&mut self) {
+        self.close_undo_log();
+        for number in 0..self.allocated_databases_count() {
+            self.flush(DatabaseIndex(number));
+        }
+        self.scripts.clear_scripts();
+        self.scripts.clear_libraries();
+        self.users.replace_by(UserStore::default());
+        self.settings = SettingStore::default();
+        self.source = None;
+        self.slots = None;
+        self.format_level = FormatLevel::ONE;
+        self.last_purge_ms = 0;
+        self.clock_records = ClockRecords::default();
+        self.dirty.clear();
+        self.notices.clear();
+        self.observed.take_need();
+    }
+
     /// Puts the replacement in the place of all data. Readers go on waiting for what they waited
     /// for: what is dirty stays dirty.
     pub fn install(&mut self, replacement: Replacement) {
@@ -155,6 +181,7 @@ impl Keyspace {
         std::mem::swap(&mut self.databases, &mut fresh.databases);
         self.format_level = fresh.format_level;
         self.last_purge_ms = fresh.last_purge_ms;
+        self.clock_records = fresh.clock_records;
         self.scripts.replace_by(fresh.scripts);
         self.users.replace_by(fresh.users);
         self.settings = fresh.settings;

@@ -147,6 +147,8 @@ fn start_leading(core: &mut Core) {
     if clock::start_term(&mut core.shard, core.config.clock_ahead_max).is_err() {
         core.process
             .request_shutdown(1, "the system clock is too far ahead of the log");
+    } else {
+        clock::log_record_if_due(&mut core.shard);
     }
     core.tick();
     crate::shard::format_level::log_if_due(&mut core.shard);

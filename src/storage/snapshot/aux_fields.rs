@@ -4,6 +4,7 @@
 use std::io::{self, Write};
 
 use holdfast_engine::Keyspace;
+use holdfast_engine::clock::{self, ClockRecords};
 use holdfast_engine::keyspace::Replacement;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::scripts::ScriptStore;
@@ -37,6 +38,7 @@ pub(crate) struct AuxFields {
     /// Stored with the log position, so an image has none.
     pub(crate) format_level: FormatLevel,
     pub(crate) last_purge_ms: i64,
+    pub(crate) clock_records: ClockRecords,
 }
 
 impl AuxFields {
@@ -51,6 +53,7 @@ impl AuxFields {
             backup: None,
             format_level: keyspace.format_level(),
             last_purge_ms: keyspace.last_purge_ms,
+            clock_records: keyspace.clock_records.clone(),
         }
     }
 
@@ -59,6 +62,11 @@ impl AuxFields {
     /// # Errors
     /// The stream fails.
     pub(crate) fn write<W: Write>(&self, writer: &mut RdbWriter<W>) -> io::Result<()> {
+        // First, because the doctor reads it from the head of the file.
+        if !self.clock_records.as_slice().is_empty() {
+            let records = self.clock_records.to_string();
+            writer.aux(clock::FIELD.as_bytes(), records.as_bytes())?;
+        }
         for (_, body) in self.scripts.scripts() {
             writer.aux(SCRIPT_FIELD, body)?;
         }
@@ -124,6 +132,10 @@ impl AuxFields {
             Record::Aux { name, value } if name == slots::FIELD => {
                 self.slots = Some(SlotMap::parse(&value).ok_or(InstallError::Field("hf-slots"))?);
             }
+            Record::Aux { name, value } if name == clock::FIELD.as_bytes() => {
+                let records = ClockRecords::parse(&value);
+                self.clock_records = records.ok_or(InstallError::Field(clock::FIELD))?;
+            }
             other => return Ok(Some(other)),
         }
         Ok(None)
@@ -143,6 +155,9 @@ impl AuxFields {
         if self.last_purge_ms != other.last_purge_ms {
             return Err(InstallError::Field("hf-purge"));
         }
+        if self.clock_records != other.clock_records {
+            return Err(InstallError::Field(clock::FIELD));
+        }
         if self.settings != other.settings {
             return Err(InstallError::Field("hf-config"));
         }
@@ -161,6 +176,7 @@ impl AuxFields {
     /// Some of the keys are in a database that this node does not have.
     pub(crate) fn put(self, into: &mut Replacement) -> Result<(), InstallError> {
         into.put_last_purge(self.last_purge_ms);
+        into.put_clock_records(self.clock_records);
         into.put_scripts(self.scripts);
         into.put_users(self.users);
         into.put_settings(self.settings);

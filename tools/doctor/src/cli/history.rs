@@ -13,12 +13,13 @@ use crate::base::report::unprintable;
 use crate::base::stdio::{OUTPUT, has_reader_gone, note};
 use crate::base::text_options::JsonOptions;
 use crate::inputs::timeline;
+use crate::inputs::timeline::wall_clock::WallClock;
 use crate::model::json_text::TextLines;
 use crate::ops::history::{self, Filter, Format, Length, Query, Window};
 use crate::ops::restore::parse_moment;
 
 const EXAMPLES: &str = "\
-Each line has the log index, the leader's time, the database and the command as it was logged.
+Each line has the log index, the wall time, the database and the command as it was logged.
 FLUSHALL, FLUSHDB and SWAPDB are listed for every key. Write KEY as it is printed: \\x00 stands for
 one byte. The range that was searched, and any gaps in it, go to standard error. The node may be
 running.
@@ -66,8 +67,17 @@ pub(crate) fn run(
     arguments: &HistoryArguments,
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
-    let query = query_of(arguments)?;
+    let mut query = query_of(arguments)?;
     let timeline = timeline::open(&arguments.input, arguments.archive.as_deref(), &[])?;
+    let clock = WallClock::of(&*timeline, interrupt)?;
+    query.window.since_ms = arguments.since.map(|since| clock.first_log_ms(since));
+    query.window.until_ms = arguments.until.map(|until| clock.last_log_ms(until));
+    let mut limits = arguments.since.into_iter().chain(arguments.until);
+    if !arguments.json
+        && let Some(doubt) = limits.find_map(|time_ms| clock.doubt(time_ms))
+    {
+        note(&format!("{doubt}; the list covers all that it may mean"));
+    }
     let out = BufWriter::new(stdout().lock());
     let mut out: Box<dyn Write> = match arguments.json && arguments.lines.utf8 {
         true => Box::new(TextLines::new(out)),

@@ -12,6 +12,7 @@ use crate::base::progress::Interrupt;
 use crate::base::stdio::{note, print};
 use crate::encode::format::Form;
 use crate::inputs::timeline;
+use crate::inputs::timeline::wall_clock::{self, WallClock};
 use crate::ops::restore::into::{Endpoint, Login, Plan, Restorer, Tally};
 use crate::ops::restore::{
     self, Flush, OnDamage, RestoreOptions, Restored, Target, Until, parse_moment,
@@ -96,8 +97,11 @@ pub(crate) fn run(
 ) -> Result<Outcome, DoctorError> {
     let archive = arguments.archive.as_deref();
     let timeline = timeline::open(&arguments.input, archive, &arguments.snapshot)?;
+    let clock = WallClock::of(&*timeline, interrupt)?;
+    let log_time = |wall_ms| wall_clock::log_time(&*timeline, wall_ms, interrupt);
+    let to_time = arguments.to_time.map(log_time).transpose()?;
     let options = RestoreOptions {
-        until: match (arguments.to_index, arguments.to_time) {
+        until: match (arguments.to_index, to_time) {
             (Some(index), _) => Until::Index(index),
             (None, Some(time_ms)) => Until::TimeMs(time_ms),
             (None, None) => Until::End,
@@ -114,13 +118,13 @@ pub(crate) fn run(
     if databases.is_empty() {
         databases.extend(endpoint.as_ref().and_then(|it| it.address().database));
     }
-    let last_flush = || Flush::last(&*timeline, &databases, arguments.to_time, interrupt);
+    let last_flush = || Flush::last(&*timeline, &databases, to_time, interrupt);
     let target = Target {
         timeline: &*timeline,
         options: &options,
         flush: arguments.before_flush.then(last_flush).transpose()?,
     };
-    let (restored, tally) = match &endpoint {
+    let (mut restored, tally) = match &endpoint {
         None => (restore::restore_from(&target, selection, interrupt)?, None),
         Some(endpoint) => {
             let plan = Plan {
@@ -133,6 +137,7 @@ pub(crate) fn run(
             (restored, Some(tally))
         }
     };
+    restored.time_ms = restored.time_ms.map(|time_ms| clock.wall_ms(time_ms));
     let report = Report {
         state: &restored,
         into: tally.as_ref(),

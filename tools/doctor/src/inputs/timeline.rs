@@ -7,9 +7,11 @@
 //! |---|---|
 //! | `batches` | finds the valid batches, and their effects |
 //! | `ranges` | finds the moments that can be restored |
+//! | `wall_clock` | translates between wall time and the log's time |
 
 pub(crate) mod batches;
 pub(crate) mod ranges;
+pub(crate) mod wall_clock;
 
 use std::fs::File;
 use std::io::ErrorKind;
@@ -24,7 +26,7 @@ use tempfile::TempPath;
 use super::backup::is_backup;
 use super::backup::reader::Backup;
 use super::log::Origin;
-use super::log::snapshot_position::position_in;
+use super::log::snapshot_position::{SnapshotPosition, position_in};
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::report::Finding;
@@ -64,14 +66,26 @@ pub(crate) trait Timeline {
     /// The committed entries from index `first` on. Seeks, and does not read what is before it.
     fn entries(&self, first: u64) -> Result<Box<dyn Entries + '_>, DoctorError>;
 
-    /// The last valid batch in a base. `None` if the base is gone or its header is damaged.
+    /// Used by `WallClock::of`.
+    fn wall_clock_cache(&self) -> &wall_clock::Cache;
+
+    /// The header of a base. `None` if the base is gone or its header is damaged.
+    fn position(
+        &self,
+        base: &Base,
+        interrupt: &Interrupt,
+    ) -> Result<Option<SnapshotPosition>, DoctorError> {
+        let fetched = self.fetch(base, interrupt)?;
+        Ok(fetched.and_then(|fetched| position_in(&fetched.file)))
+    }
+
+    /// The last valid batch in a base, from its header.
     fn last_batch(
         &self,
         base: &Base,
         interrupt: &Interrupt,
     ) -> Result<Option<BatchId>, DoctorError> {
-        let fetched = self.fetch(base, interrupt)?;
-        let position = fetched.and_then(|fetched| position_in(&fetched.file));
+        let position = self.position(base, interrupt)?;
         Ok(position.map(|position| position.batch))
     }
 

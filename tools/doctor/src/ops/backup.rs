@@ -33,6 +33,7 @@ use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::store::{self, Store};
+use crate::inputs::timeline::wall_clock::WallClock;
 use crate::inputs::timeline::{self, Timeline};
 
 /// A single run gives up after this many sessions that a concurrent run has disturbed.
@@ -213,7 +214,8 @@ impl Run<'_> {
             }
         }
         self.report.note_source(&*source);
-        self.report.describe(destination.catalog());
+        let clock = WallClock::of(&*source, interrupt)?;
+        self.report.describe(destination.catalog(), clock);
         match destination.catalog().is_empty() {
             true => Err(agreement::nothing_yet(&*source)),
             false => Ok(()),

@@ -26,6 +26,7 @@ use crate::inputs::log::KIND_PROPOSAL;
 use crate::inputs::newer;
 use crate::inputs::timeline::batches::{Chain, for_each_change};
 use crate::inputs::timeline::ranges::Moment;
+use crate::inputs::timeline::wall_clock::WallClock;
 use crate::inputs::timeline::{Base, Next, Timeline};
 
 /// What to list, and how.
@@ -37,7 +38,7 @@ pub(crate) struct Query {
     pub(crate) length: Length,
 }
 
-/// The first and the last millisecond of the wanted changes, both included.
+/// The first and the last millisecond of the wanted changes in the log's time, both included.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Window {
     pub(crate) since_ms: Option<i64>,
@@ -56,16 +57,21 @@ pub(crate) fn list(
     interrupt: &Interrupt,
     out: &mut dyn Write,
 ) -> Result<Coverage, DoctorError> {
-    visit(
+    let clock = WallClock::of(timeline, interrupt)?;
+    let mut coverage = visit(
         timeline,
         &query.filter,
         query.window,
         interrupt,
         &mut |change| {
+            let time_ms = clock.wall_ms(change.time_ms);
+            let change = Change { time_ms, ..*change };
             writeln!(out, "{}", change.line(query.format, query.length))
                 .map_err(DoctorError::io("write to", OUTPUT.as_ref()))
         },
-    )
+    )?;
+    coverage.convert_to_wall_time(clock);
+    Ok(coverage)
 }
 
 /// Calls `visitor` for each selected change.

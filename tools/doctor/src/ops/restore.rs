@@ -39,6 +39,7 @@ use crate::base::progress::Interrupt;
 use crate::encode::format::{Form, FormWriter, Losses};
 use crate::encode::rdb_value::Loss;
 use crate::inputs::log::Origin;
+use crate::inputs::timeline::wall_clock::WallClock;
 use crate::inputs::timeline::{Next, Timeline};
 use crate::model::{Item, digest, name_digest};
 
@@ -104,7 +105,8 @@ impl Target<'_> {
             .build
             .execute_batch(&flush.earlier_effects, flush.time_ms)?
             as u64;
-        restored.notes.push(flush.note());
+        let clock = WallClock::of(self.timeline, interrupt)?;
+        restored.notes.push(flush.note(clock));
         Ok((state, restored))
     }
 
@@ -118,8 +120,9 @@ impl Target<'_> {
         let (Until::TimeMs(time_ms), None) = (self.options.until, &self.flush) else {
             return Ok(());
         };
-        let (timeline, time) = (self.timeline, utc_text(time_ms));
-        if time_ms > now_ms() {
+        let wall_ms = WallClock::of(self.timeline, interrupt)?.wall_ms(time_ms);
+        let (timeline, time) = (self.timeline, utc_text(wall_ms));
+        if wall_ms > now_ms() {
             let what = format!("{time} is in the future; a time without an offset is UTC");
             return Err(DoctorError::Usage(what));
         }

@@ -17,6 +17,7 @@ mod aof_samples;
 mod backup;
 mod blocks;
 mod cli;
+mod clock_steps;
 mod commands;
 mod convert_samples;
 mod damage;

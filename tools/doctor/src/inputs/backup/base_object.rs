@@ -7,7 +7,6 @@ use std::fs::File;
 use std::io::{self, Read, Seek as _, Write};
 use std::path::Path;
 
-use holdfast_engine::batch::BatchId;
 use holdfast_formats::crc64;
 use holdfast_formats::rdb::{RdbReader, Record};
 use holdfast_wal::archive::Base;
@@ -86,12 +85,15 @@ pub(crate) fn download(
     Ok(object.bytes)
 }
 
-/// The last valid batch in a base, from the beginning of its object.
-pub(super) fn last_batch(store: &dyn Store, base: Base) -> Result<Option<BatchId>, BackupError> {
+/// The position of a base, from the beginning of its object.
+pub(super) fn position(
+    store: &dyn Store,
+    base: Base,
+) -> Result<Option<SnapshotPosition>, BackupError> {
     let name = name_of(base);
     let head = zstd::Decoder::new(store.open(&name)?).and_then(read_head);
     let head = head.map_err(|error| BackupError::of_stream(store.path_of(&name), error))?;
-    Ok(position_in(&head).map(|(position, _)| position.batch))
+    Ok(position_in(&head).map(|(position, _)| position))
 }
 
 /// The term of the last entry in a snapshot file.

@@ -14,6 +14,7 @@ use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::{Finding, Report, Severity};
 use crate::inputs::newer;
 use crate::inputs::timeline::ranges::Range;
+use crate::inputs::timeline::wall_clock::WallClock;
 
 /// How often the backup is listed while a concurrent run keeps removing listed objects.
 const PASSES_MAX: usize = 16;
@@ -32,7 +33,11 @@ pub(crate) fn check(
     for _ in 0..PASSES_MAX {
         let catalog = Catalog::load(&*backup.store)?;
         if verify_all(backup, &catalog, &mut verdicts, interrupt)? {
-            return Ok(report(backup, catalog, &verdicts));
+            let (report, mut ranges) = report(backup, catalog, &verdicts);
+            for range in &mut ranges {
+                range.convert_to_wall_time(WallClock::of(backup, interrupt)?);
+            }
+            return Ok((report, ranges));
         }
     }
     let path = backup.store.location().to_path_buf();

@@ -9,7 +9,6 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use holdfast_engine::batch::BatchId;
 use holdfast_wal::archive;
 
 use super::base_object;
@@ -20,8 +19,9 @@ use super::manifest::{self, ROOT_NAME};
 use super::store::{self, Store};
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
+use crate::inputs::log::snapshot_position::SnapshotPosition;
 use crate::inputs::newer;
-use crate::inputs::timeline::{Base, BaseFile, Entries, Next, Timeline};
+use crate::inputs::timeline::{Base, BaseFile, Entries, Next, Timeline, wall_clock};
 
 /// An opened backup.
 pub(crate) struct Backup {
@@ -32,6 +32,7 @@ pub(crate) struct Backup {
     catalog: RefCell<Catalog>,
     /// Damage found in bases so far.
     notes: RefCell<Vec<String>>,
+    wall_clock: wall_clock::Cache,
 }
 
 impl Backup {
@@ -82,6 +83,7 @@ impl Backup {
             root_damage,
             catalog: RefCell::new(catalog),
             notes: RefCell::default(),
+            wall_clock: wall_clock::Cache::new(),
         })
     }
 
@@ -153,9 +155,17 @@ impl Timeline for Backup {
         }))
     }
 
-    fn last_batch(&self, base: &Base, _: &Interrupt) -> Result<Option<BatchId>, DoctorError> {
-        let batch = base_object::last_batch(&*self.store, stored(base));
-        Ok(self.if_usable(batch)?.flatten())
+    fn wall_clock_cache(&self) -> &wall_clock::Cache {
+        &self.wall_clock
+    }
+
+    fn position(
+        &self,
+        base: &Base,
+        _: &Interrupt,
+    ) -> Result<Option<SnapshotPosition>, DoctorError> {
+        let position = base_object::position(&*self.store, stored(base));
+        Ok(self.if_usable(position)?.flatten())
     }
 
     fn seems_complete(

@@ -18,7 +18,7 @@ use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
 use crate::inputs::detect::{InputKind, recognise};
 use crate::inputs::newer;
-use crate::inputs::timeline::{Base, BaseFile, Entries, Next, Timeline};
+use crate::inputs::timeline::{Base, BaseFile, Entries, Next, Timeline, wall_clock};
 
 /// The group of Raft's own log.
 pub(super) const GROUP: GroupId = GroupId(0);
@@ -39,6 +39,7 @@ pub struct Origin {
     snapshots: Vec<PathBuf>,
     /// The text that says whose data directory it is.
     identity: Option<String>,
+    wall_clock: wall_clock::Cache,
 }
 
 impl Origin {
@@ -60,6 +61,7 @@ impl Origin {
             wal: None,
             snapshots: snapshots.to_vec(),
             identity: None,
+            wall_clock: wall_clock::Cache::new(),
         };
         match recognise(path)? {
             InputKind::Archive => origin.take_archive()?,
@@ -246,6 +248,10 @@ impl Origin {
 impl Timeline for Origin {
     fn location(&self) -> &Path {
         &self.path
+    }
+
+    fn wall_clock_cache(&self) -> &wall_clock::Cache {
+        &self.wall_clock
     }
 
     fn log_id(&self) -> String {

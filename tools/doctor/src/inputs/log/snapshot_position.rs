@@ -6,6 +6,7 @@ use std::io::{BufReader, Seek as _};
 use std::path::Path;
 
 use holdfast_engine::batch::BatchId;
+use holdfast_engine::clock::{self, ClockRecords};
 use holdfast_formats::rdb::{RdbReader, Record};
 use serde_json::Value as Json;
 
@@ -25,6 +26,7 @@ pub(crate) struct SnapshotPosition {
     pub(crate) log_name: String,
     /// The seed of the keyspace's hash.
     pub(crate) seed: u64,
+    pub(crate) clock_records: ClockRecords,
 }
 
 /// The fields of a snapshot by name.
@@ -49,6 +51,10 @@ impl SnapshotFields {
             time_ms: self.text("hf-log-time")?.parse().ok()?,
             log_name: self.text("hf-log-id")?.to_owned(),
             seed: u64::from_str_radix(self.text("hf-hash-seed")?, 16).ok()?,
+            clock_records: match self.0.get(clock::FIELD.as_bytes()) {
+                Some(text) => ClockRecords::parse(text)?,
+                None => ClockRecords::default(),
+            },
         })
     }
 }

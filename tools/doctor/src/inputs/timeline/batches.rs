@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use holdfast_engine::batch::{BatchError, BatchHeader, BatchId};
-use holdfast_engine::control::{LEVEL, MOVE, SLOTS, is_control};
+use holdfast_engine::clock::ClockRecord;
+use holdfast_engine::control::{CLOCK, LEVEL, MOVE, SLOTS, is_control};
 use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_engine::lineage::{Lineage, Verdict};
 use holdfast_engine::slots::SlotMap;
@@ -70,6 +71,21 @@ pub(crate) fn follow_slots(body: &[u8], map: &mut Option<SlotMap>) -> Option<Ste
     };
     for_each_effect(body, note).ok()?;
     last
+}
+
+/// The clock records in a batch.
+pub(super) fn clock_records(body: &[u8]) -> Vec<ClockRecord> {
+    let mut records = Vec::new();
+    // Hardly any batch has one, and a search is much faster than parsing.
+    if memchr::memmem::find(body, CLOCK).is_some() {
+        let Ok(_) = for_each_effect(body, &mut |_, words| {
+            if let [CLOCK, text] = words {
+                records.extend(ClockRecord::parse(text));
+            }
+            Ok::<(), std::convert::Infallible>(())
+        });
+    }
+    records
 }
 
 /// Whether a batch raises the format level.

@@ -10,6 +10,7 @@ use holdfast_engine::lineage::{Lineage, Verdict};
 use holdfast_wal::Entry;
 use serde::ser::{Serialize, SerializeStruct as _, Serializer};
 
+use super::wall_clock::WallClock;
 use super::{Base, Next, Timeline};
 use crate::base::clock::utc_text;
 use crate::base::error::DoctorError;
@@ -21,7 +22,7 @@ use crate::inputs::log::KIND_PROPOSAL;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Moment {
     pub(crate) index: u64,
-    /// The log's time there, in Unix milliseconds. `None` before the first batch.
+    /// The time there, in Unix milliseconds. `None` before the first batch.
     pub(crate) time_ms: Option<i64>,
 }
 
@@ -30,6 +31,15 @@ pub(crate) struct Moment {
 pub(crate) struct Range {
     pub(crate) earliest: Moment,
     pub(crate) latest: Moment,
+}
+
+impl Range {
+    /// Turns the log's times into wall times, for output.
+    pub(crate) fn convert_to_wall_time(&mut self, clock: &WallClock) {
+        for moment in [&mut self.earliest, &mut self.latest] {
+            moment.time_ms = moment.time_ms.map(|time_ms| clock.wall_ms(time_ms));
+        }
+    }
 }
 
 /// What `check` says about the ranges.
@@ -76,7 +86,7 @@ impl fmt::Display for Restorable {
 /// The result of reading a whole timeline.
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
-    /// Oldest first.
+    /// Oldest first, in wall time.
     pub(crate) ranges: Vec<Range>,
     /// The first and last index of the entries after the last range, which no base leads to.
     pub(crate) without_base: Option<(u64, u64)>,
@@ -144,6 +154,9 @@ fn walk(
         _ => u64::MAX,
     })?;
     walk.survey.findings = entries.take_findings();
+    for range in &mut walk.survey.ranges {
+        range.convert_to_wall_time(WallClock::of(timeline, interrupt)?);
+    }
     Ok(walk.survey)
 }
 

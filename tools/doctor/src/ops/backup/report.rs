@@ -14,6 +14,7 @@ use crate::inputs::backup::catalog::Catalog;
 use crate::inputs::backup::chunk::Chunk;
 use crate::inputs::timeline::Timeline;
 use crate::inputs::timeline::ranges::Restorable;
+use crate::inputs::timeline::wall_clock::WallClock;
 
 /// The result of a run.
 #[derive(Debug, Default, Serialize)]
@@ -143,7 +144,7 @@ impl BackupReport {
             .status_at
             .is_none_or(|at| at.elapsed() >= STATUS_PERIOD)
         {
-            self.describe(catalog);
+            self.note_losses(catalog);
             if let Some(range) = catalog.ranges().last() {
                 self.status_at = Some(Instant::now());
                 let (to, latest) = (&self.destination, range.latest);
@@ -159,8 +160,16 @@ impl BackupReport {
     }
 
     /// Records what the backup holds now.
-    pub(super) fn describe(&mut self, catalog: &Catalog) {
-        self.restorable = Some(catalog.ranges().into());
+    pub(super) fn describe(&mut self, catalog: &Catalog, clock: &WallClock) {
+        let mut ranges = catalog.ranges();
+        for range in &mut ranges {
+            range.convert_to_wall_time(clock);
+        }
+        self.restorable = Some(ranges.into());
+        self.note_losses(catalog);
+    }
+
+    fn note_losses(&mut self, catalog: &Catalog) {
         for lack in catalog.lacks() {
             self.note_damage(&format!("the backup has lost {lack}"));
         }

@@ -9,6 +9,7 @@ use crate::base::outcome::Outcome;
 use crate::base::report::FINDINGS_MAX;
 use crate::inputs::aof::command_names::is_flush;
 use crate::inputs::timeline::ranges::{Moment, Range};
+use crate::inputs::timeline::wall_clock::WallClock;
 
 /// The summary of a listing.
 #[derive(Debug, Default, Serialize)]
@@ -69,6 +70,12 @@ impl Coverage {
     pub(super) fn skip_gaps_before_start(&mut self) {
         if self.searched.is_none() {
             self.gaps.clear();
+        }
+    }
+
+    pub(super) fn convert_to_wall_time(&mut self, clock: &WallClock) {
+        if let Some(range) = &mut self.searched {
+            range.convert_to_wall_time(clock);
         }
     }
 

@@ -8,6 +8,7 @@ use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::inputs::aof::command_names::is_flush;
 use crate::inputs::timeline::Timeline;
+use crate::inputs::timeline::wall_clock::WallClock;
 use crate::ops::history::{self, Change, Filter, Window};
 
 /// A flush in the log.
@@ -90,8 +91,8 @@ impl Flush {
     }
 
     /// For the report.
-    pub(super) fn note(&self) -> String {
-        let (index, time) = (self.index, utc_text(self.time_ms));
+    pub(super) fn note(&self, clock: &WallClock) -> String {
+        let (index, time) = (self.index, utc_text(clock.wall_ms(self.time_ms)));
         format!("this is the state just before the flush at index {index}, {time}")
     }
 }

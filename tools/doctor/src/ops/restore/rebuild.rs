@@ -10,6 +10,7 @@ use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
 use crate::inputs::timeline::ranges::outline;
+use crate::inputs::timeline::wall_clock::WallClock;
 use crate::inputs::timeline::{Base, Timeline};
 
 /// How often to start again when a running node has removed what was being read.
@@ -154,7 +155,7 @@ impl Rebuild<'_> {
             return Ok(again);
         }
         restored.last_index = state.index;
-        restored.missing.extend(self.shortfall(&end, &restored));
+        restored.missing.extend(self.shortfall(&end, &restored)?);
         if let (ReplayEnd::Exhausted, Until::TimeMs(time_ms)) = (&end, self.options.until)
             && restored.is_complete()
             && restored.time_ms < Some(time_ms)
@@ -170,37 +171,43 @@ impl Rebuild<'_> {
     }
 
     /// Why a replay that ended so is not the requested state.
-    fn shortfall(&self, end: &ReplayEnd, restored: &Restored) -> Option<String> {
-        let unreachable =
-            |time_ms, why: &str| format!("cannot restore {}: {why}", utc_text(time_ms));
+    fn shortfall(
+        &self,
+        end: &ReplayEnd,
+        restored: &Restored,
+    ) -> Result<Option<String>, DoctorError> {
+        let unreachable = |time_ms, why: &str| {
+            let wall_ms = WallClock::of(self.timeline, self.interrupt)?.wall_ms(time_ms);
+            Ok::<_, DoctorError>(format!("cannot restore {}: {why}", utc_text(wall_ms)))
+        };
         let has_nothing = restored.last_index == 0 && restored.snapshot.is_none();
         let is_too_early = has_nothing && self.damaged.is_empty();
-        match (end, self.options.until) {
+        Ok(match (end, self.options.until) {
             (ReplayEnd::Diverged { why, .. }, _) => Some(why.clone()),
             // The last moment before a gap is part of the range that ends there.
             (_, Until::TimeMs(time_ms)) if restored.time_ms == Some(time_ms) => None,
             (ReplayEnd::Broken(_), Until::TimeMs(time_ms)) if is_too_early => Some(unreachable(
                 time_ms,
                 "the history does not reach back that far",
-            )),
-            (ReplayEnd::Broken(why), Until::TimeMs(time_ms)) => Some(unreachable(time_ms, why)),
+            )?),
+            (ReplayEnd::Broken(why), Until::TimeMs(time_ms)) => Some(unreachable(time_ms, why)?),
             (ReplayEnd::Broken(why), Until::Index(index)) => {
                 Some(format!("cannot restore index {index}: {why}"))
             }
             (ReplayEnd::Broken(why), _) => Some(why.clone()),
             (ReplayEnd::BeforeStart, Until::TimeMs(time_ms)) => {
-                Some(unreachable(time_ms, "the log begins later"))
+                Some(unreachable(time_ms, "the log begins later")?)
             }
             (ReplayEnd::Exhausted, Until::Index(index)) => {
                 Some(format!("the log does not reach index {index}"))
             }
             (ReplayEnd::Exhausted, Until::TimeMs(time_ms)) if !self.timeline.is_current() => {
                 let why = "the copy of the log ends before that time, and the live log is missing";
-                Some(unreachable(time_ms, why))
+                Some(unreachable(time_ms, why)?)
             }
             _ if has_nothing => Some("there is no snapshot and no log entry".to_owned()),
             _ => None,
-        }
+        })
     }
 
     /// Loads the newest intact base, or else starts from nothing.

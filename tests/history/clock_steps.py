@@ -1,0 +1,114 @@
+"""Times mean wall time after the system clock has stepped. It needs Debian's libfaketime."""
+
+import os
+import time
+from pathlib import Path
+from unittest.mock import patch
+
+from doctor import Doctor
+from ledger import QuietCluster
+from moments import save
+from servers.shards import wait_for
+
+STEP_SECONDS = 500
+# More than the error that a clock record may have.
+MARGIN_SECONDS = 0.05
+
+
+class SteppingCluster(QuietCluster):
+    """Three nodes that share a wall clock, which can be set."""
+
+    def set_clock(self, offset_seconds: int) -> None:
+        """Steps the clock to this offset from the true time."""
+        (self.directory / "next").write_text(f"{offset_seconds:+}")
+        (self.directory / "next").replace(self.directory / "offset")
+
+    def start(self, node: int, *once: str) -> None:
+        """Starts a node on that clock."""
+        libraries = list(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
+        assert libraries, "libfaketime is not installed"
+        environment = {
+            "LD_PRELOAD": str(libraries[0]),
+            "FAKETIME_TIMESTAMP_FILE": str(self.directory / "offset"),
+            "FAKETIME_NO_CACHE": "1",
+            "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+        }
+        with patch.dict(os.environ, environment):
+            super().start(node, *once)
+
+    def add_key(self, key: str) -> int:
+        """Writes a new key, and returns a true time at which it was the newest."""
+        self.client(self.leader()).set(key, 1)
+        time.sleep(MARGIN_SECONDS)
+        time_ms = time.time_ns() // 1_000_000
+        time.sleep(MARGIN_SECONDS)
+        return time_ms
+
+    def has_logged_true_time(self) -> bool:
+        """Whether the newest entry has the corrected time."""
+        latest_ms: int = self.client(self.leader()).info("persistence")["history_latest_time_ms"]
+        return abs(latest_ms / 1000 - time.time()) < STEP_SECONDS / 2
+
+
+def run(binary: str, doctor: Doctor, _seed: int) -> str:
+    """Corrects a slow clock, and then a fast one."""
+    for offset_seconds in (-STEP_SECONDS, STEP_SECONDS):
+        cluster = SteppingCluster(binary)
+        cluster.set_clock(offset_seconds)
+        with cluster:
+            times_ms = write_across_a_step(cluster)
+            data, backup = cluster.data(cluster.leader()), cluster.directory / "backup"
+            doctor.output("backup", data, "--to", backup)
+            for source in (data, backup):
+                check_times_after_the_step(doctor, source, times_ms)
+                # By a fast clock, the first key was written after that time too.
+                changes = doctor.history(source, "--since", times_ms["saved"])
+                assert changes[0]["keys"] == ["early" if offset_seconds > 0 else "failover"], changes
+                # A slow clock skipped the true time, and a fast one shows its own time twice.
+                check_is_ambiguous(doctor, source, times_ms["early"] + max(offset_seconds, 0) * 1000)
+    return "true times restore after steps in both directions, and ambiguous ones are refused"
+
+
+def write_across_a_step(cluster: SteppingCluster) -> dict[str, int]:
+    """Adds a key after each event, and returns their times."""
+    cluster.all_follow()
+    times_ms = {key: cluster.add_key(key) for key in ("early", "before")}
+    cluster.set_clock(0)
+    wait_for(cluster.has_logged_true_time, "the clock record")
+    times_ms["stepped"] = cluster.add_key("stepped")
+    for node in cluster.ports:
+        save(cluster.client(node))
+    times_ms["saved"] = cluster.add_key("saved")
+    cluster.kill(cluster.leader())
+    times_ms["failover"] = cluster.add_key("failover")
+    for node in list(cluster.processes):
+        cluster.kill(node)
+    for node in cluster.ports:
+        cluster.start(node)
+    times_ms["restarted"] = cluster.add_key("restarted")
+    cluster.client(cluster.leader()).flushall()
+    times_ms["flushed"] = cluster.add_key("flushed")
+    cluster.client(cluster.leader()).flushall()
+    return times_ms
+
+
+def check_times_after_the_step(doctor: Doctor, source: Path, times_ms: dict[str, int]) -> None:
+    """Checks `restore`, `history` and `check` against the true times."""
+    keys = list(times_ms)
+    for key in ("stepped", "saved", "failover", "restarted"):
+        at = keys.index(key)
+        since_ms, until_ms = times_ms[keys[at - 1]], times_ms[key]
+        assert doctor.report("restore", source, "--to-time", until_ms)["keys"] == at + 1, key
+        change = doctor.history(source, "--since", since_ms, "--until", until_ms)[-1]
+        assert change["keys"] == [key] and since_ms < change["time_ms"] < until_ms, (change, times_ms)
+    restored = doctor.report("restore", source, "--before-flush", "--to-time", times_ms["flushed"])
+    assert restored["keys"] == keys.index("flushed"), restored
+    latest_ms = doctor.report("check", source)["restorable"]["latest"]["time_ms"]
+    assert times_ms["flushed"] < latest_ms < (time.time() + MARGIN_SECONDS) * 1000, latest_ms
+
+
+def check_is_ambiguous(doctor: Doctor, source: Path, time_ms: int) -> None:
+    """The refusal must offer the index of the first key."""
+    index = doctor.history(source, "early")[0]["index"]
+    done = doctor.run("restore", source, "--to-time", time_ms)
+    assert done.returncode != 0 and "ambiguous" in done.stderr and f"index {index} (" in done.stderr, done
