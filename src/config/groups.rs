@@ -241,6 +241,8 @@ pub struct MoveLimits {
     pub park_max: Duration,
     /// `holdfast-move-clock-skew-max-ms`.
     pub clock_skew_max: Duration,
+    /// `holdfast-move-aborts-max`.
+    pub aborts_max: u32,
 }
 
 /// What cluster clients are told to connect to.

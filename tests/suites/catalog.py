@@ -75,6 +75,7 @@ def long_checks(server: Path) -> list[Suite]:
         Suite("redis-py", run("compat/redis_py"), 1, _HOUR),
         Suite("failover under client libraries", run("failover"), 1, _HOUR),
         Suite("snapshots", run("snapshots"), 1, _HOUR),
+        Suite("moving a large set", run("large_move"), 1, _HOUR),
         Suite("rolling upgrades", run("upgrade"), 2, _HOUR, is_online=True),
         Suite("Rust API", "python3 tests/api", 2, _HOUR, is_online=True),
         Suite("mutants", f"{build_mutants}; {convict}", 2, _HOUR, is_online=True),

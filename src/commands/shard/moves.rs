@@ -54,8 +54,7 @@ pub(super) fn progress(core: &mut Core, session: &mut Session, args: &mut Args<'
     for number in numbers {
         reply.integer(i64::try_from(number).unwrap_or(i64::MAX));
     }
-    let error = progress.error.map(|error| error.to_string());
-    reply.bulk(error.unwrap_or_default().as_bytes());
+    reply.bulk(progress.error.unwrap_or_default().as_bytes());
     Ok(())
 }
 

@@ -155,8 +155,15 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    integer("holdfast-move-aborts-max", 0, INT_MAX, "10").sets(
+        "A plan fails once the same move has been aborted this often; 0 repeats it forever.",
+        |config, value| {
+            config.sharding.moves.aborts_max = value.unsigned(u64::from(u32::MAX)) as u32;
+            Ok(())
+        },
+    ),
     integer("holdfast-shard-link-timeout-ms", 100, 3_600_000, "5000").sets(
-        "How long a request to another shard waits for its leader, or for any progress. It grows with the election timeout.",
+        "How long a request to another shard waits for its leader, or for any progress. It grows with the election timeout, and is granted again for each 4 MiB of the request.",
         |config, value| {
             config.sharding.link_timeout = Duration::from_millis(value.unsigned(u64::MAX));
             Ok(())

@@ -38,6 +38,9 @@ const NO_PASSWORD: &str = "NOPASSWORD this node has no `requirepass`";
 const UNDECIDED: [&str; 2] = ["UNKNOWN ", "CLUSTERDOWN no leader"];
 /// The most unused connections that are kept for each shard.
 const IDLE_COUNT_MAX: usize = 4;
+/// A request gets the link timeout once more for each such part. The other leader is silent while it
+/// restores and commits a large value.
+const BYTES_PER_TIMEOUT: usize = 4 << 20;
 /// The pause after no node of a shard has turned out to lead.
 const SEARCH_PAUSE: Duration = Duration::from_millis(50);
 /// How often a wait for a commit checks that this node still leads.
@@ -209,7 +212,8 @@ async fn request(
             found = searched.map_err(|failure| reason = failure).ok();
         }
         if let Some(mut wire) = found {
-            wire.silence_max = limit;
+            let timeouts_count = u32::try_from(1 + encoded.len() / BYTES_PER_TIMEOUT);
+            wire.silence_max = limit.saturating_mul(timeouts_count.unwrap_or(u32::MAX));
             if let Some(result) = exchange(shared, to, wire, &encoded).await {
                 return result;
             }

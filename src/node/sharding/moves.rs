@@ -32,6 +32,9 @@ use clients::Pause;
 /// How often the task checks whether it may write again.
 const READY_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
+/// Precedes the stage in the error of an attempt that got past its offer. Other shards look for it.
+pub(super) const ABORTED_AT: &str = "aborted at stage";
+
 /// The moves of this node.
 #[derive(Debug, Default)]
 pub(crate) struct Moves {
@@ -47,7 +50,7 @@ pub(crate) struct Moves {
     /// The keys of the latest attempt: those that were sent, and all.
     keys: (usize, usize),
     /// Why the latest attempt was aborted.
-    error: Option<MoveError>,
+    error: Option<String>,
     pub(crate) counts: Counts,
     /// Wakes the task.
     work: Rc<Notify>,
@@ -94,7 +97,7 @@ pub(crate) struct Progress {
     pub(crate) range: SlotRange,
     pub(crate) keys_sent: usize,
     pub(crate) keys_total: usize,
-    pub(crate) error: Option<MoveError>,
+    pub(crate) error: Option<String>,
 }
 
 impl Moves {
@@ -335,6 +338,9 @@ async fn call(shared: &Shared, open: OpenMove, words: &[&[u8]]) -> Result<link::
             if text.starts_with("ERR ") || text.starts_with("TRYAGAIN ") =>
         {
             MoveError::Refused(text)
+        }
+        link::LinkError::Refused(text) => {
+            MoveError::Refused(format!("TRYAGAIN shard {} replied: {text}", open.peer))
         }
         other => MoveError::Link(other.to_string()),
     })

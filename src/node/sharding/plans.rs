@@ -2,11 +2,13 @@
 //!
 //! - here: starting and cancelling the logged [`Plan`], and the requests behind `SHARD PEER PLAN`
 //! - `driver`: the leader's task that carries a plan out, one slot move at a time
+//! - `aborts`: when it gives a move up
 //! - `balance`: which slots a rebalance or a removal moves
 //! - `report`: what each shard says about itself
 //! - `backup`: a consistent snapshot of all shards
 //! - `import`: one import on all shards
 
+mod aborts;
 pub(crate) mod backup;
 mod balance;
 pub(super) mod driver;
@@ -126,7 +128,11 @@ fn end(core: &Core, map: &mut SlotMap, state: PlanState, reason: &str) {
         return;
     };
     let kind = plan.kind.name();
-    info!(kind, state = state.name(), reason, "the plan has ended");
+    if state == PlanState::Failed {
+        warn!(kind, state = state.name(), reason, "the plan has ended");
+    } else {
+        info!(kind, state = state.name(), reason, "the plan has ended");
+    }
     plan.end(state, reason, core.shard.keyspace().now_ms());
     if plan.is_followed_by_rebalance && state != PlanState::Cancelled {
         *plan = draft(core, PlanKind::Rebalance);

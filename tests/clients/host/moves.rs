@@ -458,3 +458,94 @@ fn a_move_is_refused_with_its_reason() {
         expect(&mut source, &[("INCR {a}key", "2")]);
     }
 }
+
+/// Two shards whose plans fail at the second abort.
+fn shards_that_give_up(options: &[&str]) -> [Host; 2] {
+    let own = ["--holdfast-move-aborts-max", "2", "--logfile", "server.log"];
+    two_shards(&[&own, options].concat())
+}
+
+/// Waits until the plan has given up, and checks its reason.
+fn expect_given_up(host: &Host, reason: &str) {
+    await_status(host, "state failed");
+    let status = host.client().ask("SHARD STATUS");
+    assert!(status.contains(reason), "{status}");
+    assert!(status.contains("gave up after attempt 2"), "{status}");
+    host.await_log("gave up after attempt 2");
+}
+
+#[test]
+fn a_removal_gives_up_on_a_full_target_and_can_be_repeated() {
+    let hosts = shards_that_give_up(&[]);
+    let [mut source, mut target] = hosts.each_ref().map(Host::client);
+    expect(&mut target, &[("CONFIG SET maxmemory 1", "OK")]);
+    expect(
+        &mut source,
+        &[("SET {a}key 1", "OK"), ("SHARD REMOVE 1", "OK")],
+    );
+    expect_given_up(&hosts[0], "below its maxmemory");
+    await_status(&hosts[0], "[shard 1 state active");
+    expect(&mut target, &[("CONFIG SET maxmemory 0", "OK")]);
+    expect(
+        &mut source,
+        &[("INCR {a}key", "2"), ("SHARD REMOVE 1", "OK")],
+    );
+    await_status(&hosts[0], "state retired shards");
+    expect(&mut target, &[("GET {a}key", "2")]);
+}
+
+#[test]
+fn a_move_gives_up_on_a_target_with_a_busy_script() {
+    let hosts = shards_that_give_up(&["--busy-reply-threshold", "10"]);
+    let (mut script, mut target) = (hosts[1].client(), hosts[1].client());
+    script.tell("EVAL \"while true do end\" 0");
+    eventually("it is busy", || target.ask("DBSIZE").starts_with("BUSY"));
+    begin_move(&hosts, 1);
+    expect_given_up(&hosts[0], "shard 2 replied: BUSY");
+    expect(&mut target, &[("SCRIPT KILL", "OK")]);
+    eventually("it is idle", || target.ask("DBSIZE") == "0");
+    move_to(&hosts, 1);
+}
+
+#[test]
+fn a_move_gives_up_on_writes_that_outrun_its_copy() {
+    let hosts = shards_that_give_up(&["--holdfast-move-backlog-bytes-max", "1"]);
+    let mut clients = hosts.each_ref().map(Host::client);
+    fill(&mut clients[0]);
+    let (mut from, mut count) = (0, 0);
+    begin_move(&hosts, 1);
+    eventually("the plan fails", || {
+        count += 1;
+        assert_eq!(ask_owner(&mut clients, "INCR {a}key"), count.to_string());
+        let status = clients[from].ask("SHARD STATUS");
+        // A copy may fit between two writes. The slot then goes back.
+        if status.contains("state stable") && !status.contains("state failed") {
+            from = 1 - from;
+            begin_move(&hosts, 1 - from);
+        }
+        status.contains("state failed")
+    });
+    expect_given_up(
+        &hosts[from],
+        "holdfast-move-backlog-bytes-max (aborted at stage",
+    );
+}
+
+#[test]
+fn a_move_outlasts_more_failed_offers_than_it_may_have_aborts() {
+    let mut hosts = shards_that_give_up(&[]);
+    let mut source = hosts[0].client();
+    hosts[1].kill();
+    expect(
+        &mut source,
+        &[("CONFIG SET holdfast-shard-link-timeout-ms 100", "OK")],
+    );
+    begin_move(&hosts, 1);
+    eventually("offers fail", || source.info("shard_moves_aborted") > 3);
+    expect(
+        &mut source,
+        &[("CONFIG SET holdfast-shard-link-timeout-ms 20000", "OK")],
+    );
+    start(&mut hosts[1]);
+    await_move(&hosts, 1);
+}

@@ -14,7 +14,9 @@ use holdfast_wal::mutants::{Mutant, has};
 use tokio::sync::oneshot;
 use tracing::{debug, warn};
 
-use super::{Attempt, call, clients, is_overtaken, log, open_as, slot_map, stage, writable};
+use super::{
+    ABORTED_AT, Attempt, call, clients, is_overtaken, log, open_as, slot_map, stage, writable,
+};
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::{self, link};
 use crate::platform::thread;
@@ -63,7 +65,7 @@ pub(super) async fn attempt(shared: &Shared, attempt: Attempt) {
 /// Ends the attempt `id`, if it still runs.
 pub(super) fn abort(core: &mut Core, id: u64, error: MoveError) {
     let moves = &mut core.sharding.moves;
-    let Some(Attempt { open, .. }) = moves.attempt.take_if(|it| it.open.id == id) else {
+    let Some(Attempt { open, stage, .. }) = moves.attempt.take_if(|it| it.open.id == id) else {
         return;
     };
     // A plan repeats a move that fails, and reports the reason.
@@ -71,7 +73,10 @@ pub(super) fn abort(core: &mut Core, id: u64, error: MoveError) {
     if matches!(error, MoveError::FreezeTimeout | MoveError::Backlog) {
         warn!(first = open.first, last = open.last, %error, "slots stay here for now");
     }
-    moves.error = Some(error);
+    moves.error = Some(match stage {
+        "offer" => error.to_string(),
+        _ => format!("{error} ({ABORTED_AT} {stage})"),
+    });
     moves.counts.aborted += 1;
     core.shard.replication_mut().effects.end_tap();
     clients::resume(core);
@@ -252,7 +257,13 @@ async fn send(shared: &Shared, open: OpenMove, piece: &Piece) -> Result<(), Move
         check,
         &piece.body,
     ];
-    call(shared, open, &words).await.map(drop)
+    match call(shared, open, &words).await {
+        Err(MoveError::Link(why)) => Err(MoveError::Link(format!(
+            "{why}, with {} bytes to restore; see holdfast-shard-link-timeout-ms",
+            piece.body.len()
+        ))),
+        answer => answer.map(drop),
+    }
 }
 
 /// Pauses the writes to the slots, and returns the last ones.

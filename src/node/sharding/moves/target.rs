@@ -17,6 +17,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::sharding;
 use crate::node::sharding::link::Answer;
 use crate::node::tasks::eviction;
+use crate::node::topology;
 
 /// How often the source is asked for the outcome.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);
@@ -95,6 +96,9 @@ pub(crate) fn receive(
     let awaited = incoming.take_if(|next| *next == (id, number));
     awaited.ok_or(MoveError::LeaderChanged)?;
     check_writable(core)?;
+    let shard = slot_map(core).ok_or(MoveError::Malformed)?.shard;
+    topology::check_room(core, piece.0.len())
+        .map_err(|reason| MoveError::Unavailable { shard, reason })?;
     let (mut engine, table) = core.shard.engine_with_replay_table();
     transfer::stage(&mut engine, table, open.slots(), piece)
         .inspect_err(|error| warn!(source = open.peer, %error, "cannot stage moving keys"))?;

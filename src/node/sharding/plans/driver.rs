@@ -13,6 +13,7 @@ use holdfast_engine::slots::plan::{Plan, PlanKind, PlanState, Step};
 use holdfast_engine::slots::{SlotMap, SlotRange};
 use tracing::{info, warn};
 
+use super::aborts::{self, Failures};
 use super::report::{self, Reports, Scope};
 use super::{balance, describe, takers, without_code};
 use crate::node::core::{Core, Shared};
@@ -22,15 +23,13 @@ use crate::platform::random::random_u64;
 
 /// How often the source of a move is asked whether it has ended, and this node whether it can log.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// How many refusals in a row fail a SHARD MOVE. Other plans wait for the operator.
-const REFUSALS_MAX: u32 = 3;
 
 /// Why a round achieved nothing.
 enum Obstacle {
     /// It may pass by itself.
     Transient(String),
-    /// An operator has to act.
-    Refusal(String),
+    /// A move was refused or aborted. `error` is the text of the reply, with its code.
+    Move { note: String, error: String },
     /// The slots or the shards are no longer as planned.
     Conflict(String),
     /// The goal cannot be reached.
@@ -40,35 +39,49 @@ enum Obstacle {
 /// Drives plans until the process exits.
 pub(crate) async fn run(shared: Shared) {
     let started = Rc::clone(&shared.borrow().sharding.plans.started);
-    let mut refusals_count = 0;
+    let mut failures = Failures::default();
     loop {
-        let period = shared.borrow().config.sharding.poll_period;
+        let mut period = shared.borrow().config.sharding.poll_period;
         let Some((plan, map)) = due(&shared.borrow()) else {
-            refusals_count = 0;
+            failures = Failures::default();
             drop(tokio::time::timeout(period, started.notified()).await);
             continue;
         };
-        let outcome = round(&shared, &plan, &map).await;
+        if failures.plan_id != plan.id {
+            failures = Failures {
+                plan_id: plan.id,
+                ..Failures::default()
+            };
+        }
+        let outcome = round(&shared, &plan, &map, &mut failures).await;
         shared.borrow_mut().sharding.plans.is_moving = false;
         let note = match outcome {
             Ok(()) => {
-                refusals_count = 0;
+                failures = Failures::default();
                 shared.borrow_mut().sharding.plans.note.clear();
                 continue;
             }
             Err(Obstacle::Transient(note)) => note,
-            Err(Obstacle::Refusal(note))
-                if plan.kind != PlanKind::Move || refusals_count + 1 < REFUSALS_MAX =>
-            {
-                refusals_count += 1;
+            Err(Obstacle::Move { note, error }) => {
+                if aborts::is_counted(&error) {
+                    failures.aborts_count = failures.aborts_count.saturating_add(1);
+                    period *= failures.backoff();
+                }
+                if error.starts_with("ERR") && plan.kind == PlanKind::Move {
+                    failures.refusals_count += 1;
+                }
+                let aborts_max = shared.borrow().config.sharding.moves.aborts_max;
+                if let Some(why) = failures.reason_to_give_up(&note, aborts_max) {
+                    end(&shared, &plan, PlanState::Failed, &why).await;
+                    continue;
+                }
                 note
             }
             Err(Obstacle::Conflict(note)) if plan.kind == PlanKind::Remove => {
                 update(&shared, &plan, |_, _, plan| plan.is_draft = true).await;
                 note
             }
-            Err(Obstacle::Refusal(why) | Obstacle::Conflict(why) | Obstacle::Fatal(why)) => {
-                refusals_count = 0;
+            Err(Obstacle::Conflict(why) | Obstacle::Fatal(why)) => {
                 end(&shared, &plan, PlanState::Failed, &why).await;
                 continue;
             }
@@ -95,7 +108,12 @@ fn due(core: &Core) -> Option<(Plan, SlotMap)> {
     Some((plan.clone(), map.clone()))
 }
 
-async fn round(shared: &Shared, plan: &Plan, map: &SlotMap) -> Result<(), Obstacle> {
+async fn round(
+    shared: &Shared,
+    plan: &Plan,
+    map: &SlotMap,
+    failures: &mut Failures,
+) -> Result<(), Obstacle> {
     if sharding::is_fenced(&shared.borrow()) {
         let note = "this shard has to hear from all others first";
         return Err(Obstacle::Transient(note.to_owned()));
@@ -107,7 +125,7 @@ async fn round(shared: &Shared, plan: &Plan, map: &SlotMap) -> Result<(), Obstac
     let next = steps.find_map(|step| Some((step, step.rest()?)));
     match next {
         _ if plan.is_draft && !sharding::is_retired(map) => compute_steps(shared, plan).await,
-        Some((step, rest)) => move_some(shared, plan, map, step, rest).await,
+        Some((step, rest)) => move_some(shared, plan, map, step, rest, failures).await,
         None if plan.kind == PlanKind::Remove => retire(shared, plan, map).await,
         None => {
             // Polls would spread the new owners too, but only after the plan is shown as done.
@@ -194,6 +212,7 @@ async fn move_some(
     map: &SlotMap,
     step: &Step,
     rest: SlotRange,
+    failures: &mut Failures,
 ) -> Result<(), Obstacle> {
     let (source, target, first) = (rest.owner, step.target, rest.first);
     if !super::all_shards(map).contains(&source) {
@@ -202,7 +221,10 @@ async fn move_some(
     let is_as_planned = |now: &SlotRange| (now.owner, now.epoch) == (source, rest.epoch);
     let mut now = await_source(shared, plan, rest).await?;
     now.keys_count = 0;
-    if is_as_planned(&now.range) {
+    // A source that was too busy to answer has kept the previous round from seeing its abort.
+    let was_aborted =
+        std::mem::take(&mut failures.is_outcome_due) && aborts::is_counted(&now.error);
+    if is_as_planned(&now.range) && !was_aborted {
         if !takers(map).contains(&target) {
             let why = format!("shard {target} no longer takes slots");
             return Err(Obstacle::Conflict(why));
@@ -214,8 +236,10 @@ async fn move_some(
         let words = [first.into(), rest.last.into(), target.into(), rest.epoch];
         let [first, last, to, epoch] = words.map(|word: u64| word.to_string().into_bytes());
         let started = link::call(shared, source, &[b"MOVE", &first, &last, &to, &epoch]).await;
+        failures.is_outcome_due = matches!(started, Ok(_) | Err(LinkError::Unknown(_)));
         started.map_err(|error| obstacle(source, &error))?;
         now = await_source(shared, plan, rest).await?;
+        failures.is_outcome_due = false;
     }
     if is_as_planned(&now.range) {
         let why = match without_code(&now.error) {
@@ -223,10 +247,8 @@ async fn move_some(
             why => why,
         };
         let note = format!("cannot move slot {first} from shard {source} to {target}: {why}");
-        return Err(match now.error.starts_with("ERR") {
-            true => Obstacle::Refusal(note),
-            false => Obstacle::Transient(note),
-        });
+        let error = now.error;
+        return Err(Obstacle::Move { note, error });
     }
     if now.range.owner != target {
         let why = format!("another plan has moved slot {first}");
@@ -290,9 +312,10 @@ impl Progress {
 
 fn obstacle(shard: u32, error: &LinkError) -> Obstacle {
     match error {
-        LinkError::Refused(text) if text.starts_with("ERR") => {
-            Obstacle::Refusal(describe(shard, error))
-        }
+        LinkError::Refused(text) => Obstacle::Move {
+            note: describe(shard, error),
+            error: text.clone(),
+        },
         _ => Obstacle::Transient(describe(shard, error)),
     }
 }
