@@ -67,13 +67,15 @@ def move_under_writes(deployment: Deployment) -> int:
 
 def give_up_on_a_slow_target(deployment: Deployment) -> None:
     """Tries to move the set back. The target is paused during the copy, so it is too slow on any machine."""
-    target, source = (group.leader() for group in deployment.groups)
+    targets, source = deployment.groups[0].nodes, deployment.groups[1].leader()
     source.call("CONFIG", "SET", "holdfast-shard-link-timeout-ms", 500, "holdfast-move-aborts-max", 1)
     source.call("SHARD", "MOVE", SLOT, SLOT, 1)
     wait_for(lambda: source.info().get("shard_move_stage") == "copy", "the copy")
-    os.kill(target.pid, signal.SIGSTOP)
+    for target in targets:
+        os.kill(target.pid, signal.SIGSTOP)
     wait_for(lambda: "gave up" in source.log_path.read_text(), "the reason in the server log")
-    os.kill(target.pid, signal.SIGCONT)
+    for target in targets:
+        os.kill(target.pid, signal.SIGCONT)
     plan = source.call("SHARD", "STATUS")["plans"][-1]
     assert plan["state"] == "failed" and "holdfast-shard-link-timeout-ms" in plan["note"], plan
     print(f"gave up: {plan['note']}")
