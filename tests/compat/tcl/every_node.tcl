@@ -98,7 +98,8 @@ proc ::redis::__dispatch__raw__ {id method arguments} {
             if {[string tolower $method] eq "config"} { set told [lreplace $told 1 1 set-local] }
             every_node::tell $port $told
         }
-        if {[string tolower $method] eq "config" && [string tolower [lindex $arguments 1]] in {maxmemory min-replicas-to-write}} {
+        # A value that is no number changes nothing, and stays a CONFIG SET: a follower cannot forward SET-LOCAL in a MULTI.
+        if {[regexp -nocase {^config set (maxmemory|min-replicas-to-write) \d} $words]} {
             set arguments [lreplace $arguments 0 0 set-local]
         }
     }
