@@ -117,6 +117,10 @@ pub struct HistoryLimits {
     pub window: Duration,
     /// `holdfast-history-bytes-max`.
     pub(crate) size: SizeLimit,
+    /// `holdfast-history-free-bytes-min`.
+    pub(crate) free: SizeLimit,
+    /// `holdfast-history-hold-seconds`.
+    pub hold: Duration,
 }
 
 /// A size limit that may depend on the file system.
@@ -131,10 +135,21 @@ pub(crate) enum SizeLimit {
 impl HistoryLimits {
     /// The size limit on a file system of this size, if there is one. A file system may report a size of 0.
     pub fn bytes_max(self, disk_bytes: u64) -> Option<u64> {
-        match self.size {
-            SizeLimit::None => None,
-            SizeLimit::Bytes(bytes) => Some(bytes),
-            SizeLimit::Percent(percent) => (disk_bytes > 0).then(|| disk_bytes / 100 * percent),
+        self.size.bytes(disk_bytes)
+    }
+
+    /// The space to leave free on a file system of this size.
+    pub fn free_bytes_min(self, disk_bytes: u64) -> u64 {
+        self.free.bytes(disk_bytes).unwrap_or(0)
+    }
+}
+
+impl SizeLimit {
+    fn bytes(self, disk_bytes: u64) -> Option<u64> {
+        match self {
+            Self::None => None,
+            Self::Bytes(bytes) => Some(bytes),
+            Self::Percent(percent) => (disk_bytes > 0).then(|| disk_bytes / 100 * percent),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use crate::report::{NotReady, Report, Resources};
+use crate::report::{HistoryForecast, NotReady, Report, Resources};
 use crate::series::{Point, Series};
 
 #[derive(Debug)]
@@ -17,6 +17,7 @@ pub(crate) struct Board {
     /// The last report, and when it came.
     report: Mutex<Option<(Arc<Report>, Instant)>>,
     resources: Mutex<Option<Resources>>,
+    history_forecast: Mutex<HistoryForecast>,
     series: Mutex<Series>,
     login_failures_count: AtomicU64,
 }
@@ -32,6 +33,7 @@ pub(crate) struct View {
     pub(crate) report_age: Duration,
     pub(crate) not_ready: Option<NotReady>,
     pub(crate) resources: Option<Resources>,
+    pub(crate) history_forecast: HistoryForecast,
     pub(crate) started_ms: i64,
     pub(crate) now_ms: i64,
     pub(crate) login_failures_count: u64,
@@ -45,6 +47,7 @@ impl Board {
             started_ms: wall_ms(),
             report: Mutex::default(),
             resources: Mutex::default(),
+            history_forecast: Mutex::default(),
             series: Mutex::default(),
             login_failures_count: AtomicU64::new(0),
         }
@@ -56,6 +59,10 @@ impl Board {
 
     pub(crate) fn set_resources(&self, resources: Resources) {
         *lock(&self.resources) = Some(resources);
+    }
+
+    pub(crate) fn set_history_forecast(&self, forecast: HistoryForecast) {
+        *lock(&self.history_forecast) = forecast;
     }
 
     pub(crate) fn count_login_failure(&self) {
@@ -92,6 +99,7 @@ impl Board {
             report_age,
             not_ready,
             resources: *lock(&self.resources),
+            history_forecast: *lock(&self.history_forecast),
             started_ms: self.started_ms,
             now_ms: wall_ms(),
             login_failures_count: self.login_failures_count.load(Ordering::Relaxed),

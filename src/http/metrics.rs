@@ -13,7 +13,9 @@ use prometheus_client::encoding::{DescriptorEncoder, prometheus_text};
 use prometheus_client::registry::Registry;
 
 use crate::board::View;
-use crate::report::{Clients, Data, History, RaftState, Report, Role, Sharding, Storage};
+use crate::report::{
+    Clients, Data, History, HistoryForecast, RaftState, Report, Role, Sharding, Storage,
+};
 use writer::Writer;
 
 /// Each certificate's use, and the Unix time at which it expires.
@@ -53,6 +55,7 @@ impl Collector for Scrape {
         writes(out, report)?;
         storage(out, &report.storage)?;
         history(out, &report.history, self.view.now_ms)?;
+        history_forecast(out, &self.view.history_forecast)?;
         report.sharding.iter().try_for_each(|it| sharding(out, it))
     }
 }
@@ -300,6 +303,30 @@ fn history(out: &mut Writer<'_>, history: &History, now_ms: i64) -> fmt::Result 
         "Size of the history on disk.",
     )
     .is(history.bytes)
+}
+
+fn history_forecast(out: &mut Writer<'_>, forecast: &HistoryForecast) -> fmt::Result {
+    let outlooks = ["met", "growing", "will-be-short", "short", "no-target"];
+    out.gauge(
+        "holdfast_history_outlook",
+        "1 for how the window compares with its target.",
+    )
+    .by("outlook", outlooks.map(|it| (it, it == forecast.outlook)))?;
+    out.gauge(
+        "holdfast_history_forecast_seconds",
+        "The window that fits at the current write rate, up to the target.",
+    )
+    .is(forecast.seconds)?;
+    out.gauge(
+        "holdfast_history_needed_bytes",
+        "Space that the target needs at the current write rate.",
+    )
+    .is(forecast.needed_bytes)?;
+    out.gauge(
+        "holdfast_history_available_bytes",
+        "Space that the history can keep.",
+    )
+    .is(forecast.available_bytes)
 }
 
 fn sharding(out: &mut Writer<'_>, sharding: &Sharding) -> fmt::Result {

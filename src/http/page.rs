@@ -6,7 +6,7 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
 use crate::board::View;
-use crate::report::{NotReady, Report, Resources};
+use crate::report::{HistoryForecast, NotReady, Report, Resources};
 use crate::series::Point;
 
 const DOCUMENT: &str = include_str!("page/index.html");
@@ -22,6 +22,7 @@ struct Status<'a> {
     not_ready: Option<&'a NotReady>,
     resources: Option<Resources>,
     report: Option<&'a Report>,
+    history_forecast: HistoryForecast,
     points: &'a [Point],
 }
 
@@ -48,6 +49,7 @@ pub(crate) fn status(view: &View, points: &[Point]) -> String {
         not_ready: view.not_ready.as_ref(),
         resources: view.resources,
         report: view.report.as_deref(),
+        history_forecast: view.history_forecast,
         points,
     };
     serde_json::to_string(&status).expect("texts and numbers always serialize")

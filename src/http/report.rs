@@ -210,6 +210,20 @@ pub struct History {
     pub bytes: u64,
 }
 
+/// Whether the history can keep its window at the current write rate.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct HistoryForecast {
+    /// `met`, `growing`, `will-be-short`, `short` or `no-target`.
+    pub outlook: &'static str,
+    /// The window that fits into the available space, up to the target.
+    pub seconds: u64,
+    /// The size that the target needs.
+    pub needed_bytes: u64,
+    /// The size that the history can keep.
+    pub available_bytes: u64,
+}
+
 /// The stages of a write, as distributions over batches.
 #[derive(Clone, Debug, Default)]
 pub struct WriteTimes {

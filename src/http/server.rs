@@ -25,7 +25,7 @@ use tracing::{debug, info, warn};
 
 use crate::access::{Access, Peer};
 use crate::board::Board;
-use crate::report::{Report, Resources};
+use crate::report::{HistoryForecast, Report, Resources};
 use crate::{routes, series};
 
 /// How long a failing listener pauses.
@@ -118,6 +118,11 @@ impl HttpServer {
     /// Replaces the report. It must be called more often than [`Settings::stall_max`].
     pub fn publish(&self, report: Report) {
         self.board.publish(report);
+    }
+
+    /// Replaces the forecast for the history.
+    pub fn set_history_forecast(&self, forecast: HistoryForecast) {
+        self.board.set_history_forecast(forecast);
     }
 
     /// Replaces the settings, from the next request on.

@@ -30,7 +30,7 @@ use crate::platform::clock::{self, wall_ms};
 use crate::platform::mailbox::Mailbox;
 use crate::platform::thread;
 use crate::shard::Shard;
-use crate::storage::history::History;
+use crate::storage::history::{self, History};
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::writer::{Published, SaveError};
 use cancel::Cancellation;
@@ -201,6 +201,10 @@ impl Snapshots {
     /// The history, which keeps some snapshots as its bases.
     pub(crate) const fn history(&self) -> Option<&History> {
         self.history.as_ref()
+    }
+
+    pub(crate) fn history_status(&self) -> history::Status {
+        self.history().map(History::status).unwrap_or_default()
     }
 
     pub(crate) fn set_history(&mut self, history: History) {

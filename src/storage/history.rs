@@ -7,6 +7,8 @@
 //! |---|---|
 //! | `catalog` | what the history holds, and from where it has no gap |
 //! | `retention` | decides which base to add and what to remove |
+//! | `space` | the share of the disk, and how much of it goes to bases |
+//! | `forecast` | the write rate, and the space that the window needs |
 //! | `folder` | lists, adds and removes the files |
 //! | `keeper` | one round of that work; giving way on a full disk; purging |
 //! | `origin` | the time at which the log began |
@@ -14,10 +16,12 @@
 
 mod catalog;
 mod folder;
+mod forecast;
 mod keeper;
 mod origin;
 pub(crate) mod records;
 mod retention;
+mod space;
 
 use std::io;
 use std::path::PathBuf;
@@ -30,6 +34,7 @@ use holdfast_wal::archive::{Control, HISTORY_DIRECTORY, directory_of};
 use holdfast_wal::{GroupId, Recovery, Wal, WalError, WalOptions};
 
 use crate::storage::snapshot::lower_priority;
+use forecast::{Forecast, Outlook};
 use keeper::Keeper;
 
 pub(crate) use folder::{LOST_PREFIX, is_own_name};
@@ -74,9 +79,15 @@ pub(crate) struct Status {
     pub(crate) earliest: Option<Moment>,
     /// Every state from this one on can be restored.
     pub(crate) gapless_from: Option<Moment>,
+    /// The time since then.
+    pub(crate) window_seconds: u64,
+    pub(crate) outlook: Outlook,
+    pub(crate) forecast: Forecast,
     pub(crate) bases_count: usize,
     pub(crate) segments_count: usize,
+    pub(crate) holds_count: usize,
     pub(crate) bytes: u64,
+    pub(crate) base_bytes: u64,
     /// The size limit in force.
     pub(crate) bytes_max: Option<u64>,
     pub(crate) error: Option<String>,

@@ -15,6 +15,7 @@ import threading
 import time
 import urllib.parse
 import urllib.request
+from collections.abc import Callable
 from pathlib import Path
 
 import redis
@@ -168,6 +169,13 @@ def check_page(browser, dead_id, screenshots):
     assert shown == markup, shown
 
 
+def check_short_history(browser: Browser, query: Callable[[str], object], port: int) -> None:
+    with redis.Redis("127.0.0.1", port, password=PASSWORD) as client:
+        client.config_set("holdfast-history-bytes-max", "10mb")
+    eventually("the page warns of a short history", lambda: "room for 10.0 MiB" in "".join(browser.texts("#history .notice")))
+    eventually("so does an alert", lambda: query('ALERTS{alertname="HoldfastHistoryShort"}'))
+
+
 def run(stack, server, screenshots):
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
     ports = free_ports(10)
@@ -186,6 +194,7 @@ def run(stack, server, screenshots):
     eventually("the page shows a healthy cluster", lambda: browser.texts("#state") == ["Healthy"])
     eventually("Prometheus scrapes all nodes", lambda: query("sum(up) == 3"))
     check_names(get(cluster.http[watched], "/metrics"))
+    check_short_history(browser, query, cluster.ports[watched])
     cluster.processes[dead].kill()
     check_prometheus(query, dead + 1)
     check_page(browser, dead + 1, screenshots)

@@ -42,6 +42,7 @@ def ci(server: Path) -> list[Suite]:
         Suite("scenarios", run("scenarios --members 200000"), 1),
         Suite("snapshots under crashes", run("audit --mode snapshots --minutes 0.7"), 1),
         Suite("history on three nodes", run("history"), 1),
+        Suite("history on a small disk", run("window"), 1),
         Suite("faults with io-threads", "HOLDFAST_IO_THREADS=4 " + run("faults --without-scenarios --seconds 30"), 1),
         Suite("scripts", run("scripts"), 1),
         Suite("BullMQ and Redlock", run("compat/bullmq --short"), 1),

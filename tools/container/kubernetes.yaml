@@ -145,4 +145,7 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests:
+            # With 1 GB of data, this keeps 24 hours of history up to about 200 writes a second.
+            # 1,000 a second need 40Gi: see docs/backup.md#size-the-history. Choose before the first
+            # apply, because Kubernetes refuses to change this template.
             storage: 20Gi

@@ -191,6 +191,28 @@ tests:
               description: "Free disk space, or raise holdfast-history-bytes-max."
   - interval: 1m
     input_series:
+      - {series: 'holdfast_history_outlook{job="holdfast", instance="now", outlook="short"}', values: "1x60"}
+      - {series: 'holdfast_history_needed_bytes{job="holdfast", instance="now"}', values: "3221225472x60"}
+      - {series: 'holdfast_history_outlook{job="holdfast", instance="soon", outlook="will-be-short"}', values: "1x60"}
+      - {series: 'holdfast_history_needed_bytes{job="holdfast", instance="soon"}', values: "3221225472x60"}
+      - {series: 'holdfast_history_outlook{job="holdfast", instance="burst", outlook="will-be-short"}', values: "0x14 1x16 0x30"}
+      - {series: 'holdfast_history_needed_bytes{job="holdfast", instance="burst"}', values: "3221225472x60"}
+      - {series: 'holdfast_history_outlook{job="holdfast", instance="young", outlook="growing"}', values: "1x60"}
+      - {series: 'holdfast_history_needed_bytes{job="holdfast", instance="young"}', values: "3221225472x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastHistoryShort
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "now", severity: "warning"}
+            exp_annotations:
+              summary: "The history of now is, or will be, shorter than its target"
+              description: "It needs 3GiB at the current write rate. Give it that space, or lower the target: docs/backup.md#size-the-history."
+          - exp_labels: {job: "holdfast", instance: "soon", severity: "warning"}
+            exp_annotations:
+              summary: "The history of soon is, or will be, shorter than its target"
+              description: "It needs 3GiB at the current write rate. Give it that space, or lower the target: docs/backup.md#size-the-history."
+  - interval: 1m
+    input_series:
       - {series: 'holdfast_shard_up{job="holdfast", instance="bad", shard="2"}', values: "0x60"}
       - {series: 'holdfast_shard_up{job="holdfast", instance="good", shard="2"}', values: "1x60"}
     alert_rule_test:

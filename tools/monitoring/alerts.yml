@@ -100,6 +100,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps no history"
           description: "Free disk space, or raise holdfast-history-bytes-max."
+      # The write rate is a mean over 15 minutes, so a short burst fires this only if the window did shrink.
+      - alert: HoldfastHistoryShort
+        expr: holdfast_history_needed_bytes and on (job, instance) holdfast_history_outlook{outlook=~"short|will-be-short"} == 1
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: "The history of {{ $labels.instance }} is, or will be, shorter than its target"
+          description: "It needs {{ $value | humanize1024 }}B at the current write rate. Give it that space, or lower the target: docs/backup.md#size-the-history."
       - alert: HoldfastShardDown
         expr: holdfast_shard_up == 0
         for: 1m

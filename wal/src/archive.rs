@@ -8,7 +8,7 @@
 //!
 //! `archiver` and `copy` write archives, and `control` lets the log's owner prune one. `base` names the snapshots that
 //! lie beside the segments, and `location` finds a data directory's archive. `history` reads an archive and the live
-//! log as one log.
+//! log as one log. `hold` names the files that keep a state from being pruned.
 //! `cursor` follows a log that is being written, through the files that `segment_files` opens.
 //!
 //! Invariants: a file under its final name is complete, durable and verified. A segment is not reused before it is
@@ -20,6 +20,7 @@ mod control;
 mod copy;
 mod cursor;
 mod history;
+mod hold;
 mod location;
 mod segment_files;
 mod streaming;
@@ -33,6 +34,7 @@ pub use base::{Base, bases};
 pub use control::{Control, Extent};
 pub use cursor::{FrameCursor, Step};
 pub use history::{History, HistoryEnd};
+pub use hold::Hold;
 pub use location::{HISTORY_DIRECTORY, PATH_FILE, of_data_directory};
 
 use crate::WalError;

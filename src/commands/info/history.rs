@@ -3,11 +3,9 @@
 
 use super::sections::Text;
 use crate::shard::{Shard, purges};
-use crate::storage::history::History;
 
 pub(super) fn write(shard: &Shard, text: &mut Text) {
-    let status = shard.snapshots().history().map(History::status);
-    let status = status.unwrap_or_default();
+    let status = shard.snapshots().history_status();
     let (replication, purges) = (shard.replication(), shard.purges());
     let index = |index: Option<u64>| index.map_or(-1, i128::from);
     let wall_ms = |log_ms| shard.keyspace().clock_records.wall_ms_at(log_ms);
@@ -33,6 +31,16 @@ pub(super) fn write(shard: &Shard, text: &mut Text) {
     text.line("history_segments", status.segments_count);
     text.line("history_bytes", status.bytes);
     text.line("history_bytes_max", status.bytes_max.unwrap_or(0));
+    text.line("history_base_bytes", status.base_bytes);
+    text.line("history_holds", status.holds_count);
+    let forecast = status.forecast;
+    text.line("history_outlook", status.outlook.name());
+    text.line("history_target_seconds", forecast.target_seconds);
+    text.line("history_window_seconds", status.window_seconds);
+    text.line("history_forecast_seconds", forecast.seconds);
+    text.line("history_bytes_per_second", forecast.bytes_per_second);
+    text.line("history_needed_bytes", forecast.needed_bytes);
+    text.line("history_available_bytes", forecast.available_bytes);
     let is_purging = purges.is_running || purges::is_pending(shard);
     text.line("history_purge_in_progress", u8::from(is_purging));
     let last_purge_ms = Some(purges.completed_ms).filter(|&it| it > 0);

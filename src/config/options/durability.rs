@@ -9,7 +9,7 @@ use holdfast_wal::Method;
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 use crate::SavePoint;
 use crate::groups::SizeLimit;
-use crate::kind::Kind;
+use crate::kind::{Kind, Value};
 use crate::parsers;
 
 const IMPORT_NAME: &str =
@@ -182,15 +182,27 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    Definition::new("holdfast-history-bytes-max", Kind::MemoryOrPercent, "20%").sets(
+    Definition::new("holdfast-history-bytes-max", Kind::MemoryOrPercent, "0").sets(
         "Size limit of the history, in bytes or as a percentage of the file system of `dir`. Above it, the oldest base is \
-         deleted with its log; 0 means no limit.",
+         deleted with its log. With 0, only the free space limits it.",
         |config, value| {
-            config.history.size = match value.unsigned(u64::MAX) {
-                0 => SizeLimit::None,
-                percent if value.text.ends_with(b"%") => SizeLimit::Percent(percent),
-                bytes => SizeLimit::Bytes(bytes),
-            };
+            config.history.size = size_limit(value);
+            Ok(())
+        },
+    ),
+    Definition::new("holdfast-history-free-bytes-min", Kind::MemoryOrPercent, "15%").sets(
+        "Space that the history leaves free, in bytes or as a percentage of the file system of `dir`. On a crowded disk it \
+         may still take half of what other files leave.",
+        |config, value| {
+            config.history.free = size_limit(value);
+            Ok(())
+        },
+    ),
+    integer("holdfast-history-hold-seconds", 0, INT_MAX, "3600").sets(
+        "How long the history keeps the source of a `holdfast-doctor restore --into`, even beyond its age and size limits; \
+         0 ends all such holds.",
+        |config, value| {
+            config.history.hold = Duration::from_secs(value.unsigned(u64::MAX));
             Ok(())
         },
     ),
@@ -259,3 +271,11 @@ pub(super) const OPTIONS: &[Definition] = &[
             },
         ),
 ];
+
+fn size_limit(value: &Value) -> SizeLimit {
+    match value.unsigned(u64::MAX) {
+        0 => SizeLimit::None,
+        percent if value.text.ends_with(b"%") => SizeLimit::Percent(percent),
+        bytes => SizeLimit::Bytes(bytes),
+    }
+}

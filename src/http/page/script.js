@@ -57,8 +57,14 @@ function duration(ms) {
   return shown.map(([count, unit]) => `${Math.floor(count)} ${unit}`).join(" ") || "0 s";
 }
 
+function historyNeeds(history, forecast) {
+  const fits = forecast.needed_bytes > forecast.available_bytes ? `, enough for ${duration(forecast.seconds * 1000)}` : "";
+  const needs = `a window of ${duration(history.target_seconds * 1000)} needs ${bytes(forecast.needed_bytes)}`;
+  return `At the current write rate, ${needs}. There is room for ${bytes(forecast.available_bytes)}${fits}.`;
+}
+
 // Everything that needs attention, as [tone, headline, detail].
-function problems({ not_ready: notReady, report }) {
+function problems({ not_ready: notReady, report, history_forecast: forecast }) {
   const found = notReady ? [["bad", "This node cannot serve.", `${capitalized(notReady.message)}.`]] : [];
   if (!report) {
     return found;
@@ -89,7 +95,9 @@ function problems({ not_ready: notReady, report }) {
     found.push(["warn", "The last snapshot failed.", "The server log has the cause."]);
   }
   if (!["on", "off"].includes(report.history.state)) {
-    found.push(["warn", "The history is suspended.", "Earlier moments cannot be restored."]);
+    found.push(["warn", "The history is suspended.", `Earlier moments cannot be restored. ${historyNeeds(report.history, forecast)}`]);
+  } else if (forecast.outlook === "short") {
+    found.push(["warn", "The history is shorter than its target.", historyNeeds(report.history, forecast)]);
   }
   return found;
 }
@@ -280,7 +288,15 @@ const NO_HISTORY = {
   "too-large": "One snapshot exceeds the history's size limit.",
 };
 
-function drawHistory({ report: { history }, now_ms: nowMs }) {
+// A short burst of writes can spoil the forecast, so it does not make the node degraded.
+function forecastLine(history, forecast) {
+  if (forecast.outlook === "will-be-short") {
+    return element("p", "notice warn", element("b", "", "The history will be shorter than its target."), " ", historyNeeds(history, forecast));
+  }
+  return forecast.outlook === "no-target" ? "" : element("p", "muted", historyNeeds(history, forecast));
+}
+
+function drawHistory({ report: { history }, history_forecast: forecast, now_ms: nowMs }) {
   const earliest = history.earliest_ms;
   if (earliest === null) {
     fill(select("#history div"), [element("p", "figure", "None"), element("p", "muted", NO_HISTORY[history.state])]);
@@ -299,6 +315,7 @@ function drawHistory({ report: { history }, now_ms: nowMs }) {
     element("div", "track", part("color2 partial", earliest), part("color2", gapless)),
     element("p", "ends muted", element("span", "", `${duration(spanMs)} ago`), element("span", "", "now")),
     element("p", "", sentence, older, `The history takes ${bytes(history.bytes)}.`),
+    forecastLine(history, forecast),
   ]);
 }
 

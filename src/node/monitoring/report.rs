@@ -4,7 +4,8 @@
 use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::EvictionPolicy;
 use holdfast_http::report::{
-    Calls, Clients, Data, Histogram, History, Report, Snapshot, Storage, WriteTimes,
+    Calls, Clients, Data, Histogram, History, HistoryForecast, Report, Snapshot, Storage,
+    WriteTimes,
 };
 use holdfast_raft::Status;
 use holdfast_wal::Durations;
@@ -148,9 +149,7 @@ fn storage(shard: &Shard, status: &Status) -> Storage {
 }
 
 fn history(core: &Core) -> History {
-    let history = core.shard.snapshots().history();
-    let status = history.map(crate::storage::history::History::status);
-    let status = status.unwrap_or_default();
+    let status = core.shard.snapshots().history_status();
     History {
         state: status.state.name(),
         target_seconds: core.config.history.window.as_secs(),
@@ -158,6 +157,16 @@ fn history(core: &Core) -> History {
         gapless_from_ms: status.gapless_from.map(|it| it.time_ms),
         bytes: status.bytes,
     }
+}
+
+pub(super) fn history_forecast(shard: &Shard) -> HistoryForecast {
+    let status = shard.snapshots().history_status();
+    let mut forecast = HistoryForecast::default();
+    forecast.outlook = status.outlook.name();
+    forecast.seconds = status.forecast.seconds;
+    forecast.needed_bytes = status.forecast.needed_bytes;
+    forecast.available_bytes = status.forecast.available_bytes;
+    forecast
 }
 
 fn write_times(shard: &Shard) -> WriteTimes {

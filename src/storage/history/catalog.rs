@@ -1,12 +1,14 @@
 //! What a history holds, as the names and sizes of its files describe it. Nothing here touches a file.
 
-use holdfast_wal::archive::{ArchivedSegment, Base, Extent};
+use holdfast_wal::archive::{ArchivedSegment, Base, Extent, Hold};
 
 /// The files of one log's history, each kind oldest first and with its size.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Catalog {
     pub(super) bases: Vec<(Base, u64)>,
     pub(super) segments: Vec<(ArchivedSegment, u64)>,
+    /// The granted and the requested holds, in no order.
+    pub(super) holds: Vec<Hold>,
     /// The indexes after which the log continued from a snapshot.
     pub(super) gaps: Vec<u64>,
     /// The segments before this one were archived by a release that wrote no bases.
@@ -15,7 +17,11 @@ pub(super) struct Catalog {
 
 impl Catalog {
     pub(super) fn bytes(&self) -> u64 {
-        self.segment_bytes() + self.bases.iter().map(|(_, bytes)| bytes).sum::<u64>()
+        self.segment_bytes() + self.base_bytes()
+    }
+
+    pub(super) fn base_bytes(&self) -> u64 {
+        self.bases.iter().map(|(_, bytes)| bytes).sum()
     }
 
     pub(super) fn segment_bytes(&self) -> u64 {

@@ -1,9 +1,10 @@
-//! The files of one log's history. Besides segments and bases, the folder has two kinds of empty files:
+//! The files of one log's history. Besides segments and bases, the folder has these empty files:
 //!
 //! | name | meaning |
 //! |---|---|
 //! | `bases-since-<sequence>` | earlier segments were archived by a release that wrote no bases |
 //! | `gap-<index>` | the log continued from a snapshot at this index |
+//! | `hold-<index>`, `hold-<index>-<time>` | a restore asks to keep this state; the node has agreed |
 //!
 //! A base has its final name only once it is complete. It is removed before its segments, so a crash leaves no base
 //! that promises more than there is.
@@ -14,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use holdfast_wal::RemovedFile;
-use holdfast_wal::archive::{ArchivedSegment, Base};
+use holdfast_wal::archive::{ArchivedSegment, Base, Hold};
 
 use super::catalog::Catalog;
 use super::retention::Cut;
@@ -85,6 +86,8 @@ impl Folder {
                 catalog.segments.push((segment, bytes()?));
             } else if let Some(base) = Base::of_name(&name) {
                 catalog.bases.push((base, bytes()?));
+            } else if let Some(hold) = Hold::of_name(&name) {
+                catalog.holds.push(hold);
             } else if let Some(index) = number_after(GAP, &name) {
                 catalog.gaps.push(index);
             } else if let Some(sequence) = number_after(BASES_SINCE, &name) {
@@ -158,6 +161,33 @@ impl Folder {
         Ok(())
     }
 
+    /// Removes one base, and leaves its log.
+    pub(super) fn remove_base(&mut self, base: Base, pace: Pace) -> io::Result<()> {
+        self.remove(&base.file_name(), pace)?;
+        self.catalog.bases.retain(|(it, _)| *it != base);
+        Ok(())
+    }
+
+    pub(super) fn grant_hold(&mut self, request: Hold, now_ms: i64) -> io::Result<()> {
+        let granted = Hold {
+            granted_ms: Some(now_ms),
+            ..request
+        };
+        fs::rename(
+            self.path.join(request.file_name()),
+            self.path.join(granted.file_name()),
+        )?;
+        self.catalog.holds.retain(|it| *it != request);
+        self.catalog.holds.push(granted);
+        self.sync()
+    }
+
+    /// The file may belong to another user, so it is not opened.
+    pub(super) fn remove_hold(&mut self, hold: Hold) -> io::Result<()> {
+        self.catalog.holds.retain(|it| *it != hold);
+        fs::remove_file(self.path.join(hold.file_name()))
+    }
+
     /// Takes the oldest files out of the catalog, for [`remove_files`](Self::remove_files).
     pub(super) fn take(&mut self, cut: Cut) -> Catalog {
         self.listed = None;
@@ -209,9 +239,10 @@ impl Folder {
         }
         for name in self.names()? {
             if is_marker(&name) || name == LOCK {
-                self.remove(&name, Pace::Immediate)?;
+                fs::remove_file(self.path.join(name))?;
             }
         }
+        self.catalog.holds.clear();
         self.catalog.gaps.clear();
         self.is_marked = false;
         // Other files keep them.
@@ -250,9 +281,8 @@ pub(crate) fn is_own_name(name: &str) -> bool {
 }
 
 fn is_marker(name: &str) -> bool {
-    number_after(GAP, name)
-        .or(number_after(BASES_SINCE, name))
-        .is_some()
+    let number = number_after(GAP, name).or(number_after(BASES_SINCE, name));
+    number.is_some() || Hold::of_name(name).is_some()
 }
 
 fn is_unfinished(name: &str) -> bool {

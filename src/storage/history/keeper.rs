@@ -3,23 +3,30 @@
 //! Each round works from what is on disk, so it also completes whatever a crash interrupted. A failure here never
 //! stops the node: it is logged, shown in INFO, and tried again.
 
+mod holds;
 mod reconcile;
+mod status;
 
 use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use holdfast_config::{Config, HistoryLimits};
+use holdfast_wal::Lsn;
 use holdfast_wal::archive::{Base, Control, Extent, HISTORY_DIRECTORY, directory_of};
 use tracing::{error, info, warn};
 
 use super::catalog::Catalog;
 use super::folder::{Folder, Pace};
+use super::forecast::{Forecast, WriteRate};
 use super::origin::{self, Origin};
-use super::retention::{Candidate, Cut, Reason, Retention, Window, oldest_part, trusted_time};
-use super::{Board, GROUP, Moment, State, Status, archive_of, lock};
+use super::retention::{
+    Candidate, Cut, Reason, Retention, Window, oldest_part, redundant_base, trusted_time,
+};
+use super::space::Disk;
+use super::{Board, GROUP, State, archive_of, lock};
 use crate::platform::clock::wall_ms;
 use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::snapshot::files::{self, Generation};
@@ -51,11 +58,19 @@ pub(super) struct Keeper {
     state: State,
     /// When the history last gave up all its space.
     gave_way_at: Option<Instant>,
+    /// Moments before this time were removed for lack of space.
+    removed_until_ms: Option<i64>,
+    /// The size limit in force.
+    bytes_max: Option<u64>,
+    rate: WriteRate,
+    /// The end of the log at the last sample of `rate`.
+    sampled_through: Lsn,
+    forecast: Forecast,
     error: Option<String>,
 }
 
 enum Kind {
-    /// The default history, which `holdfast-history-seconds` and `holdfast-history-bytes-max` limit.
+    /// The default history, which the `holdfast-history-*` options limit.
     Default,
     /// `log-archive-dir`.
     Archive {
@@ -63,12 +78,6 @@ enum Kind {
         /// The default history from before the option was set.
         leftover: Option<Folder>,
     },
-}
-
-/// The file system of the data directory.
-struct Disk {
-    size_bytes: u64,
-    free_bytes: u64,
 }
 
 impl Keeper {
@@ -107,6 +116,11 @@ impl Keeper {
             started: (Instant::now(), wall_ms()),
             state: State::Off,
             gave_way_at: None,
+            removed_until_ms: None,
+            bytes_max: None,
+            rate: WriteRate::default(),
+            sampled_through: Lsn(0),
+            forecast: Forecast::default(),
             error: None,
         }
     }
@@ -123,20 +137,24 @@ impl Keeper {
         self.observe()?;
         let disk = Disk::of(&self.dir)?;
         let retention = self.retention(limits, &disk);
-        lock(&self.board).status.bytes_max = retention.bytes_max;
+        self.bytes_max = retention.bytes_max;
+        self.update_forecast(limits, disk);
         if self.is_protected() && !limits.window.is_zero() {
             return Err(io::Error::other(
                 "the folder holds an archive of release 0.1.0; move it away, or name it with log-archive-dir",
             ));
         }
         let state = match self.kind {
-            Kind::Default => self.state_within(limits, retention)?,
+            Kind::Default => self.state_within(limits, retention, &disk)?,
             Kind::Archive { .. } => State::On,
         };
         self.enter(state);
         if state != State::On {
             if !self.is_protected() {
                 self.clear()?;
+            }
+            if state != State::Off {
+                self.note_shrinking();
             }
             return self.folder.remove_if_empty();
         }
@@ -147,11 +165,12 @@ impl Keeper {
         }
         // Prune even if no base can be added: the archive's disk may be full.
         let added = self.add_bases(retention);
+        let held = self.update_holds(limits.hold);
         self.prune(retention)?;
         if added.is_err() || self.control.error().is_some() {
             self.unblock_archive(retention)?;
         }
-        added?;
+        added.and(held)?;
         self.add_bases(retention)?;
         self.expire_leftover(limits, &disk)
     }
@@ -197,7 +216,7 @@ impl Keeper {
                     start_ms,
                     length_ms,
                 }),
-                bytes_max: limits.bytes_max(disk.size_bytes),
+                bytes_max: Some(disk.history_bytes_max(limits, self.folder.catalog.bytes())),
             },
             Kind::Archive { bytes_max, .. } => Retention {
                 window: None,
@@ -207,12 +226,17 @@ impl Keeper {
     }
 
     /// Whether the default history can be kept. Prunes it until the log and the next snapshot have room.
-    fn state_within(&mut self, limits: HistoryLimits, retention: Retention) -> io::Result<State> {
+    fn state_within(
+        &mut self,
+        limits: HistoryLimits,
+        retention: Retention,
+        disk: &Disk,
+    ) -> io::Result<State> {
         if limits.window.is_zero() {
             return Ok(State::Off);
         }
-        // One segment for the copy in progress. Resuming takes more, so that the history does not come and go.
-        let wanted_bytes = self.control.needed_bytes() + self.segment_bytes;
+        let wanted_bytes = self.reserved_bytes();
+        // Resuming takes more, so that the history does not come and go.
         if self.state == State::NoSpace {
             let is_recent = self
                 .gave_way_at
@@ -226,19 +250,25 @@ impl Keeper {
             if missing_bytes == 0 || missing_bytes <= self.control.release_surplus() {
                 break;
             }
-            if !self.remove_oldest()? {
+            if !self.free_space()? {
                 return Ok(State::NoSpace);
             }
         }
-        let fits = |it: &Candidate| retention.has_room_for(it.bytes);
-        let has_start = !self.folder.catalog.bases.is_empty()
-            || self.snapshots.is_empty()
-            || self.snapshots.iter().any(fits);
-        Ok(if has_start {
-            State::On
-        } else {
-            State::TooLarge
+        let catalog = &self.folder.catalog;
+        let is_held = catalog.holds.iter().any(|it| it.granted_ms.is_some());
+        let has_start = !catalog.bases.is_empty() || is_held;
+        let smallest = self.snapshots.iter().map(|it| it.bytes).min();
+        let configured = limits.bytes_max(disk.size_bytes).unwrap_or(u64::MAX);
+        Ok(match smallest.filter(|_| !has_start) {
+            Some(bytes) if bytes > configured => State::TooLarge,
+            Some(bytes) if !retention.has_room_for(bytes) => State::NoSpace,
+            _ => State::On,
         })
+    }
+
+    /// The free space that the log, the next snapshot and the copy of one segment need.
+    fn reserved_bytes(&self) -> u64 {
+        self.control.needed_bytes() + self.segment_bytes
     }
 
     fn enter(&mut self, state: State) {
@@ -285,12 +315,28 @@ impl Keeper {
 
     fn prune(&mut self, retention: Retention) -> io::Result<()> {
         while let Some((cut, reason)) = retention.next_cut(&self.folder.catalog) {
+            let shrinks = reason == Reason::Size && retention.window.is_some();
+            if shrinks && self.thin_out(Pace::Gradual)? {
+                continue;
+            }
             self.remove(cut, Pace::Gradual)?;
-            if reason == Reason::Size && retention.window.is_some() {
-                self.warn_of_shrinking("it has reached holdfast-history-bytes-max");
+            if shrinks {
+                self.warn_of_shrinking(
+                    "it has reached holdfast-history-bytes-max or holdfast-history-free-bytes-min",
+                );
             }
         }
         Ok(())
+    }
+
+    /// Removes a base that no moment depends on. Returns whether there was one.
+    fn thin_out(&mut self, pace: Pace) -> io::Result<bool> {
+        let (catalog, window) = (&self.folder.catalog, lock(&self.board).limits.window);
+        let Some(base) = redundant_base(catalog, catalog.gapless_from(&self.live), window) else {
+            return Ok(false);
+        };
+        self.folder.remove_base(base, pace)?;
+        Ok(true)
     }
 
     /// Makes room on the full disk of a `log-archive-dir` that is over its limit, even at the cost of its only base.
@@ -321,7 +367,7 @@ impl Keeper {
         if !matches!(self.kind, Kind::Default) || self.state == State::NoSpace {
             return false;
         }
-        let result = self.observe().and_then(|()| self.remove_oldest());
+        let result = self.observe().and_then(|()| self.free_space());
         let has_removed = matches!(result, Ok(true));
         if !has_removed && self.state == State::On {
             self.gave_way_at = Some(Instant::now());
@@ -332,21 +378,32 @@ impl Keeper {
         has_removed
     }
 
-    /// Removes the oldest part of the default history for lack of space. Returns whether there was one.
-    fn remove_oldest(&mut self) -> io::Result<bool> {
+    /// Removes a redundant base of the default history, or else its oldest part, even if that is held. Returns
+    /// whether there was one.
+    fn free_space(&mut self) -> io::Result<bool> {
         let oldest = oldest_part(&self.folder.catalog).filter(|_| !self.is_protected());
         let Some((cut, _)) = oldest else {
             return Ok(false);
         };
-        self.remove(cut, Pace::Immediate)?;
-        self.warn_of_shrinking("the disk is nearly full");
+        if !self.thin_out(Pace::Immediate)? {
+            self.remove(cut, Pace::Immediate)?;
+            self.warn_of_shrinking("the disk is nearly full");
+        }
         Ok(true)
     }
 
-    fn warn_of_shrinking(&self, reason: &str) {
-        let earliest_ms = self.starts().map(|it| it.time_ms).min();
-        let seconds_left = earliest_ms.map_or(0, |it| wall_ms().saturating_sub(it) / 1000);
-        warn!(reason, seconds_left, "the history window shrinks");
+    fn warn_of_shrinking(&mut self, reason: &str) {
+        self.note_shrinking();
+        let seconds_left = self.removed_until_ms.map_or(0, |it| self.seconds_since(it));
+        let needed_bytes = Some(self.forecast.needed_bytes).filter(|&it| it > 0);
+        warn!(
+            reason,
+            seconds_left, needed_bytes, "the history window shrinks"
+        );
+    }
+
+    fn note_shrinking(&mut self) {
+        self.removed_until_ms = self.starts().map(|it| it.time_ms).min();
     }
 
     fn remove(&mut self, cut: Cut, pace: Pace) -> io::Result<()> {
@@ -376,10 +433,10 @@ impl Keeper {
     /// Removes the default history from before `log-archive-dir`, once it has left the window or its space is needed.
     fn expire_leftover(&mut self, limits: HistoryLimits, disk: &Disk) -> io::Result<()> {
         let now = UNIX_EPOCH + Duration::from_millis(self.now_ms().unsigned_abs());
+        let is_short = disk.free_bytes < self.reserved_bytes();
         let Kind::Archive { leftover, .. } = &mut self.kind else {
             return Ok(());
         };
-        let is_short = disk.free_bytes < self.control.needed_bytes() + self.segment_bytes;
         let is_due = |folder: &mut Folder| {
             let age = folder.modified().and_then(|it| now.duration_since(it).ok());
             is_short || age >= Some(limits.window)
@@ -393,43 +450,13 @@ impl Keeper {
         self.damaged.clear();
         self.observe()?;
         self.clear()?;
+        self.update_holds(Duration::ZERO)?;
+        self.removed_until_ms = None;
         if let Kind::Archive { leftover, .. } = &mut self.kind {
             leftover.take().map_or(Ok(()), remove_leftover)?;
         }
         self.update();
         Ok(())
-    }
-
-    /// The states from which the log can be replayed.
-    fn starts(&self) -> impl Iterator<Item = Moment> {
-        let origin = match self.origin {
-            Origin::At(time_ms) if self.has_first_segment() => Some(Moment { index: 1, time_ms }),
-            _ => None,
-        };
-        let bases = self.folder.catalog.bases.iter().map(|&(base, _)| base);
-        let bases = bases.chain(self.snapshots.iter().map(|it| it.base));
-        origin.into_iter().chain(bases.map(|base| Moment {
-            index: base.index,
-            time_ms: base.log_time_ms,
-        }))
-    }
-
-    fn publish(&self) {
-        let catalog = &self.folder.catalog;
-        let gapless_from = catalog.gapless_from(&self.live);
-        let mut status = Status {
-            state: self.state,
-            earliest: self.starts().min(),
-            gapless_from: self.starts().filter(|it| it.index >= gapless_from).min(),
-            bases_count: catalog.bases.len(),
-            segments_count: catalog.segments.len(),
-            bytes: catalog.bytes(),
-            bytes_max: None,
-            error: self.error.clone().or_else(|| self.control.error()),
-        };
-        let mut board = lock(&self.board);
-        status.bytes_max = board.status.bytes_max;
-        board.status = status;
     }
 
     fn note(&mut self, result: io::Result<()>) {
@@ -462,14 +489,4 @@ fn candidate(generation: &Generation) -> Option<Candidate> {
         bytes: fs::metadata(&generation.path).ok()?.len(),
         owner: position.log_id,
     })
-}
-
-impl Disk {
-    fn of(dir: &Path) -> io::Result<Self> {
-        let disk = rustix::fs::statvfs(dir)?;
-        Ok(Self {
-            size_bytes: disk.f_blocks.saturating_mul(disk.f_frsize),
-            free_bytes: disk.f_bavail.saturating_mul(disk.f_frsize),
-        })
-    }
 }

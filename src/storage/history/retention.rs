@@ -2,10 +2,14 @@
 //!
 //! A history is pruned base by base, so what is left always begins with a base or with the log's first entry. The
 //! newest base at or before the start of the window stays, because the window's first moment is rebuilt from it.
+//! Bases in between only make restores faster, so they are thinned out before the window shrinks.
+
+use std::time::Duration;
 
 use holdfast_wal::archive::Base;
 
 use super::catalog::Catalog;
+use super::space::Layout;
 
 /// A new base is due after this fraction of the window. The history outlasts the window by about as much.
 const BASES_PER_WINDOW: i64 = 4;
@@ -148,6 +152,11 @@ impl Retention {
 
     /// What should be removed next.
     pub(super) fn next_cut(&self, catalog: &Catalog) -> Option<(Cut, Reason)> {
+        self.due_cut(catalog)
+            .filter(|&(cut, _)| !is_held(catalog, cut))
+    }
+
+    fn due_cut(&self, catalog: &Catalog) -> Option<(Cut, Reason)> {
         if self.window.is_none() && catalog.baseless_count() > 0 {
             // The operator has the bases of these segments. They go one by one, and only the segments count.
             let is_due = catalog.segments.len() > 1 && self.is_exceeded_by(catalog.segment_bytes());
@@ -165,6 +174,33 @@ impl Retention {
                 .then_some((cut, Reason::Size))
         }
     }
+}
+
+/// Whether a hold forbids this cut. A hold also keeps the base before its own, because the moment that a restore should
+/// have chosen is often a little earlier.
+fn is_held(catalog: &Catalog, cut: Cut) -> bool {
+    let second_left = catalog.bases.get(cut.bases_count + 1);
+    let mut holds = catalog.holds.iter();
+    holds.any(|hold| second_left.is_none_or(|(base, _)| base.index > hold.index))
+}
+
+/// In a history that is out of space, the oldest base that is too close to its predecessor. Bases stay at most a
+/// `window` apart, or deleted data would outlive it by more than that.
+pub(super) fn redundant_base(
+    catalog: &Catalog,
+    gapless_from: u64,
+    window: Duration,
+) -> Option<Base> {
+    let total_bytes = catalog.bytes();
+    catalog.bases.windows(3).find_map(|bases| {
+        let ((before, _), (base, base_bytes), (after, _)) = (bases[0], bases[1], bases[2]);
+        let spacing_bytes = Layout { base_bytes }.spacing_bytes(total_bytes);
+        let is_redundant = before.index >= gapless_from
+            && Duration::from_millis(after.log_time_ms.abs_diff(before.log_time_ms)) <= window
+            && catalog.holds.iter().all(|hold| hold.index != base.index)
+            && catalog.log_bytes_between(before.index, base.index) < spacing_bytes;
+        is_redundant.then_some(base)
+    })
 }
 
 /// The time by which the history ages. A step of the wall clock must not delete it, so that clock counts only as far

@@ -3,12 +3,17 @@
 
 use std::sync::Arc;
 
+use super::copy::LEVEL;
 use super::{Archiver, Reclaim};
+use crate::fields::{in_memory, on_disk};
 use crate::frame::{Fault, FrameHeader};
 use crate::preallocator::Preallocator;
 use crate::segments::{Segments, corrupt};
 use crate::state::Shared;
-use crate::{GroupId, Record, WalError};
+use crate::{GroupId, Lsn, Record, WalError};
+
+/// How much of the log is compressed to estimate its ratio.
+const SAMPLE_BYTES: u64 = 512 << 10;
 
 /// The archive of an open log, from [`Wal::archive`](crate::Wal::archive). It does not keep the log open.
 #[derive(Clone)]
@@ -65,6 +70,34 @@ impl Control {
     /// The free disk space that the log's next segment and the next snapshot need.
     pub fn needed_bytes(&self) -> u64 {
         self.preallocator.needed_bytes()
+    }
+
+    /// The durable end of the log, and the estimated size in an archive of everything from `start` to there.
+    ///
+    /// # Errors
+    /// The end of the log cannot be read.
+    pub fn compressed_bytes_since(&self, start: Lsn) -> Result<(Lsn, u64), WalError> {
+        let (stream, end) = {
+            let state = self.shared.lock();
+            (Arc::clone(&state.segments), state.counters.durable_through)
+        };
+        let first = stream.list.first().map_or(end, |it| it.header.base);
+        let sample_bytes = end.0.saturating_sub(first.max(start).0).min(SAMPLE_BYTES);
+        if sample_bytes == 0 {
+            return Ok((end, 0));
+        }
+        let mut sample = vec![0; in_memory(sample_bytes)];
+        let sample_start = Lsn(end.0.saturating_sub(sample_bytes));
+        // The exact range keeps the kernel from reading ahead into the blocks that are being written.
+        stream.will_read(sample_start, sample_bytes);
+        stream.read(sample_start, &mut sample)?;
+        let compressed = zstd::bulk::compress(&sample, LEVEL)
+            .map_err(|source| WalError::io("compress", "a sample of the log", source))?;
+        let bytes = end.0.saturating_sub(start.0);
+        Ok((
+            end,
+            bytes.saturating_mul(on_disk(compressed.len())) / sample_bytes,
+        ))
     }
 
     /// Has the log remove its surplus of recycled segments, in the background. Returns their size.

@@ -20,7 +20,7 @@ use crate::{GroupId, Lsn, WalError};
 /// Segments are read and compressed in chunks of this size.
 const PIECE_BYTES: usize = 128 << 10;
 /// The zstd level. It keeps up with the log, and higher levels gain little on log data.
-const LEVEL: i32 = 1;
+pub(super) const LEVEL: i32 = 1;
 /// The copy is synced at this interval, because a sync of the log waits behind pending writes to the same disk.
 const SYNC_INTERVAL_BYTES: u64 = 1 << 20;
 

@@ -1,5 +1,7 @@
 //! The decisions of the retention, as tables. The log's time equals its index.
 
+use holdfast_wal::archive::Hold;
+
 use super::super::catalog::tests::with_segments;
 use super::*;
 
@@ -170,4 +172,84 @@ fn a_bounded_archive_gets_one_base_while_it_has_baseless_segments_and_never_stay
     assert_eq!(over.cut_on_full_disk(&upgraded), Some(Cut::ONE_SEGMENT));
     assert_eq!(over.cut_on_full_disk(&own), Some(Cut::everything(&own)));
     assert_eq!(within.cut_on_full_disk(&own), None);
+}
+
+#[test]
+fn a_hold_keeps_its_base_and_the_one_before_beyond_both_limits() {
+    for (index, bases, first) in [
+        (0, vec![250, 550, 799], 1),
+        (549, vec![250, 550, 799], 1),
+        (550, vec![250, 550, 799], 3),
+        (850, vec![550, 799], 6),
+    ] {
+        let granted_ms = Some(0);
+        let held = Catalog {
+            holds: vec![Hold { index, granted_ms }],
+            ..history(1..=9, &[250, 550, 799])
+        };
+        for retention in [default(9999, None), default(0, Some(1)), archive(Some(1))] {
+            assert_eq!(
+                pruned(retention, held.clone()),
+                (bases.clone(), Some(first)),
+                "{index} {retention:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_base_after_a_gap_or_a_long_time_is_not_thinned_out() {
+    let catalog = history(1..=9, &[99, 199, 299, 899]);
+    for (gapless_from, window_ms, want) in [
+        (0, 700, Some(199)),
+        (199, 700, Some(299)),
+        (199, 699, None),
+        (200, 700, None),
+    ] {
+        let found = redundant_base(&catalog, gapless_from, Duration::from_millis(window_ms));
+        assert_eq!(found, want.map(base), "{gapless_from} {window_ms}");
+    }
+}
+
+/// Writes steadily, with a snapshot after each segment. Returns the least log that a cut has left.
+fn least_log_bytes(layout: Layout, bytes_max: u64) -> u64 {
+    let window = Some(Window {
+        start_ms: 0,
+        length_ms: i64::MAX,
+    });
+    let retention = Retention {
+        window,
+        bytes_max: Some(bytes_max),
+    };
+    let (mut catalog, mut left) = (Catalog::default(), Vec::new());
+    for sequence in 2..bytes_max / 2 {
+        catalog.segments.extend(with_segments([sequence]).segments);
+        let snapshot = Candidate {
+            base: base(100 * sequence - 1),
+            bytes: layout.base_bytes,
+            owner: OWNER,
+        };
+        let next = retention.next_base(&catalog, 0, Some(OWNER), &[snapshot]);
+        catalog.bases.extend(next.map(|it| (it.base, it.bytes)));
+        while let Some((cut, reason)) = retention.next_cut(&catalog) {
+            if let Some(base) = redundant_base(&catalog, 0, Duration::MAX) {
+                catalog.bases.retain(|(it, _)| *it != base);
+                continue;
+            }
+            catalog.bases.drain(..cut.bases_count);
+            catalog.segments.drain(..cut.segments_count);
+            left.extend((reason == Reason::Size).then(|| catalog.segment_bytes()));
+        }
+    }
+    left.into_iter().min().expect("the limit was reached")
+}
+
+#[test]
+fn the_size_that_the_forecast_asks_for_keeps_the_log_of_the_window() {
+    let layout = Layout { base_bytes: 100 };
+    for log_bytes in [100, 150, 250, 400, 700, 1000, 2500, 6000] {
+        let kept_bytes = least_log_bytes(layout, layout.total_bytes(log_bytes));
+        let close = log_bytes..=log_bytes + 3 * layout.base_bytes;
+        assert!(close.contains(&kept_bytes), "{kept_bytes} for {log_bytes}");
+    }
 }

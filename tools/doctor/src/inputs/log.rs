@@ -7,6 +7,7 @@
 //! | `summary`, `archive` | count the records of a log or an archive, and classify its end |
 //! | `check`, `restorable` | validate a node's own files, and its history |
 //! | `commands` | lists the logged commands |
+//! | `hold` | asks a running node to keep a state |
 //! | `read_only` | a disk for the log's reader that refuses writes |
 
 mod archive;
@@ -14,6 +15,7 @@ mod check;
 mod commands;
 mod committed;
 mod cursor;
+mod hold;
 pub(crate) mod origin;
 mod read_only;
 mod restorable;

@@ -116,6 +116,12 @@ pub(crate) trait Timeline {
         false
     }
 
+    /// Keeps the states from the base at `base_index` on (0 without a base) for a while, whatever is
+    /// written next. Returns a warning if they may be removed all the same.
+    fn hold(&self, _base_index: u64) -> Option<String> {
+        None
+    }
+
     /// Files that were ignored, and why.
     fn notes(&self) -> Vec<String> {
         Vec::new()

@@ -36,6 +36,7 @@ use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::output_file::OutputFile;
 use crate::base::progress::Interrupt;
+use crate::base::stdio;
 use crate::encode::format::{Form, FormWriter, Losses};
 use crate::encode::rdb_value::Loss;
 use crate::inputs::log::Origin;
@@ -194,6 +195,13 @@ pub(crate) fn restore_into(
 ) -> Result<(Restored, Tally), DoctorError> {
     let (state, mut restored) = target.reach(interrupt)?;
     target.check_is_certain(&restored, interrupt)?;
+    let base_index = restored.snapshot.as_ref().map_or(0, |base| base.index);
+    if !restorer.is_dry_run()
+        && let Some(warning) = target.timeline.hold(base_index)
+    {
+        stdio::note(&format!("warning: {warning}"));
+        restored.notes.push(warning);
+    }
     let mut has_begun = false;
     let finished = state.finish(target.timeline, &mut restored, &mut |part, _| {
         has_begun = true;

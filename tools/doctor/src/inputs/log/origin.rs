@@ -10,6 +10,7 @@ use holdfast_wal::archive::{
 };
 
 use super::cursor::LogCursor;
+use super::hold::{self, HoldError};
 use super::snapshot_position::{SnapshotPosition, place_of};
 use super::{ReadOnly, is_of_node};
 use crate::base::error::DoctorError;
@@ -328,6 +329,26 @@ impl Timeline for Origin {
 
     fn is_live(&self) -> bool {
         self.wal.as_deref().is_some_and(is_in_use)
+    }
+
+    fn hold(&self, base_index: u64) -> Option<String> {
+        let own = of_data_directory(&self.path, &self.log_id).ok().flatten();
+        let archive = own.as_ref().or(self.archive.as_ref());
+        let folder = archive.map(|archive| directory_of(archive, &self.log_id));
+        // Only a running node prunes.
+        if !self.is_live() && !folder.as_deref().is_some_and(is_in_use) {
+            return None;
+        }
+        let bases = self.bases().unwrap_or_default().into_iter();
+        let sizes = bases.filter_map(|base| Some(fs::metadata(base.location).ok()?.len()));
+        let error = match folder {
+            Some(folder) => hold::request(&folder, base_index, sizes.max().unwrap_or(0)).err()?,
+            None => HoldError::NoHistory,
+        };
+        Some(format!(
+            "new writes, including those of this restore, may push this moment out of the history: \
+             {error}; `holdfast-doctor backup` keeps a copy"
+        ))
     }
 
     fn notes(&self) -> Vec<String> {

@@ -96,6 +96,10 @@ impl<'s> Restorer<'s> {
         })
     }
 
+    pub(crate) const fn is_dry_run(&self) -> bool {
+        self.plan.is_dry_run
+    }
+
     /// Restores the selected keys of one part of a state, unless the restore has stopped.
     pub(crate) fn restore(&mut self, part: &Replay, interrupt: &Interrupt) {
         if self.tally.stopped.is_some() {
