@@ -4,7 +4,7 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, mpsc};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use holdfast_engine::batch::{BatchHeader, BatchId, Epoch};
@@ -409,6 +409,12 @@ impl Node {
 
     fn end(mut self) -> Vec<State> {
         self.sync();
+        // Closing does not wait for the archive.
+        let began = Instant::now();
+        while self.wal.stats().archive.expect("an archive").waiting_count > 0 {
+            assert!(began.elapsed() < WAIT, "segments wait for the archive");
+            std::thread::sleep(Duration::from_millis(5));
+        }
         self.wal.close().expect("nothing failed");
         self.states
     }
