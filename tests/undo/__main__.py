@@ -9,7 +9,6 @@ import argparse
 import json
 import os
 import pathlib
-import shutil
 import subprocess
 import sys
 import time
@@ -19,8 +18,14 @@ TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[1:1] = [str(TESTS), str(TESTS / "cluster")]
 
 import redis
+from case import Case
+from flushes import Flushes
 from nodes import Cluster, eventually
-from servers import Server, doctor_program, flavour_of, free_port, target_directory, temporary_directory
+from reports import Reports
+from selections import Selections
+from servers import doctor_program, free_port, target_directory
+
+__all__ = ["Flushes", "Reports", "Selections", "Undo"]
 
 EVERY_TYPE = [
     "SET string value",
@@ -45,32 +50,7 @@ EVERY_TYPE = [
 ]
 
 
-class Undo(unittest.TestCase):
-    def start(self, *options):
-        self.server = self.enterContext(Server(flavour_of(OPTIONS.server), extra=options))
-        self.url, self.directory = f"redis://127.0.0.1:{self.server.port}", self.server.directory
-        return self.connect()
-
-    def connect(self, **options):
-        return self.enterContext(redis.Redis(host="127.0.0.1", port=self.server.port, **options))
-
-    def moment(self):
-        """A time after all writes so far, and before all later ones."""
-        time.sleep(0.02)
-        now = str(time.time_ns() // 1_000_000)
-        time.sleep(0.02)
-        return now
-
-    def doctor(self, moment, *options, url=None, status=0, **environment):
-        command = [DOCTOR, "restore", self.directory, "--to-time", moment, "--into", url or self.url, *options]
-        done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=120, env={**os.environ, **environment})
-        self.assertEqual(done.returncode, status, done.stdout + done.stderr)
-        return done
-
-    def counts(self, moment, *options, **more):
-        report = json.loads(self.doctor(moment, "--json", *options, **more).stdout)["into"]
-        return {name: count for name, count in report.items() if type(count) is int and count}
-
+class Undo(Case):
     def test_every_type_returns_as_it_was_in_its_database(self):
         client = self.start("--enable-debug-command", "yes")
         for line in EVERY_TYPE:
@@ -85,6 +65,7 @@ class Undo(unittest.TestCase):
         self.assertEqual(self.counts(before), {"restored": count})
         self.assertEqual(client.execute_command("DEBUG DIGEST"), digest)
         self.assertEqual(self.counts(before), {"kept": count})
+        self.assertNotIn("CHECK", self.doctor(before).stdout)
 
     def test_other_keys_and_later_writes_stay(self):
         client = self.start()
@@ -133,7 +114,7 @@ class Undo(unittest.TestCase):
         client.set("padding", os.urandom(3 << 20))
         client.flushall()
         write_past_the_log()
-        index = json.loads(self.doctor("now", "--before-flush", "--dry-run", "--json").stdout)["last_index"]
+        index = json.loads(self.doctor("now", "--before-flush", "--pattern", "a", "--dry-run", "--json").stdout)["last_index"]
         eventually(lambda: client.info()["history_segments"] >= 9)
         segments = sorted(self.directory.glob("history/*/*.*-*.seg.zst"))
         with_flush = next(path for path in segments if int(path.name.split("-")[1][:20]) > index)
@@ -192,6 +173,7 @@ class Undo(unittest.TestCase):
         client.flushall()
         file = self.folder() / "password"
         file.write_bytes(b"\xef\xbb\xbfsecret\r\n")
+        self.assertIn("b (db 0): NOPERM", self.doctor(before, "--user", "narrow", "--password-file", file, "--dry-run", status=1).stdout)
         refused = self.doctor(before, "--user", "narrow", "--password-file", file, status=1).stdout
         self.assertIn("b (db 0): NOPERM", refused)
         self.assertEqual(client.keys(), [b"a"])
@@ -219,19 +201,15 @@ class Undo(unittest.TestCase):
         before = self.moment()
         client.flushall()
         client.config_set("maxmemory", 1)
+        self.assertIn("STOPPED before the last key: OOM", self.doctor(before, "--dry-run", status=4).stdout)
         self.assertIn("STOPPED before the last key: OOM", self.doctor(before, status=4).stdout)
         client.config_set("maxmemory", 0)
         self.assertEqual(self.counts(before), {"restored": 3000})
-
-    def folder(self):
-        folder = temporary_directory("undo")
-        self.addCleanup(shutil.rmtree, folder)
-        return folder
 
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"), help="binary to test")
     OPTIONS, rest = parser.parse_known_args()
-    DOCTOR = doctor_program()
+    Case.binary, Case.doctor_binary = OPTIONS.server, doctor_program()
     unittest.main(argv=[sys.argv[0], *rest])

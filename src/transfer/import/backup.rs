@@ -51,12 +51,17 @@ impl Input {
                 "cannot run {DOCTOR}: {error}; install it beside the server or on the PATH"
             ))
         })?;
-        let said = last_lines(&fs::read(&messages).map_err(ImportError::Mark)?);
+        let output = fs::read(&messages).map_err(ImportError::Mark)?;
+        let output = String::from_utf8_lossy(&output);
+        let said = last_lines(&output);
         if !status.success() {
             let reason = format!("{DOCTOR} failed ({status}): {said}");
             return Err(ImportError::Backup(reason));
         }
         info!(report = said, "restored the backup");
+        for warning in output.lines().filter_map(|it| it.strip_prefix("WARNING: ")) {
+            warn!(warning, "the restored backup may not be the intended state");
+        }
         Ok(Self {
             path,
             _folder: Some(folder),
@@ -108,11 +113,11 @@ async fn run(command: &mut Command) -> io::Result<ExitStatus> {
     }
 }
 
-/// The end of the doctor's output, as one line.
-fn last_lines(output: &[u8]) -> String {
-    let text = String::from_utf8_lossy(output);
-    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-    let lines: Vec<&str> = lines.collect();
+/// The end of the doctor's output, as one line. Lines that quote clients' data stay out of the log.
+fn last_lines(output: &str) -> String {
+    let has_data = |line: &str| line.starts_with("last change") || line.starts_with("first change");
+    let lines = output.lines().map(str::trim);
+    let lines: Vec<&str> = lines.filter(|it| !it.is_empty() && !has_data(it)).collect();
     let quoted = &lines[lines.len().saturating_sub(QUOTED_LINES_MAX)..];
     quoted.join("; ").replace(char::is_control, " ")
 }

@@ -8,6 +8,7 @@
 //! | `stdio`, `progress` | printing, the progress bar, and interruption by signals |
 //! | `memory_bound`, `os_memory` | the `--memory` limit, memory-mapped files and the counting allocator |
 //! | `clock` | the wall clock |
+//! | `shell` | quoting for printed commands |
 
 pub(crate) mod clock;
 pub mod error;
@@ -18,6 +19,7 @@ pub mod output_file;
 pub mod output_folder;
 pub mod progress;
 pub mod report;
+pub(crate) mod shell;
 pub mod stdio;
 pub mod target;
 pub mod text_options;

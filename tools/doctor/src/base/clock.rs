@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use chrono::{DateTime, SecondsFormat};
+use chrono::{DateTime, Local, SecondsFormat};
 
 /// The time, as servers see it that drop keys whose time is over.
 pub(crate) fn now_ms() -> i64 {
@@ -17,5 +17,14 @@ pub(crate) fn utc_text(time_ms: i64) -> String {
     DateTime::from_timestamp_millis(time_ms).map_or_else(
         || time_ms.to_string(),
         |time| time.to_rfc3339_opts(SecondsFormat::Millis, true),
+    )
+}
+
+/// The same in the local time zone, such as `2026-11-25T04:30:00.250+01:00`.
+pub(crate) fn local_text(time_ms: i64) -> String {
+    let time = DateTime::from_timestamp_millis(time_ms).map(|it| it.with_timezone(&Local));
+    time.map_or_else(
+        || time_ms.to_string(),
+        |time| time.to_rfc3339_opts(SecondsFormat::Millis, false),
     )
 }

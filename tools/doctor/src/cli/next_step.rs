@@ -2,13 +2,13 @@
 //!
 //! Each is on its own line after `run: `. None of them deletes or overwrites anything.
 
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use crate::base::error::DoctorError;
 use clap::ValueEnum as _;
 
 use crate::base::report::{Report, Severity};
+use crate::base::shell::quoted;
 use crate::encode::format::Form;
 use crate::inputs::aof;
 use crate::inputs::detect::InputKind;
@@ -81,57 +81,4 @@ pub(super) fn after_repair(place: &Path, output: &Path) -> String {
     format!(
         "to put it in place, stop the server first:\n{RUN}mv -n {input} {kept}\n{RUN}mv -n {output} {input}\n"
     )
-}
-
-/// A path with an ending as a shell takes it.
-fn quoted(path: &Path, ending: &str) -> String {
-    let bytes = path.as_os_str().as_bytes();
-    let slashes = bytes.iter().rev().take_while(|byte| **byte == b'/').count();
-    let mut bytes = bytes[..bytes.len() - slashes].to_vec();
-    bytes.extend(ending.bytes());
-    // What begins with a dash would be taken for an option.
-    if bytes.starts_with(b"-") {
-        bytes.splice(..0, *b"./");
-    }
-    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-".contains(byte);
-    match String::from_utf8(bytes) {
-        Ok(text) if text.bytes().all(|byte| is_plain(&byte)) => text,
-        Ok(text) if !text.contains(char::is_control) => {
-            format!("'{}'", text.replace('\'', "'\\''"))
-        }
-        // Names that a terminal cannot show, in the way that all larger shells read.
-        other => {
-            let bytes =
-                other.map_or_else(std::string::FromUtf8Error::into_bytes, String::into_bytes);
-            let shown = |byte: &u8| match is_plain(byte) {
-                true => char::from(*byte).to_string(),
-                false => format!("\\{byte:03o}"),
-            };
-            format!("$'{}'", bytes.iter().map(shown).collect::<String>())
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::ffi::OsStr;
-
-    use super::*;
-
-    #[test]
-    fn commands_are_safe_for_a_shell() {
-        for (path, want) in [
-            ("/var/lib/dump.rdb", "/var/lib/dump.rdb.x"),
-            ("dir/", "dir.x"),
-            ("my file", "'my file.x'"),
-            ("it's", "'it'\\''s.x'"),
-            ("a;b", "'a;b.x'"),
-            ("-a", "./-a.x"),
-            ("new\nline", "$'new\\012line.x'"),
-        ] {
-            assert_eq!(quoted(path.as_ref(), ".x"), want);
-        }
-        let odd = Path::new(OsStr::from_bytes(b"caf\xe9'"));
-        assert_eq!(quoted(odd, ""), "$'caf\\351\\047'");
-    }
 }

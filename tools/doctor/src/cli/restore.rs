@@ -1,21 +1,27 @@
 //! `restore`: point-in-time recovery from a snapshot and the log.
 
+use std::fmt::Write as _;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
 
+use crate::base::clock::{now_ms, utc_text};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
+use crate::base::report::shown_path;
 use crate::base::stdio::{note, print};
 use crate::encode::format::Form;
-use crate::inputs::timeline;
 use crate::inputs::timeline::wall_clock::{self, WallClock};
-use crate::ops::restore::into::{Endpoint, Login, Plan, Restorer, Tally};
+use crate::inputs::timeline::{self, Timeline};
+use crate::ops::restore::into::{self, Endpoint, Login, Named, OnExisting, Plan, Tally};
+use crate::ops::restore::skip_flush::Repair;
 use crate::ops::restore::{
-    self, Flush, OnDamage, RestoreOptions, Restored, Target, Until, parse_moment,
+    IfNothingRemoved, Moment, OnDamage, Rebuilt, RestoreOptions, Restored, Target, Until,
+    before_flush, output, parse_moment,
 };
 use crate::ops::selection::Selection;
 
@@ -24,13 +30,18 @@ Loads the newest snapshot from before the target, and replays the committed log 
 server's own code. Without --to-index, --to-time or --before-flush, the target is the newest state.
 If it cannot be reached, nothing is changed; `repair` writes the last reachable state.
 
---into puts the keys back into a running server, through any node of a cluster. It deletes nothing,
-and keeps keys that exist unless --replace is given. --output writes a file instead, with users and
-functions. Without either, this only checks that the target can be reached.
+--into puts the keys back into a running server, through any node of any shard. It deletes nothing,
+keeps keys that exist unless --replace is given, and names those that differ. --output writes a file
+instead, with users and functions. Without either, this only checks that the target can be reached.
+
+--skip-flush is for counters and lists that were written after a flush: it replays those writes on
+the old values. That is a repair and not the true history. A DEL of a missing key was never logged,
+so a logout would be undone; --pattern must therefore say which keys to repair.
 
 Examples:
   holdfast-doctor restore /var/lib/holdfast --to-time '10m ago' --pattern 'acct:*' --into redis://127.0.0.1:6379
   holdfast-doctor restore /var/lib/holdfast --before-flush --into rediss://db1:6379 --cacert ca.crt --dry-run
+  holdfast-doctor restore /var/lib/holdfast --skip-flush --pattern 'acct:*' --into redis://127.0.0.1:6379
   holdfast-doctor restore s3://bucket/prefix --to-time 2026-11-25T04:29:59+01:00 --output before.rdb
   holdfast-doctor restore /backup/log --snapshot snapshot-00000000000000001000.rdb --output newest.rdb";
 
@@ -52,9 +63,18 @@ pub struct RestoreArguments {
     /// Replay up to this time: "10m ago", 2026-11-25T04:29:59+01:00 (UTC without an offset), or Unix seconds or milliseconds
     #[arg(long, value_name = "TIME", value_parser = parse_moment)]
     pub to_time: Option<i64>,
-    /// Replay up to just before the last FLUSHALL or FLUSHDB; with --to-time, the last one until then
-    #[arg(long, conflicts_with = "to_index")]
+    /// Replay up to just before the last FLUSHALL or FLUSHDB; with --to-time or --to-index, the last one until then
+    #[arg(long)]
     before_flush: bool,
+    /// Like --before-flush, but also replay the later writes on the old values; needs --pattern
+    #[arg(long, requires = "into", conflicts_with_all = ["replace", "output"])]
+    skip_flush: bool,
+    /// How far before the last flush to look for others. One of them is chosen if the later ones removed no selected key
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = humantime::parse_duration)]
+    flush_lookback: Duration,
+    /// How often --skip-flush tries a key that keeps changing
+    #[arg(long, value_name = "NUMBER", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
+    attempts: u32,
     /// The file to write
     #[arg(long, value_name = "PATH")]
     pub output: Option<PathBuf>,
@@ -67,6 +87,12 @@ pub struct RestoreArguments {
     /// Overwrite keys that exist on the server
     #[arg(long, requires = "into")]
     replace: bool,
+    /// Go on even if the server evicts keys to make room
+    #[arg(long, requires = "into")]
+    allow_eviction: bool,
+    /// Where to list the keys that need attention, as JSON lines. Without it, a long list goes to TMPDIR
+    #[arg(long, value_name = "PATH", requires = "into")]
+    keys_file: Option<PathBuf>,
     /// Report what would be done, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -87,6 +113,8 @@ pub struct RestoreArguments {
 struct Report<'r> {
     #[serde(flatten)]
     state: &'r Restored,
+    moment: Moment,
+    warnings: &'r [String],
     #[serde(skip_serializing_if = "Option::is_none")]
     into: Option<&'r Tally>,
 }
@@ -95,61 +123,253 @@ pub(crate) fn run(
     arguments: &RestoreArguments,
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
-    let archive = arguments.archive.as_deref();
-    let timeline = timeline::open(&arguments.input, archive, &arguments.snapshot)?;
-    let clock = WallClock::of(&*timeline, interrupt)?;
-    let log_time = |wall_ms| wall_clock::log_time(&*timeline, wall_ms, interrupt);
-    let to_time = arguments.to_time.map(log_time).transpose()?;
-    let options = RestoreOptions {
-        until: match (arguments.to_index, to_time) {
-            (Some(index), _) => Until::Index(index),
-            (None, Some(time_ms)) => Until::TimeMs(time_ms),
-            (None, None) => Until::End,
-        },
-        on_damage: OnDamage::Refuse,
-        output: arguments.output.clone().filter(|_| !arguments.dry_run),
-        form: arguments.to,
-        bound: arguments.bound,
-    };
-    let selection = &arguments.selection;
     let parse = |url: &String| Endpoint::new(url, &arguments.login);
     let endpoint = arguments.into.as_ref().map(parse).transpose()?;
-    let mut databases = selection.databases.clone();
-    if databases.is_empty() {
-        databases.extend(endpoint.as_ref().and_then(|it| it.address().database));
-    }
-    let last_flush = || Flush::last(&*timeline, &databases, to_time, interrupt);
-    let target = Target {
+    arguments.check(endpoint.as_ref())?;
+    let future = arguments.future_warning();
+    let timeline = timeline::open(
+        &arguments.input,
+        arguments.archive.as_deref(),
+        &arguments.snapshot,
+    )?;
+    let log_time = |wall_ms| wall_clock::log_time(&*timeline, wall_ms, interrupt);
+    let until = match (arguments.to_index, arguments.to_time) {
+        (Some(index), _) => Until::Index(index),
+        (None, Some(wall_ms)) => Until::TimeMs(log_time(wall_ms)?),
+        (None, None) => Until::End,
+    };
+    let run = Run {
+        arguments,
         timeline: &*timeline,
-        options: &options,
-        flush: arguments.before_flush.then(last_flush).transpose()?,
+        until,
+        interrupt,
     };
-    let (mut restored, tally) = match &endpoint {
-        None => (restore::restore_from(&target, selection, interrupt)?, None),
-        Some(endpoint) => {
-            let plan = Plan {
-                selection,
-                replaces: arguments.replace,
-                is_dry_run: arguments.dry_run,
-            };
-            let restorer = Restorer::new(endpoint, plan)?;
-            let (restored, tally) = restore::restore_into(&target, restorer, interrupt)?;
-            (restored, Some(tally))
-        }
+    let (mut state, moment, tally) = match &endpoint {
+        Some(endpoint) => run.restore_into(endpoint)?,
+        None => run.restore_offline()?,
     };
-    restored.time_ms = restored.time_ms.map(|time_ms| clock.wall_ms(time_ms));
+    let clock = WallClock::of(&*timeline, interrupt)?;
+    state.restored.time_ms = state.restored.time_ms.map(|it| clock.wall_ms(it));
+    state.warnings.extend(future);
     let report = Report {
-        state: &restored,
+        state: &state.restored,
+        moment,
+        warnings: &state.warnings,
         into: tally.as_ref(),
     };
-    print(&match arguments.json {
-        true => serde_json::to_string_pretty(&report).expect("a report has no odd keys") + "\n",
-        false => restored.to_text() + &report.into.map(Tally::to_text).unwrap_or_default(),
-    })?;
-    if endpoint.is_none() && arguments.output.is_none() && !arguments.json {
-        note("nothing was written; --into or --output restores this state");
-    }
+    report.print(arguments)?;
     Ok(report
         .into
-        .map_or_else(|| restored.outcome(), Tally::outcome))
+        .map_or_else(|| state.restored.outcome(), Tally::outcome))
+}
+
+impl RestoreArguments {
+    const fn undoes_flush(&self) -> bool {
+        self.before_flush || self.skip_flush
+    }
+
+    fn future_warning(&self) -> Option<String> {
+        let time = utc_text(self.to_time.filter(|time_ms| *time_ms > now_ms())?);
+        Some(format!(
+            "{time} is in the future, so it excludes no write; a time without an offset is UTC"
+        ))
+    }
+
+    /// Refuses flags that do not go together, and a server that cannot be used, before the long work.
+    fn check(&self, endpoint: Option<&Endpoint>) -> Result<(), DoctorError> {
+        let Some(endpoint) = endpoint else {
+            return Ok(());
+        };
+        let refuse = |what: &str| Err(DoctorError::Usage(what.to_owned()));
+        let (selection, address) = (&self.selection, endpoint.address());
+        if self.skip_flush && selection.pattern.is_none() {
+            return refuse(
+                "--skip-flush needs --pattern: a DEL of a missing key was never logged, so a logout since the flush would be undone",
+            );
+        }
+        if address.database.is_some() && selection.databases.len() > 1 {
+            return refuse("--into names a database, so --db can be given only once");
+        }
+        if self.skip_flush
+            && address
+                .database
+                .is_some_and(|it| !selection.wants_database(it))
+        {
+            return refuse(
+                "--skip-flush repairs keys in their own database, but --into names another",
+            );
+        }
+        if let Some(what) = self.future_warning().filter(|_| !self.undoes_flush()) {
+            return refuse(&what);
+        }
+        let path = address.to_string().into();
+        endpoint
+            .connect()
+            .map(drop)
+            .map_err(|what| DoctorError::NothingDone { path, what })
+    }
+}
+
+/// One run of the subcommand.
+struct Run<'r> {
+    arguments: &'r RestoreArguments,
+    timeline: &'r dyn Timeline,
+    /// In the log's time.
+    until: Until,
+    interrupt: &'r Interrupt,
+}
+
+type Done<'r> = (Rebuilt<'r>, Moment, Option<Tally>);
+
+impl<'r> Run<'r> {
+    fn target(&self) -> Target<'r> {
+        let options = RestoreOptions {
+            until: self.until,
+            on_damage: OnDamage::Refuse,
+            output: None,
+            form: self.arguments.to,
+            bound: self.arguments.bound,
+        };
+        let mut needed = self.arguments.selection.clone();
+        if self.arguments.skip_flush {
+            // A repair depends on the ONCE records, which can have any name.
+            needed.pattern = None;
+            needed.slots = None;
+        }
+        Target::new(self.timeline, &options, &needed, self.interrupt)
+    }
+
+    fn restore_offline(&self) -> Result<Done<'r>, DoctorError> {
+        let (arguments, selection) = (self.arguments, &self.arguments.selection);
+        let mut state = match arguments.before_flush {
+            true => {
+                before_flush(
+                    &self.target(),
+                    selection,
+                    arguments.flush_lookback,
+                    IfNothingRemoved::TakeLast,
+                )?
+                .0
+            }
+            false => self.target().rebuild()?,
+        };
+        let moment = Moment::of(&state, arguments.to_time)?;
+        match &arguments.output {
+            Some(path) if arguments.dry_run => {
+                output::dry_run(&mut state, selection, path, arguments.to)?
+            }
+            Some(path) => output::write(&mut state, selection, path, arguments.to)?,
+            None => state.for_each_part(&mut |_, _| Ok(()))?,
+        }
+        Ok((state, moment, None))
+    }
+
+    fn restore_into(&self, endpoint: &Endpoint) -> Result<Done<'r>, DoctorError> {
+        let arguments = self.arguments;
+        let named = Named::new(
+            &arguments.input,
+            arguments.archive.as_deref(),
+            arguments.keys_file.as_deref(),
+        )?;
+        let (mut state, selection) = self.rebuild_for(endpoint)?;
+        let moment = Moment::of(&state, arguments.to_time)?;
+        let base_index = state
+            .restored
+            .snapshot
+            .as_ref()
+            .map_or(0, |base| base.index);
+        if !arguments.dry_run
+            && let Some(warning) = self.timeline.hold(base_index)
+        {
+            note(&format!("warning: {warning}"));
+            state.restored.notes.push(warning);
+        }
+        let plan = Plan {
+            endpoint,
+            changes_database: !arguments.selection.databases.is_empty(),
+            allows_eviction: arguments.allow_eviction,
+            is_dry_run: arguments.dry_run,
+            interrupt: self.interrupt,
+        };
+        let mut tally = if arguments.skip_flush {
+            let mut repair = Repair::new(&mut state, &selection, arguments.bound)?;
+            into::restore(plan, named, &mut |restorer| {
+                repair.put_all(restorer, arguments.attempts)
+            })
+        } else {
+            let on_existing = if arguments.replace {
+                OnExisting::Replace
+            } else {
+                OnExisting::Keep
+            };
+            into::restore(plan, named, &mut |restorer| {
+                into::put_selected(&mut state, &selection, &on_existing, restorer)
+            })
+        };
+        tally.undoes_flush = arguments.undoes_flush();
+        state.warnings.append(&mut tally.warnings);
+        Ok((state, moment, Some(tally)))
+    }
+
+    /// The state, and which of its keys go to the server.
+    fn rebuild_for(&self, endpoint: &Endpoint) -> Result<(Rebuilt<'r>, Selection), DoctorError> {
+        let (arguments, selection) = (self.arguments, &self.arguments.selection);
+        if !arguments.undoes_flush() {
+            let state = self.target().rebuild()?;
+            if let Until::TimeMs(time_ms) = self.until {
+                state.check_is_certain(time_ms)?;
+            }
+            return Ok((state, selection.clone()));
+        }
+        let mut searched = selection.clone();
+        if searched.databases.is_empty() {
+            searched.databases.extend(endpoint.address().database);
+        }
+        let (mut state, flush) = before_flush(
+            &self.target(),
+            &searched,
+            arguments.flush_lookback,
+            IfNothingRemoved::Fail,
+        )?;
+        if arguments.skip_flush {
+            return Ok((state, flush.removed_of(&searched)));
+        }
+        let note = "flushed keys that clients have deleted since, as at a logout, return too";
+        state.restored.notes.push(note.to_owned());
+        Ok((state, flush.removed_of(selection)))
+    }
+}
+
+impl Report<'_> {
+    fn print(&self, arguments: &RestoreArguments) -> Result<(), DoctorError> {
+        let warnings = self.warnings.iter().map(|it| format!("WARNING: {it}"));
+        if arguments.json {
+            warnings.for_each(|warning| note(&warning));
+            return print(
+                &(serde_json::to_string_pretty(self).expect("a report has no odd keys")
+                    + "
+"),
+            );
+        }
+        let mut text = self.moment.to_text() + &self.state.to_text();
+        text.extend(self.into.map(Tally::to_text));
+        if let Some(path) = arguments.output.as_ref().filter(|_| arguments.dry_run) {
+            let _ = writeln!(
+                text,
+                "dry run: {} keys would be written to {}",
+                self.state.keys,
+                shown_path(path)
+            );
+        }
+        text.extend(warnings.map(|warning| {
+            warning
+                + "
+"
+        }));
+        print(&text)?;
+        if self.into.is_none() && arguments.output.is_none() {
+            note("nothing was written; --into or --output restores this state");
+        }
+        Ok(())
+    }
 }

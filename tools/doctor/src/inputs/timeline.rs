@@ -6,9 +6,11 @@
 //! | file | job |
 //! |---|---|
 //! | `batches` | finds the valid batches, and their effects |
+//! | `batch_cursor` | reads the valid batches from an index on |
 //! | `ranges` | finds the moments that can be restored |
 //! | `wall_clock` | translates between wall time and the log's time |
 
+pub(crate) mod batch_cursor;
 pub(crate) mod batches;
 pub(crate) mod ranges;
 pub(crate) mod wall_clock;

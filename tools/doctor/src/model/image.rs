@@ -49,10 +49,11 @@ pub(crate) fn read_image<R: std::io::Read>(
     step: &mut dyn FnMut(u64) -> Result<(), DoctorError>,
     sink: Sink<'_>,
 ) -> Result<(), ImageError> {
-    read_image_and_fields(reader, step, sink, &mut |_, _| {})
+    read_image_and_fields(reader, step, sink, &mut |_, _| {}, &mut |_, _| true)
 }
 
 /// The same, and to `field` the fields that say something of the file itself, by name and value.
+/// Keys that `wants` refuses, by database and name, are skipped without decoding.
 ///
 /// # Errors
 /// As `read_image`.
@@ -61,6 +62,7 @@ pub(crate) fn read_image_and_fields<R: std::io::Read>(
     step: &mut dyn FnMut(u64) -> Result<(), DoctorError>,
     sink: Sink<'_>,
     field: &mut dyn FnMut(Vec<u8>, Vec<u8>),
+    wants: &mut dyn FnMut(u64, &[u8]) -> bool,
 ) -> Result<(), ImageError> {
     let mut database = 0;
     let mut deadlines = PendingFieldTtls::default();
@@ -71,6 +73,11 @@ pub(crate) fn read_image_and_fields<R: std::io::Read>(
             None => return Ok(()),
             Some(Record::SelectDb(number)) => {
                 database = number;
+                continue;
+            }
+            Some(Record::Key(record)) if !wants(database, &record.key) => {
+                reader.pass_over_value().map_err(ImageError::Format)?;
+                (deadlines, stream_state) = Default::default();
                 continue;
             }
             Some(Record::Key(record)) => {

@@ -82,18 +82,24 @@ impl Selection {
     /// Whether a key is wanted.
     #[must_use]
     pub fn wants(&self, key: &Key) -> bool {
-        let pattern = self.pattern.as_deref().map(str::as_bytes);
-        let is_matched = pattern.is_none_or(|pattern| pattern::matches(pattern, &key.name));
         let is_typed = self.types.is_empty() || self.types.contains(&type_of(key));
-        let is_in = self.databases.is_empty() || self.databases.contains(&key.database);
-        let is_slotted = self.slots.is_none_or(|(first, last)| {
-            let slot = hash_slot(&key.name);
-            (first..=last).contains(&slot)
-        });
         let expires = key.expires_at_ms.is_some();
         let is_timed = !(self.expiring && !expires || self.persistent && expires);
         let is_long = self.min_length.is_none_or(|min| key.value.len() >= min);
-        is_matched && is_typed && is_in && is_slotted && is_timed && is_long
+        let is_named = self.wants_database(key.database) && self.wants_name(&key.name);
+        is_named && is_typed && is_timed && is_long
+    }
+
+    pub(crate) fn wants_database(&self, database: u64) -> bool {
+        self.databases.is_empty() || self.databases.contains(&database)
+    }
+
+    /// Whether a name has the wanted pattern and slot.
+    pub(crate) fn wants_name(&self, name: &[u8]) -> bool {
+        let pattern = self.pattern.as_deref().map(str::as_bytes);
+        let has_slot = |(first, last): (u16, u16)| (first..=last).contains(&hash_slot(name));
+        pattern.is_none_or(|pattern| pattern::matches(pattern, name))
+            && self.slots.is_none_or(has_slot)
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use holdfast_engine::command::{KeySpec, Spec};
 use holdfast_engine::commands::CommandTable;
+use holdfast_engine::control::MOVE;
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::{JSON_TYPE, module_version};
 
@@ -271,7 +272,7 @@ pub(crate) fn is_flush(name: &[u8]) -> bool {
 
 /// Whether a command may read or write keys that it does not name.
 #[must_use]
-pub(super) fn reads_any_key(name: &[u8]) -> bool {
+pub(crate) fn reads_any_key(name: &[u8]) -> bool {
     [&b"eval"[..], b"evalsha", b"sort"]
         .iter()
         .any(|known| name.eq_ignore_ascii_case(known))
@@ -299,13 +300,14 @@ pub(super) fn is_for_all(name: &[u8]) -> bool {
         b"acl",
         b"cluster",
         b"trimslots",
+        MOVE,
     ];
     is_flush(name) || others.iter().any(|known| name.eq_ignore_ascii_case(known))
 }
 
 /// Whether a command may be about a time series: its compaction rules write to keys that nobody names.
 #[must_use]
-pub(super) fn is_of_series(words: &[&[u8]]) -> bool {
+pub(crate) fn is_of_series(words: &[&[u8]]) -> bool {
     let name = words.first().copied().unwrap_or_default();
     let is_command = name
         .get(..3)
@@ -372,6 +374,34 @@ pub(crate) fn written_keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
         .collect()
 }
 
+/// The keys that a logged effect changes. It changed something, even if its key specs say that it only reads.
+pub(crate) fn changed_keys<'w>(words: &[&'w [u8]]) -> Vec<&'w [u8]> {
+    match written_keys(words) {
+        written if written.is_empty() => keys(words),
+        written => written,
+    }
+}
+
+/// Splits DEL, UNLINK and MSET into one command for each key. Any other command stays whole.
+pub(crate) fn for_each_independent<E>(
+    words: &[&[u8]],
+    each: &mut impl FnMut(&[&[u8]]) -> Result<(), E>,
+) -> Result<(), E> {
+    let Some((name, arguments)) = words.split_first() else {
+        return Ok(());
+    };
+    let is = |other: &[u8]| name.eq_ignore_ascii_case(other);
+    if is(b"del") || is(b"unlink") {
+        return arguments.iter().try_for_each(|key| each(&[name, key]));
+    }
+    match arguments.as_chunks::<2>() {
+        (pairs @ [_, ..], []) if is(b"mset") => pairs
+            .iter()
+            .try_for_each(|[key, value]| each(&[b"SET", key, value])),
+        _ => each(words),
+    }
+}
+
 /// The keys that a command names.
 #[must_use]
 pub(crate) fn keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
@@ -403,6 +433,7 @@ pub(crate) fn keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
             b"function",
             b"script",
             b"trimslots",
+            MOVE,
         ]
         .iter()
         .any(|known| name.eq_ignore_ascii_case(known));

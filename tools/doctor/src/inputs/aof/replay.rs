@@ -30,7 +30,7 @@ use holdfast_resp::{Protocol, Reply};
 use super::command_names;
 use super::scripts::{self, ScriptEnd};
 use super::skipped::{Fate, Skipped, is_rejection};
-use crate::model::{AuxField, Item, Key, Value, ValueBuilder};
+use crate::model::{AuxField, Item, Key, ValueBuilder};
 
 /// More databases than any server is set up with; a number beyond is damage.
 pub(super) const DATABASES: u32 = 1024;
@@ -416,6 +416,19 @@ impl Replay {
         is_there.then(|| digest::of_name(&self.keyspace, DatabaseIndex(index), name))?
     }
 
+    /// One key, if the engine holds it.
+    pub(crate) fn key(&self, database: u64, name: &[u8]) -> Option<Key> {
+        let index = self.databases().nth(usize::try_from(database).ok()?)?;
+        let entry = self.keyspace.stored(index, self.keyspace.key(name))?;
+        Some(commands::key_of(index, entry))
+    }
+
+    /// The names in one hash slot of database 0.
+    pub(crate) fn names_in_slot(&self, slot: u16) -> Vec<Vec<u8>> {
+        let entries = self.keyspace.iter_slot(DatabaseIndex(0), slot);
+        entries.map(|entry| entry.key().to_vec()).collect()
+    }
+
     /// Whether there is no key.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -487,23 +500,7 @@ impl Replay {
     pub fn for_each_key<E>(&self, each: &mut dyn FnMut(Key) -> Result<(), E>) -> Result<(), E> {
         for index in self.databases() {
             for entry in self.keyspace.iter(index) {
-                let mut builder = ValueBuilder::default();
-                restore(&commands::payload_of(entry), &mut builder)
-                    .expect("what was written is read");
-                let mut value = builder.finish().unwrap_or(Value::String(Vec::new()));
-                if let Value::Stream(stream) = &mut value {
-                    // Commands do not carry them; the replay has made them up.
-                    stream.forget_active_times();
-                }
-                each(Key {
-                    database: index.0.into(),
-                    name: entry.key().to_vec(),
-                    expires_at_ms: entry.expires_at_ms(),
-                    idle_seconds: None,
-                    frequency: None,
-                    metadata: Vec::new(),
-                    value,
-                })?;
+                each(commands::key_of(index, entry))?;
             }
         }
         self.beside.values().cloned().try_for_each(each)

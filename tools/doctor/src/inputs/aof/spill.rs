@@ -9,9 +9,7 @@ use std::io::{self, BufWriter, Seek as _, SeekFrom, Write as _};
 
 use holdfast_engine::control::{MOVE, is_control};
 use holdfast_engine::effects::{self, next_piece};
-use holdfast_engine::keyspace::STAGING;
 use holdfast_engine::replay::ReplayError;
-use holdfast_engine::slots::moves::{self, Step};
 use holdfast_formats::{DecimalBuffer, parse_i64};
 
 use super::key_groups::KeyGroups;
@@ -142,7 +140,7 @@ impl Spill {
     /// Takes a command for a database. One on several keys that does the same to each becomes several,
     /// so that fewer keys must stay together.
     pub(super) fn execute_in(&mut self, database: u64, words: &[&[u8]]) -> Result<(), DoctorError> {
-        let Some((name, arguments)) = words.split_first() else {
+        let Some(name) = words.first() else {
             return Ok(());
         };
         if command_names::reads_any_key(name) {
@@ -151,18 +149,10 @@ impl Spill {
                 .bound
                 .exceeded(format!("`{name}` may access any key, so all keys must fit")));
         }
-        let is = |other: &[u8]| name.eq_ignore_ascii_case(other);
-        if is(b"del") || is(b"unlink") {
-            let mut keys = arguments.iter();
-            return keys.try_for_each(|key| self.log.command(database, &[name, key]));
-        }
-        if is(b"mset") && arguments.len() >= 2 && arguments.len().is_multiple_of(2) {
-            let mut pairs = arguments.as_chunks::<2>().0.iter();
-            return pairs
-                .try_for_each(|[key, value]| self.log.command(database, &[b"SET", key, value]));
-        }
-        self.groups.join(&command_names::keys(words));
-        self.add(database, words)
+        command_names::for_each_independent(words, &mut |words| {
+            self.groups.join(&command_names::keys(words));
+            self.add(database, words)
+        })
     }
 
     /// Takes the effects of a batch of a log. Returns how many there were.
@@ -176,12 +166,10 @@ impl Spill {
             at = at.saturating_add(length);
             match piece {
                 effects::Piece::Database(index) => database = index.0.into(),
-                effects::Piece::Command if words.first() == Some(&MOVE) => {
-                    self.execute_move(words.get(1..).unwrap_or_default())?;
-                    count += 1;
-                }
                 // These change no key, and no partition has all the keys that a digest covers.
-                effects::Piece::Command if is_control(&words) => count += 1,
+                effects::Piece::Command if is_control(&words) && words.first() != Some(&MOVE) => {
+                    count += 1
+                }
                 effects::Piece::Command => {
                     self.execute_in(database, &words)?;
                     count += 1;
@@ -189,18 +177,6 @@ impl Spill {
             }
         }
         Ok(count)
-    }
-
-    /// Takes a step of a slot move.
-    fn execute_move(&mut self, arguments: &[&[u8]]) -> Result<(), DoctorError> {
-        match moves::parse_effect(arguments).map(|(step, _)| step) {
-            Some(Step::Expect | Step::Drop) => self.execute_in(STAGING.0.into(), &[b"FLUSHDB"]),
-            Some(Step::Done) => Ok(()),
-            Some(Step::Give | Step::Take) | None => {
-                let why = "a slot move does not name its keys, so all keys must fit";
-                Err(self.bound.exceeded(why.to_owned()))
-            }
-        }
     }
 
     fn add(&mut self, database: u64, words: &[&[u8]]) -> Result<(), DoctorError> {

@@ -7,7 +7,7 @@ use holdfast_engine::control::{CLOCK, LEVEL, MOVE, SLOTS, is_control};
 use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_engine::lineage::{Lineage, Verdict};
 use holdfast_engine::slots::SlotMap;
-use holdfast_engine::slots::moves::{self, Step};
+use holdfast_engine::slots::moves::{self, OpenMove, Step};
 
 /// The batch chain check, for a reader that may start without a base. It then assumes that the
 /// first batch is valid, as all are but a few around a change of leader.
@@ -21,8 +21,13 @@ pub(crate) struct Chain {
 impl Chain {
     /// Starts after a batch that is known to be the last valid one.
     pub(crate) fn after(last: BatchId) -> Self {
+        Self::continuing(Lineage::from(last))
+    }
+
+    /// Continues where a replay has stopped, which may be between the parts of a batch.
+    pub(crate) fn continuing(lineage: Lineage) -> Self {
         Self {
-            lineage: Some(Lineage::from(last)),
+            lineage: Some(lineage),
             assumed: None,
         }
     }
@@ -53,15 +58,18 @@ pub(crate) fn for_each_change<E>(body: &[u8], each: EachChange<'_, E>) -> Result
     })
 }
 
+/// The step of a slot move that an effect is.
+pub(crate) fn move_step(words: &[&[u8]]) -> Option<(Step, OpenMove)> {
+    moves::parse_effect(words.strip_prefix(&[MOVE])?)
+}
+
 /// Applies a batch to the state of cluster mode. Returns its last step of a slot move.
 pub(crate) fn follow_slots(body: &[u8], map: &mut Option<SlotMap>) -> Option<Step> {
     let mut last = None;
     let note = &mut |_, words: &[&[u8]]| {
         if let [SLOTS, text] = words {
             *map = SlotMap::parse(text);
-        } else if let [MOVE, arguments @ ..] = words
-            && let Some((step, open)) = moves::parse_effect(arguments)
-        {
+        } else if let Some((step, open)) = move_step(words) {
             last = Some(step);
             if let Some(map) = map {
                 map.apply_step(step, open);

@@ -1,8 +1,11 @@
 //! `Filter` selects the effects that change the wanted keys.
 
+use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::pattern;
+use holdfast_engine::slots::moves::Step;
 
-use crate::inputs::aof::command_names::{is_flush, keys, other_database, swapped, written_keys};
+use crate::inputs::aof::command_names::{changed_keys, is_flush, other_database, swapped};
+use crate::inputs::timeline::batches::move_step;
 
 /// The wanted keys. The default selects every change, including those of users and functions.
 #[derive(Debug, Default)]
@@ -14,13 +17,17 @@ pub(crate) struct Filter {
 
 impl Filter {
     /// The wanted keys that an effect in `database` changes, or `None` if it is not listed. An
-    /// effect on whole databases names no keys, and is listed because it may change any.
-    pub(super) fn select<'w>(&self, database: u64, words: &[&'w [u8]]) -> Option<Vec<&'w [u8]>> {
+    /// effect on whole databases or slots names no keys, and is listed because it may change any.
+    pub(crate) fn select<'w>(&self, database: u64, words: &[&'w [u8]]) -> Option<Vec<&'w [u8]>> {
         let name = *words.first()?;
         let is_wanted = |database| self.database.is_none_or(|wanted| wanted == database);
         let is_keyless_match = match swapped(words) {
             Some((one, other)) => is_wanted(one) || is_wanted(other),
             None if is_flush(name) => name.eq_ignore_ascii_case(b"flushall") || is_wanted(database),
+            None if let Some((Step::Give | Step::Take, open)) = move_step(words) => {
+                let has_moved = |key: &Vec<u8>| open.slots().contains(&hash_slot(key));
+                is_wanted(0) && self.key.as_ref().is_none_or(has_moved)
+            }
             // It only holds a digest of the configured users, passwords included.
             None if matches!(words, [b"ACL", b"SEEDED", ..]) => false,
             None => {
@@ -43,14 +50,6 @@ impl Filter {
         let matches = |wanted: &Vec<u8>| pattern::matches(wanted, key);
         self.key.as_ref().is_none_or(|wanted| wanted == key)
             && self.pattern.as_ref().is_none_or(matches)
-    }
-}
-
-/// A command in the log changed something, even if its key specs say that it only reads.
-fn changed_keys<'w>(words: &[&'w [u8]]) -> Vec<&'w [u8]> {
-    match written_keys(words) {
-        written if written.is_empty() => keys(words),
-        written => written,
     }
 }
 

@@ -3,10 +3,12 @@
 use std::collections::HashSet;
 use std::fmt::Write as _;
 
+use holdfast_engine::slots::moves::Step;
 use serde::Serialize;
 
 use crate::base::clock::utc_text;
 use crate::base::report::{characters, printable};
+use crate::inputs::timeline::batches::move_step;
 
 /// A shortened command shows this many bytes of an argument, and this many arguments.
 const WORD_BYTES_MAX: usize = 80;
@@ -33,7 +35,7 @@ pub(crate) struct Change<'c> {
     pub(crate) database: u32,
     pub(crate) words: &'c [&'c [u8]],
     /// The wanted keys among the words. They are never shortened or left out.
-    pub(super) keys: &'c [&'c [u8]],
+    pub(crate) keys: &'c [&'c [u8]],
 }
 
 /// What is shown of the words of a command.
@@ -57,7 +59,7 @@ struct JsonLine {
 }
 
 impl Change<'_> {
-    pub(super) fn line(&self, format: Format, length: Length) -> String {
+    pub(crate) fn line(&self, format: Format, length: Length) -> String {
         let name = self.words.first().map(|name| name.to_ascii_uppercase());
         let mut shown = self.shown(length);
         // The log keeps the client's spelling, which would escape a search.
@@ -103,7 +105,15 @@ impl Change<'_> {
                 Shown::Omitted(count) => write!(line, " …({count} more)"),
             };
         }
-        line
+        let (verb, open) = match move_step(self.words) {
+            Some((Step::Give, open)) => ("moved to", open),
+            Some((Step::Take, open)) => ("arrived from", open),
+            _ => return line,
+        };
+        format!(
+            "{line} (slots {}-{} {verb} shard {})",
+            open.first, open.last, open.peer
+        )
     }
 
     fn json(&self, shown: &[Shown<'_>]) -> String {

@@ -3,7 +3,8 @@
 
 use super::replay::{ReplayEnd, Replayer, Tail};
 use super::report::{Restored, Snapshot};
-pub(super) use super::state::State;
+use super::scope::Scope;
+use super::state::State;
 use super::{OnDamage, RestoreOptions, Until};
 use crate::base::clock::utc_text;
 use crate::base::error::DoctorError;
@@ -24,19 +25,7 @@ const RESTARTS_MAX: usize = 8;
 pub(super) fn reach(
     timeline: &dyn Timeline,
     options: &RestoreOptions,
-    interrupt: &Interrupt,
-) -> Result<(State, Restored), DoctorError> {
-    let tail = match (options.until, options.on_damage) {
-        (Until::Index(_), _) | (_, OnDamage::KeepWhatIsBefore) => Tail::Logged,
-        (Until::TimeMs(_) | Until::End, OnDamage::Refuse) => Tail::Committed,
-    };
-    reach_with(timeline, options, tail, interrupt)
-}
-
-/// The same, with a choice of which last entries count.
-pub(super) fn reach_with(
-    timeline: &dyn Timeline,
-    options: &RestoreOptions,
+    scope: &Scope,
     tail: Tail,
     interrupt: &Interrupt,
 ) -> Result<(State, Restored), DoctorError> {
@@ -52,6 +41,7 @@ pub(super) fn reach_with(
     let mut rebuild = Rebuild {
         timeline,
         options: options.clone(),
+        scope,
         tail,
         interrupt,
         damaged: Vec::new(),
@@ -88,6 +78,7 @@ pub(super) fn reach_with(
 struct Rebuild<'r> {
     timeline: &'r dyn Timeline,
     options: RestoreOptions,
+    scope: &'r Scope,
     tail: Tail,
     interrupt: &'r Interrupt,
     /// The bases that could not be loaded.
@@ -218,7 +209,7 @@ impl Rebuild<'_> {
                 continue;
             };
             let path = shown_path(&base.location);
-            let mut loaded = State::load(&file, bound, interrupt)?;
+            let mut loaded = State::load(&file, self.scope, bound, interrupt)?;
             if loaded.is_err() && file.was_removed() {
                 continue;
             }
@@ -246,6 +237,6 @@ impl Rebuild<'_> {
             restored.notes.push(note);
             self.damaged.push(base.clone());
         }
-        Ok(State::empty(bound, interrupt))
+        Ok(State::empty(self.scope, bound, interrupt))
     }
 }

@@ -1,8 +1,6 @@
 //! Replays the entries of a timeline on a state, up to a target.
 
 use holdfast_engine::lineage::Verdict;
-use holdfast_engine::slots::moves::Step;
-use holdfast_engine::source;
 use holdfast_wal::Entry;
 
 use super::Until;
@@ -13,7 +11,7 @@ use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::{Severity, shown_path};
 use crate::inputs::log::KIND_PROPOSAL;
 use crate::inputs::newer;
-use crate::inputs::timeline::batches::{follow_slots, raises_level};
+use crate::inputs::timeline::batches::raises_level;
 use crate::inputs::timeline::{CommitWait, Entries, Next, Timeline};
 
 /// Which of the last entries of a stopped node count. On a running node only committed ones do.
@@ -164,15 +162,9 @@ impl Replayer<'_> {
                     if matches!(self.until, Until::TimeMs(last) if time_ms > last) {
                         return Ok(Some(self.end_before(&body)));
                     }
-                    match self.state.build.execute_batch(&body, time_ms) {
+                    match self.state.execute(&body, time_ms) {
                         Err(DoctorError::Diverged(error)) => return diverged(error.to_string()),
-                        count => self.restored.effects += count? as u64,
-                    }
-                    if let Some(source) = source::last_in(&body) {
-                        self.state.is_partial = source.is_partial();
-                    }
-                    if let Some(step) = follow_slots(&body, &mut self.state.slots) {
-                        self.state.is_staging = step == Step::Expect;
+                        count => self.restored.effects += count?,
                     }
                     self.restored.batches += 1;
                     self.restored.time_ms = self.restored.time_ms.max(Some(time_ms));

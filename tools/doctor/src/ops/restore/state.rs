@@ -3,50 +3,50 @@
 use std::io::{BufReader, Seek as _};
 
 use holdfast_engine::batch::BatchId;
-use holdfast_engine::digest::Digest;
 use holdfast_engine::effects::Effects;
 use holdfast_engine::hashing::HashSeed;
 use holdfast_engine::keyspace::STAGING;
 use holdfast_engine::lineage::Lineage;
+use holdfast_engine::slots::moves::Step;
 use holdfast_engine::slots::{self, SlotMap};
-use holdfast_engine::source::Source;
+use holdfast_engine::source::{self, Source};
 use holdfast_formats::rdb::{Checksum, RdbReader};
 
 use super::report::Restored;
+use super::scope::Scope;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::output_file::private_folder;
 use crate::base::progress::{Interrupt, Progress};
-use crate::inputs::aof::build::Build;
-use crate::inputs::aof::replay::Replay;
+use crate::inputs::aof::build::{Build, Built};
 use crate::inputs::log::snapshot_position::{SnapshotFields, position_in};
 use crate::inputs::rdb::{self, Method, RepairPaths};
-use crate::inputs::timeline::{BaseFile, Timeline};
+use crate::inputs::timeline::BaseFile;
+use crate::inputs::timeline::batches::follow_slots;
 use crate::model::{AuxField, ImageError, Item, read_image_and_fields};
 
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// Gets a part of a state, and whether it is the first.
-type EachPart<'e> = &'e mut dyn FnMut(&Replay, bool) -> Result<(), DoctorError>;
-
 /// A state while it is built.
 pub(super) struct State {
-    pub(super) build: Build,
+    build: Build,
+    pub(super) scope: Scope,
     pub(super) lineage: Lineage,
     /// The last entry that it contains.
     pub(super) index: u64,
     /// Whether it lies inside an import or a full sync of a cluster.
     pub(super) is_partial: bool,
     /// Whether the staging database holds the keys of an unfinished slot move.
-    pub(super) is_staging: bool,
+    is_staging: bool,
     /// The state of cluster mode.
-    pub(super) slots: Option<SlotMap>,
+    slots: Option<SlotMap>,
 }
 
 impl State {
-    pub(super) fn empty(bound: MemoryBound, interrupt: &Interrupt) -> Self {
+    pub(super) fn empty(scope: &Scope, bound: MemoryBound, interrupt: &Interrupt) -> Self {
         Self {
             build: Build::new(bound, interrupt),
+            scope: scope.clone(),
             lineage: Lineage::from(BatchId::default()),
             index: 0,
             is_partial: false,
@@ -55,12 +55,13 @@ impl State {
         }
     }
 
-    /// Loads a whole snapshot.
+    /// Loads the keys of a snapshot that are in `scope`.
     ///
     /// # Errors
     /// In words, what is wrong with it; in the outer result, the wish to stop.
     pub(super) fn load(
         base: &BaseFile,
+        scope: &Scope,
         bound: MemoryBound,
         interrupt: &Interrupt,
     ) -> Result<Result<Self, String>, DoctorError> {
@@ -68,9 +69,11 @@ impl State {
             return Ok(Err("its beginning is damaged".to_owned()));
         };
         let mut build = Build::with_seed(HashSeed(place.seed), bound, interrupt);
-        match load_into(&mut build, base, interrupt) {
+        let mut scope = scope.clone();
+        match load_into(&mut build, &mut scope, base, interrupt) {
             Ok((source, slots)) => Ok(Ok(Self {
                 build,
+                scope,
                 lineage: Lineage::from(place.batch),
                 index: place.index,
                 is_partial: source.is_partial(),
@@ -104,9 +107,21 @@ impl State {
         };
         rdb::repair(base.path(), &paths, interrupt)?;
         match BaseFile::open(&whole)? {
-            Some(whole) => Ok(Self::load(&whole, bound, interrupt)?.ok()),
+            Some(whole) => Ok(Self::load(&whole, &Scope::default(), bound, interrupt)?.ok()),
             None => Ok(None),
         }
+    }
+
+    /// Executes the effects of a batch that are in scope. Returns how many those were.
+    pub(super) fn execute(&mut self, body: &[u8], time_ms: i64) -> Result<u64, DoctorError> {
+        if let Some(source) = source::last_in(body) {
+            self.is_partial = source.is_partial();
+        }
+        if let Some(step) = follow_slots(body, &mut self.slots) {
+            self.is_staging = step == Step::Expect;
+        }
+        let effects = self.scope.select(body)?;
+        Ok(self.build.execute_batch(&effects, time_ms)? as u64)
     }
 
     /// The RDB field with which a group that imports the whole state can become its shard.
@@ -118,17 +133,12 @@ impl State {
         }))
     }
 
-    /// Hands over all that it holds, in one part if it fits into memory, with whether that is the first one, and notes
-    /// what it comes to.
-    ///
-    /// # Errors
-    /// What `each` says; if the log is not of this state; if keys that must be together do not fit.
-    pub(super) fn finish(
-        mut self,
-        timeline: &dyn Timeline,
-        restored: &mut Restored,
-        each: EachPart<'_>,
-    ) -> Result<(), DoctorError> {
+    /// Ends the replay.
+    pub(super) fn finish(mut self, restored: &mut Restored) -> Result<Built, DoctorError> {
+        if !self.scope.is_everything() {
+            let note = "only the selected keys, and those that they depend on, were replayed; the digest covers these";
+            restored.notes.push(note.to_owned());
+        }
         if self.is_staging {
             let mut effects = Effects::default();
             effects.push(STAGING, &[b"FLUSHDB"]);
@@ -136,32 +146,14 @@ impl State {
             let note = "the keys of an unfinished move to this shard were omitted";
             restored.notes.push(note.to_owned());
         }
-        let mut digest = Digest::default();
-        self.build.finish()?.for_each_part(&mut |part| {
-            if let Some(why) = part.first_failure() {
-                return Err(DoctorError::NothingDone {
-                    path: timeline.location().to_path_buf(),
-                    what: format!("{why}; a larger --memory would identify the entry"),
-                });
-            }
-            let is_first = restored.parts == 0;
-            restored.parts += 1;
-            restored.keys = restored.keys.saturating_add(part.len());
-            // All parts have the same users.
-            digest = digest.plus(match is_first {
-                true => part.digest(),
-                false => part.digest_of_keys(),
-            });
-            each(part, is_first)
-        })?;
-        restored.digest = digest.to_string();
-        Ok(())
+        self.build.finish()
     }
 }
 
 /// Returns the source of the snapshot, and its state of cluster mode.
 fn load_into(
     build: &mut Build,
+    scope: &mut Scope,
     base: &BaseFile,
     interrupt: &Interrupt,
 ) -> Result<(Source, Option<SlotMap>), ImageError> {
@@ -180,23 +172,40 @@ fn load_into(
     let mut reader = RdbReader::new(stream, Some(size)).map_err(ImageError::Format)?;
     let progress = Progress::new("Loading", size, interrupt);
     let mut fields = SnapshotFields::default();
-    let mut keys = 0;
+    let (mut keys, mut skipped, loaded) = (0, 0, scope.clone());
+    let mut wants = |database, name: &[u8]| {
+        let is_wanted = loaded.contains(database, name);
+        skipped += u64::from(!is_wanted);
+        is_wanted
+    };
     let mut put = |item| {
-        keys += u64::from(matches!(item, Item::Key(_)));
+        if let Item::Key(key) = &item {
+            keys += 1;
+            scope.note_value(&key.value);
+        }
         build.put_item(item)
     };
     let mut field = |name, value| fields.take(name, value);
-    read_image_and_fields(&mut reader, &mut |at| progress.at(at), &mut put, &mut field)?;
+    read_image_and_fields(
+        &mut reader,
+        &mut |at| progress.at(at),
+        &mut put,
+        &mut field,
+        &mut wants,
+    )?;
     if reader.checksum() != Some(Checksum::Verified) || reader.position() != size {
         return Err(wrong("the file has an invalid ending"));
     }
     let keys_said = fields.text("hf-keys").and_then(|text| text.parse().ok());
-    // What went to temporary files has its checksum and its number of keys to vouch for it.
-    let is_same = build.in_memory().is_none_or(|replay| {
-        let digest = replay.digest_of_keys().to_string();
-        replay.len() == keys && fields.text("hf-digest") == Some(&digest)
-    });
-    if keys_said != Some(keys) || !is_same {
+    // Keys that were skipped or spilled are covered only by the checksum and the count.
+    let is_same = build
+        .in_memory()
+        .filter(|_| skipped == 0)
+        .is_none_or(|replay| {
+            let digest = replay.digest_of_keys().to_string();
+            replay.len() == keys && fields.text("hf-digest") == Some(&digest)
+        });
+    if keys_said != Some(keys + skipped) || !is_same {
         return Err(wrong("its keys do not match its recorded count or digest"));
     }
     let source = fields.text("hf-source").map(str::as_bytes);

@@ -2,16 +2,17 @@
 //! keyspace with more databases.
 
 use holdfast_engine::Keyspace;
-use holdfast_engine::keyspace::Entry;
+use holdfast_engine::control::MOVE;
+use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 use holdfast_engine::saved;
 use holdfast_formats::parse_i64;
-use holdfast_formats::rdb::{Compression, DumpWriter};
+use holdfast_formats::rdb::{Compression, DumpWriter, restore};
 
 use super::{DATABASES, Ran, Replay, databases, keyspace};
 use crate::base::report::printable;
 use crate::encode::rdb_value;
 use crate::inputs::aof::skipped::Fate;
-use crate::model::Key;
+use crate::model::{Key, Value, ValueBuilder};
 
 /// Stand in spilled commands for what was not executed before: how many of which command, which
 /// keys it changed, and which it made.
@@ -92,6 +93,7 @@ impl Replay {
                 self.skip(name, Fate::of_words(tag, text), count.unwrap_or(0));
                 return;
             }
+            [MOVE, ..] => return self.execute_move(words),
             _ => {}
         }
         let number = u32::try_from(database).ok();
@@ -112,6 +114,29 @@ impl Replay {
         }
     }
 
+    /// Applies a step of a slot move to the keys of this partition.
+    fn execute_move(&mut self, words: &[&[u8]]) {
+        self.effects.push(DatabaseIndex(0), words);
+        let body = self.effects.take();
+        if let Err(error) = self.execute_batch(&body, self.keyspace.now_ms()) {
+            self.first_failure.get_or_insert_with(|| error.to_string());
+        }
+    }
+
+    /// Executes a command as a client's at `time_ms`, so that what has expired by then is gone.
+    /// Returns its RESP2 reply, or `None` if it fails.
+    pub(crate) fn call_at(
+        &mut self,
+        database: u32,
+        words: &[&[u8]],
+        time_ms: i64,
+    ) -> Option<&[u8]> {
+        self.database = Some(database).filter(|number| *number < DATABASES)?;
+        self.make_database(database);
+        self.keyspace.set_now_ms(time_ms);
+        (self.run(words) == Ran::Done).then(|| self.reply.joined())
+    }
+
     /// The commands of an open transaction, which it then is no more.
     pub(in crate::inputs::aof) fn take_transaction(&mut self) -> Option<Vec<Vec<Vec<u8>>>> {
         self.transaction.take()
@@ -129,8 +154,28 @@ fn restore_all<E>(keyspace: &Keyspace, each: Commands<'_, E>) -> Result<(), E> {
     Ok(())
 }
 
+/// Decodes a key of the engine.
+pub(super) fn key_of(database: DatabaseIndex, entry: &Entry) -> Key {
+    let mut builder = ValueBuilder::default();
+    restore(&payload_of(entry), &mut builder).expect("what was written is read");
+    let mut value = builder.finish().unwrap_or(Value::String(Vec::new()));
+    if let Value::Stream(stream) = &mut value {
+        // Commands do not carry them; the replay has made them up.
+        stream.forget_active_times();
+    }
+    Key {
+        database: database.0.into(),
+        name: entry.key().to_vec(),
+        expires_at_ms: entry.expires_at_ms(),
+        idle_seconds: None,
+        frequency: None,
+        metadata: Vec::new(),
+        value,
+    }
+}
+
 /// A value of the engine as DUMP gives it.
-pub(super) fn payload_of(entry: &Entry) -> Vec<u8> {
+fn payload_of(entry: &Entry) -> Vec<u8> {
     let mut payload = DumpWriter::new(Compression::None);
     saved::write_value(entry.value(), payload.value()).expect("memory takes every write");
     payload.finish()

@@ -2,13 +2,12 @@
 
 use holdfast_engine::batch::BatchId;
 use holdfast_engine::clock::ClockRecords;
-use holdfast_engine::lineage::Verdict;
 
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
-use crate::inputs::log::KIND_PROPOSAL;
+use crate::inputs::timeline::Timeline;
+use crate::inputs::timeline::batch_cursor::BatchCursor;
 use crate::inputs::timeline::batches::{Chain, clock_records, for_each_change, raises_level};
-use crate::inputs::timeline::{Entries, Next, Timeline};
 
 /// The state at a log time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,8 +37,9 @@ pub(super) fn read_records(
             }
         }
     }
-    let mut batches = Batches::after(timeline, start, interrupt)?;
-    while let Some(batch) = batches.next(interrupt)? {
+    let horizon = timeline.horizon(interrupt)?;
+    let mut batches = batches_after(timeline, start)?;
+    while let Some(batch) = batches.next(horizon, interrupt)? {
         for record in clock_records(&batch.body) {
             records.push(record);
         }
@@ -61,8 +61,11 @@ pub(super) fn candidate_at(
             break;
         }
     }
-    let mut batches = Batches::after(timeline, start, interrupt)?;
-    while let Some(batch) = batches.next(interrupt)?.filter(|_| !batches.has_met_gap) {
+    let horizon = timeline.horizon(interrupt)?;
+    let mut batches = batches_after(timeline, start)?;
+    while let Some(batch) = batches.next(horizon, interrupt)?
+        && batches.resumed_at.is_none()
+    {
         if batch.time_ms > log_ms {
             if last.is_none() && raises_level(&batch.body) {
                 return Ok(Candidate::BeforeCreation);
@@ -75,63 +78,15 @@ pub(super) fn candidate_at(
     }
     Ok(match last {
         None => Candidate::Pruned,
-        Some(_) if batches.has_met_gap => Candidate::InGap,
+        Some(_) if batches.resumed_at.is_some() => Candidate::InGap,
         Some(index) => Candidate::Index(index),
     })
 }
 
-struct Batch {
-    index: u64,
-    time_ms: i64,
-    body: bytes::Bytes,
-}
-
-/// The valid batches after a base. Damage and newer formats are left for the replay to report.
-struct Batches<'t> {
-    entries: Box<dyn Entries + 't>,
-    chain: Chain,
-    index: u64,
-    horizon: u64,
-    has_met_gap: bool,
-}
-
-impl<'t> Batches<'t> {
-    fn after(
-        timeline: &'t dyn Timeline,
-        (index, batch): (u64, BatchId),
-        interrupt: &Interrupt,
-    ) -> Result<Self, DoctorError> {
-        Ok(Self {
-            horizon: timeline.horizon(interrupt)?,
-            entries: timeline.entries(index.saturating_add(1))?,
-            chain: Chain::after(batch),
-            index,
-            has_met_gap: false,
-        })
-    }
-
-    fn next(&mut self, interrupt: &Interrupt) -> Result<Option<Batch>, DoctorError> {
-        while self.index < self.horizon {
-            let entry = match self.entries.next(interrupt) {
-                Ok(Next::Entry(entry)) => entry,
-                Ok(Next::Gap { .. }) => {
-                    (self.chain, self.has_met_gap) = (Chain::default(), true);
-                    continue;
-                }
-                Ok(Next::End | Next::Damaged(_)) | Err(DoctorError::Unsupported { .. }) => break,
-                Err(error) => return Err(error),
-            };
-            self.index = entry.index;
-            if entry.kind.0 == KIND_PROPOSAL
-                && let Ok(Verdict::Valid { time_ms, body, .. }) = self.chain.judge(&entry.payload)
-            {
-                return Ok(Some(Batch {
-                    index: entry.index,
-                    time_ms,
-                    body: body.joined(),
-                }));
-            }
-        }
-        Ok(None)
-    }
+/// The batches after a base. Damage and newer formats are left for the replay to report.
+fn batches_after(
+    timeline: &dyn Timeline,
+    (index, batch): (u64, BatchId),
+) -> Result<BatchCursor<'_>, DoctorError> {
+    BatchCursor::open(timeline, index.saturating_add(1), Chain::after(batch))
 }

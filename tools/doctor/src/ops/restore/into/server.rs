@@ -1,7 +1,6 @@
-//! The connection to the server that keys are restored into. It sends pipelines of commands whose
-//! replies are single lines.
+//! The connection to one node of the server that keys are restored into.
 
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Read as _};
 use std::net::ToSocketAddrs as _;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -22,6 +21,8 @@ use crate::base::report::printable;
 /// Where redis-cli looks for the password.
 const PASSWORD_VARIABLE: &str = "REDISCLI_AUTH";
 
+pub(super) const CLOSED: &str = "the server closed the connection";
+
 /// How to log in, beyond what the URL says.
 #[derive(Args, Debug)]
 pub(crate) struct Login {
@@ -33,7 +34,7 @@ pub(crate) struct Login {
     password_file: Option<PathBuf>,
     #[command(flatten)]
     tls: TlsFiles,
-    /// How long to wait for the server
+    /// How long to wait for a reply, or for a shard that is unavailable
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
     timeout: u64,
 }
@@ -52,14 +53,15 @@ impl Login {
     }
 }
 
-/// A status or an integer, or the text of an error.
-pub(crate) type Reply = Result<String, String>;
+/// A status, an integer or a string, or the text of an error. Nil is empty.
+pub(super) type Reply = Result<Vec<u8>, String>;
 
 /// A server, and how to reach it.
+#[derive(Clone)]
 pub(crate) struct Endpoint {
     address: Address,
     tls: Option<Arc<ClientConfig>>,
-    timeout: Duration,
+    pub(super) timeout: Duration,
 }
 
 impl Endpoint {
@@ -82,6 +84,17 @@ impl Endpoint {
 
     pub(crate) const fn address(&self) -> &Address {
         &self.address
+    }
+
+    /// The node that a redirect names as `host:port`, with the same login. An empty host is this one.
+    pub(super) fn redirected(&self, to: &str) -> Option<Self> {
+        let (host, port) = to.rsplit_once(':')?;
+        let mut other = self.clone();
+        other.address.port = port.parse().ok()?;
+        if !host.is_empty() {
+            other.address.host = host.trim_matches(['[', ']']).to_owned();
+        }
+        Some(other)
     }
 
     /// Connects and logs in.
@@ -130,35 +143,54 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Adds a command to the pipeline.
-    pub(crate) fn queue(&mut self, command: &[&[u8]]) {
-        encode_command(command, &mut self.output);
-    }
-
-    pub(crate) fn queued_bytes(&self) -> usize {
-        self.output.len()
+    /// Adds encoded commands to the pipeline.
+    pub(super) fn queue(&mut self, commands: &[u8]) {
+        self.output.extend_from_slice(commands);
     }
 
     /// Sends the pipeline.
-    pub(crate) fn send(&mut self) -> Result<(), String> {
+    pub(super) fn send(&mut self) -> Result<(), String> {
         let sent = blocking::send(&mut self.connection, &self.output);
         self.output.clear();
         sent.map_err(|error| broken(&error))
     }
 
-    /// Reads the next reply.
-    pub(crate) fn reply(&mut self) -> Result<Reply, String> {
-        let line = blocking::line(&mut self.connection).map_err(|error| broken(&error))?;
-        match line.split_first() {
-            Some((b'+' | b':', text)) => Ok(Ok(printable(text))),
-            Some((b'-', text)) => Ok(Err(printable(text))),
-            _ => Err("the reply is not in the Redis protocol".to_owned()),
+    /// Reads the next reply. An array stands for its first error, or else its last element.
+    pub(super) fn reply(&mut self) -> Result<Reply, String> {
+        let (mut reply, mut missing_count) = (Ok(Vec::new()), 1_u64);
+        while missing_count > 0 {
+            missing_count -= 1;
+            let line = blocking::line(&mut self.connection).map_err(|error| broken(&error))?;
+            let length = |text| str::from_utf8(text).ok()?.parse::<u64>().ok();
+            reply = reply.and(match line.split_first() {
+                Some((b'+' | b':', text)) => Ok(text.to_vec()),
+                Some((b'-', text)) => Err(printable(text)),
+                Some((b'$', b"-1")) => Ok(Vec::new()),
+                Some((b'$', text)) if let Some(bytes) = length(text) => {
+                    Ok(self.string(bytes).map_err(|error| broken(&error))?)
+                }
+                Some((b'*', text)) if let Some(count) = length(text) => {
+                    missing_count = missing_count.saturating_add(count);
+                    Ok(Vec::new())
+                }
+                _ => return Err("the reply is not in the Redis protocol".to_owned()),
+            });
         }
+        Ok(reply)
+    }
+
+    fn string(&mut self, bytes: u64) -> io::Result<Vec<u8>> {
+        let mut string = Vec::new();
+        (&mut self.connection)
+            .take(bytes)
+            .read_to_end(&mut string)?;
+        self.connection.read_exact(&mut [0; 2])?;
+        Ok(string)
     }
 
     /// Sends one command, while no other is pending, and reads its reply.
-    pub(crate) fn call(&mut self, command: &[&[u8]]) -> Result<Reply, String> {
-        self.queue(command);
+    pub(super) fn call(&mut self, command: &[&[u8]]) -> Result<Reply, String> {
+        encode_command(command, &mut self.output);
         self.send()?;
         self.reply()
     }
@@ -168,7 +200,7 @@ fn broken(error: &io::Error) -> String {
     match error.kind() {
         ErrorKind::WouldBlock | ErrorKind::TimedOut => "no reply within --timeout".to_owned(),
         ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
-            "the server closed the connection".to_owned()
+            CLOSED.to_owned()
         }
         _ => error.to_string(),
     }

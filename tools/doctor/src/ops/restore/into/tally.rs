@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 
 use serde::Serialize;
 
+use super::named::{Named, Reason, SHOWN_MAX};
+use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
-
-/// The report names this many refused keys.
-const NAMED_MAX: usize = 20;
+use crate::base::report::printable;
 
 /// A key that the server refused.
 #[derive(Debug, Serialize)]
@@ -37,20 +37,62 @@ pub(crate) struct Tally {
     pub(crate) refused: u64,
     /// The first of the refused keys.
     pub(crate) refusals: Vec<Refusal>,
+    /// Keys that `--skip-flush` could not repair.
+    pub(crate) unrepaired: u64,
+    /// Any keys that the server evicted meanwhile.
+    pub(crate) evicted: u64,
+    /// The keys that need attention.
+    pub(crate) named: Named,
     /// Why the restore ended early.
     pub(crate) stopped: Option<String>,
+    /// How many of the kept keys differ from the restored ones, or may.
+    #[serde(skip)]
+    pub(crate) differing: u64,
+    /// Whether a flush is undone. A kept key that differs has then lost its old value.
+    #[serde(skip)]
+    pub(crate) undoes_flush: bool,
+    #[serde(skip)]
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Tally {
-    pub(super) fn refuse(&mut self, refusal: Refusal) {
-        self.refused += 1;
-        if self.refusals.len() < NAMED_MAX {
-            self.refusals.push(refusal);
+    /// Counts and names a key that needs attention.
+    pub(crate) fn note(&mut self, database: u64, name: &[u8], reason: Reason) {
+        match &reason {
+            Reason::KeptDiffers | Reason::KeptUnread(_) => {
+                self.kept += 1;
+                self.differing += 1;
+            }
+            Reason::Replaced => self.replaced += 1,
+            Reason::Refused(error) => {
+                self.refused += 1;
+                if self.refusals.len() < SHOWN_MAX {
+                    self.refusals.push(Refusal {
+                        database,
+                        key: printable(name),
+                        error: error.clone(),
+                    });
+                }
+            }
+            _ => self.unrepaired += 1,
         }
+        let listed = self.named.add(database, name, reason);
+        self.stop_at(listed);
+    }
+
+    /// Keeps the first error as the reason why the restore ended.
+    pub(super) fn stop_at(&mut self, result: Result<(), DoctorError>) {
+        let why = result.err().map(|error| match error {
+            // Its own text says that nothing was written.
+            DoctorError::Interrupted => "interrupted".to_owned(),
+            error => error.with_causes(),
+        });
+        self.stopped = self.stopped.take().or(why);
     }
 
     pub(crate) const fn outcome(&self) -> Outcome {
-        match (&self.stopped, self.refused) {
+        let lost = if self.undoes_flush { self.differing } else { 0 };
+        match (&self.stopped, self.refused + self.unrepaired + lost) {
             (Some(_), _) => Outcome::NothingDone,
             (None, 0) => Outcome::Good,
             (None, _) => Outcome::Damaged,
@@ -64,15 +106,18 @@ impl Tally {
             false => format!("{restored} keys restored into {server}\n"),
         };
         let were = if self.dry_run { "would be" } else { "were" };
+        let remedy = match self.undoes_flush {
+            true => "--skip-flush repairs counters and lists, and --replace overwrites them",
+            false => "--replace overwrites them",
+        };
         let others = [
             (
                 self.replaced,
                 "of them in place of existing keys".to_owned(),
             ),
-            (
-                self.kept,
-                format!("existing keys {were} kept; --replace overwrites them"),
-            ),
+            (self.kept, format!("existing keys {were} kept")),
+            (self.differing, format!("of them DIFFER; {remedy}")),
+            (self.unrepaired, "keys CANNOT BE REPAIRED".to_owned()),
             (
                 self.expired,
                 format!("keys {were} skipped because their TTL has run out"),
@@ -81,7 +126,11 @@ impl Tally {
                 self.other_databases,
                 format!("keys {were} skipped because the URL names another database"),
             ),
-            (self.refused, "keys were refused".to_owned()),
+            (self.refused, format!("keys {were} refused")),
+            (
+                self.evicted,
+                "keys were EVICTED by the server meanwhile".to_owned(),
+            ),
         ];
         if restored == 0 && others.iter().all(|(count, _)| *count == 0) && self.stopped.is_none() {
             text.push_str("no key of that state is selected; `history` shows when a key existed\n");
@@ -89,9 +138,7 @@ impl Tally {
         for (count, what) in others.iter().filter(|(count, _)| *count > 0) {
             let _ = writeln!(text, "{count} {what}");
         }
-        for one in &self.refusals {
-            let _ = writeln!(text, "  {} (db {}): {}", one.key, one.database, one.error);
-        }
+        text += &self.named.to_text();
         if let Some(why) = &self.stopped {
             let _ = writeln!(text, "STOPPED before the last key: {why}");
             text.push_str("to restore the rest, run the command again, with no relative time\n");

@@ -1,0 +1,96 @@
+"""Writers that transfer money, and their own record of what was acknowledged."""
+
+import dataclasses
+import itertools
+import random
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from servers.resp3 import Client, ReplyError
+from servers.shards import spread_tags, wait_for
+
+BANKS = [f"{{{tag}}}" for tag in spread_tags(4)]
+ACCOUNTS = {bank: [f"{bank}acct:{number}" for number in range(100)] for bank in BANKS}
+OPENING_BALANCE = 1_000_000
+
+
+@dataclasses.dataclass
+class Transfer:
+    bank: str
+    id: str
+    payer: str
+    payee: str
+    amount: int
+    # None while the outcome is unknown.
+    acknowledged_ms: float | None = None
+
+
+class Ledger:
+    """One writer for each bank runs from `with` until `stop`."""
+
+    def __init__(self, deployment, seed):
+        self.deployment, self.seed, self.transfers = deployment, seed, []
+        self.stopped, self.pool = threading.Event(), ThreadPoolExecutor(len(BANKS))
+
+    def __enter__(self):
+        for accounts in ACCOUNTS.values():
+            self.deployment.call_by_key("MSET", *(word for account in accounts for word in (account, OPENING_BALANCE)))
+        self.writers = [self.pool.submit(self._write, bank) for bank in BANKS]
+        return self
+
+    def __exit__(self, *_):
+        self.stop()
+
+    def stop(self):
+        self.stopped.set()
+        for writer in self.writers:
+            writer.result()
+
+    def await_transfers(self, count):
+        """Waits until each bank has begun this many more."""
+        first = len(self.transfers)
+        wait_for(lambda: all(sum(it.bank == bank for it in self.transfers[first:]) > count for bank in BANKS), "transfers")
+
+    def _write(self, bank):
+        chance, transfer, ids = random.Random(f"{self.seed}{bank}"), None, itertools.count()
+        for node in itertools.cycle(self.deployment.nodes):
+            try:
+                with Client(node.port) as client:
+                    while not self.stopped.wait(0.002):
+                        if transfer is None:
+                            transfer = Transfer(bank, f"{bank}op:{next(ids)}", *chance.sample(ACCOUNTS[bank], 2), chance.randint(1, 99))
+                            self.transfers.append(transfer)
+                        _send(client, transfer)
+                        transfer = None
+            except (OSError, ReplyError):
+                pass  # ONCE makes it safe to repeat the transfer at the next node.
+            if self.stopped.wait(0.01):
+                return
+
+    def audit(self):
+        """Returns the acknowledged transfers that no journal has, and the accounts that the journals do not explain."""
+        call = self.deployment.call_by_key
+        journal = [fields[1] for bank in BANKS for _, fields in call("XRANGE", f"{bank}journal", "-", "+")]
+        recorded = set(journal)
+        assert len(journal) == len(recorded), "a transfer ran twice"
+        balances = {account: OPENING_BALANCE for accounts in ACCOUNTS.values() for account in accounts}
+        for transfer in self.transfers:
+            if transfer.id in recorded:
+                balances[transfer.payer] -= transfer.amount
+                balances[transfer.payee] += transfer.amount
+        found = {name: value for names in ACCOUNTS.values() for name, value in zip(names, call("MGET", *names), strict=True)}
+        lost = [it for it in self.transfers if it.acknowledged_ms and it.id not in recorded]
+        return lost, {account for account, balance in balances.items() if found[account] != str(balance)}
+
+
+def _send(client, transfer):
+    """An overdraft is allowed, so that transfers go on after a flush."""
+    client("MULTI")
+    client("ONCE", transfer.id, 3_600_000)
+    client("ATOMIC")
+    client("DECRBY", transfer.payer, transfer.amount)
+    client("INCRBY", transfer.payee, transfer.amount)
+    client("XADD", f"{transfer.bank}journal", "*", "id", transfer.id)
+    client("EXEC")
+    transfer.acknowledged_ms = time.time() * 1000

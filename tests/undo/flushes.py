@@ -1,0 +1,132 @@
+"""`--before-flush` and `--skip-flush`: which flush is undone, and what becomes of the writes after it."""
+
+import json
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+from case import Case, reasons, run_lines
+from nodes import eventually
+
+SKIP = ("--skip-flush", "--pattern", "*")
+# For each key: its commands before the flush, those after it, and why it cannot be repaired.
+WRITES = {
+    "untouched": ("SET K 1", "PING", None),
+    "counter": ("SET K 100 PXAT 4000000000000", "INCRBY K 7; DECRBY K 2", None),
+    "doubled": ("SET K 5", "INCRBY K 5", None),
+    "new": ("PING", "SET K 1; INCR K", None),
+    "text": ("SET K a", "APPEND K b; PEXPIREAT K 4000000000000", None),
+    "recent": ("RPUSH K a b c", "LPUSH K d e f; LTRIM K 0 1", None),
+    "stack": ("RPUSH K a", "RPUSH K b; RPOP K", None),
+    "hash": ("HSET K balance 100", "HINCRBY K balance 5; HSET K note balance", None),
+    "set": ("SADD K a", "SADD K b c; SREM K c", None),
+    "scores": ("ZADD K 1 a", "ZINCRBY K 2 a; ZADD K NX 5 b; ZADD K 6 c", None),
+    "journal": ("XADD K 1-1 f v; XGROUP CREATE K g 0", "XADD K 2-1 f w", None),
+    "assigned": ("SET K 100", "SET K 7", "overwritten"),
+    "deleted": ("SET K 100", "INCR K; DEL K", "overwritten"),
+    "float": ("SET K 5", "INCRBYFLOAT K 5", "overwritten"),
+    "float-field": ("HSET K f 100", "HINCRBY K f 1; HINCRBYFLOAT K f 0.5", "overwritten"),
+    "score": ("ZADD K 100 a", "ZADD K GT 1 a", "overwritten"),
+    "queue": ("RPUSH K a", "RPUSH K b; LPOP K", "overwritten"),
+    "document": ("JSON.SET K $ [1]", "JSON.SET K $ []", "overwritten"),
+    "word": ("SET K word", "INCR K", "failed"),
+    "retyped": ("SET K 1", "HSET K f v", "failed"),
+    "early": ("XADD K 5-1 f v", "XADD K 2-1 f v", "failed"),
+    "copy": ("PING", "COPY counter K", "derived"),
+    "retried": ("ONCE op 600000 INCRBY K 30", "ONCE op 600000 INCRBY K 30", "repeated-once"),
+    "first-try": ("SET K 1", "ONCE other-op 600000 INCRBY K 30", None),
+}
+
+
+class Flushes(Case):
+    def test_only_the_flushed_database_returns_but_a_file_has_all(self):
+        client, third = self.start(), self.connect(db=3)
+        client.rpush("payouts", "pay-1")
+        run_lines(third, "SET report 1", "FLUSHDB")
+        client.lpop("payouts")
+        self.predicted("--before-flush")
+        self.assertEqual((client.keys(), third.keys()), ([], [b"report"]))
+        written = self.run_doctor("restore", self.directory, "--before-flush", "--output", self.folder() / "all.rdb")
+        self.assertIn("2 keys written", written.stdout)
+
+    def test_flushes_that_removed_nothing_are_passed_over(self):
+        client = self.start()
+        run_lines(client, "SET a 1", "FLUSHDB", "SAVE", "FLUSHALL", "SET b 1", "FLUSHALL")
+        failed = self.doctor("now", "--before-flush", "--pattern", "c", status=4)
+        self.assertIn("no selected key was removed", failed.stderr)
+        self.predicted("--before-flush", "--pattern", "a")
+        self.assertEqual(client.keys(), [b"a"])
+
+    def test_an_earlier_flush_is_named_with_the_flags_that_undo_both(self):
+        client = self.start()
+        run_lines(client, "SET a 100", "FLUSHALL", "INCRBY a 5", "SET b 1", "FLUSHALL", "INCR a", "INCR b")
+        report = json.loads(self.doctor("now", *SKIP, "--dry-run", "--json").stdout)
+        self.predicted(*SKIP, *report["warnings"][0].split("`")[1].split())
+        self.assertEqual(client.mget("a", "b"), [b"106", b"2"])
+
+    def test_each_key_is_as_without_the_flush_or_left_alone_and_named(self):
+        client, unflushed = self.start("--enable-debug-command", "yes"), self.connect(db=1)
+        for phase in (0, 1):
+            client.flushdb()
+            for key, writes in WRITES.items():
+                lines = writes[phase].replace(" K", f" {key}").split("; ")
+                run_lines(client, *lines)
+                run_lines(unflushed, *([] if writes[2] else lines))
+        conflicts = {key: writes[2] for key, writes in WRITES.items() if writes[2]} | {"op": "overwritten"}
+
+        def contents(of, key):
+            return of.execute_command("DEBUG", "DIGEST-VALUE", key), of.pexpiretime(key)
+
+        want = {key: contents(client if key in conflicts else unflushed, key) for key in WRITES}
+        for _ in range(2):
+            self.assertEqual(reasons(self.predicted(*SKIP, status=1)), conflicts)
+            self.assertEqual({key: contents(client, key) for key in WRITES}, want)
+
+    def test_a_repair_needs_a_pattern_and_sees_once_records_outside_it(self):
+        client = self.start()
+        run_lines(client, "ONCE op 600000 INCR acct:1", "SET acct:2 100", "SAVE")
+        client.pipeline().incr("acct:2").flushall().incrby("acct:2", 4).execute()
+        run_lines(client, "ONCE op 600000 INCR acct:1")
+        self.assertIn("logout", self.doctor("now", "--skip-flush", status=2).stderr)
+        report = self.predicted("--skip-flush", "--pattern", "acct:*", status=1)
+        self.assertEqual(reasons(report), {"acct:1": "repeated-once"})
+        self.assertIn("1 flushed ONCE records are not selected", report["warnings"][-1])
+        self.assertEqual(client.mget("acct:1", "acct:2"), [b"1", b"105"])
+        client.swapdb(0, 1)
+        self.assertIn("swaps a flushed database", self.doctor("now", *SKIP, status=4).stderr)
+
+    def test_a_repair_needs_transactions(self):
+        client = self.start()
+        run_lines(client, "ACL SETUSER narrow on nopass ~* +@all -multi", "SET a 100", "FLUSHALL", "INCR a")
+        self.assertIn("NOPERM", self.doctor("now", *SKIP, "--user", "narrow", status=4).stdout)
+        self.assertEqual(client.get("a"), b"1")
+
+    def test_a_write_that_the_log_lacks_is_not_overwritten(self):
+        client, backup = self.start(), self.folder() / "backup"
+        run_lines(client, "MSET a 100 b 100 c 100", "FLUSHALL", "INCR a", "INCR c")
+        self.run_doctor("backup", self.directory, "--to", backup)
+        run_lines(client, "INCR a", "INCR b")
+        self.directory = backup
+        self.assertEqual(reasons(self.predicted(*SKIP, status=1)), dict.fromkeys("ab", "changed-meanwhile"))
+        self.assertEqual(client.mget("a", "b", "c"), [b"2", b"1", b"101"])
+
+    def test_no_increment_is_lost_or_doubled_during_a_repair(self):
+        client, stop, names = self.start(), threading.Event(), [f"acct:{number}" for number in range(20)]
+        client.mset(dict.fromkeys(names, 1_000_000))
+        client.flushall()
+
+        def increment():
+            count = 0
+            while not stop.wait(0.001):
+                client.incr(names[count % len(names)])
+                count += 1
+            return count
+
+        with ThreadPoolExecutor(1) as pool:
+            writing = pool.submit(increment)
+            try:
+                eventually(lambda: client.dbsize() == len(names))
+                self.doctor("now", *SKIP, status=(0, 1))
+            finally:
+                stop.set()
+        self.predicted(*SKIP)
+        self.assertEqual(sum(map(int, client.mget(names))), 20_000_000 + writing.result())

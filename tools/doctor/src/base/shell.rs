@@ -1,0 +1,62 @@
+//! Quotes the words of printed commands, so that they are safe to paste into a shell.
+
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+
+/// A path with an ending as a shell takes it.
+pub(crate) fn quoted(path: &Path, ending: &str) -> String {
+    let bytes = path.as_os_str().as_bytes();
+    let slashes = bytes.iter().rev().take_while(|byte| **byte == b'/').count();
+    let mut bytes = bytes[..bytes.len() - slashes].to_vec();
+    bytes.extend(ending.bytes());
+    // What begins with a dash would be taken for an option.
+    if bytes.starts_with(b"-") {
+        bytes.splice(..0, *b"./");
+    }
+    quoted_word(bytes)
+}
+
+/// Any bytes as one word of a shell.
+pub(crate) fn quoted_word(bytes: Vec<u8>) -> String {
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-".contains(byte);
+    match String::from_utf8(bytes) {
+        Ok(text) if !text.is_empty() && text.bytes().all(|byte| is_plain(&byte)) => text,
+        Ok(text) if !text.contains(char::is_control) => {
+            format!("'{}'", text.replace('\'', "'\\''"))
+        }
+        // Names that a terminal cannot show, in the way that all larger shells read.
+        other => {
+            let bytes =
+                other.map_or_else(std::string::FromUtf8Error::into_bytes, String::into_bytes);
+            let shown = |byte: &u8| match is_plain(byte) {
+                true => char::from(*byte).to_string(),
+                false => format!("\\{byte:03o}"),
+            };
+            format!("$'{}'", bytes.iter().map(shown).collect::<String>())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ffi::OsStr;
+
+    use super::*;
+
+    #[test]
+    fn commands_are_safe_for_a_shell() {
+        for (path, want) in [
+            ("/var/lib/dump.rdb", "/var/lib/dump.rdb.x"),
+            ("dir/", "dir.x"),
+            ("my file", "'my file.x'"),
+            ("it's", "'it'\\''s.x'"),
+            ("a;b", "'a;b.x'"),
+            ("-a", "./-a.x"),
+            ("new\nline", "$'new\\012line.x'"),
+        ] {
+            assert_eq!(quoted(path.as_ref(), ".x"), want);
+        }
+        let odd = Path::new(OsStr::from_bytes(b"caf\xe9'"));
+        assert_eq!(quoted(odd, ""), "$'caf\\351\\047'");
+    }
+}

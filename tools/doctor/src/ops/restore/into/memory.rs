@@ -1,0 +1,135 @@
+//! `Memory`: predicts whether restored keys fit below a node's `maxmemory`, and notices evictions.
+
+use std::collections::BTreeMap;
+
+use super::nodes::{NodeId, Nodes};
+use super::restorer::Plan;
+
+const EVICTION_ADVICE: &str = "raise maxmemory, select fewer keys, or add --allow-eviction";
+
+/// What a node's INFO says.
+#[derive(Clone, Copy, Default)]
+struct Usage {
+    used_bytes: u64,
+    /// Zero for no limit.
+    bytes_max: u64,
+    evicts: bool,
+    evicted_count: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Memory {
+    /// As of each node's first key, plus the estimated growth since.
+    nodes: BTreeMap<NodeId, Usage>,
+    /// How many keys the nodes have evicted meanwhile.
+    pub(super) evicted_count: u64,
+    pub(super) warnings: Vec<String>,
+}
+
+impl Memory {
+    pub(super) fn evicts(&mut self, nodes: &mut Nodes<'_>, node: NodeId) -> bool {
+        self.usage(nodes, node).evicts
+    }
+
+    fn usage(&mut self, nodes: &mut Nodes<'_>, node: NodeId) -> &mut Usage {
+        self.nodes.entry(node).or_insert_with(|| {
+            Usage::read(nodes, node).unwrap_or_else(|error| {
+                let name = nodes.name(node);
+                self.warnings
+                    .push(format!("cannot tell whether {name} evicts keys: {error}"));
+                Usage::default()
+            })
+        })
+    }
+
+    /// Counts a key that is about to grow from `old_bytes` to `new_bytes`.
+    ///
+    /// # Errors
+    /// It would evict keys, or a dry run predicts that the node will refuse it.
+    pub(super) fn reserve(
+        &mut self,
+        nodes: &mut Nodes<'_>,
+        plan: &Plan<'_>,
+        key: &[u8],
+        [old_bytes, new_bytes]: [u64; 2],
+    ) -> Result<(), String> {
+        let node = nodes.owner(key);
+        let usage = self.usage(nodes, node);
+        let (used_before, limit) = (usage.used_bytes, usage.bytes_max);
+        usage.used_bytes = used_before
+            .saturating_add(new_bytes)
+            .saturating_sub(old_bytes);
+        if limit == 0 || usage.used_bytes <= limit {
+            return Ok(());
+        }
+        let what = format!(
+            "the keys are estimated not to fit into the maxmemory of {} ({limit} bytes)",
+            nodes.name(node)
+        );
+        if !usage.evicts {
+            // A node refuses a write only once it is over its limit.
+            let is_refused = plan.is_dry_run && used_before > limit;
+            return if is_refused {
+                Err(format!("OOM {what}"))
+            } else {
+                Ok(())
+            };
+        }
+        let what = format!("{what}, so it would evict keys");
+        if !plan.allows_eviction {
+            return Err(format!("{what}; {EVICTION_ADVICE}"));
+        }
+        if !self.warnings.contains(&what) {
+            self.warnings.push(what);
+        }
+        Ok(())
+    }
+
+    /// Asks the nodes that may evict whether they have. The estimate can be too low, and other
+    /// clients write too.
+    ///
+    /// # Errors
+    /// They have, and that is not allowed.
+    pub(super) fn count_evictions(
+        &mut self,
+        nodes: &mut Nodes<'_>,
+        plan: &Plan<'_>,
+    ) -> Result<(), String> {
+        let mut count = 0;
+        for (node, before) in self.nodes.iter().filter(|(_, usage)| usage.evicts) {
+            count += Usage::read(nodes, *node)?
+                .evicted_count
+                .saturating_sub(before.evicted_count);
+        }
+        self.evicted_count = count;
+        match count > 0 && !plan.allows_eviction {
+            true => Err(format!(
+                "the server has begun to evict keys; {EVICTION_ADVICE}"
+            )),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Usage {
+    fn read(nodes: &mut Nodes<'_>, node: NodeId) -> Result<Self, String> {
+        let info = nodes.call(node, &[b"INFO"])??;
+        let info = String::from_utf8_lossy(&info);
+        let field = |name: &str| {
+            info.lines()
+                .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+        };
+        let number = |name| {
+            field(name)
+                .and_then(|text| text.parse::<u64>().ok())
+                .unwrap_or(0)
+        };
+        let bytes_max = number("maxmemory");
+        Ok(Self {
+            used_bytes: number("used_memory").saturating_sub(number("mem_not_counted_for_evict")),
+            bytes_max,
+            evicts: bytes_max > 0 && field("maxmemory_policy") != Some("noeviction"),
+            evicted_count: number("evicted_keys"),
+        })
+    }
+}

@@ -1,0 +1,201 @@
+//! `Nodes`: sends pipelines of requests to the nodes that own their keys, and follows redirects.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::{Duration, Instant};
+
+use bytes::BytesMut;
+use holdfast_engine::hashing::hash_slot;
+use holdfast_resp::encode_command;
+
+use super::server::{Endpoint, Reply, Server};
+use crate::base::progress::Interrupt;
+
+/// After these errors nothing was executed, and the request is repeated until the timeout.
+const TEMPORARY_ERRORS: [&str; 5] = ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING"];
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// A position in the list of nodes.
+pub(super) type NodeId = usize;
+/// The node of the URL.
+pub(super) const ENTRY_NODE: NodeId = 0;
+
+/// A command or a transaction on one key. Its reply is the first error, or else the last reply.
+pub(super) struct Request {
+    slot: u16,
+    commands: BytesMut,
+    commands_count: usize,
+}
+
+impl Request {
+    pub(super) fn new(key: &[u8], commands: &[&[&[u8]]]) -> Self {
+        let mut encoded = BytesMut::new();
+        for command in commands {
+            encode_command(command, &mut encoded);
+        }
+        Self {
+            slot: hash_slot(key),
+            commands: encoded,
+            commands_count: commands.len(),
+        }
+    }
+}
+
+struct Node {
+    endpoint: Endpoint,
+    /// Opened on demand, with its selected database.
+    server: Option<(Server, u64)>,
+}
+
+pub(super) struct Nodes<'i> {
+    nodes: Vec<Node>,
+    /// The slots that were redirected.
+    owners: HashMap<u16, NodeId>,
+    interrupt: &'i Interrupt,
+}
+
+impl<'i> Nodes<'i> {
+    pub(super) fn new(entry: &Endpoint, interrupt: &'i Interrupt) -> Self {
+        let entry = Node {
+            endpoint: entry.clone(),
+            server: None,
+        };
+        Self {
+            nodes: vec![entry],
+            owners: HashMap::new(),
+            interrupt,
+        }
+    }
+
+    /// The node that last served the key's slot.
+    pub(super) fn owner(&self, key: &[u8]) -> NodeId {
+        self.owner_of_slot(hash_slot(key))
+    }
+
+    fn owner_of_slot(&self, slot: u16) -> NodeId {
+        self.owners.get(&slot).copied().unwrap_or(ENTRY_NODE)
+    }
+
+    pub(super) fn name(&self, node: NodeId) -> String {
+        self.nodes[node].endpoint.address().to_string()
+    }
+
+    /// Sends a command without keys.
+    pub(super) fn call(&mut self, node: NodeId, command: &[&[u8]]) -> Result<Reply, String> {
+        self.nodes[node].connected()?.0.call(command)
+    }
+
+    /// Returns a reply for each request. Where a connection failed, that failure is the error.
+    pub(super) fn exchange(&mut self, database: u64, requests: &[Request]) -> Vec<Reply> {
+        let mut replies = vec![Ok(Vec::new()); requests.len()];
+        let mut open: Vec<usize> = (0..requests.len()).collect();
+        let (began, mut pause) = (Instant::now(), Duration::ZERO);
+        loop {
+            let mut by_node: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
+            for at in open.drain(..) {
+                by_node
+                    .entry(self.owner_of_slot(requests[at].slot))
+                    .or_default()
+                    .push(at);
+            }
+            for (node, positions) in by_node {
+                let pipeline: Vec<&Request> = positions.iter().map(|at| &requests[*at]).collect();
+                let received = self.nodes[node].exchange(database, &pipeline);
+                for (at, reply) in positions.into_iter().zip(received) {
+                    if let Err(error) = &reply
+                        && TEMPORARY_ERRORS.contains(&code_of(error))
+                    {
+                        self.follow(node, requests[at].slot, error);
+                        open.push(at);
+                    }
+                    replies[at] = reply;
+                }
+            }
+            let is_late = began.elapsed() > self.nodes[ENTRY_NODE].endpoint.timeout;
+            if open.is_empty() || is_late || self.interrupt.check().is_err() {
+                return replies;
+            }
+            // The first redirect is followed at once.
+            std::thread::sleep(std::mem::replace(&mut pause, RETRY_PAUSE));
+        }
+    }
+
+    /// Notes the slot's owner, if the error is a redirect.
+    fn follow(&mut self, from: NodeId, slot: u16, error: &str) {
+        let address = error
+            .strip_prefix("MOVED ")
+            .and_then(|it| it.split(' ').nth(1));
+        let Some(endpoint) = address.and_then(|it| self.nodes[from].endpoint.redirected(it)) else {
+            return;
+        };
+        let is_same = |node: &Node| node.endpoint.address() == endpoint.address();
+        let owner = self.nodes.iter().position(is_same).unwrap_or_else(|| {
+            self.nodes.push(Node {
+                endpoint,
+                server: None,
+            });
+            self.nodes.len() - 1
+        });
+        self.owners.insert(slot, owner);
+    }
+}
+
+impl Node {
+    fn connected(&mut self) -> Result<&mut (Server, u64), String> {
+        let server = match self.server.take() {
+            Some(server) => server,
+            None => (self.endpoint.connect()?, 0),
+        };
+        Ok(self.server.insert(server))
+    }
+
+    fn exchange(&mut self, database: u64, requests: &[&Request]) -> Vec<Reply> {
+        let mut replies = Vec::new();
+        if let Err(error) = self.try_exchange(database, requests, &mut replies) {
+            self.server = None;
+            replies.resize(
+                requests.len(),
+                Err(format!("{}: {error}", self.endpoint.address())),
+            );
+        }
+        replies
+    }
+
+    fn try_exchange(
+        &mut self,
+        database: u64,
+        requests: &[&Request],
+        replies: &mut Vec<Reply>,
+    ) -> Result<(), String> {
+        let (server, selected) = self.connected()?;
+        // Wait for this reply, since keys must not end up in another database.
+        if *selected != database
+            && let Err(error) = server.call(&[b"SELECT", database.to_string().as_bytes()])?
+        {
+            replies.resize(requests.len(), Err(error));
+            return Ok(());
+        }
+        *selected = database;
+        for request in requests {
+            server.queue(&request.commands);
+        }
+        server.send()?;
+        for request in requests {
+            let mut reply = Ok(Vec::new());
+            for _ in 0..request.commands_count {
+                reply = reply.and(server.reply()?);
+            }
+            replies.push(reply);
+        }
+        Ok(())
+    }
+}
+
+/// The first word of an error.
+pub(super) fn code_of(error: &str) -> &str {
+    error.split(' ').next().unwrap_or_default()
+}
+
+/// Whether an error concerns only its key. Any other, such as OOM, ends the restore.
+pub(super) fn is_about_key(error: &str) -> bool {
+    matches!(code_of(error), "ERR" | "NOPERM")
+}

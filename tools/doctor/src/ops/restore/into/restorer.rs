@@ -1,0 +1,338 @@
+//! `Restorer`: collects keys into pipelines, looks at what the server has, and writes them.
+//!
+//! A dry run sends the same commands with invalid payloads of the same size. The server then
+//! checks permissions, redirects, memory and disk space as for the real ones, and changes nothing.
+
+use holdfast_formats::rdb::{Compression, DumpWriter, FileVersion};
+
+use super::live::{self, Live, is_same, unexpired};
+use super::memory::Memory;
+use super::named::{Named, Reason};
+use super::nodes::{ENTRY_NODE, Nodes, Request, code_of, is_about_key};
+use super::server::{CLOSED, Endpoint, Reply};
+use super::tally::Tally;
+use crate::base::error::DoctorError;
+use crate::base::progress::Interrupt;
+use crate::base::report::printable;
+use crate::encode::rdb_value;
+use crate::model::memory_estimate::memory_of;
+use crate::model::{Key, Value};
+
+/// A pipeline is sent when it has this many keys or bytes.
+const PIPELINE_KEYS: usize = 1000;
+const PIPELINE_BYTES: u64 = 1 << 20;
+/// The start of the reply to a dry run's RESTORE that has passed all other checks.
+const INVALID_PAYLOAD: &str = "ERR DUMP payload version";
+
+/// Where the keys go, and how.
+#[derive(Clone, Copy)]
+pub(crate) struct Plan<'p> {
+    pub(crate) endpoint: &'p Endpoint,
+    /// Whether keys of another database go into the one that the URL names. Else they are skipped.
+    pub(crate) changes_database: bool,
+    pub(crate) allows_eviction: bool,
+    pub(crate) is_dry_run: bool,
+    pub(crate) interrupt: &'p Interrupt,
+}
+
+/// What to do if a key exists on the server.
+#[derive(Clone)]
+pub(crate) enum OnExisting {
+    Keep,
+    Replace,
+    /// Write only if the server has exactly this: a key, or none.
+    Expect(Option<Box<Key>>),
+}
+
+struct Job {
+    key: Key,
+    on_existing: OnExisting,
+}
+
+pub(crate) struct Restorer<'p> {
+    plan: Plan<'p>,
+    nodes: Nodes<'p>,
+    memory: Memory,
+    /// The next pipeline, its size, and its database on the server.
+    jobs: Vec<Job>,
+    jobs_bytes: u64,
+    database: u64,
+    /// The keys that were not as expected, by database and name.
+    unexpected: Vec<(u64, Vec<u8>)>,
+    pub(crate) tally: Tally,
+}
+
+impl<'p> Restorer<'p> {
+    pub(super) fn new(plan: Plan<'p>, named: Named) -> Self {
+        Self {
+            plan,
+            nodes: Nodes::new(plan.endpoint, plan.interrupt),
+            memory: Memory::default(),
+            jobs: Vec::new(),
+            jobs_bytes: 0,
+            database: 0,
+            unexpected: Vec::new(),
+            tally: Tally {
+                server: plan.endpoint.address().to_string(),
+                dry_run: plan.is_dry_run,
+                named,
+                ..Tally::default()
+            },
+        }
+    }
+
+    /// Whether the server evicts keys when it is full, and that is to be avoided.
+    pub(super) fn may_evict(&mut self) -> bool {
+        !self.plan.allows_eviction && self.memory.evicts(&mut self.nodes, ENTRY_NODE)
+    }
+
+    /// Restores a key, unless the restore has stopped.
+    pub(crate) fn put(&mut self, key: Key, on_existing: OnExisting) {
+        let database = self
+            .plan
+            .endpoint
+            .address()
+            .database
+            .unwrap_or(key.database);
+        if database != key.database && !self.plan.changes_database {
+            self.tally.other_databases += 1;
+            return;
+        }
+        if database != self.database
+            || self.jobs.len() >= PIPELINE_KEYS
+            || self.jobs_bytes >= PIPELINE_BYTES
+        {
+            self.flush();
+            self.database = database;
+        }
+        // RESTORE would create nothing, and with REPLACE it would delete the key that is there now.
+        let Some(key) = unexpired(key) else {
+            self.tally.expired += 1;
+            return;
+        };
+        self.jobs_bytes += memory_of(&key);
+        self.jobs.push(Job { key, on_existing });
+    }
+
+    /// Sends what is pending, and returns the keys that were not as expected. They are not counted.
+    pub(crate) fn take_unexpected(&mut self) -> Vec<(u64, Vec<u8>)> {
+        self.flush();
+        std::mem::take(&mut self.unexpected)
+    }
+
+    /// `supplied` tells whether all keys were put.
+    pub(super) fn finish(mut self, supplied: Result<(), DoctorError>) -> Tally {
+        self.tally.stop_at(supplied);
+        self.flush();
+        let listed = self.tally.named.finish();
+        self.tally.stop_at(listed);
+        self.tally.evicted = self.memory.evicted_count;
+        self.tally.warnings = self.memory.warnings;
+        self.tally
+    }
+
+    fn flush(&mut self) {
+        let jobs = std::mem::take(&mut self.jobs);
+        self.jobs_bytes = 0;
+        if !jobs.is_empty()
+            && self.tally.stopped.is_none()
+            && let Err(why) = self.restore(&jobs)
+        {
+            self.tally.stopped.get_or_insert(with_size_hint(why, &jobs));
+        }
+    }
+
+    fn restore(&mut self, jobs: &[Job]) -> Result<(), String> {
+        let names: Vec<&[u8]> = jobs.iter().map(|job| job.key.name.as_slice()).collect();
+        let found = live::read(&mut self.nodes, self.database, &names)?;
+        let (mut writes, mut fits) = (Vec::new(), Ok(()));
+        for (job, live) in jobs.iter().zip(&found) {
+            if !self.needs_write(job, live) {
+                continue;
+            }
+            let old_bytes = match live {
+                Live::Present(old) => memory_of(&old.key),
+                _ => 0,
+            };
+            fits = self.memory.reserve(
+                &mut self.nodes,
+                &self.plan,
+                &job.key.name,
+                [old_bytes, memory_of(&job.key)],
+            );
+            if fits.is_err() {
+                break;
+            }
+            writes.push((job, live));
+        }
+        self.check_transactions(&writes)?;
+        let requests: Vec<Request> = writes
+            .iter()
+            .map(|(job, live)| self.request(job, live))
+            .collect();
+        let mut result = Ok(());
+        for ((job, live), reply) in writes
+            .into_iter()
+            .zip(self.nodes.exchange(self.database, &requests))
+        {
+            result = result.and(self.count(job, live, reply));
+        }
+        if !self.plan.is_dry_run {
+            result = result.and(self.memory.count_evictions(&mut self.nodes, &self.plan));
+        }
+        result.and(fits)
+    }
+
+    /// If not, the key is counted here.
+    fn needs_write(&mut self, Job { key, on_existing }: &Job, live: &Live) -> bool {
+        match (on_existing, live) {
+            (OnExisting::Replace, _) | (OnExisting::Keep, Live::Absent | Live::Unknown(_)) => {
+                return true;
+            }
+            (OnExisting::Keep, Live::Present(live)) if is_same(key, &live.key) => {
+                self.tally.kept += 1
+            }
+            (OnExisting::Keep, Live::Present(_)) => self.note(key, Reason::KeptDiffers),
+            (OnExisting::Keep, Live::Unreadable(error)) => {
+                self.note(key, Reason::KeptUnread(error.clone()))
+            }
+            (OnExisting::Expect(_), Live::Unreadable(error) | Live::Unknown(error)) => {
+                self.note(key, Reason::Refused(error.clone()))
+            }
+            (OnExisting::Expect(expected), _) => {
+                match (expected.as_deref().cloned().and_then(unexpired), live) {
+                    (None, Live::Absent) => return true,
+                    (Some(expected), Live::Present(live)) if is_same(&expected, &live.key) => {
+                        return true;
+                    }
+                    _ => self.unexpected.push((key.database, key.name.clone())),
+                }
+            }
+        }
+        false
+    }
+
+    /// If a node refused MULTI, the RESTORE after it would run without its conditions.
+    fn check_transactions(&mut self, writes: &[(&Job, &Live)]) -> Result<(), String> {
+        let conditional = writes.iter().filter(|(job, live)| {
+            matches!(
+                (&job.on_existing, live),
+                (OnExisting::Expect(_), Live::Present(_))
+            )
+        });
+        let empty =
+            |(job, _): &(&Job, &Live)| Request::new(&job.key.name, &[&[b"MULTI"], &[b"EXEC"]]);
+        let mut owners = std::collections::HashSet::new();
+        let one_per_node =
+            conditional.filter(|(job, _)| owners.insert(self.nodes.owner(&job.key.name)));
+        let requests: Vec<Request> = one_per_node.map(empty).collect();
+        self.nodes
+            .exchange(self.database, &requests)
+            .into_iter()
+            .try_for_each(|reply| reply.map(drop))
+    }
+
+    fn request(&self, Job { key, on_existing }: &Job, live: &Live) -> Request {
+        let (name, mut payload) = (key.name.as_slice(), payload(&key.value));
+        if self.plan.is_dry_run {
+            payload.fill(u8::MAX);
+        }
+        let expiry = key.expires_at_ms.unwrap_or(0).to_string();
+        let replace: [&[u8]; 6] = [
+            b"RESTORE",
+            name,
+            expiry.as_bytes(),
+            &payload,
+            b"ABSTTL",
+            b"REPLACE",
+        ];
+        let [create @ .., _] = replace;
+        match (on_existing, live) {
+            (OnExisting::Replace, _) => Request::new(name, &[&replace]),
+            (OnExisting::Expect(_), Live::Present(live)) => Request::new(
+                name,
+                &[
+                    &[b"MULTI"],
+                    &[b"ASSERT", name, b"DUMP", b"EQ", &live.payload],
+                    &[b"ASSERT", name, b"PEXPIRETIME", b"EQ", &live.expiry],
+                    &replace,
+                    &[b"EXEC"],
+                ],
+            ),
+            _ => Request::new(name, &[&create]),
+        }
+    }
+
+    /// Fails if the reply is an error of the server, such as OOM, and not of this key.
+    fn count(
+        &mut self,
+        Job { key, on_existing }: &Job,
+        live: &Live,
+        reply: Reply,
+    ) -> Result<(), String> {
+        let error = reply.as_ref().err().map(|error| cause_of(error));
+        let Some(error) =
+            error.filter(|it| !(self.plan.is_dry_run && it.starts_with(INVALID_PAYLOAD)))
+        else {
+            match (on_existing, live) {
+                (_, Live::Absent | Live::Unknown(_)) => self.tally.restored += 1,
+                (OnExisting::Expect(_), _) => self.tally.replaced += 1,
+                (_, Live::Present(live)) if is_same(key, &live.key) => self.tally.replaced += 1,
+                _ => self.note(key, Reason::Replaced),
+            }
+            return Ok(());
+        };
+        match (code_of(error), on_existing, live) {
+            ("BUSYKEY" | "ASSERT", OnExisting::Expect(_), _) => {
+                self.unexpected.push((key.database, key.name.clone()))
+            }
+            ("BUSYKEY", _, Live::Unknown(error)) => {
+                self.note(key, Reason::KeptUnread(error.clone()))
+            }
+            ("BUSYKEY", ..) => self.note(
+                key,
+                Reason::KeptUnread("it was created just now".to_owned()),
+            ),
+            _ if is_about_key(error) => self.note(key, Reason::Refused(error.to_owned())),
+            _ => return Err(error.to_owned()),
+        }
+        Ok(())
+    }
+
+    fn note(&mut self, key: &Key, reason: Reason) {
+        self.tally.note(key.database, &key.name, reason);
+    }
+}
+
+/// The error that rolled a transaction back, or else the error itself.
+fn cause_of(error: &str) -> &str {
+    let rest = error
+        .strip_prefix("ROLLEDBACK ")
+        .and_then(|it| it.split_once(' '));
+    rest.map_or(error, |(_position, cause)| cause)
+}
+
+/// Adds the likely reason why a server closed the connection, if the last key is large.
+fn with_size_hint(error: String, jobs: &[Job]) -> String {
+    let sized = jobs
+        .last()
+        .map(|job| (&job.key.name, payload(&job.key.value).len() as u64));
+    match sized.filter(|(_, bytes)| *bytes >= PIPELINE_BYTES && error.ends_with(CLOSED)) {
+        Some((name, bytes)) => format!(
+            "{error}; {} takes {bytes} bytes, which proto-max-bulk-len must allow",
+            printable(name)
+        ),
+        None => error,
+    }
+}
+
+/// The value as RESTORE takes it, in the encoding of Redis 7.0 if that holds all of it.
+fn payload(value: &Value) -> Vec<u8> {
+    let mut writer = DumpWriter::new(Compression::Lzf);
+    let losses = rdb_value::write(value, FileVersion::Redis(10), writer.value());
+    if !losses.is_ok_and(|losses| losses.is_empty()) {
+        writer = DumpWriter::new(Compression::Lzf);
+        rdb_value::native(value, writer.value());
+    }
+    writer.finish()
+}

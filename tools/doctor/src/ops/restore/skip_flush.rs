@@ -1,0 +1,148 @@
+//! `restore --skip-flush`: replays the effects after a flush on the values from before it, and puts
+//! each key back if the server still has what the log says.
+//!
+//! Those effects were decided on the flushed state, so the result is a repair and not a past state.
+//!
+//! | file | job |
+//! |---|---|
+//! | `merge` | the repaired and the expected keys, and those that cannot be repaired |
+//! | `rules` | which effects keep their meaning on an old value |
+//! | `once` | finds the requests that ran twice, because the flush removed their ONCE records |
+
+mod merge;
+mod once;
+mod rules;
+
+use self::merge::Merge;
+use super::into::{OnExisting, Reason, Restorer};
+use super::target::Rebuilt;
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::os_memory::used_bytes;
+use crate::base::progress::{Interrupt, Progress};
+use crate::inputs::timeline::Timeline;
+use crate::inputs::timeline::batch_cursor::BatchCursor;
+use crate::inputs::timeline::batches::Chain;
+use crate::model::Key;
+use crate::model::memory_estimate::memory_of;
+use crate::ops::selection::Selection;
+
+pub(crate) struct Repair<'t> {
+    timeline: &'t dyn Timeline,
+    interrupt: &'t Interrupt,
+    bound: MemoryBound,
+    batches: BatchCursor<'t>,
+    /// How many changes of the next batch precede the flush.
+    applied_count: usize,
+    merge: Merge,
+}
+
+impl<'t> Repair<'t> {
+    /// Starts from the state just before the flush. `removed` selects keys of the flushed databases.
+    ///
+    /// # Errors
+    /// The keys do not fit into memory, or the later log is incomplete or cannot be followed.
+    pub(crate) fn new(
+        state: &mut Rebuilt<'t>,
+        removed: &Selection,
+        bound: MemoryBound,
+    ) -> Result<Self, DoctorError> {
+        let (mut merge, mut bytes) = (Merge::new(removed), 0);
+        state.for_each_part(&mut |part, _| {
+            part.for_each_key(&mut |key| {
+                bytes += if removed.wants(&key) {
+                    memory_of(&key)
+                } else {
+                    0
+                };
+                merge.add_old(key);
+                check_memory(bound, bytes)
+            })
+        })?;
+        let chain = Chain::continuing(std::mem::take(&mut state.lineage));
+        let mut repair = Self {
+            timeline: state.timeline,
+            interrupt: state.interrupt,
+            bound,
+            batches: BatchCursor::open(state.timeline, state.restored.last_index + 1, chain)?,
+            applied_count: state.next_batch.as_ref().map_or(0, |it| it.changes_count),
+            merge,
+        };
+        repair.catch_up()?;
+        state.warnings.extend(repair.merge.warnings());
+        Ok(repair)
+    }
+
+    /// Replays what has been committed since the last call.
+    fn catch_up(&mut self) -> Result<(), DoctorError> {
+        let (horizon, used_before) = (self.timeline.horizon(self.interrupt)?, used_bytes());
+        let progress = Progress::of_entries("Replaying the later changes", self.interrupt);
+        while let Some(batch) = self.batches.next(horizon, self.interrupt)? {
+            progress.at(batch.index)?;
+            let added = self
+                .merge
+                .add_batch(&batch, std::mem::take(&mut self.applied_count));
+            added.map_err(|what| DoctorError::NothingDone {
+                path: self.timeline.location().to_path_buf(),
+                what: format!("cannot skip the flush: entry {} {what}; --before-flush restores the old values", batch.index),
+            })?;
+            check_memory(self.bound, used_bytes().saturating_sub(used_before))?;
+        }
+        self.batches.check_is_complete()
+    }
+
+    /// Gives all keys to the restorer. One that has changed meanwhile is brought up to date and
+    /// tried again, up to `attempts_max` times in all.
+    pub(crate) fn put_all(
+        &mut self,
+        restorer: &mut Restorer<'_>,
+        attempts_max: u32,
+    ) -> Result<(), DoctorError> {
+        for ((database, name), reason) in &self.merge.conflicts {
+            restorer.tally.note(*database, name, reason.clone());
+        }
+        restorer.tally.kept += self.merge.already_restored_count;
+        self.merge.repaired.for_each_key(&mut |key| {
+            self.put(key, restorer);
+            self.interrupt.check()
+        })?;
+        let mut unexpected = restorer.take_unexpected();
+        for _ in 1..attempts_max {
+            if unexpected.is_empty() {
+                break;
+            }
+            self.catch_up()?;
+            for id in unexpected {
+                let (database, name) = (id.0, id.1.as_slice());
+                match (
+                    self.merge.conflicts.get(&id),
+                    self.merge.repaired.key(database, name),
+                ) {
+                    (Some(reason), _) => restorer.tally.note(database, name, reason.clone()),
+                    (None, Some(key)) => self.put(key, restorer),
+                    (None, None) => restorer.tally.kept += 1,
+                }
+            }
+            unexpected = restorer.take_unexpected();
+        }
+        for (database, name) in unexpected {
+            restorer
+                .tally
+                .note(database, &name, Reason::ChangedMeanwhile);
+        }
+        Ok(())
+    }
+
+    fn put(&self, key: Key, restorer: &mut Restorer<'_>) {
+        let expected = self.merge.actual.key(key.database, &key.name);
+        restorer.put(key, OnExisting::Expect(expected.map(Box::new)));
+    }
+}
+
+fn check_memory(bound: MemoryBound, bytes: u64) -> Result<(), DoctorError> {
+    let what = "--skip-flush holds the selected keys in memory; it can run for one range of --slots at a time";
+    match bytes > bound.keys_bytes_max() {
+        true => Err(bound.exceeded(what.to_owned())),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,277 @@
+//! `Merge`: runs each effect after a flush twice, on what the server had and on the old values.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+
+use holdfast_engine::slots::moves::{OpenMove, Step};
+
+use super::once::{OnceKeys, Record};
+use super::rules::{Rule, rule};
+use crate::base::report::printable;
+use crate::inputs::aof::command_names::{
+    changed_keys, for_each_independent, is_flush, keys, other_database, swapped,
+};
+use crate::inputs::aof::replay::Replay;
+use crate::inputs::timeline::batch_cursor::Batch;
+use crate::inputs::timeline::batches::{for_each_change, move_step};
+use crate::model::Key;
+use crate::ops::restore::into::Reason;
+use crate::ops::selection::Selection;
+
+/// A key's database and name.
+type KeyId = (u64, Vec<u8>);
+
+#[derive(Default)]
+pub(super) struct Merge {
+    selection: Selection,
+    /// The keys that a flush removed and that are not back yet, with their later effects.
+    pub(super) repaired: Replay,
+    /// The selected keys as the server has them, apart from the conflicts.
+    pub(super) actual: Replay,
+    /// The keys that cannot be repaired, each with the first reason.
+    pub(super) conflicts: BTreeMap<KeyId, Reason>,
+    /// The keys that an earlier restore has made right.
+    pub(super) already_restored_count: u64,
+    once: OnceKeys,
+    unselected_records_count: u64,
+    /// What the batch has changed since its last ONCE record. The log marks only the end of a request.
+    request: Vec<KeyId>,
+    has_received_slots: bool,
+    flushes_count: u64,
+}
+
+/// An effect in the log.
+#[derive(Clone, Copy)]
+struct Effect<'e> {
+    batch: &'e Batch,
+    database: u32,
+    words: &'e [&'e [u8]],
+}
+
+impl Merge {
+    pub(super) fn new(selection: &Selection) -> Self {
+        Self {
+            selection: selection.clone(),
+            ..Self::default()
+        }
+    }
+
+    /// Takes a key of the state before the flush.
+    pub(super) fn add_old(&mut self, key: Key) {
+        let is_record = self.selection.wants_database(key.database) && self.once.add_old(&key);
+        match self.selection.wants(&key) {
+            true => self.repaired.put(key),
+            false => self.unselected_records_count += u64::from(is_record),
+        }
+    }
+
+    /// Takes a batch, without its first `skipped_count` changes.
+    ///
+    /// # Errors
+    /// Why no repair is possible beyond it.
+    pub(super) fn add_batch(
+        &mut self,
+        batch: &Batch,
+        mut skipped_count: usize,
+    ) -> Result<(), &'static str> {
+        self.request.clear();
+        let is_intact = for_each_change(&batch.body, &mut |database, words| {
+            if let Some(rest) = skipped_count.checked_sub(1) {
+                skipped_count = rest;
+                return Ok(());
+            }
+            for_each_independent(words, &mut |words| {
+                self.add(Effect {
+                    batch,
+                    database,
+                    words,
+                })
+            })
+        })?;
+        is_intact.then_some(()).ok_or("is malformed")
+    }
+
+    fn add(&mut self, effect: Effect<'_>) -> Result<(), &'static str> {
+        let (database, words) = (u64::from(effect.database), effect.words);
+        let is_flushed = |database| self.selection.wants_database(database);
+        if swapped(words).is_some_and(|(one, other)| is_flushed(one) || is_flushed(other)) {
+            return Err("swaps a flushed database");
+        }
+        if is_flush(effect.name()) {
+            return self.add_flush(effect);
+        }
+        if let Some((step, open)) = move_step(words) {
+            self.add_move(effect, step, open);
+            return Ok(());
+        }
+        let other = other_database(words);
+        let is_derived = other.is_some() || keys(words).len() > 1;
+        let databases = match other {
+            Some((target, true)) => vec![database, target],
+            Some((target, false)) => vec![target],
+            None => vec![database],
+        };
+        for name in changed_keys(words) {
+            for id in databases.iter().map(|database| (*database, name.to_vec())) {
+                if !self.selection.wants_database(id.0)
+                    || !self.selection.wants_name(name)
+                    || self.conflicts.contains_key(&id)
+                {
+                    continue;
+                }
+                let applied = if is_derived {
+                    Err(Reason::Derived(effect.label()))
+                } else {
+                    self.apply(effect, name)
+                };
+                match applied {
+                    Ok(()) => self.request.push(id),
+                    Err(reason) => self.give_up(id, reason),
+                }
+            }
+        }
+        match self.once.add_effect(database, words, effect.batch.time_ms) {
+            Some(Record::New) => self.request.clear(),
+            Some(Record::Repeated) => {
+                let reason =
+                    Reason::RepeatedOnce(format!("its change at index {}", effect.batch.index));
+                for id in std::mem::take(&mut self.request) {
+                    self.give_up(id, reason.clone());
+                }
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Applies an effect on one key to both states.
+    fn apply(&mut self, effect: Effect<'_>, name: &[u8]) -> Result<(), Reason> {
+        let Self {
+            repaired, actual, ..
+        } = self;
+        if effect.call(repaired, &[b"EXISTS", name]) != Some(b":1\r\n") {
+            // No flush has removed it, or it would have expired anyway.
+            effect.run(actual);
+            return Ok(());
+        }
+        let (rule, overwritten) = (rule(effect.words), || Reason::Overwritten(effect.label()));
+        let is_allowed = match &rule {
+            Rule::Always | Rule::IfSameReply => true,
+            // If the read fails, so will the effect.
+            Rule::IfSameRead(read) => effect
+                .call(repaired, read)
+                .is_none_or(|old| Some(old) == effect.call(actual, read)),
+            Rule::Never => false,
+        };
+        let actual_reply = effect.run(actual);
+        if is_allowed {
+            let reply = effect
+                .run(repaired)
+                .ok_or_else(|| Reason::Failed(effect.label()))?;
+            let takes_other = rule == Rule::IfSameReply && Some(reply) != actual_reply;
+            return if takes_other {
+                Err(overwritten())
+            } else {
+                Ok(())
+            };
+        }
+        let digest = |state: &Replay| state.digest_of_key(effect.database.into(), name);
+        if !effect.name().eq_ignore_ascii_case(b"restore") || digest(repaired) != digest(actual) {
+            return Err(overwritten());
+        }
+        effect.call(repaired, &[b"DEL", name]);
+        self.already_restored_count += 1;
+        Ok(())
+    }
+
+    /// Skips a flush: what it removed must come back too.
+    fn add_flush(&mut self, effect: Effect<'_>) -> Result<(), &'static str> {
+        let only = effect
+            .name()
+            .eq_ignore_ascii_case(b"flushdb")
+            .then_some(effect.database.into());
+        if only.is_some_and(|database| !self.selection.wants_database(database)) {
+            return Ok(());
+        }
+        if self.has_received_slots {
+            return Err("is another flush, after slots have moved to this shard");
+        }
+        self.flushes_count += 1;
+        let Ok(()) = self.actual.for_each_key(&mut |key| {
+            let is_removed = only.is_none_or(|database| database == key.database);
+            if is_removed
+                && self.selection.wants(&key)
+                && !self.repaired.has(key.database, &key.name)
+            {
+                self.repaired.put(key);
+            }
+            Ok::<(), Infallible>(())
+        });
+        effect.run(&mut self.actual);
+        Ok(())
+    }
+
+    /// A key whose slot has left is still repaired, if its new shard has the expected value. One
+    /// that has come back may have had any effects meanwhile.
+    fn add_move(&mut self, effect: Effect<'_>, step: Step, open: OpenMove) {
+        self.has_received_slots |= matches!(step, Step::Expect | Step::Take);
+        if step != Step::Take {
+            return;
+        }
+        for slot in open.slots() {
+            for name in self.repaired.names_in_slot(slot) {
+                self.give_up(
+                    (0, name),
+                    Reason::Moved(format!("index {}", effect.batch.index)),
+                );
+            }
+        }
+    }
+
+    fn give_up(&mut self, id: KeyId, reason: Reason) {
+        if let Ok(database) = u32::try_from(id.0) {
+            self.repaired.call_at(database, &[b"DEL", &id.1], 0);
+            self.actual.call_at(database, &[b"DEL", &id.1], 0);
+        }
+        self.conflicts.entry(id).or_insert(reason);
+    }
+
+    /// What the user must know about the result.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let mut warnings = vec![
+            "this is a repair and not the true history: the later commands saw the flushed state. A DEL of a \
+             missing key was never logged, so a logout since the flush is undone"
+                .to_owned(),
+        ];
+        if let count @ 1.. = self.flushes_count.saturating_sub(1) {
+            warnings.push(format!("{count} later flushes are skipped too"));
+        }
+        if let count @ 1.. = self.unselected_records_count {
+            warnings.push(format!("{count} flushed ONCE records are not selected; until they are restored, a retry runs its request again"));
+        }
+        warnings
+    }
+}
+
+impl<'e> Effect<'e> {
+    fn name(self) -> &'e [u8] {
+        self.words.first().copied().unwrap_or_default()
+    }
+
+    fn label(self) -> String {
+        format!(
+            "{} at index {}",
+            printable(&self.name().to_ascii_uppercase()),
+            self.batch.index
+        )
+    }
+
+    fn run(self, state: &mut Replay) -> Option<&[u8]> {
+        self.call(state, self.words)
+    }
+
+    /// Runs another command in its database and at its time.
+    fn call<'s>(self, state: &'s mut Replay, words: &[&[u8]]) -> Option<&'s [u8]> {
+        state.call_at(self.database, words, self.batch.time_ms)
+    }
+}

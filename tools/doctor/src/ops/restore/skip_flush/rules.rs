@@ -1,0 +1,57 @@
+//! Decides whether an effect that was logged on the flushed state keeps its meaning on the old value.
+//!
+//! An effect that is not listed here does not. The log has resolved results, so a SET may stand for
+//! an INCRBYFLOAT or a SETNX, and an HSET for an HINCRBYFLOAT.
+
+use holdfast_formats::parse_i64;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Rule<'w> {
+    /// It adds to whatever is there.
+    Always,
+    /// It sets or removes named elements. This read of them must give the same on both values.
+    IfSameRead(Vec<&'w [u8]>),
+    /// It takes elements by position or value, and must take the same from both values. Otherwise
+    /// one job would be lost and another one done twice.
+    IfSameReply,
+    Never,
+}
+
+/// The rule for an effect on one key.
+pub(super) fn rule<'w>(words: &[&'w [u8]]) -> Rule<'w> {
+    let [name, key, arguments @ ..] = words else {
+        return Rule::Never;
+    };
+    let read = |command: &'w [u8], elements: &[&'w [u8]], step| {
+        let elements = elements.iter().copied().step_by(step);
+        Rule::IfSameRead([command, key].into_iter().chain(elements).collect())
+    };
+    match (name.to_ascii_lowercase().as_slice(), arguments) {
+        // The log has the length that a trim left, not the rule that the client gave.
+        (b"xadd", [b"MAXLEN", ..]) => Rule::Never,
+        (
+            b"incr" | b"incrby" | b"decr" | b"decrby" | b"hincrby" | b"zincrby" | b"append"
+            | b"setbit" | b"pfadd" | b"lpush" | b"lpushx" | b"rpush" | b"rpushx" | b"sadd"
+            | b"srem" | b"xadd" | b"xdel" | b"pexpireat" | b"persist" | b"hpexpireat" | b"hpersist",
+            _,
+        ) => Rule::Always,
+        (b"zadd", [option, _, _]) if option.eq_ignore_ascii_case(b"incr") => Rule::Always,
+        (b"ltrim", [start, stop]) if is_length_limit(start, stop) => Rule::Always,
+        (b"hset" | b"hmset" | b"hsetnx", _) => read(b"HMGET", arguments, 2),
+        (b"hdel", _) => read(b"HMGET", arguments, 1),
+        // Each member ends a pair, after any number of options.
+        (b"zadd", [_, rest @ ..]) if arguments.len().is_multiple_of(2) => read(b"ZMSCORE", rest, 2),
+        (b"zadd", [_, _, rest @ ..]) => read(b"ZMSCORE", rest, 2),
+        (b"zrem", _) => read(b"ZMSCORE", arguments, 1),
+        (b"lpop" | b"rpop" | b"lrem" | b"zpopmin" | b"zpopmax", _) => Rule::IfSameReply,
+        _ => Rule::Never,
+    }
+}
+
+/// Whether LTRIM keeps a number of elements at one end, as opposed to dropping a number.
+fn is_length_limit(start: &[u8], stop: &[u8]) -> bool {
+    matches!(
+        (parse_i64(start), parse_i64(stop)),
+        (Some(0), Some(0..)) | (Some(..0), Some(-1))
+    )
+}

@@ -1,0 +1,201 @@
+//! `Target`: a state that is asked for. `Rebuilt`: its keys, which can be read repeatedly.
+
+use bytes::Bytes;
+use holdfast_engine::digest::Digest;
+use holdfast_engine::lineage::Lineage;
+
+use super::replay::Tail;
+use super::scope::Scope;
+use super::{OnDamage, RestoreOptions, Restored, Until, rebuild};
+use crate::base::clock::utc_text;
+use crate::base::error::DoctorError;
+use crate::base::progress::Interrupt;
+use crate::inputs::aof::build::Built;
+use crate::inputs::aof::replay::Replay;
+use crate::inputs::timeline::wall_clock::WallClock;
+use crate::inputs::timeline::{Next, Timeline};
+use crate::model::{Item, Key};
+use crate::ops::selection::Selection;
+
+#[derive(Clone)]
+pub(crate) struct Target<'t> {
+    pub(super) timeline: &'t dyn Timeline,
+    pub(super) options: RestoreOptions,
+    pub(super) tail: Tail,
+    scope: Scope,
+    pub(super) interrupt: &'t Interrupt,
+}
+
+/// The first changes of a batch. No index or time names the state after them.
+#[derive(Clone, Debug, Default)]
+pub(super) struct BatchStart {
+    pub(super) index: u64,
+    pub(super) time_ms: i64,
+    pub(super) changes_count: usize,
+    /// The changes, in pieces that are batch bodies of their own.
+    pub(super) bodies: Vec<Bytes>,
+}
+
+impl<'t> Target<'t> {
+    /// The rebuilt state will have at least the keys of `needed`.
+    pub(crate) fn new(
+        timeline: &'t dyn Timeline,
+        options: &RestoreOptions,
+        needed: &Selection,
+        interrupt: &'t Interrupt,
+    ) -> Self {
+        let tail = match (options.until, options.on_damage) {
+            (Until::Index(_), _) | (_, OnDamage::KeepWhatIsBefore) => Tail::Logged,
+            (Until::TimeMs(_) | Until::End, OnDamage::Refuse) => Tail::Committed,
+        };
+        Self {
+            timeline,
+            options: options.clone(),
+            tail,
+            scope: Scope::of(needed),
+            interrupt,
+        }
+    }
+
+    pub(crate) fn rebuild(&self) -> Result<Rebuilt<'t>, DoctorError> {
+        self.rebuild_and_add(None)
+    }
+
+    /// Rebuilds the state within a batch, in place of the target's own.
+    pub(super) fn rebuild_within(&self, start: &BatchStart) -> Result<Rebuilt<'t>, DoctorError> {
+        let mut before = self.clone();
+        before.options.until = Until::Index(start.index.saturating_sub(1));
+        before.tail = Tail::Logged;
+        before.rebuild_and_add(Some(start))
+    }
+
+    fn rebuild_and_add(&self, start: Option<&BatchStart>) -> Result<Rebuilt<'t>, DoctorError> {
+        let (timeline, interrupt) = (self.timeline, self.interrupt);
+        let mut scope = self.scope.clone();
+        loop {
+            let (mut state, mut restored) =
+                rebuild::reach(timeline, &self.options, &scope, self.tail, interrupt)?;
+            if let Some(start) = start {
+                for body in &start.bodies {
+                    restored.effects += state.execute(body, start.time_ms)?;
+                }
+            }
+            if let Some(wider) = state.scope.for_next_pass() {
+                scope = wider;
+                continue;
+            }
+            return Ok(Rebuilt {
+                timeline,
+                interrupt,
+                lineage: std::mem::take(&mut state.lineage),
+                shard_field: state.shard_field(),
+                built: state.finish(&mut restored)?,
+                restored,
+                next_batch: start.cloned(),
+                warnings: Vec::new(),
+            });
+        }
+    }
+}
+
+pub(crate) struct Rebuilt<'t> {
+    pub(super) timeline: &'t dyn Timeline,
+    pub(super) interrupt: &'t Interrupt,
+    built: Built,
+    /// See `State::shard_field`.
+    pub(super) shard_field: Option<Item>,
+    /// The batch chain as of `restored.last_index`.
+    pub(super) lineage: Lineage,
+    /// What it contains of the batch after that index.
+    pub(super) next_batch: Option<BatchStart>,
+    pub(crate) restored: Restored,
+    /// Why it may not be what the user wants.
+    pub(crate) warnings: Vec<String>,
+}
+
+/// Gets a part of a state, and whether it is the first.
+type EachPart<'e> = &'e mut dyn FnMut(&Replay, bool) -> Result<(), DoctorError>;
+
+impl Rebuilt<'_> {
+    /// Visits the state, in one part if it fits into memory. The first complete visit adds the
+    /// counts and the digest to the report.
+    ///
+    /// # Errors
+    /// Those of `each`; the log is not of this state; keys that must be together do not fit.
+    pub(crate) fn for_each_part(&mut self, each: EachPart<'_>) -> Result<(), DoctorError> {
+        let (mut parts, mut keys) = (0, 0);
+        let mut digest = self.restored.digest.is_empty().then(Digest::default);
+        self.built.for_each_part(&mut |part| {
+            self.interrupt.check()?;
+            if let Some(why) = part.first_failure() {
+                return Err(
+                    self.failed(format!("{why}; a larger --memory would identify the entry"))
+                );
+            }
+            let is_first = parts == 0;
+            each(part, is_first)?;
+            parts += 1;
+            keys += part.len();
+            // All parts have the same users.
+            digest = digest.map(|sum| {
+                sum.plus(if is_first {
+                    part.digest()
+                } else {
+                    part.digest_of_keys()
+                })
+            });
+            Ok(())
+        })?;
+        if let Some(digest) = digest {
+            (self.restored.parts, self.restored.keys) = (parts, keys);
+            self.restored.digest = digest.to_string();
+        }
+        Ok(())
+    }
+
+    pub(super) fn has_any(
+        &mut self,
+        is_wanted: impl Fn(&Key) -> bool,
+    ) -> Result<bool, DoctorError> {
+        let mut is_found = false;
+        let visit = self.for_each_part(&mut |part, _| {
+            part.for_each_key(&mut |key| {
+                is_found = is_wanted(&key);
+                // Only an error ends a visit.
+                if is_found {
+                    Err(DoctorError::Interrupted)
+                } else {
+                    Ok(())
+                }
+            })
+        });
+        if is_found {
+            Ok(true)
+        } else {
+            visit.map(|()| false)
+        }
+    }
+
+    /// Refuses a time for which the log may not have the state. In a file that is only worth a
+    /// note, but on a server it would overwrite good keys.
+    pub(crate) fn check_is_certain(&self, time_ms: i64) -> Result<(), DoctorError> {
+        let (timeline, last_index) = (self.timeline, self.restored.last_index);
+        let is_stopped_member = !timeline.is_live() && timeline.data_set_id() != timeline.log_id();
+        if !is_stopped_member || self.restored.time_ms == Some(time_ms) {
+            return Ok(());
+        }
+        match timeline.entries(last_index + 1)?.next(self.interrupt)? {
+            Next::Entry(_) => Ok(()),
+            _ => Err(self.failed(format!(
+                "this node is stopped and its log ends before {}, so it may lack writes; \
+                 use a running node's directory, or --to-index {last_index}",
+                utc_text(WallClock::of(timeline, self.interrupt)?.wall_ms(time_ms))
+            ))),
+        }
+    }
+
+    fn failed(&self, what: String) -> DoctorError {
+        let path = self.timeline.location().to_path_buf();
+        DoctorError::NothingDone { path, what }
+    }
+}
