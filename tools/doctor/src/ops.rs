@@ -5,6 +5,7 @@
 //! | `source` | reads the items of any input |
 //! | `selection` | filters keys by the command line's options |
 //! | `convert` | `convert`, `merge` and `split` |
+//! | `live` | talks to running servers |
 //! | `diff` | compares two inputs |
 //! | `memory` | reports memory use |
 //! | `history` | lists the changes of keys in Holdfast's log |
@@ -15,6 +16,7 @@ pub(crate) mod backup;
 pub mod convert;
 pub mod diff;
 pub(crate) mod history;
+pub(crate) mod live;
 pub mod memory;
 pub mod restore;
 pub mod selection;

@@ -17,7 +17,8 @@ use crate::base::stdio::{note, print};
 use crate::encode::format::Form;
 use crate::inputs::timeline::wall_clock::{self, WallClock};
 use crate::inputs::timeline::{self, Timeline};
-use crate::ops::restore::into::{self, Endpoint, Login, Named, OnExisting, Plan, Tally};
+use crate::ops::live::server::{Endpoint, Login};
+use crate::ops::restore::into::{self, Named, OnExisting, Plan, Tally};
 use crate::ops::restore::skip_flush::Repair;
 use crate::ops::restore::{
     IfNothingRemoved, Moment, OnDamage, Rebuilt, RestoreOptions, Restored, Target, Until,

@@ -5,21 +5,14 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `restorer`, `live` | decide about each key, and write it; read and compare what the server has |
+//! | `restorer` | decides about each key, and writes it |
 //! | `memory` | keeps a restore from evicting keys |
-//! | `nodes`, `server` | route commands to shards; one connection |
-//! | `address`, `tls` | the server's URL; the certificates |
 //! | `tally`, `named` | count what became of each key; list those that need attention |
 
-mod address;
-mod live;
 mod memory;
 mod named;
-mod nodes;
 mod restorer;
-mod server;
 mod tally;
-mod tls;
 
 use super::target::Rebuilt;
 use crate::base::error::DoctorError;
@@ -28,7 +21,6 @@ use crate::ops::selection::Selection;
 
 pub(crate) use named::{Named, Reason};
 pub(crate) use restorer::{OnExisting, Plan, Restorer};
-pub(crate) use server::{Endpoint, Login};
 pub(crate) use tally::Tally;
 
 /// Gives all keys to a restorer. It may be called twice.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::nodes::{NodeId, Nodes};
 use super::restorer::Plan;
+use crate::ops::live::nodes::{NodeId, Nodes};
 
 const EVICTION_ADVICE: &str = "raise maxmemory, select fewer keys, or add --allow-eviction";
 

@@ -5,11 +5,8 @@
 
 use holdfast_formats::rdb::{Compression, DumpWriter, FileVersion};
 
-use super::live::{self, Live, is_same, unexpired};
 use super::memory::Memory;
 use super::named::{Named, Reason};
-use super::nodes::{ENTRY_NODE, Nodes, Request, code_of, is_about_key};
-use super::server::{CLOSED, Endpoint, Reply};
 use super::tally::Tally;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
@@ -17,6 +14,9 @@ use crate::base::report::printable;
 use crate::encode::rdb_value;
 use crate::model::memory_estimate::memory_of;
 use crate::model::{Key, Value};
+use crate::ops::live::keys::{self, Live, is_same, unexpired};
+use crate::ops::live::nodes::{ENTRY_NODE, Nodes, Request, code_of, is_about_key};
+use crate::ops::live::server::{CLOSED, Endpoint, Reply};
 
 /// A pipeline is sent when it has this many keys or bytes.
 const PIPELINE_KEYS: usize = 1000;
@@ -144,7 +144,7 @@ impl<'p> Restorer<'p> {
 
     fn restore(&mut self, jobs: &[Job]) -> Result<(), String> {
         let names: Vec<&[u8]> = jobs.iter().map(|job| job.key.name.as_slice()).collect();
-        let found = live::read(&mut self.nodes, self.database, &names)?;
+        let found = keys::read(&mut self.nodes, self.database, &names)?;
         let (mut writes, mut fits) = (Vec::new(), Ok(()));
         for (job, live) in jobs.iter().zip(&found) {
             if !self.needs_write(job, live) {

@@ -12,7 +12,7 @@ use crate::encode::time_series::series_of;
 use crate::model::{Key, Value, ValueBuilder, digest};
 
 /// What the server has under a name.
-pub(super) enum Live {
+pub(crate) enum Live {
     Absent,
     Present(Box<LiveKey>),
     /// It exists, but cannot be read for this reason.
@@ -21,18 +21,18 @@ pub(super) enum Live {
     Unknown(String),
 }
 
-pub(super) struct LiveKey {
-    pub(super) key: Key,
+pub(crate) struct LiveKey {
+    pub(crate) key: Key,
     /// The replies to DUMP and PEXPIRETIME.
-    pub(super) payload: Vec<u8>,
-    pub(super) expiry: Vec<u8>,
+    pub(crate) payload: Vec<u8>,
+    pub(crate) expiry: Vec<u8>,
 }
 
 /// Reads the keys of these names.
 ///
 /// # Errors
 /// One that is not about a single key.
-pub(super) fn read(
+pub(crate) fn read(
     nodes: &mut Nodes<'_>,
     database: u64,
     names: &[&[u8]],
@@ -89,7 +89,7 @@ fn decode(database: u64, name: &[u8], payload: Reply, expiry: Reply) -> Result<L
 }
 
 /// The key without its expired hash fields. `None` if nothing is left of it by now.
-pub(super) fn unexpired(mut key: Key) -> Option<Key> {
+pub(crate) fn unexpired(mut key: Key) -> Option<Key> {
     let now_ms = now_ms();
     if let Value::Hash(fields) = &mut key.value {
         let is_past = |at: u64| i64::try_from(at).is_ok_and(|at| at <= now_ms);
@@ -102,7 +102,7 @@ pub(super) fn unexpired(mut key: Key) -> Option<Key> {
 }
 
 /// Whether two keys have the same value and TTL.
-pub(super) fn is_same(one: &Key, other: &Key) -> bool {
+pub(crate) fn is_same(one: &Key, other: &Key) -> bool {
     // A time series has several encodings, and servers cut it into chunks differently.
     let of_series = |key: &Key| {
         let mut series = series_of(&key.value)?;

@@ -15,19 +15,19 @@ const TEMPORARY_ERRORS: [&str; 5] = ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", 
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// A position in the list of nodes.
-pub(super) type NodeId = usize;
+pub(crate) type NodeId = usize;
 /// The node of the URL.
-pub(super) const ENTRY_NODE: NodeId = 0;
+pub(crate) const ENTRY_NODE: NodeId = 0;
 
 /// A command or a transaction on one key. Its reply is the first error, or else the last reply.
-pub(super) struct Request {
+pub(crate) struct Request {
     slot: u16,
     commands: BytesMut,
     commands_count: usize,
 }
 
 impl Request {
-    pub(super) fn new(key: &[u8], commands: &[&[&[u8]]]) -> Self {
+    pub(crate) fn new(key: &[u8], commands: &[&[&[u8]]]) -> Self {
         let mut encoded = BytesMut::new();
         for command in commands {
             encode_command(command, &mut encoded);
@@ -46,7 +46,7 @@ struct Node {
     server: Option<(Server, u64)>,
 }
 
-pub(super) struct Nodes<'i> {
+pub(crate) struct Nodes<'i> {
     nodes: Vec<Node>,
     /// The slots that were redirected.
     owners: HashMap<u16, NodeId>,
@@ -54,7 +54,7 @@ pub(super) struct Nodes<'i> {
 }
 
 impl<'i> Nodes<'i> {
-    pub(super) fn new(entry: &Endpoint, interrupt: &'i Interrupt) -> Self {
+    pub(crate) fn new(entry: &Endpoint, interrupt: &'i Interrupt) -> Self {
         let entry = Node {
             endpoint: entry.clone(),
             server: None,
@@ -67,7 +67,7 @@ impl<'i> Nodes<'i> {
     }
 
     /// The node that last served the key's slot.
-    pub(super) fn owner(&self, key: &[u8]) -> NodeId {
+    pub(crate) fn owner(&self, key: &[u8]) -> NodeId {
         self.owner_of_slot(hash_slot(key))
     }
 
@@ -75,17 +75,17 @@ impl<'i> Nodes<'i> {
         self.owners.get(&slot).copied().unwrap_or(ENTRY_NODE)
     }
 
-    pub(super) fn name(&self, node: NodeId) -> String {
+    pub(crate) fn name(&self, node: NodeId) -> String {
         self.nodes[node].endpoint.address().to_string()
     }
 
     /// Sends a command without keys.
-    pub(super) fn call(&mut self, node: NodeId, command: &[&[u8]]) -> Result<Reply, String> {
+    pub(crate) fn call(&mut self, node: NodeId, command: &[&[u8]]) -> Result<Reply, String> {
         self.nodes[node].connected()?.0.call(command)
     }
 
     /// Returns a reply for each request. Where a connection failed, that failure is the error.
-    pub(super) fn exchange(&mut self, database: u64, requests: &[Request]) -> Vec<Reply> {
+    pub(crate) fn exchange(&mut self, database: u64, requests: &[Request]) -> Vec<Reply> {
         let mut replies = vec![Ok(Vec::new()); requests.len()];
         let mut open: Vec<usize> = (0..requests.len()).collect();
         let (began, mut pause) = (Instant::now(), Duration::ZERO);
@@ -191,11 +191,11 @@ impl Node {
 }
 
 /// The first word of an error.
-pub(super) fn code_of(error: &str) -> &str {
+pub(crate) fn code_of(error: &str) -> &str {
     error.split(' ').next().unwrap_or_default()
 }
 
 /// Whether an error concerns only its key. Any other, such as OOM, ends the restore.
-pub(super) fn is_about_key(error: &str) -> bool {
+pub(crate) fn is_about_key(error: &str) -> bool {
     matches!(code_of(error), "ERR" | "NOPERM")
 }

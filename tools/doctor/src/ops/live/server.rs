@@ -21,7 +21,7 @@ use crate::base::report::printable;
 /// Where redis-cli looks for the password.
 const PASSWORD_VARIABLE: &str = "REDISCLI_AUTH";
 
-pub(super) const CLOSED: &str = "the server closed the connection";
+pub(crate) const CLOSED: &str = "the server closed the connection";
 
 /// How to log in, beyond what the URL says.
 #[derive(Args, Debug)]
@@ -54,7 +54,7 @@ impl Login {
 }
 
 /// A status, an integer or a string, or the text of an error. Nil is empty.
-pub(super) type Reply = Result<Vec<u8>, String>;
+pub(crate) type Reply = Result<Vec<u8>, String>;
 
 /// A server, and how to reach it.
 #[derive(Clone)]

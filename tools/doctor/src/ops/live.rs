@@ -1,0 +1,13 @@
+//! The client for running servers, with or without shards.
+//!
+//! | file | job |
+//! |---|---|
+//! | `keys` | reads and compares keys |
+//! | `nodes`, `server` | route commands to shards; one connection |
+//! | `address`, `tls` | a server's URL; the certificates |
+
+mod address;
+pub(crate) mod keys;
+pub(crate) mod nodes;
+pub(crate) mod server;
+pub(crate) mod tls;
