@@ -136,6 +136,7 @@ class Run:
                 assert client.info()["sync_full"] == "1", "the second half must arrive as commands"
                 expected = contents.read(client)
                 self.compare("REPLICAOF", expected, replica, REPLAYED)
+                self.run_doctor("diff", f"redis://127.0.0.1:{source.port}", f"redis://127.0.0.1:{replica.port}")
                 link("REPLICAOF", "NO", "ONE")
             replica.kill()
             self.compare("the former replica after a crash", expected, replica.start(), REPLAYED)

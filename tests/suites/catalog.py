@@ -53,6 +53,7 @@ def ci(server: Path) -> list[Suite]:
         Suite("tcl in cluster mode", run("compat/tcl --units slots --cluster-mode"), 1),
         Suite("point-in-time restore", run("snapshots --only restored"), 1),
         Suite("restore into a running node", run("undo"), 1),
+        Suite("comparison of running servers", run("cut_over"), 1),
         Suite("full disk", run("snapshots --only full"), 1),
         Suite("Lua environment", run("compat/lua"), 1),
         Suite("recovery by printed commands", 'tools/doctor/recovery/run "$HOLDFAST_DOCTOR"', 1),

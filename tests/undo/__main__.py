@@ -17,7 +17,6 @@ import unittest
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[1:1] = [str(TESTS), str(TESTS / "cluster")]
 
-import redis
 from case import Case
 from flushes import Flushes
 from nodes import Cluster, eventually

@@ -62,7 +62,8 @@ pub enum Command {
     Split(merge::SplitArguments),
     /// Merge several files into one
     Merge(merge::MergeArguments),
-    /// Compare the keys of two files of any format
+    /// Compare the keys of two files of any format, or of two running servers
+    #[command(visible_alias = "compare")]
     Diff(diff::DiffArguments),
     /// Estimate the memory that the keys take in a server
     Memory(memory::MemoryArguments),

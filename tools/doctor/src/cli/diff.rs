@@ -1,9 +1,12 @@
 //! `diff`: compares the keys of two inputs.
 
-use std::path::PathBuf;
+mod servers;
+
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 
+use self::servers::ServerArguments;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Outcome;
@@ -16,17 +19,21 @@ use crate::ops::selection::Selection;
 const EXAMPLES: &str = "\
 The exit status is 1 if the inputs differ, or hold commands that cannot be replayed.
 
+Two URLs compare running servers, with all their shards and databases: redis://[[user]:password@]host[:port][/database],
+or rediss:// for TLS. A key that differs is read again, since a write may still be in transit.
+
 Examples:
   holdfast-doctor diff before.rdb after.rdb
-  holdfast-doctor diff dump.rdb appendonlydir --pattern 'user:*' --json";
+  holdfast-doctor diff dump.rdb appendonlydir --pattern 'user:*' --json
+  holdfast-doctor diff redis://old:6379 redis://new:6379";
 
 /// Arguments of `diff`.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct DiffArguments {
-    /// The first file or directory
+    /// The first file, directory or server URL
     pub first: PathBuf,
-    /// The second file or directory
+    /// The second file, directory or server URL
     pub second: PathBuf,
     /// Print the differences as JSON
     #[arg(long)]
@@ -40,12 +47,53 @@ pub struct DiffArguments {
     #[command(flatten)]
     #[allow(missing_docs)]
     pub bound: MemoryBound,
+    #[command(flatten, next_help_heading = "Running servers")]
+    servers: ServerArguments,
 }
 
 pub(crate) fn run(
     arguments: &DiffArguments,
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
+    let is_equal = match (url_of(&arguments.first), url_of(&arguments.second)) {
+        (None, None) => compare_files(arguments, interrupt)?,
+        (Some(first), Some(second)) => compare_servers(arguments, [first, second], interrupt)?,
+        _ => {
+            let what =
+                "give two files or two URLs; `redis-cli --rdb` saves a server's keys as a file";
+            return Err(DoctorError::Usage(what.to_owned()));
+        }
+    };
+    Ok(if is_equal {
+        Outcome::Good
+    } else {
+        Outcome::Damaged
+    })
+}
+
+fn url_of(input: &Path) -> Option<&str> {
+    let (scheme, _) = input.to_str()?.split_once("://")?;
+    input.to_str().filter(|_| scheme != "s3" && !input.exists())
+}
+
+fn compare_servers(
+    arguments: &DiffArguments,
+    [first, second]: [&str; 2],
+    interrupt: &Interrupt,
+) -> Result<bool, DoctorError> {
+    let (endpoints, limits) = (
+        arguments.servers.endpoints(first, second)?,
+        arguments.servers.limits(),
+    );
+    let difference = diff::servers::compare(&endpoints, &arguments.selection, limits, interrupt)?;
+    print(&match arguments.json {
+        true => serde_json::to_string_pretty(&difference).expect("no odd keys") + "\n",
+        false => difference.to_text(),
+    })?;
+    Ok(difference.is_none())
+}
+
+fn compare_files(arguments: &DiffArguments, interrupt: &Interrupt) -> Result<bool, DoctorError> {
     let (first, second) = (&arguments.first, &arguments.second);
     let (mut difference, not_compared) = diff::diff_with(
         arguments.lines,
@@ -61,8 +109,5 @@ pub(crate) fn run(
         true => serde_json::to_string_pretty(&difference).expect("no odd keys") + "\n",
         false => difference.to_text(),
     })?;
-    Ok(match difference.is_none() {
-        true => Outcome::Good,
-        false => Outcome::Damaged,
-    })
+    Ok(difference.is_none())
 }

@@ -124,7 +124,7 @@ pub(crate) fn run(
     arguments: &RestoreArguments,
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
-    let parse = |url: &String| Endpoint::new(url, &arguments.login);
+    let parse = |url: &String| Endpoint::new("--into", url, &arguments.login);
     let endpoint = arguments.into.as_ref().map(parse).transpose()?;
     arguments.check(endpoint.as_ref())?;
     let future = arguments.future_warning();
@@ -203,11 +203,10 @@ impl RestoreArguments {
         if let Some(what) = self.future_warning().filter(|_| !self.undoes_flush()) {
             return refuse(&what);
         }
-        let path = address.to_string().into();
         endpoint
             .connect()
             .map(drop)
-            .map_err(|what| DoctorError::NothingDone { path, what })
+            .map_err(|what| endpoint.failed(what))
     }
 }
 

@@ -3,6 +3,7 @@
 //! It keeps only names and digests, and only one partition of them needs to fit in memory.
 
 mod partitions;
+pub(crate) mod servers;
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;

@@ -3,11 +3,13 @@
 //! | file | job |
 //! |---|---|
 //! | `keys` | reads and compares keys |
+//! | `layout` | finds the nodes and databases that have keys |
 //! | `nodes`, `server` | route commands to shards; one connection |
 //! | `address`, `tls` | a server's URL; the certificates |
 
 mod address;
 pub(crate) mod keys;
+pub(crate) mod layout;
 pub(crate) mod nodes;
 pub(crate) mod server;
 pub(crate) mod tls;

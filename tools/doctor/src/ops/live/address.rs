@@ -41,6 +41,8 @@ impl Address {
         let decode = |text: &str| (!text.is_empty()).then(|| percent_decode_str(text).collect());
         let (user, password) = match url.password() {
             Some(password) => (decode(url.username()), decode(password)),
+            // The parser drops an empty password, which leaves it to a file.
+            None if text.contains(":@") => (decode(url.username()), None),
             // As in redis-cli, a single word before the @ is the password.
             None => (None, decode(url.username())),
         };

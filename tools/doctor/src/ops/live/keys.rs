@@ -1,6 +1,6 @@
-//! Reads what the server has under some key names, and compares it with restored keys.
+//! Reads what the server has under some key names, and compares keys.
 
-use holdfast_engine::digest::of_value;
+use holdfast_engine::digest::{Digest, of_value};
 use holdfast_engine::value::ValueRef;
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::restore;
@@ -37,26 +37,15 @@ pub(crate) fn read(
     database: u64,
     names: &[&[u8]],
 ) -> Result<Vec<Live>, String> {
-    let mut ask = |command: &[u8], names: &[&[u8]]| {
-        let request = |name: &&[u8]| Request::new(name, &[&[command, name]]);
-        let replies = nodes.exchange(database, &names.iter().map(request).collect::<Vec<_>>());
-        let mut errors = replies.iter().filter_map(|reply| reply.as_ref().err());
-        errors
-            .find(|error| !is_about_key(error))
-            .cloned()
-            .map_or(Ok(replies), Err)
-    };
-    let counts = ask(b"EXISTS", names)?;
-    let existing = names
-        .iter()
-        .zip(&counts)
-        .filter(|(_, count)| matches!(count.as_deref(), Ok(b"1")));
+    let counts = ask(nodes, database, b"EXISTS", names)?;
+    let existing = names.iter().zip(&counts).filter(|(_, count)| exists(count));
     let existing: Vec<&[u8]> = existing.map(|(name, _)| *name).collect();
-    let mut values = ask(b"DUMP", &existing)?
+    let payloads = ask(nodes, database, b"DUMP", &existing)?;
+    let mut values = payloads
         .into_iter()
-        .zip(ask(b"PEXPIRETIME", &existing)?);
+        .zip(expiry_times(nodes, database, &existing)?);
     let live = |(name, count): (&&[u8], Reply)| match count {
-        Ok(count) if count == b"1" => {
+        _ if exists(&count) => {
             let (payload, expiry) = values.next().expect("each existing key was read");
             decode(database, name, payload, expiry).unwrap_or_else(Live::Unreadable)
         }
@@ -66,9 +55,46 @@ pub(crate) fn read(
     Ok(names.iter().zip(counts).map(live).collect())
 }
 
+/// Sends a command for each name. Fails at an error that is not about a single key.
+pub(crate) fn ask(
+    nodes: &mut Nodes<'_>,
+    database: u64,
+    command: &[u8],
+    names: &[&[u8]],
+) -> Result<Vec<Reply>, String> {
+    let request = |name: &&[u8]| Request::new(name, &[&[command, name]]);
+    let replies = nodes.exchange(database, &names.iter().map(request).collect::<Vec<_>>());
+    let mut errors = replies.iter().filter_map(|reply| reply.as_ref().err());
+    let failure = errors.find(|error| !is_about_key(error)).cloned();
+    failure.map_or(Ok(replies), Err)
+}
+
+/// Reads the reply to EXISTS.
+pub(crate) fn exists(reply: &Reply) -> bool {
+    matches!(reply.as_deref(), Ok(b"1"))
+}
+
+/// The replies to PEXPIRETIME. Redis 6 lacks it, so there they follow from PTTL and our own clock.
+fn expiry_times(
+    nodes: &mut Nodes<'_>,
+    database: u64,
+    names: &[&[u8]],
+) -> Result<Vec<Reply>, String> {
+    let times = ask(nodes, database, b"PEXPIRETIME", names)?;
+    if !matches!(times.first(), Some(Err(error)) if error.starts_with("ERR unknown command")) {
+        return Ok(times);
+    }
+    let absolute = |ttl: Vec<u8>| match parse_i64(&ttl) {
+        Some(ttl_ms @ 0..) => ttl_ms.saturating_add(now_ms()).to_string().into_bytes(),
+        _ => ttl,
+    };
+    let ttls = ask(nodes, database, b"PTTL", names)?;
+    Ok(ttls.into_iter().map(|ttl| ttl.map(absolute)).collect())
+}
+
 fn decode(database: u64, name: &[u8], payload: Reply, expiry: Reply) -> Result<Live, String> {
     let (payload, expiry, mut builder) = (payload?, expiry?, ValueBuilder::default());
-    if payload.is_empty() {
+    if payload.is_empty() || expiry == b"-2" {
         return Ok(Live::Absent);
     }
     restore(&payload, &mut builder).map_err(|error| error.to_string())?;
@@ -103,12 +129,23 @@ pub(crate) fn unexpired(mut key: Key) -> Option<Key> {
 
 /// Whether two keys have the same value and TTL.
 pub(crate) fn is_same(one: &Key, other: &Key) -> bool {
-    // A time series has several encodings, and servers cut it into chunks differently.
-    let of_series = |key: &Key| {
-        let mut series = series_of(&key.value)?;
-        // DUMP omits compaction rules.
+    Fingerprint::of(one) == Fingerprint::of(other)
+}
+
+/// Stands for a key's value and TTL, whatever their encoding.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Fingerprint {
+    /// Servers cut a time series into chunks differently, and DUMP omits its compaction rules.
+    Series(Digest, Option<i64>),
+    Other(u128),
+}
+
+impl Fingerprint {
+    pub(crate) fn of(key: &Key) -> Self {
+        let Some(mut series) = series_of(&key.value) else {
+            return Self::Other(digest(key));
+        };
         series.untie();
-        Some((of_value(ValueRef::TimeSeries(&series)), key.expires_at_ms))
-    };
-    digest(one) == digest(other) || of_series(one).is_some_and(|one| Some(one) == of_series(other))
+        Self::Series(of_value(ValueRef::TimeSeries(&series)), key.expires_at_ms)
+    }
 }

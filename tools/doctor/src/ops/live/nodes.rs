@@ -84,6 +84,26 @@ impl<'i> Nodes<'i> {
         self.nodes[node].connected()?.0.call(command)
     }
 
+    /// The fields of a node's INFO.
+    pub(crate) fn info(&mut self, node: NodeId) -> Result<HashMap<String, String>, String> {
+        let text = self.call(node, &[b"INFO"])??;
+        let text = String::from_utf8_lossy(&text);
+        let fields = text.lines().filter_map(|line| line.split_once(':'));
+        Ok(fields
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .collect())
+    }
+
+    /// Sends a command about a whole database, and flattens its reply.
+    pub(crate) fn list(
+        &mut self,
+        node: NodeId,
+        database: u64,
+        command: &[&[u8]],
+    ) -> Result<Vec<Vec<u8>>, String> {
+        self.nodes[node].select(database)??.list(command)
+    }
+
     /// Returns a reply for each request. Where a connection failed, that failure is the error.
     pub(crate) fn exchange(&mut self, database: u64, requests: &[Request]) -> Vec<Reply> {
         let mut replies = vec![Ok(Vec::new()); requests.len()];
@@ -124,18 +144,23 @@ impl<'i> Nodes<'i> {
         let address = error
             .strip_prefix("MOVED ")
             .and_then(|it| it.split(' ').nth(1));
-        let Some(endpoint) = address.and_then(|it| self.nodes[from].endpoint.redirected(it)) else {
-            return;
-        };
+        if let Some(owner) = address.and_then(|address| self.at(from, address)) {
+            self.owners.insert(slot, owner);
+        }
+    }
+
+    /// The node that the node `from` calls by this address.
+    pub(super) fn at(&mut self, from: NodeId, address: &str) -> Option<NodeId> {
+        let endpoint = self.nodes[from].endpoint.redirected(address)?;
         let is_same = |node: &Node| node.endpoint.address() == endpoint.address();
-        let owner = self.nodes.iter().position(is_same).unwrap_or_else(|| {
+        let node = self.nodes.iter().position(is_same).unwrap_or_else(|| {
             self.nodes.push(Node {
                 endpoint,
                 server: None,
             });
             self.nodes.len() - 1
         });
-        self.owners.insert(slot, owner);
+        Some(node)
     }
 }
 
@@ -146,6 +171,18 @@ impl Node {
             None => (self.endpoint.connect()?, 0),
         };
         Ok(self.server.insert(server))
+    }
+
+    /// Waits for the reply, since no command may run in another database. The inner error is that reply.
+    fn select(&mut self, database: u64) -> Result<Result<&mut Server, String>, String> {
+        let (server, selected) = self.connected()?;
+        if *selected != database
+            && let Err(error) = server.call(&[b"SELECT", database.to_string().as_bytes()])?
+        {
+            return Ok(Err(error));
+        }
+        *selected = database;
+        Ok(Ok(server))
     }
 
     fn exchange(&mut self, database: u64, requests: &[&Request]) -> Vec<Reply> {
@@ -166,15 +203,13 @@ impl Node {
         requests: &[&Request],
         replies: &mut Vec<Reply>,
     ) -> Result<(), String> {
-        let (server, selected) = self.connected()?;
-        // Wait for this reply, since keys must not end up in another database.
-        if *selected != database
-            && let Err(error) = server.call(&[b"SELECT", database.to_string().as_bytes()])?
-        {
-            replies.resize(requests.len(), Err(error));
-            return Ok(());
-        }
-        *selected = database;
+        let server = match self.select(database)? {
+            Ok(server) => server,
+            Err(error) => {
+                replies.resize(requests.len(), Err(error));
+                return Ok(());
+            }
+        };
         for request in requests {
             server.queue(&request.commands);
         }
@@ -195,7 +230,7 @@ pub(crate) fn code_of(error: &str) -> &str {
     error.split(' ').next().unwrap_or_default()
 }
 
-/// Whether an error concerns only its key. Any other, such as OOM, ends the restore.
+/// Whether an error concerns only its key. Any other, such as OOM, ends the run.
 pub(crate) fn is_about_key(error: &str) -> bool {
     matches!(code_of(error), "ERR" | "NOPERM")
 }

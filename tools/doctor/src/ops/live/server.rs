@@ -1,4 +1,4 @@
-//! The connection to one node of the server that keys are restored into.
+//! The connection to one node of a server.
 
 use std::io::{self, ErrorKind, Read as _};
 use std::net::ToSocketAddrs as _;
@@ -28,15 +28,15 @@ pub(crate) const CLOSED: &str = "the server closed the connection";
 pub(crate) struct Login {
     /// The ACL user
     #[arg(long, value_name = "NAME", requires = "into")]
-    user: Option<String>,
+    pub(crate) user: Option<String>,
     /// A file with the password. REDISCLI_AUTH and the URL can hold it too
     #[arg(long, value_name = "FILE", requires = "into")]
-    password_file: Option<PathBuf>,
+    pub(crate) password_file: Option<PathBuf>,
     #[command(flatten)]
-    tls: TlsFiles,
+    pub(crate) tls: TlsFiles,
     /// How long to wait for a reply, or for a shard that is unavailable
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
-    timeout: u64,
+    pub(crate) timeout: u64,
 }
 
 impl Login {
@@ -65,10 +65,12 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
+    /// Errors call the URL by its `role`, since it may hold a password.
+    ///
     /// # Errors
     /// The URL or a file is invalid.
-    pub(crate) fn new(url: &str, login: &Login) -> Result<Self, DoctorError> {
-        let invalid = |what| DoctorError::Usage(format!("--into: {what}"));
+    pub(crate) fn new(role: &str, url: &str, login: &Login) -> Result<Self, DoctorError> {
+        let invalid = |what| DoctorError::Usage(format!("{role}: {what}"));
         let mut address = Address::parse(url).map_err(invalid)?;
         address.password = login.password(&address)?;
         let user = login.user.clone().map(String::into_bytes);
@@ -77,13 +79,19 @@ impl Endpoint {
         let tls = is_tls.then(|| login.tls.config()).transpose();
         Ok(Self {
             address,
-            tls: tls.map_err(DoctorError::Usage)?.map(Arc::new),
+            tls: tls.map_err(invalid)?.map(Arc::new),
             timeout: Duration::from_secs(login.timeout),
         })
     }
 
     pub(crate) const fn address(&self) -> &Address {
         &self.address
+    }
+
+    /// An error that names this server.
+    pub(crate) fn failed(&self, what: String) -> DoctorError {
+        let path = self.address.to_string().into();
+        DoctorError::NothingDone { path, what }
     }
 
     /// The node that a redirect names as `host:port`, with the same login. An empty host is this one.
@@ -157,26 +165,32 @@ impl Server {
 
     /// Reads the next reply. An array stands for its first error, or else its last element.
     pub(super) fn reply(&mut self) -> Result<Reply, String> {
-        let (mut reply, mut missing_count) = (Ok(Vec::new()), 1_u64);
+        Ok(self
+            .words()?
+            .map(|mut words| words.pop().unwrap_or_default()))
+    }
+
+    /// Reads the next reply with its arrays flattened, or its first error.
+    fn words(&mut self) -> Result<Result<Vec<Vec<u8>>, String>, String> {
+        let (mut words, mut error, mut missing_count) = (Vec::new(), None, 1_u64);
         while missing_count > 0 {
             missing_count -= 1;
             let line = blocking::line(&mut self.connection).map_err(|error| broken(&error))?;
             let length = |text| str::from_utf8(text).ok()?.parse::<u64>().ok();
-            reply = reply.and(match line.split_first() {
-                Some((b'+' | b':', text)) => Ok(text.to_vec()),
-                Some((b'-', text)) => Err(printable(text)),
-                Some((b'$', b"-1")) => Ok(Vec::new()),
+            match line.split_first() {
+                Some((b'+' | b':', text)) => words.push(text.to_vec()),
+                Some((b'-', text)) => error = error.or(Some(printable(text))),
+                Some((b'$', b"-1")) => words.push(Vec::new()),
                 Some((b'$', text)) if let Some(bytes) = length(text) => {
-                    Ok(self.string(bytes).map_err(|error| broken(&error))?)
+                    words.push(self.string(bytes).map_err(|error| broken(&error))?);
                 }
                 Some((b'*', text)) if let Some(count) = length(text) => {
                     missing_count = missing_count.saturating_add(count);
-                    Ok(Vec::new())
                 }
                 _ => return Err("the reply is not in the Redis protocol".to_owned()),
-            });
+            }
         }
-        Ok(reply)
+        Ok(error.map_or(Ok(words), Err))
     }
 
     fn string(&mut self, bytes: u64) -> io::Result<Vec<u8>> {
@@ -193,6 +207,13 @@ impl Server {
         encode_command(command, &mut self.output);
         self.send()?;
         self.reply()
+    }
+
+    /// The same for a reply that is an array, which is flattened.
+    pub(super) fn list(&mut self, command: &[&[u8]]) -> Result<Vec<Vec<u8>>, String> {
+        encode_command(command, &mut self.output);
+        self.send()?;
+        self.words()?
     }
 }
 

@@ -11,13 +11,13 @@ use rustls::{ClientConfig, RootCertStore};
 pub(crate) struct TlsFiles {
     /// The CA certificates that must have signed the server's. Without it, the system's are used, and the host name must match
     #[arg(long, value_name = "FILE", requires = "into")]
-    cacert: Option<PathBuf>,
+    pub(crate) cacert: Option<PathBuf>,
     /// The client certificate
     #[arg(long, value_name = "FILE", requires_all = ["into", "key"])]
-    cert: Option<PathBuf>,
+    pub(crate) cert: Option<PathBuf>,
     /// The private key of the client certificate
     #[arg(long, value_name = "FILE", requires = "cert")]
-    key: Option<PathBuf>,
+    pub(crate) key: Option<PathBuf>,
 }
 
 impl TlsFiles {

@@ -113,12 +113,8 @@ impl Memory {
 
 impl Usage {
     fn read(nodes: &mut Nodes<'_>, node: NodeId) -> Result<Self, String> {
-        let info = nodes.call(node, &[b"INFO"])??;
-        let info = String::from_utf8_lossy(&info);
-        let field = |name: &str| {
-            info.lines()
-                .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
-        };
+        let info = nodes.info(node)?;
+        let field = |name: &str| info.get(name).map(String::as_str);
         let number = |name| {
             field(name)
                 .and_then(|text| text.parse::<u64>().ok())

@@ -1,0 +1,101 @@
+//! The flags of `diff` for two running servers.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+
+use crate::base::error::DoctorError;
+use crate::ops::diff::servers::Limits;
+use crate::ops::live::server::{Endpoint, Login};
+use crate::ops::live::tls::TlsFiles;
+
+#[derive(Args, Debug)]
+pub(super) struct ServerArguments {
+    /// How often to read a key again while it differs
+    #[arg(long, value_name = "NUMBER", default_value_t = 5)]
+    rechecks: u32,
+    /// The pause before each of those reads
+    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = humantime::parse_duration)]
+    recheck_interval: Duration,
+    /// By how much the expiry times of equal keys may differ
+    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = humantime::parse_duration)]
+    ttl_tolerance: Duration,
+    /// Stop when more keys than this differ
+    #[arg(long, value_name = "NUMBER", default_value_t = 10_000)]
+    differences_max: usize,
+    /// How long to wait for a reply, or for a shard that is unavailable
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
+    timeout: u64,
+    /// A file with the first server's password. Its URL and REDISCLI_AUTH can hold it too
+    #[arg(long, value_name = "FILE")]
+    first_password_file: Option<PathBuf>,
+    /// The CA certificates for the first server, in place of the system's
+    #[arg(long, value_name = "FILE")]
+    first_cacert: Option<PathBuf>,
+    /// The client certificate for the first server
+    #[arg(long, value_name = "FILE", requires = "first_key")]
+    first_cert: Option<PathBuf>,
+    /// The private key of that certificate
+    #[arg(long, value_name = "FILE", requires = "first_cert")]
+    first_key: Option<PathBuf>,
+    /// A file with the second server's password
+    #[arg(long, value_name = "FILE")]
+    second_password_file: Option<PathBuf>,
+    /// The CA certificates for the second server
+    #[arg(long, value_name = "FILE")]
+    second_cacert: Option<PathBuf>,
+    /// The client certificate for the second server
+    #[arg(long, value_name = "FILE", requires = "second_key")]
+    second_cert: Option<PathBuf>,
+    /// The private key of that certificate
+    #[arg(long, value_name = "FILE", requires = "second_cert")]
+    second_key: Option<PathBuf>,
+}
+
+impl ServerArguments {
+    pub(super) fn endpoints(
+        &self,
+        first: &str,
+        second: &str,
+    ) -> Result<[Endpoint; 2], DoctorError> {
+        let login = |files: [&Option<PathBuf>; 4]| {
+            let [password_file, cacert, cert, key] = files.map(Clone::clone);
+            Login {
+                user: None,
+                password_file,
+                tls: TlsFiles { cacert, cert, key },
+                timeout: self.timeout,
+            }
+        };
+        let first_login = login([
+            &self.first_password_file,
+            &self.first_cacert,
+            &self.first_cert,
+            &self.first_key,
+        ]);
+        let second_login = login([
+            &self.second_password_file,
+            &self.second_cacert,
+            &self.second_cert,
+            &self.second_key,
+        ]);
+        let first = Endpoint::new("the first server", first, &first_login)?;
+        let second = Endpoint::new("the second server", second, &second_login)?;
+        if first.address().database.is_some() != second.address().database.is_some() {
+            return Err(DoctorError::Usage(
+                "name a database in both URLs, or in neither".to_owned(),
+            ));
+        }
+        Ok([first, second])
+    }
+
+    pub(super) const fn limits(&self) -> Limits {
+        Limits {
+            rechecks_count: self.rechecks,
+            recheck_interval: self.recheck_interval,
+            ttl_tolerance: self.ttl_tolerance,
+            differences_max: self.differences_max,
+        }
+    }
+}

@@ -1,0 +1,232 @@
+//! Compares two running servers key by key, as the last check of a migration. It only reads.
+//!
+//! It scans each server, and reads the keys from both. A key that differs may only be in transit, so
+//! it is read again a few times before it is reported.
+
+mod side;
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use serde::Serialize;
+
+use self::side::{Seen, Side};
+use super::{Difference, Keys};
+use crate::base::error::DoctorError;
+use crate::base::progress::Interrupt;
+use crate::base::report::{KeyName, printable};
+use crate::ops::live::server::Endpoint;
+use crate::ops::selection::Selection;
+
+/// How many keys are read in one pipeline.
+const PIPELINE_KEYS: usize = 200;
+
+/// How patient and how exact a comparison is.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    pub(crate) rechecks_count: u32,
+    pub(crate) recheck_interval: Duration,
+    pub(crate) ttl_tolerance: Duration,
+    pub(crate) differences_max: usize,
+}
+
+/// How two servers differ. It names every key that it counts, apart from the equal ones.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct ServerDifference {
+    #[serde(flatten)]
+    keys: Difference,
+    /// Those of the different keys whose values are equal.
+    ttl_only: Keys,
+    /// Keys that were never seen equal, and changed between the last two reads.
+    changing: Keys,
+}
+
+/// # Errors
+/// A server cannot be read, or both are the same.
+pub(crate) fn compare(
+    endpoints: &[Endpoint; 2],
+    selection: &Selection,
+    limits: Limits,
+    interrupt: &Interrupt,
+) -> Result<ServerDifference, DoctorError> {
+    let sides = [
+        Side::open(&endpoints[0], interrupt)?,
+        Side::open(&endpoints[1], interrupt)?,
+    ];
+    if sides[0].is_same_as(&sides[1]) {
+        return Err(DoctorError::Usage(
+            "both URLs lead to the same data".to_owned(),
+        ));
+    }
+    let mut comparison = Comparison {
+        sides,
+        selection,
+        limits,
+        interrupt,
+        suspects: BTreeMap::new(),
+        result: ServerDifference::default(),
+    };
+    if comparison.scan(0)? && comparison.scan(1)? {
+        comparison.recheck()?;
+    } else {
+        let what = "INCOMPLETE: stopped at --differences-max";
+        comparison.result.keys.others.push(what.to_owned());
+    }
+    for side in &mut comparison.sides {
+        comparison.result.keys.others.extend(side.doubt()?);
+    }
+    for (name, suspect) in comparison.suspects {
+        comparison.result.add(name, &suspect);
+    }
+    Ok(comparison.result)
+}
+
+struct Comparison<'c> {
+    sides: [Side<'c>; 2],
+    selection: &'c Selection,
+    limits: Limits,
+    interrupt: &'c Interrupt,
+    /// The keys that have differed at every read, by their database in the first server.
+    suspects: BTreeMap<KeyName, Suspect>,
+    result: ServerDifference,
+}
+
+struct Suspect {
+    seen: [Seen; 2],
+    is_changing: bool,
+}
+
+impl Comparison<'_> {
+    /// Compares the keys that one side has. Returns false if too many differ.
+    fn scan(&mut self, side: usize) -> Result<bool, DoctorError> {
+        for (node, own_database) in self.sides[side].databases() {
+            let database = self.sides[0].database_for(own_database);
+            let mut cursor = self
+                .selection
+                .wants_database(database)
+                .then(|| b"0".to_vec());
+            while let Some(at) = cursor {
+                let (next, mut names) = self.sides[side].scan(node, own_database, &at)?;
+                cursor = next;
+                names.retain(|name| self.selection.wants_name(name));
+                if side == 1 {
+                    // The first scan has compared the others.
+                    names = self.sides[0].absent_of(database, names)?;
+                }
+                self.read(database, names)?;
+                if self.suspects.len() > self.limits.differences_max {
+                    self.recheck()?;
+                }
+                if self.suspects.len() > self.limits.differences_max {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    fn recheck(&mut self) -> Result<(), DoctorError> {
+        for _ in 0..self.limits.rechecks_count {
+            if self.suspects.is_empty() {
+                break;
+            }
+            std::thread::sleep(self.limits.recheck_interval);
+            let names: Vec<KeyName> = self.suspects.keys().cloned().collect();
+            let by_database = names.chunk_by(|one, other| one.database == other.database);
+            for some in by_database.flat_map(|names| names.chunks(PIPELINE_KEYS)) {
+                self.read(
+                    some[0].database,
+                    some.iter().map(|it| it.key.clone()).collect(),
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads keys from both sides, and counts them as equal or keeps them as suspects.
+    fn read(&mut self, database: u64, names: Vec<Vec<u8>>) -> Result<(), DoctorError> {
+        self.interrupt.check()?;
+        let first = self.sides[0].read(database, &names, self.selection)?;
+        let second = self.sides[1].read(database, &names, self.selection)?;
+        let tolerance = self.limits.ttl_tolerance;
+        for ((key, first), second) in names.into_iter().zip(first).zip(second) {
+            let name = KeyName { database, key };
+            let before = self.suspects.remove(&name);
+            if !first.is_selected() && !second.is_selected() {
+                continue;
+            }
+            if first.is_like(&second, tolerance) {
+                self.result.keys.equal += 1;
+                continue;
+            }
+            let seen = [first, second];
+            let has_changed = |before: Suspect| {
+                before
+                    .seen
+                    .iter()
+                    .zip(&seen)
+                    .any(|(old, new)| !old.is_like(new, tolerance))
+            };
+            let is_changing = before.is_some_and(has_changed);
+            self.suspects.insert(name, Suspect { seen, is_changing });
+        }
+        Ok(())
+    }
+}
+
+impl ServerDifference {
+    fn add(&mut self, name: KeyName, suspect: &Suspect) {
+        let add_to = |keys: &mut Keys| {
+            keys.count += 1;
+            keys.named.push(name.clone());
+        };
+        match &suspect.seen {
+            [Seen::Unreadable(why), _] | [_, Seen::Unreadable(why)] => {
+                let (database, key) = (name.database, printable(&name.key));
+                self.keys
+                    .others
+                    .push(format!("{database} {key} was not compared: {why}"));
+            }
+            _ if suspect.is_changing => add_to(&mut self.changing),
+            [_, Seen::Absent] => add_to(&mut self.keys.only_first),
+            [Seen::Absent, _] => add_to(&mut self.keys.only_second),
+            [
+                Seen::Present { value: one, .. },
+                Seen::Present { value: other, .. },
+            ] => {
+                add_to(&mut self.keys.different);
+                if one == other {
+                    add_to(&mut self.ttl_only);
+                }
+            }
+        }
+    }
+
+    pub(crate) const fn is_none(&self) -> bool {
+        self.keys.is_none() && self.changing.count == 0
+    }
+
+    pub(crate) fn to_text(&self) -> String {
+        let mut text = self.keys.to_text();
+        let more = [
+            (
+                &self.ttl_only,
+                '~',
+                "of the keys that differ have equal values, but other TTLs",
+            ),
+            (
+                &self.changing,
+                '?',
+                "keys keep changing, and were never seen equal; stop the writers and repeat",
+            ),
+        ];
+        for (keys, mark, what) in more.iter().filter(|(keys, ..)| keys.count > 0) {
+            let _ = writeln!(text, "{} {what}", keys.count);
+            for key in &keys.named {
+                let _ = writeln!(text, "{mark} {} {}", key.database, printable(&key.key));
+            }
+        }
+        text
+    }
+}
