@@ -204,6 +204,8 @@ pub struct ShardingOptions {
     pub is_enabled: bool,
     /// `holdfast-import-as-shard`; `None` for `auto`.
     pub imports_as_shard: Option<bool>,
+    /// `holdfast-series-queries-per-shard`.
+    pub answers_series_per_shard: bool,
     /// `holdfast-rebalance-slot-keys-max`.
     pub rebalance_slot_keys_max: usize,
     /// `holdfast-backup-wait-max-ms`.

@@ -20,6 +20,7 @@ pub(crate) mod ownerless;
 pub(crate) mod peers;
 pub(crate) mod plans;
 pub(crate) mod relay;
+pub(crate) mod series;
 pub(crate) mod strangers;
 pub(crate) mod strict;
 

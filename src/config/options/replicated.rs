@@ -26,6 +26,7 @@ pub(super) const NAMES: &[&str] = &[
     "holdfast-script-growth-max",
     "holdfast-script-memory-max",
     "holdfast-script-steps-max",
+    "holdfast-series-queries-per-shard",
     "holdfast-transaction-bytes-max",
     "holdfast-transaction-effects-max",
     "lfu-decay-time",
@@ -55,7 +56,8 @@ pub(super) const NAMES: &[&str] = &[
 /// The format level at which every node understands this canonical value of a replicated option.
 ///
 /// `set-max-listpack-*` and `stream-idmp-*` stay at level 2, because its nodes accept them in
-/// `CONFIG SET` and have nothing that they would change.
+/// `CONFIG SET` and have nothing that they would change. So does
+/// `holdfast-series-queries-per-shard`: older nodes always answer per shard.
 #[must_use]
 pub fn level_of_value(name: &[u8], value: &[u8]) -> FormatLevel {
     let is_new = match name {

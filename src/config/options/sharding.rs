@@ -39,6 +39,13 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    yes_no("holdfast-series-queries-per-shard", "no").sets(
+        "Whether TS.MGET, TS.MRANGE, TS.MREVRANGE and TS.QUERYINDEX answer for this shard alone while other shards own slots. Otherwise they fail.",
+        |config, value| {
+            config.sharding.answers_series_per_shard = value.is_yes();
+            Ok(())
+        },
+    ),
     integer("holdfast-rebalance-slot-keys-max", 0, LONG_MAX, "100000").sets(
         "A rebalance leaves a slot with more keys in place, because moving it would stall both shards.",
         |config, value| {

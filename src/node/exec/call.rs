@@ -12,6 +12,7 @@ use crate::client::replicas::Grouping;
 use crate::client::session::{ReplyMode, Session};
 use crate::node::clients::{monitor, publish, tracking};
 use crate::node::core::Core;
+use crate::node::sharding::series;
 use crate::platform::clock;
 use crate::platform::latency::Event;
 
@@ -88,6 +89,13 @@ pub(crate) fn execute(
         core.execution.open_atomic_block();
     }
     let (required_seq, error) = match command.run {
+        Run::Engine(_)
+            if command.has(Flags::TOUCHES_ARBITRARY_KEYS)
+                && let Some(error) = series::refusal(core, command) =>
+        {
+            session.out.reply.error(error.text(core.compatibility()));
+            (0, Some(error))
+        }
         Run::Engine(handler) => {
             let caller = Caller {
                 is_confined: is_confined(core, session, command, arguments),

@@ -109,8 +109,43 @@ fn a_stream_moves_with_its_idempotent_ids_and_released_entries() {
 }
 
 #[test]
+fn label_queries_fail_once_another_shard_owns_slots() {
+    const OPTION: &str = "holdfast-series-queries-per-shard";
+    let hosts = two_shards(&[]);
+    let mut source = hosts[0].client();
+    run(
+        &mut source,
+        &["TS.ADD {a} 1 1 LABELS k v", "TS.ADD b 1 1 LABELS k v"],
+    );
+    assert_eq!(source.ask("TS.QUERYINDEX k=v"), "[b {a}]");
+    move_to(&hosts, 1);
+    for mut client in hosts.iter().map(Host::client) {
+        for line in [
+            "TS.MGET FILTER k=v",
+            "TS.MRANGE - + FILTER k=v",
+            "TS.MREVRANGE - + FILTER k=v",
+            "TS.QUERYINDEX k=v",
+            "EVAL \"return redis.call('TS.QUERYINDEX', 'k=v')\" 0",
+        ] {
+            assert!(client.ask(line).contains(OPTION), "{line}");
+            assert!(transact(&mut client, &[line]).contains(OPTION), "{line}");
+        }
+    }
+    source.ask(&format!("SHARD EACH CONFIG SET {OPTION} yes"));
+    let parts = hosts
+        .each_ref()
+        .map(|host| host.client().ask("TS.QUERYINDEX k=v"));
+    assert_eq!(parts, ["[b]", "[{a}]"]);
+}
+
+#[test]
 fn every_kind_of_value_moves_with_its_ttls_and_survives_a_restart() {
-    let mut hosts = two_shards(&["--databases", "1"]);
+    let mut hosts = two_shards(&[
+        "--databases",
+        "1",
+        "--holdfast-series-queries-per-shard",
+        "yes",
+    ]);
     let once = "ONCE {a}record 1000000 INCR {a}counter";
     let writes = [
         "SET b stays",
