@@ -10,6 +10,7 @@
 //! - `survey`: CLIENT LIST and CLIENT KILL on their way to the other nodes.
 //! - `dedicated`: the connection per client that nodes of format level 1 use.
 
+pub(crate) mod config_set;
 pub(crate) mod dedicated;
 pub(crate) mod forwarded;
 pub(crate) mod frame;

@@ -126,6 +126,27 @@ impl Listening {
     }
 }
 
+/// Opens and closes the sockets that [`Listening::rebind`] would need.
+///
+/// # Errors
+/// The option that cannot be applied, and the reason.
+pub(crate) fn check_rebind(
+    changed: &Config,
+    now: &Config,
+) -> Result<(), (&'static str, BindError)> {
+    for port in [Port::Plain, Port::Tls] {
+        let number = changed.port_number(port);
+        if number != now.port_number(port) {
+            listen_at(changed, port, number).map_err(|error| (port.option(), error))?;
+        } else if number != 0 && changed.bind != now.bind {
+            // This node holds the port itself, so the addresses are tried on any free one.
+            listen_on_all(&changed.bind, 0, changed.tcp_backlog)
+                .map_err(|error| ("bind", error))?;
+        }
+    }
+    Ok(())
+}
+
 fn log_failure(action: &str, result: rustix::io::Result<()>) {
     if let Err(error) = result {
         warn!(%error, "failed to {action} on a client socket");

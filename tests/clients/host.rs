@@ -2,6 +2,7 @@
 
 mod banner;
 mod compatibility;
+mod config_set;
 mod descriptors;
 mod directory;
 mod documents;

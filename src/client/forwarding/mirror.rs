@@ -4,6 +4,7 @@
 use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::DatabaseIndex;
 
+use super::config_set::{ConfigSet, Sent};
 use crate::client::acl::DatabaseScope;
 use crate::client::registry::{Found, Registry};
 use crate::client::session::{OwnedCommand, Session, Transaction};
@@ -15,7 +16,7 @@ pub(crate) struct SessionChanges {
     /// The commands that change subscriptions, each with its full name.
     subscriptions: Vec<(&'static str, OwnedCommand)>,
     /// The CONFIG SET commands, whose node-local options are the follower's to apply.
-    pub(super) config_sets: Vec<OwnedCommand>,
+    pub(super) config_sets: Vec<ConfigSet>,
 }
 
 impl SessionChanges {
@@ -28,6 +29,24 @@ impl SessionChanges {
         }
     }
 
+    /// A CONFIG SET of which the leader gets only the replicated options.
+    pub(crate) fn of_config_set(arguments: &[&[u8]]) -> Self {
+        let command = arguments.iter().map(|&argument| argument.into()).collect();
+        Self {
+            config_sets: vec![ConfigSet {
+                command,
+                sent: Sent::Split,
+            }],
+            ..Self::default()
+        }
+    }
+
+    /// The client's command, if the leader got only a part of it.
+    pub(super) fn whole_command(&self) -> Option<OwnedCommand> {
+        let split = self.config_sets.first().filter(|it| it.sent == Sent::Split);
+        split.map(|it| it.command.clone())
+    }
+
     /// Returns `None` if the transaction leaves the session unchanged.
     pub(crate) fn of_transaction(
         registry: &Registry,
@@ -36,7 +55,7 @@ impl SessionChanges {
         transaction: &Transaction,
     ) -> Option<Self> {
         let mut session_changes = Self::default();
-        for owned in &transaction.commands {
+        for (index, owned) in transaction.commands.iter().enumerate() {
             let arguments: Vec<&[u8]> = owned.iter().map(AsRef::as_ref).collect();
             let Found::Command(command) = registry.find(&arguments) else {
                 continue;
@@ -57,7 +76,11 @@ impl SessionChanges {
                 let change = (command.full_name, owned.clone());
                 session_changes.subscriptions.push(change);
             } else if command.full_name == "config|set" && is_allowed() {
-                session_changes.config_sets.push(owned.clone());
+                let index = (!session_changes.changes_subscriptions()).then_some(index);
+                session_changes.config_sets.push(ConfigSet {
+                    command: owned.clone(),
+                    sent: Sent::InTransaction(index),
+                });
             }
         }
         (session_changes.database.is_some()

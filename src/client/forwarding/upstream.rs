@@ -15,10 +15,12 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use holdfast_engine::CommandError;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_resp::{Protocol, encode_command};
 use tokio::time::Instant;
 
+use crate::client::forwarding::config_set::ConfigSet;
 use crate::client::registry::Registry;
 use crate::client::session::{OwnedCommand, Session, SessionId};
 
@@ -52,7 +54,11 @@ pub(crate) trait Host {
     fn request_end_marks(&mut self);
 
     /// Applies the node-local options of a CONFIG SET that has run at the leader.
-    fn apply_local_options(&mut self, session: &Session, config_set: &OwnedCommand);
+    fn apply_local_options(
+        &mut self,
+        session: &Session,
+        config_set: &ConfigSet,
+    ) -> Result<(), CommandError>;
 
     /// Counts an error reply for INFO.
     fn count_error(&mut self, text: &str);

@@ -4,10 +4,12 @@ use std::cell::LazyCell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use holdfast_engine::CommandError;
 use smallvec::SmallVec;
 
 use super::settings;
 use super::trunk::resolve;
+use crate::client::forwarding::config_set::ConfigSet;
 use crate::client::forwarding::report;
 use crate::client::forwarding::upstream::{Host, KnownLeader};
 use crate::client::registry::{Found, Registered, Registry};
@@ -38,8 +40,12 @@ impl Host for Core {
         resolve::advance(self);
     }
 
-    fn apply_local_options(&mut self, session: &Session, config_set: &OwnedCommand) {
-        settings::apply_local_part(self, session, config_set);
+    fn apply_local_options(
+        &mut self,
+        session: &Session,
+        config_set: &ConfigSet,
+    ) -> Result<(), CommandError> {
+        settings::apply_local_part(self, session, config_set)
     }
 
     fn count_error(&mut self, text: &str) {

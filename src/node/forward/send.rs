@@ -50,7 +50,7 @@ pub(super) fn forward(
         return Flow::Park; // The leader's replies wake the session.
     }
     let changes_subscriptions = command.has(Flags::CHANGES_SUBSCRIPTIONS);
-    let forwarded = Forwarded {
+    let mut forwarded = Forwarded {
         effect: effect_of(command),
         may_block: may_block(command, arguments),
         // Subscriptions are confirmed by push messages.
@@ -62,6 +62,13 @@ pub(super) fn forward(
     upstream.has_written |= forwarded.effect != Effect::None;
     if command.has(Flags::RUNS_TRANSACTION) {
         push_transaction(core, session, &mut upstream, forwarded, arguments);
+    } else if command.full_name == "config|set" {
+        forwarded.session_changes = Some(SessionChanges::of_config_set(arguments).into());
+        upstream.push(
+            session,
+            Request::Command(forwarded),
+            &[&logged_part(core, arguments)],
+        );
     } else {
         upstream.push(session, Request::Command(forwarded), &[arguments]);
     }
@@ -80,6 +87,14 @@ pub(super) fn forward(
     );
     session.upstream = Some(upstream);
     Flow::Go
+}
+
+/// A CONFIG SET without its node-local options.
+fn logged_part<'a>(core: &Core, arguments: &[&'a [u8]]) -> Vec<&'a [u8]> {
+    let mut pairs = arguments.as_chunks::<2>().0.iter();
+    let head = pairs.next();
+    let logged = pairs.filter(|[name, _]| settings::change::is_logged(core, name));
+    head.into_iter().chain(logged).flatten().copied().collect()
 }
 
 /// Sends this node's login for a primary after its REPLICAOF. The leader logs it only if the cluster

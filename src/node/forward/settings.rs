@@ -1,5 +1,5 @@
-//! Routes CONFIG SET, SET-LOCAL and UNSET on a node that does not lead. This node applies the
-//! node-local options, and forwards the replicated ones as an ordinary write.
+//! Routes CONFIG SET, SET-LOCAL and UNSET on a node that does not lead. This node forwards the
+//! replicated options as an ordinary write, and applies the node-local ones if that succeeds.
 //!
 //! An election only delays the command. Once this node has been without a leader for longer than
 //! commands wait, it runs the command itself, so that an operator can always change a stuck node.
@@ -11,8 +11,9 @@ use tracing::warn;
 
 use super::read_index::read_own_writes;
 use super::send::{forward, park};
+use crate::client::forwarding::config_set::{ConfigSet, Sent};
 use crate::client::registry::Registered;
-use crate::client::session::{OwnedCommand, Session};
+use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::settings::are_replicated;
@@ -94,8 +95,8 @@ pub(super) fn route(
     if command.full_name != "config|set" {
         return Some(forward(core, session, command, arguments));
     }
-    Some(match split_off_local_part(core, session, arguments) {
-        Ok(rest) => forward(core, session, command, &rest),
+    Some(match check(core, session, arguments) {
+        Ok(()) => forward(core, session, command, arguments),
         Err(error) => {
             let (reply_start, text) = (session.out.reply.len(), error.to_string());
             core.process.stats_mut().count_error_for(session, &text);
@@ -105,21 +106,11 @@ pub(super) fn route(
     })
 }
 
-/// Validates a CONFIG SET and applies its node-local options. Returns the command for the leader.
-/// Repeating it changes nothing, so the command may still be parked.
-fn split_off_local_part<'a>(
-    core: &mut Core,
-    session: &Session,
-    arguments: &'a [&'a [u8]],
-) -> Result<Vec<&'a [u8]>, CommandError> {
-    let (head, words) = arguments.split_at_checked(2).ok_or(CommandError::Syntax)?;
-    let pairs = change::pairs(words)?;
+/// Checks that this node could apply a CONFIG SET, and changes nothing.
+fn check(core: &Core, session: &Session, arguments: &[&[u8]]) -> Result<(), CommandError> {
+    let pairs = change::pairs(arguments.get(2..).unwrap_or_default())?;
     let changed = change::validate(core, session, pairs)?;
-    change::install(core, &local_part(core, pairs), changed)?;
-    let logged = pairs
-        .iter()
-        .filter(|[name, _]| change::is_logged(core, name));
-    Ok(head.iter().chain(logged.flatten()).copied().collect())
+    change::check_installable(core, pairs, &changed)
 }
 
 fn local_part<'a>(core: &Core, pairs: &[Pair<'a>]) -> Vec<Pair<'a>> {
@@ -129,15 +120,24 @@ fn local_part<'a>(core: &Core, pairs: &[Pair<'a>]) -> Vec<Pair<'a>> {
     local.copied().collect()
 }
 
-/// Applies the node-local options of a CONFIG SET whose transaction has run at the leader. The
-/// leader skips them, and has reported any invalid value.
-pub(super) fn apply_local_part(core: &mut Core, session: &Session, command: &OwnedCommand) {
-    let arguments: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
-    if are_replicated(core)
-        && let Ok(pairs) = change::pairs(arguments.get(2..).unwrap_or_default())
-        && let Ok(changed) = change::validate(core, session, pairs)
-        && let Err(error) = change::install(core, &local_part(core, pairs), changed)
-    {
-        warn!(%error, "cannot apply the node-local options of a transaction");
+/// Applies the node-local options of a CONFIG SET that the leader has accepted.
+pub(super) fn apply_local_part(
+    core: &mut Core,
+    session: &Session,
+    config_set: &ConfigSet,
+) -> Result<(), CommandError> {
+    // At format level 1, the leader applies all options of a transaction itself.
+    if config_set.sent != Sent::Split && !are_replicated(core) {
+        return Ok(());
     }
+    let words: Vec<&[u8]> = config_set
+        .command
+        .iter()
+        .skip(2)
+        .map(AsRef::as_ref)
+        .collect();
+    let pairs = change::pairs(&words)?;
+    let changed = change::validate(core, session, pairs)?;
+    change::install(core, &local_part(core, pairs), changed)
+        .inspect_err(|error| warn!(%error, "cannot apply the node-local options of a CONFIG SET"))
 }

@@ -21,6 +21,7 @@ use crate::client::acl::permissions::Permissions;
 use crate::client::session::Session;
 use crate::node::clients::acl;
 use crate::node::core::Core;
+use crate::node::listeners;
 use crate::shard::replication::Phase;
 
 /// An option's name and value.
@@ -362,6 +363,19 @@ fn set_one(
     Ok(())
 }
 
+/// Tries what can fail in [`install`], without changing anything.
+///
+/// # Errors
+/// The certificates cannot be loaded, or an address cannot be bound.
+pub(crate) fn check_installable(
+    core: &Core,
+    pairs: &[Pair<'_>],
+    changed: &Config,
+) -> Result<(), CommandError> {
+    reload_certificates(pairs, changed)?;
+    listeners::check_rebind(changed, &core.config).map_err(bind_failed)
+}
+
 /// Gives this node the values that `changed` has for the options in `pairs`. Other replicated
 /// options keep their values.
 ///
@@ -413,15 +427,16 @@ fn rebind(core: &mut Core, changed: &Config) -> Result<(), CommandError> {
     let Some(listening) = core.process.listening_mut() else {
         return Ok(());
     };
-    let moved = listening.rebind(changed, &core.config);
-    moved.map_err(|(option, BindError { address, source })| {
-        warn!(address, error = %source, "cannot listen on the new address; keeping the old one");
-        let reason = match option {
-            "bind" => "Failed to bind to specified addresses.",
-            _ => "Unable to listen on this port. Check server logs.",
-        };
-        refused(option.as_bytes(), reason)
-    })
+    listening.rebind(changed, &core.config).map_err(bind_failed)
+}
+
+fn bind_failed((option, BindError { address, source }): (&str, BindError)) -> CommandError {
+    warn!(address, error = %source, "cannot listen on the new address; keeping the old one");
+    let reason = match option {
+        "bind" => "Failed to bind to specified addresses.",
+        _ => "Unable to listen on this port. Check server logs.",
+    };
+    refused(option.as_bytes(), reason)
 }
 
 fn refused(name: &[u8], reason: &str) -> CommandError {

@@ -79,7 +79,9 @@ impl Upstream {
                 Request::Command(forwarded) => {
                     let encoded = self.commands.get(from..at).unwrap_or_default();
                     let mut commands = read_commands(encoded);
-                    let Some(command) = self.rewritten.take().or_else(|| commands.pop()) else {
+                    let whole = forwarded.session_changes.and_then(|it| it.whole_command());
+                    let Some(command) = self.rewritten.take().or(whole).or_else(|| commands.pop())
+                    else {
                         continue;
                     };
                     let transaction = forwarded.exec.map(|exec| {

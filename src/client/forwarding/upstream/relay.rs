@@ -1,5 +1,6 @@
 //! Writes a session's commands to the leader, and relays the leader's frames to the client.
 
+use std::borrow::Cow;
 use std::io;
 use std::task::Context;
 
@@ -279,19 +280,20 @@ impl Upstream {
     ) {
         match request {
             Request::Command(command) => {
+                let mut reply = Cow::Borrowed(reply);
                 if let Some(changes) = &command.session_changes {
                     self.session_changes_count -= 1;
-                    if has_run(reply) {
+                    if has_run(&reply) {
                         self.is_subscribed |= changes.changes_subscriptions();
                         changes.mirror(session);
                         for config_set in &changes.config_sets {
-                            host.apply_local_options(session, config_set);
+                            config_set.complete(host, session, &mut reply);
                         }
                         self.state.database = changes.database().unwrap_or(self.state.database);
                     }
                 }
                 if !command.is_silent {
-                    send_to_client(session, reply);
+                    send_to_client(session, &reply);
                 }
             }
             Request::Admission {
