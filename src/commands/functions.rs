@@ -204,7 +204,7 @@ fn call(
     session.need = need;
     sync_libraries(core)?;
     let Some((key, info)) = core.execution.scripts().libraries.function(wanted) else {
-        return Err(CommandError::NoFunction);
+        return Err(load_failure(core, "Function not found").unwrap_or(CommandError::NoFunction));
     };
     let flags = ScriptFlags::read(&info.flags).unwrap_or_default();
     let name = String::from_utf8_lossy(&info.name).into_owned();
@@ -226,6 +226,19 @@ fn call(
             required_seq: need,
         },
     )
+}
+
+/// An error that explains `problem` by a stored library that failed to load, if there is one.
+fn load_failure(core: &Core, problem: &str) -> Option<CommandError> {
+    let (name, error) = core.execution.scripts().libraries.failures().next()?;
+    let text = format!(
+        "ERR {problem}: the stored library '{}' failed to load ({error}); raise the limit that it needs, or replace or delete it",
+        text(name)
+    );
+    Some(CommandError::Script {
+        text: text.into(),
+        counted: false,
+    })
 }
 
 /// Brings both VMs up to date with the log, so that INFO is right before any script has run.
@@ -260,6 +273,15 @@ fn load(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     let is_there = core.shard.keyspace().scripts.library(&name).is_some();
     if is_there && !replaces {
         return Err(CommandError::LibraryExists(text(&name)));
+    }
+    // Taking a function name of a library that is not loaded would keep it from ever loading again.
+    let libraries = &core.execution.scripts().libraries;
+    if !libraries
+        .failures()
+        .any(|(failed, _)| failed.eq_ignore_ascii_case(&name))
+        && let Some(error) = load_failure(core, "Cannot check the function names")
+    {
+        return Err(error);
     }
     with_vm(core, |core, vm| {
         let libraries = &mut core.execution.scripts_mut().libraries;
@@ -322,6 +344,15 @@ fn dump(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), 
     Ok(())
 }
 
+/// The flags of functions, in the order in which Redis lists them.
+const LISTED_FLAGS: [&[u8]; 5] = [
+    b"no-writes",
+    b"allow-oom",
+    b"allow-stale",
+    b"no-cluster",
+    b"allow-cross-slot-keys",
+];
+
 fn list(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let (mut pattern, mut with_code) = (None, false);
     while !args.is_done() {
@@ -361,8 +392,10 @@ fn list(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
             reply.bulk(b"description");
             reply.bulk_or_null(function.description.as_deref());
             reply.bulk(b"flags");
-            reply.set(function.flags.len());
-            for flag in &function.flags {
+            let is_set = |flag: &&[u8]| function.flags.iter().any(|given| given == flag);
+            let flags = LISTED_FLAGS.into_iter().filter(is_set);
+            reply.set(flags.clone().count());
+            for flag in flags {
                 reply.simple(flag);
             }
         }

@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use holdfast_engine::scripts::{Library, ScriptStore};
 
+use crate::dialect::Dialect;
+use crate::limits::Limits;
 use crate::vm::{Job, Outcome, Vm};
 
 /// The least time allowed for loading a stored library again. It was accepted once, so a slower or
@@ -26,6 +28,10 @@ pub struct FunctionRegistry {
     functions: HashMap<Name, (Arc<[u8]>, usize)>,
     /// The version of the store that this matches.
     version: u64,
+    /// Why stored libraries failed to load. They are listed without functions.
+    failures: BTreeMap<Name, String>,
+    /// The store's version, the limits and the dialect of the last sync.
+    attempt: Option<(u64, Limits, Dialect)>,
 }
 
 /// A library whose code has run.
@@ -83,15 +89,29 @@ impl FunctionRegistry {
         self.version == store.libraries_version()
     }
 
+    /// Whether the store has changed, or something that a failed load may depend on.
+    #[must_use]
+    pub fn needs_sync(&self, store: &ScriptStore, limits: Limits, dialect: Dialect) -> bool {
+        !self.is_synced(store)
+            || !self.failures.is_empty() && self.attempt != Some((self.version, limits, dialect))
+    }
+
+    /// The lower-case names of the stored libraries that failed to load, each with its error.
+    pub fn failures(&self) -> impl Iterator<Item = (&[u8], &str)> {
+        self.failures
+            .iter()
+            .map(|(name, error)| (&**name, &**error))
+    }
+
     /// Records that the caller has made the same change here and in the store.
     pub const fn mark_synced(&mut self, store: &ScriptStore) {
         self.version = store.libraries_version();
     }
 
     /// Loads and removes libraries to match the store. A library that fails to load is logged, and
-    /// stays missing until the store changes again.
+    /// is tried again once the store, the limits or the dialect change.
     pub fn sync(&mut self, store: &ScriptStore, vm: &mut Vm) {
-        if self.is_synced(store) {
+        if !self.needs_sync(store, vm.limits(), vm.dialect()) {
             return;
         }
         let is_stale = |loaded: &&LoadedLibrary| {
@@ -104,14 +124,23 @@ impl FunctionRegistry {
             self.remove(&name, vm);
         }
         for stored in store.libraries() {
-            if !self.libraries.contains_key(&lower(&stored.name))
+            let key = lower(&stored.name);
+            if (!self.libraries.contains_key(&key) || self.failures.contains_key(&key))
                 && let Err(Outcome::Failed { text, .. }) = self.reload(stored, vm)
             {
                 let library = String::from_utf8_lossy(&stored.name);
                 tracing::warn!(%library, error = ?text, "cannot load a stored function library");
+                let listed = LoadedLibrary {
+                    name: stored.name.clone(),
+                    code: Arc::clone(&stored.code),
+                    functions: Vec::new(),
+                };
+                self.libraries.insert(key.clone(), listed);
+                self.failures.insert(key, text);
             }
         }
         self.mark_synced(store);
+        self.attempt = Some((self.version, vm.limits(), vm.dialect()));
     }
 
     /// Loads a new library. It replaces any library of the same name.
@@ -176,6 +205,7 @@ impl FunctionRegistry {
 
     /// Removes a library from the index and returns the names of its functions.
     fn unlist(&mut self, name: &[u8]) -> Vec<Name> {
+        self.failures.remove(&lower(name));
         let Some(loaded) = self.libraries.remove(&lower(name)) else {
             return Vec::new();
         };

@@ -159,6 +159,10 @@ impl Vm {
         self.mailbox.limits.set(limits);
     }
 
+    pub(crate) fn dialect(&self) -> Dialect {
+        self.mailbox.dialect.get()
+    }
+
     /// Changes the dialect from the next job on. A change of the mode also replaces
     /// `redis.REDIS_VERSION`, except for a library that is loading.
     pub fn set_dialect(&self, dialect: Dialect) {

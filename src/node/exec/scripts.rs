@@ -254,14 +254,12 @@ pub(crate) fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
         .map_err(run::error)
 }
 
-/// Loads the libraries that log replay, a rollback or a snapshot has changed.
+/// Loads the libraries that log replay, a rollback or a snapshot has changed, and those that failed
+/// to load under other settings.
 pub(crate) fn sync_libraries(core: &mut Core) -> Result<(), CommandError> {
-    if core
-        .execution
-        .scripts()
-        .libraries
-        .is_synced(&core.shard.keyspace().scripts)
-    {
+    let (libraries, keyspace) = (&core.execution.scripts().libraries, core.shard.keyspace());
+    let limits = sandbox_limits(&core.config);
+    if !libraries.needs_sync(&keyspace.scripts, limits, Dialect::of(keyspace)) {
         return Ok(());
     }
     with_vm(core, |core, vm| {

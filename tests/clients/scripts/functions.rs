@@ -1,6 +1,7 @@
-//! Large numbers of functions, libraries and scripts.
+//! Functions, libraries and scripts in large numbers and under limits.
 
 use super::eval;
+use crate::host::Host;
 use crate::node::{Client, Node};
 
 fn start() -> Node {
@@ -92,4 +93,46 @@ fn a_library_that_never_ends_times_out() {
     let reply = load(&mut client, "l", "while true do end");
     assert!(reply.contains("FUNCTION LOAD timeout"), "{reply}");
     assert_eq!(eval(&mut client, "return 1"), "1");
+}
+
+#[test]
+fn a_library_that_exceeds_a_lowered_limit_returns_when_it_is_raised() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&["--holdfast-function-load-timeout", "60000"]);
+    let large = "local t = {} for i = 1, 50000 do t[i] = 'v' .. i end \
+        redis.register_function('count', function() return #t end)";
+    assert_eq!(load(&mut client, "rates", large), "rates");
+    host.kill();
+    let mut client = host.start(&["--holdfast-script-memory-max", "1mb"]);
+    let same_name = "redis.register_function('count', function() end)";
+    for reply in [
+        client.ask("FCALL count 0"),
+        load(&mut client, "other", same_name),
+    ] {
+        assert!(reply.contains("'rates' failed to load"), "{reply}");
+    }
+    assert_eq!(
+        client.ask("FUNCTION LIST"),
+        "[[library_name rates engine LUA functions []]]"
+    );
+    assert_eq!(
+        client.ask("CONFIG SET holdfast-script-memory-max 64mb"),
+        "OK"
+    );
+    assert_eq!(client.ask("FCALL count 0"), "50000");
+    assert_eq!(client.ask("FCALL absent 0"), "ERR Function not found");
+}
+
+#[test]
+fn flags_are_listed_once_and_in_a_fixed_order() {
+    let node = start();
+    let mut client = node.client();
+    let body = "redis.register_function{function_name = 'f', callback = function() end, \
+        flags = {'allow-stale', 'no-writes', 'allow-stale'}}";
+    assert_eq!(load(&mut client, "l", body), "l");
+    assert!(
+        client
+            .ask("FUNCTION LIST")
+            .contains("flags [no-writes allow-stale]")
+    );
 }
