@@ -141,7 +141,7 @@ fn set_user(
             })?;
     }
     let rules = permissions.text();
-    acl::check_format_level(core.shard.keyspace(), &rules)?;
+    acl::check_format_level(core, &rules)?;
     acl::record_user(core, name, &rules)?;
     acl::refresh_users(core, Some(session));
     session.out.reply.ok();
@@ -183,7 +183,7 @@ fn load(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     )
     .map_err(|problems| CommandError::AclFile(problems.into()))?;
     for definition in &definitions {
-        acl::check_format_level(core.shard.keyspace(), &definition.rules)?;
+        acl::check_format_level(core, &definition.rules)?;
     }
     acl::replace_all(core, &definitions, &configured::digest_of_file(&text))?;
     acl::refresh_users(core, Some(session));

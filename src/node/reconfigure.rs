@@ -22,8 +22,6 @@ pub(crate) fn apply(core: &mut Core) {
     }
     core.process.stats_mut().configure(config);
     config.logging.level_control.set(config.logging.level);
-    let length_max = config.acl.log_length_max;
-    core.clients.users_mut().log.entries.truncate(length_max);
     acl::refresh_users(core, None);
     memory_limit::count_sessions(core);
 }

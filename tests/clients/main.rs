@@ -1,5 +1,6 @@
 //! What clients of one server see of each other: channels, connections, and what is told of them.
 
+mod acl_rules;
 mod atomic;
 mod batches;
 mod blocked;

@@ -8,7 +8,7 @@ use crate::client::registry::{Registered, Registry};
 /// files load, and are kept for the day when they have commands.
 pub(crate) const EMPTY: [&str; 6] = ["array", "search", "cuckoo", "topk", "cms", "tdigest"];
 
-/// The categories whose rules are stored as single commands, with the prefix of those commands.
+/// The categories that consist of all commands with a prefix.
 pub(crate) const BY_PREFIX: [(&str, &str); 2] = [("bloom", "bf."), ("timeseries", "ts.")];
 
 /// Finds a category by name, ignoring case.

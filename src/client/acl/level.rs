@@ -4,6 +4,8 @@
 use holdfast_engine::level::FormatLevel;
 
 use super::categories;
+use super::permissions::Permissions;
+use crate::client::registry::Registry;
 
 /// The commands and categories that each level added, newest first. A container stands for its
 /// subcommands too, and a name that ends in a dot for every command with that prefix.
@@ -35,7 +37,9 @@ const TWO: &[&str] = &[
 ];
 
 const THREE: &[&str] = &[
+    "@bloom",
     "@json",
+    "@timeseries",
     "client|capa",
     "client|import-source",
     "clusterscan",
@@ -57,6 +61,22 @@ const THREE: &[&str] = &[
 ];
 
 const FOUR: &[&str] = &["assert", "atomic"];
+
+/// A user's rules as they are stored at `level`: unchanged if every member can parse them, and
+/// otherwise with the same meaning in older words, as far as there are any.
+pub(crate) fn stored_form(registry: &Registry, rules: &[u8], level: FormatLevel) -> Vec<u8> {
+    let parsed = first_newer_rule(rules, level).map(|_| Permissions::parse(registry, rules));
+    let Some(Ok(mut permissions)) = parsed else {
+        return rules.to_vec();
+    };
+    for selector in permissions.all_selectors_mut() {
+        if level < FormatLevel::THREE {
+            selector.expand_prefix_categories(registry);
+        }
+        selector.drop_redundant_rules();
+    }
+    permissions.text()
+}
 
 /// The first of a user's stored rules that needs a level above `level`, with the level that it
 /// needs.

@@ -100,7 +100,10 @@ impl AclLog {
             at_ms: now_ms,
             client,
         });
-        self.entries.truncate(length_max);
+        // As in Redis, a lowered limit applies with the next new entry.
+        if repeated.is_none() || length_max == 0 {
+            self.entries.truncate(length_max);
+        }
     }
 }
 

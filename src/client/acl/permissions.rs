@@ -220,13 +220,21 @@ impl Permissions {
     // ---- formatting ----------------------------------------------------------------------------
 
     /// The permissions as ACL LIST and GETUSER show them. Redis 8.8 also names the default of the
-    /// `sanitize-payload` flag.
+    /// `sanitize-payload` flag, and Redis 7.0 leaves out rules that change nothing.
     pub(crate) fn shown(&self, compatibility: Compatibility) -> Self {
-        let default = compatibility.is_eight().then_some(SANITIZE_PAYLOAD);
-        Self {
-            sanitize_flag: self.sanitize_flag.or(default),
-            ..self.clone()
+        let mut shown = self.clone();
+        if compatibility.is_eight() {
+            shown.sanitize_flag.get_or_insert(SANITIZE_PAYLOAD);
+        } else {
+            shown
+                .all_selectors_mut()
+                .for_each(Selector::drop_redundant_rules);
         }
+        shown
+    }
+
+    pub(super) fn all_selectors_mut(&mut self) -> impl Iterator<Item = &mut Selector> {
+        std::iter::once(&mut self.root).chain(&mut self.selectors)
     }
 
     /// The `flags` field of `ACL GETUSER`.

@@ -133,15 +133,11 @@ impl Selector {
         sign: char,
         name: &[u8],
     ) -> Result<(), RuleError> {
-        // Stored as single commands, which a node of release 0.1.0 can parse too.
         if let Some(commands) = categories::by_prefix(registry, name) {
             for command in commands {
                 self.set_with_subcommands(command, sign);
-                self.remember_rule(sign, command.full_name.to_owned());
             }
-            return Ok(());
-        }
-        if !categories::is_empty(name) {
+        } else if !categories::is_empty(name) {
             let category = categories::named(name).ok_or(RuleError::Unknown)?;
             for command in registry.iter() {
                 self.set_if_in_category(command, category, sign);
@@ -219,9 +215,27 @@ impl Selector {
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('|'))
         };
         self.command_rules.retain(|rule| !is_part(rule));
-        let is_redundant = self.command_rules.is_empty() && self.begins_with_all == (sign == '+');
-        if !is_redundant {
-            self.command_rules.push(CommandRule { sign, name });
+        self.command_rules.push(CommandRule { sign, name });
+    }
+
+    /// Forgets the leading rules that only repeat `+@all` or `-@all`.
+    pub(super) fn drop_redundant_rules(&mut self) {
+        let is_redundant = |rule: &&CommandRule| self.begins_with_all == (rule.sign == '+');
+        let count = self.command_rules.iter().take_while(is_redundant).count();
+        self.command_rules.drain(..count);
+    }
+
+    /// Replaces the categories of [`categories::BY_PREFIX`] with their commands.
+    pub(super) fn expand_prefix_categories(&mut self, registry: &Registry) {
+        for CommandRule { sign, name } in std::mem::take(&mut self.command_rules) {
+            let category = name.strip_prefix('@').unwrap_or_default();
+            let Some(commands) = categories::by_prefix(registry, category.as_bytes()) else {
+                self.remember_rule(sign, name);
+                continue;
+            };
+            for command in commands {
+                self.remember_rule(sign, command.full_name.to_owned());
+            }
         }
     }
 
@@ -249,7 +263,8 @@ impl Selector {
             return Err(RuleError::KeysAfterAll);
         }
         let at = rule.iter().position(|&byte| byte == b'~');
-        let (letters, pattern) = rule.split_at(at.ok_or(RuleError::Syntax)?);
+        // As in Redis, a rule without `~` has the empty pattern.
+        let (letters, pattern) = rule.split_at(at.unwrap_or(rule.len()));
         let mut access = Access::default();
         for letter in letters {
             match letter.to_ascii_uppercase() {
@@ -349,7 +364,8 @@ impl Selector {
 
     /// The key rules as text.
     pub(super) fn keys_text(&self) -> Vec<u8> {
-        if self.all_keys {
+        // `%RW~*` is written as `~*`, after which no other pattern could be parsed again.
+        if self.all_keys || self.keys.iter().any(|known| known.text() == b"~*") {
             return b"~*".to_vec();
         }
         let patterns: Vec<_> = self.keys.iter().map(KeyPattern::text).collect();

@@ -76,10 +76,10 @@ fn get_user(
         reply.null();
         return Ok(());
     };
-    let permissions = user.permissions();
+    let permissions = user.permissions().shown(core.compatibility());
     reply.map(7);
     reply.bulk(b"flags");
-    let flags = permissions.shown(core.compatibility()).flags();
+    let flags = permissions.flags();
     reply.set(flags.len());
     for flag in flags {
         reply.bulk(flag.as_bytes());

@@ -3,13 +3,13 @@
 
 use std::rc::Rc;
 
+use holdfast_engine::CommandError;
 use holdfast_engine::level::FormatLevel;
-use holdfast_engine::{CommandError, Keyspace};
 use tracing::{error, warn};
 
 use crate::client::acl::check::Denied;
 use crate::client::acl::configured::{ConfiguredUsers, UserDefinition};
-use crate::client::acl::level::first_newer_rule;
+use crate::client::acl::level::{first_newer_rule, stored_form};
 use crate::client::acl::log::{Denial, DenialContext};
 use crate::client::acl::permissions::split_rules;
 use crate::client::acl::users::must_close;
@@ -237,8 +237,10 @@ pub(crate) fn replace_all(
 ///
 /// # Errors
 /// A rule needs a higher format level.
-pub(crate) fn check_format_level(keyspace: &Keyspace, rules: &[u8]) -> Result<(), CommandError> {
-    let Some((rule, needed)) = first_newer_rule(rules, keyspace.format_level()) else {
+pub(crate) fn check_format_level(core: &Core, rules: &[u8]) -> Result<(), CommandError> {
+    let level = core.shard.keyspace().format_level();
+    let rules = stored_form(core.execution.registry(), rules, level);
+    let Some((rule, needed)) = first_newer_rule(&rules, level) else {
         return Ok(());
     };
     let older = match needed {
@@ -258,10 +260,11 @@ pub(crate) fn check_format_level(keyspace: &Keyspace, rules: &[u8]) -> Result<()
 pub(crate) fn record_user(core: &mut Core, name: &[u8], rules: &[u8]) -> Result<(), CommandError> {
     // Commands refuse such rules. A file is applied at startup regardless: skipping it could leave
     // the node without a password.
-    if let Err(error) = check_format_level(core.shard.keyspace(), rules) {
+    if let Err(error) = check_format_level(core, rules) {
         warn!(user = ?String::from_utf8_lossy(name), "{error}");
     }
-    let rules = split_rules(rules);
+    let level = core.shard.keyspace().format_level();
+    let rules = split_rules(&stored_form(core.execution.registry(), rules, level));
     let mut command: Vec<&[u8]> = vec![b"ACL", b"SETUSER", name, b"reset"];
     command.extend(rules.iter().map(Vec::as_slice));
     internal::record(&mut core.shard, &command).map(|_| ())

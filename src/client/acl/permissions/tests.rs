@@ -51,8 +51,8 @@ fn rules_are_formatted_as_given_without_overridden_ones() {
             "+config|get +config -config|set",
             "off resetchannels -@all +config -config|set",
         ),
-        ("-get +@all +get", "off resetchannels +@all"),
-        ("+GET -Get +get|X", "off resetchannels -@all +get|X"),
+        ("-get +@all +get", "off resetchannels +@all +get"),
+        ("+GET -Get +get|X", "off resetchannels -@all -get +get|X"),
         (
             "%RW~x %R~y %w~z ~q %W~y",
             "off ~x ~y %W~z ~q resetchannels -@all",
@@ -195,7 +195,7 @@ fn the_categories_of_filters_and_series_name_their_commands() {
         assert_eq!(check(&rules, "bf.reserve k 0.1 9"), Err(Denied::Command));
         assert_eq!(check(&rules, "get k"), Err(Denied::Command));
     }
-    assert!(!text(rules).contains("@bloom"));
+    assert!(text(rules).ends_with("-@all +@bloom +@timeseries -bf.reserve"));
     assert_eq!(
         check("~* +@all -@bloom", "bf.add k a"),
         Err(Denied::Command)
