@@ -7,7 +7,7 @@ use holdfast_resp::Protocol;
 
 use crate::client::forwarding::upstream::Upstream;
 use crate::client::io_threads::Pipe;
-use crate::client::session::{Closing, Session};
+use crate::client::session::{Closing, Reads, Session};
 use crate::platform::clock;
 
 /// Output up to this size is reported as `obl`, and larger output as `omem`.
@@ -168,6 +168,7 @@ pub(crate) fn flags(session: &Session) -> String {
         (session.closing == Closing::AfterReplies, 'c'),
         (session.closing == Closing::Now, 'A'),
         (is_unix, 'U'),
+        (session.reads != Reads::Leader, 'r'),
         (session.no_evict, 'e'),
         (session.no_touch, 'T'),
     ]

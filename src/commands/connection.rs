@@ -13,6 +13,7 @@ use super::ServerHandler;
 use crate::client::acl::DEFAULT_USER;
 use crate::client::forwarding::upstream;
 use crate::client::session::{Closing, Reads, ReplyMode, Session, SessionId};
+use crate::commands::server::unsupported::{module_names, write_modules};
 use crate::node::clients::{acl, tracking};
 use crate::node::core::Core;
 use crate::node::{sharding, topology};
@@ -345,7 +346,7 @@ fn read_protocol(args: &mut Args<'_>) -> Result<Option<Protocol>, CommandError> 
     }
 }
 
-/// Writes the reply of HELLO. A Sentinel has no role.
+/// Writes the reply of HELLO. A Sentinel has no role and no modules.
 pub(super) fn write_greeting(
     config: &Config,
     reply: &mut Reply,
@@ -374,5 +375,5 @@ pub(super) fn write_greeting(
         reply.bulk(role.as_bytes());
     }
     reply.bulk(b"modules");
-    reply.array(0);
+    write_modules(reply, role.map_or(&[], |_| module_names(config)));
 }

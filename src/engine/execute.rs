@@ -83,6 +83,7 @@ impl Engine<'_> {
     ) -> Outcome {
         let effects_before = self.effects.count();
         let reply_before = reply.len();
+        let notices_before = self.keyspace.notices.len();
         let mut block = None;
         let result = match handler {
             Handler::Read(run) => loop {
@@ -116,6 +117,11 @@ impl Engine<'_> {
             let met = self.keyspace.observed.take_due_fields();
             self.expire_fields(&met);
             self.settle_unseen();
+        }
+        if self.keyspace.notices_fields() {
+            let after_key = arguments.get(skip + 1..).unwrap_or_default();
+            self.keyspace
+                .order_expired_fields(notices_before, after_key);
         }
         if let Err(error) = &result {
             reply.truncate(reply_before);

@@ -167,7 +167,7 @@ impl<'l> Interpreter<'l> {
         let describe = lua.create_function(describe)?;
         natives.raw_set("describe", &describe)?;
         let prelude: Table = lua.load(PRELUDE_CODE).set_name(PRELUDE).call(natives)?;
-        for name in ["environment", "gmatch_iterator"] {
+        for name in ["environment", "gmatch_iterator", cjson::ARRAY_METATABLE] {
             lua.set_named_registry_value(name, prelude.raw_get::<Value>(name)?)?;
         }
         hook::install(lua, mailbox)?;

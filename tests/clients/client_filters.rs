@@ -74,6 +74,7 @@ fn each_filter_and_its_negation_select_the_right_clients() {
     assert_eq!(listed(&mut a, &format!("ID {ids} DB 0")), "a");
     assert_eq!(listed(&mut a, "SKIPME yes NOT-NAME c"), "b");
     assert_eq!(listed(&mut a, "NOT-NAME a NOT-NAME b"), "ac");
+    assert_eq!(listed(&mut a, &format!("ID {ids} ID 9999")), "ab");
     assert_eq!(listed(&mut a, "IDLE 9999"), "");
     eventually("they are idle", || {
         listed(&mut a, "IDLE 1 MAXAGE 1 SKIPME yes") == "bc"
@@ -157,4 +158,25 @@ fn a_client_of_a_follower_is_judged_by_its_current_name() {
         listed(&mut hosts[1].client(), "NAME new NODE LOCAL").is_empty()
     });
     assert_eq!(client.rest(), b"");
+}
+
+#[test]
+fn a_repeated_id_filter_kills_each_client() {
+    let node = Node::start();
+    let mut others = [node.client(), node.client()];
+    let [one, two] = others.each_mut().map(|client| client.ask("CLIENT ID"));
+    assert_eq!(
+        node.client().ask(&format!("CLIENT KILL ID {one} ID {two}")),
+        "2"
+    );
+}
+
+#[test]
+fn a_readonly_connection_has_its_flag() {
+    let node = Node::start();
+    let mut client = node.client();
+    for (line, flags) in [("READONLY", " flags=Ur "), ("READWRITE", " flags=U ")] {
+        assert_eq!(client.ask(line), "OK");
+        assert!(client.ask("CLIENT INFO").contains(flags), "{line}");
+    }
 }

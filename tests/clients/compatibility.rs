@@ -436,3 +436,60 @@ fn scripts_have_what_newer_servers_added() {
         ],
     );
 }
+
+#[test]
+fn hello_lists_the_same_modules_as_module_list() {
+    for (options, count) in [(&[][..], 0), (&EIGHT, 3)] {
+        let node = Node::start_with(options);
+        let modules = node.client().ask("MODULE LIST");
+        assert_eq!(modules.matches("name").count(), count);
+        assert!(
+            node.client()
+                .ask("HELLO")
+                .ends_with(&format!("modules {modules}]"))
+        );
+    }
+}
+
+#[test]
+fn a_write_with_a_past_expiry_time_counts_as_expired() {
+    let node = Node::start_with(&EIGHT);
+    let mut client = node.client();
+    for (line, counts) in [
+        ("HSET h a 1 b 1 c 1", [0, 0]),
+        ("SET k 1 PXAT 1", [1, 0]),
+        ("HPEXPIREAT h 1 FIELDS 2 a absent", [1, 1]),
+        ("HGETEX h PXAT 1 FIELDS 2 b absent", [1, 2]),
+        ("HSETEX h PXAT 1 FIELDS 1 c 1", [1, 3]),
+    ] {
+        client.ask(line);
+        assert_eq!(
+            ["expired_keys", "expired_subkeys"].map(|name| client.info(name)),
+            counts,
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn xadd_refuses_a_limit_of_zero_without_a_trim() {
+    let error = "ERR syntax error, LIMIT cannot be used without the special ~ option";
+    expect_by_mode(&[], &[("XADD s LIMIT 0 1-1 f v", error, error)]);
+}
+
+#[test]
+fn the_metatable_of_decoded_arrays_is_read_only() {
+    let node = Node::start();
+    let run = |code: &str| {
+        let start =
+            "cjson.decode_array_with_array_mt(true) local m = getmetatable(cjson.decode('[]'))";
+        node.client().ask(&format!("EVAL \"{start} {code}\" 0"))
+    };
+    for code in ["m.x = 1", "m.__is_cjson_array = nil", "rawset(m, 'x', 1)"] {
+        assert!(run(code).contains("readonly table"), "{code}");
+    }
+    assert_eq!(
+        run("return {m.__is_cjson_array, cjson.encode(setmetatable({}, m))}"),
+        "[1 []]"
+    );
+}

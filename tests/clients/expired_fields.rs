@@ -1,4 +1,4 @@
-//! Expired hash fields stay hidden while the node must not remove them.
+//! Expired hash fields stay hidden while the node must not remove them, and are announced when it does.
 
 use crate::expect;
 use crate::node::{Node, eventually};
@@ -31,4 +31,31 @@ fn expired_fields_are_hidden_during_a_write_pause() {
         ],
     );
     assert_eq!(client.info("expired_subkeys"), 0);
+}
+
+#[test]
+fn expired_fields_are_announced_in_the_order_of_the_command() {
+    let node = Node::start_with(&[
+        "--notify-keyspace-events",
+        "Sh",
+        "--enable-debug-command",
+        "yes",
+    ]);
+    let (mut client, mut subscriber) = (node.client(), node.client());
+    expect(
+        &mut client,
+        &[
+            ("DEBUG SET-ACTIVE-EXPIRE 0", "OK"),
+            ("HSET h kept 1", "1"),
+            ("HSETEX h PX 5 FIELDS 5 a 1 b 1 c 1 d 1 e 1", "1"),
+            ("SET clock 1 PX 5", "OK"),
+        ],
+    );
+    subscriber.ask("SUBSCRIBE __subkeyspace@0__:h");
+    eventually("the TTLs pass", || client.ask("GET clock") == "nil");
+    client.ask("HMGET h c a e b d");
+    assert_eq!(
+        subscriber.next(),
+        "[message __subkeyspace@0__:h hexpired|1:c,1:a,1:e,1:b,1:d]"
+    );
 }

@@ -113,7 +113,7 @@ impl Filters {
             names_node: false,
             includes_caller: action == Action::List,
         };
-        // A repeated filter replaces the earlier one, apart from NOT-ID.
+        // A repeated filter replaces the earlier one, apart from ID and NOT-ID.
         let mut excluded_by_name = BTreeMap::new();
         while !args.is_done() {
             if args.remaining() < 2 {
@@ -122,7 +122,10 @@ impl Filters {
             let name = args.next()?.to_ascii_lowercase();
             let filter = &mut filters.filter;
             match name.as_slice() {
-                b"id" => filter.ids = Some(read_ids(action, args)?),
+                b"id" => filter
+                    .ids
+                    .get_or_insert_default()
+                    .extend(read_ids(action, args)?),
                 b"not-id" if args.peek().and_then(number::parse_i64).is_none() => {
                     return Err(CommandError::Syntax);
                 }

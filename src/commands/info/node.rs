@@ -279,7 +279,7 @@ fn scripts(core: &Core, text: &mut Text) {
 
 /// `# Modules`: those of MODULE LIST.
 pub(super) fn modules(core: &Core, _: &Session, text: &mut Text) {
-    for name in module_names(core) {
+    for name in module_names(&core.config) {
         let rest = "api=1,filters=0,usedby=[],using=[],options=[]";
         text.line(
             "module",

@@ -1,9 +1,11 @@
 //! MODULE, which clients may send to any server. It replies like Redis with loading disabled. In
 //! compatibility mode 8 it lists the built-in types under the names of Redis 8's modules.
 
+use holdfast_config::Config;
 use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
+use holdfast_resp::Reply;
 
 use crate::client::session::Session;
 use crate::commands::{ServerHandler, no_subcommand, write_help};
@@ -84,8 +86,8 @@ fn no_module(_: &mut Core, _: &mut Session, _: &mut Args<'_>) -> Result<(), Comm
 }
 
 /// The built-in data types that Redis 8 ships as modules. Redis 7.0 has none.
-pub(crate) fn module_names(core: &Core) -> &'static [&'static str] {
-    match core.config.engine.compatibility.is_eight() {
+pub(crate) const fn module_names(config: &Config) -> &'static [&'static str] {
+    match config.engine.compatibility.is_eight() {
         true => &["ReJSON", "bf", "timeseries"],
         false => &[],
     }
@@ -96,8 +98,12 @@ fn list_modules(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let names = module_names(core);
-    let reply = &mut session.out.reply;
+    write_modules(&mut session.out.reply, module_names(&core.config));
+    Ok(())
+}
+
+/// Writes the modules as MODULE LIST and HELLO show them.
+pub(crate) fn write_modules(reply: &mut Reply, names: &[&str]) {
     reply.array(names.len());
     for name in names {
         reply.map(4);
@@ -110,7 +116,6 @@ fn list_modules(
         reply.bulk(b"args");
         reply.array(0);
     }
-    Ok(())
 }
 
 fn module_help(

@@ -44,6 +44,22 @@ impl Keyspace {
         }
     }
 
+    /// Counts a key that was written with an expiry time in the past, as Redis 8.8 does.
+    pub(crate) fn count_key_expired_on_write(&mut self) {
+        self.stats.expired += u64::from(self.counts_expiry_on_write());
+    }
+
+    /// Like [`Self::count_key_expired_on_write`], for hash fields.
+    pub(crate) fn count_fields_expired_on_write(&mut self, count: usize) {
+        if self.counts_expiry_on_write() {
+            self.stats.expired_fields += count as u64;
+        }
+    }
+
+    fn counts_expiry_on_write(&self) -> bool {
+        self.mode == Mode::Execute && self.compatibility().is_eight()
+    }
+
     /// Removes up to `count_max` fields of a hash whose time has come, the longest overdue first, and
     /// the key with its last field; a large hash of which nothing stays goes at once. Returns how many.
     pub fn expire_fields(

@@ -1,6 +1,8 @@
 //! Collects keyspace notifications of the enabled classes. The server publishes them after the
 //! command.
 
+use std::collections::BTreeMap;
+
 use super::{DatabaseIndex, Keyspace};
 use crate::notify::{Notice, NotifyClasses, SUBKEY};
 
@@ -49,8 +51,28 @@ impl Keyspace {
         }
     }
 
+    /// Orders the expired fields in the notices from `first` on as a command names them, because
+    /// Redis expires them one by one in that order. Other fields come last.
+    #[cold]
+    pub(crate) fn order_expired_fields(&mut self, first: usize, named: &[&[u8]]) {
+        let notices = self.notices.get_mut(first..).unwrap_or_default();
+        for event in notices.chunk_by_mut(|_, next| next.event == SUBKEY) {
+            if let [head, fields @ ..] = event
+                && head.event == "hexpired"
+            {
+                let mut ranks = BTreeMap::new();
+                for (rank, &name) in named.iter().enumerate() {
+                    ranks.entry(name).or_insert(rank);
+                }
+                fields.sort_by_cached_key(|field| {
+                    ranks.get(&*field.key).copied().unwrap_or(usize::MAX)
+                });
+            }
+        }
+    }
+
     /// Whether subscribers are told which fields a hash event concerns.
-    pub(super) const fn notices_fields(&self) -> bool {
+    pub(crate) const fn notices_fields(&self) -> bool {
         self.notify.has(NotifyClasses::HASH) && self.notify.has_any(NotifyClasses::SUBKEYS)
     }
 }

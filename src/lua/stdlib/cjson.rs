@@ -19,6 +19,8 @@ const DEPTH_LIMIT: usize = 1000;
 const PRECISION_MAX: i32 = 14;
 /// A table whose metatable has this field is encoded as an array, even if it is empty.
 const ARRAY_MARK: &str = "__is_cjson_array";
+/// The name in the Lua registry of the read-only metatable with that field. It is an empty proxy.
+pub(crate) const ARRAY_METATABLE: &str = "array_metatable";
 
 /// The settings of one `cjson` instance.
 #[derive(Clone, Copy, Debug)]

@@ -440,6 +440,7 @@ globals._G = environment
 -- ---- for the host ------------------------------------------------------------------------------
 
 return {
+    array_metatable = protect({ __is_cjson_array = true }),
     environment = environment,
     environment_metatable = environment_metatable,
     globals = globals,

@@ -166,6 +166,7 @@ fn restore(
     }
     let is_past = deadline.is_some_and(|deadline| deadline <= context.now_ms());
     if is_past && context.keyspace.mode() == Mode::Execute {
+        context.keyspace.count_key_expired_on_write();
         if is_there {
             context.remove(key);
             context.changed(key, NotifyClasses::GENERIC, "del");

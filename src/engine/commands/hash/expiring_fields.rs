@@ -177,7 +177,9 @@ fn hgetex(
     if let Expiration::At(at_ms) = expiration
         && is_past(context, at_ms)
     {
-        return take(context, key, fields, reply);
+        let count = take(context, key, fields, reply)?;
+        context.keyspace.count_fields_expired_on_write(count);
+        return Ok(());
     }
     let seed = context.encodings().seed;
     reply_values(context, key, fields, reply)?;
@@ -204,16 +206,17 @@ fn hgetex(
 }
 
 /// Replies the value of each field and removes it: who names a field twice gets its value once.
+/// Returns how many fields it removed.
 fn take(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
     fields: &[&[u8]],
     reply: &mut Reply,
-) -> Result<(), CommandError> {
+) -> Result<usize, CommandError> {
     reply.array(fields.len());
     let Some(mut hash) = context.get_mut::<HashValue>(key)? else {
         fields.iter().for_each(|_| reply.null());
-        return Ok(());
+        return Ok(0);
     };
     let mut taken = Vec::new();
     for &field in fields {
@@ -231,7 +234,7 @@ fn take(
     if !taken.is_empty() {
         removed_fields(context, key, &taken);
     }
-    Ok(())
+    Ok(taken.len())
 }
 
 fn hgetdel(
@@ -242,7 +245,7 @@ fn hgetdel(
     let key = context.key(args.next()?);
     context.get::<HashValue>(key)?;
     let fields = read_fields(args)?;
-    take(context, key, fields, reply)
+    take(context, key, fields, reply).map(|_count| ())
 }
 
 /// When HSETEX sets. Each member says whether something must exist; `None` if it does not matter.
@@ -341,6 +344,7 @@ fn set_in_the_past(
     context.notify_fields(key, "hset", &names);
     let removed = change_fields(context, key, &names, HashValue::remove)?;
     context.notify_fields(key, "hdel", &names);
+    context.keyspace.count_fields_expired_on_write(names.len());
     if !removed.is_empty() {
         context.changed_quietly(key);
         log_removed(context, key, &removed);

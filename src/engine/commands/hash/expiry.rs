@@ -388,7 +388,12 @@ fn set_deadlines(
     drop(hash);
     match (changed.is_empty(), is_past) {
         (true, _) => {}
-        (false, true) => removed_fields(context, key, &changed),
+        (false, true) => {
+            context
+                .keyspace
+                .count_fields_expired_on_write(changed.len());
+            removed_fields(context, key, &changed);
+        }
         (false, false) => deadlines_set(context, key, deadline, &changed),
     }
     Ok(())

@@ -113,6 +113,9 @@ impl<'a> Addition<'a> {
             return Err(StreamError::ProducerWithId.into());
         }
         let trimming = options.finish(encodings)?;
+        if trimming.is_none() && options.has_limit() {
+            return Err(CommandError::TrimLimitExact);
+        }
         let id = id.ok_or_else(wrong_arity)?;
         args.next()?;
         let fields = args.take_rest();

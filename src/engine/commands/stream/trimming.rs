@@ -94,6 +94,10 @@ impl TrimOptions {
         Ok(())
     }
 
+    pub(super) const fn has_limit(self) -> bool {
+        self.limit.is_some()
+    }
+
     /// The trim that they ask for, if they do.
     pub(super) fn finish(self, encodings: &Encodings) -> Result<Option<Trimming>, CommandError> {
         let Some(bound) = self.bound else {

@@ -181,6 +181,7 @@ fn set(
         };
     let is_past = matches!(expiry, Expiry::At(deadline) if deadline <= context.now_ms());
     if meets_condition && is_past && context.keyspace.compatibility().is_eight() {
+        context.keyspace.count_key_expired_on_write();
         delete(context, key);
     } else if meets_condition {
         store(context, key, value, expiry);

@@ -2,7 +2,7 @@
 
 use mlua::{Lua, Value};
 
-use super::{ARRAY_MARK, DEPTH_LIMIT, Invalid, Settings, number};
+use super::{ARRAY_METATABLE, DEPTH_LIMIT, Invalid, Settings, number};
 use crate::native::{NativeError, Steps, text};
 
 pub(super) fn read(lua: &Lua, json: &[u8], settings: &Settings) -> Result<Value, NativeError> {
@@ -150,8 +150,7 @@ impl Reader<'_> {
         self.check_depth(depth)?;
         let table = self.lua.create_table()?;
         if self.settings.marks_arrays {
-            // Each array has its own, so a script that changes one cannot affect other scripts.
-            let metatable = self.lua.create_table_from([(ARRAY_MARK, true)])?;
+            let metatable: mlua::Table = self.lua.named_registry_value(ARRAY_METATABLE)?;
             table.set_metatable(Some(metatable))?;
         }
         let mut token = self.token()?;

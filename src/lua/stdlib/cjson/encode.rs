@@ -2,12 +2,13 @@
 
 use mlua::{Lua, Table, Value};
 
-use super::{ARRAY_MARK, DEPTH_LIMIT, Invalid, Settings};
+use super::{ARRAY_MARK, ARRAY_METATABLE, DEPTH_LIMIT, Invalid, Settings};
 use crate::native::{self, NativeError, Shape, Steps, text};
 use crate::output::Output;
 
 pub(super) fn write(lua: &Lua, value: &Value, settings: &Settings) -> Result<Output, NativeError> {
     let mut writer = Writer {
+        lua,
         out: Output::new(lua),
         settings,
         steps: Steps::new(lua),
@@ -17,6 +18,7 @@ pub(super) fn write(lua: &Lua, value: &Value, settings: &Settings) -> Result<Out
 }
 
 struct Writer<'l, 's> {
+    lua: &'l Lua,
     out: Output,
     settings: &'s Settings,
     steps: Steps<'l>,
@@ -103,7 +105,8 @@ impl Writer<'_, '_> {
             return text(format!("Cannot serialise, excessive nesting ({depth})"));
         }
         if let Some(metatable) = table.metatable()
-            && metatable.raw_get::<bool>(ARRAY_MARK)?
+            && (metatable.raw_get::<bool>(ARRAY_MARK)?
+                || metatable == self.lua.named_registry_value::<Table>(ARRAY_METATABLE)?)
         {
             let len = i64::try_from(table.raw_len()).unwrap_or(i64::MAX);
             return self.array(table, len, depth);
