@@ -221,7 +221,8 @@ fn probe_members(core: &mut Core) {
     let leader = core.shard.replication().live_leader().map(|(id, _)| *id);
     let options = &core.config.sentinel;
     let has_ports = options.port != 0 || options.tls_port != 0 || core.config.http.port != 0;
-    let needs_answer = has_ports || sharding::is_on(core);
+    let needs_answer =
+        has_ports || sharding::is_on(core) || core.sharding.evidence.may_be_stranger();
     let members = &mut core.process.topology_mut().probes.members;
     members.retain(|id, _| nodes.contains_key(id));
     for &id in nodes.keys().filter(|id| **id != raft.id()) {

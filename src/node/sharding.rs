@@ -75,6 +75,7 @@ pub(crate) fn spawn_tasks(local: &LocalSet, shared: &Shared) {
 /// Called when this node starts to lead, before it serves.
 pub(crate) fn start_leading(core: &mut Core) {
     claims::check(core);
+    strangers::start_leading(core);
     moves::start_leading(core);
     // A primary could fill other databases and the slots of other shards.
     if core.config.cluster.is_empty() && core.has_primary() && is_strict(core) {

@@ -62,6 +62,8 @@ pub(crate) fn adopt(core: &mut Core, saved: &SlotMap) {
         "this group replaces a lost shard; writes since its backup are lost"
     );
     sharding::log(&mut core.shard, map);
+    // Shards that were added after the backup can reach this one only from now on.
+    sharding::strangers::start(core);
     sharding::start_leading(core);
 }
 
@@ -80,7 +82,9 @@ pub(super) fn mark_unverified(map: &mut SlotMap) {
             ..logged.clone()
         };
         map.shards.put(map.shard, record);
-        map.mode = SlotMode::Strict;
+        if !sharding::is_alone(map) {
+            map.mode = SlotMode::Strict;
+        }
     }
 }
 

@@ -41,6 +41,9 @@ pub(crate) struct Description {
     /// It has led, and has stopped serving. Raft may still name it as the leader.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_stepping_down: bool,
+    /// It leads, and knows no other shard.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) leads_alone: bool,
     /// Whether its clients must log in. Release 0.2.0 does not say.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) needs_login: Option<bool>,
@@ -106,6 +109,7 @@ impl Description {
             offset: topology::replication_offset(core),
             lags: BTreeMap::new(),
             is_stepping_down: core.shard.phase() == Phase::Frozen,
+            leads_alone: strangers::leads_alone(core),
             needs_login: (!users.is_loading).then(|| !users.default_user().is_passwordless()),
         }
     }

@@ -3,7 +3,11 @@
 //!
 //! Its log cannot tell it that. The polls of the other shards do, because each names the shard that
 //! it wants. A node remembers this until it becomes a shard or restarts.
+//!
+//! Nor can a shard's log tell that it is an old copy, or has been replaced. So a new leader briefly
+//! holds commands until it has compared maps with the other shards once.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use holdfast_engine::command::Flags;
@@ -13,6 +17,7 @@ use tracing::error;
 
 use super::link::accept;
 use super::link::wire::Destination;
+use super::{members, peers};
 use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
@@ -24,7 +29,7 @@ use crate::shard::replication::Phase;
 pub(crate) const RUNBOOK: &str = "docs/runbooks/lost-shard.md";
 
 /// A poller tries one address in each period. The wait for it has this many periods to spare.
-const SPARE_POLLS: u32 = 2;
+const SPARE_POLLS: usize = 2;
 /// With fewer voters, no election or bootstrap gives a poll the time to arrive.
 const SLOW_START_VOTERS_MIN: usize = 3;
 
@@ -38,6 +43,10 @@ pub(crate) struct Evidence {
     is_logged: bool,
     /// After a start, the time by which the first poll would have come.
     polled_by: Option<Instant>,
+    /// The shards whose maps this process has merged, or found equal to its own.
+    compared: BTreeSet<u32>,
+    /// When a new leader stops waiting for the remaining maps.
+    compared_by: Option<Instant>,
 }
 
 /// Why a command does not run now.
@@ -50,7 +59,12 @@ impl Evidence {
     /// Whether commands have to pass [`objection`].
     #[inline]
     pub(crate) const fn is_in_doubt(&self) -> bool {
-        self.expected.is_some() | self.polled_by.is_some()
+        self.expected.is_some() | self.polled_by.is_some() | self.compared_by.is_some()
+    }
+
+    /// Whether others expect a shard here that this node has not seen itself to be.
+    pub(crate) const fn may_be_stranger(&self) -> bool {
+        self.expected.is_some()
     }
 
     pub(super) const fn is_replaced(&self) -> bool {
@@ -58,12 +72,37 @@ impl Evidence {
     }
 }
 
-/// Called when a node with a peer port starts.
+/// Called when a node with a peer port starts, or has imported a shard.
 pub(super) fn start(core: &mut Core) {
+    core.sharding.evidence.polled_by = Some(end_of_wait(core, 0));
+}
+
+/// Called when this node starts to lead.
+pub(super) fn start_leading(core: &mut Core) {
+    // A leader exchanges one map in each period.
+    let count = uncompared(core).count();
+    let has_to_wait = count > 0 && !core.config.cluster.is_empty();
+    core.sharding.evidence.compared_by = has_to_wait.then(|| end_of_wait(core, count));
+}
+
+fn end_of_wait(core: &Core, extra_polls: usize) -> Instant {
     let options = &core.config.sharding;
-    let polls_count = core.config.cluster.len() as u32 + SPARE_POLLS;
-    let wait = (options.poll_period * polls_count).min(options.link_timeout);
-    core.sharding.evidence.polled_by = Some(clock::now() + wait);
+    let polls_count = core.config.cluster.len() + SPARE_POLLS + extra_polls;
+    clock::now() + (options.poll_period * polls_count as u32).min(options.link_timeout)
+}
+
+/// The other shards that may be up, and may know that this node's map is outdated.
+fn uncompared(core: &Core) -> impl Iterator<Item = u32> {
+    let map = core.shard.keyspace().slots.iter();
+    map.flat_map(super::other_shards).filter(|shard| {
+        let is_down = peers::view(core, *shard).is_some_and(|view| view.is_down);
+        !is_down && !core.sharding.evidence.compared.contains(shard)
+    })
+}
+
+/// Called when this node knows all that the map of `shard` says.
+pub(super) fn note_comparison(core: &mut Core, shard: u32) {
+    core.sharding.evidence.compared.insert(shard);
 }
 
 /// Called when another shard starts to poll this node.
@@ -81,11 +120,12 @@ pub(super) const fn note_replacement(core: &mut Core, map: &SlotMap) {
 
 /// Drops outdated evidence, and logs the rest. Called in each poll period.
 pub(super) fn review(core: &mut Core) {
-    let expected = mistaken_for(core);
+    let expected = unmet_expectation(core);
     // A node that loads, imports or catches up may yet turn out to be the shard.
     let is_certain = core.shard.phase() == Phase::Leading && !core.transfers.is_loading_import();
     let evidence = &mut core.sharding.evidence;
     evidence.polled_by.take_if(|by| *by <= clock::now());
+    evidence.compared_by.take_if(|by| *by <= clock::now());
     evidence.expected = expected;
     let expected = expected.filter(|_| is_certain);
     if !std::mem::replace(&mut evidence.is_logged, expected.is_some())
@@ -97,6 +137,25 @@ pub(super) fn review(core: &mut Core) {
 
 /// If this node is a stranger, the shard that clients may take it for.
 pub(crate) fn mistaken_for(core: &Core) -> Option<Destination> {
+    unmet_expectation(core).filter(|_| core.sharding.evidence.is_replaced || is_group_alone(core))
+}
+
+/// Only the leader knows. A follower may have yet to apply the entry with which its group joined.
+fn is_group_alone(core: &Core) -> bool {
+    let probes = &core.process.topology().probes;
+    let leader = members::leader_id(core).and_then(|id| probes.description(id));
+    leads_alone(core)
+        || core.shard.replication().has_replayed_log() && leader.is_some_and(|it| it.leads_alone)
+}
+
+/// Whether this node leads a group that knows no other shard.
+pub(super) fn leads_alone(core: &Core) -> bool {
+    let map = core.shard.keyspace().slots.as_ref();
+    core.shard.phase() == Phase::Leading && map.is_none_or(super::is_alone)
+}
+
+/// The shard that others expect here, unless the applied log shows this node to be that shard.
+fn unmet_expectation(core: &Core) -> Option<Destination> {
     let evidence = &core.sharding.evidence;
     let expected = evidence.expected;
     expected.filter(|to| evidence.is_replaced || is_stranger_to(core, *to))
@@ -114,9 +173,16 @@ fn is_stranger_to(core: &Core, to: Destination) -> bool {
 pub(crate) fn awaits_polls(core: &Core) -> bool {
     let (polled_by, shard) = (core.sharding.evidence.polled_by, &core.shard);
     polled_by.is_some_and(|by| clock::now() < by)
-        && shard.phase() == Phase::Leading
-        && shard.keyspace().slots.as_ref().is_none_or(super::is_alone)
+        && leads_alone(core)
         && (super::is_on(core) || shard.raft().status().voters.len() < SLOW_START_VOTERS_MIN)
+}
+
+/// Whether this new leader still waits for the map of another shard.
+fn awaits_maps(core: &Core) -> bool {
+    let compared_by = core.sharding.evidence.compared_by;
+    compared_by.is_some_and(|by| clock::now() < by)
+        && core.shard.phase() == Phase::Leading
+        && uncompared(core).next().is_some()
 }
 
 /// Checks an admitted command.
@@ -133,7 +199,7 @@ pub(crate) fn objection(
         return None;
     }
     let Some(to) = mistaken_for(core) else {
-        return awaits_polls(core).then_some(Objection::Wait);
+        return (awaits_polls(core) || awaits_maps(core)).then_some(Objection::Wait);
     };
     let text = format!("CLUSTERDOWN {}", explain(to));
     Some(Objection::Refuse(ClusterError::Refused(text.into())))

@@ -7,7 +7,7 @@ use std::process::Command;
 use super::Host;
 use super::shards::{Group, deployment};
 use crate::expect;
-use crate::node::eventually;
+use crate::node::{Client, eventually};
 
 const STRANGER: &str = "CLUSTERDOWN this node stands in the place of shard";
 const IMPORT: [&str; 2] = ["--import", "saved.rdb"];
@@ -45,6 +45,22 @@ fn start_anew(group: &mut Group, options: &[&str]) {
     wipe(&mut group.hosts[0]);
     group.hosts[0].spawn(options);
     group.await_reply("RAFT INIT", "OK");
+}
+
+fn stop_and_copy(host: &mut Host) {
+    host.kill();
+    let paths = [host.path("data"), host.path("old")];
+    let copied = Command::new("cp").arg("-a").args(paths).status();
+    assert!(copied.expect("cp runs").success());
+}
+
+fn start_copy(host: &mut Host) -> Client {
+    wipe(host);
+    fs::rename(host.path("old"), host.path("data")).expect("renamed");
+    // This makes the wait for the other shards outlast any delay of the test.
+    let patient = ["--holdfast-shard-poll-period-ms", "10000"];
+    host.options.extend(patient.map(String::from));
+    host.start(&[])
 }
 
 fn await_value(group: &Group, key: &str, value: &str) {
@@ -139,18 +155,13 @@ fn a_restore_elsewhere_replaces_only_a_stopped_shard_and_only_on_request() {
 
 #[test]
 fn a_copy_from_before_the_first_add_takes_no_write_for_a_slot_that_has_moved() {
-    // These make the wait for the first poll outlast any delay of the test.
-    let patient = ["--holdfast-shard-poll-period-ms", "10000"].map(String::from);
     let [mut one, two] = [1, 2].map(|number| Group::start(number, 1, &[]));
     expect(
         &mut one.client(),
         &[("MSET a 100 b 100", "OK"), ("SHARD INIT", "OK")],
     );
     let host = &mut one.hosts[0];
-    let (data, old) = (host.path("data"), host.path("old"));
-    host.kill();
-    let copied = Command::new("cp").arg("-a").args([&data, &old]).status();
-    assert!(copied.expect("cp runs").success());
+    stop_and_copy(host);
     let add = format!("SHARD ADD {} NOREBALANCE", two.addresses[0]);
     expect(
         &mut host.start(&[]),
@@ -159,10 +170,7 @@ fn a_copy_from_before_the_first_add_takes_no_write_for_a_slot_that_has_moved() {
     move_slot(&one, 15495, 2);
 
     let host = &mut one.hosts[0];
-    wipe(host);
-    fs::rename(old, data).expect("renamed");
-    host.options.extend(patient);
-    host.start(&[]);
+    start_copy(host);
     eventually("it redirects", || {
         let reply = host.client().ask("INCRBY a 5");
         assert_ne!(reply, "105");
@@ -173,4 +181,75 @@ fn a_copy_from_before_the_first_add_takes_no_write_for_a_slot_that_has_moved() {
     host.start(&[]);
     await_value(&one, "b", "100");
     one.await_reply("INFO cluster", "shard_mode:strict\r");
+}
+
+#[test]
+fn an_old_copy_of_a_shard_takes_no_write_for_a_slot_that_has_moved() {
+    let [one, mut two] = two_shards();
+    stop_and_copy(&mut two.hosts[0]);
+    two.hosts[0].start(&[]);
+    move_slot(&one, 15495, 1);
+    expect(
+        &mut start_copy(&mut two.hosts[0]),
+        &[("INCRBY a 5", "MOVED 15495 127.0.0.1:11"), ("GET c", "100")],
+    );
+}
+
+#[test]
+fn a_member_is_a_stranger_only_if_its_leader_knows_no_other_shard() {
+    let mut one = Group::start(1, 1, &[]);
+    let mut two = Group::start(2, 3, &["--cluster-enabled", "yes"]);
+    let add = format!("SHARD ADD {} NOREBALANCE", two.addresses[0]);
+    expect(&mut one.client(), &[(&add, "[2]")]);
+    one.hosts[0].kill();
+    two.hosts.iter_mut().for_each(Host::kill);
+    // Without a leader, the member cannot apply the entry with which it joined.
+    two.hosts[0].spawn(&[]);
+    let mut member = two.client();
+    one.hosts[0].start(&[]);
+    one.await_reply("INFO cluster", "shards_down:1\r");
+    assert_eq!(member.info("shard_fenced"), 0);
+
+    two.hosts.iter_mut().for_each(wipe);
+    for host in &mut two.hosts {
+        // Drops `cluster-enabled`.
+        host.options.truncate(host.options.len() - 2);
+        host.spawn(&[]);
+    }
+    for host in &two.hosts {
+        let refuses = || host.client().ask("CLUSTER SLOTS").starts_with(STRANGER);
+        eventually("each member refuses", refuses);
+    }
+}
+
+#[test]
+fn the_last_shard_is_restored_in_open_mode_with_all_its_databases() {
+    let [mut one, two] = deployment(&[]);
+    expect(&mut two.client(), &[("SHARD REMOVE 2", "OK")]);
+    one.await_reply("SHARD MODE OPEN", "OK");
+    expect(
+        &mut one.client(),
+        &[("SET a 1", "OK"), ("SELECT 1", "OK"), ("SET a 2", "OK")],
+    );
+    save(&one, &one.hosts[0]);
+    start_anew(&mut one, &IMPORT);
+    await_value(&one, "a", "1");
+    expect(&mut one.client(), &[("SELECT 1", "OK"), ("GET a", "2")]);
+}
+
+#[test]
+fn a_recorded_restore_of_a_shard_gives_its_deployment_and_its_mode() {
+    let mut group = Group::start(1, 1, &[]);
+    let recorded = include_bytes!("../../fixtures/restored-shard.rdb");
+    group.hosts[0].put("saved.rdb", "");
+    fs::write(group.hosts[0].path("saved.rdb"), recorded).expect("written");
+    start_anew(
+        &mut group,
+        &[IMPORT, ["--holdfast-import-as-shard", "yes"]].concat(),
+    );
+    await_value(&group, "a", "100");
+    group.await_reply(
+        "SHARD STATUS",
+        "deployment 0fe82ea3f00ada2d01bd0d5e93e5156f shard 1 mode strict",
+    );
 }

@@ -92,6 +92,7 @@ pub(crate) fn merge(core: &mut Core, theirs: &SlotMap) -> bool {
     }
     let lost = claims::superseded(&map, theirs);
     if lost.is_empty() && core.shard.keyspace().slots.as_ref() == Some(&map) {
+        strangers::note_comparison(core, theirs.shard);
         return true;
     }
     if !sharding::may_log(core) {
@@ -102,6 +103,7 @@ pub(crate) fn merge(core: &mut Core, theirs: &SlotMap) -> bool {
         claims::check(core);
     }
     claims::give_up(core, &lost);
+    strangers::note_comparison(core, theirs.shard);
     true
 }
 

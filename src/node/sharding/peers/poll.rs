@@ -91,6 +91,9 @@ async fn pause(shared: &Shared) {
 }
 
 fn take_report(core: &mut Core, to: Destination, report: Report) {
+    if report.leader == Some(report.node) && report.map == core.sharding.peers.digests.map {
+        strangers::note_comparison(core, to.shard);
+    }
     let view = core.sharding.peers.views.entry(to.shard).or_default();
     view.stranger = None;
     if !report.nodes.is_empty() {
