@@ -198,3 +198,24 @@ fn replies_and_effects_are_limited() {
     let line = format!("JSON.SET j $[0] \"{}\"", "x".repeat(2000));
     assert_eq!(run(&mut harness, &line), "+OK");
 }
+
+#[test]
+fn character_classes_are_paid_for_before_they_are_built() {
+    let mut harness = with(r#"["ab"]"#);
+    for pattern in [
+        format!("(?i)[{}a]", r"\\S&&".repeat(100)),
+        format!("(?i:[{}a])", r"\\S~~".repeat(100)),
+        format!("[{}]", r"\\p{age=15.0}".repeat(2000)),
+        format!("[{}]", r"a\\d".repeat(10_000)),
+    ] {
+        let line = format!("JSON.GET j $[?(@=~'{pattern}')]");
+        refuses(&mut harness, JsonError::TooManySteps, &[&line]);
+    }
+}
+
+#[test]
+fn a_command_pays_for_a_pattern_once() {
+    let mut harness = with(r#"["Ab","1"]"#);
+    let line = format!("JSON.MGET{} $[?(@=~'(?i)^[a-z]+$')]", " j".repeat(200));
+    assert_eq!(run(&mut harness, &line).matches(r#"["Ab"]"#).count(), 200);
+}

@@ -1,6 +1,7 @@
 //! The limits on documents and paths. They apply when the leader executes a command, and never to
 //! replay or to loading a snapshot.
 
+use super::path::Regexes;
 use crate::error::JsonError;
 
 /// The deepest nesting that any setting allows and any stored document has.
@@ -46,6 +47,8 @@ impl Default for Limits {
 pub(crate) struct Budget {
     pub(super) depth_max: usize,
     pub(super) steps_left: usize,
+    /// The patterns that are paid for already.
+    pub(super) regexes: Regexes,
 }
 
 impl Budget {
@@ -53,6 +56,7 @@ impl Budget {
         Self {
             depth_max: limits.depth_max.min(DEPTH_MAX),
             steps_left: limits.path_steps_max,
+            regexes: Regexes::default(),
         }
     }
 

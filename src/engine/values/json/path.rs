@@ -12,6 +12,7 @@ mod select;
 
 use super::{Budget, Location, Node, Text};
 use crate::error::JsonError;
+pub(super) use regex::Regexes;
 pub(crate) use select::clamp;
 use select::{Search, Trail};
 

@@ -18,9 +18,20 @@ pub(crate) struct Layout<'a> {
 #[derive(Debug)]
 pub(crate) struct Printer<'a> {
     layout: Layout<'a>,
+    /// The limit, less the size of the gaps.
     bytes_max: usize,
     depth: usize,
     text: Vec<u8>,
+    /// Where the layout goes. It can be far larger than the values, so it is only written once the
+    /// whole text is known to fit.
+    gaps: Vec<(usize, Gap)>,
+    gaps_bytes: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Gap {
+    Space,
+    Line { depth: usize },
 }
 
 impl Node {
@@ -39,11 +50,30 @@ impl<'a> Printer<'a> {
             bytes_max,
             depth: 0,
             text: Vec::new(),
+            gaps: Vec::new(),
+            gaps_bytes: 0,
         }
     }
 
     pub(crate) fn finish(self) -> Vec<u8> {
-        self.text
+        if self.gaps.is_empty() {
+            return self.text;
+        }
+        let mut text = Vec::with_capacity(self.text.len() + self.gaps_bytes);
+        let mut copied = 0;
+        for (at, gap) in self.gaps {
+            text.extend_from_slice(&self.text[copied..at]);
+            copied = at;
+            match gap {
+                Gap::Space => text.extend_from_slice(self.layout.space),
+                Gap::Line { depth } => {
+                    text.extend_from_slice(self.layout.newline);
+                    (0..depth).for_each(|_| text.extend_from_slice(self.layout.indent));
+                }
+            }
+        }
+        text.extend_from_slice(&self.text[copied..]);
+        text
     }
 
     pub(crate) fn node(&mut self, node: &Node) -> Result<(), CommandError> {
@@ -79,7 +109,7 @@ impl<'a> Printer<'a> {
         self.container(*b"{}", members, |printer, (name, value)| {
             printer.string(name)?;
             printer.push(b":")?;
-            printer.push(printer.layout.space)?;
+            printer.gap(Gap::Space, printer.layout.space.len())?;
             print(printer, value)
         })
     }
@@ -109,11 +139,25 @@ impl<'a> Printer<'a> {
     }
 
     fn break_line(&mut self) -> Result<(), CommandError> {
-        self.push(self.layout.newline)?;
-        if self.layout.indent.is_empty() {
+        let Layout {
+            indent, newline, ..
+        } = self.layout;
+        let depth = if indent.is_empty() { 0 } else { self.depth };
+        self.gap(Gap::Line { depth }, newline.len() + depth * indent.len())
+    }
+
+    #[inline]
+    fn gap(&mut self, gap: Gap, bytes: usize) -> Result<(), CommandError> {
+        if bytes == 0 {
             return Ok(());
         }
-        (0..self.depth).try_for_each(|_| self.push(self.layout.indent))
+        if bytes > self.bytes_max - self.text.len() {
+            return Err(CommandError::OutputTooLarge);
+        }
+        self.bytes_max -= bytes;
+        self.gaps_bytes += bytes;
+        self.gaps.push((self.text.len(), gap));
+        Ok(())
     }
 
     fn string(&mut self, mut rest: &[u8]) -> Result<(), CommandError> {
@@ -147,5 +191,22 @@ impl<'a> Printer<'a> {
         }
         self.text.extend_from_slice(bytes);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_layout_beyond_the_limit_is_never_written() {
+        let layout = Layout {
+            indent: &[b' '; 1000],
+            ..Layout::default()
+        };
+        let mut printer = Printer::new(layout, 10_000);
+        let printed = printer.array(std::iter::repeat_n(&Node::Null, 10));
+        assert_eq!(printed, Err(CommandError::OutputTooLarge));
+        assert!(printer.text.capacity() < 1000);
     }
 }

@@ -76,7 +76,7 @@ impl<'d> Search<'d, '_> {
             Operator::Greater => is(Ordering::is_gt),
             Operator::GreaterOrEqual => is(Ordering::is_ge),
             Operator::Matches => match left.as_text().zip(right.as_text()) {
-                Some((text, pattern)) => self.regexes.is_match(pattern, text, self.budget)?,
+                Some((text, pattern)) => super::regex::is_match(pattern, text, self.budget)?,
                 None => false,
             },
         })

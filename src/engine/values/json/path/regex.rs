@@ -3,28 +3,31 @@
 //! The engine is a Pike VM, whose time is at most the text's length times the pattern's size. Both
 //! compiling and matching are paid from the budget before they run.
 
+mod class_cost;
+
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use regex_automata::nfa::thompson::pikevm::{Cache, PikeVM};
 use regex_automata::nfa::thompson::{Compiler, Config, WhichCaptures};
+use regex_syntax::ast::ErrorKind;
+use regex_syntax::ast::parse::ParserBuilder;
+use regex_syntax::hir::translate::Translator;
 use regex_syntax::hir::{Hir, HirKind};
-use regex_syntax::{Error, ParserBuilder, ast};
 
 use crate::error::JsonError;
 use crate::values::json::{Budget, Text};
 
 /// The cost of parsing one byte of a pattern. Two bytes can name a class with hundreds of ranges.
 const PATTERN_BYTE_STEPS: usize = 100;
-/// The cost of making a class ignore case, which may visit every Unicode character.
-const FOLDED_CLASS_STEPS: usize = 200_000;
 /// A pattern rarely has more than this fraction of its states active.
 const STATES_PER_STEP: usize = 8;
 
-/// The patterns that one search has compiled. An invalid pattern matches nothing.
-#[derive(Default)]
-pub(super) struct Regexes(BTreeMap<Text, Option<Box<Regex>>>);
+/// The patterns that one command has compiled. An invalid pattern matches nothing.
+#[derive(Debug, Default)]
+pub(crate) struct Regexes(BTreeMap<Text, Option<Box<Regex>>>);
 
+#[derive(Debug)]
 struct Regex {
     machine: PikeVM,
     cache: Cache,
@@ -32,9 +35,20 @@ struct Regex {
     width: usize,
 }
 
+/// Whether the pattern matches anywhere in the text.
+pub(super) fn is_match(
+    pattern: &Text,
+    text: &Text,
+    budget: &mut Budget,
+) -> Result<bool, JsonError> {
+    let mut regexes = std::mem::take(&mut budget.regexes);
+    let result = regexes.is_match(pattern, text, budget);
+    budget.regexes = regexes;
+    result
+}
+
 impl Regexes {
-    /// Whether the pattern matches anywhere in the text.
-    pub(super) fn is_match(
+    fn is_match(
         &mut self,
         pattern: &Text,
         text: &Text,
@@ -55,17 +69,19 @@ impl Regexes {
 
 fn compile(pattern: &Text, budget: &mut Budget) -> Result<Option<Box<Regex>>, JsonError> {
     let pattern = String::from_utf8_lossy(pattern.as_bytes());
-    budget.spend(parsing_steps(&pattern))?;
+    budget.spend(pattern.len().saturating_mul(PATTERN_BYTE_STEPS))?;
     let depth_max = u32::try_from(budget.depth_max).unwrap_or(u32::MAX);
     let mut parser = ParserBuilder::new().nest_limit(depth_max).build();
-    let hir = match parser.parse(&pattern) {
-        Ok(hir) => hir,
-        Err(Error::Parse(error))
-            if matches!(error.kind(), ast::ErrorKind::NestLimitExceeded(_)) =>
-        {
+    let tree = match parser.parse(&pattern) {
+        Ok(tree) => tree,
+        Err(error) if matches!(error.kind(), ErrorKind::NestLimitExceeded(_)) => {
             return Err(JsonError::TooDeep);
         }
         Err(_) => return Ok(None),
+    };
+    budget.spend(class_cost::steps(&tree))?;
+    let Ok(hir) = Translator::new().translate(&pattern, &tree) else {
+        return Ok(None);
     };
     let width = width(&hir);
     budget.spend(width)?;
@@ -81,17 +97,6 @@ fn compile(pattern: &Text, budget: &mut Budget) -> Result<Option<Box<Regex>>, Js
         machine,
         width,
     })))
-}
-
-fn parsing_steps(pattern: &str) -> usize {
-    let ignores_case = pattern.split("(?").skip(1).any(|group| {
-        let mut flags = group.bytes().take_while(|byte| !b":)<".contains(byte));
-        flags.any(|flag| flag == b'i')
-    });
-    let starts = ["[", r"\p", r"\P"].iter().filter(|_| ignores_case);
-    let classes_count: usize = starts.map(|start| pattern.matches(start).count()).sum();
-    let folding_steps = classes_count.saturating_mul(FOLDED_CLASS_STEPS);
-    folding_steps.saturating_add(pattern.len().saturating_mul(PATTERN_BYTE_STEPS))
 }
 
 /// The size of a pattern with its counted repetitions written out.

@@ -4,7 +4,6 @@
 use smallvec::{SmallVec, smallvec};
 
 use super::Segment;
-use super::regex::Regexes;
 use crate::error::JsonError;
 use crate::values::json::object::Object;
 use crate::values::json::{Budget, Location, Node, Step, Text};
@@ -36,16 +35,11 @@ pub(super) enum Trail<'d> {
 pub(super) struct Search<'d, 'b> {
     pub(super) root: &'d Node,
     pub(super) budget: &'b mut Budget,
-    pub(super) regexes: Regexes,
 }
 
 impl<'d, 'b> Search<'d, 'b> {
     pub(super) fn new(root: &'d Node, budget: &'b mut Budget) -> Self {
-        Self {
-            root,
-            budget,
-            regexes: Regexes::default(),
-        }
+        Self { root, budget }
     }
 
     /// What `segments` match, starting at `node`.
