@@ -297,6 +297,14 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         };
         one.into_iter().chain(many.into_iter().flatten())
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(crate) fn unshare(&mut self) {
+        if let Shape::Many(segments) = &mut self.shape {
+            // Mutable access copies a shared segment.
+            segments.tables_mut().for_each(|_| ());
+        }
+    }
 }
 
 impl<T, H: Hold<Item = T>> Default for Table<T, H> {

@@ -76,6 +76,22 @@ impl Value {
             Self::Json(value) => ValueRef::Json(value),
         }
     }
+
+    /// Copies the parts that it shares with a clone. Two keys must not share memory: a node that
+    /// loads them from a snapshot would need more than `maxmemory` has counted.
+    pub(crate) fn unshare(&mut self) {
+        match self {
+            Self::String(_) => {}
+            Self::List(value) => value.unshare(),
+            Self::Set(value) => value.unshare(),
+            Self::Hash(value) => value.unshare(),
+            Self::SortedSet(value) => value.unshare(),
+            Self::Stream(value) => value.unshare(),
+            Self::Bloom(value) => value.unshare(),
+            Self::TimeSeries(value) => value.unshare(),
+            Self::Json(value) => value.root.unshare(),
+        }
+    }
 }
 
 impl ValueRef<'_> {

@@ -18,6 +18,7 @@ mod info;
 mod installation;
 mod io_threads;
 mod key_permissions;
+mod maxmemory;
 mod node;
 mod once;
 mod profiling;

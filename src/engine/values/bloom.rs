@@ -153,6 +153,11 @@ impl BloomFilter {
     pub fn weight(&self) -> usize {
         self.filters.iter().map(Filter::weight).sum()
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(crate) fn unshare(&mut self) {
+        self.filters.iter_mut().for_each(Filter::unshare);
+    }
 }
 
 impl Collection for BloomFilter {

@@ -166,6 +166,17 @@ impl HashValue {
             expiring.noted_ms = noted_ms;
         }
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(crate) fn unshare(&mut self) {
+        match &mut self.0 {
+            Inner::Plain(plain) => plain.unshare(),
+            Inner::Expiring(expiring) => {
+                expiring.plain.unshare();
+                expiring.deadlines.unshare();
+            }
+        }
+    }
 }
 
 impl Compact for HashValue {

@@ -379,6 +379,13 @@ impl ListValue {
         let end = range.end.min(self.len());
         range.start.min(end)..end
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(crate) fn unshare(&mut self) {
+        if let Form::Spine(spine) = &mut self.form {
+            spine.unshare();
+        }
+    }
 }
 
 impl Default for ListValue {

@@ -255,6 +255,13 @@ impl SetValue {
             Inner::Table(members) => members.table.len(),
         }
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(crate) fn unshare(&mut self) {
+        if let Inner::Table(members) = &mut self.0 {
+            members.table.unshare();
+        }
+    }
 }
 
 #[cfg(test)]

@@ -224,6 +224,13 @@ impl SortedSet {
             Indexed::from_sorted(pairs, encodings.seed).expect("no member is twice in a set");
         self.form = Form::Indexed(Box::new(indexed));
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(crate) fn unshare(&mut self) {
+        if let Form::Indexed(indexed) = &mut self.form {
+            indexed.unshare();
+        }
+    }
 }
 
 impl Compact for SortedSet {

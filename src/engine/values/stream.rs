@@ -15,6 +15,7 @@ mod group;
 mod id_map;
 mod idempotence;
 mod node;
+mod pending_cursor;
 mod progress;
 mod trim;
 
@@ -35,6 +36,7 @@ pub use trim::{Bound, Trim};
 use crate::values::direction::Direction;
 use crate::values::encodings::Encodings;
 use entries::Entries;
+use pending_cursor::PendingCursor;
 
 /// What an ordered map takes for each group beside what the group holds, roughly.
 const BYTES_PER_GROUP: usize = 2 * size_of::<Group>();
@@ -208,9 +210,10 @@ impl StreamValue {
     pub(crate) fn acknowledged_to_trim(&self, trim: &Trim) -> Vec<StreamId> {
         let read_by_all = self.groups().map(|(_, group)| group.last_id).min();
         let last = read_by_all.unwrap_or(StreamId::MAX);
+        let mut pending = PendingCursor::new(self.0.groups.values());
         self.0
             .entries
-            .to_trim(trim, last, |id| !self.is_referenced(id))
+            .to_trim(trim, last, |id| !pending.contains(id))
     }
 
     /// Takes an entry out as a trim does, so that the largest deleted id stays; whether it was there.
@@ -361,6 +364,15 @@ impl StreamValue {
             .map(|(_, group)| 1 + group.pending_count() + group.consumers_count())
             .sum();
         1 + self.nodes_count() + of_groups + self.idempotence().map_or(0, Idempotence::ids_count)
+    }
+
+    /// Copies the parts that it shares with a clone.
+    pub(crate) fn unshare(&mut self) {
+        self.0.entries.unshare();
+        self.0.groups.values_mut().for_each(Group::unshare);
+        if let Some(idempotence) = &mut self.0.idempotence {
+            Arc::make_mut(idempotence).unshare();
+        }
     }
 }
 

@@ -164,6 +164,13 @@ impl TimeSeries {
     pub fn weight(&self) -> usize {
         1 + self.chunks.len() + self.labels.len() * 2
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(crate) fn unshare(&mut self) {
+        for chunk in &mut self.chunks {
+            Arc::make_mut(chunk);
+        }
+    }
 }
 
 impl Collection for TimeSeries {

@@ -175,6 +175,7 @@ fn copy(
     let copied = found.filter(|_| is_free || replaces);
     reply.integer(i64::from(copied.is_some()));
     if let Some((mut value, deadline)) = copied {
+        value.unshare();
         untie(&mut value);
         context.in_database(database, |context| {
             let old_type = context.type_before_overwrite(to);

@@ -309,6 +309,9 @@ fn apply(
             Edit::Create => Some(("JSON.SET", Location::default().to_path())),
             Edit::Replace(location) => editor.edit(location, |node| {
                 node.clone_from(&value.node);
+                if edits.len() > 1 {
+                    node.unshare();
+                }
                 Some(("JSON.SET", location.to_path()))
             }),
             Edit::Merge(location) => editor.edit(location, |node| {

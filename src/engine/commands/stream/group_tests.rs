@@ -318,3 +318,28 @@ fn a_woken_read_reports_a_lost_stream_by_the_mode() {
         assert!(reply.starts_with(code), "{reply}");
     }
 }
+
+#[test]
+fn trims_find_the_scattered_pending_entries_of_every_group() {
+    let mut harness = Harness::new();
+    for ms in 1..=600 {
+        harness.run(&format!("XADD s {ms} f v"));
+    }
+    for step in [2, 3, 250] {
+        harness.run(&format!("XGROUP CREATE s g{step} 0"));
+        harness.run(&format!("XREADGROUP GROUP g{step} c STREAMS s >"));
+        let ids: Vec<_> = (1..=600)
+            .filter(|ms| ms % step != 0)
+            .map(|ms| ms.to_string())
+            .collect();
+        harness.run(&format!("XACK s g{step} {}", ids.join(" ")));
+    }
+    harness.expect(&[
+        ("XTRIM s MAXLEN 0 ACKED", ":200"),
+        ("XDEL s 6", ":1"),
+        ("XTRIM s MINID 500 DELREF", ":331"),
+        ("XACK s g2 2 4 8 498", ":0"),
+        ("XACK s g3 3 6 9 498 501", ":2"),
+        ("XACK s g250 250 500", ":1"),
+    ]);
+}

@@ -57,9 +57,12 @@ pub(super) struct Dropped(Vec<(Box<[u8]>, Vec<StreamId>)>);
 impl Dropped {
     /// Removes these ids from the pending entries of every group.
     pub(super) fn from_all_groups(stream: &mut StreamValue, ids: &[StreamId]) -> Self {
+        let runs: Vec<_> = ids.chunk_by(|left, right| left < right).collect();
         let groups = stream.groups_mut().filter_map(|(name, group)| {
-            let gone = ids.iter().copied().filter(|&id| group.acknowledge(id));
-            let gone: Vec<StreamId> = gone.collect();
+            let mut gone = Vec::new();
+            for run in &runs {
+                group.acknowledge_ascending(run, &mut gone);
+            }
             (!gone.is_empty()).then(|| (name.into(), gone))
         });
         Self(groups.collect())

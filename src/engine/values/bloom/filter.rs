@@ -161,14 +161,12 @@ impl Filter {
     /// An empty one.
     pub(super) fn new(shape: Shape) -> Self {
         let bytes = usize::try_from(shape.bytes()).expect("shapes are bounded");
-        // Whole pages are one and the same until something is added.
-        let mut pages = Vec::new();
-        if bytes >= PAGE_BYTES {
-            pages = vec![Arc::<[u8]>::from(vec![0; PAGE_BYTES]); bytes / PAGE_BYTES];
-        }
-        if bytes % PAGE_BYTES > 0 {
-            pages.push(vec![0; bytes % PAGE_BYTES].into());
-        }
+        // Every page is allocated now, as it is after a restart, so that `maxmemory` counts it.
+        let zeros = vec![0; bytes.min(PAGE_BYTES)];
+        let starts = (0..bytes).step_by(PAGE_BYTES);
+        let pages = starts
+            .map(|start| Arc::from(&zeros[..PAGE_BYTES.min(bytes - start)]))
+            .collect();
         Self {
             shape,
             len: 0,
@@ -280,6 +278,13 @@ impl Filter {
     /// How many allocations freeing it takes.
     pub(super) fn weight(&self) -> usize {
         self.pages.len()
+    }
+
+    /// Copies the parts that it shares with a clone.
+    pub(super) fn unshare(&mut self) {
+        for page in &mut self.pages {
+            Arc::make_mut(page);
+        }
     }
 }
 

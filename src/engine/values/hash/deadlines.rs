@@ -136,6 +136,11 @@ impl Deadlines {
             bytes: self.bytes,
         }
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(super) fn unshare(&mut self) {
+        self.by_field.unshare();
+    }
 }
 
 #[cfg(test)]

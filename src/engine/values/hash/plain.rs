@@ -175,6 +175,13 @@ impl PlainHash {
             Inner::Table(fields) => fields.remove(name),
         }
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(super) fn unshare(&mut self) {
+        if let Inner::Table(fields) = &mut self.0 {
+            fields.table.unshare();
+        }
+    }
 }
 
 /// A look at a hash, but for the deadlines of its fields.

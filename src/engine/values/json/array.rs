@@ -59,7 +59,7 @@ impl Array {
         self.elements_bytes += nodes.iter().map(Node::bytes).sum::<usize>();
         let after_count = self.len() - index;
         self.elements.rotate_right(after_count);
-        self.elements.extend(nodes.iter().cloned());
+        self.elements.extend(nodes.iter().map(Node::deep_copy));
         self.elements.rotate_left(after_count);
     }
 
@@ -102,5 +102,10 @@ impl Array {
         if self.len() < self.elements.capacity() / 4 {
             self.elements.shrink_to(self.len() * 2);
         }
+    }
+
+    /// Copies the parts that it shares with a clone.
+    pub(super) fn unshare(&mut self) {
+        self.elements.iter_mut().for_each(Node::unshare);
     }
 }

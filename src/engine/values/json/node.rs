@@ -129,7 +129,8 @@ impl Node {
     /// Applies a merge patch (RFC 7396).
     pub(crate) fn merge(&mut self, patch: &Self) {
         let Self::Object(patch) = patch else {
-            return self.clone_from(patch);
+            *self = patch.deep_copy();
+            return;
         };
         let mut object = match std::mem::take(self) {
             Self::Object(object) => object,
@@ -142,7 +143,7 @@ impl Node {
             } else if members.update(name, |node| node.merge(patch)).is_none() {
                 let mut node = Self::Null;
                 node.merge(patch);
-                members.set(name.clone(), node);
+                members.set(Text::new(name.as_bytes()), node);
             }
         }
         *self = Self::Object(object);
@@ -200,5 +201,22 @@ impl Node {
             }
             _ => scalars_equal(self, other),
         }
+    }
+
+    /// Copies the parts that it shares with a clone.
+    pub(crate) fn unshare(&mut self) {
+        match self {
+            Self::String(text) => text.unshare(),
+            Self::Array(array) => Arc::make_mut(array).unshare(),
+            Self::Object(object) => Arc::make_mut(object).unshare(),
+            _ => {}
+        }
+    }
+
+    /// A copy that shares no memory, for a value that may be stored in several places.
+    pub(super) fn deep_copy(&self) -> Self {
+        let mut copy = self.clone();
+        copy.unshare();
+        copy
     }
 }

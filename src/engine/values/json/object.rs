@@ -118,4 +118,13 @@ impl Object {
         let index = (self.len > SCANNED_MAX).then(|| Arc::new(names.zip(0..).collect()));
         self.index = index;
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(super) fn unshare(&mut self) {
+        for (name, node) in self.places.iter_mut().flatten() {
+            name.unshare();
+            node.unshare();
+        }
+        self.compact();
+    }
 }

@@ -56,6 +56,13 @@ impl Text {
             Self::Shared(bytes) => size_of::<Self>() + SHARED_BYTES + bytes.len(),
         }
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(super) fn unshare(&mut self) {
+        if let Self::Shared(bytes) = self {
+            Arc::make_mut(bytes);
+        }
+    }
 }
 
 impl Borrow<[u8]> for Text {

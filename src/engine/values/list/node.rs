@@ -183,6 +183,14 @@ impl Node {
             Self::Plain(text) => NodeIter::Plain(Some(text)),
         }
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(super) fn unshare(&mut self) {
+        match self {
+            Self::Packed { block, .. } => _ = Arc::make_mut(block),
+            Self::Plain(bytes) => _ = Arc::make_mut(bytes),
+        }
+    }
 }
 
 /// A walk over one node.

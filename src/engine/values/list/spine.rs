@@ -437,6 +437,15 @@ impl Spine {
             self.nodes().map(Node::allocated_bytes).sum::<usize>()
         );
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(super) fn unshare(&mut self) {
+        for node in self.groups.iter_mut().flat_map(|group| &mut group.nodes) {
+            self.node_bytes -= node.allocated_bytes();
+            node.unshare();
+            self.node_bytes += node.allocated_bytes();
+        }
+    }
 }
 
 impl Group {

@@ -236,6 +236,13 @@ impl Elements {
         let id = id as usize;
         &mut Arc::make_mut(&mut self.chunks[id >> CHUNK_BITS])[id & (CHUNK_SLOTS - 1)]
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(super) fn unshare(&mut self) {
+        for chunk in &mut self.chunks {
+            Arc::make_mut(chunk);
+        }
+    }
 }
 
 /// The smallest capacity of at least `count` slots that fills an allocator's size class: those are

@@ -276,4 +276,9 @@ impl Indexed {
             assert_eq!(self.find(self.elements.member(id)), Some(id));
         }
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(super) fn unshare(&mut self) {
+        self.elements.unshare();
+    }
 }

@@ -199,7 +199,7 @@ impl Entries {
         &self,
         trim: &Trim,
         last: StreamId,
-        may_go: impl Fn(StreamId) -> bool,
+        mut may_go: impl FnMut(StreamId) -> bool,
     ) -> Vec<StreamId> {
         let (excess, end) = match trim.bound {
             Bound::Length(max) => (self.length.saturating_sub(max), None),
@@ -243,6 +243,15 @@ impl Entries {
             self.drop_node(master);
         }
         removed
+    }
+
+    /// Copies the parts that it shares with a clone.
+    pub(super) fn unshare(&mut self) {
+        for node in self.nodes.values_mut() {
+            self.blocks_bytes -= node.block().allocated_bytes();
+            node.unshare();
+            self.blocks_bytes += node.block().allocated_bytes();
+        }
     }
 }
 

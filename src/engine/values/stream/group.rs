@@ -284,6 +284,26 @@ impl Group {
         true
     }
 
+    /// Acknowledges ascending ids, and adds those that were pending to `gone`. It skips the others
+    /// without a lookup for each.
+    pub(crate) fn acknowledge_ascending(&mut self, mut ids: &[StreamId], gone: &mut Vec<StreamId>) {
+        while let Some((&id, rest)) = ids.split_first() {
+            if self.acknowledge(id) {
+                gone.push(id);
+                ids = rest;
+            } else if let Some(next) = self.next_pending(id) {
+                ids = &rest[rest.partition_point(|&id| id < next)..];
+            } else {
+                break;
+            }
+        }
+    }
+
+    /// The first pending id at or after `from`.
+    pub(super) fn next_pending(&self, from: StreamId) -> Option<StreamId> {
+        self.pending_from(from).next().map(|(id, _)| id)
+    }
+
     /// Takes an entry out of all lists but its owner's.
     fn remove_pending(&mut self, id: StreamId) -> Option<Pending> {
         let removed = self.pending.remove(id)?;
@@ -368,5 +388,15 @@ impl Group {
             .map(|consumer| consumer.name.len() + consumer.pending.allocated_bytes())
             .sum();
         self.pending.allocated_bytes() + self.consumers.len() * of_consumer + inside + order
+    }
+
+    /// Copies the parts that it shares with a clone.
+    pub(super) fn unshare(&mut self) {
+        self.pending.unshare();
+        self.claim_order.iter_mut().for_each(IdMap::unshare);
+        let consumers = self.consumers.iter_mut().flatten();
+        for consumer in consumers.chain(self.nobody.as_deref_mut()) {
+            consumer.pending.unshare();
+        }
     }
 }

@@ -179,6 +179,18 @@ impl<V: Clone> IdMap<V> {
             Arc::make_mut(&mut self.chunks[at]).extend(right);
         }
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(super) fn unshare(&mut self) {
+        for chunk in &mut self.chunks {
+            Arc::make_mut(chunk);
+        }
+    }
+
+    pub(super) fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
+        let elements = self.chunks.iter_mut().flat_map(Arc::make_mut);
+        elements.map(|(_, value)| value)
+    }
 }
 
 #[cfg(test)]

@@ -220,6 +220,19 @@ impl Idempotence {
         loaded.duplicates_count = state.duplicates_count;
         Some(loaded)
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(super) fn unshare(&mut self) {
+        self.by_age.clear();
+        for (name, mut producer) in std::mem::take(&mut self.producers) {
+            let name = Name::from(&*name);
+            Arc::make_mut(&mut producer).unshare();
+            if let Some(oldest_ms) = producer.oldest_ms() {
+                self.by_age.insert((oldest_ms, Arc::clone(&name)));
+            }
+            self.producers.insert(name, producer);
+        }
+    }
 }
 
 impl Producer {
@@ -252,6 +265,15 @@ impl Producer {
         if let Some((id, _)) = self.order.remove(at) {
             self.bytes -= BYTES_PER_ID + id.len();
             self.ids.remove(&id);
+        }
+    }
+
+    fn unshare(&mut self) {
+        for (id, _) in &mut self.order {
+            *id = Name::from(&**id);
+            if let Some(entry) = self.ids.remove(&**id) {
+                self.ids.insert(Arc::clone(id), entry);
+            }
         }
     }
 }

@@ -323,6 +323,11 @@ impl Node {
             entries: elements,
         })
     }
+
+    /// Copies the parts that it shares with a clone.
+    pub(super) fn unshare(&mut self) {
+        Arc::make_mut(&mut self.block);
+    }
 }
 
 const WELL_FORMED: &str = "a node is well formed: this file laid it out, or a reader checked it";
