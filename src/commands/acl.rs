@@ -61,7 +61,7 @@ const READ_FLAGS: Flags = ANYTIME.with(Flags::ADMIN).with(Flags::READS_OWN_WRITE
 
 const SETUSER: Command<ServerHandler> = command("setuser", set_user)
     .arity(AtLeast(3))
-    .flags(WRITE_FLAGS)
+    .flags(WRITE_FLAGS.with(Flags::LOGGED))
     .doc(
         "6.0.0",
         "O(N) in the rules",
@@ -74,7 +74,7 @@ const SETUSER: Command<ServerHandler> = command("setuser", set_user)
 
 const DELUSER: Command<ServerHandler> = command("deluser", delete_users)
     .arity(AtLeast(3))
-    .flags(WRITE_FLAGS)
+    .flags(WRITE_FLAGS.with(Flags::LOGGED))
     .doc(
         "6.0.0",
         "O(N) in the connections",
@@ -84,7 +84,7 @@ const DELUSER: Command<ServerHandler> = command("deluser", delete_users)
 
 const LOAD: Command<ServerHandler> = command("load", load)
     .arity(Exactly(2))
-    .flags(WRITE_FLAGS)
+    .flags(WRITE_FLAGS.with(Flags::LOGGED))
     .doc(
         "6.0.0",
         "O(N) in the users",

@@ -145,7 +145,7 @@ pub(super) const FLUSH_MODES: &[Argument] = &[Argument::one_of(
 
 const FLUSH: Command<ServerHandler> = of_script("flush", flush, AtLeast(2), Flags::NO_SCRIPT)
     .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
-    .flags(Flags::ALLOW_FROM_PRIMARY)
+    .flags(Flags::ALLOW_FROM_PRIMARY.with(Flags::LOGGED))
     .doc(
         "2.6.0",
         "O(N) in the scripts",
@@ -180,7 +180,7 @@ const LOAD: Command<ServerHandler> = of_script(
     Flags::NO_SCRIPT.with(Flags::STALE),
 )
 .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
-.flags(Flags::ALLOW_FROM_PRIMARY)
+.flags(Flags::ALLOW_FROM_PRIMARY.with(Flags::LOGGED))
 .doc(
     "2.6.0",
     "O(N) in the length of the script",
@@ -478,7 +478,7 @@ pub(super) fn end_running(
     if suspended.kind() != kind {
         return Err(CommandError::Busy(suspended.kind().name()));
     }
-    if suspended.running.wrote && !core.execution.can_roll_back() {
+    if suspended.running.wrote && !suspended.running.is_atomic(&core.execution) {
         return Err(CommandError::Unkillable);
     }
     suspended.kill();

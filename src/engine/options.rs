@@ -46,6 +46,8 @@ pub struct Options {
     pub set_max_listpack_entries: usize,
     /// `set-max-listpack-value`: bytes of a member.
     pub set_max_listpack_value: usize,
+    /// The log has no space, so PFCOUNT does not store its result.
+    pub is_log_full: bool,
 }
 
 impl Keyspace {

@@ -102,7 +102,7 @@ impl Core {
         let replication = self.shard.replication();
         replication.may_serve()
             && !replication.is_full()
-            && !replication.is_quorum_out_of_space()
+            && !replication.is_reserve_spent()
             && !self.transfers.is_loading_import()
             && !self.is_receiving_data()
             && !self.is_quiesced()

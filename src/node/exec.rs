@@ -4,6 +4,7 @@
 //! 2. `call` runs its handler. `transaction`, `scripts`, `once` and `blocking` call it too.
 //!    `costs` charges the call to COMMANDLOG, HOTKEYS and the slot statistics.
 //!    `atomic` rolls a failed transaction or script back, and `assertion` evaluates ASSERT.
+//!    `tentative` rolls a command back if the disk has no room for its effects.
 //! 3. `completion` holds the reply until its batch commits, and propagates the effects.
 //!
 //! `internal` executes the writes that the server makes without a client.
@@ -21,4 +22,5 @@ pub(crate) mod inspect;
 pub mod internal;
 pub(crate) mod once;
 pub mod scripts;
+mod tentative;
 pub(crate) mod transaction;

@@ -24,6 +24,7 @@ pub(crate) mod execution;
 pub mod forward;
 pub(crate) mod journal;
 pub(crate) mod listeners;
+pub(crate) mod log_space;
 pub(crate) mod monitoring;
 pub(crate) mod probes;
 pub(crate) mod process;

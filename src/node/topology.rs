@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use holdfast_config::{Config, FIRST_SEGMENT_BYTES};
+use holdfast_config::Config;
 use holdfast_net::{Address, Port, Stream};
 
 use crate::client::refusal::READ_ONLY;
@@ -14,11 +14,12 @@ use crate::client::session::Session;
 use crate::node::clients::sentinel::events::Events;
 use crate::node::core::Core;
 use crate::node::journal::Journal;
+use crate::node::log_space::{self, LogSpace};
 use crate::node::probes::Probes;
 use crate::node::transfers::primary::LinkState;
 use crate::platform::clock;
 use crate::shard::cluster;
-use crate::shard::replication::{Phase, write_refusal};
+use crate::shard::replication::Phase;
 
 /// A follower that has answered within this time is online.
 const ONLINE_WITHIN: Duration = Duration::from_secs(2);
@@ -26,15 +27,8 @@ const ONLINE_WITHIN: Duration = Duration::from_secs(2);
 /// How long the number of good replicas is cached.
 const GOOD_REPLICAS_CACHE_TIME: Duration = Duration::from_millis(100);
 
-/// The error when one write is larger than the space that is left.
-const NO_ROOM: &str =
-    "MISCONF The disk is nearly full: the log has no room for a write of this size.";
-
 /// The error when `min-replicas-to-write` is not met.
 const TOO_FEW_REPLICAS: &str = "NOREPLICAS Not enough good replicas to write.";
-
-/// The error when the leader can extend its log but a quorum cannot.
-const OTHER_DISKS_FULL: &str = "MISCONF Other nodes cannot extend their logs (out of disk space or file descriptors): writes are refused until a quorum can. See their server logs.";
 
 /// A follower or a Redis replica, as it is shown to clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,6 +49,8 @@ pub(crate) struct TopologyCache {
     pub(crate) announced_leader: BTreeMap<Port, Address>,
     /// The other events for Sentinel clients.
     pub(crate) events: Events,
+    /// The room for the log on this disk.
+    pub(crate) log_space: LogSpace,
     /// Which members answer.
     pub(crate) probes: Probes,
     /// The recent events.
@@ -241,30 +237,8 @@ pub(crate) fn check_writable(core: &mut Core) -> Result<(), &'static str> {
         Err(READ_ONLY)
     } else if lacks_replicas(core) {
         Err(TOO_FEW_REPLICAS)
-    } else if let Some(shortage) = core.shard.replication().log_shortage() {
-        Err(write_refusal(shortage))
-    } else if core.shard.replication().is_quorum_out_of_space() {
-        Err(OTHER_DISKS_FULL)
     } else {
-        Ok(())
-    }
-}
-
-/// Checks that the log has room for a write of this size. The log's reserve covers small writes; a
-/// larger one would wait for disk space, and hold up everything behind it.
-#[inline]
-pub(crate) fn check_room(core: &Core, bytes: usize) -> Result<(), &'static str> {
-    let bytes = bytes as u64;
-    if bytes <= FIRST_SEGMENT_BYTES || core.shard.phase() != Phase::Leading {
-        return Ok(());
-    }
-    // The default history gives way to the log.
-    let history = core.shard.snapshots().history();
-    let history = history.filter(|_| core.config.log_archive.dir.is_none());
-    let needed_bytes = bytes.saturating_sub(history.map_or(0, |it| it.status().bytes));
-    match core.shard.raft().log_room_bytes() {
-        Some(room_bytes) if room_bytes < needed_bytes => Err(NO_ROOM),
-        _ => Ok(()),
+        log_space::check_not_full(core)
     }
 }
 

@@ -8,7 +8,7 @@ use crate::node::exec::{blocking, completion};
 use crate::node::forward::retry;
 use crate::node::forward::trunk::resolve;
 use crate::node::tasks::{events, eviction, expiry, history, snapshot};
-use crate::node::{settings, sharding, source};
+use crate::node::{log_space, settings, sharding, source};
 use crate::platform::allocator::Trimmer;
 use crate::platform::clock;
 use crate::shard::replication::Phase;
@@ -18,6 +18,7 @@ use crate::shard::{consistency, leadership, loading};
 pub(super) async fn run(shared: Shared) {
     let mut last_idle_check = clock::now();
     let mut trimmer = Trimmer::default();
+    log_space::measure(&mut shared.borrow_mut());
     loop {
         let hz = shared.borrow().config.hz.clamp(1, 500);
         tokio::time::sleep(Duration::from_millis(u64::from(1000 / hz))).await;

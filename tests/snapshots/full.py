@@ -1,12 +1,15 @@
 """A server whose disk is too small, or full. Caller: `__main__.py`. Needs root, for a small file system."""
 
 import contextlib
+import pathlib
+import random
 import subprocess
 import time
 
 import redis
 from checks import client, digest, expect
 from servers import Server, temporary_directory
+from servers.flavour import Flavour
 
 _DISK_MIB = 160
 _KEYS = 20_000
@@ -14,9 +17,9 @@ _SECONDS_MAX = 60
 
 
 @contextlib.contextmanager
-def _small_disk():
+def _small_disk(mib=_DISK_MIB):
     place = temporary_directory("full")
-    subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={_DISK_MIB}m", "tmpfs", place], check=True)
+    subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={mib}m", "tmpfs", place], check=True)
     try:
         yield place
     finally:
@@ -85,6 +88,9 @@ def full(flavour, dice):
         server.start()
         expect(digest(server), before, "the data after a kill")
     _too_large(flavour)
+    _every_request(flavour)
+    _expiry(flavour)
+    _little_data(flavour, dice)
 
 
 def _too_large(flavour):
@@ -92,9 +98,7 @@ def _too_large(flavour):
     with _small_disk() as place, Server(flavour, directory=place / "data") as server:
         link = client(server)
         _until("the spare segments", lambda: link.info("persistence")["log_disk_bytes"] >= 5 << 20)
-        with open(place / "other", "ab", buffering=0) as other, contextlib.suppress(OSError):
-            while True:
-                other.write(bytes(1 << 16))
+        _fill(place)
         try:
             answer = link.set("large", bytes(6 << 20))
         except redis.ResponseError as error:
@@ -103,3 +107,87 @@ def _too_large(flavour):
         expect(link.dbsize(), 0, "a read after the refusal")
         (place / "other").unlink()
         _until("a write of that size", lambda: link.set("large", bytes(6 << 20)))
+
+
+def _fill(place: pathlib.Path) -> None:
+    with open(place / "other", "ab", buffering=0) as other, contextlib.suppress(OSError):
+        while True:
+            other.write(bytes(1 << 16))
+
+
+def _is_misconf(link: redis.Redis, *command: object) -> bool:
+    try:
+        link.execute_command(*command)
+    except redis.ResponseError as error:
+        expect("MISCONF" in str(error), True, f"the disk is the reason: {error}")
+        return True
+    return False
+
+
+def _is_full(link: redis.Redis, place: pathlib.Path) -> bool:
+    _fill(place)
+    return _is_misconf(link, "SET", "filler", random.randbytes(200_000))
+
+
+def _every_request(flavour: Flavour) -> None:
+    """Whatever a client would add to the log is refused as a whole, and reads continue."""
+    with _small_disk(64) as place, Server(flavour, directory=place / "data") as server:
+        link = client(server)
+        link.set("value", bytes(100_000))
+        link.rpush("list", *["e"] * 60)
+        link.pfadd("visitors", "a")
+        known = link.script_load("return 1")
+        _until("the spare segments", lambda: link.info("persistence")["log_disk_bytes"] >= 5 << 20)
+        _fill(place)
+        before = digest(server)
+
+        script = ("EVAL", "for i = 1, 60 do redis.pcall('set', i, ('x'):rep(1e5)) end", 0)
+        sort = "redis.call('del', 'visitors') redis.pcall('sort', 'list', 'by', 'no', 'get', 'valu*', 'store', 'out')"
+        for command in (
+            script,
+            ("ONCE", "request", 60_000, *script),
+            ("SORT", "list", "BY", "no", "GET", "valu*", "STORE", "out"),
+            ("EVAL", sort, 0),
+            ("SCRIPT LOAD", "-" * (6 << 20)),
+            ("DEL", "value", bytes(6 << 20)),
+        ):
+            expect(_is_misconf(link, *command), True, f"a refusal of a large {command[0]}")
+        link.execute_command("MULTI")
+        for number in range(60):
+            link.execute_command("APPEND", number, bytes(100_000))
+        expect(_is_misconf(link, "EXEC"), True, "a refusal of a large transaction")
+        expect(digest(server), before, "the data after the refusals")
+
+        _until("a refusal", lambda: _is_full(link, place))
+        for command in (("SCRIPT LOAD", "return 2"), ("SCRIPT FLUSH",), ("ACL SETUSER", "u"), ("ACL DELUSER", "u")):
+            expect(_is_misconf(link, *command), True, f"a refusal of {command[0]}")
+        before = digest(server)
+        expect(link.script_load("return 1"), known, "a script that is loaded already")
+        expect(link.pfcount("visitors"), 1, "a read that usually stores its result")
+        expect(link.pipeline().llen("list").execute(), [60], "a transaction that only reads")
+        expect(digest(server), before, "the data after the reads")
+
+
+def _expiry(flavour: Flavour) -> None:
+    """Reads continue when more keys expire than the log could record."""
+    with _small_disk(64) as place, Server(flavour, extra=("--wal-segment-bytes", "1mb"), directory=place / "data") as server:
+        link = client(server)
+        link.execute_command("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+        keys = [random.randbytes(50_000) for _ in range(140)]
+        for key in keys:
+            link.set(key, 1, px=1)
+        _until("a refusal", lambda: _is_full(link, place))
+        for key in keys:
+            expect(link.get(key), None, "an expired key")
+        link.execute_command("DEBUG", "SET-ACTIVE-EXPIRE", 1)
+        (place / "other").unlink()
+        _until("the removal of the expired keys", lambda: link.dbsize() <= 1)
+
+
+def _little_data(flavour: Flavour, dice: random.Random) -> None:
+    """With little data, snapshots keep the log within a small disk, and no write is refused."""
+    with _small_disk(64) as place, Server(flavour, directory=place / "data") as server:
+        link = client(server)
+        for number in range(1500):
+            link.set(f"key:{number % 15}", dice.randbytes(100_000))
+        expect(link.dbsize(), 15, "the keys after writing twice the disk's size")

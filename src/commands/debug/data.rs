@@ -10,6 +10,7 @@ use tracing::warn;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::internal::{self, Present};
+use crate::node::log_space;
 use crate::storage::snapshot::{InstallError, image};
 
 /// The number of expired keys to remove before a reload: all of them.
@@ -110,6 +111,8 @@ fn load_file(core: &mut Core, session: &mut Session, options: Options) -> Result
     } else {
         Present::Flushed
     };
+    let file_bytes = path.metadata().map_or(0, |it| it.len());
+    log_space::admit(core, usize::try_from(file_bytes).unwrap_or(usize::MAX))?;
     internal::import(core, &replacement, present)?;
     reply_after_commit(core, session);
     Ok(())
@@ -119,6 +122,9 @@ fn failed(error: InstallError) -> CommandError {
     warn!(%error, "DEBUG RELOAD failed");
     CommandError::ReloadFailed(error.to_string().into())
 }
+
+/// About what DEBUG POPULATE logs for a key, besides the prefix and the padding.
+const POPULATE_EFFECT_BYTES: u64 = 64;
 
 /// DEBUG POPULATE. Unlike in Redis the writes are replicated, because nodes must not diverge.
 pub(super) fn populate(
@@ -140,6 +146,11 @@ pub(super) fn populate(
     if size.is_some_and(|size| size > core.shard.keyspace().string_bytes_max) {
         return Err(CommandError::StringTooLong);
     }
+    let key_bytes = POPULATE_EFFECT_BYTES + prefix.len() as u64 + size.unwrap_or(0);
+    log_space::admit(
+        core,
+        usize::try_from(count.saturating_mul(key_bytes)).unwrap_or(usize::MAX),
+    )?;
     for number in 0..count {
         put(core, session.database, prefix, number, size)?;
     }

@@ -91,7 +91,8 @@ fn admit(
         let text = denied.text(core.compatibility(), &session.user.name, command);
         return Err(Refusal::Denied(text));
     }
-    admission::check_node_state(core, session, command)
+    admission::check_node_state(core, session, command)?;
+    admission::check_log_space(core, session, command, line)
 }
 
 fn run_here(

@@ -105,6 +105,8 @@ impl Flags {
     pub const WRAPS_COMMAND: Self = Self(1 << 48);
     /// Changes data without the undo log, so a transaction or script that can roll back refuses it.
     pub const IRREVERSIBLE: Self = Self(1 << 49);
+    /// It changes no key but is logged, so it needs disk space like a write.
+    pub const LOGGED: Self = Self(1 << 50);
 
     const NAMES: &[(Self, &'static str)] = &[
         (Self::WRITE, "write"),

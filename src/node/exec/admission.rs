@@ -3,15 +3,16 @@
 
 use holdfast_engine::CommandError;
 use holdfast_engine::command::Flags;
+use holdfast_engine::scripts::ScriptSha;
 
-use super::once;
+use super::{inspect, once};
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{NO_COMMAND, Reads, Requirements, Session};
 use crate::node::clients::acl;
 use crate::node::core::Core;
 use crate::node::tasks::eviction::{self, Headroom};
-use crate::node::{probes, source, topology};
+use crate::node::{log_space, probes, source, topology};
 use crate::shard::loading;
 use crate::shard::replication::Phase;
 
@@ -85,10 +86,7 @@ fn check(
     if !was_admitted {
         check_node_state(core, session, command)?;
     }
-    if command.has(Flags::DENY_OOM) {
-        let bytes = arguments.iter().map(|it| it.len()).sum();
-        topology::check_room(core, bytes).map_err(Refusal::NotWritable)?;
-    }
+    check_log_space(core, session, command, arguments)?;
     if core.shard.phase() != Phase::Leading {
         check_phase(core, command)?;
         check_staleness(core, session, command)?;
@@ -159,6 +157,65 @@ pub(crate) fn check_node_state(
         return Err(Refusal::Busy(CommandError::Busy(kind.name())));
     }
     Ok(())
+}
+
+/// Checks that the log can take what a request will add, as far as that is known before it runs.
+///
+/// # Errors
+/// The disk is full, or too full for a request of this size.
+#[inline]
+pub(crate) fn check_log_space(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Result<(), Refusal> {
+    let checked = if command.has(Flags::WRITE) {
+        log_space::check_room(core, logged_bytes(arguments))
+    } else if command.has(Flags::LOGGED) || command.has(Flags::RUNS_TRANSACTION) {
+        check_other_logged(core, session, command, arguments)
+    } else {
+        Ok(())
+    };
+    checked.map_err(Refusal::NotWritable)
+}
+
+/// Checks EXEC, or a change to scripts or users. A script's writes are checked as it runs.
+#[inline(never)]
+fn check_other_logged(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Result<(), &'static str> {
+    let bytes = session
+        .transaction
+        .as_ref()
+        .map_or_else(|| logged_bytes(arguments), |it| it.bytes);
+    let Err(text) =
+        log_space::check_not_full(core).and_then(|()| log_space::check_room(core, bytes))
+    else {
+        return Ok(());
+    };
+    let scripts = &core.shard.keyspace().scripts;
+    let is_logged = |command: &Registered, arguments: &[&[u8]]| match arguments {
+        [_, _, body] if command.full_name == "script|load" => {
+            scripts.script(&ScriptSha::of(body)).is_none()
+        }
+        _ => command.has(Flags::WRITE) || command.has(Flags::LOGGED),
+    };
+    let registry = core.execution.registry();
+    if inspect::any_about_to_run(registry, session, command, arguments, is_logged) {
+        return Err(text);
+    }
+    Ok(())
+}
+
+/// About the size of a command in the log.
+#[inline]
+pub(super) fn logged_bytes(arguments: &[&[u8]]) -> usize {
+    const FRAMING_BYTES: usize = 8;
+    arguments.iter().map(|it| it.len() + FRAMING_BYTES).sum()
 }
 
 /// Whether a command is refused while an import or a full sync is being loaded.

@@ -19,6 +19,10 @@ use crate::shard::savepoint::Savepoint;
 pub(crate) enum Scope {
     Transaction,
     Script,
+    /// A script on a tight disk. It only rolls back if the log has no room for its effects.
+    TentativeScript,
+    /// The same for one command.
+    TentativeCommand,
 }
 
 /// The running transaction or script that can roll back.

@@ -10,6 +10,7 @@ use crate::client::session::Session;
 use crate::node::clients::pause;
 use crate::node::core::Core;
 use crate::node::forward::settings;
+use crate::node::log_space;
 use crate::node::tasks::eviction::Headroom;
 use crate::node::tasks::expiry;
 
@@ -106,7 +107,11 @@ fn lacks_capacity(
     }
     // As in Redis, writes wait during the whole of a FAILOVER.
     let holds_writes = core.shard.replication().is_full() || leadership.is_transferring();
-    holds_writes
+    let lacks_space = log_space::holds_writes(core);
+    if lacks_space && command.has(Flags::LOGGED) {
+        return true;
+    }
+    (holds_writes || lacks_space)
         && (command.has(Flags::RUNS_TRANSACTION)
             || session.transaction.is_none() && inspect::may_write(core, command, arguments))
 }

@@ -4,7 +4,7 @@
 use holdfast_engine::command::{Flags, UnnamedKeys};
 use holdfast_engine::{Args, Caller, CommandError};
 
-use super::{blocking, costs, once};
+use super::{blocking, costs, once, tentative};
 use crate::client::acl::DatabaseScope;
 use crate::client::forwarding::report::CallFlags;
 use crate::client::registry::{HandlerIndex, Registered, Run};
@@ -12,6 +12,7 @@ use crate::client::replicas::Grouping;
 use crate::client::session::{ReplyMode, Session};
 use crate::node::clients::{monitor, publish, tracking};
 use crate::node::core::Core;
+use crate::node::log_space;
 use crate::node::sharding::series;
 use crate::platform::clock;
 use crate::platform::latency::Event;
@@ -101,14 +102,16 @@ pub(crate) fn execute(
                 is_confined: is_confined(core, session, command, arguments),
                 ..caller
             };
-            let outcome = core.shard.engine().execute(
-                handler,
-                arguments,
-                command.name_words,
-                session.database,
-                caller,
-                &mut session.out.reply,
-            );
+            let run = move |core: &mut Core, session: &mut Session| {
+                let (skip, reply) = (command.name_words, &mut session.out.reply);
+                let mut engine = core.shard.engine();
+                engine.execute(handler, arguments, skip, session.database, caller, reply)
+            };
+            let outcome = if log_space::is_tight(core) {
+                tentative::run(core, session, command, run)
+            } else {
+                run(core, session)
+            };
             if let Some(block) = outcome.block {
                 blocking::block(&mut core.shard, session, *block, arguments);
             }

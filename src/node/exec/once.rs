@@ -24,6 +24,7 @@ use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{OwnedCommand, Session};
 use crate::node::clients::{acl, monitor};
 use crate::node::core::Core;
+use crate::node::log_space;
 use crate::node::tasks::eviction::Headroom;
 use crate::shard::Shard;
 use crate::shard::replication::Phase;
@@ -117,7 +118,8 @@ pub(super) fn execute(
     count_wrapped(core, session, command, &executed);
     let has_effects = core.shard.replication().effects.count() > effects_before;
     let error = executed.error;
-    if !has_effects && error.as_ref().is_some_and(|error| is_refusal(core, error)) {
+    let may_retry = |error| log_space::is_refusal(error) || !has_effects && is_refusal(core, error);
+    if error.as_ref().is_some_and(may_retry) {
         return (executed.required_seq, error);
     }
     let record_seq = complete(core, session, attempt, reply_start);

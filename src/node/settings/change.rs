@@ -22,6 +22,7 @@ use crate::client::session::Session;
 use crate::node::clients::acl;
 use crate::node::core::Core;
 use crate::node::listeners;
+use crate::node::log_space;
 use crate::shard::replication::Phase;
 
 /// An option's name and value.
@@ -89,6 +90,9 @@ pub(crate) fn set(
     let password = new_password(core, pairs, &changed)?;
     let names = || pairs.iter().map(|[name, _]| *name);
     let is_for_all = applies_to_all_nodes(core, session, names())?;
+    if is_for_all || password.is_some() {
+        log_space::admit(core, pairs.iter().map(|[_, value]| value.len()).sum())?;
+    }
     if is_for_all {
         check_format_level(core, &values)?;
     }

@@ -24,6 +24,7 @@ use tokio::sync::Notify;
 use super::link;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
+use crate::node::log_space;
 use crate::node::topology;
 use crate::platform::{clock, random};
 use crate::shard::replication::Phase;
@@ -276,7 +277,10 @@ fn check_available(core: &mut Core) -> Result<(), MoveError> {
 
 fn check_writable(core: &mut Core) -> Result<(), MoveError> {
     let shard = slot_map(core).ok_or(MoveError::Malformed)?.shard;
-    topology::check_writable(core).map_err(|reason| MoveError::Unavailable { shard, reason })
+    // Unlike a client's write, a move does not wait for a snapshot to free space.
+    topology::check_writable(core)
+        .and(log_space::check_can_grow(core))
+        .map_err(|reason| MoveError::Unavailable { shard, reason })
 }
 
 /// Waits until this leader may change the data. Returns false if it stops leading first.

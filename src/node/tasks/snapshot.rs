@@ -13,6 +13,7 @@ use crate::client::session::SessionId;
 use crate::node::clients::replicas::{Snapshot, send_snapshot};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion};
+use crate::node::log_space;
 use crate::shard::replication::Phase;
 use crate::shard::snapshots::capture::{self, Step};
 use crate::shard::snapshots::disk_space::{self, DataSize};
@@ -64,7 +65,8 @@ pub(crate) async fn run_results(shared: Shared) {
 pub(crate) fn plan(core: &mut Core) {
     let data = data_size(core);
     disk_space::reserve(&mut core.shard, &core.config.dir, data);
-    triggers::request_if_due(&mut core.shard, &core.config);
+    let room_bytes = log_space::measure(core);
+    triggers::request_if_due(&mut core.shard, &core.config, room_bytes);
 }
 
 /// Starts a requested snapshot if the keyspace is at a batch boundary.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use holdfast_config::{Config, SavePoint};
+use holdfast_config::{Config, FIRST_SEGMENT_BYTES, SavePoint};
 
 use super::{Purpose, log_written_bytes, request};
 use crate::platform::clock::{self, wall_ms};
@@ -13,8 +13,12 @@ use crate::shard::replication::Phase;
 /// The pause before a failed snapshot is tried again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Requests a snapshot if one is due. Called by the cron task.
-pub(crate) fn request_if_due(shard: &mut Shard, config: &Config) {
+/// A snapshot is due when the log since the last one has reached this fraction of its remaining
+/// room. The log is only purged up to the oldest snapshot that is kept, so one is not enough.
+const ROOM_DIVISOR: u64 = 3;
+
+/// Requests a snapshot if one is due, given the room for the log. Called by the cron task.
+pub(crate) fn request_if_due(shard: &mut Shard, config: &Config, room_bytes: Option<u64>) {
     let is_stable = shard.replication.may_serve() || shard.phase() == Phase::Following;
     let stats = &shard.snapshots.facts;
     let has_just_failed =
@@ -22,18 +26,26 @@ pub(crate) fn request_if_due(shard: &mut Shard, config: &Config) {
     if shard.snapshots.is_busy() || !is_stable || has_just_failed {
         return;
     }
-    if let Some(reason) = reason(shard, config) {
+    if let Some(reason) = reason(shard, config, room_bytes) {
         tracing::info!(reason, "a snapshot is due");
         request(shard, Purpose::Save);
     }
 }
 
-fn reason(shard: &Shard, config: &Config) -> Option<&'static str> {
+fn reason(shard: &Shard, config: &Config, room_bytes: Option<u64>) -> Option<&'static str> {
     let stats = &shard.snapshots.facts;
     let log_id = shard.replication.owner().name();
     let loaded_log_id = shard.snapshots.loaded_log_id;
     if stats.saves_count == 0 && loaded_log_id.is_some_and(|loaded| loaded != log_id) {
         return Some("the last snapshot predates the cluster, and a new member would reject it");
+    }
+    let log_bytes = log_written_bytes(shard).saturating_sub(stats.log_bytes_saved);
+    // A snapshot gains nothing unless it is smaller than the log and frees a segment.
+    let snapshot_bytes = shard.snapshots.last_size.map_or(0, |last| last.file_bytes);
+    if log_bytes > snapshot_bytes.max(FIRST_SEGMENT_BYTES)
+        && room_bytes.is_some_and(|room| log_bytes > room / ROOM_DIVISOR)
+    {
+        return Some("the log is filling the disk");
     }
     let changes = shard
         .keyspace
@@ -50,7 +62,6 @@ fn reason(shard: &Shard, config: &Config) -> Option<&'static str> {
     if config.save_points.iter().any(is_reached) {
         return Some("a `save` point is reached");
     }
-    let log_bytes = log_written_bytes(shard).saturating_sub(stats.log_bytes_saved);
     if config.snapshot_log_bytes > 0 && log_bytes >= config.snapshot_log_bytes {
         return Some("the log has reached holdfast-snapshot-log-bytes");
     }

@@ -48,11 +48,12 @@ fn pfcount(
 
 /// The count of one key: the one that it holds, or a new estimate, which it holds from then on.
 fn count_one(context: &mut WriteContext<'_>, key: Key<'_>) -> Result<u64, CommandError> {
+    let may_store = !context.keyspace.options.is_log_full;
     let Some(string) = context.looking().string(key)? else {
         return Ok(0);
     };
     encoding_of(string)?;
-    if matches!(string, StringRef::Whole(_)) {
+    if may_store && matches!(string, StringRef::Whole(_)) {
         make_raw(context, key)?;
         return count_one(context, key);
     }
@@ -62,6 +63,9 @@ fn count_one(context: &mut WriteContext<'_>, key: Key<'_>) -> Result<u64, Comman
         return Ok(count);
     }
     let count = hyperloglog::estimate_of(bytes).map_err(corrupt)?;
+    if !may_store {
+        return Ok(count);
+    }
     let (at, coded) = hyperloglog::count_bytes(count);
     context.edit_string(key, |bytes| {
         bytes[at..at + coded.len()].copy_from_slice(&coded);

@@ -21,7 +21,9 @@ use crate::client::session::{Session, SessionId};
 use crate::node::clients::{acl, tracking};
 use crate::node::core::Core;
 use crate::node::exec::atomic::{self, Scope};
-use crate::node::exec::{blocking, call};
+use crate::node::exec::{admission, blocking, call};
+use crate::node::execution::Execution;
+use crate::node::log_space::{self, NO_ROOM, SMALL_WRITE_BYTES};
 use crate::node::sharding;
 use crate::node::sharding::strict::{self, Placement};
 use crate::node::tasks::eviction;
@@ -34,6 +36,8 @@ const TOO_LARGE: &str =
     "ERR the writes of this script are larger than holdfast-script-effects-max allows";
 const GROWN_TOO_MUCH: &str =
     "ERR the commands of this script allocate more memory than holdfast-script-growth-max allows";
+const DISK_FILLED: &str =
+    "ERR the disk is nearly full: the log has no room for more writes of this script";
 /// Arguments that fit on the stack.
 const ARGUMENTS_INLINE: usize = 16;
 
@@ -122,8 +126,21 @@ pub(crate) struct Running {
     effects_bytes_before: usize,
     /// Net bytes allocated by its commands: keys, effects and queued messages.
     grown_bytes: isize,
+    /// The size of the open batch up to which the log is known to have room.
+    room_bytes: usize,
+    disk: DiskGuard,
     /// In cluster mode, the slot of its keys, unless it may use several.
     placement: Option<Placement>,
+}
+
+/// How a script is kept from stopping halfway on a full disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum DiskGuard {
+    None,
+    /// It runs in a block that it has not asked for.
+    Tentative,
+    /// Its effects do not fit, so it fails and rolls back.
+    Overflowed,
 }
 
 /// Why [`advance`] returned.
@@ -173,6 +190,8 @@ pub(crate) fn start(
         is_out_of_memory,
         effects_bytes_before: core.shard.replication().effects.bytes(),
         grown_bytes: 0,
+        room_bytes: unchecked_batch_bytes(core),
+        disk: DiskGuard::None,
         placement: has_one_slot
             .then(|| Placement::of_script(core.execution.registry(), start.command)),
     };
@@ -189,7 +208,7 @@ pub(crate) fn start(
         Step::Done => {
             session.need = session.need.max(running.required_seq);
             let outcome = vm.outcome();
-            let result = finish(core, session, &vm, outcome);
+            let result = finish(core, session, &running, &vm, outcome);
             core.execution.scripts_mut().put_back(running.kind, vm);
             result
         }
@@ -222,6 +241,14 @@ fn may_run(core: &mut Core, start: &Start<'_>, is_out_of_memory: bool) -> Result
     Ok(())
 }
 
+/// The size that a script can give the open batch before it asks the file system for room.
+fn unchecked_batch_bytes(core: &Core) -> usize {
+    if log_space::is_tight(core) {
+        return SMALL_WRITE_BYTES;
+    }
+    core.shard.replication().effects.bytes() + SMALL_WRITE_BYTES
+}
+
 /// How long a script runs before other clients get BUSY. The setting 0 means never.
 fn busy_threshold(config: &Config) -> Duration {
     const NEVER: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -235,9 +262,16 @@ fn busy_threshold(config: &Config) -> Duration {
 pub(super) fn finish(
     core: &mut Core,
     session: &mut Session,
+    running: &Running,
     vm: &Vm,
     outcome: Outcome,
 ) -> Result<(), CommandError> {
+    if running.disk == DiskGuard::Overflowed {
+        atomic::roll_back(core, Scope::TentativeScript);
+        atomic::roll_back(core, Scope::Script);
+        return Err(log_space::error(NO_ROOM));
+    }
+    atomic::commit(core, Scope::TentativeScript);
     match outcome {
         Outcome::Done | Outcome::Loaded(_) => {
             atomic::commit(core, Scope::Script);
@@ -280,6 +314,11 @@ pub(super) fn advance(core: &mut Core, vm: &mut Vm, running: &mut Running) -> St
 }
 
 impl Running {
+    /// Whether ATOMIC applies to the script, so that any failure rolls it back.
+    pub(crate) fn is_atomic(&self, execution: &Execution) -> bool {
+        execution.can_roll_back() && self.disk != DiskGuard::Tentative
+    }
+
     /// Executes the command that the script has called.
     fn execute(&mut self, core: &mut Core, vm: &Vm) {
         let called = vm.command();
@@ -303,11 +342,15 @@ impl Running {
                 }
                 let bytes_before = allocator::thread_bytes_besides(&reply);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
-                let required_seq = call::call(core, &mut self.session, command, arguments, caller);
+                let executed = call::execute(core, &mut self.session, command, arguments, caller);
+                call::record(core, &mut self.session, command, arguments, &executed);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
-                self.required_seq = self.required_seq.max(required_seq);
+                self.required_seq = self.required_seq.max(executed.required_seq);
                 self.grown_bytes +=
                     allocator::thread_bytes_besides(&reply).wrapping_sub(bytes_before);
+                if executed.error.is_some_and(|it| log_space::is_refusal(&it)) {
+                    self.overflow(core, vm);
+                }
             }
             Err(text) => {
                 core.process
@@ -333,6 +376,11 @@ impl Running {
         if checked.is_ok() && sharding::is_on(core) {
             let placed = strict::check_in_script(core, self.placement.as_mut(), command, arguments);
             checked = strict::enforce(core, placed).map_err(|error| error.to_string().into());
+        }
+        if checked.is_ok() {
+            checked = self
+                .check_disk(core, vm, command, arguments)
+                .map_err(Cow::from);
         }
         if checked.is_err() {
             self.session.count_rejected(command);
@@ -381,7 +429,7 @@ impl Running {
         if needs_memory && self.is_out_of_memory && !self.wrote {
             return Err(OUT_OF_MEMORY.into());
         }
-        let can_roll_back = core.execution.can_roll_back();
+        let can_roll_back = self.is_atomic(&core.execution);
         if can_roll_back {
             atomic::check_reversible(&self.session, command).map_err(|it| it.to_string())?;
         } else if self.has_acted && command.full_name == "atomic" {
@@ -425,6 +473,53 @@ impl Running {
             return Err(GROWN_TOO_MUCH);
         }
         Ok(())
+    }
+
+    /// Checks that the log has room for a command. On a tight disk, the first write opens a block.
+    fn check_disk(
+        &mut self,
+        core: &mut Core,
+        vm: &Vm,
+        command: &Registered,
+        arguments: &[&[u8]],
+    ) -> Result<(), &'static str> {
+        if self.disk == DiskGuard::Overflowed {
+            return Err(NO_ROOM);
+        }
+        if command.has(Flags::WRITE) {
+            let bytes = admission::logged_bytes(arguments);
+            let batch_bytes = core.shard.replication().effects.bytes() + bytes;
+            if batch_bytes > self.room_bytes {
+                if !log_space::has_room(core, bytes + SMALL_WRITE_BYTES) {
+                    return Err(self.overflow(core, vm));
+                }
+                self.room_bytes = batch_bytes + SMALL_WRITE_BYTES;
+            }
+            if !self.wrote && log_space::is_tight(core) && !core.execution.can_roll_back() {
+                atomic::begin(core, Scope::TentativeScript);
+                self.disk = DiskGuard::Tentative;
+            }
+        }
+        if self.disk == DiskGuard::Tentative
+            && atomic::check_reversible(&self.session, command).is_err()
+        {
+            atomic::commit(core, Scope::TentativeScript);
+            self.disk = DiskGuard::None;
+        }
+        Ok(())
+    }
+
+    /// Ends a script whose effects do not fit. MISCONF promises that nothing was written, so a script
+    /// that keeps its earlier writes gets another error.
+    fn overflow(&mut self, core: &Core, vm: &Vm) -> &'static str {
+        let text = if self.wrote && !core.execution.can_roll_back() {
+            DISK_FILLED
+        } else {
+            self.disk = DiskGuard::Overflowed;
+            NO_ROOM
+        };
+        vm.abort(text);
+        text
     }
 
     /// Answers `redis.acl_check_cmd`.

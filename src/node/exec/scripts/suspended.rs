@@ -18,6 +18,7 @@ use crate::client::session::{OwnedCommand, Session};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::transaction::{self, Progress};
 use crate::node::exec::{blocking, completion, dispatch, once};
+use crate::node::log_space;
 
 /// How long a suspended script runs before the sockets are served again.
 const SLICE: Duration = Duration::from_millis(5);
@@ -109,7 +110,7 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
         vm,
         running,
         transaction: progress,
-        once: attempt,
+        once: mut attempt,
         stream,
         database,
         protocol,
@@ -131,9 +132,13 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
         session.out.reply.raw(&progress.partial);
     }
     let outcome = vm.outcome();
-    if let Err(error) = run::finish(core, &mut session, &vm, outcome) {
+    if let Err(error) = run::finish(core, &mut session, &running, &vm, outcome) {
         session.out.reply.error(error.to_string());
         core.process.stats_mut().count_error_of(&error);
+        if progress.is_none() && log_space::is_refusal(&error) {
+            // Nothing was written, so a retry may run it.
+            attempt = None;
+        }
     }
     core.execution.scripts_mut().put_back(running.kind, vm);
     session.need = 0;

@@ -14,10 +14,10 @@ use super::{
     call, check_available, check_writable, is_overtaken, log, open_as, slot_map, writable,
 };
 use crate::node::core::{Core, Shared};
+use crate::node::log_space;
 use crate::node::sharding;
 use crate::node::sharding::link::Answer;
 use crate::node::tasks::eviction;
-use crate::node::topology;
 
 /// How often the source is asked for the outcome.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);
@@ -97,7 +97,7 @@ pub(crate) fn receive(
     awaited.ok_or(MoveError::LeaderChanged)?;
     check_writable(core)?;
     let shard = slot_map(core).ok_or(MoveError::Malformed)?.shard;
-    topology::check_room(core, piece.0.len())
+    log_space::check_room(core, piece.0.len())
         .map_err(|reason| MoveError::Unavailable { shard, reason })?;
     let (mut engine, table) = core.shard.engine_with_replay_table();
     transfer::stage(&mut engine, table, open.slots(), piece)

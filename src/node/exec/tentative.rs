@@ -1,0 +1,75 @@
+//! Runs engine commands on a tight disk. Admission knows only the size of a command's arguments, so
+//! one that may log far more runs under a savepoint, and is rolled back if its effects do not fit.
+
+use holdfast_engine::Outcome;
+use holdfast_engine::command::{Flags, Group};
+
+use super::atomic::{self, Scope};
+use crate::client::registry::Registered;
+use crate::client::session::Session;
+use crate::node::clients::publish;
+use crate::node::core::Core;
+use crate::node::log_space::{self, NO_ROOM, SMALL_WRITE_BYTES};
+
+/// Lets `execute` run the command. Inside an open block, the error makes that block roll back.
+#[cold]
+pub(super) fn run(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    execute: impl FnOnce(&mut Core, &mut Session) -> Outcome,
+) -> Outcome {
+    if !command.has(Flags::WRITE) {
+        return read(core, |core| execute(core, session));
+    }
+    if !may_log_more(command) {
+        return execute(core, session);
+    }
+    let reply_start = session.out.reply.len();
+    let bytes_before = core.shard.replication().effects.bytes();
+    atomic::begin(core, Scope::TentativeCommand);
+    let mut outcome = execute(core, session);
+    let is_small = core.shard.replication().effects.bytes() <= SMALL_WRITE_BYTES.max(bytes_before);
+    if is_small || log_space::has_room(core, 0) {
+        atomic::commit(core, Scope::TentativeCommand);
+        return outcome;
+    }
+    // The block takes the notifications, and drops them.
+    publish::notifications(core);
+    atomic::roll_back(core, Scope::TentativeCommand);
+    session.out.reply.truncate(reply_start);
+    session.out.reply.error(NO_ROOM);
+    outcome.error = Some(log_space::error(NO_ROOM));
+    outcome
+}
+
+/// Runs a read without the effects that the log has no space for, since its reply would wait for them.
+fn read(core: &mut Core, execute: impl FnOnce(&mut Core) -> Outcome) -> Outcome {
+    let is_log_full = log_space::check_can_grow(core).is_err();
+    let is_reserve_spent = core.shard.replication().is_reserve_spent();
+    let keyspace = core.shard.keyspace_mut();
+    let hid_only = keyspace.hides_only;
+    keyspace.hides_only |= is_reserve_spent;
+    keyspace.options.is_log_full = is_log_full;
+    let outcome = execute(core);
+    let keyspace = core.shard.keyspace_mut();
+    keyspace.hides_only = hid_only;
+    keyspace.options.is_log_full = false;
+    outcome
+}
+
+/// Whether a write logs its results, so that its effects grow with the data.
+fn may_log_more(command: &Registered) -> bool {
+    let name = command.full_name;
+    match command.spec.group {
+        Group::Stream => true,
+        Group::Geo => name != "geoadd",
+        _ => {
+            name.starts_with("json.")
+                || matches!(
+                    name,
+                    "sort" | "spop" | "bitop" | "pfmerge" | "zunionstore" | "zinterstore"
+                )
+        }
+    }
+}

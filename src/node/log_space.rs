@@ -1,0 +1,132 @@
+//! Keeps clients' requests out of the log's reserve. An entry that does not fit would wait for disk
+//! space, and hold up every reply that depends on it. See "Disk space reserve" in
+//! `docs/internals/invariants.md`.
+
+use std::time::{Duration, Instant};
+
+use holdfast_config::FIRST_SEGMENT_BYTES;
+use holdfast_engine::CommandError;
+use holdfast_engine::error::ClusterError;
+
+use crate::node::core::Core;
+use crate::platform::clock;
+use crate::shard::replication::{Phase, write_refusal};
+
+/// The error when one request is larger than the space that is left.
+pub(crate) const NO_ROOM: &str =
+    "MISCONF The disk is nearly full: the log has no room for a write of this size.";
+
+/// The error when the leader can extend its log but a quorum cannot.
+const OTHER_DISKS_FULL: &str = "MISCONF Other nodes cannot extend their logs (out of disk space or file descriptors): writes are refused until a quorum can. See their server logs.";
+
+/// A write up to this size is admitted without asking the file system.
+pub(crate) const SMALL_WRITE_BYTES: usize = 256 << 10;
+/// On a tight disk, writes wait while more than this is uncommitted. With one more small write it
+/// still fits into the smallest default segment.
+const BACKLOG_BYTES_MAX: usize = 512 << 10;
+/// What a large write must leave for expiry and Raft's own entries.
+const RESERVE_BYTES: u64 = 2 * FIRST_SEGMENT_BYTES;
+/// A disk with less room than this is tight.
+const TIGHT_BYTES: u64 = 256 << 20;
+/// How long writes wait for a snapshot to free a full disk before they are refused.
+const SNAPSHOT_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// What the last measurement found.
+#[derive(Debug, Default)]
+pub(crate) struct LogSpace {
+    is_tight: bool,
+    full_since: Option<Instant>,
+    /// Whether a full disk makes writes wait rather than fail.
+    expects_snapshot: bool,
+}
+
+/// Measures and returns the room for the log. Called by the cron task.
+pub(crate) fn measure(core: &mut Core) -> Option<u64> {
+    let room_bytes = room_bytes(core);
+    let is_full = check_can_grow(core).is_err();
+    let is_small = room_bytes.is_some_and(|bytes| bytes < TIGHT_BYTES);
+    let can_save = core.shard.snapshots().facts.last_succeeded;
+    let space = &mut core.process.topology_mut().log_space;
+    space.is_tight = is_small || is_full;
+    space.full_since = is_full.then(|| space.full_since.unwrap_or_else(clock::now));
+    let is_recent = |since| clock::elapsed(since) < SNAPSHOT_WAIT_MAX;
+    space.expects_snapshot = is_small && can_save && space.full_since.is_none_or(is_recent);
+    room_bytes
+}
+
+fn room_bytes(core: &Core) -> Option<u64> {
+    // The default history gives way to the log.
+    let history = core.shard.snapshots().history();
+    let history = history.filter(|_| core.config.log_archive.dir.is_none());
+    let room_bytes = core.shard.raft().log_room_bytes()?;
+    Some(room_bytes.saturating_add(history.map_or(0, |it| it.status().bytes)))
+}
+
+/// Whether the disk has so little room that one request, or a burst of them, might exceed it.
+#[inline]
+pub(crate) const fn is_tight(core: &Core) -> bool {
+    core.process.topology().log_space.is_tight
+}
+
+/// Whether requests that may be logged have to wait, for a snapshot or for earlier writes.
+#[inline]
+pub(crate) fn holds_writes(core: &Core) -> bool {
+    is_tight(core)
+        && check_not_full(core).is_ok()
+        && (check_can_grow(core).is_err()
+            || core.shard.replication().uncommitted_bytes() > BACKLOG_BYTES_MAX)
+}
+
+/// Checks that a request of this size can be logged, for a handler that decides itself to log.
+pub(crate) fn admit(core: &Core, bytes: usize) -> Result<(), CommandError> {
+    check_can_grow(core)
+        .and_then(|()| check_room(core, bytes))
+        .map_err(error)
+}
+
+/// A refusal as a command's error.
+pub(crate) fn error(text: &'static str) -> CommandError {
+    ClusterError::NotWritable(text).into()
+}
+
+/// Whether a command failed for lack of room, and so has changed nothing.
+pub(crate) fn is_refusal(error: &CommandError) -> bool {
+    *error == self::error(NO_ROOM)
+}
+
+/// Checks that the logs of this leader and of a quorum can grow, now or after [`holds_writes`].
+#[inline]
+pub(crate) fn check_not_full(core: &Core) -> Result<(), &'static str> {
+    if core.process.topology().log_space.expects_snapshot {
+        return Ok(());
+    }
+    check_can_grow(core)
+}
+
+/// Checks that they can grow now.
+#[inline]
+pub(crate) fn check_can_grow(core: &Core) -> Result<(), &'static str> {
+    let replication = core.shard.replication();
+    match replication.log_shortage() {
+        Some(shortage) => Err(write_refusal(shortage)),
+        None if replication.is_quorum_out_of_space() => Err(OTHER_DISKS_FULL),
+        None => Ok(()),
+    }
+}
+
+/// Checks that the log has room for a write of this size.
+#[inline]
+pub(crate) fn check_room(core: &Core, bytes: usize) -> Result<(), &'static str> {
+    if bytes <= SMALL_WRITE_BYTES || has_room(core, bytes) {
+        Ok(())
+    } else {
+        Err(NO_ROOM)
+    }
+}
+
+/// Whether the uncommitted effects and `bytes` more fit. Asks the file system.
+pub(crate) fn has_room(core: &Core, bytes: usize) -> bool {
+    let needed_bytes = (core.shard.replication().uncommitted_bytes() as u64 + RESERVE_BYTES)
+        .saturating_add(bytes as u64);
+    core.shard.phase() != Phase::Leading || room_bytes(core).is_none_or(|room| room >= needed_bytes)
+}
