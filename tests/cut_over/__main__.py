@@ -62,13 +62,15 @@ class CutOver(unittest.TestCase):
             client("SADD", "set", *members)
             client("SET", "near", 1, "PXAT", FAR + members[0])
             client("XADD", "stream", "1-1", "f", "v")
-        self.assertEqual(self.diff(*self.urls, status=0), {"equal": 1003})
+            client("PFADD", "visitors", "a")
+        new("PFCOUNT", "visitors")
+        self.assertEqual(self.diff(*self.urls, status=0), {"equal": 1004})
         old("PEXPIREAT", "key1", FAR)
         old("XGROUP", "CREATE", "stream", "group", 0)
         old("SET", "\xff\r\n", 1)
         new("INCR", "key2")
         new("MOVE", "key3", 9)
-        want = {"equal": 998, "different": ["0 key1", "0 key2", "0 near", "0 stream"], "ttl_only": ["0 key1", "0 near"]}
+        want = {"equal": 999, "different": ["0 key1", "0 key2", "0 near", "0 stream"], "ttl_only": ["0 key1", "0 near"]}
         want |= {"only_first": ["0 key3", "0 \xff\r\n"], "only_second": ["9 key3"]}
         self.assertEqual(self.diff(*self.urls, "--ttl-tolerance", "0s", status=1), want)
         moved = url(self.redis, path="/0"), url(self.holdfast, path="/9")
@@ -105,6 +107,7 @@ class CutOver(unittest.TestCase):
         file.write_text("secret\n")
         report = self.diff(url(self.redis), url(self.holdfast, "narrow:@"), "--second-password-file", file, status=1)
         self.assertRegex("".join(report["others"]), "^0 key1000 was not compared: .*NOPERM")
+        self.assertIn("NOTHING", self.diff(*self.urls, "--pattern", "typo", status=1)["others"][0])
         self.assertIn("same data", self.diff(url(self.redis), url(self.redis), status=2))
         self.assertNotIn("secret", self.diff(file, url(self.holdfast, ":secret@"), status=2))
         self.holdfast.kill()

@@ -14,7 +14,8 @@ WRITES = {
     "counter": ("SET K 100 PXAT 4000000000000", "INCRBY K 7; DECRBY K 2", None),
     "doubled": ("SET K 5", "INCRBY K 5", None),
     "new": ("PING", "SET K 1; INCR K", None),
-    "text": ("SET K a", "APPEND K b; PEXPIREAT K 4000000000000", None),
+    "short-lived": ("SET K 100", "INCR K; EXPIRE K 5000", "overwritten"),
+    "text": ("SET K a EX 5000", "APPEND K b; PEXPIREAT K 4000000000000", None),
     "recent": ("RPUSH K a b c", "LPUSH K d e f; LTRIM K 0 1", None),
     "stack": ("RPUSH K a", "RPUSH K b; RPOP K", None),
     "hash": ("HSET K balance 100", "HINCRBY K balance 5; HSET K note balance", None),
@@ -59,9 +60,29 @@ class Flushes(Case):
     def test_an_earlier_flush_is_named_with_the_flags_that_undo_both(self):
         client = self.start()
         run_lines(client, "SET a 100", "FLUSHALL", "INCRBY a 5", "SET b 1", "FLUSHALL", "INCR a", "INCR b")
+        for options in (SKIP, ["--before-flush"]):
+            self.assertIn("a was removed by", self.run_doctor("restore", self.directory, "--into", self.url, *options, status=4).stderr)
         report = json.loads(self.doctor("now", *SKIP, "--dry-run", "--json").stdout)
         self.predicted(*SKIP, *report["warnings"][0].split("`")[1].split())
         self.assertEqual(client.mget("a", "b"), [b"106", b"2"])
+
+    def test_an_earlier_flush_is_a_failure_until_its_keys_are_back(self):
+        client = self.start()
+        run_lines(client, "MSET a 1 b 1", "FLUSHALL")
+        client.pipeline().set("b", 2).flushall().execute()
+        report = self.predicted("--before-flush", status=1)
+        self.assertRegex(report["missing"][0], "^1 keys that the flush")
+        self.predicted("--before-flush", "--pattern", "a")
+        client.flushall()
+        self.predicted("--before-flush")
+        self.assertEqual(client.mget("a", "b"), [b"1", b"2"])
+
+    def test_a_key_that_has_outlived_its_old_ttl_is_named(self):
+        client = self.start()
+        client.pipeline().psetex("a", 500, 100).psetex("b", 500, 100).flushall().incr("a").incr("b").psetex("timer", 600, 1).execute()
+        eventually(lambda: not client.exists("timer"))
+        client.incr("b")
+        self.assertEqual(reasons(self.predicted(*SKIP, status=1)), dict.fromkeys("ab", "outlived"))
 
     def test_each_key_is_as_without_the_flush_or_left_alone_and_named(self):
         client, unflushed = self.start("--enable-debug-command", "yes"), self.connect(db=1)

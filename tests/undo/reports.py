@@ -7,6 +7,7 @@ import subprocess
 from datetime import datetime
 
 from case import Case, reasons, run_lines
+from nodes import Cluster, eventually
 
 
 class Reports(Case):
@@ -62,7 +63,10 @@ class Reports(Case):
         self.assertIn("exists", self.run_doctor(*words, "--dry-run", status=4).stderr)
 
     def test_live_keys_are_evicted_only_on_request(self):
-        client = self.start("--maxmemory-policy", "allkeys-lru")
+        cluster = self.enterContext(Cluster(self.binary, options=("--maxmemory-policy", "allkeys-lru")))
+        follower, leader = cluster.follower(), cluster.leader()
+        self.url, self.directory = f"redis://127.0.0.1:{cluster.ports[follower]}", cluster.directory / f"node{leader}"
+        client = cluster.client(leader)
         for number in range(500):
             client.set(f"old:{number}", os.urandom(20_000))
         client.execute_command("FLUSHALL", "SYNC")
@@ -70,6 +74,7 @@ class Reports(Case):
         client.connection_pool.disconnect()
         info = client.info()
         client.config_set("maxmemory", info["used_memory"] - info["mem_not_counted_for_evict"] + (3 << 20))
+        eventually(lambda: cluster.client(follower).info()["maxmemory"])
         self.assertIn("would evict keys", self.predicted("--before-flush", status=4)["into"]["stopped"])
         self.assertEqual(client.dbsize(), 1000)
         self.assertEqual(self.predicted("--before-flush", "--pattern", "old:?")["into"]["restored"], 10)

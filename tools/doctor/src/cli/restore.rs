@@ -19,7 +19,7 @@ use crate::inputs::timeline::wall_clock::{self, WallClock};
 use crate::inputs::timeline::{self, Timeline};
 use crate::ops::live::server::{Endpoint, Login};
 use crate::ops::restore::into::{self, Named, OnExisting, Plan, Tally};
-use crate::ops::restore::skip_flush::Repair;
+use crate::ops::restore::skip_flush::{Repair, check_earlier_flushes};
 use crate::ops::restore::{
     IfNothingRemoved, Moment, OnDamage, Rebuilt, RestoreOptions, Restored, Target, Until,
     before_flush, output, parse_moment,
@@ -159,9 +159,11 @@ pub(crate) fn run(
         into: tally.as_ref(),
     };
     report.print(arguments)?;
-    Ok(report
+    let failure = report
         .into
-        .map_or_else(|| state.restored.outcome(), Tally::outcome))
+        .map(Tally::outcome)
+        .filter(|it| *it != Outcome::Good);
+    Ok(failure.unwrap_or_else(|| state.restored.outcome()))
 }
 
 impl RestoreArguments {
@@ -256,7 +258,7 @@ impl<'r> Run<'r> {
         let moment = Moment::of(&state, arguments.to_time)?;
         match &arguments.output {
             Some(path) if arguments.dry_run => {
-                output::dry_run(&mut state, selection, path, arguments.to)?
+                output::dry_run(&mut state, selection, path, arguments.to)?;
             }
             Some(path) => output::write(&mut state, selection, path, arguments.to)?,
             None => state.for_each_part(&mut |_, _| Ok(()))?,
@@ -331,8 +333,13 @@ impl<'r> Run<'r> {
             arguments.flush_lookback,
             IfNothingRemoved::Fail,
         )?;
+        let removed = flush.removed_of(&searched);
+        // A time or an index says which flush the user means.
+        if self.until == Until::End {
+            state.restored.missing = check_earlier_flushes(&self.target(), &flush, &removed)?;
+        }
         if arguments.skip_flush {
-            return Ok((state, flush.removed_of(&searched)));
+            return Ok((state, removed));
         }
         let note = "flushed keys that clients have deleted since, as at a logout, return too";
         state.restored.notes.push(note.to_owned());

@@ -168,7 +168,7 @@ impl Spill {
                 effects::Piece::Database(index) => database = index.0.into(),
                 // These change no key, and no partition has all the keys that a digest covers.
                 effects::Piece::Command if is_control(&words) && words.first() != Some(&MOVE) => {
-                    count += 1
+                    count += 1;
                 }
                 effects::Piece::Command => {
                     self.execute_in(database, &words)?;

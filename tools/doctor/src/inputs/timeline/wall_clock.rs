@@ -238,7 +238,7 @@ mod tests {
     fn a_time_has_one_reading_for_each_clock_that_may_have_been_right() {
         let restarted = format!("{FORWARD} 1300000:1300000:0");
         let undone = format!("{FORWARD} 1021000:1020000:-100000");
-        let cases: [(&str, i64, &[(Reading, i64)]); 11] = [
+        let cases: [(_, _, &[_]); 11] = [
             (FORWARD, 500, &[(Shown, 500), (Corrected, 400)]),
             (
                 FORWARD,

@@ -79,7 +79,14 @@ pub(crate) fn compare(
     for (name, suspect) in comparison.suspects {
         comparison.result.add(name, &suspect);
     }
-    Ok(comparison.result)
+    let mut result = comparison.result;
+    if result.is_none() && result.keys.equal == 0 {
+        result
+            .keys
+            .others
+            .push("NOTHING was compared: neither server has a selected key".to_owned());
+    }
+    Ok(result)
 }
 
 struct Comparison<'c> {

@@ -143,9 +143,30 @@ pub(crate) enum Fingerprint {
 impl Fingerprint {
     pub(crate) fn of(key: &Key) -> Self {
         let Some(mut series) = series_of(&key.value) else {
-            return Self::Other(digest(key));
+            return Self::Other(digest(&without_read_state(key.clone())));
         };
         series.untie();
         Self::Series(of_value(ValueRef::TimeSeries(&series)), key.expires_at_ms)
     }
+}
+
+/// Clears what reads change, and servers do not always replicate: the cached count of a
+/// HyperLogLog, and the delivery counts of a stream.
+fn without_read_state(mut key: Key) -> Key {
+    match &mut key.value {
+        Value::String(bytes) => {
+            if let [b'H', b'Y', b'L', b'L', 0 | 1, 0, 0, 0, rest @ ..] = bytes.as_mut_slice()
+                && let Some(cache) = rest.first_chunk_mut::<8>()
+            {
+                cache.fill(0);
+            }
+        }
+        Value::Stream(stream) => {
+            for pending in stream.groups.iter_mut().flat_map(|it| &mut it.pending) {
+                pending.deliveries = 0;
+            }
+        }
+        _ => {}
+    }
+    key
 }

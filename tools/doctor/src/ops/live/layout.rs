@@ -37,7 +37,8 @@ impl Layout {
     }
 }
 
-fn primaries(nodes: &mut Nodes<'_>) -> Result<BTreeMap<NodeId, String>, String> {
+/// Each primary, with its slots.
+pub(crate) fn primaries(nodes: &mut Nodes<'_>) -> Result<BTreeMap<NodeId, String>, String> {
     if nodes
         .info(ENTRY_NODE)?
         .get("cluster_enabled")

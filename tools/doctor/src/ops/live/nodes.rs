@@ -150,7 +150,7 @@ impl<'i> Nodes<'i> {
     }
 
     /// The node that the node `from` calls by this address.
-    pub(super) fn at(&mut self, from: NodeId, address: &str) -> Option<NodeId> {
+    pub(crate) fn at(&mut self, from: NodeId, address: &str) -> Option<NodeId> {
         let endpoint = self.nodes[from].endpoint.redirected(address)?;
         let is_same = |node: &Node| node.endpoint.address() == endpoint.address();
         let node = self.nodes.iter().position(is_same).unwrap_or_else(|| {

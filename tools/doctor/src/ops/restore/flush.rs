@@ -23,10 +23,12 @@ use crate::ops::selection::Selection;
 #[derive(Debug)]
 pub(crate) struct Flush {
     /// The changes that precede it in its batch.
-    before: BatchStart,
+    pub(super) before: BatchStart,
     wall_ms: i64,
     /// The databases that it emptied. `None` for all.
     databases: Option<Vec<u64>>,
+    /// Of the chosen flush: the earlier ones that were found, newest first.
+    earlier: Vec<Flush>,
 }
 
 /// What to do if no flush removed a selected key.
@@ -54,7 +56,10 @@ pub(crate) fn before_flush<'t>(
         let mut state = target.rebuild_within(&flush.before)?;
         if state.has_any(|key| flush.empties(key.database) && selection.wants(key))? {
             describe(&mut state, &flushes, at);
-            return Ok((state, flushes.swap_remove(at)));
+            let mut earlier = flushes.split_off(at + 1);
+            let chosen = flushes.swap_remove(at);
+            earlier.retain(|it| it.before.index < chosen.before.index);
+            return Ok((state, Flush { earlier, ..chosen }));
         }
     }
     let (Some(last), Some(first)) = (flushes.first(), flushes.last()) else {
@@ -168,7 +173,7 @@ fn recent(
     Ok(flushes)
 }
 
-fn failed(target: &Target<'_>, what: String) -> DoctorError {
+pub(super) fn failed(target: &Target<'_>, what: String) -> DoctorError {
     let path = target.timeline.location().to_path_buf();
     DoctorError::NothingDone { path, what }
 }
@@ -219,6 +224,7 @@ impl Search {
             before: self.batch.clone(),
             wall_ms,
             databases,
+            earlier: Vec::new(),
         });
     }
 }
@@ -228,6 +234,20 @@ impl Flush {
         self.databases
             .as_ref()
             .is_none_or(|all| all.contains(&database))
+    }
+
+    /// The oldest of the earlier flushes of each set of databases, with what it removed of `selection`.
+    pub(super) fn earlier_of(&self, selection: &Selection) -> Vec<(&Self, Selection)> {
+        let mut found: Vec<(&Self, Selection)> = Vec::new();
+        for flush in self.earlier.iter().rev() {
+            let mut removed = flush.removed_of(selection);
+            removed.databases.retain(|it| selection.wants_database(*it));
+            let is_disjoint = flush.databases.is_some() && removed.databases.is_empty();
+            if !is_disjoint && found.iter().all(|(_, other)| *other != removed) {
+                found.push((flush, removed));
+            }
+        }
+        found
     }
 
     /// The part of the selection that this flush removed. It was found with that selection, so it

@@ -7,25 +7,29 @@
 //! |---|---|
 //! | `merge` | the repaired and the expected keys, and those that cannot be repaired |
 //! | `rules` | which effects keep their meaning on an old value |
+//! | `earlier` | finds the damage of a flush shortly before the chosen one |
 //! | `once` | finds the requests that ran twice, because the flush removed their ONCE records |
 
+mod earlier;
 mod merge;
 mod once;
 mod rules;
 
 use self::merge::Merge;
-use super::into::{OnExisting, Reason, Restorer};
+use super::into::{OnExisting, Restorer};
 use super::target::Rebuilt;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::os_memory::used_bytes;
 use crate::base::progress::{Interrupt, Progress};
 use crate::inputs::timeline::Timeline;
-use crate::inputs::timeline::batch_cursor::BatchCursor;
+use crate::inputs::timeline::batch_cursor::{Batch, BatchCursor};
 use crate::inputs::timeline::batches::Chain;
 use crate::model::Key;
 use crate::model::memory_estimate::memory_of;
 use crate::ops::selection::Selection;
+
+pub(crate) use earlier::check_earlier_flushes;
 
 pub(crate) struct Repair<'t> {
     timeline: &'t dyn Timeline,
@@ -47,6 +51,17 @@ impl<'t> Repair<'t> {
         removed: &Selection,
         bound: MemoryBound,
     ) -> Result<Self, DoctorError> {
+        let mut repair = Self::start(state, removed, bound)?;
+        repair.catch_up()?;
+        state.warnings.extend(repair.merge.warnings());
+        Ok(repair)
+    }
+
+    fn start(
+        state: &mut Rebuilt<'t>,
+        removed: &Selection,
+        bound: MemoryBound,
+    ) -> Result<Self, DoctorError> {
         let (mut merge, mut bytes) = (Merge::new(removed), 0);
         state.for_each_part(&mut |part, _| {
             part.for_each_key(&mut |key| {
@@ -60,35 +75,43 @@ impl<'t> Repair<'t> {
             })
         })?;
         let chain = Chain::continuing(std::mem::take(&mut state.lineage));
-        let mut repair = Self {
+        Ok(Self {
             timeline: state.timeline,
             interrupt: state.interrupt,
             bound,
             batches: BatchCursor::open(state.timeline, state.restored.last_index + 1, chain)?,
             applied_count: state.next_batch.as_ref().map_or(0, |it| it.changes_count),
             merge,
-        };
-        repair.catch_up()?;
-        state.warnings.extend(repair.merge.warnings());
-        Ok(repair)
+        })
     }
 
     /// Replays what has been committed since the last call.
     fn catch_up(&mut self) -> Result<(), DoctorError> {
-        let (horizon, used_before) = (self.timeline.horizon(self.interrupt)?, used_bytes());
+        self.replay_to(self.timeline.horizon(self.interrupt)?)
+    }
+
+    fn replay_to(&mut self, last: u64) -> Result<(), DoctorError> {
+        let used_before = used_bytes();
         let progress = Progress::of_entries("Replaying the later changes", self.interrupt);
-        while let Some(batch) = self.batches.next(horizon, self.interrupt)? {
+        while let Some(batch) = self.batches.next(last, self.interrupt)? {
             progress.at(batch.index)?;
-            let added = self
-                .merge
-                .add_batch(&batch, std::mem::take(&mut self.applied_count));
-            added.map_err(|what| DoctorError::NothingDone {
-                path: self.timeline.location().to_path_buf(),
-                what: format!("cannot skip the flush: entry {} {what}; --before-flush restores the old values", batch.index),
-            })?;
+            self.add(&batch)?;
             check_memory(self.bound, used_bytes().saturating_sub(used_before))?;
         }
         self.batches.check_is_complete()
+    }
+
+    fn add(&mut self, batch: &Batch) -> Result<(), DoctorError> {
+        let added = self
+            .merge
+            .add_batch(batch, std::mem::take(&mut self.applied_count));
+        added.map_err(|what| DoctorError::NothingDone {
+            path: self.timeline.location().to_path_buf(),
+            what: format!(
+                "cannot skip the flush: entry {} {what}; --before-flush restores the old values",
+                batch.index
+            ),
+        })
     }
 
     /// Gives all keys to the restorer. One that has changed meanwhile is brought up to date and
@@ -128,7 +151,7 @@ impl<'t> Repair<'t> {
         for (database, name) in unexpected {
             restorer
                 .tally
-                .note(database, &name, Reason::ChangedMeanwhile);
+                .note(database, &name, self.merge.why_unexpected(&name));
         }
         Ok(())
     }

@@ -7,6 +7,12 @@ use crate::ops::live::nodes::{NodeId, Nodes};
 
 const EVICTION_ADVICE: &str = "raise maxmemory, select fewer keys, or add --allow-eviction";
 
+/// A pipeline is sent when it has this many bytes. A node's buffers hold it several times, and count
+/// against `maxmemory`.
+pub(super) const PIPELINE_BYTES: u64 = 1 << 20;
+const PIPELINE_BYTES_UNDER_LIMIT: u64 = 32 << 10;
+const BUFFERED_COPIES: u64 = 4;
+
 /// What a node's INFO says.
 #[derive(Clone, Copy, Default)]
 struct Usage {
@@ -29,6 +35,13 @@ pub(super) struct Memory {
 impl Memory {
     pub(super) fn evicts(&mut self, nodes: &mut Nodes<'_>, node: NodeId) -> bool {
         self.usage(nodes, node).evicts
+    }
+
+    pub(super) fn pipeline_bytes(&self) -> u64 {
+        match self.nodes.values().map(|usage| usage.bytes_max).max() {
+            Some(0) => PIPELINE_BYTES,
+            _ => PIPELINE_BYTES_UNDER_LIMIT,
+        }
     }
 
     fn usage(&mut self, nodes: &mut Nodes<'_>, node: NodeId) -> &mut Usage {
@@ -59,7 +72,8 @@ impl Memory {
         usage.used_bytes = used_before
             .saturating_add(new_bytes)
             .saturating_sub(old_bytes);
-        if limit == 0 || usage.used_bytes <= limit {
+        let buffer_bytes = (PIPELINE_BYTES_UNDER_LIMIT + new_bytes) * BUFFERED_COPIES;
+        if limit == 0 || usage.used_bytes.saturating_add(buffer_bytes) <= limit {
             return Ok(());
         }
         let what = format!(
@@ -113,7 +127,15 @@ impl Memory {
 
 impl Usage {
     fn read(nodes: &mut Nodes<'_>, node: NodeId) -> Result<Self, String> {
-        let info = nodes.info(node)?;
+        let mut info = nodes.info(node)?;
+        // A follower forwards writes, so its leader's memory counts.
+        if info.get("raft_role").is_some_and(|role| role != "leader")
+            && info.get("maxmemory").is_some_and(|bytes| bytes != "0")
+            && let (Some(host), Some(port)) = (info.get("master_host"), info.get("master_port"))
+            && let Some(leader) = nodes.at(node, &format!("{host}:{port}"))
+        {
+            info = nodes.info(leader)?;
+        }
         let field = |name: &str| info.get(name).map(String::as_str);
         let number = |name| {
             field(name)

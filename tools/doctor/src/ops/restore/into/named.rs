@@ -27,6 +27,7 @@ pub(crate) enum Reason {
     /// With the server's error.
     Refused(String),
     ChangedMeanwhile,
+    Outlived,
     // The rest name the effect after the flush, and its index.
     Overwritten(String),
     Failed(String),
@@ -46,6 +47,7 @@ impl fmt::Display for Reason {
                 f,
                 "left alone: it has changes that are not in this log yet; pause its writers and repeat"
             ),
+            Self::Outlived => write!(f, "left alone: without the flush it would have expired"),
             Self::Overwritten(effect) => {
                 write!(f, "left alone: {effect} would overwrite or remove old data")
             }
@@ -55,7 +57,10 @@ impl fmt::Display for Reason {
                 f,
                 "left alone: {effect} may repeat a request whose ONCE key the flush removed"
             ),
-            Self::Moved(effect) => write!(f, "left alone: it was on another shard until {effect}"),
+            Self::Moved(effect) => write!(
+                f,
+                "left alone: its slot moved at {effect}, so this log lacks its changes and repairs on the other shard"
+            ),
         }
     }
 }

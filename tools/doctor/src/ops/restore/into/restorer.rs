@@ -5,7 +5,7 @@
 
 use holdfast_formats::rdb::{Compression, DumpWriter, FileVersion};
 
-use super::memory::Memory;
+use super::memory::{Memory, PIPELINE_BYTES};
 use super::named::{Named, Reason};
 use super::tally::Tally;
 use crate::base::error::DoctorError;
@@ -15,12 +15,12 @@ use crate::encode::rdb_value;
 use crate::model::memory_estimate::memory_of;
 use crate::model::{Key, Value};
 use crate::ops::live::keys::{self, Live, is_same, unexpired};
+use crate::ops::live::layout::primaries;
 use crate::ops::live::nodes::{ENTRY_NODE, Nodes, Request, code_of, is_about_key};
 use crate::ops::live::server::{CLOSED, Endpoint, Reply};
 
-/// A pipeline is sent when it has this many keys or bytes.
+/// A pipeline is sent when it has this many keys.
 const PIPELINE_KEYS: usize = 1000;
-const PIPELINE_BYTES: u64 = 1 << 20;
 /// The start of the reply to a dry run's RESTORE that has passed all other checks.
 const INVALID_PAYLOAD: &str = "ERR DUMP payload version";
 
@@ -83,7 +83,10 @@ impl<'p> Restorer<'p> {
 
     /// Whether the server evicts keys when it is full, and that is to be avoided.
     pub(super) fn may_evict(&mut self) -> bool {
-        !self.plan.allows_eviction && self.memory.evicts(&mut self.nodes, ENTRY_NODE)
+        // A shard that is not listed is still checked at its first key.
+        let shards = primaries(&mut self.nodes).unwrap_or_default().into_keys();
+        let evicts = |node| self.memory.evicts(&mut self.nodes, node);
+        !self.plan.allows_eviction && [ENTRY_NODE].into_iter().chain(shards).any(evicts)
     }
 
     /// Restores a key, unless the restore has stopped.
@@ -100,14 +103,19 @@ impl<'p> Restorer<'p> {
         }
         if database != self.database
             || self.jobs.len() >= PIPELINE_KEYS
-            || self.jobs_bytes >= PIPELINE_BYTES
+            || self.jobs_bytes >= self.memory.pipeline_bytes()
         {
             self.flush();
             self.database = database;
         }
         // RESTORE would create nothing, and with REPLACE it would delete the key that is there now.
         let Some(key) = unexpired(key) else {
-            self.tally.expired += 1;
+            match on_existing {
+                OnExisting::Expect(Some(live)) if let Some(live) = unexpired((*live).clone()) => {
+                    self.note(&live, Reason::Outlived);
+                }
+                _ => self.tally.expired += 1,
+            }
             return;
         };
         self.jobs_bytes += memory_of(&key);
@@ -190,14 +198,14 @@ impl<'p> Restorer<'p> {
                 return true;
             }
             (OnExisting::Keep, Live::Present(live)) if is_same(key, &live.key) => {
-                self.tally.kept += 1
+                self.tally.kept += 1;
             }
             (OnExisting::Keep, Live::Present(_)) => self.note(key, Reason::KeptDiffers),
             (OnExisting::Keep, Live::Unreadable(error)) => {
-                self.note(key, Reason::KeptUnread(error.clone()))
+                self.note(key, Reason::KeptUnread(error.clone()));
             }
             (OnExisting::Expect(_), Live::Unreadable(error) | Live::Unknown(error)) => {
-                self.note(key, Reason::Refused(error.clone()))
+                self.note(key, Reason::Refused(error.clone()));
             }
             (OnExisting::Expect(expected), _) => {
                 match (expected.as_deref().cloned().and_then(unexpired), live) {
@@ -284,10 +292,10 @@ impl<'p> Restorer<'p> {
         };
         match (code_of(error), on_existing, live) {
             ("BUSYKEY" | "ASSERT", OnExisting::Expect(_), _) => {
-                self.unexpected.push((key.database, key.name.clone()))
+                self.unexpected.push((key.database, key.name.clone()));
             }
             ("BUSYKEY", _, Live::Unknown(error)) => {
-                self.note(key, Reason::KeptUnread(error.clone()))
+                self.note(key, Reason::KeptUnread(error.clone()));
             }
             ("BUSYKEY", ..) => self.note(
                 key,

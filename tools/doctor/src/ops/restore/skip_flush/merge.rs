@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 
+use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::slots::moves::{OpenMove, Step};
+use holdfast_formats::parse_i64;
 
 use super::once::{OnceKeys, Record};
 use super::rules::{Rule, rule};
@@ -37,6 +39,8 @@ pub(super) struct Merge {
     /// What the batch has changed since its last ONCE record. The log marks only the end of a request.
     request: Vec<KeyId>,
     has_received_slots: bool,
+    /// The slots that have left, each with the index of its move.
+    given_slots: BTreeMap<u16, u64>,
     flushes_count: u64,
 }
 
@@ -149,7 +153,12 @@ impl Merge {
         let Self {
             repaired, actual, ..
         } = self;
-        if effect.call(repaired, &[b"EXISTS", name]) != Some(b":1\r\n") {
+        let exists = |state: &mut Replay| effect.call(state, &[b"EXISTS", name]) == Some(b":1\r\n");
+        let was_removed = repaired.has(effect.database.into(), name);
+        if !exists(repaired) {
+            if was_removed && exists(actual) {
+                return Err(Reason::Outlived);
+            }
             // No flush has removed it, or it would have expired anyway.
             effect.run(actual);
             return Ok(());
@@ -161,6 +170,12 @@ impl Merge {
             Rule::IfSameRead(read) => effect
                 .call(repaired, read)
                 .is_none_or(|old| Some(old) == effect.call(actual, read)),
+            Rule::IfExpiresBy(time_ms) => {
+                let reply = effect.call(repaired, &[b"PEXPIRETIME", name]);
+                let old_ms =
+                    reply.and_then(|it| parse_i64(it.strip_prefix(b":")?.trim_ascii_end()));
+                old_ms.is_some_and(|old_ms| (0..=*time_ms).contains(&old_ms))
+            }
             Rule::Never => false,
         };
         let actual_reply = effect.run(actual);
@@ -215,6 +230,10 @@ impl Merge {
     /// that has come back may have had any effects meanwhile.
     fn add_move(&mut self, effect: Effect<'_>, step: Step, open: OpenMove) {
         self.has_received_slots |= matches!(step, Step::Expect | Step::Take);
+        if step == Step::Give {
+            self.given_slots
+                .extend(open.slots().map(|slot| (slot, effect.batch.index)));
+        }
         if step != Step::Take {
             return;
         }
@@ -228,6 +247,14 @@ impl Merge {
         }
     }
 
+    /// Why the server may have another value than `actual`.
+    pub(super) fn why_unexpected(&self, name: &[u8]) -> Reason {
+        let moved_at = self.given_slots.get(&hash_slot(name));
+        moved_at.map_or(Reason::ChangedMeanwhile, |index| {
+            Reason::Moved(format!("index {index}"))
+        })
+    }
+
     fn give_up(&mut self, id: KeyId, reason: Reason) {
         if let Ok(database) = u32::try_from(id.0) {
             self.repaired.call_at(database, &[b"DEL", &id.1], 0);
@@ -239,8 +266,9 @@ impl Merge {
     /// What the user must know about the result.
     pub(super) fn warnings(&self) -> Vec<String> {
         let mut warnings = vec![
-            "this is a repair and not the true history: the later commands saw the flushed state. A DEL of a \
-             missing key was never logged, so a logout since the flush is undone"
+            "this is a repair and not the true history: the later commands saw the flushed state. A write that \
+             changed nothing there was never logged, such as DEL, SREM, HDEL or EXPIRE of a missing key, so a logout \
+             since the flush is undone"
                 .to_owned(),
         ];
         if let count @ 1.. = self.flushes_count.saturating_sub(1) {

@@ -14,6 +14,9 @@ pub(super) enum Rule<'w> {
     /// It takes elements by position or value, and must take the same from both values. Otherwise
     /// one job would be lost and another one done twice.
     IfSameReply,
+    /// It sets this expiry time, which must not end the old value sooner. Clients often set a TTL only
+    /// because a key is new.
+    IfExpiresBy(i64),
     Never,
 }
 
@@ -32,10 +35,11 @@ pub(super) fn rule<'w>(words: &[&'w [u8]]) -> Rule<'w> {
         (
             b"incr" | b"incrby" | b"decr" | b"decrby" | b"hincrby" | b"zincrby" | b"append"
             | b"setbit" | b"pfadd" | b"lpush" | b"lpushx" | b"rpush" | b"rpushx" | b"sadd"
-            | b"srem" | b"xadd" | b"xdel" | b"pexpireat" | b"persist" | b"hpexpireat" | b"hpersist",
+            | b"srem" | b"xadd" | b"xdel" | b"persist" | b"hpersist",
             _,
         ) => Rule::Always,
         (b"zadd", [option, _, _]) if option.eq_ignore_ascii_case(b"incr") => Rule::Always,
+        (b"pexpireat", [time]) => parse_i64(time).map_or(Rule::Never, Rule::IfExpiresBy),
         (b"ltrim", [start, stop]) if is_length_limit(start, stop) => Rule::Always,
         (b"hset" | b"hmset" | b"hsetnx", _) => read(b"HMGET", arguments, 2),
         (b"hdel", _) => read(b"HMGET", arguments, 1),
