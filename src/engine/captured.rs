@@ -11,7 +11,7 @@ use holdfast_formats::rdb::{Compression, DumpWriter, RdbWriter, ValueWriter};
 
 use crate::digest::{self, Digest};
 use crate::keyspace::{DatabaseIndex, Entry, Keyspace, Usage};
-use crate::options::Compatibility;
+use crate::options::{Compatibility, DumpFormat};
 use crate::saved::{self, Beyond};
 use crate::value::{Value, ValueRef};
 use crate::values::sorted_set::SharedElements;
@@ -33,6 +33,7 @@ pub struct CapturedKeys {
     values_bytes: usize,
     /// Decides the form of payloads.
     compatibility: Compatibility,
+    dump_format: DumpFormat,
 }
 
 #[derive(Debug)]
@@ -60,6 +61,7 @@ pub struct CapturedKey<'a> {
     bytes: &'a [u8],
     captured: &'a Captured,
     compatibility: Compatibility,
+    dump_format: DumpFormat,
 }
 
 impl CapturedKeys {
@@ -68,6 +70,7 @@ impl CapturedKeys {
     pub fn of(keyspace: &Keyspace, database: DatabaseIndex, names: &[&[u8]]) -> Self {
         let mut captured = Self {
             compatibility: keyspace.options.compatibility,
+            dump_format: keyspace.options.dump_format,
             ..Self::default()
         };
         for name in names {
@@ -151,6 +154,7 @@ impl CapturedKeys {
             bytes: &self.bytes,
             captured,
             compatibility: self.compatibility,
+            dump_format: self.dump_format,
         })
     }
 }
@@ -231,6 +235,7 @@ impl<'a> CapturedKey<'a> {
         let written = match &self.captured.value {
             CapturedValue::Value(value) => saved::write_dumped_value_as(
                 self.compatibility,
+                self.dump_format,
                 self.key(),
                 value.as_ref(),
                 writer.value(),

@@ -20,7 +20,7 @@
 //! | `notify`, `number`, `pattern` | keyspace notifications, number parsing, glob patterns |
 //! | `scripts`, `users` | replicated scripts, function libraries and ACL users |
 //! | `digest`, `comparison` | content digests, and the consistency check between nodes |
-//! | `newer` | translates the logged commands of newer servers |
+//! | `origin`, `newer` | translate the logged commands of other servers |
 //! | `saved`, `captured` | values in RDB form, and keys copied for a snapshot |
 
 pub mod args;
@@ -44,6 +44,7 @@ pub mod newer;
 pub mod notify;
 pub mod number;
 pub mod options;
+pub mod origin;
 pub mod packed;
 pub mod pattern;
 pub mod replay;

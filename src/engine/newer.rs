@@ -1,5 +1,5 @@
 //! Translates what newer servers write to append-only files and replication streams into commands
-//! that this engine has. Imports, REPLICAOF and the doctor call it; clients cannot use these forms.
+//! that this engine has. `origin` calls it; clients cannot use these forms.
 //!
 //! A form that is not understood in full is not translated, so the engine refuses it.
 //!

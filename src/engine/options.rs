@@ -2,6 +2,7 @@
 //! effect is replayed: a follower, or a later start, may have other values.
 
 use crate::keyspace::{Keyspace, Mode};
+use crate::origin::JsonModule;
 use crate::values::json;
 use crate::values::stream::Window;
 
@@ -32,6 +33,17 @@ impl Compatibility {
     }
 }
 
+/// Whose payload DUMP and MIGRATE write for a hash with field TTLs (`holdfast-dump-format`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DumpFormat {
+    /// That of Redis 7.4 and later.
+    #[default]
+    Redis,
+    /// That of Valkey 9.
+    Valkey,
+}
+
 /// The current values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -40,6 +52,10 @@ pub struct Options {
     pub compatibility: Compatibility,
     /// The `holdfast-json-*` options.
     pub json: json::Limits,
+    /// `holdfast-import-json-module`, unless it is `auto`.
+    pub source_json: Option<JsonModule>,
+    /// `holdfast-dump-format`.
+    pub dump_format: DumpFormat,
     /// `stream-idmp-duration` and `stream-idmp-maxsize`.
     pub idempotence: Window,
     /// `set-max-listpack-entries`: members.

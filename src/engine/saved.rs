@@ -24,7 +24,7 @@ pub use key_prefix::{KeyPrefix, write_key_prefix};
 pub use streams::{GroupState, STREAM_STATE, StreamState, is_producer_state};
 
 use crate::level::FormatLevel;
-use crate::options::Compatibility;
+use crate::options::{Compatibility, DumpFormat};
 use crate::value::{Collection, Value, ValueRef};
 use crate::values::bloom::BloomFilter;
 use crate::values::direction::Direction;
@@ -137,13 +137,14 @@ pub fn write_dumped_value<W: Write>(
     value: ValueRef<'_>,
     writer: ValueWriter<'_, W>,
 ) -> io::Result<()> {
-    write_dumped_value_as(Compatibility::Seven, key, value, writer)
+    write_dumped_value_as(Compatibility::Seven, DumpFormat::Redis, key, value, writer)
 }
 
 /// The same in either mode. In mode 7, active times alone do not make a stream's payload one that
 /// Redis 7.0 refuses: they are left out.
 pub(crate) fn write_dumped_value_as<W: Write>(
     compatibility: Compatibility,
+    format: DumpFormat,
     key: &[u8],
     value: ValueRef<'_>,
     writer: ValueWriter<'_, W>,
@@ -154,6 +155,7 @@ pub(crate) fn write_dumped_value_as<W: Write>(
             alone.untie();
             write_value_for_redis(key, ValueRef::TimeSeries(&alone), writer)
         }
+        ValueRef::Hash(_) if format == DumpFormat::Valkey => write_value_for_valkey(value, writer),
         ValueRef::Stream(stream) if !compatibility.is_eight() && !stream.has_newest_state() => {
             write_stock_value(value, writer)
         }

@@ -24,6 +24,7 @@ mod dump;
 mod input;
 mod json;
 mod module;
+mod module_aux;
 mod module_values;
 mod output;
 mod packed;
@@ -52,6 +53,7 @@ pub use dump::{
 };
 pub use input::{BAD_COMPRESSION, BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP};
 pub use json::{JSON_ID, JSON_TYPE, JSON_VERSIONS, json_payload, json_text};
+pub use module_aux::{ModuleAux, module_name};
 pub use module_values::{ModuleReader, ModuleWriter, module_id, module_version};
 pub use output::Compression;
 pub use part::{Part, Refused, ReleasedEntry, StreamCounters, StreamId, StreamMeta, ValueSink};

@@ -19,6 +19,7 @@ mod links;
 mod lost_shards;
 mod modes;
 mod moves;
+mod origins;
 mod plans;
 mod primary;
 mod replicas;

@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+use holdfast_engine::options::DumpFormat;
+use holdfast_engine::origin::JsonModule;
 use holdfast_wal::Method;
 
 use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
@@ -159,10 +161,28 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     yes_no("holdfast-import-skips-modules", "no").sets(
-        "Whether an import skips and logs unsupported data: values of modules, arrays, vector sets and, below format level 3, idempotent ids of streams. \
-         Otherwise the first such key fails the import.",
+        "Whether an import skips and logs unsupported data: values of modules, search indexes, arrays, vector sets and, below format level 3, idempotent ids of streams. \
+         Otherwise the first of them fails the import.",
         |config, value| {
             config.transfers.skips_modules = value.is_yes();
+            Ok(())
+        },
+    ),
+    text("holdfast-import-json-module", "auto").sets(
+        "The JSON module whose commands an import or REPLICAOF replays, unless the primary names it: `valkey`, or a version \
+         of RedisJSON such as `2.8.3`. `auto` infers it from the source's RDB data.",
+        |config, value| {
+            config.engine.source_json = JsonModule::parse(&value.string())?;
+            Ok(())
+        },
+    ),
+    choice("holdfast-dump-format", &["redis", "valkey"], "redis").sets(
+        "Whose payload DUMP and MIGRATE write for a hash with field TTLs: that of Redis 7.4 or of Valkey 9. RESTORE reads both.",
+        |config, value| {
+            config.engine.dump_format = match value.number {
+                0 => DumpFormat::Redis,
+                _ => DumpFormat::Valkey,
+            };
             Ok(())
         },
     ),

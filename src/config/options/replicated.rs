@@ -16,7 +16,9 @@ pub(super) const NAMES: &[&str] = &[
     "hll-sparse-max-bytes",
     "holdfast-command-output-max",
     "holdfast-compatibility",
+    "holdfast-dump-format",
     "holdfast-function-load-timeout",
+    "holdfast-import-json-module",
     "holdfast-json-bytes-max",
     "holdfast-json-depth-max",
     "holdfast-json-path-steps-max",
@@ -65,6 +67,7 @@ pub fn level_of_value(name: &[u8], value: &[u8]) -> FormatLevel {
         | b"holdfast-json-bytes-max"
         | b"holdfast-json-depth-max"
         | b"holdfast-json-path-steps-max" => true,
+        b"holdfast-dump-format" | b"holdfast-import-json-module" => return FormatLevel::FOUR,
         b"maxmemory-policy" => value.ends_with(b"-lrm"),
         b"notify-keyspace-events" => value.iter().any(|letter| b"aocSTIV".contains(letter)),
         _ => false,

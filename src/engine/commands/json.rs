@@ -25,7 +25,10 @@ use crate::execute::Handler;
 use crate::keyspace::Keyspace;
 use crate::level::FormatLevel;
 use crate::values::json::Document;
+pub(crate) use arguments::{PathArgument, root_of};
 use editor::{Allowance, Resize};
+pub(crate) use scalar::arithmetic;
+pub(crate) use set::keep_outermost;
 
 /// The family.
 pub const COMMANDS: &[Command<Handler>] = &[

@@ -9,7 +9,8 @@ use std::io;
 use super::codes::{
     VERSION_OF_ACTIVE_TIMES, VERSION_OF_ARRAYS, VERSION_OF_FIELD_DEADLINES, VERSION_REDIS_MAX,
     VERSION_VALKEY, VERSION_WRITTEN, opcode::FUNCTION, opcode::KEY_META_OR_SLOT_IMPORT,
-    type_code::ARRAY, type_code::HASH_EXPIRING, type_code::STREAM_3, type_code::STREAM_5,
+    type_code::ARRAY, type_code::HASH_EXPIRING, type_code::HASH_EXPIRING_22, type_code::STREAM_3,
+    type_code::STREAM_5,
 };
 use super::input::Input;
 use super::output::{Compression, Output};
@@ -133,6 +134,7 @@ impl DumpWriter {
         let mut payload = self.output.into_bytes();
         let version = match payload.first() {
             Some(&HASH_EXPIRING) => VERSION_OF_FIELD_DEADLINES,
+            Some(&HASH_EXPIRING_22) => u16::try_from(VERSION_VALKEY).unwrap_or(u16::MAX),
             Some(&STREAM_3) => VERSION_OF_ACTIVE_TIMES,
             Some(&(ARRAY | STREAM_5)) => VERSION_OF_ARRAYS,
             _ => VERSION_WRITTEN,

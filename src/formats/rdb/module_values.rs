@@ -87,6 +87,14 @@ impl ModuleWriter {
     }
 }
 
+/// One value of a row whose layout is not known.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Saved {
+    Number(u64),
+    Float,
+    Text(Vec<u8>),
+}
+
 /// Takes such a row apart.
 #[derive(Debug)]
 pub struct ModuleReader<'a>(Input<&'a [u8]>);
@@ -118,6 +126,19 @@ impl<'a> ModuleReader<'a> {
     pub fn string(&mut self) -> Option<Vec<u8>> {
         self.expect(module_opcode::STRING)?;
         self.0.owned_string().ok()
+    }
+
+    /// The next value of any kind.
+    pub(super) fn any(&mut self) -> Option<Saved> {
+        match self.0.length().ok()? {
+            module_opcode::SIGNED | module_opcode::UNSIGNED => {
+                self.0.length().ok().map(Saved::Number)
+            }
+            module_opcode::FLOAT => self.0.array::<4>().ok().map(|_| Saved::Float),
+            module_opcode::DOUBLE => self.0.array::<8>().ok().map(|_| Saved::Float),
+            module_opcode::STRING => self.0.owned_string().ok().map(Saved::Text),
+            _ => None,
+        }
     }
 
     /// The end mark, with nothing behind it.

@@ -1,15 +1,19 @@
 //! Runs the commands of an import on a keyspace: the node's own, or that of a dry run.
 
+use std::sync::{Arc, OnceLock};
+
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
-use holdfast_engine::newer::{Translation, translate};
+use holdfast_engine::newer::{Omitted, Translation};
+use holdfast_engine::origin::{Origin, is_search_command};
 use holdfast_engine::{Caller, CommandError, Engine, Keyspace};
 use holdfast_lua::Limits;
 use holdfast_resp::{Protocol, Reply};
 
 use super::ImportError;
 use super::libraries::LibraryCheck;
-use super::modules::{ModulePolicy, Omissions};
+use super::modules::{ModulePolicy, Omissions, Unsupported};
+use super::source::Settings;
 
 /// How many words of a failed command its error shows.
 const SHOWN_WORDS_MAX: usize = 12;
@@ -17,14 +21,16 @@ const SHOWN_WORDS_MAX: usize = 12;
 /// Runs the commands of append-only files.
 pub(super) struct Replayer {
     policy: ModulePolicy,
+    origin: Arc<OnceLock<Origin>>,
     libraries: LibraryCheck,
     pub(super) omissions: Omissions,
 }
 
 impl Replayer {
-    pub(super) fn new(policy: ModulePolicy, limits: Limits) -> Self {
+    pub(super) fn new(settings: &Settings, limits: Limits) -> Self {
         Self {
-            policy,
+            policy: settings.modules,
+            origin: Arc::clone(&settings.origin),
             libraries: LibraryCheck::new(limits),
             omissions: Omissions::default(),
         }
@@ -39,6 +45,7 @@ impl Replayer {
         command: &[&[u8]],
     ) -> Result<(), ImportError> {
         let translation = translated(
+            self.origin.get().copied().unwrap_or_default(),
             engine.keyspace,
             database,
             command,
@@ -64,29 +71,39 @@ impl Replayer {
     }
 }
 
-/// The translation of a newer server's command, if it needs one.
+/// The translation of another server's command, if it needs one.
 ///
 /// # Errors
-/// It writes data that this server cannot hold, and that is not to be skipped.
+/// It writes data that this server cannot hold, and that is not to be skipped. Or its meaning at the
+/// source is in doubt.
 pub(super) fn translated(
+    origin: Origin,
     keyspace: &Keyspace,
     database: DatabaseIndex,
     command: &[&[u8]],
     policy: ModulePolicy,
     omissions: &mut Omissions,
 ) -> Result<Option<Translation>, ImportError> {
-    let translation = translate(keyspace, database, command);
+    let translation = origin.translate(keyspace, database, command);
+    let translation = translation.map_err(|doubt| ImportError::Unsupported {
+        name: shown(&command[..command.len().min(3)]),
+        source: Unsupported::command(doubt),
+    })?;
     if let Some(omitted) = translation
         .as_ref()
         .and_then(|translation| translation.omitted)
     {
         let key = command.get(1).copied().unwrap_or_default();
-        omissions
-            .note(policy, key, omitted)
-            .map_err(|source| ImportError::Unsupported {
-                name: shown(&command[..1]).to_uppercase(),
-                source,
-            })?;
+        let noted = match omitted {
+            Omitted::Data(what) if is_search_command(command[0]) => {
+                omissions.note_keyless(policy, &format!("{what} \"{}\"", shown(&[key])))
+            }
+            _ => omissions.note(policy, key, omitted),
+        };
+        noted.map_err(|source| ImportError::Unsupported {
+            name: shown(&command[..1]).to_uppercase(),
+            source,
+        })?;
     }
     Ok(translation)
 }

@@ -134,7 +134,7 @@ impl<'a> DryRun<'a> {
             keyspace,
             effects: Effects::default(),
             table: CommandTable::default(),
-            replayer: Replayer::new(settings.modules, node.limits),
+            replayer: Replayer::new(settings, node.limits),
             names: HashSet::new(),
             hasher: RandomState::new(),
             dropped_bytes: 0,

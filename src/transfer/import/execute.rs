@@ -57,7 +57,7 @@ pub(super) async fn read_and_execute(
     settings: source::Settings,
     present: Present,
 ) -> Result<(Tally, Counts), ImportError> {
-    let mut replayer = Replayer::new(settings.modules, sandbox_limits(&shared.borrow().config));
+    let mut replayer = Replayer::new(&settings, sandbox_limits(&shared.borrow().config));
     let (sender, receiver) = mpsc::channel(BATCHES_WAITING_MAX);
     let reader = tokio::task::spawn_blocking(move || source::read(&settings, &sender));
     let tally = execute_all(shared, receiver, present, &mut replayer).await?;

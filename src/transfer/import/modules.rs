@@ -4,6 +4,7 @@
 use holdfast_config::Config;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::newer::{Omitted, omitted_module};
+use holdfast_engine::origin::Doubt;
 use holdfast_engine::saved::ValueBuilder;
 use holdfast_formats::rdb::{Part, Refused, ReleasedEntry, ValueSink};
 use tracing::warn;
@@ -58,14 +59,32 @@ impl ValueSink for ModuleFilter<'_> {
     }
 }
 
-/// Data that is neither supported nor to be skipped.
+/// Data that is neither supported nor to be skipped, or a command whose meaning is in doubt.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "key {key:?} has {what}, which this version does not support; `holdfast-import-skips-modules yes` leaves it out"
-)]
+#[error("{problem}; {remedy}")]
 pub struct Unsupported {
-    key: String,
-    what: &'static str,
+    problem: String,
+    remedy: &'static str,
+}
+
+impl Unsupported {
+    fn data(holder: &str, what: &str) -> Self {
+        Self {
+            problem: format!("{holder} has {what}, which this version does not support"),
+            remedy: "`holdfast-import-skips-modules yes` leaves it out",
+        }
+    }
+
+    pub(super) fn command(doubt: Doubt) -> Self {
+        let remedy = match doubt {
+            Doubt::UnknownVersion => "set `holdfast-import-json-module`",
+            _ => "import a newer RDB file, or run REPLICAOF again",
+        };
+        Self {
+            problem: doubt.to_string(),
+            remedy,
+        }
+    }
 }
 
 /// Counts and logs what an import leaves out.
@@ -77,6 +96,25 @@ pub(super) struct Omissions {
 }
 
 impl Omissions {
+    /// Notes data outside the keys, such as a search index.
+    ///
+    /// # Errors
+    /// The policy is to refuse it.
+    pub(super) fn note_keyless(
+        &mut self,
+        policy: ModulePolicy,
+        what: &str,
+    ) -> Result<(), Unsupported> {
+        if policy == ModulePolicy::Refused {
+            return Err(Unsupported::data("the source", what));
+        }
+        self.skipped += 1;
+        if self.skipped <= NAMED_MAX {
+            warn!("skipped unsupported data: {what}");
+        }
+        Ok(())
+    }
+
     /// Notes something of `key` that is left out.
     ///
     /// # Errors
@@ -90,10 +128,8 @@ impl Omissions {
         let key = String::from_utf8_lossy(key);
         let (count, what, message) = match (omitted, policy) {
             (Omitted::Data(what), ModulePolicy::Refused) => {
-                return Err(Unsupported {
-                    key: format!("{key:.128}"),
-                    what,
-                });
+                let key = format!("{key:.128}");
+                return Err(Unsupported::data(&format!("key {key:?}"), what));
             }
             (Omitted::Data(what), ModulePolicy::Skipped) => {
                 (&mut self.skipped, what, "skipped unsupported data")

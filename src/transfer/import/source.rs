@@ -9,11 +9,12 @@ mod rdb;
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 
 use holdfast_engine::digest::Digest;
 use holdfast_engine::level::FormatLevel;
+use holdfast_engine::origin::Origin;
 use holdfast_engine::slots::{SlotMap, SlotMode};
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_files::{
@@ -54,6 +55,8 @@ pub(super) struct Settings {
     pub(super) slots: Option<SlotMap>,
     /// Counts those keys.
     pub(super) foreign_count: Arc<AtomicU64>,
+    /// What the RDB data says about its writer. It is set before the first command is sent.
+    pub(super) origin: Arc<OnceLock<Origin>>,
 }
 
 impl Settings {
@@ -73,6 +76,7 @@ impl Settings {
             modules: ModulePolicy::of(&core.config),
             slots,
             foreign_count: Arc::default(),
+            origin: Arc::default(),
         }
     }
 
@@ -313,6 +317,7 @@ pub(super) fn read_into(
         batch_bytes: 0,
         counts: Counts::default(),
         omissions: Omissions::default(),
+        origin: Origin::default(),
         has_data: false,
     };
     for (number, path) in files {
@@ -376,6 +381,7 @@ struct Reader<'s> {
     batch_bytes: usize,
     counts: Counts,
     omissions: Omissions,
+    origin: Origin,
     /// Whether any file has RDB data or a complete command.
     has_data: bool,
 }
@@ -425,6 +431,7 @@ impl Reader<'_> {
                     self.settings.now_ms
                 };
                 self.read_rdb(path, &mut rdb, now_ms)?;
+                self.settings.origin.get_or_init(|| self.origin);
                 self.has_data = true;
                 let mut commands = AofReader::after_preamble(rdb);
                 let next = commands.peek().map_err(format_error(path))?;

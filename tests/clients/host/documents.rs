@@ -28,7 +28,7 @@ fn aof() -> Vec<u8> {
     [&rdb(4, CBOR)[..], command].concat()
 }
 
-fn put(host: &Host, name: &str, bytes: &[u8]) {
+pub(super) fn put(host: &Host, name: &str, bytes: &[u8]) {
     let name = format!("files/{name}");
     host.put(&name, "");
     fs::write(host.path(&name), bytes).expect("written");
@@ -40,7 +40,7 @@ fn start_with_files(host: &mut Host) -> Client {
 }
 
 /// Runs a HOLDFAST IMPORT or EXPORT to its end, and returns the INFO about it.
-fn transfer(client: &mut Client, line: &str) -> String {
+pub(super) fn transfer(client: &mut Client, line: &str) -> String {
     let reply = client.ask(line);
     assert!(reply.ends_with("started"), "{line}: {reply}");
     let mut info = String::new();

@@ -81,7 +81,9 @@ fn dump(
             let value = trimmed.as_ref().map_or(value, Value::as_ref);
             let mut writer = DumpWriter::new(Compression::Lzf);
             let mode = context.keyspace.options.compatibility;
-            let written = saved::write_dumped_value_as(mode, key.bytes, value, writer.value());
+            let format = context.keyspace.options.dump_format;
+            let written =
+                saved::write_dumped_value_as(mode, format, key.bytes, value, writer.value());
             written.expect("writing to memory does not fail");
             reply.bulk(&writer.finish());
         }

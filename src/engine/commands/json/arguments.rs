@@ -26,7 +26,7 @@ pub(super) fn limits(keyspace: &Keyspace) -> Limits {
 }
 
 /// The root of the document in a key, if the key exists.
-pub(super) fn root_of(value: Option<ValueRef<'_>>) -> Result<Option<&Node>, JsonError> {
+pub(crate) fn root_of(value: Option<ValueRef<'_>>) -> Result<Option<&Node>, JsonError> {
     let document = value.map(|value| Document::of(value).ok_or(JsonError::KeyType));
     Ok(document.transpose()?.map(|document| &document.root))
 }
@@ -84,7 +84,7 @@ impl<'a> NewValue<'a> {
 
 /// A path as the client gave it. Commands parse it only once they have found the key.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct PathArgument<'a> {
+pub(crate) struct PathArgument<'a> {
     pub(super) text: &'a [u8],
 }
 
@@ -92,7 +92,7 @@ impl<'a> PathArgument<'a> {
     /// The default path.
     pub(super) const LEGACY_ROOT: Self = Self { text: b"." };
 
-    pub(super) fn new(text: &'a [u8]) -> Result<Self, JsonError> {
+    pub(crate) fn new(text: &'a [u8]) -> Result<Self, JsonError> {
         utf8(text).map(|text| Self { text })
     }
 
@@ -110,7 +110,7 @@ impl<'a> PathArgument<'a> {
         matches!(self.text, [b'$' | b'.'])
     }
 
-    pub(super) fn parse(self, budget: &mut Budget) -> Result<Path, JsonError> {
+    pub(crate) fn parse(self, budget: &mut Budget) -> Result<Path, JsonError> {
         let prefix: &[u8] = match self.text {
             b"." => return Path::parse(b"$", budget),
             _ if !self.is_legacy() => return Path::parse(self.text, budget),

@@ -121,6 +121,18 @@ impl Operation {
     }
 }
 
+/// The result of the command whose lower-case name ends with `verb`, unless it fails.
+pub(crate) fn arithmetic(
+    verb: &[u8],
+    location: &Location,
+    left: &Node,
+    right: &Node,
+) -> Option<Node> {
+    let mut operations = [ADD, MULTIPLY, RAISE].into_iter();
+    let operation = operations.find(|it| it.event.as_bytes().ends_with(verb))?;
+    operation.apply(location, left, right).ok()
+}
+
 fn calculate(
     context: &mut WriteContext<'_>,
     args: &mut Args<'_>,

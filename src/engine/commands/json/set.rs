@@ -286,7 +286,7 @@ impl Planner<'_> {
 }
 
 /// Sorts the matches, and drops those that repeat another or lie inside one.
-pub(super) fn keep_outermost(matches: &mut Vec<(Location, &Node)>) {
+pub(crate) fn keep_outermost(matches: &mut Vec<(Location, &Node)>) {
     matches.sort_by(|(left, _), (right, _)| left.cmp(right));
     matches.dedup_by(|(later, _), (kept, _)| later.is_within(kept));
 }

@@ -24,18 +24,21 @@ pub(crate) fn parse(
     limits: Limits,
     precision: Option<Precision>,
 ) -> Result<Node, JsonError> {
-    let mut parser = Parser {
-        text: str::from_utf8(text).map_err(|_| JsonError::NotUtf8)?,
-        at: 0,
-        bytes_left: limits.bytes_max,
-        precision,
-        unescaped: Vec::new(),
-    };
+    let mut parser = Parser::new(text, limits, precision)?;
     let node = parser.value(limits.depth_max.min(DEPTH_MAX))?;
     match parser.next_token() {
         None => Ok(node),
         Some(_) => Err(parser.error("trailing characters")),
     }
+}
+
+/// The text without whatever follows its first value. Malformed text is returned whole.
+pub(crate) fn first_value(text: &[u8], limits: Limits) -> &[u8] {
+    let end = Parser::new(text, limits, None).and_then(|mut parser| {
+        parser.value(limits.depth_max.min(DEPTH_MAX))?;
+        Ok(parser.at)
+    });
+    end.ok().and_then(|end| text.get(..end)).unwrap_or(text)
 }
 
 struct Parser<'a> {
@@ -47,7 +50,21 @@ struct Parser<'a> {
     unescaped: Vec<u8>,
 }
 
-impl Parser<'_> {
+impl<'a> Parser<'a> {
+    fn new(
+        text: &'a [u8],
+        limits: Limits,
+        precision: Option<Precision>,
+    ) -> Result<Self, JsonError> {
+        Ok(Self {
+            text: str::from_utf8(text).map_err(|_| JsonError::NotUtf8)?,
+            at: 0,
+            bytes_left: limits.bytes_max,
+            precision,
+            unescaped: Vec::new(),
+        })
+    }
+
     fn value(&mut self, depth_left: usize) -> Result<Node, JsonError> {
         let inner_depth = depth_left.checked_sub(1).ok_or(JsonError::TooDeep);
         let scalar = match self.next_token() {

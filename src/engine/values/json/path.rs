@@ -5,6 +5,7 @@
 //! comparing a wildcard's matches, and matches nothing for a negative index before the start. The
 //! crates also cannot bound their work or their recursion.
 
+mod dialect;
 mod filter;
 mod parse;
 mod regex;
@@ -12,6 +13,7 @@ mod select;
 
 use super::{Budget, Location, Node, Text};
 use crate::error::JsonError;
+pub(crate) use dialect::PathDialect;
 pub(super) use regex::Regexes;
 pub(crate) use select::clamp;
 use select::{Search, Trail};

@@ -16,7 +16,8 @@ use std::time::Instant;
 use holdfast_config::Config;
 use holdfast_engine::Caller;
 use holdfast_engine::command::Flags;
-use holdfast_engine::newer::{Omitted, translate};
+use holdfast_engine::newer::{Omitted, Translation};
+use holdfast_engine::origin::{JsonModule, Origin};
 use holdfast_engine::source::Contents;
 use tempfile::TempPath;
 use tokio::sync::mpsc;
@@ -64,6 +65,8 @@ pub(super) async fn replicate(shared: &Shared) -> Result<(), ImportError> {
         dir: &dir,
         session,
         position: None,
+        origin: Origin::default(),
+        json_module: None,
         omissions: Omissions::default(),
         uncommitted: VecDeque::new(),
         backoff: Backoff::default(),
@@ -114,6 +117,10 @@ struct Replicator<'a> {
     session: Session,
     /// The position after the last executed block.
     position: Option<Position>,
+    /// What the last full sync says about the primary.
+    origin: Origin,
+    /// What the last handshake says.
+    json_module: Option<JsonModule>,
     /// What the commands of the stream had that this node cannot hold.
     omissions: Omissions,
     /// Uncommitted batches, each with the offset that its commit makes durable.
@@ -153,6 +160,7 @@ impl Replicator<'_> {
 
     async fn handle(&mut self, event: Event) -> Result<(), ImportError> {
         match event {
+            Event::JsonModule(module) => self.json_module = module,
             Event::Syncing => {
                 self.backoff.note_full_sync();
                 self.set_link_state(LinkState::Syncing, None);
@@ -276,8 +284,10 @@ impl Replicator<'_> {
     async fn load(&mut self, image: &Path) -> Result<(), ImportError> {
         self.execute_internal(&["FLUSHALL"]).await?;
         self.execute_internal(&["FUNCTION", "FLUSH"]).await?;
-        let (_, counts) =
-            read_and_execute(self.shared, self.settings_for(image), Present::Flushed).await?;
+        let settings = self.settings_for(image);
+        let origin = Arc::clone(&settings.origin);
+        let (_, counts) = read_and_execute(self.shared, settings, Present::Flushed).await?;
+        self.origin = origin.get().copied().unwrap_or_default();
         wait_until(self.shared, |core| {
             core.shard
                 .replication()
@@ -302,6 +312,7 @@ impl Replicator<'_> {
     }
 
     async fn execute_all(&mut self, blocks: &[Block]) -> Result<(), ImportError> {
+        let origin = self.origin.or_json(self.json_module);
         let mut blocks = blocks.iter();
         while blocks.len() > 0 {
             tokio::task::yield_now().await;
@@ -314,7 +325,7 @@ impl Replicator<'_> {
                 && began.elapsed() < TIME_SLICE_MAX
                 && let Some(block) = blocks.next()
             {
-                execute_block(core, &mut self.session, &mut self.omissions, block)?;
+                execute_block(core, &mut self.session, &mut self.omissions, origin, block)?;
             }
         }
         Ok(())
@@ -349,6 +360,7 @@ fn execute_block(
     core: &mut Core,
     session: &mut Session,
     omissions: &mut Omissions,
+    origin: Origin,
     block: &Block,
 ) -> Result<(), ImportError> {
     let registry = Rc::clone(core.execution.registry());
@@ -360,11 +372,23 @@ fn execute_block(
     // A transaction with an unsupported command is not begun.
     for arguments in commands.iter().filter(|_| block.len() > 1) {
         let keyspace = core.shard.keyspace();
-        match translate(keyspace, session.database, arguments)
-            .map(|translation| translation.omitted)
-        {
-            Some(Some(Omitted::Data(_))) if policy == ModulePolicy::Refused => {
-                translated(keyspace, session.database, arguments, policy, omissions)?;
+        // A doubt may depend on the earlier commands, so it counts only when its command is reached.
+        let Ok(translation) = origin.translate(keyspace, session.database, arguments) else {
+            continue;
+        };
+        match translation {
+            Some(Translation {
+                omitted: Some(Omitted::Data(_)),
+                ..
+            }) if policy == ModulePolicy::Refused => {
+                translated(
+                    origin,
+                    keyspace,
+                    session.database,
+                    arguments,
+                    policy,
+                    omissions,
+                )?;
             }
             None => {
                 find(&registry, arguments)?;
@@ -377,6 +401,7 @@ fn execute_block(
     let executed = commands.iter().try_for_each(|arguments| {
         let selected = session.database;
         let Some(translation) = translated(
+            origin,
             core.shard.keyspace(),
             selected,
             arguments,

@@ -1,4 +1,4 @@
-//! One connection to the primary, on a separate thread: AUTH, REPLCONF, PSYNC, an RDB file if a
+//! One connection to the primary, on a separate thread: AUTH, REPLCONF, HELLO, PSYNC, an RDB file if a
 //! full synchronization is needed, and then the stream. The protocol is PSYNC2 (Redis 4 and later).
 
 use std::fs::File;
@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
+use holdfast_engine::origin::JsonModule;
 use holdfast_net::Address;
 use holdfast_net::blocking::{self, Connection};
 use holdfast_resp::encode_command;
@@ -30,6 +31,10 @@ const ACK_INTERVAL: Duration = Duration::from_millis(100);
 const VALKEY_VERSION: &str = "9.0.0";
 /// A diskless transfer has no length. A random delimiter of this size precedes and follows it.
 const END_MARK_BYTES: usize = 40;
+/// The most values that are read of the reply to HELLO.
+const HELLO_VALUES_MAX: usize = 10_000;
+/// How much of each of its strings is kept.
+const HELLO_NAME_BYTES_MAX: u64 = 64;
 
 /// How to connect to the primary.
 pub(super) struct Settings {
@@ -58,6 +63,8 @@ pub(super) struct Position {
 
 /// What the link reports to the command thread, in stream order.
 pub(super) enum Event {
+    /// The primary's JSON module, if it names one.
+    JsonModule(Option<JsonModule>),
     /// A full synchronization has started.
     Syncing,
     /// The received RDB file, which is deleted when this is dropped.
@@ -80,6 +87,8 @@ pub(super) fn run(
 ) {
     let ended = Link::open(settings, events, durable).and_then(|mut link| {
         link.handshake()?;
+        let module = link.json_module()?;
+        link.emit(Event::JsonModule(module))?;
         let position = link.synchronize(position)?;
         link.receive_stream(position)
     });
@@ -153,6 +162,39 @@ impl<'a> Link<'a> {
         // Only Valkey knows this option, so an error is no reason to stop.
         self.send(&["REPLCONF", "version", VALKEY_VERSION])?;
         self.read_line().map(drop)
+    }
+
+    /// Asks with HELLO, which needs no permission. An error reply names no module.
+    fn json_module(&mut self) -> io::Result<Option<JsonModule>> {
+        self.send(&["HELLO", "2"])?;
+        let (mut values, mut count) = (Vec::new(), 1_usize);
+        while values.len() < count {
+            let mut line = self.read_line()?;
+            let size = line.get(1..).and_then(|size| size.parse::<usize>().ok());
+            match (line.chars().next(), size) {
+                (Some('*'), Some(size)) => count = count.saturating_add(size),
+                (Some('$'), Some(size)) => {
+                    let mut text = Vec::new();
+                    let mut bulk = (&mut self.connection).take(size as u64);
+                    (&mut bulk)
+                        .take(HELLO_NAME_BYTES_MAX)
+                        .read_to_end(&mut text)?;
+                    io::copy(&mut bulk, &mut io::sink())?;
+                    line = String::from_utf8_lossy(&text).into_owned();
+                }
+                _ => {}
+            }
+            if count > HELLO_VALUES_MAX {
+                return Err(unexpected(&line));
+            }
+            values.push(line);
+        }
+        let values: Vec<&str> = values.iter().map(String::as_str).collect();
+        Ok(values.windows(4).find_map(|fields| match fields {
+            ["name", "json", "ver", _] => Some(JsonModule::Valkey),
+            ["name", "ReJSON", "ver", version] => JsonModule::parse(version.get(1..)?).ok()?,
+            _ => None,
+        }))
     }
 
     /// Sends PSYNC. Returns where the stream starts: at `known`, or after a full synchronization.

@@ -14,7 +14,10 @@ use holdfast_engine::source::{self, Source};
 use holdfast_engine::value::Value;
 use holdfast_files::Opened;
 use holdfast_formats::parse_i64;
-use holdfast_formats::rdb::{Compression, Content, DumpWriter, KeyRecord, RdbReader, Record};
+use holdfast_formats::rdb::{
+    Compression, Content, DumpWriter, KeyRecord, ModuleAux, RdbReader, Record,
+};
+use tracing::warn;
 
 use super::{Item, Reader, SourceError, format_error};
 use crate::storage::snapshot::aux_fields::{SCRIPT_FIELD, USER_FIELD, split_user};
@@ -103,14 +106,12 @@ impl Reader<'_> {
                     b"repl-stream-db" => {
                         self.counts.stream_database = parse_i64(&value).unwrap_or(0);
                     }
-                    // The other fields do not affect the data.
-                    _ => {}
+                    name => self.origin.note_field(name, &value),
                 },
                 Some(Record::Function(code)) => self.push(Item::Library(code))?,
                 Some(Record::NotKept(what)) => return Err(unsupported(what)),
-                Some(
-                    Record::ResizeDb { .. } | Record::SlotInfo { .. } | Record::ModuleAux { .. },
-                ) => {}
+                Some(Record::ModuleAux { id, payload, .. }) => self.omit_aux(path, id, &payload)?,
+                Some(Record::ResizeDb { .. } | Record::SlotInfo { .. }) => {}
             }
         }
     }
@@ -174,6 +175,23 @@ impl Reader<'_> {
         omitted: Omitted,
     ) -> Result<(), SourceError> {
         let noted = self.omissions.note(policy, key, omitted);
+        noted.map_err(|source| SourceError::Unsupported {
+            path: path.to_owned(),
+            source,
+        })
+    }
+
+    fn omit_aux(&mut self, path: &Path, id: u64, payload: &[u8]) -> Result<(), SourceError> {
+        let Some(aux) = ModuleAux::of(id, payload) else {
+            return Ok(());
+        };
+        if !aux.is_data {
+            warn!("not imported: {}", aux.description);
+            return Ok(());
+        }
+        let noted = self
+            .omissions
+            .note_keyless(self.settings.modules, &aux.description);
         noted.map_err(|source| SourceError::Unsupported {
             path: path.to_owned(),
             source,

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use holdfast_engine::saved::{FIELD_DEADLINES, STREAM_STATE};
 use holdfast_formats::FormatError;
-use holdfast_formats::rdb::{Content, RdbReader, Record};
+use holdfast_formats::rdb::{Content, ModuleAux, RdbReader, Record};
 
 use super::aux_fields::{AuxField, PendingFieldTtls, give_stream_state};
 use super::item::{Item, Sink};
@@ -108,7 +108,10 @@ pub(crate) fn read_image_and_fields<R: std::io::Read>(
                 }
             }
             Some(Record::Function(source)) => Item::Function(source),
-            Some(Record::ModuleAux { .. }) => Item::Note("auxiliary data of a module".to_owned()),
+            Some(Record::ModuleAux { id, payload, .. }) => match ModuleAux::of(id, &payload) {
+                Some(aux) => Item::Note(aux.description),
+                None => continue,
+            },
             Some(Record::NotKept(what)) => Item::Note(what.to_owned()),
             Some(Record::Aux { name, value }) if name == FIELD_DEADLINES => {
                 deadlines.take(value);

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 
 use holdfast_formats::rdb::{
-    ARRAY_ID, Part, Refused, ReleasedEntry, StreamId, StreamMeta, ValueSink, array_len,
+    ARRAY_ID, Part, Refused, ReleasedEntry, StreamId, StreamMeta, ValueSink, array_len, module_name,
 };
 use holdfast_formats::{Element, Listpack};
 
@@ -178,19 +178,6 @@ impl Value {
         }
         self
     }
-}
-
-/// The nine characters of a module type's id.
-fn module_name(id: u64) -> String {
-    const CHARACTERS: &[u8; 64] =
-        b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    (0..9u32)
-        .map(|place| {
-            let index = (id >> (58 - 6 * place)) & 63;
-            let index = usize::try_from(index).unwrap_or(0);
-            char::from(CHARACTERS.get(index).copied().unwrap_or(b'?'))
-        })
-        .collect()
 }
 
 /// Builds a value from the parts that a reader hands over.

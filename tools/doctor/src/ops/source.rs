@@ -346,6 +346,7 @@ fn execute_file(
     build.begin_file()?;
     let mut at = 0;
     if bytes.starts_with(b"REDIS") || bytes.starts_with(b"VALKEY") {
+        build.note_writer(&bytes);
         let unread = |error| unread(path, error, interrupt);
         let mut reader = RdbReader::new(&*bytes, Some(size))
             .map_err(ImageError::Format)

@@ -117,3 +117,42 @@ fn a_typed_document_is_checked() {
     let (status, said) = run(folder.path(), "convert latin --output out");
     assert!(status != 0 && said.contains("--utf8"), "{said}");
 }
+
+#[test]
+fn an_emptied_document_follows_the_server_that_wrote_the_file() {
+    let lines = commands(&["JSON.SET doc $ [1]", "JSON.DEL doc $[0]"]);
+    let of = |field: &[u8]| [image("REDIS0010", field), lines.clone()].concat();
+    let (old, new) = (
+        of(b"\xfa\x09redis-ver\x057.4.1"),
+        of(b"\xfa\x09redis-ver\x058.0.0"),
+    );
+    let folder = folder_of(&[
+        ("old", &old),
+        ("new", &new),
+        ("bare", &lines),
+        ("kept", &rdb(3, b"[]")),
+    ]);
+    assert_eq!(run(folder.path(), "diff old kept").0, 0);
+    assert_eq!(run(folder.path(), "diff new kept").0, 1);
+    let (status, said) = run(folder.path(), "convert bare --to json --output out");
+    assert!(
+        status == 1 && said.contains("HOLDFAST_IMPORT_JSON_MODULE"),
+        "{said}"
+    );
+}
+
+#[test]
+fn the_search_module_counts_as_a_loss_only_if_it_has_an_index() {
+    let id = module_id(*b"ft_index0", 23).to_be_bytes();
+    let of = |payload: &[u8]| {
+        image(
+            "REDIS0010",
+            &[b"\xf7\x81", &id[..], b"\x02\x01", payload].concat(),
+        )
+    };
+    let (none, one) = (of(b"\x02\0\0"), of(b"\x02\x01\x05\x07people\0\0"));
+    let folder = folder_of(&[("none", &none), ("one", &one)]);
+    assert_eq!(run(folder.path(), "convert none --to json --output a").0, 0);
+    let (status, said) = run(folder.path(), "convert one --to json --output b");
+    assert!(status == 1 && said.contains("people"), "{said}");
+}

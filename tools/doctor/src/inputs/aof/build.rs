@@ -5,9 +5,11 @@
 //! built in the same way. Only one `Replay` holds keys at a time.
 
 use holdfast_engine::hashing::HashSeed;
+use holdfast_engine::origin::Origin;
+use holdfast_formats::rdb::{RdbReader, Record};
 
 use super::command_names;
-use super::replay::Replay;
+use super::replay::{Replay, configured_origin};
 use super::spill::{Parts, Spill};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
@@ -30,6 +32,8 @@ pub struct Build {
     /// What was in use before there was any key.
     used_before: u64,
     held: Storage,
+    /// Who wrote the append-only files. `None` for a Raft log.
+    origin: Option<Origin>,
 }
 
 #[derive(Debug)]
@@ -46,6 +50,7 @@ pub struct Built {
     times_sorted: u64,
     seed: HashSeed,
     state: State,
+    origin: Option<Origin>,
 }
 
 #[derive(Debug)]
@@ -81,6 +86,7 @@ impl Build {
             seed,
             used_before: used_bytes(),
             held: Storage::Keys(replay),
+            origin: None,
         }
     }
 
@@ -90,11 +96,30 @@ impl Build {
     /// Here and in every method: if temporary files cannot be written, or keys that must be together do
     /// not fit.
     pub fn begin_file(&mut self) -> Result<(), DoctorError> {
+        self.set_origin(self.origin.map_or_else(configured_origin, Ok)?);
         match &mut self.held {
             Storage::Keys(replay) => replay.begin_file(),
             Storage::Commands(spill) => spill.begin_file()?,
         }
         Ok(())
+    }
+
+    /// Takes what the RDB data at the start of the current file says about its writer.
+    pub(crate) fn note_writer(&mut self, image: &[u8]) {
+        let reader = RdbReader::new(image, u64::try_from(image.len()).ok());
+        if let (Ok(mut reader), Some(mut origin)) = (reader, self.origin) {
+            while let Ok(Some(Record::Aux { name, value })) = reader.next_record() {
+                origin.note_field(&name, &value);
+            }
+            self.set_origin(origin);
+        }
+    }
+
+    fn set_origin(&mut self, origin: Origin) {
+        self.origin = Some(origin);
+        if let Storage::Keys(replay) = &mut self.held {
+            replay.origin = origin;
+        }
     }
 
     /// Whether a transaction waits for its EXEC.
@@ -208,6 +233,7 @@ impl Build {
             times_sorted: self.times_sorted,
             seed: self.seed,
             state,
+            origin: self.origin,
         })
     }
 }
@@ -240,6 +266,7 @@ impl Built {
         for file in &parts.files {
             let times_sorted = self.times_sorted + 1;
             let mut build = Build::sorted(self.seed, self.bound, &self.interrupt, times_sorted);
+            build.set_origin(self.origin.unwrap_or(Origin::NATIVE));
             for item in &parts.everywhere {
                 build.put_item(item.clone())?;
             }

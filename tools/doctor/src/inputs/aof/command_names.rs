@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use holdfast_engine::command::{KeySpec, Spec};
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::control::MOVE;
+use holdfast_engine::origin::is_search_command;
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::{JSON_TYPE, module_version};
 
@@ -79,6 +80,9 @@ pub(super) fn is_known(name: &[u8]) -> bool {
 /// Whether it looks like a command of a module, such as `JSON.SET`: its server must have the module.
 #[must_use]
 pub(super) fn is_of_module(name: &[u8]) -> bool {
+    if is_search_command(name) {
+        return is_like_a_name(name);
+    }
     let parts = name.iter().position(|byte| *byte == b'.');
     let is_word = |part: &[u8]| !part.is_empty() && part.iter().all(u8::is_ascii_alphanumeric);
     parts.is_some_and(|dot| {
@@ -150,9 +154,7 @@ pub(super) fn is_script_call(name: &[u8]) -> bool {
 pub(super) fn makes_foreign_key(name: &[u8]) -> bool {
     const NAMES: [&str; 5] = ["arinsert", "armset", "arring", "arset", "vadd"];
     let is = |known: &&str| name.eq_ignore_ascii_case(known.as_bytes());
-    // The first argument of a search command is an index.
-    let is_search = name.to_ascii_lowercase().starts_with(b"ft.");
-    NAMES.iter().any(is) || (is_of_module(name) && !is_search)
+    NAMES.iter().any(is) || (is_of_module(name) && !is_search_command(name))
 }
 
 /// Whether an unknown name may be that of a newer server's command.

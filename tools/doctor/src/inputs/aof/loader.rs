@@ -226,6 +226,7 @@ impl Loader {
         self.build.begin_file()?;
         let mut at = 0;
         if bytes.starts_with(b"REDIS") || bytes.starts_with(b"VALKEY") {
+            self.build.note_writer(bytes);
             at = self.load_image(bytes)?;
         }
         let mut cut = Truncation::default();

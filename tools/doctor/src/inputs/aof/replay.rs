@@ -9,6 +9,8 @@ mod commands;
 mod foreign;
 mod newer;
 
+pub(super) use newer::configured_origin;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -18,6 +20,7 @@ use holdfast_engine::effects::{Effects, Piece, next_piece};
 use holdfast_engine::hashing::HashSeed;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::level::FormatLevel;
+use holdfast_engine::origin::Origin;
 use holdfast_engine::replay::{ReplayError, replay};
 use holdfast_engine::scripts::ScriptSha;
 use holdfast_engine::values::encodings::Encodings;
@@ -55,6 +58,8 @@ type DatabaseKey = (u64, Vec<u8>);
 #[derive(Debug)]
 pub struct Replay {
     keyspace: Keyspace,
+    /// Who logged the commands.
+    pub(super) origin: Origin,
     table: CommandTable,
     effects: Effects,
     reply: Reply,
@@ -88,6 +93,7 @@ impl Replay {
     pub fn with_seed(seed: HashSeed) -> Self {
         Self {
             keyspace: keyspace(seed, DATABASES_AT_FIRST),
+            origin: Origin::NATIVE,
             table: CommandTable::default(),
             effects: Effects::default(),
             reply: Reply::new(Protocol::Resp2),

@@ -524,6 +524,7 @@ fn execute(file: &Salvaged, build: &mut Build, interrupt: &Interrupt) -> Result<
 /// Puts the keys of an RDB image, up to its first damage.
 fn put_image(file: &Salvaged, build: &mut Build) -> Result<(), DoctorError> {
     let bytes = file.image();
+    build.note_writer(bytes);
     let size = u64::try_from(bytes.len()).ok();
     let Ok(mut reader) = RdbReader::new(bytes, size) else {
         return Ok(());

@@ -13,7 +13,7 @@ use holdfast_engine::saved::absent_module;
 use holdfast_engine::values::time_series::TimeSeries;
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{
-    ARRAY_ID, BAD_COMPRESSION, Content, Dialect, KeyRecord, Next, RdbReader, Record,
+    ARRAY_ID, BAD_COMPRESSION, Content, Dialect, KeyRecord, ModuleAux, Next, RdbReader, Record,
 };
 
 use super::duplicates::DuplicateCheck;
@@ -384,7 +384,10 @@ impl Survey {
                 self.functions += 1;
                 245
             }
-            Record::ModuleAux { id, .. } => {
+            Record::ModuleAux { id, payload, .. } => {
+                if ModuleAux::of(id, &payload).is_some_and(|aux| aux.is_data) {
+                    self.foreign.get_or_insert("a search index or dictionary");
+                }
                 self.modules.insert(module_name(id));
                 247
             }
@@ -404,13 +407,7 @@ pub(crate) fn module_name(id: u64) -> String {
     if id == TimeSeries::MODULE_ID {
         return OWN_SERIES.to_owned();
     }
-    const CHARACTERS: &[u8; 64] =
-        b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    let character = |place: u32| {
-        let index = usize::try_from(id >> (10 + 6 * place) & 63).unwrap_or(0);
-        char::from(CHARACTERS[index])
-    };
-    (0..9).rev().map(character).collect()
+    holdfast_formats::rdb::module_name(id)
 }
 
 #[cfg(test)]

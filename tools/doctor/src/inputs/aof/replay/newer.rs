@@ -1,15 +1,38 @@
-//! Executes the commands and options of newer servers, through the engine's translation.
+//! Executes the commands of other servers, through the engine's translation.
 
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::newer::{Omitted, Translation, translate};
+use holdfast_engine::newer::{Omitted, Translation};
+use holdfast_engine::origin::{Doubt, JsonModule, Origin};
 
 use super::{Ran, Replay};
+use crate::base::error::DoctorError;
 use crate::inputs::aof::skipped::Fate;
+
+/// The doctor's form of the server option `holdfast-import-json-module`.
+const JSON_MODULE_VARIABLE: &str = "HOLDFAST_IMPORT_JSON_MODULE";
+
+/// What the user says about the server that wrote the append-only files.
+pub(in crate::inputs::aof) fn configured_origin() -> Result<Origin, DoctorError> {
+    let text = std::env::var_os(JSON_MODULE_VARIABLE).filter(|text| !text.is_empty());
+    let module = text.map_or(Ok(None), |text| JsonModule::parse(&text.to_string_lossy()));
+    let module = module.map_err(|what| DoctorError::NothingDone {
+        path: JSON_MODULE_VARIABLE.into(),
+        what: what.to_owned(),
+    })?;
+    Ok(Origin::default().or_json(module))
+}
 
 impl Replay {
     /// Executes a command or its translation, and counts what that leaves out.
     pub(super) fn run_translated(&mut self, words: &[&[u8]]) -> Ran {
-        let translation = translate(&self.keyspace, DatabaseIndex(self.database), words);
+        let database = DatabaseIndex(self.database);
+        let translation = match self.origin.translate(&self.keyspace, database, words) {
+            Ok(translation) => translation,
+            Err(doubt @ Doubt::UnknownVersion) => {
+                return Ran::Failed(format!("{doubt}; set {JSON_MODULE_VARIABLE}"));
+            }
+            Err(doubt) => return Ran::Failed(doubt.to_string()),
+        };
         let Some(Translation { commands, omitted }) = translation else {
             return self.run(words);
         };

@@ -1,0 +1,40 @@
+//! The commands of RediSearch and valkey-search. Most change only an index, and can be left out.
+
+use super::Doubt;
+use crate::newer::Omitted;
+
+/// What follows the prefix of a search command's lower-case name.
+pub(super) fn verb(name: &[u8]) -> Option<&[u8]> {
+    let name = name.strip_prefix(b"_").unwrap_or(name);
+    let verb = name.strip_prefix(b"ft.")?;
+    Some(verb.strip_prefix(b"_").unwrap_or(verb))
+}
+
+/// What is lost without the command.
+pub(super) fn omitted(verb: &[u8], words: &[&[u8]]) -> Result<Omitted, Doubt> {
+    let has = |option: &[u8]| {
+        words
+            .iter()
+            .skip(2)
+            .any(|it| it.eq_ignore_ascii_case(option))
+    };
+    let changes_keys = match verb {
+        b"add" | b"safeadd" | b"del" => true,
+        // The source has logged a DEL for each document.
+        _ if has(b"_FORCEKEEPDOCS") => false,
+        b"drop" | b"dropifx" => !has(b"KEEPDOCS"),
+        b"dropindex" | b"dropindexifx" => has(b"DD"),
+        _ => false,
+    };
+    if changes_keys {
+        return Err(Doubt::Unreproducible(
+            "a search command that changes the indexed keys",
+        ));
+    }
+    Ok(Omitted::Data(match verb {
+        _ if verb.starts_with(b"sug") => "a suggestion dictionary of the search module",
+        _ if verb.starts_with(b"dict") => "the search dictionary",
+        _ if verb.starts_with(b"alias") => "the search alias",
+        _ => "the search index",
+    }))
+}
