@@ -28,7 +28,6 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
 
-use holdfast_engine::Keyspace;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::members::ShardState;
 use holdfast_engine::slots::{self, SlotMap, SlotMode, SlotRange};
@@ -36,6 +35,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::task::LocalSet;
 use tracing::{error, info};
 
+use crate::client::acl::level::compared_form;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
 use crate::node::source;
@@ -150,10 +150,20 @@ pub(crate) fn is_fenced(core: &Core) -> bool {
 }
 
 /// The digest of the users and the function libraries, which should be the same on all shards.
-pub(crate) fn definitions_digest(keyspace: &Keyspace) -> u64 {
-    let users = keyspace.users.iter();
-    let users = users.flat_map(|(name, rules)| [name, &**rules]);
-    digest(users.chain(keyspace.scripts.libraries().map(|library| &*library.code)))
+pub(crate) fn definitions_digest(core: &Core) -> u64 {
+    let users = compared_users(core);
+    let libraries = core.shard.keyspace().scripts.libraries();
+    let libraries = libraries.map(|library| &*library.code);
+    digest(users.iter().map(Vec::as_slice).chain(libraries))
+}
+
+/// The name and then the rules of each user.
+fn compared_users(core: &Core) -> Vec<Vec<u8>> {
+    let (users, registry) = (&core.shard.keyspace().users, core.execution.registry());
+    users
+        .iter()
+        .flat_map(|(name, rules)| [name.to_vec(), compared_form(registry, rules)])
+        .collect()
 }
 
 fn digest<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u64 {

@@ -65,8 +65,28 @@ const FOUR: &[&str] = &["assert", "atomic"];
 /// A user's rules as they are stored at `level`: unchanged if every member can parse them, and
 /// otherwise with the same meaning in older words, as far as there are any.
 pub(crate) fn stored_form(registry: &Registry, rules: &[u8], level: FormatLevel) -> Vec<u8> {
-    let parsed = first_newer_rule(rules, level).map(|_| Permissions::parse(registry, rules));
-    let Some(Ok(mut permissions)) = parsed else {
+    match first_newer_rule(rules, level) {
+        Some(_) => in_older_words(registry, rules, level),
+        None => rules.to_vec(),
+    }
+}
+
+/// A user's stored rules as shards compare them. The same ACL SETUSER gives the same text here,
+/// whichever release and format level stored it.
+pub(crate) fn compared_form(registry: &Registry, rules: &[u8]) -> Vec<u8> {
+    // Each slot move compares all users, so only those that may change are parsed.
+    let text = String::from_utf8_lossy(rules);
+    let names = categories::BY_PREFIX.map(|(name, _)| name);
+    let mut signs = names.into_iter().chain(["+@all +", "-@all -"]);
+    if signs.any(|sign| text.contains(sign)) {
+        in_older_words(registry, rules, FormatLevel::ONE)
+    } else {
+        rules.to_vec()
+    }
+}
+
+fn in_older_words(registry: &Registry, rules: &[u8], level: FormatLevel) -> Vec<u8> {
+    let Ok(mut permissions) = Permissions::parse(registry, rules) else {
         return rules.to_vec();
     };
     for selector in permissions.all_selectors_mut() {

@@ -145,6 +145,6 @@ fn update_digests(core: &mut Core) {
         keyspace.scripts.libraries_version(),
     );
     if digests.of_versions.replace(versions) != Some(versions) {
-        digests.definitions = super::definitions_digest(keyspace);
+        core.sharding.peers.digests.definitions = super::definitions_digest(core);
     }
 }

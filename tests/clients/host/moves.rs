@@ -109,6 +109,26 @@ fn a_stream_moves_with_its_idempotent_ids_and_released_entries() {
 }
 
 #[test]
+fn slots_move_between_shards_whose_users_were_stored_by_different_releases() {
+    let hosts = two_shards(&[]);
+    let [mut newer, mut older] = hosts.each_ref().map(Host::client);
+    let bloom = older.ask("ACL CAT bloom");
+    let bloom = bloom.trim_matches(['[', ']']).replace("bf.", "-bf.");
+    for (user, given, rewritten) in [
+        ("a", "+@all -@bloom", &*format!("+@all {bloom}")),
+        ("b", "+@all +get", "+@all"),
+        ("c", "(-@admin +get)", "(+get)"),
+    ] {
+        run(&mut newer, &[&format!("ACL SETUSER {user} {given}")]);
+        run(&mut older, &[&format!("ACL SETUSER {user} {rewritten}")]);
+    }
+    move_to(&hosts, 1);
+    assert!(!newer.ask("SHARD STATUS").contains("users"));
+    run(&mut older, &["ACL SETUSER a +bf.add"]);
+    await_status(&hosts[0], "users");
+}
+
+#[test]
 fn label_queries_fail_once_another_shard_owns_slots() {
     const OPTION: &str = "holdfast-series-queries-per-shard";
     let hosts = two_shards(&[]);

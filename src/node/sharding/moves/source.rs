@@ -152,7 +152,7 @@ async fn offer(shared: &Shared, Attempt { open, size, .. }: Attempt) -> Result<(
             peer: slot_map(core).ok_or(MoveError::LeaderChanged)?.shard,
             ..open
         };
-        let definitions = sharding::definitions_digest(core.shard.keyspace());
+        let definitions = sharding::definitions_digest(core);
         let words = [
             expected.to_string(),
             size.bytes.to_string(),

@@ -72,7 +72,7 @@ fn check_offer(
     {
         return Err(MoveError::Stale(shard));
     }
-    if definitions != sharding::definitions_digest(core.shard.keyspace()) {
+    if definitions != sharding::definitions_digest(core) {
         return Err(MoveError::Definitions(open.peer, shard));
     }
     let needed = eviction::counted_bytes(&core.shard).saturating_add(bytes);

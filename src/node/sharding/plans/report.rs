@@ -70,7 +70,7 @@ impl Report {
     /// This node's report, given its map.
     pub(crate) fn own(core: &Core, map: &SlotMap) -> Self {
         let (keyspace, plans) = (core.shard.keyspace(), &core.sharding.plans);
-        let users = keyspace.users.iter();
+        let users = sharding::compared_users(core);
         let libraries = keyspace.scripts.libraries();
         let record = map.shards.get(map.shard);
         let settings = core.process.settings().layers.current_values();
@@ -84,7 +84,7 @@ impl Report {
             state: record.map_or("active", |it| it.state.name()).to_owned(),
             is_moving: plans.is_moving || moves::is_busy(core),
             keys_count: keyspace.len(DatabaseIndex(0)) as u64,
-            users: sharding::digest(users.flat_map(|(name, rules)| [name, &**rules])),
+            users: sharding::digest(users.iter().map(Vec::as_slice)),
             libraries: sharding::digest(libraries.map(|library| &*library.code)),
             settings: settings
                 .map(|(name, value)| (name.to_owned(), sharding::digest([value])))
