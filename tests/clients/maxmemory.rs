@@ -1,4 +1,4 @@
-//! Stored values count fully towards `maxmemory`.
+//! Stored values count fully towards `maxmemory`, and refused replies take no memory.
 
 use crate::node::{Client, Node};
 
@@ -64,4 +64,23 @@ fn a_json_value_is_copied_for_each_match() {
         client.ask(&format!("JSON.SET copy $ [{}[]]", "[],".repeat(200)));
         assert_allocates(&mut client, &format!("JSON.{command} copy $[*] {value}"));
     }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_json_layout_beyond_the_output_limit_takes_no_memory() {
+    let node = Node::start();
+    let mut client = node.client();
+    let status = format!("/proc/{}/status", client.info("process_id"));
+    client.ask(&format!("JSON.SET j $ [{}[0]]", "[0],".repeat(12_000)));
+    let script = "redis.setresp(3) return redis.call('json.get', 'j', 'format', ARGV[1], \
+                  'indent', (' '):rep(1e5), '$[*]')";
+    for format in ["STRING", "EXPAND1"] {
+        let reply = client.ask(&format!("EVAL \"{script}\" 0 {format}"));
+        assert!(reply.contains("holdfast-command-output-max"), "{reply}");
+    }
+    let status = std::fs::read_to_string(status).expect("the node runs");
+    let mut words = status.split_whitespace().skip_while(|it| *it != "VmHWM:");
+    let peak_kib: usize = words.nth(1).and_then(|it| it.parse().ok()).expect(&status);
+    assert!(peak_kib < 500 << 10, "{peak_kib}");
 }

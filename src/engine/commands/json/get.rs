@@ -120,9 +120,15 @@ fn get(
         }
         (Format::String, paths) => write_by_path(&mut output, root, paths, budget),
         (format, paths) => {
-            output.reply.array(paths.len());
+            let mut selected = Vec::with_capacity(paths.len());
             for path in paths {
-                let matches = select_all(*path, root, budget)?.unwrap_or_default();
+                selected.push(select_all(*path, root, budget)?.unwrap_or_default());
+            }
+            if format == Format::Expand1 {
+                output.check_layout(selected.iter().flatten().copied())?;
+            }
+            output.reply.array(paths.len());
+            for matches in selected {
                 output.reply.array(matches.len());
                 matches
                     .iter()

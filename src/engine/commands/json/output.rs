@@ -59,6 +59,25 @@ impl<'r, 'a> Output<'r, 'a> {
         self.bulk(&printer.finish())
     }
 
+    /// Checks that the layout of several texts fits, before the first of them is written.
+    pub(super) fn check_layout<'d>(
+        &self,
+        nodes: impl Iterator<Item = &'d Node>,
+    ) -> Result<(), CommandError> {
+        let Layout {
+            indent,
+            newline,
+            space,
+        } = self.layout;
+        if indent.is_empty() && newline.is_empty() && space.is_empty() {
+            return Ok(());
+        }
+        let mut printer = Printer::new(self.layout, self.bytes_left);
+        nodes
+            .filter(|node| matches!(node, Node::Array(_) | Node::Object(_)))
+            .try_for_each(|node| printer.node(node))
+    }
+
     pub(super) fn bulk(&mut self, bytes: &[u8]) -> Result<(), CommandError> {
         self.spend(bytes.len())?;
         self.reply.bulk(bytes);
