@@ -213,6 +213,10 @@ pub struct Config {
     pub save_points: Vec<SavePoint>,
     /// `holdfast-snapshot-log-bytes`; 0 for never.
     pub snapshot_log_bytes: u64,
+    /// `holdfast-tight-disk-bytes`.
+    pub tight_disk_bytes: u64,
+    /// `holdfast-full-disk-wait-ms`.
+    pub full_disk_wait: Duration,
     /// `holdfast-snapshot-log-seconds`; 0 for never.
     pub snapshot_log_seconds: i64,
     /// `holdfast-snapshot-rate-limit`, in bytes per second; 0 means no limit.
@@ -358,6 +362,8 @@ impl Config {
             replication: ReplicationLimits::default(),
             save_points: Vec::new(),
             snapshot_log_bytes: 0,
+            tight_disk_bytes: 0,
+            full_disk_wait: Duration::ZERO,
             snapshot_log_seconds: 0,
             snapshot_rate_bytes_max: 0,
             snapshot_generations: 1,

@@ -2,7 +2,7 @@
 //! space, and hold up every reply that depends on it. See "Disk space reserve" in
 //! `docs/internals/invariants.md`.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use holdfast_config::FIRST_SEGMENT_BYTES;
 use holdfast_engine::CommandError;
@@ -26,30 +26,29 @@ pub(crate) const SMALL_WRITE_BYTES: usize = 256 << 10;
 const BACKLOG_BYTES_MAX: usize = 512 << 10;
 /// What a large write must leave for expiry and Raft's own entries.
 const RESERVE_BYTES: u64 = 2 * FIRST_SEGMENT_BYTES;
-/// A disk with less room than this is tight.
-const TIGHT_BYTES: u64 = 256 << 20;
-/// How long writes wait for a snapshot to free a full disk before they are refused.
-const SNAPSHOT_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// What the last measurement found.
+/// What the last measurement found, and the room that is set aside.
 #[derive(Debug, Default)]
 pub(crate) struct LogSpace {
     is_tight: bool,
     full_since: Option<Instant>,
     /// Whether a full disk makes writes wait rather than fail.
     expects_snapshot: bool,
+    /// The size of the commands that the running transaction has yet to run.
+    queued_bytes: usize,
 }
 
 /// Measures and returns the room for the log. Called by the cron task.
 pub(crate) fn measure(core: &mut Core) -> Option<u64> {
     let room_bytes = room_bytes(core);
     let is_full = check_can_grow(core).is_err();
-    let is_small = room_bytes.is_some_and(|bytes| bytes < TIGHT_BYTES);
+    let is_small = room_bytes.is_some_and(|bytes| bytes < core.config.tight_disk_bytes);
+    let wait = core.config.full_disk_wait;
     let can_save = core.shard.snapshots().facts.last_succeeded;
     let space = &mut core.process.topology_mut().log_space;
     space.is_tight = is_small || is_full;
     space.full_since = is_full.then(|| space.full_since.unwrap_or_else(clock::now));
-    let is_recent = |since| clock::elapsed(since) < SNAPSHOT_WAIT_MAX;
+    let is_recent = |since| clock::elapsed(since) < wait;
     space.expects_snapshot = is_small && can_save && space.full_since.is_none_or(is_recent);
     room_bytes
 }
@@ -124,9 +123,26 @@ pub(crate) fn check_room(core: &Core, bytes: usize) -> Result<(), &'static str> 
     }
 }
 
-/// Whether the uncommitted effects and `bytes` more fit. Asks the file system.
+/// Sets room aside for the rest of the running transaction, which is admitted already.
+pub(crate) fn set_aside(core: &mut Core, queued_bytes: usize) {
+    core.process.topology_mut().log_space.queued_bytes = queued_bytes;
+}
+
+/// How much more the running request may log without asking the file system. A request starts with
+/// at least [`SMALL_WRITE_BYTES`], so a small one never fails halfway because of others.
+pub(crate) fn unchecked_bytes(core: &Core) -> usize {
+    if !is_tight(core) {
+        return SMALL_WRITE_BYTES;
+    }
+    (BACKLOG_BYTES_MAX + SMALL_WRITE_BYTES).saturating_sub(admitted_bytes(core))
+}
+
+fn admitted_bytes(core: &Core) -> usize {
+    core.shard.replication().uncommitted_bytes() + core.process.topology().log_space.queued_bytes
+}
+
+/// Whether the admitted writes and `bytes` more fit. Asks the file system.
 pub(crate) fn has_room(core: &Core, bytes: usize) -> bool {
-    let needed_bytes = (core.shard.replication().uncommitted_bytes() as u64 + RESERVE_BYTES)
-        .saturating_add(bytes as u64);
+    let needed_bytes = (admitted_bytes(core) as u64 + RESERVE_BYTES).saturating_add(bytes as u64);
     core.shard.phase() != Phase::Leading || room_bytes(core).is_none_or(|room| room >= needed_bytes)
 }

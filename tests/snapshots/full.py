@@ -89,6 +89,7 @@ def full(flavour, dice):
         expect(digest(server), before, "the data after a kill")
     _too_large(flavour)
     _every_request(flavour)
+    _scripts(flavour)
     _expiry(flavour)
     _little_data(flavour, dice)
 
@@ -166,6 +167,30 @@ def _every_request(flavour: Flavour) -> None:
         expect(link.pfcount("visitors"), 1, "a read that usually stores its result")
         expect(link.pipeline().llen("list").execute(), [60], "a transaction that only reads")
         expect(digest(server), before, "the data after the reads")
+
+
+def _scripts(flavour: Flavour) -> None:
+    """A tight disk changes nothing for a script that fits, and a script leaves room for the rest of its transaction."""
+    with _small_disk(64) as place, Server(flavour, directory=place / "data") as server:
+        link = client(server)
+        expect(link.eval("redis.call('set', 'a', 1) redis.call('flushall') return redis.call('incr', 'a')", 0), 1, "FLUSHALL")
+        with contextlib.suppress(redis.ResponseError):
+            link.eval("redis.call('incr', 'a') error('stop')", 0)
+        expect(link.incr("a"), 3, "a write before an error stays")
+        link.setrange("large", 3 << 20, "x")
+        link.config_set("holdfast-script-growth-max", "1mb")
+        replace = "redis.call('del', 'large') redis.call('setrange', 'large', 3e6, 'x') return redis.call('del', 'large')"
+        expect(link.eval(replace, 0), 1, "the savepoint's copies are not the script's growth")
+        link.config_set("holdfast-script-growth-max", "1gb")
+
+        _until("the spare segments", lambda: link.info("persistence")["log_disk_bytes"] >= 5 << 20)
+        _fill(place)
+        pipe = link.pipeline().eval("for i = 1, 15 do redis.call('set', i, ('x'):rep(1e5)) end", 0)
+        script, write = pipe.set("queued", bytes(1_500_000)).execute(raise_on_error=False)
+        expect(("MISCONF" in str(script), write, link.exists(1)), (True, True, 0), "a script before a large write")
+
+        link.config_set("holdfast-full-disk-wait-ms", 0)
+        _until("a refusal", lambda: _is_full(link, place))
 
 
 def _expiry(flavour: Flavour) -> None:

@@ -84,6 +84,21 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    memory("holdfast-tight-disk-bytes", 16 << 20, LONG_MAX, "256mb").sets(
+        "With less room than this for the log, scripts and commands that log their results run under a savepoint, and roll back if \
+         they do not fit. Keep it above the most that one request logs.",
+        |config, value| {
+            config.tight_disk_bytes = value.unsigned(u64::MAX);
+            Ok(())
+        },
+    ),
+    integer("holdfast-full-disk-wait-ms", 0, INT_MAX, "2000").sets(
+        "Milliseconds for which writes wait for a snapshot to free a full disk. Then they are refused.",
+        |config, value| {
+            config.full_disk_wait = Duration::from_millis(value.unsigned(u64::MAX));
+            Ok(())
+        },
+    ),
     integer("holdfast-snapshot-generations", 1, 16, "2").sets(
         "Number of snapshots to keep, along with the log since the oldest. With two or more, a damaged snapshot loses no data.",
         |config, value| {

@@ -213,9 +213,12 @@ fn check_other_logged(
 
 /// About the size of a command in the log.
 #[inline]
-pub(super) fn logged_bytes(arguments: &[&[u8]]) -> usize {
+pub(super) fn logged_bytes(arguments: &[impl AsRef<[u8]>]) -> usize {
     const FRAMING_BYTES: usize = 8;
-    arguments.iter().map(|it| it.len() + FRAMING_BYTES).sum()
+    arguments
+        .iter()
+        .map(|it| it.as_ref().len() + FRAMING_BYTES)
+        .sum()
 }
 
 /// Whether a command is refused while an import or a full sync is being loaded.

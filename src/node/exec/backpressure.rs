@@ -89,7 +89,8 @@ fn migration_holds(
     is_held
 }
 
-/// Whether a leadership transfer, eviction, or the limit on uncommitted effects holds the command.
+/// Whether a leadership transfer, eviction, a tight disk or the limit on uncommitted effects holds
+/// the command.
 fn lacks_capacity(
     core: &Core,
     session: &Session,
@@ -105,13 +106,18 @@ fn lacks_capacity(
     {
         return true;
     }
-    // As in Redis, writes wait during the whole of a FAILOVER.
-    let holds_writes = core.shard.replication().is_full() || leadership.is_transferring();
-    let lacks_space = log_space::holds_writes(core);
-    if lacks_space && command.has(Flags::LOGGED) {
+    let may_log = |command: &Registered, arguments: &[&[u8]]| {
+        command.has(Flags::LOGGED) || inspect::may_write(core, command, arguments)
+    };
+    let registry = core.execution.registry();
+    if log_space::holds_writes(core)
+        && inspect::any_about_to_run(registry, session, command, arguments, may_log)
+    {
         return true;
     }
-    (holds_writes || lacks_space)
+    // As in Redis, writes wait during the whole of a FAILOVER.
+    let holds_writes = core.shard.replication().is_full() || leadership.is_transferring();
+    holds_writes
         && (command.has(Flags::RUNS_TRANSACTION)
             || session.transaction.is_none() && inspect::may_write(core, command, arguments))
 }

@@ -9,7 +9,7 @@ use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::clients::publish;
 use crate::node::core::Core;
-use crate::node::log_space::{self, NO_ROOM, SMALL_WRITE_BYTES};
+use crate::node::log_space::{self, NO_ROOM};
 
 /// Lets `execute` run the command. Inside an open block, the error makes that block roll back.
 #[cold]
@@ -29,8 +29,8 @@ pub(super) fn run(
     let bytes_before = core.shard.replication().effects.bytes();
     atomic::begin(core, Scope::TentativeCommand);
     let mut outcome = execute(core, session);
-    let is_small = core.shard.replication().effects.bytes() <= SMALL_WRITE_BYTES.max(bytes_before);
-    if is_small || log_space::has_room(core, 0) {
+    let has_effects = core.shard.replication().effects.bytes() > bytes_before;
+    if !has_effects || log_space::unchecked_bytes(core) > 0 || log_space::has_room(core, 0) {
         atomic::commit(core, Scope::TentativeCommand);
         return outcome;
     }
@@ -39,6 +39,8 @@ pub(super) fn run(
     atomic::roll_back(core, Scope::TentativeCommand);
     session.out.reply.truncate(reply_start);
     session.out.reply.error(NO_ROOM);
+    // XREADGROUP may create its consumer and then ask to block, but the error is its reply.
+    outcome.block = None;
     outcome.error = Some(log_space::error(NO_ROOM));
     outcome
 }

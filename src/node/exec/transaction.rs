@@ -10,13 +10,14 @@ use smallvec::SmallVec;
 
 use super::assertion::{self, Assertion};
 use super::atomic::{self, Scope};
-use super::{blocking, call, dispatch, inspect};
+use super::{admission, blocking, call, dispatch, inspect};
 use crate::client::acl::log::DenialContext;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{OwnedCommand, Session};
 use crate::node::clients::acl;
 use crate::node::core::Core;
+use crate::node::log_space;
 use crate::platform::allocator;
 use crate::shard::watch;
 
@@ -31,6 +32,8 @@ const TOO_LARGE: &str =
 pub(crate) struct Progress {
     commands: Vec<OwnedCommand>,
     next: usize,
+    /// The size in the log of the commands from `next` on.
+    queued_bytes: usize,
     /// The size of the open batch when the transaction began.
     effects_bytes_before: usize,
     /// Whether the transaction rolls back at its first error.
@@ -106,9 +109,14 @@ pub(crate) fn execute(core: &mut Core, session: &mut Session, commands: Vec<Owne
     }
     let reply_start = session.out.reply.len();
     session.out.reply.array(commands.len());
+    let queued_bytes = commands
+        .iter()
+        .map(|line| admission::logged_bytes(line))
+        .sum();
     let progress = Progress {
         commands,
         next: 0,
+        queued_bytes,
         effects_bytes_before: core.shard.replication().effects.bytes(),
         is_atomic,
         grown_bytes: 0,
@@ -187,6 +195,7 @@ fn roll_back(
     error: &[u8],
 ) {
     atomic::roll_back(core, Scope::Transaction);
+    log_space::set_aside(core, 0);
     session.out.reply.truncate(reply_start);
     write_rolled_back(core, session, progress.next, error);
     // The error reveals what the commands have read.
@@ -204,6 +213,8 @@ impl Progress {
         self.next += 1;
         let line = &self.commands[self.next - 1];
         let arguments: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
+        self.queued_bytes -= admission::logged_bytes(&arguments);
+        log_space::set_aside(core, self.queued_bytes);
         // The lookup succeeded when the command was queued.
         let Found::Command(command) = registry.find(&arguments) else {
             return;

@@ -190,7 +190,7 @@ pub(crate) fn start(
         is_out_of_memory,
         effects_bytes_before: core.shard.replication().effects.bytes(),
         grown_bytes: 0,
-        room_bytes: unchecked_batch_bytes(core),
+        room_bytes: core.shard.replication().effects.bytes() + log_space::unchecked_bytes(core),
         disk: DiskGuard::None,
         placement: has_one_slot
             .then(|| Placement::of_script(core.execution.registry(), start.command)),
@@ -239,14 +239,6 @@ fn may_run(core: &mut Core, start: &Start<'_>, is_out_of_memory: bool) -> Result
         return Err(OUT_OF_MEMORY);
     }
     Ok(())
-}
-
-/// The size that a script can give the open batch before it asks the file system for room.
-fn unchecked_batch_bytes(core: &Core) -> usize {
-    if log_space::is_tight(core) {
-        return SMALL_WRITE_BYTES;
-    }
-    core.shard.replication().effects.bytes() + SMALL_WRITE_BYTES
 }
 
 /// How long a script runs before other clients get BUSY. The setting 0 means never.
@@ -372,6 +364,9 @@ impl Running {
         let Found::Command(command) = registry.find(arguments) else {
             return Err("ERR Unknown Redis command called from script".into());
         };
+        if self.disk == DiskGuard::Tentative && self.check_size(core, command, arguments).is_err() {
+            self.release_savepoint(core);
+        }
         let mut checked = self.check_command(core, vm, command, arguments);
         if checked.is_ok() && sharding::is_on(core) {
             let placed = strict::check_in_script(core, self.placement.as_mut(), command, arguments);
@@ -503,10 +498,24 @@ impl Running {
         if self.disk == DiskGuard::Tentative
             && atomic::check_reversible(&self.session, command).is_err()
         {
-            atomic::commit(core, Scope::TentativeScript);
-            self.disk = DiskGuard::None;
+            self.release_savepoint(core);
         }
         Ok(())
+    }
+
+    /// Gives up the savepoint that the script has not asked for, so that neither its rules nor its
+    /// copies make the script fail.
+    fn release_savepoint(&mut self, core: &mut Core) {
+        let bytes_before = allocator::thread_bytes();
+        let discarded_count = core.shard.keyspace().discarded.len();
+        atomic::commit(core, Scope::TentativeScript);
+        // Another thread would free large copies without lowering this thread's count.
+        core.shard
+            .keyspace_mut()
+            .discarded
+            .truncate(discarded_count);
+        self.grown_bytes += allocator::thread_bytes().wrapping_sub(bytes_before);
+        self.disk = DiskGuard::None;
     }
 
     /// Ends a script whose effects do not fit. MISCONF promises that nothing was written, so a script
