@@ -21,7 +21,7 @@ impl<'a> Args<'a> {
         self.all
     }
 
-    /// The error of a subcommand whose arguments make no sense, which shows it as the client wrote it.
+    /// The error for a subcommand with invalid arguments. It quotes the subcommand as given.
     pub fn wrong_arguments(&self, container: &'static str) -> CommandError {
         let subcommand = self.all.get(1).copied().unwrap_or_default();
         CommandError::SubcommandArguments {
@@ -35,12 +35,12 @@ impl<'a> Args<'a> {
         self.all.first().copied().unwrap_or_default()
     }
 
-    /// Those not read yet.
+    /// The unread arguments.
     pub fn rest(&self) -> &'a [&'a [u8]] {
         self.all.get(self.next..).unwrap_or_default()
     }
 
-    /// How many are not read yet.
+    /// The number of unread arguments.
     pub fn remaining(&self) -> usize {
         self.all.len().saturating_sub(self.next)
     }
@@ -50,12 +50,12 @@ impl<'a> Args<'a> {
         self.remaining() == 0
     }
 
-    /// The next one, left where it is.
+    /// The next argument, without consuming it.
     pub fn peek(&self) -> Option<&'a [u8]> {
         self.all.get(self.next).copied()
     }
 
-    /// The next one.
+    /// Consumes the next argument.
     ///
     /// # Errors
     /// A syntax error when there is none.
@@ -69,7 +69,7 @@ impl<'a> Args<'a> {
         Ok(argument)
     }
 
-    /// The next `count`.
+    /// Consumes the next `count` arguments.
     ///
     /// # Errors
     /// A syntax error when there are fewer.
@@ -79,14 +79,14 @@ impl<'a> Args<'a> {
         Ok(taken)
     }
 
-    /// All that are left, marked as read.
+    /// Consumes all remaining arguments.
     pub fn take_rest(&mut self) -> &'a [&'a [u8]] {
         let rest = self.rest();
         self.next = self.all.len();
         rest
     }
 
-    /// The next one as a whole number.
+    /// Parses the next argument as an integer.
     ///
     /// # Errors
     /// `value is not an integer or out of range`.
@@ -94,7 +94,7 @@ impl<'a> Args<'a> {
         number::parse_i64(self.next()?).ok_or(CommandError::NotAnInteger)
     }
 
-    /// The next one as a floating point number.
+    /// Parses the next argument as a floating point number.
     ///
     /// # Errors
     /// `value is not a valid float`.
@@ -102,7 +102,7 @@ impl<'a> Args<'a> {
         number::parse_f64(self.next()?).ok_or(CommandError::NotAFloat)
     }
 
-    /// Reads the next one if it is `word`, in any case.
+    /// Consumes the next argument if it equals `word`, ignoring case.
     pub fn accept(&mut self, word: &str) -> bool {
         let matches = self.next_is(word);
         if matches {
@@ -111,13 +111,13 @@ impl<'a> Args<'a> {
         matches
     }
 
-    /// Whether the next one is `word`, in any case.
+    /// Whether the next argument equals `word`, ignoring case.
     pub fn next_is(&self, word: &str) -> bool {
         self.peek()
             .is_some_and(|argument| argument.eq_ignore_ascii_case(word.as_bytes()))
     }
 
-    /// Ends the reading.
+    /// Checks that all arguments were consumed.
     ///
     /// # Errors
     /// A syntax error when something is left.

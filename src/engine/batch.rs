@@ -133,7 +133,7 @@ impl BatchHeader {
     /// Reads the header; returns it with the body that follows.
     ///
     /// # Errors
-    /// The entry was not written by [`BatchHeader::entries`], or by a later version.
+    /// The header is malformed, or has an unknown format version.
     pub fn decode(entry: &Bytes) -> Result<(Self, Bytes), BatchError> {
         use bytes::Buf;
         if entry.len() < HEADER_BYTES {
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_batch_comes_back_from_its_parts() {
+    fn a_large_batch_round_trips_through_its_parts() {
         let body = vec![7; PART_BYTES_MAX * 2 + 5];
         let entries = header().entries(BytesMut::from(&body[..]));
         let decoded: Vec<_> = entries
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_bytes_are_refused() {
+    fn short_headers_and_unknown_versions_are_rejected() {
         let entry = header().entries(BytesMut::from(&b"x"[..])).remove(0);
         assert_eq!(
             BatchHeader::decode(&entry.slice(..59)),

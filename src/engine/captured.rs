@@ -17,21 +17,21 @@ use crate::value::{Value, ValueRef};
 use crate::values::sorted_set::SharedElements;
 use crate::values::string::{IntegerText, StringRef};
 
-/// What a key costs beside its bytes, for bounding how much waits.
+/// The fixed overhead per key, used to bound the memory of queued keys.
 const KEY_BYTES: usize = size_of::<Captured>();
 
-/// An emptied one keeps at most this much of each kind of memory.
+/// The maximum capacity of each buffer that is kept for reuse.
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
-/// Some captured keys.
+/// A buffer of captured keys.
 #[derive(Debug, Default)]
 pub struct CapturedKeys {
     /// Keys, and the values that are strings.
     bytes: Vec<u8>,
     keys: Vec<Captured>,
-    /// What the values that are not in `bytes` take, shared or not.
+    /// The size of the values that are not in `bytes`, including shared parts.
     values_bytes: usize,
-    /// Decides the form of payloads.
+    /// Selects the format of DUMP payloads.
     compatibility: Compatibility,
     dump_format: DumpFormat,
 }
@@ -49,13 +49,13 @@ struct Captured {
 enum CapturedValue {
     /// A string, in `CapturedKeys::bytes`.
     String(Range<usize>),
-    /// A collection; its large parts are shared with that in the keyspace.
+    /// A collection. Its large parts are shared with the live value.
     Value(Value),
     /// A large sorted set.
     Elements(SharedElements),
 }
 
-/// A look at one captured key.
+/// A borrowed view of one captured key.
 #[derive(Clone, Copy, Debug)]
 pub struct CapturedKey<'a> {
     bytes: &'a [u8],
@@ -65,7 +65,7 @@ pub struct CapturedKey<'a> {
 }
 
 impl CapturedKeys {
-    /// Takes those of these keys that are there, as they are now.
+    /// Captures the named keys, skipping missing and expired ones.
     #[must_use]
     pub fn of(keyspace: &Keyspace, database: DatabaseIndex, names: &[&[u8]]) -> Self {
         let mut captured = Self {
@@ -82,7 +82,7 @@ impl CapturedKeys {
         captured
     }
 
-    /// Takes a key as it is now.
+    /// Captures the current state of a key.
     pub(crate) fn take(&mut self, database: DatabaseIndex, entry: &Entry, usage: Usage) {
         let key = self.keep(entry.key());
         let value = match entry.value() {
@@ -108,8 +108,8 @@ impl CapturedKeys {
         });
     }
 
-    /// Forgets all keys and keeps its memory for others, unless that is uncommonly much: so the
-    /// thread that serves neither asks for memory nor gives any back while it walks.
+    /// Clears the buffers for reuse, so the core thread need not allocate or free them during a
+    /// capture. Oversized buffers are dropped.
     #[must_use]
     pub fn emptied(mut self) -> Self {
         if self.bytes.capacity() > KEPT_BYTES_MAX
@@ -135,20 +135,19 @@ impl CapturedKeys {
         self.keys.len()
     }
 
-    /// Whether there is none.
+    /// Whether there are no keys.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.keys.is_empty()
     }
 
-    /// About how many bytes are held here, those that are shared and those that are kept for others
-    /// included.
+    /// The approximate memory held, including shared values and unused capacity.
     #[must_use]
     pub const fn bytes(&self) -> usize {
         self.bytes.capacity() + self.keys.capacity() * KEY_BYTES + self.values_bytes
     }
 
-    /// The keys, in the order in which they were taken.
+    /// The keys, in capture order.
     pub fn iter(&self) -> impl Iterator<Item = CapturedKey<'_>> {
         self.keys.iter().map(|captured| CapturedKey {
             bytes: &self.bytes,
@@ -178,7 +177,7 @@ impl<'a> CapturedKey<'a> {
         self.captured.expires_at_ms
     }
 
-    /// How it was used.
+    /// Its LRU or LFU data.
     #[must_use]
     pub const fn usage(&self) -> Usage {
         self.captured.usage
@@ -189,7 +188,7 @@ impl<'a> CapturedKey<'a> {
         found.expect("the range was made when the bytes were kept")
     }
 
-    /// What Redis 7.0 lacks of its value, if anything.
+    /// The feature of its value that Redis 7.0 does not support, if any.
     #[must_use]
     pub fn beyond_stock(&self) -> Option<Beyond> {
         match &self.captured.value {
@@ -198,10 +197,10 @@ impl<'a> CapturedKey<'a> {
         }
     }
 
-    /// Writes what stands before the key: what Redis 7.0 lacks of its value.
+    /// Writes the key prefix, which holds the data that Redis 7.0's format cannot represent.
     ///
     /// # Errors
-    /// What the stream under the writer says.
+    /// Writing to the underlying stream fails.
     pub fn write_before<W: Write>(&self, writer: &mut RdbWriter<W>) -> io::Result<()> {
         match &self.captured.value {
             CapturedValue::Value(value) => saved::write_key_prefix(value.as_ref(), writer),
@@ -212,7 +211,7 @@ impl<'a> CapturedKey<'a> {
     /// Writes its value.
     ///
     /// # Errors
-    /// What the stream under the writer says.
+    /// Writing to the underlying stream fails.
     pub fn write<W: Write>(&self, mut writer: ValueWriter<'_, W>) -> io::Result<()> {
         match &self.captured.value {
             CapturedValue::String(range) => writer.string(self.range(range))?,
@@ -228,7 +227,7 @@ impl<'a> CapturedKey<'a> {
         Ok(())
     }
 
-    /// What DUMP would have answered, deadlines of fields included.
+    /// The DUMP payload, including hash field TTLs.
     #[must_use]
     pub fn payload(&self, compression: Compression) -> Vec<u8> {
         let mut writer = DumpWriter::new(compression);
@@ -258,7 +257,7 @@ impl<'a> CapturedKey<'a> {
         writer.finish()
     }
 
-    /// Its digest: that of the key in the keyspace at the moment when it was taken.
+    /// The digest of the key at the time of the capture.
     #[must_use]
     pub fn digest(&self) -> Digest {
         let value = match &self.captured.value {

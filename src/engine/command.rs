@@ -58,7 +58,7 @@ pub enum Group {
     Hash,
     /// Publish and subscribe.
     PubSub,
-    /// MULTI, EXEC and their kin.
+    /// MULTI, EXEC and related commands.
     Transactions,
     /// The connection itself.
     Connection,
@@ -76,9 +76,9 @@ pub enum Group {
     Stream,
     /// Bitmaps and bit fields.
     Bitmap,
-    /// What Redis has in modules.
+    /// Commands that Redis implements in modules.
     Module,
-    /// What the server keeps for Sentinel-aware clients.
+    /// Commands for Sentinel-aware clients.
     Sentinel,
 }
 
@@ -108,7 +108,7 @@ impl Group {
     }
 }
 
-/// The facts of one command, whoever runs it.
+/// The metadata of an engine or server command.
 #[derive(Clone, Copy, Debug)]
 pub struct Spec {
     /// The name in lower case; for a subcommand, its own word only.
@@ -121,9 +121,9 @@ pub struct Spec {
     pub flags: Flags,
     /// ACL categories beyond those that follow from flags and group.
     pub categories: Categories,
-    /// ACL categories that follow from flags and group, but that Redis does not count it among.
+    /// ACL categories that its flags and group imply, but that Redis does not assign to it.
     pub not_among: Categories,
-    /// What clients of clusters are told of how to send it, and of how its replies vary.
+    /// Command tips: routing and reply hints for cluster clients.
     pub tips: &'static [&'static str],
     /// Where its keys are.
     pub keys: &'static [KeySpec],
@@ -131,23 +131,23 @@ pub struct Spec {
     pub key_finder: Option<KeyFinder>,
     /// The keys that it may use without naming them.
     pub unnamed_keys: UnnamedKeys,
-    /// What `COMMAND DOCS` says.
+    /// The documentation for `COMMAND DOCS`.
     pub docs: Docs,
 }
 
-/// A command and what runs it. `R` is [`crate::Handler`] here and the server's own type there.
+/// A command and its handler. `R` is [`crate::Handler`] or the server's handler type.
 #[derive(Clone, Copy, Debug)]
 pub struct Command<R: 'static> {
-    /// Its facts.
+    /// Its metadata.
     pub spec: Spec,
-    /// What runs it; a container's own entry runs when no subcommand matches.
+    /// Its handler. A container's handler runs when no subcommand matches.
     pub run: R,
     /// Its subcommands, when it is a container such as `OBJECT`.
     pub subcommands: &'static [Command<R>],
 }
 
 impl<R: Copy + 'static> Command<R> {
-    /// A command with nothing said about it yet but its name, group and what runs it.
+    /// Creates a command with default metadata.
     pub const fn new(name: &'static str, group: Group, run: R) -> Self {
         let spec = Spec {
             name,
@@ -192,19 +192,19 @@ impl<R: Copy + 'static> Command<R> {
         self
     }
 
-    /// Takes away ACL categories that would follow from flags and group.
+    /// Excludes ACL categories that its flags and group imply.
     pub const fn not_among(mut self, categories: Categories) -> Self {
         self.spec.not_among = categories;
         self
     }
 
-    /// Says what `COMMAND INFO` tells cluster clients of it, in Redis's words.
+    /// Sets the command tips that `COMMAND INFO` reports.
     pub const fn tips(mut self, tips: &'static [&'static str]) -> Self {
         self.spec.tips = tips;
         self
     }
 
-    /// Says where its keys are.
+    /// Sets its key specifications.
     pub const fn keys(mut self, keys: &'static [KeySpec]) -> Self {
         self.spec.keys = keys;
         self
@@ -229,7 +229,7 @@ impl<R: Copy + 'static> Command<R> {
         self
     }
 
-    /// Documents it: first version, complexity, one line, arguments.
+    /// Sets the documentation for `COMMAND DOCS`.
     pub const fn doc(
         mut self,
         since: &'static str,
@@ -248,13 +248,13 @@ impl<R: Copy + 'static> Command<R> {
         self
     }
 
-    /// Marks it as made for servers and tests, not for people.
+    /// Marks it as an internal command for servers and tests (`syscmd`).
     pub const fn of_the_system(mut self) -> Self {
         self.spec.docs.is_of_the_system = true;
         self
     }
 
-    /// Marks it as replaced since a version by something else.
+    /// Marks it as deprecated, and names its replacement.
     pub const fn deprecated(mut self, since: &'static str, replaced_by: &'static str) -> Self {
         self.spec.docs.deprecated = Some((since, replaced_by));
         self
@@ -267,7 +267,7 @@ impl Spec {
         self.keys.iter().any(KeySpec::is_movable)
     }
 
-    /// All ACL categories: those that follow from its flags and group, and those said.
+    /// All its ACL categories, both derived and declared.
     pub fn all_categories(&self) -> Categories {
         Categories::derived(self.flags, self.group)
             .without(self.not_among)

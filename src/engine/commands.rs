@@ -1,7 +1,7 @@
 //! The command families, and the table that finds a command by its name.
 //!
-//! One file a family; each ends in its list of constants. A subcommand is found by its container's
-//! name and its own.
+//! Each family is a module with a list of its commands. A subcommand is looked up by its
+//! container's name and its own.
 
 pub mod bitmap;
 pub mod bloom;
@@ -65,7 +65,7 @@ pub const FAMILIES: &[&[Command<Handler>]] = &[
 /// Longest name that is looked up, in bytes.
 const NAME_BYTES_MAX: usize = 64;
 
-/// Finds commands by name, in any case.
+/// Finds commands by name, ignoring case.
 #[derive(Debug)]
 pub struct CommandTable {
     by_name: HashMap<
@@ -112,7 +112,7 @@ impl CommandTable {
         Some((subcommand, 2))
     }
 
-    /// The names of all, in no order.
+    /// All command names, unordered.
     pub fn names(&self) -> impl Iterator<Item = &'static str> {
         self.by_name.values().map(|command| command.spec.name)
     }

@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_nodes_agree_at_every_step_and_others_are_found() {
+    fn the_check_passes_on_equal_nodes_and_detects_divergence() {
         let (mut leader, mut effects, mut cursor) =
             (keyspace(1), Effects::default(), Cursor::default());
         let table = CommandTable::default();

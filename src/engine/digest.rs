@@ -22,18 +22,18 @@ use crate::values::stream::StreamValue;
 use crate::values::string::IntegerText;
 use crate::values::time_series::TimeSeries;
 
-/// A digest of some keys; that of no key is zero.
+/// A digest of a set of keys; zero for the empty set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Digest(u128);
 
 impl Digest {
-    /// The digest of these keys without those, which must be among them.
+    /// Removes the digest of a subset of the keys.
     #[must_use]
     pub const fn minus(self, other: Self) -> Self {
         Self(self.0.wrapping_sub(other.0))
     }
 
-    /// The digest of these keys and those.
+    /// Adds the digest of other keys.
     #[must_use]
     pub const fn plus(self, other: Self) -> Self {
         Self(self.0.wrapping_add(other.0))
@@ -47,7 +47,7 @@ impl fmt::Display for Digest {
     }
 }
 
-/// The digest of all keys, the expired ones that nobody has removed yet included, and of the users.
+/// The digest of the ACL users and all keys, including expired keys that are still stored.
 pub fn of_keyspace(keyspace: &Keyspace) -> Digest {
     of_keys(keyspace).plus(of_users(&keyspace.users))
 }
@@ -73,7 +73,7 @@ pub fn of_users(users: &UserStore) -> Digest {
     })
 }
 
-/// The digest of the key of this name, expired or not, if it is there.
+/// The digest of the named key if it is stored, even if it has expired.
 pub fn of_name(keyspace: &Keyspace, database: DatabaseIndex, name: &[u8]) -> Option<Digest> {
     let entry = keyspace.stored(database, keyspace.key(name))?;
     Some(of_entry(database, entry))
@@ -87,7 +87,7 @@ pub fn of_slot(keyspace: &Keyspace, database: DatabaseIndex, slot: u16) -> Diges
         .fold(Digest::default(), Digest::plus)
 }
 
-/// The digest of one key with its place.
+/// The digest of one key, including its database number.
 pub fn of_entry(database: DatabaseIndex, entry: &Entry) -> Digest {
     let value = of_value(entry.value());
     of_key(database, entry.key(), entry.expires_at_ms(), value)
@@ -103,7 +103,7 @@ pub fn of_key(
     let mut hash = Hash::new();
     hash.number(database.0.into());
     hash.bytes(key);
-    // No deadline and one at any time differ by their sign bit and by the number before it.
+    // The flag distinguishes a key without a TTL from one that expires at time 0.
     hash.number(u64::from(expires_at_ms.is_some()));
     hash.number(expires_at_ms.unwrap_or(0).cast_unsigned());
     hash.digest(value);
@@ -153,8 +153,8 @@ pub(crate) fn of_scored<'a>(elements: impl Iterator<Item = (&'a [u8], f64)>) -> 
 /// What `TYPE` answers for a sorted set.
 const SORTED_SET: &str = "zset";
 
-/// All of a stream but when its consumers were seen or active, and the order of pending entries:
-/// payloads for Redis 7.0 and followers of older versions lack them.
+/// Hashes a stream, except for the seen and active times of consumers and the order of pending
+/// entries. Payloads for Redis 7.0 and followers of older versions lack those.
 fn feed_stream(hash: &mut Hash, stream: &StreamValue) {
     for id in [stream.last_id(), stream.max_deleted_id()] {
         hash.id(id);
@@ -184,7 +184,7 @@ fn feed_stream(hash: &mut Hash, stream: &StreamValue) {
             hash.number(pending.delivered_ms.cast_unsigned());
             hash.number(pending.deliveries);
             match pending.is_released() {
-                // No name is that long.
+                // This marker cannot collide with the length prefix of a consumer name.
                 true => hash.number(u64::MAX),
                 false => hash.bytes(&group.consumer(pending.consumer).name),
             }
@@ -272,12 +272,12 @@ fn unordered<T>(items: impl Iterator<Item = T>, feed: impl Fn(&mut Hash, T)) -> 
         .fold(Digest::default(), Digest::plus)
 }
 
-/// A hash of a sequence of values, each with its length, so that no two sequences run together.
+/// Hashes a sequence of values. Byte strings are length-prefixed to keep the input unambiguous.
 struct Hash(SipHasher13);
 
 impl Hash {
     fn new() -> Self {
-        // The key is fixed: digests are compared between nodes, and hide nothing.
+        // The key is fixed because nodes compare digests, and digests need no secrecy.
         Self(SipHasher13::new())
     }
 

@@ -12,10 +12,10 @@ use siphasher::sip::SipHasher13;
 pub struct HashSeed(pub u64);
 
 impl HashSeed {
-    /// The SipHash-1-3 of `bytes` under this seed. Every bit of it is as good as any other.
+    /// The SipHash-1-3 of `bytes` under this seed. All output bits are equally well mixed.
     #[inline]
     pub fn hash(self, bytes: &[u8]) -> u64 {
-        // SipHash wants 128 bits of key; the second half adds no secrecy, only a different word.
+        // SipHash needs a 128-bit key. The second half is derived, so it adds no entropy.
         let second = self.0.rotate_left(32) ^ 0x9e37_79b9_7f4a_7c15;
         SipHasher13::new_with_keys(self.0, second).hash(bytes)
     }
@@ -43,7 +43,7 @@ fn hash_tag(key: &[u8]) -> Option<&[u8]> {
     after.get(..closing).filter(|tag| !tag.is_empty())
 }
 
-/// Whether there is a `{`, eight bytes at a time: most keys have none, and each command asks.
+/// Searches for `{` eight bytes at a time. This runs for every command, and most keys have none.
 #[inline]
 fn has_brace(key: &[u8]) -> bool {
     let Some(last) = key.last_chunk::<STRIDE>() else {
@@ -56,8 +56,8 @@ fn has_brace(key: &[u8]) -> bool {
         .fold(is_in(last), |any, word| any | is_in(word))
 }
 
-/// Bytes that one step takes at once: the checksum's table look-ups do not wait for each other, which
-/// a byte at a time would.
+/// Bytes per CRC step (slicing-by-8). The table lookups of one step are independent, so the CPU can
+/// overlap them.
 const STRIDE: usize = 8;
 
 /// `TABLES[n][byte]` is the checksum of `byte` followed by `n` zero bytes.
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hash_tag_stands_for_the_key() {
+    fn a_hash_tag_determines_the_slot() {
         for (key, same_as) in [
             ("{user1000}.following", "user1000"),
             ("a{b}c{d}", "b"),
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn strides_agree_with_one_bit_at_a_time() {
+    fn table_driven_crc_matches_bitwise_crc() {
         fn slow(bytes: &[u8]) -> u16 {
             bytes.iter().fold(0, |crc: u16, &byte| {
                 (0..8).fold(crc ^ u16::from(byte) << 8, |crc, _| {

@@ -81,7 +81,7 @@ const WEIGHT_FREED_IN_PLACE_MAX: usize = 64;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct DatabaseIndex(pub u32);
 
-/// Where a key belongs: the same on every node, as the seed of the hash is replicated.
+/// A key's hash slot and hash. They are equal on all nodes because the seed is replicated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyHash {
     /// The cluster's hash slot.
@@ -95,31 +95,31 @@ pub struct KeyHash {
 pub struct Key<'a> {
     /// The key.
     pub bytes: &'a [u8],
-    /// Where it belongs.
+    /// Its hash slot and hash.
     pub place: KeyHash,
 }
 
-/// What a deadline becomes when a value is put.
+/// What happens to a key's TTL when a value is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expiry {
-    /// The key keeps the deadline that it has.
+    /// The key keeps its TTL.
     Keep,
-    /// The key has no deadline.
+    /// The key has no TTL.
     Never,
     /// The key expires at this time, in milliseconds since 1970.
     At(i64),
 }
 
-/// Whether a lookup counts among those of readers, whose hits and misses are told.
+/// Whether a lookup counts as a keyspace hit or miss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Counts {
-    /// It does.
+    /// It is counted, and a miss emits `keymiss`.
     AsReader,
-    /// It does not.
+    /// It is not counted.
     AsWriter,
 }
 
-/// Whether commands of clients run, or effects from the log.
+/// Whether the keyspace executes client commands or replays effects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     /// The leader executes: expired keys are hidden and removed.
@@ -131,15 +131,15 @@ pub enum Mode {
 /// Counters of what happened to keys, for INFO.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyspaceStats {
-    /// Keys removed because their time had come.
+    /// Keys removed by expiry.
     pub expired: u64,
-    /// Fields of hashes removed because their time had come.
+    /// Hash fields removed by expiry.
     pub expired_fields: u64,
-    /// Keys removed because memory was short.
+    /// Keys removed by eviction.
     pub evicted: u64,
 }
 
-/// All data, and what the commands that run on it leave behind for the server.
+/// All data, and the side outputs of commands for the server to collect.
 #[derive(Debug)]
 pub struct Keyspace {
     /// At least two, because of [`STAGING`].
@@ -157,11 +157,11 @@ pub struct Keyspace {
     pub encodings: Encodings,
     /// Longest string that a command may build, in bytes (`proto-max-bulk-len`).
     pub string_bytes_max: u64,
-    /// Bytes that a command may make by repeating what is stored (`holdfast-command-output-max`).
+    /// The size limit for results that repeat stored data (`holdfast-command-output-max`).
     pub output_bytes_max: usize,
     /// The other options that handlers read.
     pub options: Options,
-    /// Which notifications are wanted.
+    /// The enabled keyspace notifications.
     pub notify: NotifyClasses,
     /// The clocks of LRU and LFU.
     pub access: AccessClock,
@@ -173,7 +173,7 @@ pub struct Keyspace {
     pub interest: Interest,
     /// Keys that changed, for client-side caching.
     pub changed: ChangedKeys,
-    /// What happened, for subscribers; the server takes it after each command.
+    /// Pending keyspace notifications. The server drains them after each command.
     pub notices: Vec<Notice>,
     /// Large values that were removed; the server frees them on another thread.
     pub discarded: Vec<Discarded>,
@@ -187,7 +187,7 @@ pub struct Keyspace {
     pub source: Option<Source>,
     /// The state of cluster mode, once that is on.
     pub slots: Option<SlotMap>,
-    /// How often a key, or a database as a whole, was changed by commands.
+    /// The number of changes to keys or whole databases.
     pub changes_count: u64,
     /// The time of the last logged purge of the history; 0 if there was none.
     pub last_purge_ms: i64,
@@ -255,26 +255,27 @@ impl Keyspace {
         self.now_ms
     }
 
-    /// Sets the time; the server does so before each turn. It never goes back.
+    /// Advances the clock, but never moves it back. Called before each event-loop iteration.
     pub fn set_now_ms(&mut self, now_ms: i64) {
         self.now_ms = self.now_ms.max(now_ms);
         self.access.set_now_ms(self.now_ms);
     }
 
-    /// Goes back to before deadlines that have come, until [`Keyspace::set_now_ms`]: commands of another server meet the keys that
-    /// they met there. At 0 none has come.
+    /// Moves the clock back until the next [`Keyspace::set_now_ms`], so that commands from another
+    /// server see the keys that had not yet expired there. At time 0, no key has expired.
     pub fn go_back_to_ms(&mut self, then_ms: i64) {
         self.now_ms = self.now_ms.min(then_ms);
     }
 
-    /// Goes to the time of a batch that is replayed, which may be over: a clock may be ahead of the log. Returns the time before.
+    /// Sets the clock to the time of a replayed batch, and returns the previous time. The clock may
+    /// move back, because it can be ahead of the log.
     pub(crate) fn go_to_ms(&mut self, now_ms: i64) -> i64 {
         let before_ms = std::mem::replace(&mut self.now_ms, now_ms);
         self.access.set_now_ms(now_ms);
         before_ms
     }
 
-    /// Whether commands or the log drive it.
+    /// Whether it is executing commands or replaying effects.
     pub const fn mode(&self) -> Mode {
         self.mode
     }
@@ -297,10 +298,10 @@ impl Keyspace {
         self.databases_count
     }
 
-    /// The database that a client means by an argument.
+    /// Parses a database number from a client's argument.
     ///
     /// # Errors
-    /// It is no number, or that of no database.
+    /// The argument is not an integer or is out of range.
     pub fn database_named(&self, text: &[u8]) -> Result<DatabaseIndex, CommandError> {
         let number = number::parse_i64(text).ok_or(CommandError::NotAnInteger)?;
         let number = i32::try_from(number).map_err(|_| CommandError::BeyondSmallRange)?;
@@ -311,7 +312,7 @@ impl Keyspace {
             .ok_or(CommandError::DatabaseOutOfRange)
     }
 
-    /// The key with its place.
+    /// Computes a key's hash slot and hash.
     pub fn key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
         #[cfg(test)]
         if let Some(trace) = self.key_trace.borrow_mut().as_mut() {
@@ -323,7 +324,7 @@ impl Keyspace {
         }
     }
 
-    /// The next random number. Nothing that reaches the log may depend on it but by its outcome.
+    /// The next random number. It differs between nodes, so effects must log the resolved outcome.
     pub fn random(&self) -> u64 {
         next_random(&self.random)
     }
@@ -336,10 +337,10 @@ impl Keyspace {
         &mut self.databases[index.0 as usize]
     }
 
-    // ---- looking -------------------------------------------------------------------------------
+    // ---- reading -------------------------------------------------------------------------------
 
-    /// Looks a key up for a command that answers from it: notes the dependency, hides what has
-    /// expired, counts the lookup, tells subscribers of a miss, touches the access clock.
+    /// Looks up a key for a read. Records the commit dependency, hides an expired key, counts the
+    /// hit or miss, queues `keymiss` and updates the access clock.
     pub fn read(&self, index: DatabaseIndex, key: Key<'_>) -> Option<&Entry> {
         let found = self.look(index, key);
         if let Some(entry) = found {
@@ -348,7 +349,7 @@ impl Keyspace {
         found
     }
 
-    /// The same without touching the access clock (`EXISTS`, `TTL`, `TYPE` …).
+    /// Like [`Self::read`], without updating the access clock (`EXISTS`, `TTL`, `TYPE`).
     #[inline]
     pub fn look(&self, index: DatabaseIndex, key: Key<'_>) -> Option<&Entry> {
         let found = self.peek(index, key);
@@ -357,7 +358,7 @@ impl Keyspace {
         found
     }
 
-    /// Looks a key up for a command that may change it: neither counted nor told, as in Redis.
+    /// Looks up a key for a write. As in Redis, it counts no hit or miss and emits no `keymiss`.
     pub(crate) fn read_to_change(&self, index: DatabaseIndex, key: Key<'_>) -> Option<&Entry> {
         let found = self.peek(index, key);
         if let Some(entry) = found {
@@ -366,7 +367,7 @@ impl Keyspace {
         found
     }
 
-    /// Notes the dependency and hides what has expired, and nothing else (`OBJECT`, `MEMORY` …).
+    /// A lookup that only records the commit dependency and handles expiry (`OBJECT`, `MEMORY`).
     pub fn peek(&self, index: DatabaseIndex, key: Key<'_>) -> Option<&Entry> {
         self.observed
             .depend_on(self.dirty.need(index, key.place.hash));
@@ -393,7 +394,7 @@ impl Keyspace {
             && matches!(entry.value(), ValueRef::Hash(hash) if hash.is_all_due(self.now_ms))
     }
 
-    /// Whether it is a hash with a field whose time has come.
+    /// Whether the entry is a hash with an expired field.
     fn has_due_fields(&self, entry: &Entry) -> bool {
         match entry.value() {
             ValueRef::Hash(hash) if self.mode == Mode::Execute => hash
@@ -403,12 +404,12 @@ impl Keyspace {
         }
     }
 
-    /// A key as it is stored, expired or not, without noting anything: for the server's own work.
+    /// A lookup without side effects, for internal use. It also returns expired keys.
     pub fn stored(&self, index: DatabaseIndex, key: Key<'_>) -> Option<&Entry> {
         self.database(index).find(key)
     }
 
-    /// Number of keys, the expired ones that nobody has met yet included.
+    /// Number of keys, including expired keys that are still stored.
     pub fn len(&self, index: DatabaseIndex) -> usize {
         self.database(index).len()
     }
@@ -424,7 +425,7 @@ impl Keyspace {
         self.databases.iter().all(|database| database.len() == 0)
     }
 
-    /// Number of keys with a deadline.
+    /// Number of keys with a TTL.
     pub fn volatile_len(&self, index: DatabaseIndex) -> usize {
         self.database(index).volatile_len()
     }
@@ -446,12 +447,12 @@ impl Keyspace {
         self.database(index).slot_len(slot)
     }
 
-    /// The mean time to live of the keys with a deadline, in milliseconds.
+    /// The mean TTL of the keys that have one, in milliseconds.
     pub fn mean_ttl_ms(&self, index: DatabaseIndex) -> i64 {
         self.database(index).mean_ttl_ms(self.now_ms)
     }
 
-    /// The reply being made depends on every effect so far.
+    /// Makes the current reply depend on every effect so far.
     pub fn observe_all(&self) {
         self.observed.depend_on(self.dirty.need_of_all());
     }
@@ -486,7 +487,7 @@ impl Keyspace {
         self.database(index).random(&mut || self.random())
     }
 
-    /// One entry with a deadline at random, expired or not.
+    /// A random entry with a TTL. It may have expired.
     pub fn random_volatile_entry(&self, index: DatabaseIndex) -> Option<&Entry> {
         self.database(index).random_volatile(&mut || self.random())
     }
@@ -496,7 +497,7 @@ impl Keyspace {
         self.database(index).first_to_expire()
     }
 
-    /// An entry that no other outlives: if it has expired, all have.
+    /// An entry without a TTL, or else the last to expire. If it has expired, all have.
     pub(crate) fn last_to_expire(&self, index: DatabaseIndex) -> Option<&Entry> {
         self.database(index).last_to_expire()
     }
@@ -532,7 +533,7 @@ impl Keyspace {
         self.part_mut(index, key, Part::All)
     }
 
-    /// The same for a caller that changes only `part`.
+    /// Like `entry_mut`, for a caller that changes only `part`.
     #[inline]
     pub(crate) fn part_mut(
         &mut self,
@@ -544,8 +545,8 @@ impl Keyspace {
         self.database_mut(index).find_mut(key)
     }
 
-    /// The same for a command that looks the key up only here: notes what [`Self::read_to_change`]
-    /// notes, or [`Self::read`] if the command counts as a reader. One that has expired was removed before.
+    /// Like [`Self::part_mut`], with the bookkeeping of [`Self::read_to_change`] or [`Self::read`],
+    /// depending on `counts`. The caller must remove an expired key first.
     pub(crate) fn read_mut(
         &mut self,
         index: DatabaseIndex,
@@ -567,7 +568,7 @@ impl Keyspace {
         found
     }
 
-    /// Puts a value; what was there is discarded. Returns whether the key is new.
+    /// Stores a value and discards the old one. Returns whether the key is new.
     pub(crate) fn put(
         &mut self,
         index: DatabaseIndex,
@@ -592,7 +593,7 @@ impl Keyspace {
             return true;
         };
         let old = entry.replace(contents);
-        // How often a key is used says nothing of its value, so the counter outlives it.
+        // The LFU counter belongs to the key, so it survives an overwrite.
         if !self.access.policy.counts_uses() {
             entry.set_access(access);
         }
@@ -617,12 +618,12 @@ impl Keyspace {
         false
     }
 
-    /// Takes note of the labels of a time series, which have changed.
+    /// Updates the label index with the current labels of a time series.
     pub(crate) fn note_labels(&mut self, index: DatabaseIndex, key: Key<'_>) {
         self.database_mut(index).note_labels(key);
     }
 
-    /// Takes note of the deadlines of a hash's fields, which have changed.
+    /// Reindexes a hash under its earliest field expiry time.
     pub(crate) fn note_field_deadlines(&mut self, index: DatabaseIndex, key: Key<'_>) {
         self.database_mut(index).note_field_deadlines(key);
     }
@@ -637,7 +638,7 @@ impl Keyspace {
         self.database_mut(index).set_deadline(key, expires_at_ms)
     }
 
-    /// Takes a key out with its value and deadline.
+    /// Removes a key and returns its value and expiry time.
     pub(crate) fn take(
         &mut self,
         index: DatabaseIndex,
@@ -649,7 +650,7 @@ impl Keyspace {
         Some((entry.into_value(), deadline))
     }
 
-    /// Removes a key; says whether it was there.
+    /// Removes a key and returns whether it existed.
     pub(crate) fn remove(&mut self, index: DatabaseIndex, key: Key<'_>) -> bool {
         match self.take(index, key) {
             Some((value, _)) => {
@@ -667,8 +668,9 @@ impl Keyspace {
         }
     }
 
-    /// Marks a key as changed: readers wait for this batch, watchers and waiters learn of it.
-    /// What the log says happened is committed already: nobody waits for that.
+    /// Marks a key as changed. Reads wait for this batch to commit, and watching, blocked and
+    /// tracking clients are signalled. Replayed changes are already committed, so they are only
+    /// counted.
     pub(crate) fn mark_changed(&mut self, index: DatabaseIndex, key: Key<'_>) {
         self.count_change(index, key);
         if self.mode == Mode::Execute {
@@ -680,7 +682,7 @@ impl Keyspace {
         }
     }
 
-    /// Marks a key as changed in something that watchers and waiters do not look at.
+    /// Marks a key as dirty without signalling watching, blocked or tracking clients.
     pub(crate) fn mark_changed_beside(&mut self, index: DatabaseIndex, key: Key<'_>) {
         self.count_change(index, key);
         if self.mode == Mode::Execute {
@@ -688,15 +690,15 @@ impl Keyspace {
         }
     }
 
-    /// Lets those who wait for a key look at it again.
+    /// Wakes the commands that are blocked on a key.
     pub(crate) fn wake_waiting(&mut self, index: DatabaseIndex, key: Key<'_>) {
         if self.mode == Mode::Execute {
             self.interest.touch(index, key.bytes, || Touch::Wake);
         }
     }
 
-    /// Marks every key as changed, and says so to those who watch a key that is in one of the
-    /// databases, by which name they may know it.
+    /// Marks every key as dirty. Signals a watched or awaited key of these databases if any of them
+    /// holds a key of that name.
     fn mark_databases_changed(&mut self, indexes: &[DatabaseIndex]) {
         self.changes_count += 1;
         if self.mode != Mode::Execute {
@@ -706,7 +708,7 @@ impl Keyspace {
         self.dirty.mark_all();
         self.changed.note_all();
         let (databases, seed) = (&self.databases, self.seed);
-        // One that has expired counts: whoever waits for it comes across it, and removes it.
+        // Expired keys count too: a blocked command then finds the key and removes it.
         let touch_of = |name: &[u8]| {
             let key = Key {
                 bytes: name,
@@ -726,7 +728,7 @@ impl Keyspace {
         }
     }
 
-    /// Lets those who cache hear that all is out of date, whether there was anything or not, as Redis does.
+    /// Invalidates all client-side caches. As in Redis, even flushing an empty database does so.
     pub(crate) fn note_flush(&mut self) {
         if self.mode == Mode::Execute {
             self.changed.note_all();
@@ -743,10 +745,10 @@ impl Keyspace {
         count
     }
 
-    /// Hashes with another seed from now on: when a node that has no data yet joins a cluster.
+    /// Changes the hash seed. Used when an empty node joins a cluster.
     ///
     /// # Panics
-    /// It is another seed, and there are keys, which would not be found any more.
+    /// The seed differs and the keyspace holds keys, which lookups would no longer find.
     pub fn reseed(&mut self, seed: HashSeed) {
         if seed == self.seed {
             return;
@@ -770,7 +772,7 @@ impl Keyspace {
     }
 }
 
-/// xorshift64*: fast, and good enough for choices that nobody gains from guessing.
+/// xorshift64*: fast, but not cryptographically secure.
 fn next_random(state: &Cell<u64>) -> u64 {
     let mut next = state.get();
     next ^= next >> 12;

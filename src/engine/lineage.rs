@@ -121,7 +121,7 @@ impl Lineage {
         };
         let bytes_max = (partial.header.parts as usize).saturating_mul(PART_BYTES_MAX);
         let missing_bytes = bytes_max.saturating_sub(partial.joined.len());
-        // If the count of parts is absurd, they stay apart.
+        // If the part count is too large to allocate for, keep the parts separate.
         if partial.joined.try_reserve_exact(missing_bytes).is_ok() {
             partial.join();
         }
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_after_a_gap_is_void_and_so_are_doubles() {
+    fn duplicate_batches_and_batches_after_a_gap_are_stale() {
         let mut lineage = Lineage::default();
         let (a, b, c) = (
             batch(id(1, 1), BatchId::default(), 1),
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn an_incomplete_series_of_parts_is_void() {
+    fn a_batch_with_a_missing_part_is_stale() {
         let mut lineage = Lineage::default();
         let large = batch(id(1, 1), BatchId::default(), PART_BYTES_MAX * 3);
         let other = batch(id(1, 2), BatchId::default(), 1);

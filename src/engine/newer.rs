@@ -18,7 +18,7 @@ use crate::keyspace::{DatabaseIndex, Keyspace};
 use crate::number::parse_i64;
 use crate::value::ValueRef;
 
-/// The longest command name that is looked at.
+/// The maximum length of a command name that can be translated.
 const NAME_BYTES_MAX: usize = 32;
 
 /// What to execute in place of a command.
@@ -26,7 +26,7 @@ const NAME_BYTES_MAX: usize = 32;
 pub struct Translation {
     /// The commands in order, each with its database. There may be none.
     pub commands: Vec<(DatabaseIndex, Vec<Vec<u8>>)>,
-    /// What they leave out, in words.
+    /// A description of what the translation omits.
     pub omitted: Option<Omitted>,
 }
 
@@ -78,7 +78,7 @@ pub fn translate(
     Some(out.translation)
 }
 
-/// The state that a command finds, and its translation so far.
+/// The keyspace before a command, and the command's translation so far.
 struct Output<'k> {
     keyspace: &'k Keyspace,
     database: DatabaseIndex,

@@ -1,5 +1,5 @@
-//! Keyspace notifications: what happened to which key, noted by handlers as they change things.
-//! Classes and letters are those of Redis's `notify-keyspace-events`.
+//! Keyspace notifications, which handlers queue as they change keys. The classes and letters are
+//! those of Redis's `notify-keyspace-events`.
 
 mod messages;
 
@@ -87,7 +87,7 @@ impl NotifyClasses {
         ('V', Self::SUBKEYSPACE_EVENT),
     ];
 
-    /// Both sets together.
+    /// The union of both sets.
     pub const fn with(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
@@ -140,7 +140,7 @@ impl NotifyClasses {
 /// notices exist only while a subkey class is enabled.
 pub(crate) const SUBKEY: &str = "";
 
-/// One thing that happened to one key.
+/// One keyspace event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notice {
     /// The database of the key.

@@ -8,8 +8,8 @@ mod long_double;
 pub use holdfast_formats::{DecimalBuffer, parse_i64};
 pub use long_double::LongDouble;
 
-/// Reads a floating point number as C's `strtod` would, with nothing before or after it.
-/// Infinity is a number here; NaN is not, nor is what only rounds to infinity or to zero.
+/// Parses the whole text as C's `strtod` would. Accepts infinity. Rejects NaN, overflow and
+/// underflow to zero.
 pub fn parse_f64(text: &[u8]) -> Option<f64> {
     let text = std::str::from_utf8(text).ok()?;
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
@@ -36,8 +36,8 @@ fn has_value(text: &str) -> bool {
         .any(|byte| byte.is_ascii_digit() && byte != b'0')
 }
 
-/// C's hexadecimal form without its prefix: `1.8p3` is 12. Sixteen digits are exact enough for a
-/// form that hardly anybody writes; what comes after them is cut.
+/// Parses a C hexadecimal float without its prefix: `1.8p3` is 12. It accumulates in an `f64`, so
+/// digits beyond that precision are lost. That is accurate enough for this rare form.
 fn hexadecimal(text: &str) -> Option<f64> {
     let (mantissa, exponent) = match text.split_once(['p', 'P']) {
         Some((mantissa, exponent)) => (mantissa, exponent.parse::<i32>().ok()?),

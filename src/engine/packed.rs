@@ -1,13 +1,13 @@
 //! One heap allocation that holds a header and then bytes, behind a handle of one pointer.
 //!
-//! Keys with their values, hash fields, set members and sorted-set members live in it. A `Box` of a
-//! struct with a `Box<[u8]>` costs two allocations and 16 bytes more for each of them, a
-//! `Box<[u8]>` alone 8 bytes more in every table slot: at a hundred million members that decides
-//! how much memory the node needs. This is the one file of the crate with `unsafe` code.
+//! It stores keys with their values, hash fields, set members and sorted set members. A boxed
+//! struct with a `Box<[u8]>` would cost two allocations and 16 more bytes per item. A bare
+//! `Box<[u8]>` would cost 8 more bytes per table bucket. That is significant at a hundred million
+//! members. This is the only file of the crate with `unsafe` code.
 //!
-//! What always holds of the memory behind the pointer: it was allocated with
-//! `Packed::<H>::layout(len)`; a valid `H` stands at its start, `len` as a `u32` at `LEN_AT`, and
-//! `len` initialised bytes at `BYTES_AT`; the handle is the only owner of all of it.
+//! Invariants: the memory was allocated with `Packed::<H>::layout(len)`. It holds a valid `H` at
+//! offset 0, `len` as a `u32` at `LEN_AT`, and `len` initialised bytes at `BYTES_AT`. The handle is
+//! its sole owner.
 #![expect(
     unsafe_code,
     reason = "std has no thin owned pointer to a header followed by bytes"
@@ -19,21 +19,21 @@ use std::marker::PhantomData;
 use std::mem::ManuallyDrop;
 use std::ptr::NonNull;
 
-/// Most bytes that one [`Packed`] holds beside its header. Callers refuse longer input before.
+/// The maximum number of bytes after the header of a [`Packed`]. Callers reject longer input.
 pub const PACKED_BYTES_MAX: usize = u32::MAX as usize;
 
 const CACHE_LINE_BYTES: usize = 64;
 
-/// Asks the processor to fetch the cache line at an address, and goes on without waiting for it.
+/// Prefetches the cache line at an address.
 #[inline]
 pub(crate) fn prefetch<T>(address: *const T) {
-    // SAFETY: a hint that reads and changes nothing, and faults at no address. Every x86-64 has SSE.
+    // SAFETY: a prefetch is only a hint and never faults. Every x86-64 CPU has SSE.
     #[cfg(all(target_arch = "x86_64", not(miri)))]
     unsafe {
         use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
         _mm_prefetch::<_MM_HINT_T0>(address.cast());
     }
-    // SAFETY: the same hint.
+    // SAFETY: `prfm` is only a hint and never faults.
     #[cfg(all(target_arch = "aarch64", not(miri)))]
     unsafe {
         std::arch::asm!("prfm pldl1keep, [{}]", in(reg) address, options(nostack, readonly, preserves_flags));
@@ -47,15 +47,15 @@ pub struct Packed<H> {
     owns: PhantomData<H>,
 }
 
-// SAFETY: the handle owns its memory alone, and that holds nothing but an `H` and plain bytes.
+// SAFETY: the handle is the sole owner of its memory, which holds only an `H` and plain bytes.
 unsafe impl<H: Send> Send for Packed<H> {}
 // SAFETY: a shared handle gives out `&H` and `&[u8]` only.
 unsafe impl<H: Sync> Sync for Packed<H> {}
 
 impl<H> Packed<H> {
-    /// Where the length stands.
+    /// The offset of the length.
     const LEN_AT: usize = size_of::<H>().next_multiple_of(align_of::<u32>());
-    /// Where the bytes begin. They need no alignment, so no padding stands before them.
+    /// The offset of the bytes. They need no alignment, so there is no padding before them.
     const BYTES_AT: usize = Self::LEN_AT + size_of::<u32>();
     const ALIGN: usize = if align_of::<H>() > align_of::<u32>() {
         align_of::<H>()
@@ -88,7 +88,7 @@ impl<H> Packed<H> {
         ManuallyDrop::into_inner(packed)
     }
 
-    /// Begins to fetch its first bytes.
+    /// Prefetches the start of the allocation.
     #[inline]
     pub(crate) fn warm(&self) {
         prefetch(self.start.as_ptr());
@@ -97,21 +97,21 @@ impl<H> Packed<H> {
     /// The header.
     #[inline]
     pub fn header(&self) -> &H {
-        // SAFETY: a valid `H` stands at the start for as long as the handle lives.
+        // SAFETY: the allocation starts with a valid `H` for as long as the handle lives.
         unsafe { self.start.cast::<H>().as_ref() }
     }
 
-    /// The header, to be changed.
+    /// Mutable access to the header.
     #[inline]
     pub fn header_mut(&mut self) -> &mut H {
-        // SAFETY: as in `header`; the handle is borrowed mutably, so nobody else looks at it.
+        // SAFETY: as in `header`; `&mut self` guarantees exclusive access.
         unsafe { self.start.cast::<H>().as_mut() }
     }
 
     /// How many bytes follow the header.
     #[inline]
     pub fn len(&self) -> usize {
-        // SAFETY: a `u32` stands at `LEN_AT`, which is a multiple of its alignment.
+        // SAFETY: there is an initialised, aligned `u32` at `LEN_AT`.
         unsafe { self.start.add(Self::LEN_AT).cast::<u32>().read() as usize }
     }
 
@@ -124,21 +124,21 @@ impl<H> Packed<H> {
     /// The bytes.
     #[inline]
     pub fn bytes(&self) -> &[u8] {
-        // SAFETY: `len` initialised bytes stand at `BYTES_AT`, inside the same allocation.
+        // SAFETY: the allocation holds `len` initialised bytes at `BYTES_AT`.
         unsafe { std::slice::from_raw_parts(self.bytes_start(), self.len()) }
     }
 
-    /// The bytes, to be changed in place.
+    /// Mutable access to the bytes.
     #[inline]
     pub fn bytes_mut(&mut self) -> &mut [u8] {
-        // SAFETY: as in `bytes`; the handle is borrowed mutably, so nobody else looks at them.
+        // SAFETY: as in `bytes`; `&mut self` guarantees exclusive access.
         unsafe { std::slice::from_raw_parts_mut(self.bytes_start(), self.len()) }
     }
 
-    /// Keeps the first `kept_len` bytes and puts the concatenation of `parts` behind them.
+    /// Truncates to `kept_len` bytes and appends `parts`.
     ///
     /// # Panics
-    /// If fewer than `kept_len` bytes are there, or more than [`PACKED_BYTES_MAX`] would be.
+    /// If `kept_len` exceeds the length, or the new length exceeds [`PACKED_BYTES_MAX`].
     pub fn replace_tail(&mut self, kept_len: usize, parts: &[&[u8]]) {
         let old_len = self.len();
         assert!(
@@ -177,7 +177,7 @@ impl<H> Packed<H> {
         }
     }
 
-    /// What the allocator was asked for, for memory accounting.
+    /// The requested allocation size, for memory accounting.
     pub fn allocated_bytes(&self) -> usize {
         Self::BYTES_AT + self.len()
     }
@@ -197,8 +197,8 @@ impl<H> Packed<H> {
         unsafe { self.start.add(Self::BYTES_AT).as_ptr() }
     }
 
-    /// Gives the allocation room for `new_len` bytes and notes that length. The caller fills
-    /// those beyond the old length before anything reads them.
+    /// Resizes the allocation and sets the length to `new_len`. The caller must initialise any
+    /// added bytes before they are read.
     fn reallocate(&mut self, new_len: usize) {
         let old_layout = Self::layout(self.len());
         let new_layout = Self::layout(new_len);
@@ -228,8 +228,8 @@ impl<H> Packed<H> {
     unsafe fn write_parts(&mut self, from: usize, parts: &[&[u8]]) {
         let mut at = from;
         for part in parts {
-            // SAFETY: the caller promised room; the parts cannot overlap memory that is borrowed
-            // mutably or fresh.
+            // SAFETY: the caller guarantees the capacity. The target is newly allocated or mutably
+            // borrowed, so the parts cannot overlap it.
             unsafe {
                 let target = self.bytes_start().add(at);
                 target.copy_from_nonoverlapping(part.as_ptr(), part.len());
@@ -272,15 +272,15 @@ impl<H: fmt::Debug> fmt::Debug for Packed<H> {
     }
 }
 
-/// One of two kinds of [`Packed`], behind a handle of one pointer: the lowest bit of the address,
-/// which their alignment leaves free, says whether it is the second kind.
+/// A tagged pointer to one of two kinds of [`Packed`]. Alignment leaves the lowest address bit
+/// free, and it is set for the second kind.
 #[repr(transparent)]
 pub struct PackedEither<A, B> {
     tagged: NonNull<u8>,
     owns: PhantomData<(Packed<A>, Packed<B>)>,
 }
 
-/// What [`PackedEither::into_kind`] found.
+/// The result of [`PackedEither::into_kind`].
 #[derive(Debug)]
 pub enum Kind<A, B> {
     /// The first kind.
@@ -289,7 +289,7 @@ pub enum Kind<A, B> {
     Second(Packed<B>),
 }
 
-// SAFETY: it owns a `Packed<A>` or a `Packed<B>`, alone.
+// SAFETY: the handle is the sole owner of a `Packed<A>` or a `Packed<B>`.
 unsafe impl<A: Send, B: Send> Send for PackedEither<A, B> {}
 // SAFETY: a shared handle gives out `&Packed<A>`, `&B` and `&[u8]` only.
 unsafe impl<A: Sync, B: Sync> Sync for PackedEither<A, B> {}
@@ -315,7 +315,7 @@ impl<A, B> PackedEither<A, B> {
         }
     }
 
-    /// Begins to fetch so many cache lines from its start on, without a look at it.
+    /// Prefetches the first `lines_count` cache lines without dereferencing the pointer.
     #[inline]
     pub(crate) fn warm(&self, lines_count: usize) {
         for line in 0..lines_count {
@@ -338,7 +338,7 @@ impl<A, B> PackedEither<A, B> {
         self.is_second().then(|| self.tagged.map_addr(untagged))
     }
 
-    /// It, if it is of the first kind.
+    /// Borrows the value if it is of the first kind.
     #[inline]
     pub fn as_first(&self) -> Option<&Packed<A>> {
         // SAFETY: both types are one `NonNull<u8>` wide; without a tag it holds exactly what a
@@ -346,7 +346,7 @@ impl<A, B> PackedEither<A, B> {
         (!self.is_second()).then(|| unsafe { &*(&raw const *self).cast::<Packed<A>>() })
     }
 
-    /// It, if it is of the first kind, to be changed.
+    /// Mutably borrows the value if it is of the first kind.
     #[inline]
     pub fn as_first_mut(&mut self) -> Option<&mut Packed<A>> {
         // SAFETY: as in `as_first`; whatever address the `Packed<A>` moves to has no tag either, so
@@ -369,15 +369,15 @@ impl<A, B> PackedEither<A, B> {
         }
     }
 
-    /// The header, to be changed, if it is of the second kind.
+    /// Mutably borrows the header if the value is of the second kind.
     #[inline]
     pub fn second_header_mut(&mut self) -> Option<&mut B> {
         let start = self.second_start()?;
-        // SAFETY: a valid `B` stands at the start, and the handle is borrowed mutably.
+        // SAFETY: the allocation starts with a valid `B`, and the handle is borrowed mutably.
         Some(unsafe { start.cast::<B>().as_mut() })
     }
 
-    /// Takes it apart.
+    /// Converts the tagged pointer into an enum.
     pub fn into_kind(self) -> Kind<A, B> {
         let either = ManuallyDrop::new(self);
         match either.second_start() {
@@ -395,7 +395,7 @@ impl<A, B> PackedEither<A, B> {
 
 impl<A, B> Drop for PackedEither<A, B> {
     fn drop(&mut self) {
-        // What is dropped here is whole: `into_kind` leaves its own handle undropped.
+        // No double free: `into_kind` transfers ownership without running this destructor.
         match self.second_start() {
             None => drop(Packed::<A> {
                 start: self.tagged,
@@ -454,7 +454,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "keeping 4 of 3 packed bytes")]
-    fn more_cannot_be_kept_than_is_there() {
+    fn replace_tail_panics_beyond_the_length() {
         Packed::new((), &[b"abc"]).replace_tail(4, &[]);
     }
 
@@ -488,7 +488,7 @@ mod tests {
     }
 
     #[test]
-    fn either_kind_is_one_pointer_wide_and_dropped_as_what_it_is() {
+    fn packed_either_is_one_pointer_wide_and_drops_the_right_kind() {
         type Either = PackedEither<u32, Rc<()>>;
         assert_eq!(size_of::<Option<Either>>(), size_of::<usize>());
         let mut first = Either::first(Packed::new(7, &[b"key"]));

@@ -1,19 +1,19 @@
-//! Glob patterns: KEYS, SCAN, PSUBSCRIBE, CONFIG GET and ACL rules call it.
+//! Glob matching for KEYS, SCAN, PSUBSCRIBE, CONFIG GET and ACL rules.
 //!
-//! `*` is any bytes, `?` any one, `[a-c]` one of a class, `[^a]` one not of it, and a backslash takes
-//! the next byte literally. Always holds: the work is at most text times pattern, because only the
-//! last `*` is ever tried again (the stars before it have taken as little as they could, and what
-//! matches after more would match after less).
+//! `*` matches any bytes, `?` one byte, `[a-c]` a byte in the class and `[^a]` a byte outside it. A
+//! backslash escapes the next byte. Matching takes O(text * pattern) time because it backtracks
+//! only to the last `*`. Earlier stars keep their shortest match: the last one can absorb anything
+//! more that they could have matched.
 
 /// Patterns with more stars than this match nothing, as in Redis since 7.0.12.
 const STARS_MAX: usize = 1000;
 
-/// Whether lower and upper case letters differ.
+/// Whether matching is case-sensitive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Case {
-    /// They differ.
+    /// Case-sensitive.
     Sensitive,
-    /// They are the same.
+    /// ASCII case is ignored.
     Ignored,
 }
 
@@ -22,11 +22,11 @@ pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
     matches_with(pattern, text, Case::Sensitive)
 }
 
-/// The same, with or without regard to case.
+/// Whether all of `text` matches the pattern, with the given case sensitivity.
 pub fn matches_with(pattern: &[u8], text: &[u8], case: Case) -> bool {
     let (mut at, mut text_at) = (0, 0);
     let mut stars_count = 0;
-    // Where to go on after the last star, and how much of the text it leaves to the rest.
+    // The backtracking point: the offsets in the pattern and the text after the last star.
     let mut retry: Option<(usize, usize)> = None;
     loop {
         if pattern.get(at) == Some(&b'*') {
@@ -75,8 +75,8 @@ fn match_one(pattern: &[u8], at: usize, byte: u8, case: Case) -> Option<usize> {
     }
 }
 
-/// Looks a byte up in the class that begins at `at`; returns where the pattern goes on. A class that
-/// is never closed ends with the pattern.
+/// Matches a byte against the class that starts at `at`. Also returns the offset after the class.
+/// An unclosed class extends to the end of the pattern.
 fn match_class(pattern: &[u8], at: usize, byte: u8, case: Case) -> (bool, usize) {
     let is_negated = pattern.get(at) == Some(&b'^');
     let mut at = at + usize::from(is_negated);

@@ -38,22 +38,22 @@ use crate::values::stream::StreamBuilder;
 use crate::values::string::{IntegerText, StringValue};
 use crate::values::time_series::TimeSeries;
 
-/// What a value has that Redis 7.0 lacks.
+/// A feature of a value that Redis 7.0 does not support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Beyond {
-    /// Deadlines of a hash's fields: Redis has them since 7.4.
+    /// Hash field TTLs, added in Redis 7.4.
     FieldDeadlines,
     /// A stream's released entries or idempotent producers: Redis has both since 8.8.
     StreamState,
-    /// A Bloom filter: the modules of Redis Stack have them, and Redis since 8.
+    /// A Bloom filter, which needs Redis Stack or Redis 8.
     Bloom,
-    /// A time series: as a filter.
+    /// A time series, which needs Redis Stack or Redis 8.
     TimeSeries,
-    /// A JSON document: as a filter.
+    /// A JSON document, which needs Redis Stack or Redis 8.
     Json,
 }
 
-/// What Redis 7.0 lacks of this value, if anything.
+/// The feature of this value that Redis 7.0 does not support, if any.
 #[must_use]
 pub fn beyond_stock(value: ValueRef<'_>) -> Option<Beyond> {
     match value {
@@ -66,11 +66,11 @@ pub fn beyond_stock(value: ValueRef<'_>) -> Option<Beyond> {
     }
 }
 
-/// Writes a value with all that belongs to it. Where a field has a deadline, that takes a form which
-/// Redis has since 7.4; a time series takes one of our own.
+/// Writes a value with all its state. A hash with field TTLs uses the encoding of Redis 7.4, and a
+/// time series uses Holdfast's own encoding.
 ///
 /// # Errors
-/// What the stream under the writer says.
+/// Writing to the underlying stream fails.
 pub fn write_value<W: Write>(
     value: ValueRef<'_>,
     mut writer: ValueWriter<'_, W>,
@@ -87,11 +87,10 @@ pub fn write_value<W: Write>(
     }
 }
 
-/// Writes the value at `key` with all that belongs to it in a form that a server of Redis's has: a time
-/// series in that of the module.
+/// Like [`write_value`], but writes a time series in the encoding of Redis's module.
 ///
 /// # Errors
-/// What the stream under the writer says.
+/// Writing to the underlying stream fails.
 pub fn write_value_for_redis<W: Write>(
     key: &[u8],
     value: ValueRef<'_>,
@@ -109,7 +108,7 @@ pub fn write_value_for_redis<W: Write>(
 /// Writes a value for Valkey 9, which has its own encoding of hash field TTLs.
 ///
 /// # Errors
-/// The stream under the writer fails.
+/// Writing to the underlying stream fails.
 pub fn write_value_for_valkey<W: Write>(
     value: ValueRef<'_>,
     mut writer: ValueWriter<'_, W>,
@@ -128,10 +127,11 @@ pub fn write_value_for_valkey<W: Write>(
     }
 }
 
-/// Writes the value at `key` as DUMP does in mode 7. A time series is no part of rules in it, as in Redis.
+/// Writes the value at `key` as DUMP does in compatibility mode 7. As in Redis, a time series is
+/// written without its compaction rules.
 ///
 /// # Errors
-/// What the stream under the writer says.
+/// Writing to the underlying stream fails.
 pub fn write_dumped_value<W: Write>(
     key: &[u8],
     value: ValueRef<'_>,
@@ -140,8 +140,8 @@ pub fn write_dumped_value<W: Write>(
     write_dumped_value_as(Compatibility::Seven, DumpFormat::Redis, key, value, writer)
 }
 
-/// The same in either mode. In mode 7, active times alone do not make a stream's payload one that
-/// Redis 7.0 refuses: they are left out.
+/// Like [`write_dumped_value`], for either mode. Mode 7 omits the active times of a stream's
+/// consumers if they alone would make the payload unreadable by Redis 7.0.
 pub(crate) fn write_dumped_value_as<W: Write>(
     compatibility: Compatibility,
     format: DumpFormat,
@@ -163,10 +163,10 @@ pub(crate) fn write_dumped_value_as<W: Write>(
     }
 }
 
-/// Writes a value as Redis 7.0 has it: without what [`write_key_prefix`] writes.
+/// Writes a value in Redis 7.0's format, without the data that [`write_key_prefix`] writes.
 ///
 /// # Errors
-/// What the stream under the writer says.
+/// Writing to the underlying stream fails.
 pub fn write_stock_value<W: Write>(
     value: ValueRef<'_>,
     mut writer: ValueWriter<'_, W>,
@@ -261,7 +261,7 @@ pub struct ValueBuilder<'e> {
 enum State {
     Nothing,
     Value(Value),
-    /// Members in the order of the file, which is the fastest way to a sorted set.
+    /// Sorted set members in file order, collected because bulk construction is fastest.
     Scored(Vec<(Vec<u8>, f64)>),
     Stream(StreamBuilder),
 }
@@ -270,7 +270,7 @@ const MIXED: Refused = Refused("parts of different types in one value");
 const TWICE: Refused = Refused("an element twice");
 
 impl<'e> ValueBuilder<'e> {
-    /// A builder without a part; `encodings` decide what small collections become.
+    /// Creates an empty builder. `encodings` selects the encoding of small collections.
     pub const fn new(encodings: &'e Encodings) -> Self {
         Self {
             encodings,
@@ -287,7 +287,7 @@ impl<'e> ValueBuilder<'e> {
         self
     }
 
-    /// The value, or `None` if no part came or what came is not a value.
+    /// The value, or `None` if there were no parts or they do not form a valid value.
     pub fn finish(self) -> Option<Value> {
         match self.state {
             State::Nothing => None,
@@ -299,7 +299,7 @@ impl<'e> ValueBuilder<'e> {
         }
     }
 
-    /// The collection that is being built, begun if nothing is.
+    /// The collection that is being built. The first call creates it.
     fn collection<C: Collection>(&mut self) -> Result<&mut C, Refused> {
         if matches!(self.state, State::Nothing) {
             self.state = State::Value(C::empty().into_value());
@@ -310,7 +310,7 @@ impl<'e> ValueBuilder<'e> {
         }
     }
 
-    /// Takes a whole value.
+    /// Accepts a value that arrives in a single part.
     fn whole(&mut self, value: Value) -> Result<(), Refused> {
         if !matches!(self.state, State::Nothing) {
             return Err(MIXED);
@@ -357,7 +357,7 @@ impl<'e> ValueBuilder<'e> {
         }
     }
 
-    /// The stream that is being built, begun if nothing is.
+    /// The stream that is being built. The first call creates it.
     fn stream(&mut self) -> Result<&mut StreamBuilder, Refused> {
         if matches!(self.state, State::Nothing) {
             self.state = State::Stream(StreamBuilder::default());
@@ -434,7 +434,7 @@ impl<'e> ValueBuilder<'e> {
 const HERE: [&[u8; 9]; 3] = [b"MBbloom--", b"TSDB-TYPE", &JSON_TYPE];
 const UNKNOWN: &str = "a value of a module that is not known here";
 
-/// Types of modules that this server does not have, with the words by which it refuses them.
+/// Unsupported module types, with their descriptions for error messages.
 const ABSENT: [(&[u8; 9], &str); 5] = [
     (b"MBbloomCF", "a cuckoo filter of the module RedisBloom"),
     (b"CMSk-TYPE", "a count-min sketch of the module RedisBloom"),
@@ -443,7 +443,7 @@ const ABSENT: [(&[u8; 9], &str); 5] = [
     (b"vectorset", "a vector set of Redis 8"),
 ];
 
-/// The value of a module that this server has built in.
+/// Decodes a value of a built-in module type.
 fn read_module(id: u64, payload: &[u8]) -> Result<Value, Refused> {
     if let Some(series) = TimeSeries::of_module(id, payload)? {
         return Ok(Value::TimeSeries(Box::new(series)));
@@ -463,7 +463,7 @@ fn read_module(id: u64, payload: &[u8]) -> Result<Value, Refused> {
     Err(Refused(absent_module(id).unwrap_or(UNKNOWN)))
 }
 
-/// What a value of a module is, by the id of its type, if this server has no such values.
+/// Describes the module type with this id if it is unsupported.
 pub fn absent_module(id: u64) -> Option<&'static str> {
     if id == ARRAY_ID {
         return Some("an array of Redis 8.8");
@@ -490,7 +490,7 @@ pub fn absent_stream_state(part: &Part<'_>, now_ms: i64) -> Option<&'static str>
     (until_ms > now_ms).then_some(IDEMPOTENT_IDS)
 }
 
-/// How messages name the ids by which a stream of Redis 8.6 detects a repeated XADD.
+/// The description, for messages, of the ids that Redis 8.6 uses to deduplicate XADD.
 pub const IDEMPOTENT_IDS: &str = "a stream's idempotent producer state (IDMP)";
 
 impl ValueSink for ValueBuilder<'_> {

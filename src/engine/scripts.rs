@@ -86,7 +86,7 @@ impl ScriptStore {
         self.scripts.iter()
     }
 
-    /// The library with this name, in any case.
+    /// The library with this name, ignoring case.
     pub fn library(&self, name: &[u8]) -> Option<&Library> {
         self.libraries.get(name.to_ascii_lowercase().as_slice())
     }
@@ -135,7 +135,7 @@ impl ScriptStore {
         Some(())
     }
 
-    /// Removes a library; says whether it was there.
+    /// Removes a library. Returns whether it existed.
     pub(crate) fn remove_library(&mut self, name: &[u8]) -> bool {
         self.libraries_version += 1;
         self.libraries
@@ -143,7 +143,7 @@ impl ScriptStore {
             .is_some()
     }
 
-    /// Removes all libraries; says whether there were any.
+    /// Removes all libraries. Returns whether there were any.
     pub(crate) fn clear_libraries(&mut self) -> bool {
         self.libraries_version += 1;
         !std::mem::take(&mut self.libraries).is_empty()

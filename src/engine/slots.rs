@@ -30,8 +30,8 @@ use ranges::Owned;
 
 /// The snapshot field that holds the state.
 pub const FIELD: &[u8] = b"hf-slots";
-/// The field that holds it in a file of `holdfast-doctor restore`. Such files are no parts of a
-/// [`backup`], so they do not use [`FIELD`].
+/// The field that holds the state in a file written by `holdfast-doctor restore`. Such a file is
+/// not part of a [`backup`], so it does not use [`FIELD`].
 pub const RESTORED_FIELD: &[u8] = b"hf-shard";
 
 /// The highest hash slot.
@@ -75,7 +75,7 @@ pub struct SlotRange {
     pub last: u16,
     /// The shard that owns them.
     pub owner: u32,
-    /// The version of that ownership. Of two claims, the one with the higher epoch holds.
+    /// The version of that ownership. The claim with the higher epoch wins.
     pub epoch: u64,
 }
 
@@ -112,8 +112,7 @@ impl SlotMap {
         }
     }
 
-    /// The part that all shards have in common, which is the owners and the members, as the state
-    /// of shard `shard`.
+    /// Copies the state that all shards share (slot owners and members) into a map for `shard`.
     pub fn common_part(&self, shard: u32) -> Self {
         Self {
             shards: self.shards.clone(),

@@ -1,4 +1,4 @@
-//! Where a cluster's data comes from while clients do not write it: an import, or a Redis primary.
+//! The external source of a cluster's data: an import or a Redis primary.
 //!
 //! This is replicated state, so that every node and every later leader knows it. The server
 //! interprets it, and replay never reads it.

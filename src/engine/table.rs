@@ -22,20 +22,20 @@ use hashbrown::HashTable;
 pub use scan::{POSITION_BITS, position_of};
 use segments::Segments;
 
-/// A table is made smaller when fewer than one in this many of its slots is used.
+/// A table shrinks when fewer than one in this many buckets is occupied.
 const SLOTS_PER_ITEM_MAX: usize = 8;
 
-/// Slots below which a table is never made smaller: there is nothing to gain.
+/// A table with at most this many buckets never shrinks, because the saving is negligible.
 const SLOTS_KEPT: usize = 16;
 
-/// A hash table of items that know their own key. `H` holds the segments of a large one.
+/// A hash table whose items contain their keys. `H` stores each segment of a large table.
 #[derive(Clone)]
 pub struct Table<T, H = HashTable<T>> {
     shape: Shape<T, H>,
 }
 
-/// A table whose clone shares its segments until one of the two is changed: a clone costs one count
-/// for each segment, and the first change to a segment copies the at most 224 items of that one.
+/// A table with copy-on-write segments. A clone increments one reference count per segment. The
+/// first change to a shared segment copies its items, at most 224.
 pub type SharedTable<T> = Table<T, Arc<HashTable<T>>>;
 
 #[derive(Clone)]
@@ -44,19 +44,19 @@ enum Shape<T, H> {
     Many(Box<Segments<H>>),
 }
 
-/// How a large table holds one segment: alone, or shared with clones of the table.
+/// The storage of one segment: owned, or shared with clones of the table.
 pub trait Hold: Sized {
-    /// What the segment is of.
+    /// The item type.
     type Item;
-    /// Slots at which a segment is split rather than doubled.
+    /// The bucket count at which a segment splits instead of doubling.
     const SLOTS_MAX: usize;
-    /// Takes a segment in.
+    /// Wraps a segment.
     fn hold(items: HashTable<Self::Item>) -> Self;
     /// The segment.
     fn items(&self) -> &HashTable<Self::Item>;
-    /// The segment, to be changed: nobody else sees that.
+    /// Mutable access to the segment. A shared segment is copied first.
     fn items_mut(&mut self) -> &mut HashTable<Self::Item>;
-    /// Takes the segment out; an empty one stays.
+    /// Takes the segment and leaves an empty one.
     fn take(&mut self) -> HashTable<Self::Item>;
 }
 
@@ -86,8 +86,8 @@ impl<T> Hold for HashTable<T> {
 
 impl<T: Clone> Hold for Arc<HashTable<T>> {
     type Item = T;
-    /// 224 items. While a snapshot shares the table, each write to one more segment copies that
-    /// segment, and most writes are of that kind at first: what is copied must be small.
+    /// 224 items. Just after a snapshot starts, most writes hit a shared segment and must copy it,
+    /// so segments must be small.
     const SLOTS_MAX: usize = 256;
 
     fn hold(items: HashTable<T>) -> Self {
@@ -136,7 +136,7 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         self.segment_of(hash).find(inner_hash(hash), eq)
     }
 
-    /// As [`Table::get`], to be changed; its hash must stay what it is.
+    /// Like [`Table::get`], but mutable. The item's hash must not change.
     #[inline]
     pub fn get_mut(&mut self, hash: u64, eq: impl FnMut(&T) -> bool) -> Option<&mut T> {
         let items = match &mut self.shape {
@@ -146,7 +146,7 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         items.find_mut(inner_hash(hash), eq)
     }
 
-    /// Fetches the place at which a search for this hash begins, without a branch on what is found there.
+    /// Loads the start of this hash's probe sequence into the CPU cache, without branching on it.
     #[inline]
     pub(crate) fn warm(&self, hash: u64) {
         let items = self.segment_of(hash);
@@ -154,7 +154,7 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         std::hint::black_box(items.get_bucket(first).is_some());
     }
 
-    /// Whether the segment of this hash is to grow before one more item comes: see [`Table::insert_paced`].
+    /// Whether this hash's segment must grow before the next insert. See [`Table::insert_paced`].
     #[inline]
     fn is_due_to_grow(&self, hash: u64, number: u16) -> bool {
         let (items, prefix) = match &self.shape {
@@ -162,7 +162,7 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
             Shape::Many(segments) => (segments.of(hash), segments.prefix_of(hash)),
         };
         let room = room_in(items.num_buckets());
-        // Fibonacci hashing: numbers that follow each other fall evenly on the 32 bits.
+        // Fibonacci hashing spreads consecutive numbers evenly over the 32-bit range.
         let spread = (prefix + u32::from(number)).wrapping_mul(0x9e37_79b9);
         items.len() + below(spread.into(), room / 4) >= room
             || items.len() == items.capacity() && !is_worn(items)
@@ -190,17 +190,18 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         }
     }
 
-    /// Adds an item that is not there; the caller has looked.
+    /// Inserts an item. The caller must have checked that it is absent.
     #[inline]
     pub fn insert_unique(&mut self, hash: u64, item: T, rehash: impl Fn(&T) -> u64) -> &mut T {
         self.insert_paced(hash, item, 0, |_| (), rehash)
     }
 
-    /// As [`Table::insert_unique`], for items that are slow to move.
+    /// Like [`Table::insert_unique`], for items that are expensive to rehash.
     ///
-    /// A segment grows somewhere in the last quarter of its room. Where depends on the segment and on the table's `number`, so that
-    /// those which fill at the same pace do not all move their items at the same time; the only segment of table 0 grows when full.
-    /// Before items move, `warm` fetches of each what its hash is made from: together, and not one after the other.
+    /// Resizes are staggered, so that tables that fill at the same rate do not all rehash at once.
+    /// A segment grows at a point in the last quarter of its capacity, derived from its prefix and
+    /// the table's `number`. The only segment of table 0 grows when full. Before a resize, `warm`
+    /// prefetches each item's key, so that the cache misses overlap.
     #[inline]
     pub(crate) fn insert_paced(
         &mut self,
@@ -210,7 +211,8 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         warm: impl Fn(&T),
         rehash: impl Fn(&T) -> u64,
     ) -> &mut T {
-        // One split for one insert bounds its time. Should all items have gone to one side, that side grows beyond its bound this once.
+        // Split at most once per insert, to bound latency. If all items land in one half, that half
+        // may exceed its size limit.
         if self.is_due_to_grow(hash, number) {
             self.segment_of(hash).iter().for_each(warm);
             self.grow(hash, &rehash);
@@ -221,7 +223,7 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         }
     }
 
-    /// Takes out the item with this hash that `eq` accepts.
+    /// Removes and returns the item with this hash that `eq` accepts.
     #[inline]
     pub fn remove(
         &mut self,
@@ -250,7 +252,7 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         self.tables().flat_map(HashTable::iter)
     }
 
-    /// Every item, unordered, to be changed; its hash must stay what it is.
+    /// Mutable access to every item, unordered. Their hashes must not change.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
         let (one, many) = match &mut self.shape {
             Shape::One(items) => (Some(items), None),
@@ -260,7 +262,7 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         tables.flat_map(HashTable::iter_mut)
     }
 
-    /// One item of all, each with the same chance (to within one in a thousand).
+    /// A random item, uniform to within 0.1%.
     pub fn random(&self, random: &mut dyn FnMut() -> u64) -> Option<&T> {
         match &self.shape {
             Shape::One(items) => random_of(items, random),
@@ -268,8 +270,8 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         }
     }
 
-    /// Takes out up to `count` items, unordered: for freeing a table in pieces. The table gives its
-    /// own memory back bit by bit, too.
+    /// Removes up to `count` arbitrary items, to free a table incrementally. Each segment is freed
+    /// as it becomes empty.
     pub fn take_some(&mut self, count: usize) -> Vec<T> {
         let taken = match &mut self.shape {
             Shape::One(items) => items.extract_if(|_| true).take(count).collect(),
@@ -281,7 +283,7 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         taken
     }
 
-    /// What the allocator was asked for, items' own allocations not counted.
+    /// The bytes allocated for the table, excluding the items' own allocations.
     pub fn allocated_bytes(&self) -> usize {
         let tables: usize = self.tables().map(HashTable::allocation_size).sum();
         match &self.shape {
@@ -329,8 +331,7 @@ impl<T, H: Hold<Item = T>> IntoIterator for Table<T, H> {
     }
 }
 
-/// The items of a table that is being taken apart, unordered. Memory is given back segment by
-/// segment on the way.
+/// An owning, unordered iterator over a table. It frees each segment once that is consumed.
 pub struct IntoIter<T> {
     now: hashbrown::hash_table::IntoIter<T>,
     later: std::vec::IntoIter<HashTable<T>>,
@@ -355,22 +356,22 @@ impl<T, H: Hold<Item = T>> fmt::Debug for Table<T, H> {
     }
 }
 
-/// The hash as a segment sees it. `hashbrown` takes the slot from its low bits and a tag from its
-/// first seven; those first bits are alike in a segment, so it gets the halves swapped.
+/// The hash used within a segment. `hashbrown` takes the bucket from the low bits and a tag from
+/// the top seven. The items of a segment share their top bits, so the halves are swapped.
 #[inline]
 const fn inner_hash(hash: u64) -> u64 {
     hash.rotate_left(32)
 }
 
-/// Whether so many of the slots hold but traces of removals that a table without room is to be
-/// cleaned rather than made larger.
+/// Whether a full table has so many tombstones that it should be rehashed instead of grown.
 #[inline]
 fn is_worn<T>(items: &HashTable<T>) -> bool {
-    // `hashbrown` by itself cleans only below half, and doubles a table of constant size else.
+    // `hashbrown` rehashes in place only below half capacity. Above that, it would double a table
+    // whose item count is constant.
     items.len() < room_in(items.num_buckets()) / 4 * 3
 }
 
-/// How many items `hashbrown` puts into so many slots before it takes more.
+/// The capacity of a `hashbrown` table with this many buckets.
 const fn room_in(slots: usize) -> usize {
     if slots < 8 { slots - 1 } else { slots / 8 * 7 }
 }
@@ -386,13 +387,13 @@ fn add<T>(items: &mut HashTable<T>, hash: u64, item: T, rehash: impl Fn(&T) -> u
         .into_mut()
 }
 
-/// Gives a table twice the slots.
+/// Doubles the number of buckets.
 fn double<T>(items: &mut HashTable<T>, rehash: &impl Fn(&T) -> u64) {
     let left = room_in(items.num_buckets()) - items.len();
     items.reserve(left + 1, |item| inner_hash(rehash(item)));
 }
 
-/// Rids a table of the traces of removals.
+/// Rebuilds a table at the same size to remove its tombstones.
 #[cold]
 fn clean<T>(items: &mut HashTable<T>, rehash: &impl Fn(&T) -> u64) {
     let room = room_in(items.num_buckets());
@@ -412,17 +413,17 @@ fn take<T>(items: &mut HashTable<T>, hash: u64, eq: impl FnMut(&T) -> bool) -> O
 fn shrink_if_sparse<T>(items: &mut HashTable<T>, rehash: &impl Fn(&T) -> u64) {
     let slots = items.num_buckets();
     if slots > SLOTS_KEPT && items.len() < slots / SLOTS_PER_ITEM_MAX {
-        // Twice the items, so that neither the next insert nor the next removal moves them again.
+        // Leave capacity for twice the items, so that the next insert or removal does not resize.
         items.shrink_to(items.len() * 2, |item| inner_hash(rehash(item)));
     }
 }
 
-/// One item, each with the same chance: slots are drawn until one is in use.
+/// Picks a uniformly random item by rejection sampling of buckets.
 fn random_of<'a, T>(items: &'a HashTable<T>, random: &mut dyn FnMut() -> u64) -> Option<&'a T> {
     if items.is_empty() {
         return None;
     }
-    // At least one slot in sixteen is in use, so that this many draws practically never fail.
+    // At least one bucket in 16 is occupied, so this many attempts practically never all fail.
     const DRAWS_MAX: usize = 256;
     let drawn = (0..DRAWS_MAX).find_map(|_| {
         let slot = below(random(), items.num_buckets());
@@ -431,7 +432,7 @@ fn random_of<'a, T>(items: &'a HashTable<T>, random: &mut dyn FnMut() -> u64) ->
     drawn.or_else(|| items.iter().next())
 }
 
-/// A number below `bound`, which is below 2^32, from the low half of a random one.
+/// Maps the low 32 bits of `random` to `0..bound`. `bound` must be below 2^32.
 #[inline]
 fn below(random: u64, bound: usize) -> usize {
     (((random & 0xffff_ffff) * bound as u64) >> 32) as usize

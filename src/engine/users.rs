@@ -1,21 +1,21 @@
-//! ACL users: replicated state beside the keys. The server parses their rules and asks them; here they
-//! are text, as effects and snapshots hold it.
+//! The replicated ACL users, stored as the text that effects and snapshots hold. The server parses
+//! and enforces their rules.
 //!
-//! What always holds: the rules of a user are words with single blanks between them, and say all of it
-//! (applied to a user without any right they give the user back).
+//! Invariant: a user's rules are separated by single spaces, and are complete. Applying them to a
+//! user without permissions reproduces that user.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// How many definitions from configuration files are remembered as taken over; the oldest go first.
+/// The maximum number of remembered digests of configured users. The oldest is dropped first.
 const SEEDED_COUNT_MAX: usize = 1 << 12;
 
-/// All users that were ever set. A copy shares the texts.
+/// All ACL users. A clone shares their rule texts.
 #[derive(Clone, Debug, Default)]
 pub struct UserStore {
     rules: BTreeMap<Box<[u8]>, Arc<[u8]>>,
-    /// Digests of definitions in configuration files that have been taken over: each counts once, so
-    /// that what was changed or deleted afterwards stays so over restarts.
+    /// Digests of the definitions already applied from configuration files. Each is applied only
+    /// once, so later changes and deletions survive a restart.
     seeded: VecDeque<Box<[u8]>>,
     version: u64,
 }
@@ -31,12 +31,12 @@ impl UserStore {
         self.rules.iter().map(|(name, rules)| (&**name, rules))
     }
 
-    /// Whether a definition of a configuration file was taken over.
+    /// Whether this definition from a configuration file was already applied.
     pub fn has_seeded(&self, digest: &[u8]) -> bool {
         self.seeded.iter().any(|known| **known == *digest)
     }
 
-    /// The digests of the definitions that were taken over, oldest first.
+    /// The digests of the applied definitions, oldest first.
     pub fn seeded(&self) -> impl ExactSizeIterator<Item = &[u8]> {
         self.seeded.iter().map(AsRef::as_ref)
     }
@@ -46,7 +46,7 @@ impl UserStore {
         self.version
     }
 
-    /// Gives a user these rules; says whether that changed anything.
+    /// Sets a user's rules. Returns whether they changed.
     pub fn set(&mut self, name: &[u8], rules: &[u8]) -> bool {
         if self.rules.get(name).is_some_and(|known| **known == *rules) {
             return false;
@@ -56,13 +56,13 @@ impl UserStore {
         true
     }
 
-    /// Removes a user; says whether it was there.
+    /// Removes a user. Returns whether it existed.
     pub(crate) fn remove(&mut self, name: &[u8]) -> bool {
         self.version += 1;
         self.rules.remove(name).is_some()
     }
 
-    /// Remembers that a definition was taken over; says whether that is new.
+    /// Marks a definition as applied. Returns `false` if it already was.
     pub fn note_seeded(&mut self, digest: &[u8]) -> bool {
         if self.has_seeded(digest) {
             return false;
@@ -74,12 +74,12 @@ impl UserStore {
         true
     }
 
-    /// Whether another one holds the same.
+    /// Whether both stores have the same contents.
     pub fn holds_the_same(&self, other: &Self) -> bool {
         self.rules == other.rules && self.seeded == other.seeded
     }
 
-    /// Takes over what another one holds.
+    /// Replaces the contents with those of `other`.
     pub(crate) fn replace_by(&mut self, other: Self) {
         let version = self.version + 1;
         *self = Self { version, ..other };
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_seeds_are_forgotten_first() {
+    fn the_oldest_digest_of_a_configured_user_is_dropped_first() {
         let mut store = UserStore::default();
         for number in 0..=SEEDED_COUNT_MAX {
             assert!(store.note_seeded(number.to_string().as_bytes()));

@@ -1,4 +1,4 @@
-//! The types of values, and how a handler gets at the one that it expects.
+//! The value types, and typed access to them for handlers.
 
 mod encoding;
 
@@ -15,7 +15,7 @@ use crate::values::stream::StreamValue;
 use crate::values::string::{StringRef, StringValue};
 use crate::values::time_series::TimeSeries;
 
-/// A value that is not (or no longer) in the keyspace.
+/// An owned value.
 #[derive(Clone, Debug)]
 pub enum Value {
     /// A string.
@@ -38,7 +38,7 @@ pub enum Value {
     Json(Box<Document>),
 }
 
-/// A look at a value in the keyspace.
+/// A borrowed view of a value.
 #[derive(Clone, Copy, Debug)]
 pub enum ValueRef<'a> {
     /// A string.
@@ -62,7 +62,7 @@ pub enum ValueRef<'a> {
 }
 
 impl Value {
-    /// A look at it.
+    /// Borrows the value.
     pub fn as_ref(&self) -> ValueRef<'_> {
         match self {
             Self::String(value) => ValueRef::String(value.as_ref()),
@@ -119,7 +119,7 @@ impl ValueRef<'_> {
             Self::Hash(value) => value.encoding_name(),
             Self::SortedSet(value) => value.encoding_name(),
             Self::Stream(value) => value.encoding_name(),
-            // What Redis says of every value of a module.
+            // Redis reports this encoding for all module values.
             Self::Bloom(_) | Self::TimeSeries(_) | Self::Json(_) => "raw",
         }
     }
@@ -139,7 +139,7 @@ impl ValueRef<'_> {
         }
     }
 
-    /// How many separate allocations freeing it takes, roughly: what decides on freeing it elsewhere.
+    /// The approximate number of allocations to free. It decides whether to free the value lazily.
     pub fn weight(self) -> usize {
         match self {
             Self::String(_) => 1,
@@ -170,33 +170,33 @@ impl ValueRef<'_> {
     }
 }
 
-/// The types that hold elements: they come into being with their first and go with their last, but
-/// for streams, which stay.
+/// A value type with elements. Its key is created with the first element and deleted with the last,
+/// except that an empty stream persists.
 pub trait Collection: Sized {
-    /// A look at one.
+    /// A borrowed view of the collection.
     type Ref<'a>: Copy
     where
         Self: 'a;
-    /// One in the keyspace, to be changed.
+    /// Mutable access to a stored collection.
     type Mut<'a>: DerefMut<Target = Self>
     where
         Self: 'a;
 
-    /// An empty one.
+    /// Creates an empty collection.
     fn empty() -> Self;
-    /// It, if the value is of this type.
+    /// Borrows the collection if the value has this type.
     fn of(value: ValueRef<'_>) -> Option<Self::Ref<'_>>;
-    /// It, if the value is of this type, to be changed.
+    /// Mutably borrows the collection if the value has this type.
     fn of_mut(value: &mut Value) -> Option<&mut Self>;
-    /// It, if the entry's value is of this type, to be changed.
+    /// Mutable access to the entry's collection if it has this type.
     fn edit(entry: &mut Entry) -> Option<Self::Mut<'_>>;
-    /// As a value of no particular type.
+    /// Wraps the collection in a [`Value`].
     fn into_value(self) -> Value;
     /// Whether no element is left.
     fn has_no_elements(found: Self::Ref<'_>) -> bool;
 }
 
-/// How a type is found among values.
+/// Implements `of` and `of_mut` for one variant of [`Value`].
 macro_rules! variant {
     ($variant:ident) => {
         fn of(value: ValueRef<'_>) -> Option<Self::Ref<'_>> {
@@ -217,7 +217,7 @@ macro_rules! variant {
 
 pub(crate) use variant;
 
-/// What a type that always has allocations of its own says of itself as a [`Collection`].
+/// Implements the [`Collection`] accessors for a type that is always allocated separately.
 macro_rules! own_allocations {
     ($variant:ident) => {
         type Ref<'a> = &'a Self;
@@ -233,7 +233,8 @@ macro_rules! own_allocations {
 
 pub(crate) use own_allocations;
 
-/// What a type that shares its key's allocation while it is small says of itself as a [`Collection`].
+/// Implements the [`Collection`] accessors for a type whose small values share the key's
+/// allocation.
 macro_rules! shared_allocation {
     ($variant:ident, $view:ident) => {
         type Ref<'a> = $view<'a>;

@@ -1,5 +1,5 @@
-//! Value structures: they know nothing of arguments and replies, and handlers know nothing of
-//! encodings.
+//! The data structures of the value types. They are independent of arguments and replies, and hide
+//! their encodings from handlers.
 
 pub mod bits;
 pub mod bloom;

@@ -1,4 +1,4 @@
-//! What the operations of a list cost, and its bytes per element.
+//! Benchmarks list operations and memory per element.
 //!
 //! `cargo bench -p holdfast-engine --bench list`. Nanoseconds of CPU are means over many
 //! operations; `worst` is the slowest single one.
@@ -16,7 +16,7 @@ use resident::resident_bytes;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// A cheap sequence of numbers that repeats from its seed.
+/// A fast, seeded pseudo-random number generator.
 fn numbers(mut state: u64) -> impl FnMut() -> usize {
     move || {
         state = state
@@ -90,7 +90,7 @@ fn operations(count: usize, element_bytes: usize, encodings: &Encodings) {
     println!("  LTRIM of {len} to 10: {spent:?}");
 }
 
-/// Bytes of a list of this length; the lists are kept so that the next measurement sees growth.
+/// Prints the memory per list. Returns the lists so that later runs cannot reuse their memory.
 fn memory(count: usize, lists: usize, encodings: &Encodings) -> Vec<ListValue> {
     let before = resident_bytes();
     let all: Vec<ListValue> = (0..lists)

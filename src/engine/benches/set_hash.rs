@@ -1,4 +1,4 @@
-//! What the operations of sets and hashes cost, small and large.
+//! Benchmarks operations on small and large sets and hashes.
 //!
 //! `cargo bench -p holdfast-engine --bench set_hash`. Nanoseconds of CPU are means over many
 //! operations; `worst` is the slowest single one.
@@ -17,7 +17,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const ROUNDS: usize = 200_000;
 
-/// A cheap sequence of numbers that repeats from its seed.
+/// A fast, seeded pseudo-random number generator.
 fn numbers(mut state: u64) -> impl FnMut() -> u64 {
     move || {
         state = state

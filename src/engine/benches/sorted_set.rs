@@ -1,4 +1,4 @@
-//! What the operations of a sorted set cost, and its bytes per element.
+//! Benchmarks sorted set operations and memory per element.
 //!
 //! `cargo bench -p holdfast-engine --bench sorted_set`. Nanoseconds of CPU are means over many
 //! operations; `worst` is the slowest single one.
@@ -16,7 +16,7 @@ use resident::resident_bytes;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// A cheap sequence of numbers that repeats from its seed.
+/// A fast, seeded pseudo-random number generator.
 fn numbers(mut state: u64) -> impl FnMut() -> u64 {
     move || {
         state = state
@@ -26,7 +26,7 @@ fn numbers(mut state: u64) -> impl FnMut() -> u64 {
     }
 }
 
-/// Eleven bytes, as the members of the memory comparison are.
+/// An 11-byte member, the size used in the memory comparison.
 fn member(number: u64) -> String {
     format!("m{number:010}")
 }
@@ -100,7 +100,7 @@ fn operations(count: u64, encodings: &Encodings) {
     println!("  removing the {left} that are left by rank: {spent:?}");
 }
 
-/// Building sets at once, as loading a file does.
+/// Measures bulk construction, as used when loading a file.
 fn loading(encodings: &Encodings) {
     let mut next = numbers(3);
     let mut elements: Vec<(String, f64)> = (0..1_000_000)
@@ -130,7 +130,7 @@ fn loading(encodings: &Encodings) {
     });
 }
 
-/// Bytes of a set of this length; the sets are kept so that the next measurement sees growth.
+/// Prints the memory per set. Returns the sets so that later runs cannot reuse their memory.
 fn memory(entries: u64, sets: u64, encodings: &Encodings) -> Vec<SortedSet> {
     let mut next = numbers(2);
     let before = resident_bytes();

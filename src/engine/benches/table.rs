@@ -1,5 +1,5 @@
-//! What the engine's table costs beside the standard library's, its longest single insert, and the
-//! two hashes.
+//! Benchmarks the engine's hash table against the standard library's, including the worst insert
+//! latency. Also measures the seeded hash and the hash slot function.
 //!
 //! `cargo bench -p holdfast-engine --bench table`. Nanoseconds of CPU are means over many
 //! operations; `worst` is the slowest single one.
@@ -32,7 +32,7 @@ fn hash(member: &Member) -> u64 {
     SEED.hash(member.bytes())
 }
 
-/// Eleven bytes that differ for each number, in an order that memory does not follow.
+/// A distinct 11-byte name for each number, permuted to avoid sequential memory access.
 fn name(number: u64, count: u64) -> [u8; 11] {
     let mut name = *b"m0000000000";
     let mut left = number.wrapping_mul(7_919) % count;
@@ -94,7 +94,7 @@ fn std_set(count: u64) -> StdSet {
     table
 }
 
-/// Every insert and removal by itself, for the slowest of them.
+/// Times each operation separately to find the worst latency.
 fn pauses(count: u64) {
     let mut table = Table::new();
     let mut number = 0;
@@ -132,7 +132,7 @@ fn pauses(count: u64) {
     });
 }
 
-/// The keyspace's case: as many tables as there are hash slots.
+/// Measures the keyspace's layout: one table per hash slot.
 fn slots(keys: u64) {
     let mut tables: Vec<Table<Member>> = (0..16_384).map(|_| Table::new()).collect();
     let spent = time(|| {
@@ -175,7 +175,7 @@ fn main() {
     use_small_pages();
     hashes();
     slots(5_000_000);
-    let mut kept = (Vec::new(), Vec::new()); // what is freed would be used again, and not be seen
+    let mut kept = (Vec::new(), Vec::new()); // Reuse of freed memory would hide RSS growth.
     for count in [1_000, 1_000_000, 10_000_000] {
         println!("{count} members of 11 bytes");
         kept.0.push(ours(count));

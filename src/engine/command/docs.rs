@@ -5,20 +5,20 @@
 pub struct Docs {
     /// One line on what it does.
     pub summary: &'static str,
-    /// The Redis version that had it first.
+    /// The Redis version that introduced it.
     pub since: &'static str,
-    /// Its cost.
+    /// Its time complexity.
     pub complexity: &'static str,
     /// Its arguments, in order.
     pub arguments: &'static [Argument],
-    /// The version since which something else replaces it, and what.
+    /// The version that deprecated it, and its replacement.
     pub deprecated: Option<(&'static str, &'static str)>,
     /// It is for servers and tests (`syscmd`).
     pub is_of_the_system: bool,
 }
 
 impl Docs {
-    /// Nothing said.
+    /// Empty documentation.
     pub const NONE: Self = Self {
         summary: "",
         since: "",
@@ -29,12 +29,12 @@ impl Docs {
     };
 }
 
-/// What an argument is.
+/// The type of an argument.
 #[derive(Clone, Copy, Debug)]
 pub enum ArgumentKind {
     /// Any bytes.
     String,
-    /// A whole number.
+    /// An integer.
     Integer,
     /// A floating point number.
     Double,
@@ -46,7 +46,7 @@ pub enum ArgumentKind {
     KeyPattern(u8),
     /// A time in seconds or milliseconds since 1970.
     UnixTime,
-    /// The word itself, without a value.
+    /// A keyword without a value.
     Token,
     /// One of these.
     OneOf(&'static [Argument]),
@@ -59,20 +59,20 @@ pub enum ArgumentKind {
 pub struct Argument {
     /// Its name.
     pub name: &'static str,
-    /// What it is.
+    /// Its type.
     pub kind: ArgumentKind,
-    /// The word that stands in front of it.
+    /// The keyword that precedes it.
     pub token: Option<&'static str>,
     /// It may be left out.
     pub optional: bool,
     /// It may be repeated.
     pub multiple: bool,
-    /// Its word is repeated with it.
+    /// Its keyword is repeated with it.
     pub multiple_token: bool,
 }
 
 impl Argument {
-    /// An argument of some kind.
+    /// Creates a required, single argument.
     pub const fn new(name: &'static str, kind: ArgumentKind) -> Self {
         Self {
             name,
@@ -94,7 +94,7 @@ impl Argument {
         Self::new(name, ArgumentKind::String)
     }
 
-    /// A whole number.
+    /// An integer.
     pub const fn integer(name: &'static str) -> Self {
         Self::new(name, ArgumentKind::Integer)
     }
@@ -104,34 +104,34 @@ impl Argument {
         Self::new(name, ArgumentKind::Double)
     }
 
-    /// A word that stands for itself: `name` is its lower-case form.
+    /// A keyword without a value. `name` is its lower-case form.
     pub const fn word(name: &'static str, token: &'static str) -> Self {
         Self::new(name, ArgumentKind::Token).token(token)
     }
 
-    /// One of several.
+    /// A choice between arguments.
     pub const fn one_of(name: &'static str, choices: &'static [Argument]) -> Self {
         Self::new(name, ArgumentKind::OneOf(choices))
     }
 
-    /// Several that belong together.
+    /// A group of arguments.
     pub const fn block(name: &'static str, parts: &'static [Argument]) -> Self {
         Self::new(name, ArgumentKind::Block(parts))
     }
 
-    /// Puts a word in front.
+    /// Sets the keyword that precedes it.
     pub const fn token(mut self, token: &'static str) -> Self {
         self.token = Some(token);
         self
     }
 
-    /// Lets it be left out.
+    /// Makes it optional.
     pub const fn optional(mut self) -> Self {
         self.optional = true;
         self
     }
 
-    /// Lets it be repeated.
+    /// Makes it repeatable.
     pub const fn multiple(mut self) -> Self {
         self.multiple = true;
         self

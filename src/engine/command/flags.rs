@@ -71,8 +71,8 @@ impl Flags {
     pub const ALLOW_SUBSCRIBED: Self = Self(1 << 27);
     /// Allowed on the connection of a Redis replica.
     pub const ALLOW_REPLICA: Self = Self(1 << 28);
-    /// Does something that the log does not show, so a follower cannot find out there whether it
-    /// has run.
+    /// Has side effects outside the Raft log, so a follower cannot tell from the log whether it
+    /// ran.
     pub const ACTS_OUTSIDE_LOG: Self = Self(1 << 29);
     /// A follower sends it in order to forward another command, so ACL rules do not apply there.
     pub const SENT_BY_FOLLOWER: Self = Self(1 << 30);
@@ -132,7 +132,7 @@ impl Flags {
         (Self::NO_MULTI, "no_multi"),
     ];
 
-    /// Both sets together.
+    /// The union of both sets.
     pub const fn with(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
@@ -193,11 +193,11 @@ impl Categories {
     pub const ADMIN: Self = Self(1 << 13);
     /// Fast commands.
     pub const FAST: Self = Self(1 << 14);
-    /// All others.
+    /// Commands that are not fast.
     pub const SLOW: Self = Self(1 << 15);
     /// May block.
     pub const BLOCKING: Self = Self(1 << 16);
-    /// Dangerous in careless hands.
+    /// Potentially dangerous commands.
     pub const DANGEROUS: Self = Self(1 << 17);
     /// The connection.
     pub const CONNECTION: Self = Self(1 << 18);
@@ -234,12 +234,12 @@ impl Categories {
         (Self::JSON, "json"),
     ];
 
-    /// Both sets together.
+    /// The union of both sets.
     pub const fn with(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 
-    /// What is in this one only.
+    /// This set without the categories of `other`.
     pub const fn without(self, other: Self) -> Self {
         Self(self.0 & !other.0)
     }
@@ -249,7 +249,7 @@ impl Categories {
         self.0 & other.0 == other.0
     }
 
-    /// What follows from a command's flags and group, as Redis derives it.
+    /// The categories that Redis derives from a command's flags and group.
     pub const fn derived(flags: Flags, group: Group) -> Self {
         let mut all = Self::of_group(group);
         if flags.has(Flags::WRITE) {

@@ -7,7 +7,7 @@
 pub struct KeyAccess {
     /// `RO`, `RW`, `OW` or `RM`.
     pub mode: &'static str,
-    /// Whether it reads the value, or facts of it, into its reply.
+    /// Whether the reply exposes the value or data derived from it.
     pub access: bool,
     /// `update`, `insert` or `delete`, where it changes the key; XACKDEL has `update delete`.
     pub change: Option<&'static str>,
@@ -18,17 +18,18 @@ pub struct KeyAccess {
 pub enum Begin {
     /// At this argument (0 is the command's name).
     Index(u8),
-    /// After this word, searched from an argument on; negative: backwards from the end.
+    /// After this keyword, searched for from the given index. A negative index searches backwards
+    /// from the end.
     Keyword(&'static str, i8),
-    /// Only the command itself can tell.
+    /// Only the command's own parser can find the keys.
     Unknown,
 }
 
-/// How keys follow from the beginning.
+/// How to find the keys from the start position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Find {
-    /// Up to `last` (relative to the first; negative: from the end), every `step`; `limit` as in
-    /// Redis: with `last` -1, only the first 1/limit of the arguments.
+    /// Every `step`th argument up to `last`. As in Redis, with `last` = -1, `limit` restricts the
+    /// range to the first 1/limit of the remaining arguments.
     Range {
         /// Last key, relative to the first; -1 is the last argument.
         last: i8,
@@ -46,7 +47,7 @@ pub enum Find {
         /// Distance between keys.
         step: u8,
     },
-    /// Only the command itself can tell.
+    /// Only the command's own parser can find the keys.
     Unknown,
 }
 
@@ -55,15 +56,15 @@ pub enum Find {
 pub struct KeySpec {
     /// What is done to the keys.
     pub access: KeyAccess,
-    /// Where to begin.
+    /// Where the search for keys starts.
     pub begin: Begin,
-    /// How to go on.
+    /// How to find the keys from there.
     pub find: Find,
     /// The specification may miss keys (`SORT … BY`).
     pub incomplete: bool,
     /// The arguments are not keys of the keyspace, but route like keys (`SPUBLISH`).
     pub not_key: bool,
-    /// Whether it only reads or writes depending on the arguments.
+    /// The arguments decide whether the keys are read or written.
     pub variable_flags: bool,
 }
 
@@ -78,17 +79,17 @@ const fn access(mode: &'static str, access: bool, change: Option<&'static str>) 
 impl KeySpec {
     /// One key at argument 1, read (`RO`, access).
     pub const READ: Self = Self::at(1, access("RO", true, None));
-    /// One key at argument 1, looked at without its contents (`RO`).
+    /// One key at argument 1, only its metadata read (`RO`).
     pub const PEEK: Self = Self::at(1, access("RO", false, None));
     /// One key at argument 1, read and changed (`RW`, access, update).
     pub const UPDATE: Self = Self::at(1, access("RW", true, Some("update")));
-    /// One key at argument 1, changed blindly (`RW`, update).
+    /// One key at argument 1, changed without exposing its value (`RW`, update).
     pub const CHANGE: Self = Self::at(1, access("RW", false, Some("update")));
     /// One key at argument 1, elements added (`RW`, insert).
     pub const INSERT: Self = Self::at(1, access("RW", false, Some("insert")));
     /// One key at argument 1, elements removed (`RW`, delete).
     pub const DELETE: Self = Self::at(1, access("RW", false, Some("delete")));
-    /// The first argument, of which a part is changed and a part is deleted.
+    /// One key at argument 1, elements changed and removed (`RW`, update, delete).
     pub(crate) const CHANGE_AND_DELETE: Self =
         Self::at(1, access("RW", false, Some("update delete")));
     /// One key at argument 1, elements taken out and returned (`RW`, access, delete).
@@ -113,19 +114,19 @@ impl KeySpec {
         }
     }
 
-    /// The same at another argument.
+    /// Starts the search at argument `index`.
     pub const fn index(mut self, index: u8) -> Self {
         self.begin = Begin::Index(index);
         self
     }
 
-    /// The same after a word among the arguments.
+    /// Starts the search after a keyword.
     pub const fn after(mut self, word: &'static str, from: i8) -> Self {
         self.begin = Begin::Keyword(word, from);
         self
     }
 
-    /// The same for every `step`th argument up to `last` (-1: the last argument).
+    /// Selects every `step`th argument up to `last` (-1: the last argument).
     pub const fn range(mut self, last: i8, step: u8) -> Self {
         self.find = Find::Range {
             last,
@@ -135,7 +136,7 @@ impl KeySpec {
         self
     }
 
-    /// The same for the first `1/limit` of the arguments that are left.
+    /// Selects the first `1/limit` of the remaining arguments.
     pub const fn share(mut self, limit: u8) -> Self {
         self.find = Find::Range {
             last: -1,
@@ -145,7 +146,7 @@ impl KeySpec {
         self
     }
 
-    /// The same for as many keys as the argument at the beginning says.
+    /// Reads the number of keys from the argument at the start position.
     pub const fn counted(mut self) -> Self {
         self.find = Find::Count {
             at: 0,
@@ -155,13 +156,13 @@ impl KeySpec {
         self
     }
 
-    /// Marks it as not telling the whole truth.
+    /// Marks it as possibly missing some keys.
     pub const fn incomplete(mut self) -> Self {
         self.incomplete = true;
         self
     }
 
-    /// Marks it as depending on the arguments for whether it writes.
+    /// Marks its access mode as depending on the arguments.
     pub const fn variable_flags(mut self) -> Self {
         self.variable_flags = true;
         self
@@ -185,8 +186,8 @@ impl KeySpec {
         !matches!(self.begin, Begin::Index(_)) || !matches!(self.find, Find::Range { .. })
     }
 
-    /// The positions of the keys among `arguments` (0 is the command's name). Nothing is said of
-    /// whether they are well-formed: a position never lies outside.
+    /// The positions of the keys among `arguments` (0 is the command's name). Does not validate the
+    /// arguments, but every position is in bounds.
     pub fn positions(&self, arguments: &[&[u8]]) -> Vec<usize> {
         let Some(first) = self.first(arguments) else {
             return Vec::new();
@@ -202,7 +203,7 @@ impl KeySpec {
         }
     }
 
-    /// Whether the line says how many keys there are.
+    /// Whether an argument gives the number of keys.
     #[must_use]
     pub const fn is_counted(&self) -> bool {
         matches!(self.find, Find::Count { .. })
@@ -249,7 +250,7 @@ fn counted(arguments: &[&[u8]], begin: usize, at: u8, first: u8, step: u8) -> Ve
         .and_then(|text| text.parse::<usize>().ok())
         .unwrap_or(0);
     let places = (begin + usize::from(first)..arguments.len()).step_by(usize::from(step.max(1)));
-    // A line that promises more keys than it has is refused, and touches none.
+    // A command with fewer keys than its key count is rejected, so it accesses none.
     let count = if count > places.len() { 0 } else { count };
     places.take(count).collect()
 }

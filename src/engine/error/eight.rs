@@ -1,4 +1,4 @@
-//! The errors whose text is another in Redis 8.8.
+//! The errors whose text differs in Redis 8.8.
 
 use super::CommandError;
 use crate::options::Compatibility;

@@ -1,5 +1,5 @@
-//! Why a slot move is refused or aborted. `TRYAGAIN` marks what may pass by itself, and `ERR` what
-//! needs the operator.
+//! Why a slot move is refused or aborted. `TRYAGAIN` marks transient errors, and `ERR` those that
+//! need operator action.
 
 use thiserror::Error;
 

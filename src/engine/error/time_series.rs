@@ -1,4 +1,4 @@
-//! What TS.* commands answer when they fail, with the texts of Redis's module.
+//! The errors of the TS.* commands. The texts are those of Redis's time series module.
 
 use thiserror::Error;
 

@@ -8,7 +8,7 @@ use super::{DatabaseIndex, Key, Keyspace};
 const CLOCK_MASK: u32 = (1 << 24) - 1;
 const COUNTER_OF_NEW_KEYS: u32 = 5;
 
-/// What is removed when memory is short: the values of `maxmemory-policy`.
+/// The values of `maxmemory-policy`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names are those of the configuration")]
 pub enum EvictionPolicy {
@@ -26,7 +26,7 @@ pub enum EvictionPolicy {
 }
 
 impl EvictionPolicy {
-    /// Whether it counts how often keys are used rather than when.
+    /// Whether it is an LFU policy.
     pub const fn counts_uses(self) -> bool {
         matches!(self, Self::VolatileLfu | Self::AllKeysLfu)
     }
@@ -36,7 +36,7 @@ impl EvictionPolicy {
         matches!(self, Self::VolatileLrm | Self::AllKeysLrm)
     }
 
-    /// Whether it takes only keys with a deadline.
+    /// Whether it evicts only keys with a TTL.
     pub const fn is_volatile(self) -> bool {
         matches!(
             self,
@@ -49,23 +49,23 @@ impl EvictionPolicy {
     }
 }
 
-/// How a key was used, as RDB files say it: what the policy in force looks at, and nothing else.
+/// A key's LRU or LFU data, as stored in RDB files. Only the field of the current policy is set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// For how many seconds nobody has used it.
+    /// The idle time in seconds.
     pub idle_seconds: Option<u32>,
-    /// How often it is used, on the logarithmic scale of LFU.
+    /// The logarithmic LFU counter.
     pub frequency: Option<u8>,
 }
 
-/// The time by which keys are touched, and the policy that gives it a meaning.
+/// The current time and the eviction settings, used to update and interpret access clocks.
 #[derive(Clone, Debug)]
 pub struct AccessClock {
     /// The eviction policy.
     pub policy: EvictionPolicy,
     /// `lfu-log-factor`: how slowly the counter grows.
     pub lfu_log_factor: u32,
-    /// `lfu-decay-time`: minutes for the counter to lose one; 0 for never.
+    /// `lfu-decay-time`: minutes per decrement of the counter; 0 disables decay.
     pub lfu_decay_minutes: u32,
     seconds: u32,
     minutes: u32,
@@ -100,7 +100,7 @@ impl AccessClock {
         }
     }
 
-    /// Notes that a key is used now.
+    /// Records an access to a key.
     pub(super) fn touch(&self, entry: &Entry, random: impl FnOnce() -> u64) {
         if self.policy.counts_uses() {
             let counter = self.grown(self.counter(entry), random);
@@ -131,7 +131,7 @@ impl AccessClock {
         (access & 0xff).saturating_sub(lost)
     }
 
-    /// How a key was used, where the policy looks at that.
+    /// A key's idle time or LFU counter, if the policy uses one.
     pub fn usage(&self, entry: &Entry) -> Usage {
         let keeps_idle_time = self.policy.counts_only_writes()
             || matches!(
@@ -150,7 +150,7 @@ impl AccessClock {
         self.seconds.wrapping_sub(entry.access()) & CLOCK_MASK
     }
 
-    /// The clock of a key that was last used so many seconds ago (`RESTORE … IDLETIME`).
+    /// The clock of a key with this idle time (`RESTORE … IDLETIME`).
     pub const fn idle_since(&self, seconds: u32) -> u32 {
         self.seconds.wrapping_sub(seconds) & CLOCK_MASK
     }

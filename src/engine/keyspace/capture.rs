@@ -32,24 +32,24 @@ pub(super) struct Capture {
 #[derive(Debug)]
 struct Source {
     place: Place,
-    /// Keys at this SCAN position and after it have not been reached; all have once it is `None`.
+    /// The first SCAN position not yet visited; `None` once the traversal has finished.
     next: Option<u64>,
     keys_left: usize,
-    /// Keys that have not been reached and are captured already, or are new.
+    /// Keys ahead of the cursor that must be skipped because they are new or already captured.
     passed: Table<Mark>,
 }
 
 #[derive(Debug)]
 enum Place {
-    /// The keyspace has it, under this number.
+    /// The database is in the keyspace at this index.
     Keyspace(DatabaseIndex),
-    /// It was flushed: nobody but the walk needs it.
+    /// The database was flushed, and the capture owns its old contents.
     Own(Box<Database>),
-    /// It was walked.
+    /// The database has been traversed.
     Done,
 }
 
-/// Names a key by its hash and a checksum that has nothing to do with it: 128 bits in all.
+/// A 128-bit key fingerprint: the key's hash and an independent checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Mark {
     hash: u64,
@@ -76,7 +76,7 @@ impl Source {
         self.passed.insert_unique(mark.hash, mark, |mark| mark.hash);
     }
 
-    /// Forgets a mark; says whether there was one.
+    /// Removes a mark and returns whether it existed.
     fn take_mark(&mut self, mark: Mark) -> bool {
         let found = self
             .passed
@@ -85,17 +85,17 @@ impl Source {
     }
 }
 
-/// How a capture came to its end.
+/// The result of a capture.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CaptureEnd {
     /// How many keys were captured.
     pub keys_count: usize,
-    /// How many keys that were there at the beginning were not: anything but 0 is a bug, and the
-    /// snapshot must not be used.
+    /// The number of initial keys that were not captured. After a full traversal, a nonzero count
+    /// is a bug, and the snapshot must not be used.
     pub missed_count: usize,
 }
 
-/// What one step of a walk came to.
+/// The result of one traversal step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Walk {
     /// There are keys left.
@@ -105,8 +105,8 @@ pub enum Walk {
 }
 
 impl Keyspace {
-    /// Begins to capture all keys as they are now; a capture in progress is given up. Returns the
-    /// number of keys, and of those with a deadline, by database.
+    /// Starts a capture, and aborts any that is in progress. Returns, for each database, the number
+    /// of keys and the number of keys with a TTL.
     pub fn begin_capture(&mut self) -> Vec<(usize, usize)> {
         self.end_capture();
         let numbers = (0..self.allocated_databases_count()).map(DatabaseIndex);
@@ -129,8 +129,8 @@ impl Keyspace {
         stored.map(counts).collect()
     }
 
-    /// Walks about `count` keys further, or up to about a thousand small ones that stand together, so
-    /// that a step takes a fraction of a millisecond however many there are.
+    /// Visits about `count` more keys, or one table segment of up to about a thousand small keys. A
+    /// step takes a fraction of a millisecond regardless of the size of the keyspace.
     pub fn walk_capture(&mut self, count: usize) -> Walk {
         let Some(mut capture) = self.capture.take() else {
             return Walk::Done;
@@ -140,7 +140,7 @@ impl Keyspace {
         walked
     }
 
-    /// What was captured since this was asked last; what is captured next goes into `empty`.
+    /// Returns the keys captured since the last call. `empty` becomes the next buffer.
     pub fn take_captured(&mut self, empty: CapturedKeys) -> CapturedKeys {
         self.capture
             .as_mut()
@@ -148,7 +148,7 @@ impl Keyspace {
             .unwrap_or_default()
     }
 
-    /// How many bytes of captured keys nobody has taken yet.
+    /// The size of the captured keys that have not been collected yet.
     pub fn captured_bytes(&self) -> usize {
         self.capture
             .as_ref()
@@ -162,7 +162,7 @@ impl Keyspace {
         Some((capture.captured_count, left))
     }
 
-    /// Ends a capture, or gives it up.
+    /// Finishes or aborts a capture.
     pub fn end_capture(&mut self) -> Option<CaptureEnd> {
         let capture = self.capture.take()?;
         let end = CaptureEnd {
@@ -177,8 +177,8 @@ impl Keyspace {
         Some(end)
     }
 
-    /// A key is about to be changed, removed or created: a capture that has not reached it takes it
-    /// as it is.
+    /// Call before changing, removing or creating a key. Captures its old state if the traversal
+    /// has not reached it.
     pub(super) fn capture_before_change(&mut self, index: DatabaseIndex, key: Key<'_>) {
         let Some(mut capture) = self.capture.take() else {
             return;
@@ -190,7 +190,7 @@ impl Keyspace {
         self.capture = Some(capture);
     }
 
-    /// A database leaves the keyspace. A capture that has not walked it keeps it.
+    /// Discards a flushed database, or hands it to the capture if that still needs it.
     pub(super) fn let_go(&mut self, index: DatabaseIndex, database: Database) {
         let database = Box::new(database);
         let Some(capture) = &mut self.capture else {
@@ -203,7 +203,7 @@ impl Keyspace {
         }
     }
 
-    /// Two databases exchange their numbers.
+    /// Updates the capture after SWAPDB.
     pub(super) fn capture_swapped(&mut self, one: DatabaseIndex, other: DatabaseIndex) {
         let Some(capture) = &mut self.capture else {
             return;
@@ -259,7 +259,7 @@ impl Capture {
                 self.at += 1;
                 continue;
             };
-            // Taken out for the walk, so that both it and `self` can be reached.
+            // Move it out temporarily so that `self` can be borrowed mutably.
             let place = std::mem::replace(&mut source.place, Place::Done);
             let (next, visited) = match &place {
                 Place::Keyspace(index) => {
@@ -301,7 +301,7 @@ impl Capture {
         let next = database.walk(from, count, &mut |entry| {
             visited += 1;
             let source = &mut self.sources[number];
-            // Most of the time nothing is marked: then a key is not hashed again.
+            // Skip hashing the key in the common case that there are no marks.
             let is_passed = !source.passed.is_empty()
                 && source.take_mark(Mark::new(seed.hash(entry.key()), entry.key()));
             if !is_passed {

@@ -12,14 +12,14 @@ pub struct ChangedKeys {
 /// Keys that changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
-    /// Their names, in order, in whichever database.
+    /// Their names, in order of change, across all databases.
     pub names: Vec<Box<[u8]>>,
     /// A database as a whole has changed, too.
     pub all: bool,
 }
 
 impl ChangedKeys {
-    /// Says whether anybody has to hear of changes from now on.
+    /// Turns the collection of changed keys on or off.
     pub fn follow(&mut self, is_followed: bool) {
         self.is_followed = is_followed;
         if !is_followed {
@@ -38,13 +38,13 @@ impl ChangedKeys {
         self.all |= self.is_followed;
     }
 
-    /// Whether there are any.
+    /// Whether any changes are pending.
     #[inline]
     pub fn any(&self) -> bool {
         self.all || !self.names.is_empty()
     }
 
-    /// Those since the last call.
+    /// Returns the changes since the last call.
     pub fn take(&mut self) -> Changes {
         Changes {
             names: std::mem::take(&mut self.names),

@@ -5,7 +5,7 @@
 /// Number of hash slots.
 pub const SLOTS: usize = 16_384;
 
-/// A count of each level covers the slots that differ in so many low bits; coarsest first.
+/// The base-2 logarithm of the slots per counter at each level, coarsest first.
 const LEVEL_BITS: [u32; 3] = [9, 4, 0];
 
 /// Counts by slot with fast prefix sums.

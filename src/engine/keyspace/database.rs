@@ -17,10 +17,11 @@ use crate::table::Table;
 use crate::value::ValueRef;
 use crate::values::hash::HashValue;
 
-/// Bits of a SCAN position that belong to the place inside a slot.
+/// The low bits of a SCAN position, which give the position within a hash slot.
 const SCAN_PLACE_BITS: u32 = 39;
 
-/// What keys that are visited at once may take together, in bytes: some tenths of a millisecond's copying.
+/// The maximum size of the entries of a segment that is visited in one step. Copying this much
+/// takes a few tenths of a millisecond.
 const WHOLE_BYTES_MAX: usize = 2 << 20;
 
 /// The keys of one database.
@@ -38,16 +39,16 @@ pub(super) struct Database {
     deadlines_sum_ms: i128,
     /// The table position at which [`Self::next_persistent`] last found a key.
     persistent_cursor: Cell<u64>,
-    /// The hashes with fields that expire, each under a deadline that none of its fields precedes:
-    /// the one that the hash itself has noted.
+    /// The hashes with field TTLs. Each is indexed by its `noted_ms`, a lower bound on the expiry
+    /// times of its fields.
     field_deadlines: BTreeSet<Deadline>,
-    /// The time series, which are looked for by their labels.
+    /// The label index of the time series.
     series: SeriesIndex,
     seed: HashSeed,
 }
 
-/// Deadline, slot and hash of a key in one number, so that the set of them is ordered by time and
-/// costs 16 bytes a key: 48 bits of milliseconds, 16 of slot, 64 of hash.
+/// A 16-byte expiry index item that sorts by time: 48 bits of expiry time in milliseconds, 16 of
+/// hash slot and 64 of key hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Deadline(u128);
 
@@ -136,7 +137,7 @@ impl Database {
             .get_mut(key.place.hash, |entry| entry.key() == key.bytes)
     }
 
-    /// Adds a key that is not there.
+    /// Inserts a key, which must not exist yet.
     pub(super) fn insert(
         &mut self,
         key: Key<'_>,
@@ -148,7 +149,7 @@ impl Database {
         self.insert_entry(key.place, entry)
     }
 
-    /// Adds the entry of a key that is not there, and whose place this is.
+    /// Inserts an entry whose key must not exist yet. `place` is that key's slot and hash.
     pub(super) fn insert_entry(&mut self, place: KeyHash, mut entry: Entry) -> &mut Entry {
         if self.slots.is_empty() {
             self.slots.resize_with(SLOTS, Table::new);
@@ -166,11 +167,13 @@ impl Database {
         let seed = self.seed;
         let rehash = |entry: &Entry| seed.hash(entry.key());
         let slot = &mut self.slots[usize::from(place.slot)];
-        // Keys that count up fill thousands of slots in step: if each grew when full, a turn of 50 clients would take 8 ms.
+        // Sequential keys fill thousands of slots at the same rate. Without staggered growth, their
+        // tables would resize together, and one event-loop iteration for 50 clients would take 8
+        // ms.
         slot.insert_paced(place.hash, entry, place.slot, Entry::warm_key, rehash)
     }
 
-    /// Takes a key out.
+    /// Removes a key and returns its entry.
     pub(super) fn remove(&mut self, key: Key<'_>) -> Option<Entry> {
         let seed = self.seed;
         let entry = self.slots.get_mut(usize::from(key.place.slot))?.remove(
@@ -186,7 +189,7 @@ impl Database {
         Some(entry)
     }
 
-    /// Takes all keys of a hash slot out.
+    /// Removes and returns all keys of a hash slot.
     pub(super) fn take_slot(&mut self, slot: u16) -> Table<Entry> {
         let table = self.slots.get_mut(usize::from(slot));
         let table = table.map(std::mem::take).unwrap_or_default();
@@ -221,8 +224,8 @@ impl Database {
         self.slots[usize::from(slot)] = table;
     }
 
-    /// Takes over all keys of a database with the same seed. `None` if both have a key; this one is
-    /// then of no further use.
+    /// Merges in a database with the same seed. Returns `None` on a duplicate key, which leaves
+    /// `self` unusable.
     pub(super) fn merge(&mut self, mut other: Self) -> Option<()> {
         if self.slots.is_empty() {
             *self = other;
@@ -260,7 +263,7 @@ impl Database {
         }
     }
 
-    /// Whether a field of some hash may be due.
+    /// Whether any hash may have an expired field.
     #[inline]
     pub(super) fn may_have_due_fields(&self, now_ms: i64) -> bool {
         let first = self.field_deadlines.first();
@@ -272,7 +275,7 @@ impl Database {
         self.field_deadlines.len()
     }
 
-    /// The hash that is known under the first deadline of all fields.
+    /// The first hash in the field expiry index, if its indexed time has been reached.
     pub(super) fn first_with_due_fields(&self, now_ms: i64) -> Option<&Entry> {
         let first = self.field_deadlines.first()?;
         if first.ms() > now_ms {
@@ -286,7 +289,7 @@ impl Database {
         })
     }
 
-    /// Forgets what is known of a value beside its key: it leaves the database.
+    /// Removes a value from the field expiry index or the label index.
     fn forget(&mut self, key: Key<'_>, value: ValueRef<'_>) {
         match value {
             ValueRef::Hash(hash) => {
@@ -302,7 +305,7 @@ impl Database {
         }
     }
 
-    /// A key's value is about to be replaced: what is known of it is forgotten.
+    /// Removes a key's old value from the field expiry index or the label index.
     pub(super) fn before_replacing(&mut self, key: Key<'_>) {
         if self.field_deadlines.is_empty() && self.series.is_empty() {
             return;
@@ -316,7 +319,7 @@ impl Database {
         }
     }
 
-    /// A key's value was replaced: what there is to know of it is noted.
+    /// Adds a key's new value to the field expiry index or the label index.
     pub(super) fn after_replacing(&mut self, key: Key<'_>) {
         match self.find(key).map(Entry::value) {
             Some(ValueRef::Hash(_)) => self.note_field_deadlines(key),
@@ -330,7 +333,7 @@ impl Database {
         &self.series
     }
 
-    /// Knows the series at a key under the labels that it has now.
+    /// Updates the label index with the current labels of a time series.
     pub(super) fn note_labels(&mut self, key: Key<'_>) {
         let entry = self
             .slots
@@ -341,7 +344,7 @@ impl Database {
         }
     }
 
-    /// Forgets the deadline under which a key's hash is known.
+    /// Removes a hash from the field expiry index.
     fn forget_field_deadlines(&mut self, key: Key<'_>) {
         if let Some(at_ms) = self.find(key).and_then(noted_ms) {
             self.field_deadlines
@@ -349,7 +352,7 @@ impl Database {
         }
     }
 
-    /// Knows the hash at a key under the deadline that is the first one now.
+    /// Reindexes a hash under its earliest field expiry time.
     pub(super) fn note_field_deadlines(&mut self, key: Key<'_>) {
         self.forget_field_deadlines(key);
         if let Some(at_ms) = self.find_mut(key).and_then(note_first_deadline) {
@@ -357,7 +360,7 @@ impl Database {
         }
     }
 
-    /// Sets or removes a key's deadline; says whether the key is there.
+    /// Sets or removes a key's expiry time. Returns whether the key exists.
     pub(super) fn set_deadline(&mut self, key: Key<'_>, expires_at_ms: Option<i64>) -> bool {
         let Some(entry) = self.find_mut(key) else {
             return false;
@@ -402,7 +405,7 @@ impl Database {
         self.volatile.decrease(place.slot);
     }
 
-    /// The key whose deadline comes first, with that deadline.
+    /// The key that expires first.
     pub(super) fn first_to_expire(&self) -> Option<&Entry> {
         let firsts = [self.deadlines.first(), self.record_deadlines.first()];
         self.entry_of(*firsts.into_iter().flatten().min()?)
@@ -413,7 +416,7 @@ impl Database {
         self.entry_of(*self.deadlines.first()?)
     }
 
-    /// A key that no other outlives: one without a deadline, or else the one whose deadline comes last.
+    /// A key without a TTL, or else the key that expires last.
     pub(super) fn last_to_expire(&self) -> Option<&Entry> {
         if self.len() == self.volatile_len() {
             return self.entry_of(*self.deadlines.last().max(self.record_deadlines.last())?);
@@ -452,7 +455,7 @@ impl Database {
             })
     }
 
-    /// How far off the mean of all deadlines is, for `avg_ttl`.
+    /// The mean remaining TTL, for `avg_ttl`.
     pub(super) fn mean_ttl_ms(&self, now_ms: i64) -> i64 {
         let mean_ms = self
             .deadlines_sum_ms
@@ -460,15 +463,15 @@ impl Database {
         mean_ms.map_or(0, |mean_ms| (mean_ms as i64 - now_ms).max(0))
     }
 
-    /// One key of all, each with about the same chance.
+    /// A random key, chosen about uniformly.
     pub(super) fn random(&self, random: &mut dyn FnMut() -> u64) -> Option<&Entry> {
         let nth = below(random, self.counts.total())?;
         let slot = self.counts.slot_of_nth(nth)?;
         self.slots.get(usize::from(slot))?.random(random)
     }
 
-    /// One key of those that have a deadline. A slot with few of them among many others may give
-    /// none; the caller tries again.
+    /// A random key with a TTL. Sampling can fail in a slot with few such keys, and then falls back
+    /// to the key that expires first.
     pub(super) fn random_volatile(&self, random: &mut dyn FnMut() -> u64) -> Option<&Entry> {
         const TRIES: usize = 32;
         let nth = below(random, self.volatile.total())?;
@@ -497,8 +500,8 @@ impl Database {
             .flat_map(Table::iter)
     }
 
-    /// Visits about `count` keys from a position on; returns where to go on, or `None` at the end.
-    /// A position is (slot, place inside it) and means the same on any node with the same seed.
+    /// Visits about `count` keys and returns the next position, or `None` at the end. A position is
+    /// a slot and a position within it, and is valid on any node with the same seed.
     pub(super) fn scan(
         &self,
         from: u64,
@@ -508,8 +511,8 @@ impl Database {
         self.visit(from, count, 0, visit)
     }
 
-    /// As [`Database::scan`], for who wants every key and in no order: up to about a thousand that
-    /// stand together are visited at once if they take [`WHOLE_BYTES_MAX`] or less.
+    /// Like [`Database::scan`], for a full traversal in any order. Visits a whole segment (up to
+    /// about a thousand keys) at once if its entries fit in [`WHOLE_BYTES_MAX`].
     pub(super) fn walk(
         &self,
         from: u64,
@@ -542,7 +545,7 @@ impl Database {
             };
             let begun = (whole_bytes_max > 0).then(|| table.segment_at(place));
             let whole = begun.flatten().filter(|(entries, _)| {
-                // This look at each fetches them from memory side by side.
+                // This pass also loads the entries into the cache, with overlapping misses.
                 entries.iter().map(Entry::allocated_bytes).sum::<usize>() <= whole_bytes_max
             });
             let next = if let Some((entries, next)) = whole {
@@ -566,7 +569,7 @@ impl Database {
     }
 }
 
-/// Notes in a hash the first deadline of its fields, under which it is known from now on.
+/// Records a hash's earliest field expiry time in the hash, and returns it for indexing.
 fn note_first_deadline(entry: &mut Entry) -> Option<i64> {
     let ValueRef::Hash(hash) = entry.value() else {
         return None;
@@ -581,7 +584,7 @@ fn note_first_deadline(entry: &mut Entry) -> Option<i64> {
     first
 }
 
-/// The deadline under which a hash is known.
+/// The time under which a hash is listed in the field expiry index.
 fn noted_ms(entry: &Entry) -> Option<i64> {
     match entry.value() {
         ValueRef::Hash(hash) => hash.noted_ms(),
@@ -589,7 +592,7 @@ fn noted_ms(entry: &Entry) -> Option<i64> {
     }
 }
 
-/// Where a key stands in a scan: everything before it has been visited once a scan is there.
+/// A key's SCAN position. A scan that reaches it has visited all lower positions.
 pub(super) fn scan_position(place: KeyHash) -> u64 {
     position(place.slot, crate::table::position_of(place.hash))
 }
@@ -603,7 +606,7 @@ fn below(random: &mut dyn FnMut() -> u64, bound: usize) -> Option<usize> {
     usize::try_from(random() % bound).ok()
 }
 
-/// The place of a key: its hash slot and its hash.
+/// Computes a key's hash slot and hash.
 pub(super) fn place_of(seed: HashSeed, key: &[u8]) -> KeyHash {
     KeyHash {
         slot: hash_slot(key),

@@ -167,13 +167,13 @@ impl DirtyTable {
         own.max(self.all)
     }
 
-    /// Begins to fetch a key's cell.
+    /// Prefetches a key's cell.
     #[inline]
     pub(super) fn warm(&self, database: DatabaseIndex, hash: u64) {
         crate::packed::prefetch(self.cells.as_ptr().wrapping_add(index(database, hash)));
     }
 
-    /// The batch that a look at the whole keyspace depends on.
+    /// The batch that a read of the whole keyspace depends on.
     pub fn need_of_all(&self) -> u64 {
         self.newest
     }
@@ -196,7 +196,7 @@ mod tests {
     const DATABASE: DatabaseIndex = DatabaseIndex(0);
 
     #[test]
-    fn batch_numbers_outgrow_the_cells_while_a_batch_is_in_flight() {
+    fn uncommitted_keys_stay_dirty_when_batch_numbers_exceed_32_bits() {
         let mut table = DirtyTable::default();
         let edge = u64::from(u32::MAX);
         table.fill(edge - 2);

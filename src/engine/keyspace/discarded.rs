@@ -5,7 +5,7 @@ use super::database::Database;
 use crate::table::Table;
 use crate::value::Value;
 
-/// Something large that left the keyspace, to be freed on whichever thread drops it.
+/// Large removed data. It is freed on the thread that drops this wrapper.
 #[derive(Debug)]
 pub struct Discarded(Garbage);
 

@@ -24,16 +24,16 @@ use crate::values::string::{StringRef, StringValue};
 /// Starts every record of ONCE. The last byte is the version of the record's format.
 pub const ONCE_RECORD_TAG: &[u8] = b"\xffONCE1";
 
-/// Longer strings have an allocation of their own, which the next SET gives back at once.
+/// Longer strings get a separate allocation, which an overwrite releases.
 const COMPACT_STRING_BYTES_MAX: usize = 16 * 1024;
 
-/// A larger block has an allocation of its own: each change of a compact one copies it.
+/// Larger listpacks get a separate allocation, because every change copies an inline one.
 const COMPACT_BLOCK_BYTES_MAX: usize = 1024;
 
-/// Bytes of an integer, and of a deadline.
+/// The size of an integer value or an expiry time.
 const NUMBER_BYTES: usize = 8;
 
-/// A key and all that belongs to it.
+/// A key with its value, expiry time and access clock.
 #[derive(Debug)]
 pub struct Entry(PackedEither<CompactHead, RoomyHead>);
 
@@ -50,12 +50,12 @@ struct RoomyHead {
     value: Value,
 }
 
-/// A moment in milliseconds since 1970, or none, in eight bytes.
+/// An optional expiry time in Unix milliseconds, packed into eight bytes.
 #[derive(Clone, Copy, Debug)]
 struct Deadline(i64);
 
 impl Deadline {
-    /// No clock can show it.
+    /// The sentinel for no TTL. It is never a valid time.
     const NEVER: i64 = i64::MIN;
 
     fn new(expires_at_ms: Option<i64>) -> Self {
@@ -67,12 +67,12 @@ impl Deadline {
     }
 }
 
-/// What stands between the key and the deadline of a compact entry.
+/// The type of the value in a compact entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CompactKind {
     /// A string.
     Bytes,
-    /// A string that is a number.
+    /// An integer-encoded string.
     Integer,
     /// The listpack of a hash.
     Hash,
@@ -82,16 +82,15 @@ pub enum CompactKind {
 
 /// A collection that is one listpack while it is small, and then shares its key's allocation.
 pub trait Compact: Collection {
-    /// What such an entry says that it holds.
+    /// The type tag of its compact entries.
     const KIND: CompactKind;
-    /// All that there is of it, if it is one listpack.
+    /// The listpack, if that holds the collection's entire state.
     fn as_mere_block(&self) -> Option<ListpackRef<'_>>;
-    /// What it was before it became a block.
+    /// Rebuilds the collection from the listpack of [`Self::as_mere_block`].
     fn of_own_block(block: Listpack) -> Self;
 }
 
-/// What the bytes of a compact entry are: the key's length, the value's kind, and whether there is a
-/// deadline.
+/// The layout of a compact entry: key length, value kind and whether it has an expiry time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Shape(u32);
 
@@ -146,12 +145,12 @@ impl Shape {
     }
 }
 
-/// What a key is to hold.
+/// A value to store at a key.
 #[derive(Debug)]
 pub(crate) enum Contents<'a> {
-    /// A string that was set as a whole.
+    /// A borrowed string.
     String(StringRef<'a>),
-    /// A value that brings its own allocations.
+    /// An owned value.
     Value(Value),
 }
 
@@ -162,7 +161,7 @@ impl From<Value> for Contents<'_> {
 }
 
 impl Contents<'_> {
-    /// The value as a compact entry holds it, if one can.
+    /// The compact representation of the value, if it has one.
     fn compact(&self) -> Option<CompactValue<'_>> {
         let string = match self {
             Self::String(string) => *string,
@@ -180,7 +179,7 @@ impl Contents<'_> {
             StringRef::Whole(bytes) if bytes.len() <= COMPACT_STRING_BYTES_MAX => {
                 Some(CompactValue::Bytes(bytes))
             }
-            // What is changed in place is likely to be so again: it has room of its own.
+            // An edited string is likely to be edited again, so it keeps its own buffer.
             StringRef::Whole(_) | StringRef::Edited(_) => None,
         }
     }
@@ -201,7 +200,7 @@ enum CompactValue<'a> {
 }
 
 impl<'a> CompactValue<'a> {
-    /// A collection's block, if it is small.
+    /// Wraps a collection's listpack if it is small enough to store inline.
     fn of_block(kind: CompactKind, block: Option<ListpackRef<'a>>) -> Option<Self> {
         let bytes = block?.bytes();
         (bytes.len() <= COMPACT_BLOCK_BYTES_MAX).then_some(Self::Block(kind, bytes))
@@ -290,7 +289,7 @@ impl Entry {
         }
     }
 
-    /// Whether its time has come.
+    /// Whether the key has expired.
     #[inline]
     pub fn is_expired(&self, now_ms: i64) -> bool {
         self.expires_at_ms()
@@ -308,7 +307,7 @@ impl Entry {
             )
     }
 
-    /// Whether the key, or a field of it, is to expire.
+    /// Whether the key or any of its hash fields has a TTL.
     pub fn has_deadline(&self) -> bool {
         self.expires_at_ms().is_some()
             || matches!(self.value(), ValueRef::Hash(hash) if hash.has_deadlines())
@@ -334,12 +333,12 @@ impl Entry {
         }
     }
 
-    /// 24 bits of access clock, whose meaning is the eviction policy's.
+    /// The 24-bit access clock. Its meaning depends on the eviction policy.
     pub fn access(&self) -> u32 {
         self.access_cell().get()
     }
 
-    /// Sets the access clock; readers do so, too.
+    /// Sets the access clock. Takes `&self` because reads update it too.
     pub fn set_access(&self, access: u32) {
         self.access_cell().set(access);
     }
@@ -349,14 +348,14 @@ impl Entry {
         C::edit(self)
     }
 
-    /// The block that a compact entry holds, or the bytes of its string.
+    /// The kind and value bytes of a compact entry. The bytes are a listpack only for collections.
     fn compact_block(&self) -> Option<(CompactKind, ListpackRef<'_>)> {
         let compact = self.0.as_first()?;
         let block = ListpackRef::of_bytes(value_bytes(compact));
         Some((compact.header().shape.kind(), block))
     }
 
-    /// The value, if it has allocations of its own.
+    /// The value, unless the entry is compact.
     pub(crate) fn own_value_mut(&mut self) -> Option<&mut Value> {
         Some(&mut self.0.second_header_mut()?.value)
     }
@@ -375,7 +374,7 @@ impl Entry {
         }
     }
 
-    /// Replaces the value and keeps the rest; returns the old one if it had allocations of its own.
+    /// Replaces only the value. Returns the old value unless the entry was compact.
     pub(crate) fn replace(&mut self, contents: Contents<'_>) -> Option<Value> {
         if let Some(value) = contents.compact()
             && self.set_compact(value)
@@ -394,7 +393,7 @@ impl Entry {
         }
     }
 
-    /// Makes a string this number. Most that are made one are one already, and keep their bytes.
+    /// Stores an integer. In the common case the value is already one, and is overwritten in place.
     pub(crate) fn set_integer(&mut self, integer: i64) {
         if let Some(compact) = self.0.as_first_mut()
             && let shape = compact.header().shape
@@ -408,7 +407,7 @@ impl Entry {
         }
     }
 
-    /// Replaces the value of a compact entry; says whether it is one.
+    /// Replaces the value of a compact entry. Returns `false` if the entry is not compact.
     fn set_compact(&mut self, value: CompactValue<'_>) -> bool {
         let Some(compact) = self.0.as_first_mut() else {
             return false;
@@ -452,19 +451,20 @@ impl Entry {
         }
     }
 
-    /// Begins to fetch the key.
+    /// Prefetches the key.
     #[inline]
     pub(super) fn warm_key(&self) {
         self.0.warm(1);
     }
 
-    /// Begins to fetch the key and a value of a hundred bytes or so.
+    /// Prefetches the key and about 100 bytes of an inline value.
     #[inline]
     pub(super) fn warm(&self) {
         self.0.warm(3);
     }
 
-    /// The first byte of a string, wherever it is: whoever asks for it brings the others near.
+    /// The first byte of a string value. Reading it loads the start of the string into the CPU
+    /// cache.
     pub(super) fn first_byte(&self) -> u8 {
         match self.string() {
             Some(StringRef::Whole(bytes) | StringRef::Edited(bytes)) => {
@@ -474,7 +474,7 @@ impl Entry {
         }
     }
 
-    /// Takes the value out if it has allocations of its own.
+    /// Returns the owned value, unless the entry is compact.
     fn into_own_value(self) -> Option<Value> {
         match self.0.into_kind() {
             Kind::First(_) => None,

@@ -11,14 +11,14 @@ use super::{DatabaseIndex, Entry, EvictionPolicy, Keyspace};
 use crate::effects::Effects;
 use crate::notify::NotifyClasses;
 
-/// How many candidates are remembered.
+/// The capacity of the eviction pool.
 const POOL_MAX: usize = 16;
-/// Rounds of draws that may find no candidate before any key is taken.
+/// The maximum number of sampling rounds for one eviction.
 const ROUNDS_MAX: usize = 16;
-/// How many ONCE records a draw may meet before it takes a key from an index instead.
+/// After sampling this many ONCE records in a row, a key is picked from an index instead.
 const RECORDS_DRAWN_MAX: usize = 16;
 
-/// A key that may be evicted; the higher `rank`, the better.
+/// An eviction candidate. The highest `rank` is evicted first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Candidate {
     rank: u64,
@@ -26,13 +26,13 @@ struct Candidate {
     key: Box<[u8]>,
 }
 
-/// The best candidates that were drawn so far, worst first.
+/// The best candidates sampled so far, in ascending order of rank.
 #[derive(Debug, Default)]
 pub(super) struct EvictionPool {
     candidates: Vec<Candidate>,
     /// The policy that the ranks were made for.
     policy: EvictionPolicy,
-    /// Whose turn it is to lose a random key.
+    /// The round-robin cursor of the random policies.
     next_database: u32,
 }
 
@@ -58,8 +58,8 @@ impl EvictionPool {
 }
 
 impl Keyspace {
-    /// Removes one key under `policy`, as an effect; returns where it was and its name. `None` means
-    /// that the policy finds nothing to remove. `samples` is `maxmemory-samples`.
+    /// Evicts one key, logs a DEL, and returns the key's database and name. Returns `None` if
+    /// `policy` finds no candidate. `samples` is `maxmemory-samples`.
     pub fn evict_one(
         &mut self,
         effects: &mut Effects,
@@ -134,7 +134,7 @@ impl Keyspace {
             .map(|(database, entry)| (database, entry.key().into()))
     }
 
-    /// Any key, from one database after the other.
+    /// Picks a random key, visiting the databases round-robin.
     fn choose_random(&mut self, policy: EvictionPolicy) -> Option<(DatabaseIndex, Box<[u8]>)> {
         let count = self.served_databases_count();
         let start = self.eviction_pool.next_database;
@@ -149,7 +149,7 @@ impl Keyspace {
         chosen
     }
 
-    /// The best of what was drawn now and before.
+    /// Adds new samples to the pool and takes its best candidate.
     fn choose_from_pool(
         &mut self,
         policy: EvictionPolicy,
@@ -174,7 +174,7 @@ impl Keyspace {
         chosen
     }
 
-    /// Draws from every database; says whether there was anything to draw from.
+    /// Samples every database. Returns whether it found a candidate.
     fn fill(&self, pool: &mut EvictionPool, policy: EvictionPolicy, samples: usize) -> bool {
         let mut found_any = false;
         for database in self.databases() {
@@ -189,7 +189,7 @@ impl Keyspace {
         found_any
     }
 
-    /// How gladly a key is given up.
+    /// The eviction priority of a key: its inverted LFU counter or its idle time.
     fn rank(&self, entry: &Entry, policy: EvictionPolicy) -> u64 {
         if policy.counts_uses() {
             u64::from(255 - self.access.counter(entry))
@@ -198,7 +198,7 @@ impl Keyspace {
         }
     }
 
-    /// Takes candidates out, best first, until one is still there and may still be evicted.
+    /// Pops candidates, best first, until one still exists and is evictable.
     fn take_best(
         &self,
         pool: &mut EvictionPool,

@@ -7,7 +7,7 @@ use crate::notify::NotifyClasses;
 use crate::value::{Value, ValueRef};
 use crate::values::hash::HashValue;
 
-/// Fields that one logged HDEL names at most.
+/// The maximum number of fields in one logged HDEL.
 const FIELDS_IN_ONE_EFFECT_MAX: usize = 256;
 
 impl Keyspace {
@@ -34,7 +34,7 @@ impl Keyspace {
         is_due
     }
 
-    /// Removes one expired key, as an effect.
+    /// Removes an expired key and logs a DEL.
     pub(crate) fn expire(&mut self, effects: &mut Effects, index: DatabaseIndex, key: Key<'_>) {
         if self.remove(index, key) {
             effects.push_expiry(index, &[b"DEL", key.bytes]);
@@ -60,8 +60,9 @@ impl Keyspace {
         self.mode == Mode::Execute && self.compatibility().is_eight()
     }
 
-    /// Removes up to `count_max` fields of a hash whose time has come, the longest overdue first, and
-    /// the key with its last field; a large hash of which nothing stays goes at once. Returns how many.
+    /// Removes up to `count_max` expired fields, earliest first, and the key if no field remains. A
+    /// large, fully expired hash is deleted at once, regardless of `count_max`. Returns the number
+    /// of fields removed.
     pub fn expire_fields(
         &mut self,
         effects: &mut Effects,
@@ -138,7 +139,8 @@ impl Keyspace {
         (count, is_last)
     }
 
-    /// Takes them out one by one, as effects: their names, and whether the hash is empty then.
+    /// Removes expired fields and logs HDELs. Returns their names and whether the hash is now
+    /// empty.
     fn take_due_fields(
         &mut self,
         effects: &mut Effects,
@@ -163,14 +165,14 @@ impl Keyspace {
         (names, is_empty)
     }
 
-    /// Whether a field of some hash of this database may be due. It looks no key up.
+    /// Whether any hash in this database may have an expired field. Needs no key lookup.
     #[inline]
     #[must_use]
     pub fn may_have_due_fields(&self, index: DatabaseIndex) -> bool {
         self.database(index).may_have_due_fields(self.now_ms)
     }
 
-    /// Whether this is a hash that has not expired itself, with more than `count` fields whose time has come.
+    /// Whether the key is an unexpired hash with more than `count` expired fields.
     #[must_use]
     pub fn has_more_due_fields_than(
         &self,
@@ -185,7 +187,7 @@ impl Keyspace {
         matches!(value, Some(ValueRef::Hash(hash)) if hash.has_more_due_than(count, self.now_ms))
     }
 
-    /// Removes all fields of a key's hash whose time has come.
+    /// Removes all expired fields of the hash at a key.
     fn expire_fields_if_due(&mut self, effects: &mut Effects, index: DatabaseIndex, key: Key<'_>) {
         if self.mode == Mode::Execute
             && self.may_have_due_fields(index)
@@ -196,11 +198,11 @@ impl Keyspace {
         }
     }
 
-    /// Removes up to `count_max` keys and fields whose time has come. Returns how many; fewer than
-    /// `count_max` means that no expired one is left.
+    /// Removes up to `count_max` expired keys and fields, and returns their number. A result below
+    /// `count_max` means that none remain.
     ///
-    /// Each database has two queues, of keys and of fields, the longest overdue first. A call begins
-    /// behind the queue at which the last one ended, so that a long one starves no other.
+    /// Each database has a key queue and a field queue, ordered by expiry time. Calls visit the
+    /// queues round-robin, so that a long queue cannot starve the others.
     pub fn expire_due(&mut self, effects: &mut Effects, count_max: usize) -> usize {
         let databases_count = self.served_databases_count();
         let (Queue::Keys(next) | Queue::Fields(next)) = self.next_to_expire;
@@ -257,16 +259,16 @@ impl Keyspace {
                 break;
             };
             let key = self.key(&name);
-            // A hash that was known under too early a deadline is known under the right one now.
+            // This also reindexes a hash whose indexed time was too early.
             let fields = self.expire_fields(effects, index, key, count_max - removed);
-            // One that went as a whole may have had more fields than were asked for.
+            // Deleting a whole hash may remove more fields than requested.
             removed += fields.clamp(1, count_max - removed);
         }
         removed
     }
 }
 
-/// Things of one database that stand in the order of their deadlines.
+/// One of the two expiry queues of a database.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Queue {
     Keys(DatabaseIndex),

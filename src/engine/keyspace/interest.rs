@@ -15,16 +15,17 @@ type Hashing = std::hash::BuildHasherDefault<SipHasher13>;
 /// What happened to a registered key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Touch {
-    /// Its value changed: watchers and waiters are concerned.
+    /// The key changed. This affects both WATCH and blocked commands.
     Changed,
-    /// The same, and nothing was alive under its name just then: no news for who has never seen it alive.
+    /// The key changed and is now missing or expired. This does not affect a watcher that never saw
+    /// it exist.
     Gone,
-    /// Only those who wait for it are to look again.
+    /// Blocked commands must run again. WATCH is not affected.
     Wake,
 }
 
 impl Touch {
-    /// A change of a key that stands so at this time.
+    /// Classifies a change by whether any entry in `found` is unexpired at `now_ms`.
     pub(super) fn of_change<'e>(found: impl IntoIterator<Item = &'e Entry>, now_ms: i64) -> Self {
         match found.into_iter().any(|entry| !entry.is_expired(now_ms)) {
             true => Self::Changed,
@@ -38,17 +39,17 @@ impl Touch {
 pub struct Interest {
     registered: HashMap<Place, usize, Hashing>,
     touched: Vec<(Place, Touch)>,
-    /// When the commands that wait for a key are to look again although it has not changed.
+    /// The times at which to wake a key's blocked commands even if the key has not changed.
     timers: HashMap<Place, i64, Hashing>,
 }
 
 impl Interest {
-    /// Registers a key once more.
+    /// Increments a key's reference count.
     pub fn register(&mut self, database: DatabaseIndex, key: &[u8]) {
         *self.registered.entry((database, key.into())).or_insert(0) += 1;
     }
 
-    /// Takes one registration back.
+    /// Decrements a key's reference count, and unregisters the key at zero.
     pub fn release(&mut self, database: DatabaseIndex, key: &[u8]) {
         let place = (database, Box::from(key));
         if let Some(count) = self.registered.get_mut(&place) {
@@ -60,8 +61,8 @@ impl Interest {
         }
     }
 
-    /// Has those who wait for a key look again at this time, or at an earlier one that is already set.
-    /// Each of them that goes on waiting must then ask again.
+    /// Schedules a wake-up of the commands blocked on a key. Only the earliest timer is kept, so a
+    /// command that stays blocked must schedule its own again.
     pub(crate) fn wake_at(&mut self, database: DatabaseIndex, key: &[u8], at_ms: i64) {
         let timer = self.timers.entry((database, key.into())).or_insert(at_ms);
         *timer = at_ms.min(*timer);
@@ -74,7 +75,7 @@ impl Interest {
             .extend(due.map(|(place, _)| (place, Touch::Wake)));
     }
 
-    /// Notes what happened to a key; `touch` is asked only if that is registered.
+    /// Records an event for a key. Calls `touch` only if the key is registered.
     #[inline]
     pub(super) fn touch(
         &mut self,
@@ -91,7 +92,7 @@ impl Interest {
         }
     }
 
-    /// Notes what `touch_of` says of each key of a database.
+    /// Records the event that `touch_of` returns for each registered key of a database.
     pub(super) fn touch_database(
         &mut self,
         database: DatabaseIndex,

@@ -7,7 +7,7 @@ use super::{DatabaseIndex, Keyspace};
 use crate::notify::{Notice, NotifyClasses, SUBKEY};
 
 impl Keyspace {
-    /// Notes an event for subscribers, where anybody can have asked for it.
+    /// Queues a keyspace notification if its class is enabled.
     pub(crate) fn notice(
         &mut self,
         index: DatabaseIndex,
@@ -16,7 +16,7 @@ impl Keyspace {
         key: &[u8],
     ) {
         if self.notify.has(class) {
-            // What the command has looked for in vain came first.
+            // Queue the command's earlier misses first, to preserve the order of events.
             let missing = self.observed.take_missing();
             let missing = missing.into_iter().map(|met| Notice {
                 database: met.database,

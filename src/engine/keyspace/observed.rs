@@ -150,7 +150,7 @@ mod tests {
     use crate::notify::NotifyClasses;
 
     #[test]
-    fn subscribers_hear_what_readers_miss() {
+    fn read_misses_emit_keymiss() {
         let mut harness = Harness::new();
         harness.run("SET s 1");
         harness.listen();
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn an_expired_key_goes_before_it_is_missed() {
+    fn expiry_notifications_precede_keymiss() {
         let mut harness = Harness::new();
         harness.expect(&[
             ("SET a 1 PX 5", "+OK"),

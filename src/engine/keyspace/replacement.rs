@@ -20,8 +20,8 @@ use crate::value::Value;
 #[derive(Debug)]
 pub struct Replacement(Keyspace);
 
-/// A key with its value, on its way into a replacement. Any thread can make it: it needs nothing of the keyspace, and its
-/// memory is that thread's.
+/// A key and value to insert into a [`Replacement`]. It is independent of the keyspace, so any
+/// thread can build and allocate it.
 #[derive(Debug)]
 pub struct ArrivingKey {
     database: DatabaseIndex,
@@ -56,15 +56,15 @@ impl ArrivingKey {
 }
 
 impl Replacement {
-    /// The keyspace that is being filled: for looking only.
+    /// Read-only access to the keyspace that is being filled.
     pub const fn keyspace(&self) -> &Keyspace {
         &self.0
     }
 
-    /// Puts a key.
+    /// Inserts a key.
     ///
     /// # Errors
-    /// It comes back if one of its name is there already, or its database is not.
+    /// Returns the key if it is a duplicate or its database does not exist.
     pub fn put(&mut self, arriving: ArrivingKey) -> Result<(), ArrivingKey> {
         let key = self.0.key(arriving.key());
         let database = self.0.databases.get_mut(arriving.database.0 as usize);
@@ -78,8 +78,8 @@ impl Replacement {
         }
     }
 
-    /// Adds the keys of a replacement for the same keyspace. It takes least time if the two have few
-    /// hash slots in common. `None` if both have a key.
+    /// Merges in another replacement for the same keyspace. This is fastest if they share few hash
+    /// slots. Returns `None` on a duplicate key.
     #[must_use]
     pub fn merge(mut self, other: Self) -> Option<Self> {
         for (database, theirs) in self.0.databases.iter_mut().zip(other.0.databases) {
@@ -88,12 +88,12 @@ impl Replacement {
         Some(self)
     }
 
-    /// Puts the scripts and libraries that belong to the data.
+    /// Sets the scripts and function libraries.
     pub fn put_scripts(&mut self, scripts: ScriptStore) {
         self.0.scripts = scripts;
     }
 
-    /// Puts the users that belong to the data.
+    /// Sets the ACL users.
     pub fn put_users(&mut self, users: UserStore) {
         self.0.users = users;
     }
@@ -103,22 +103,22 @@ impl Replacement {
         self.0.format_level = level;
     }
 
-    /// Puts the time of the last purge of the history.
+    /// Sets the time of the last purge of the history.
     pub const fn put_last_purge(&mut self, time_ms: i64) {
         self.0.last_purge_ms = time_ms;
     }
 
-    /// Puts the clock records.
+    /// Sets the clock records.
     pub fn put_clock_records(&mut self, records: ClockRecords) {
         self.0.clock_records = records;
     }
 
-    /// Puts the replicated settings that belong to the data.
+    /// Sets the replicated settings.
     pub fn put_settings(&mut self, settings: SettingStore) {
         self.0.settings = settings;
     }
 
-    /// Puts the state of an import or of REPLICAOF.
+    /// Sets the state of an import or of REPLICAOF.
     pub fn put_source(&mut self, source: Option<Source>) {
         self.0.source = source;
     }
@@ -153,7 +153,7 @@ impl Keyspace {
         Replacement(fresh)
     }
 
-    /// Drops all data, as it is before the first batch: to be rebuilt from the log.
+    /// Resets to the empty state before the first batch, for a rebuild from the Raft log.
     pub fn reset(&mut self) {
         self.close_undo_log();
         for number in 0..self.allocated_databases_count() {
@@ -173,8 +173,7 @@ impl Keyspace {
         self.observed.take_need();
     }
 
-    /// Puts the replacement in the place of all data. Readers go on waiting for what they waited
-    /// for: what is dirty stays dirty.
+    /// Replaces all data. Dirty keys stay dirty, so reads still wait for the same batches.
     pub fn install(&mut self, replacement: Replacement) {
         let Replacement(mut fresh) = replacement;
         self.close_undo_log();
@@ -194,7 +193,7 @@ impl Keyspace {
 }
 
 impl Entry {
-    /// The same key, as a snapshot would hold it, for tests of what reads snapshots.
+    /// Copies the entry as if it were loaded from a snapshot.
     #[cfg(test)]
     pub(crate) fn arriving(&self, database: DatabaseIndex) -> ArrivingKey {
         let value = self.value().to_value();

@@ -11,16 +11,16 @@ use crate::values::time_series::Label;
 
 /// Names of keys, in order.
 type Names = BTreeSet<Arc<[u8]>>;
-/// A label's values, and the series that have it.
+/// Maps each value of a label to the series that have it.
 type Values = BTreeMap<Box<[u8]>, Names>;
 
 /// The series of one database by their labels.
 #[derive(Debug, Default)]
 #[cfg_attr(test, derive(PartialEq))]
 pub(super) struct SeriesIndex {
-    /// Every series, with the labels under which it is known.
+    /// The indexed labels of each series.
     labels: BTreeMap<Arc<[u8]>, Box<[Label]>>,
-    /// By the name of the label.
+    /// The inverted index, keyed by label name.
     names: BTreeMap<Box<[u8]>, Values>,
 }
 
@@ -30,7 +30,7 @@ impl SeriesIndex {
         self.labels.is_empty()
     }
 
-    /// Knows a series under these labels, whatever it was known under before.
+    /// Indexes a series under these labels, replacing its previous ones.
     pub(super) fn note(&mut self, name: &[u8], labels: &[Label]) {
         self.forget(name);
         let name: Arc<[u8]> = name.into();
@@ -49,7 +49,7 @@ impl SeriesIndex {
         }
     }
 
-    /// Knows a series no more.
+    /// Removes a series from the index.
     pub(super) fn forget(&mut self, name: &[u8]) {
         let Some(labels) = self.labels.remove(name) else {
             return;

@@ -31,7 +31,7 @@ pub(super) struct UndoLog {
     records: Vec<Record>,
     /// The positions of the records that hold a whole key, by the key's hash.
     whole: HashTable<usize>,
-    /// These are as they were when the log was opened.
+    /// This field and the following ones hold the values from when the undo log was opened.
     touched_count: usize,
     changes_count: u64,
     stats: KeyspaceStats,
@@ -102,8 +102,8 @@ impl Keyspace {
         }
     }
 
-    /// Closes the undo log and takes back its changes. No watcher, blocked command or subscriber
-    /// hears of them. The caller truncates the effects. The keys stay dirty.
+    /// Closes the undo log and rolls back its changes, without signalling watchers, blocked
+    /// commands or subscribers. The caller truncates the effects. The keys stay dirty.
     pub fn undo(&mut self) -> Restored {
         let Some(log) = self.undo_log.take() else {
             return Restored::default();
@@ -128,7 +128,7 @@ impl Keyspace {
         }
     }
 
-    /// Goes through the ordinary changes, which maintain the indexes and a running snapshot.
+    /// Restores a key through the normal write path, which maintains the indexes and any snapshot.
     fn restore(&mut self, index: DatabaseIndex, key: Key<'_>, saved: Saved) {
         match saved {
             Saved::Absent => {

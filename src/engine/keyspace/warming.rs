@@ -11,14 +11,14 @@ use smallvec::SmallVec;
 use super::{DatabaseIndex, Entry, KeyHash, Keyspace};
 use crate::packed::prefetch;
 
-/// Below so many keys a database's tables and entries are in the caches anyway.
+/// A database with fewer keys fits in the CPU caches, so it is not prefetched.
 const KEYS_WARMED_MIN: usize = 4096;
 
-/// Most keys that [`Keyspace::warm`] looks at.
+/// The maximum number of keys that one call of [`Keyspace::warm`] prefetches.
 pub const KEYS_WARMED_AT_ONCE: usize = 16;
 
 impl Keyspace {
-    /// Fetches the memory of these keys. Changes and notes nothing.
+    /// Prefetches these keys. Has no visible side effects.
     pub fn warm<'k>(&self, index: DatabaseIndex, keys: impl Iterator<Item = &'k [u8]>) {
         let database = self.database(index);
         if database.len() < KEYS_WARMED_MIN {
@@ -31,7 +31,8 @@ impl Keyspace {
                 places.push((table, hash));
             }
         }
-        // Not between two hashes: a prefetch waits for its page's address, and those waits overlap only if they are close.
+        // Keep this separate from the hashing loop. A prefetch stalls on a TLB miss, and those
+        // stalls overlap only if the prefetches are close together.
         for &(table, hash) in &places {
             self.dirty.warm(index, hash);
             prefetch(table);
@@ -41,7 +42,7 @@ impl Keyspace {
         }
         let mut entries: SmallVec<[&Entry; KEYS_WARMED_AT_ONCE]> = SmallVec::new();
         for &(table, hash) in &places {
-            // Most likely the key's, by its hash alone.
+            // Skip the key comparison: the first hash match is most likely the right entry.
             if let Some(entry) = table.get(hash, |_| true) {
                 prefetch(entry);
                 entries.push(entry);

@@ -1,5 +1,4 @@
-//! Flushed cluster slots, payloads with something that the engine lacks, and the commands of absent
-//! types.
+//! Translates slot flushes, payloads with unsupported contents, and commands of unsupported types.
 
 use holdfast_formats::rdb::{self, Compression, DumpWriter, Part, ValueSink};
 
@@ -32,7 +31,7 @@ const ABSENT: [(&[&str], &str); 6] = [
 
 const JSON_BELOW_ITS_LEVEL: &str = "a JSON document at a format level below 3 (see RAFT UPGRADE)";
 
-/// What a module's value is, by the id of its type, if a cluster at `level` cannot hold it.
+/// Describes the module type with this id if a cluster at `level` cannot store it.
 #[must_use]
 pub fn omitted_module(id: u64, level: FormatLevel) -> Option<&'static str> {
     let is_early = level < FormatLevel::THREE && rdb::module_version(id, rdb::JSON_TYPE).is_some();
@@ -129,7 +128,7 @@ pub(super) fn restore(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     Some(())
 }
 
-/// What a stream lacks of this part of its RDB form below format level 3.
+/// Describes what is dropped from this RDB part of a stream below format level 3.
 #[must_use]
 pub fn omitted_stream_state(part: &Part<'_>, now_ms: i64) -> Option<Omitted> {
     match part {

@@ -35,7 +35,7 @@ struct Options<'w> {
     is_approximate: bool,
     has_limit: bool,
     references: Option<&'w [u8]>,
-    /// The producer, and its idempotent id unless the content gives that.
+    /// The producer and its idempotent id. IDMPAUTO has none, and derives it from the content.
     producer: Option<(&'w [u8], Option<&'w [u8]>)>,
     may_not_create: bool,
     /// The id and the fields of XADD.
@@ -138,8 +138,9 @@ pub(super) fn xidmprecord(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     Some(())
 }
 
-/// Logged commands run as if no time had passed, so the ids that have expired are removed here. So is
-/// an earlier use of this one, which the server had forgotten without logging that.
+/// Records an idempotent id. Logged commands run as if no time had passed, so this first removes
+/// expired ids. It also removes any earlier use of this id, which the source server dropped without
+/// logging it.
 fn record(out: &mut Output<'_>, key: &[u8], (producer, id): (&[u8], &[u8]), entry: StreamId) {
     let now_ms = out.keyspace.now_ms();
     if !out.holds_stream_state() {
@@ -234,7 +235,7 @@ pub(super) fn xnack(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     Some(())
 }
 
-/// What stands for the release of an entry where there is no XNACK.
+/// The XCLAIM that emulates XNACK by assigning the entry to the consumer with the empty name.
 #[must_use]
 pub const fn claim_by_nobody<'w>(
     key: &'w [u8],
@@ -280,7 +281,7 @@ pub(super) fn xdelex(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     applies.then(|| out.push(&[&[b"XDEL", *key], ids].concat()))
 }
 
-/// Takes from a stream what needs format level 3, and says what that was.
+/// Strips the stream state that needs format level 3, and returns what was omitted.
 pub fn reduce_stream(stream: &mut StreamValue, now_ms: i64) -> Vec<Omitted> {
     let mut omitted = Vec::new();
     if stream.groups().any(|(_, group)| group.released_count() > 0) {

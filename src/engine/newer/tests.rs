@@ -39,7 +39,7 @@ fn after_in(mut harness: Harness, log: &str, question: &str) -> String {
 }
 
 #[test]
-fn flushed_slots_end_as_on_the_server() {
+fn translated_slot_flushes_match_the_source_server() {
     for (log, question, want) in [
         (
             "SET k1 a; SET k2 b; CLUSTER FLUSHSLOT 12706",
@@ -57,7 +57,7 @@ fn flushed_slots_end_as_on_the_server() {
 }
 
 #[test]
-fn streams_end_as_on_the_server() {
+fn translated_stream_commands_match_the_source_server() {
     // Entry 1 is pending, entry 2 is acknowledged, and entry 3 is unread.
     const BEFORE: &str = "XADD s 1-0 f v; XADD s 2-0 f v; XADD s 3-0 f v; XGROUP CREATE s g 0; \
         XREADGROUP GROUP g c COUNT 2 STREAMS s >; XACK s g 2-0";
@@ -129,7 +129,7 @@ fn a_last_id_that_redis_7_0_lowered_below_a_deleted_entry_is_kept() {
 }
 
 #[test]
-fn what_the_engine_cannot_hold_is_named() {
+fn unsupported_data_is_reported_as_omitted() {
     let harness = Harness::new();
     for (line, is_data, name) in [
         ("arset a 0 x", true, "array"),

@@ -1,10 +1,10 @@
-//! Whole numbers of any size, as far as reading and printing long doubles needs them.
+//! Minimal arbitrary-precision integers, for parsing and formatting long doubles.
 //!
-//! Always holds: `words` has no zero at its end, so that equal numbers have equal words.
+//! Invariant: `words` has no trailing zeros, so each number has one representation.
 
 use std::cmp::Ordering;
 
-/// A whole number, least significant word first.
+/// An unsigned integer, least significant word first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Natural {
     words: Vec<u32>,
@@ -29,7 +29,7 @@ impl Natural {
         self.words.is_empty()
     }
 
-    /// How many bits it has up to its highest one.
+    /// The bit length.
     pub(super) fn bits(&self) -> usize {
         self.words.last().map_or(0, |&top| {
             self.words.len() * 32 - usize::try_from(top.leading_zeros()).unwrap_or(0)
@@ -104,7 +104,8 @@ impl Natural {
         self.trim();
     }
 
-    /// `self / divisor` where that has up to 127 bits, with its lowest bit set if there is a rest.
+    /// Returns `self / divisor` with a sticky bit appended, which is set if there is a remainder.
+    /// The quotient must fit in 127 bits.
     pub(super) fn quotient_and_sticky(mut self, divisor: &Self) -> u128 {
         let mut quotient = 0u128;
         let mut shift = self.bits().saturating_sub(divisor.bits());

@@ -1,20 +1,20 @@
-//! The 80-bit floating point numbers (`long double` on x86) in which Redis executes INCRBYFLOAT and
-//! HINCRBYFLOAT, so that 0.1 + 0.2 is 0.3 here as well. Replicas get results, never the sums.
+//! The 80-bit floating point numbers (`long double` on x86) that Redis uses for INCRBYFLOAT and
+//! HINCRBYFLOAT, so that 0.1 + 0.2 prints as 0.3 here too. Only the results are replicated.
 //!
-//! Always holds: the value is `mantissa * 2^exponent` with the sign, and the mantissa's top bit is
-//! set unless the number is zero or smaller than any normal one.
+//! Invariant: the magnitude is `mantissa * 2^exponent`, and the mantissa's top bit is set unless
+//! the number is zero or subnormal.
 
 use std::cmp::Ordering;
 
 use super::decimal::Natural;
 
-/// Texts of this many bytes and more are not numbers to Redis.
+/// Redis rejects numbers whose text has at least this many bytes.
 const TEXT_BYTES_END: usize = 5 * 1024;
 /// The exponent of the largest numbers, whose mantissa has 64 bits.
 const EXPONENT_MAX: i64 = 16_383 - 63;
 /// The exponent of the smallest numbers.
 const EXPONENT_MIN: i64 = -16_382 - 63;
-/// Decimal exponents beyond this overflow or vanish, however many digits come before them.
+/// Decimal exponents of a larger magnitude overflow or underflow for any accepted mantissa.
 const DECIMAL_EXPONENT_MAX: i64 = 20_000;
 /// How many digits Redis prints after the point.
 const FRACTION_DIGITS: usize = 17;
@@ -51,8 +51,8 @@ impl LongDouble {
         },
     };
 
-    /// Reads a number as C's `strtold` would, with nothing before or after it. Infinity is one; NaN
-    /// is not, nor is what only rounds to infinity or to zero.
+    /// Parses the whole text as C's `strtold` would. Accepts infinity. Rejects NaN, overflow and
+    /// underflow to zero.
     pub fn parse(text: &[u8]) -> Option<Self> {
         if text.len() >= TEXT_BYTES_END {
             return None;
@@ -78,7 +78,7 @@ impl LongDouble {
         })
     }
 
-    /// Whether it is a number that one can add to.
+    /// Whether the number is finite.
     pub fn is_finite(self) -> bool {
         self.magnitude != Magnitude::Infinite
     }
@@ -100,7 +100,7 @@ impl LongDouble {
         if small_mantissa == 0 {
             return Some(large.or_positive_zero());
         }
-        // Room for every bit of the smaller number, or for more bits than rounding looks at.
+        // Keep enough guard bits for the whole smaller operand, or at least for rounding.
         let room = (large_exponent - small_exponent).min(62);
         let exponent = large_exponent - room;
         let aligned_large = u128::from(large_mantissa) << room;
@@ -149,7 +149,7 @@ impl LongDouble {
         }
     }
 
-    /// The order of finite numbers by what their top bit weighs.
+    /// A sort key that orders numbers by magnitude.
     const fn exponent_and_mantissa(self) -> (i64, u64) {
         match self.magnitude {
             Magnitude::Finite { mantissa: 0, .. } => (EXPONENT_MIN, 0),
@@ -177,7 +177,7 @@ impl LongDouble {
     }
 }
 
-/// The text of a number with bits after the point.
+/// Formats a number with a negative binary exponent in fixed-point notation.
 fn fixed(mantissa: u64, exponent: i64) -> String {
     let scale = 10u128.pow(FRACTION_DIGITS as u32);
     // 64 bits times 57 bits: exact. The shift then rounds to the nearest, half to even.
@@ -211,7 +211,7 @@ fn shifted_right_to_even(value: u128, bits: i64) -> u128 {
     }
 }
 
-/// Rounds to a mantissa of 64 bits; `None` beyond the largest number.
+/// Rounds to a 64-bit mantissa. Returns `None` on overflow.
 fn rounded(value: u128, exponent: i64) -> Option<Magnitude> {
     if value == 0 {
         return Some(LongDouble::ZERO.magnitude);
@@ -219,7 +219,7 @@ fn rounded(value: u128, exponent: i64) -> Option<Magnitude> {
     let width = i64::from(128 - value.leading_zeros());
     let surplus = (width - 64).max(EXPONENT_MIN - exponent);
     let (mut mantissa, mut exponent) = if surplus <= 0 {
-        // Room below: move up as far as the smallest exponent allows.
+        // Normalize by shifting left, as far as the minimum exponent allows.
         (value << -surplus, exponent + surplus)
     } else {
         (shifted_right_to_even(value, surplus), exponent + surplus)
@@ -231,12 +231,12 @@ fn rounded(value: u128, exponent: i64) -> Option<Magnitude> {
     (exponent <= EXPONENT_MAX).then_some(Magnitude::Finite { mantissa, exponent })
 }
 
-/// Refuses what became zero without being it.
+/// Rejects a nonzero input that underflowed to zero.
 fn not_lost(magnitude: Magnitude) -> Option<Magnitude> {
     (!matches!(magnitude, Magnitude::Finite { mantissa: 0, .. })).then_some(magnitude)
 }
 
-/// The digits of a number, its point taken out, and how many of them stood behind the point.
+/// Returns the digits without the point, and the number of fractional digits.
 fn split_digits(text: &[u8]) -> Option<(Vec<u8>, i64)> {
     let (whole, fraction) = match text.iter().position(|&byte| byte == b'.') {
         Some(at) => (&text[..at], &text[at + 1..]),
@@ -246,7 +246,7 @@ fn split_digits(text: &[u8]) -> Option<(Vec<u8>, i64)> {
     (!digits.is_empty()).then_some((digits, i64::try_from(fraction.len()).ok()?))
 }
 
-/// Splits at the letter of the exponent and reads that, within bounds that change nothing.
+/// Splits off and parses the exponent. Clamping it to `i32` does not affect the result.
 fn split_exponent(text: &[u8], letter: u8) -> Option<(&[u8], i64)> {
     let Some(at) = text
         .iter()
@@ -295,7 +295,7 @@ fn parse_decimal(text: &[u8]) -> Option<Magnitude> {
     } else {
         divisor.multiply_power_of_ten(power);
     }
-    // Both sides are moved so that the quotient has a few bits more than the mantissa keeps.
+    // Scale an operand so that the quotient has more bits than the mantissa, for rounding.
     let shift = i64::try_from(divisor.bits()).ok()? + 80 - i64::try_from(value.bits()).ok()?;
     let distance = usize::try_from(shift.unsigned_abs()).ok()?;
     if shift >= 0 {

@@ -11,16 +11,16 @@ use holdfast_formats::rdb::{RdbWriter, Refused};
 use crate::hashing::HashSeed;
 use crate::value::{Value, ValueRef};
 
-/// The name of such a field.
+/// The name of the auxiliary field.
 pub const FIELD_DEADLINES: &[u8] = b"hf-field-deadlines";
 
-/// A piece ends when it has so many bytes.
+/// The size at which a chunk is written out.
 pub(super) const PIECE_BYTES: usize = 64 << 10;
 
-/// Writes the deadlines of a value's fields, if it is a hash that has some.
+/// Writes the field expiry times of a hash. Writes nothing for other values.
 ///
 /// # Errors
-/// What the stream under the writer says.
+/// Writing to the underlying stream fails.
 pub fn write_field_deadlines<W: Write>(
     value: ValueRef<'_>,
     writer: &mut RdbWriter<W>,
@@ -45,25 +45,25 @@ pub fn write_field_deadlines<W: Write>(
     writer.aux(FIELD_DEADLINES, &piece)
 }
 
-/// Deadlines that came before the key to which they belong.
+/// Field expiry times that were read ahead of their key.
 #[derive(Debug, Default)]
 pub struct ArrivingDeadlines(Vec<Vec<u8>>);
 
 impl ArrivingDeadlines {
-    /// Takes the next piece.
+    /// Buffers the next chunk.
     pub fn take(&mut self, piece: Vec<u8>) {
         self.0.push(piece);
     }
 
-    /// Whether there are any that no key has got.
+    /// Whether no chunks are pending.
     pub const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Gives them to the value of the key that came behind them.
+    /// Applies the buffered expiry times to the value of the following key.
     ///
     /// # Errors
-    /// They are not deadlines of its fields.
+    /// The value is not a hash, a chunk is truncated, or a field is missing or repeated.
     pub fn give(&mut self, value: &mut Value, seed: HashSeed) -> Result<(), Refused> {
         for piece in self.0.drain(..) {
             let Value::Hash(hash) = value else {
@@ -81,7 +81,7 @@ impl ArrivingDeadlines {
     }
 }
 
-/// The fields and their deadlines in one piece, for who knows no keyspace; `None` if it is cut short.
+/// Decodes one chunk into expiry times and field names. Returns `None` if it is truncated.
 #[must_use]
 pub fn field_deadlines(piece: &[u8]) -> Option<Vec<(i64, &[u8])>> {
     let mut found = Vec::new();
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn deadlines_come_back_in_pieces() {
+    fn field_ttls_round_trip_through_several_chunks() {
         let seed = HashSeed::default();
         let mut original = hash(10_000);
         for number in (0..10_000).step_by(2) {
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_belong_to_the_value_is_refused() {
+    fn mismatched_or_truncated_field_ttls_are_rejected() {
         let seed = HashSeed::default();
         let mut original = hash(2);
         original.set_deadline(b"field:1", Some(7), seed);

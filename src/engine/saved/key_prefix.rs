@@ -1,5 +1,5 @@
-//! The auxiliary fields that precede a key in a snapshot, and hold what Redis 7.0 lacks of its value:
-//! the TTLs of hash fields, or the newer state of a stream.
+//! The auxiliary fields that precede a key in a snapshot. They hold what Redis 7.0's format cannot
+//! represent: hash field TTLs and the newer stream state.
 
 use std::io::{self, Write};
 
@@ -13,7 +13,7 @@ use crate::value::{Value, ValueRef};
 /// Writes the fields that a value needs before its key.
 ///
 /// # Errors
-/// The stream under the writer fails.
+/// Writing to the underlying stream fails.
 pub fn write_key_prefix<W: Write>(
     value: ValueRef<'_>,
     writer: &mut RdbWriter<W>,
@@ -38,7 +38,7 @@ impl KeyPrefix {
         name == FIELD_DEADLINES || name == STREAM_STATE
     }
 
-    /// Takes such a field.
+    /// Buffers a field that [`Self::has_field`] accepts.
     pub fn take(&mut self, name: &[u8], value: Vec<u8>) {
         match name {
             STREAM_STATE => self.stream_state.extend(value),
@@ -46,10 +46,10 @@ impl KeyPrefix {
         }
     }
 
-    /// Completes the value of the key that followed them.
+    /// Applies the buffered fields to the value of the following key.
     ///
     /// # Errors
-    /// They are not of this value.
+    /// The fields are malformed or do not match the value.
     pub fn give(&mut self, value: &mut Value, seed: HashSeed) -> Result<(), Refused> {
         self.deadlines.give(value, seed)?;
         if self.stream_state.is_empty() {

@@ -1,4 +1,4 @@
-//! Writes streams in the RDB layouts, and carries what the layout of Redis 7.0 lacks through snapshots.
+//! Writes streams in the RDB layouts, and preserves newer stream state in snapshots.
 //!
 //! A snapshot holds a stream as Redis 7.0 does, with the released entries under the consumer with the
 //! empty name. The rest is a [`StreamState`] in auxiliary fields, which Redis skips. They directly
@@ -13,7 +13,7 @@ use holdfast_formats::rdb::{
 use super::field_deadlines::PIECE_BYTES;
 use crate::values::stream::{Group, Idempotence, StreamValue};
 
-/// The name of such a field.
+/// The name of the auxiliary field.
 pub const STREAM_STATE: &[u8] = b"hf-stream-state";
 
 /// The oldest layout that holds all of a stream.
@@ -189,7 +189,7 @@ impl StreamState {
         input.is_empty().then_some(Self { producers, groups })
     }
 
-    /// Completes the stream that followed the fields.
+    /// Applies this state to the stream that follows the auxiliary fields.
     pub(super) fn give(&self, stream: &mut StreamValue) -> Result<(), Refused> {
         const FOREIGN: Refused = Refused("state that does not fit its stream");
         if let Some(bytes) = &self.producers {
@@ -235,7 +235,7 @@ fn take_text(input: &mut &[u8]) -> Option<Vec<u8>> {
     Some(text.to_vec())
 }
 
-/// Each item takes bytes, so a forged count ends with the input.
+/// Every item consumes input, so the input length bounds the work even for a forged count.
 fn take_list<T>(input: &mut &[u8], item: impl Fn(&mut &[u8]) -> Option<T>) -> Option<Vec<T>> {
     (0..take_number(input)?).map(|_| item(input)).collect()
 }

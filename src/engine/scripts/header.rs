@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_line_of_a_library_names_it() {
+    fn a_library_shebang_requires_one_valid_name() {
         for (code, want) in [
             (&b"#!lua name=\"foo\"\nx"[..], Ok("foo")),
             (b"return 1", Err(HeaderError::Missing)),
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn the_line_of_a_script_has_flags() {
+    fn script_shebang_flags_are_parsed() {
         let flags =
             |body: &[u8]| Header::read_script(body).map(|header| header.map(|header| header.flags));
         assert_eq!(flags(b"return 1"), Ok(None));

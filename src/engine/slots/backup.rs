@@ -1,5 +1,5 @@
-//! Checks whether the snapshots of several shards make one backup: they are of one cut, and every
-//! slot has exactly one owner among them. Imports and the doctor both use it.
+//! Checks that the snapshots of several shards form one backup: they come from the same consistent
+//! cut, and every slot has exactly one owner among them. Used by imports and the doctor.
 
 use std::fmt;
 
@@ -19,18 +19,18 @@ pub struct Part {
     pub cut: Option<Vec<u8>>,
 }
 
-/// Why some snapshots are no backup.
+/// Why a set of snapshots is not a valid backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Defect {
-    /// Two files are of different deployments.
+    /// Two files belong to different deployments.
     Deployments(String, String),
-    /// Two files are of different backups, or only one of them is of a backup.
+    /// Two files belong to different backups, or only one belongs to a backup.
     Cuts(String, String),
     /// No file owns these slots.
     Unowned {
         /// The first and the last slot.
         slots: (u16, u16),
-        /// The shard that the files take for their owner.
+        /// Their owner according to the newest hint in the files.
         shard: u32,
     },
     /// Two files own these slots.

@@ -10,7 +10,7 @@ use std::fmt;
 /// The first word of a shard's line.
 pub(super) const TAG: &str = "shard";
 
-/// The characters that an address cannot hold as they are, and what stands for them.
+/// The characters that must be escaped in an address, with their percent encodings.
 const ESCAPES: [(&str, &str); 4] = [("%", "%25"), (" ", "%20"), (",", "%2C"), ("\n", "%0A")];
 
 /// The records of all shards, by id. It is empty until a second shard is added.
@@ -20,7 +20,7 @@ pub struct Shards(BTreeMap<u32, ShardRecord>);
 /// What is known about one shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardRecord {
-    /// Of two records of a shard, the one with the higher version holds.
+    /// The record with the higher version wins.
     pub version: u64,
     /// Where it is in its life cycle.
     pub state: ShardState,
@@ -88,12 +88,12 @@ impl Shards {
         }
     }
 
-    /// Takes the newer records of another shard's map. `own` is this shard, whose record stays as it
-    /// is, except that it outranks every other copy afterwards.
+    /// Merges the newer records of another shard's map. The record of this shard, `own`, keeps its
+    /// contents and gets a version above any conflicting copy, unless that copy is retired.
     pub fn learn(&mut self, own: u32, other: &Self) {
         for (id, theirs) in other.iter() {
             match self.0.get_mut(&id) {
-                // A restore can take this shard's version back.
+                // A restore can roll back this shard's version.
                 Some(ours) if id == own && theirs.state != ShardState::Retired => {
                     if theirs.version >= ours.version && theirs != ours {
                         ours.version = theirs.version.saturating_add(1);
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn any_address_survives_its_text() {
+    fn address_escaping_round_trips() {
         let address = "a b,c\n%20%";
         assert_eq!(escape(address), "a%20b%2Cc%0A%2520%25");
         assert_eq!(unescape(&escape(address)), address);

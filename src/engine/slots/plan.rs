@@ -28,7 +28,7 @@ pub struct Plan {
     pub created_ms: i64,
     /// When it ended, or 0.
     pub ended_ms: i64,
-    /// The keys of the moves whose end its leader has seen.
+    /// The number of keys in the moves that the plan's leader has seen complete.
     pub keys_moved: u64,
     /// The steps have yet to be computed from what the other shards report.
     pub is_draft: bool,
@@ -106,7 +106,7 @@ impl Plan {
         self.reason = reason.replace(['\r', '\n'], " ");
     }
 
-    /// The slots that have moved, and those of all steps.
+    /// The number of slots moved so far, and the total in all steps.
     pub fn progress(&self) -> (u64, u64) {
         self.steps.iter().fold((0, 0), |(moved, total), step| {
             let (done, all) = (step.moved_count, step.slots_count());
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_cannot_be_beyond_its_end() {
+    fn a_step_cannot_move_more_slots_than_it_has() {
         assert_eq!(Step::parse("0-9:1:1>2+11"), None);
         let rest = |word| Step::parse(word).expect(word).rest();
         assert_eq!(rest("0-9:1:1>2+10"), None);

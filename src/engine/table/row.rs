@@ -3,12 +3,12 @@
 //! With ten million items, doubling a plain vector of segments would stall one insert for 1.5 ms,
 //! mostly to touch new memory. Here an insert allocates at most one fixed-size chunk.
 
-/// Values in one piece.
+/// The number of values per chunk.
 const PIECE_LEN: usize = 1024;
 
 #[derive(Clone)]
 pub(super) struct Row<T> {
-    /// All pieces but the last are full; none is empty.
+    /// All chunks but the last are full; none is empty.
     pieces: Vec<Vec<T>>,
 }
 
@@ -26,12 +26,12 @@ impl<T> Row<T> {
         self.pieces.len().saturating_sub(1) * PIECE_LEN + last
     }
 
-    /// Adds a value behind all others.
     pub(super) fn push(&mut self, value: T) {
         match self.pieces.last_mut() {
             Some(last) if last.len() < PIECE_LEN => last.push(value),
             _ => {
-                // Later pieces have their size at once; a small table's only piece grows by and by.
+                // The first chunk grows on demand to keep small tables small. Later chunks are
+                // allocated at full size.
                 let room = if self.pieces.is_empty() { 1 } else { PIECE_LEN };
                 let mut piece = Vec::with_capacity(room);
                 piece.push(value);
@@ -40,7 +40,7 @@ impl<T> Row<T> {
         }
     }
 
-    /// Takes a value out; the last one takes its place.
+    /// Removes a value and moves the last one into its place.
     pub(super) fn swap_remove(&mut self, at: usize) -> Option<T> {
         let last_piece = self.pieces.last_mut()?;
         let last = last_piece.pop()?;
@@ -79,7 +79,7 @@ impl<T> Row<T> {
         self.pieces.into_iter().flatten()
     }
 
-    /// What the allocator was asked for.
+    /// The allocated size, including unused capacity.
     pub(super) fn allocated_bytes(&self) -> usize {
         let values: usize = self.pieces.iter().map(Vec::capacity).sum();
         self.pieces.capacity() * size_of::<Vec<T>>() + values * size_of::<T>()
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_come_and_go_as_in_a_vector() {
+    fn push_and_swap_remove_match_vec() {
         let mut row = Row::of(0);
         let mut model = vec![0];
         for value in 1..5_000 {

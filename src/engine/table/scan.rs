@@ -21,10 +21,9 @@ const fn hash_at(position: u64) -> u64 {
 }
 
 impl<T, H: Hold<Item = T>> Table<T, H> {
-    /// Visits about `count` items whose position is `from` or later, in the order of their
-    /// positions, and returns where to go on, or `None` at the end. From 0 to the end, every item
-    /// that was there throughout is visited at least once. Items with the same position are
-    /// visited together, even beyond `count`.
+    /// Visits about `count` items in position order, starting at `from`. Returns the next position,
+    /// or `None` at the end. A full scan visits at least once every item that was present
+    /// throughout. Items with the same position are visited together, even beyond `count`.
     pub fn scan(
         &self,
         from: u64,
@@ -56,8 +55,8 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         None
     }
 
-    /// The items of the one segment that a position lies in, if it is where they begin: then all of
-    /// them can be visited in any order, without a hash for each. With where to go on then.
+    /// The segment that starts exactly at `from`, and the position of the next one. This lets the
+    /// caller visit a whole segment in any order without hashing its items.
     pub fn segment_at(&self, from: u64) -> Option<(&HashTable<T>, Option<u64>)> {
         match &self.shape {
             Shape::One(items) => (from == 0).then_some((items, None)),
@@ -70,8 +69,8 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
     }
 }
 
-/// Visits up to `count` items of one segment. `Ok` is how many there were, `Err` the position from
-/// which on some are left.
+/// Visits about `count` items of one segment. Returns `Ok` with the number visited if the segment
+/// is finished, and otherwise `Err` with the position to resume at.
 fn scan_segment<T>(
     items: &HashTable<T>,
     from: u64,
@@ -91,7 +90,7 @@ fn scan_segment<T>(
                 .0
         });
     if let Some(last) = last {
-        // What stands behind the chosen place may still share its position.
+        // Items beyond `count` may share the last position, and must be visited too.
         let after = found
             .iter()
             .map(|&(position, _)| position)

@@ -10,14 +10,14 @@ use hashbrown::HashTable;
 use super::row::Row;
 use super::{Hold, add, below, double, inner_hash, random_of, room_in, shrink_if_sparse, take};
 
-/// Longest prefix of a hash that the directory tells apart. Segments grow without splitting beyond
-/// that, which takes some thousand million items.
+/// The maximum directory depth. Segments at this depth grow instead of splitting. Reaching it takes
+/// billions of items.
 const DEPTH_MAX: u8 = 24;
 
 #[derive(Clone)]
 pub(super) struct Segments<H> {
     len: usize,
-    /// How many first bits of a hash the directory is indexed by.
+    /// The global depth: the number of leading hash bits that index the directory.
     depth: u8,
     directory: Vec<u32>,
     segments: Row<Segment<H>>,
@@ -33,18 +33,18 @@ struct Segment<H> {
     depth: u8,
 }
 
-/// All items of a table whose hashes lie between two bounds.
+/// One segment and its hash range.
 pub(super) struct Stretch<'a, T> {
     pub(super) items: &'a HashTable<T>,
-    /// The lowest hash that belongs here.
+    /// The lowest hash of the range.
     pub(super) first_hash: u64,
-    /// That of the next stretch; none after the last.
+    /// The lowest hash of the next range; `None` for the last range.
     pub(super) next_hash: Option<u64>,
 }
 
 impl<T, H: Hold<Item = T>> Segments<H> {
-    /// Two neighbours are merged when they have fewer items together than this: a quarter of what makes
-    /// a segment split, so that inserts and removals in turn do not split and merge each time.
+    /// Two buddy segments merge when they hold fewer items than this in total. It is a quarter of a
+    /// segment's capacity, so alternating inserts and removals do not split and merge repeatedly.
     const MERGED_ITEMS_MAX: usize = room_in(H::SLOTS_MAX) / 4;
 
     /// Makes one table the only segment.
@@ -64,7 +64,7 @@ impl<T, H: Hold<Item = T>> Segments<H> {
         }
     }
 
-    /// The only segment, if there is but one.
+    /// Takes the segment if only one remains.
     pub(super) fn take_only_segment(&mut self) -> Option<HashTable<T>> {
         (self.segments.len() == 1).then(|| self.segments[0].items.take())
     }
@@ -101,7 +101,7 @@ impl<T, H: Hold<Item = T>> Segments<H> {
         add(self.of_mut(hash), hash, item, rehash)
     }
 
-    /// Doubles the segment of this hash, or splits it if it is as large as one may be.
+    /// Doubles the segment of this hash, or splits it if it has the maximum size.
     pub(super) fn grow(&mut self, hash: u64, rehash: &impl Fn(&T) -> u64) {
         let index = self.index_of(hash);
         let segment = &mut self.segments[index];
@@ -147,7 +147,7 @@ impl<T, H: Hold<Item = T>> Segments<H> {
         self.count_by_depth[usize::from(depth)] += 2;
 
         let items = segment.items.take();
-        // With room for its half only, each side would be full, and move its items once more.
+        // Leave spare capacity, or each half would be full at once and have to resize again.
         let (mut low, mut high) = (
             HashTable::with_capacity(items.len()),
             HashTable::with_capacity(items.len()),
@@ -171,8 +171,8 @@ impl<T, H: Hold<Item = T>> Segments<H> {
         self.lead(prefix, depth, added);
     }
 
-    /// Joins a segment with the other half of their common prefix, if that is whole and both are
-    /// sparse. Says whether it did.
+    /// Merges a segment with its buddy if they have the same depth and are sparse. Returns whether
+    /// it did.
     fn merge(&mut self, index: usize, rehash: &impl Fn(&T) -> u64) -> bool {
         let segment = &self.segments[index];
         let (prefix, depth) = (segment.prefix, segment.depth);
@@ -200,7 +200,7 @@ impl<T, H: Hold<Item = T>> Segments<H> {
         true
     }
 
-    /// Removes a segment that nothing leads to; the last one takes its place.
+    /// Removes a segment that no directory entry points to. The last segment takes its index.
     fn drop_segment(&mut self, index: usize) {
         self.segments.swap_remove(index);
         if let Some(moved) = self.segments.get(index) {
@@ -215,7 +215,7 @@ impl<T, H: Hold<Item = T>> Segments<H> {
         }
     }
 
-    /// Makes all directory entries with this prefix lead to `index`.
+    /// Points all directory entries with this prefix to `index`.
     fn lead(&mut self, prefix: u32, depth: u8, index: usize) {
         let index = u32::try_from(index).expect("there are at most 2^24 segments");
         let spread = self.depth - depth;
@@ -227,8 +227,8 @@ impl<T, H: Hold<Item = T>> Segments<H> {
         if self.len == 0 {
             return None;
         }
-        // A segment and a slot of it are drawn as if each had the largest number of slots: so each
-        // item has the same chance. Merging keeps about one slot in ten in use.
+        // Rejection sampling: treating every segment as having the maximum number of buckets makes
+        // all items equally likely. Merging keeps about one bucket in ten occupied.
         const DRAWS_MAX: usize = 1024;
         let drawn = (0..DRAWS_MAX).find_map(|_| {
             let random = random();
@@ -269,7 +269,7 @@ impl<T, H: Hold<Item = T>> Segments<H> {
         self.segments.iter().map(|segment| segment.items.items())
     }
 
-    /// As `tables`, to be changed.
+    /// Like `tables`, but mutable.
     pub(super) fn tables_mut<'s>(&'s mut self) -> impl Iterator<Item = &'s mut HashTable<T>>
     where
         T: 's,
@@ -306,7 +306,7 @@ impl<T, H: Hold<Item = T>> Segments<H> {
         })
     }
 
-    /// The bytes of the directory and the segments' heads.
+    /// The size of the directory and the segment metadata.
     pub(super) fn own_bytes(&self) -> usize {
         size_of::<Self>()
             + self.directory.capacity() * size_of::<u32>()

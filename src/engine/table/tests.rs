@@ -1,4 +1,4 @@
-//! The table against simple models, and the fairness of its random choices.
+//! Tests the table against simple models, and the uniformity of its random sampling.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ fn hash(item: &u32) -> u64 {
     SEED.hash(&item.to_le_bytes())
 }
 
-/// A generator whose seed a failing test can name.
+/// A seeded generator, so that failures are reproducible.
 struct Random(u64);
 
 impl Random {
@@ -208,7 +208,7 @@ fn a_scan_misses_nothing_while_the_table_grows_and_shrinks() {
 }
 
 #[test]
-fn a_random_item_is_any_with_the_same_chance() {
+fn random_sampling_is_uniform() {
     for len in [100, 5_000] {
         let mut random = Random(7);
         let mut table = table_of(0..len + 20_000);
@@ -237,9 +237,9 @@ fn a_random_item_is_any_with_the_same_chance() {
 }
 
 #[test]
-fn a_table_of_constant_size_stays_in_its_memory() {
+fn churn_at_a_constant_item_count_keeps_memory_bounded() {
     for len in [300, 40_000] {
-        // Removals leave traces that must not make segments grow beyond what the items need.
+        // Tombstones must not make segments grow beyond what the items need.
         let mut table = table_of(0..len);
         let bytes = table.allocated_bytes();
         for item in 0..len * 5 {
@@ -256,7 +256,8 @@ fn a_table_of_constant_size_stays_in_its_memory() {
     }
 }
 
-/// The most items that a thousand inserts in a row move, while so many tables are filled in turn, to so many items each.
+/// Fills tables round-robin to `items_count` items each. Returns the largest number of items
+/// rehashed in a window of 1,000 inserts.
 fn most_moved(tables_count: u16, items_count: u32) -> usize {
     let mut tables: Vec<_> = (0..tables_count).map(|_| Table::<u32>::new()).collect();
     let moved = std::cell::Cell::new(0);
@@ -283,7 +284,7 @@ fn most_moved(tables_count: u16, items_count: u32) -> usize {
 }
 
 #[test]
-fn tables_and_segments_that_fill_in_step_grow_one_after_the_other() {
+fn resizes_are_staggered_across_tables_and_segments() {
     // If each grew when full, these would be 896,000 and some 20,000.
     let most = [most_moved(1000, 1000), most_moved(1, 1_000_000)];
     assert!(most.iter().all(|&moved| moved < 10_000), "{most:?}");

@@ -13,9 +13,9 @@ fn now() -> Duration {
     Duration::from_secs(seconds) + Duration::from_nanos(u64::try_from(time.tv_nsec).unwrap_or(0))
 }
 
-/// Has the kernel give memory in small pages. With huge ones (mimalloc asks for them) every 2 MiB
-/// of growth is one page fault of 5 ms on the project's machines, which hides all else; growing by
-/// 3 M allocations of 100 bytes took 5.0 s with them and 2.8 s without.
+/// Disables transparent huge pages, which mimalloc requests. With them, every 2 MiB of growth is a
+/// 5 ms page fault on the project's machines, which dominates the results: 3 M allocations of 100
+/// bytes took 5.0 s with huge pages and 2.8 s without.
 pub(crate) fn use_small_pages() {
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
         println!("huge pages stay: {error}");

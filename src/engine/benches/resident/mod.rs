@@ -1,8 +1,8 @@
-//! The memory that the process really has, for benchmarks that state bytes per element.
+//! The resident set size (RSS), for benchmarks that report bytes per element.
 //!
-//! Included by the benchmarks of the value structures with `mod`. Only growth means something, and
-//! only while nothing that was freed before can be used again: what is to be measured is built
-//! first and kept.
+//! Included by the benchmarks of the value structures with `mod`. Only RSS growth is meaningful,
+//! and only while the allocator has no freed memory to reuse. Build the measured data first and
+//! keep it alive.
 
 /// Bytes of resident memory.
 #[expect(

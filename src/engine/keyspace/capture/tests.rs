@@ -1,5 +1,4 @@
-//! Whatever commands do while the walk is underway, what was captured is the keyspace as it was when
-//! the capture began.
+//! Tests that a capture yields the keyspace as of its start, despite interleaved commands.
 
 use super::*;
 use crate::commands::CommandTable;
@@ -40,7 +39,7 @@ fn run(keyspace: &mut Keyspace, table: &CommandTable, database: u32, words: &[&[
     );
 }
 
-/// A small deterministic source of choices.
+/// A seeded pseudo-random number generator.
 struct Dice(u64);
 
 impl Dice {
@@ -52,19 +51,19 @@ impl Dice {
     }
 }
 
-/// How keys are called.
+/// The key names that a test uses.
 #[derive(Clone, Copy, Debug)]
 struct Names {
     prefix: &'static str,
     count: u64,
 }
 
-/// Few keys, so that commands meet, and in nearly as many hash slots.
+/// Few keys, so that commands often share one. Most are in different hash slots.
 const SCATTERED: Names = Names {
     prefix: "key:",
     count: 400,
 };
-/// More keys than one segment of a table takes, in one hash slot.
+/// More keys than fit in one table segment, all in one hash slot.
 const TOGETHER: Names = Names {
     prefix: "{slot}:",
     count: 4000,
@@ -77,7 +76,7 @@ fn random_command(keyspace: &mut Keyspace, table: &CommandTable, dice: &mut Dice
     let other = format!("{}{}", names.prefix, dice.below(names.count));
     let number = dice.below(3000).to_string();
     let line = match dice.below(100) {
-        // Where a few of these are, keys are walked one by one.
+        // A few large values force their segment to be traversed key by key.
         0 => format!("SET {key} {}", "long".repeat(80_000)),
         1..20 => format!("SET {key} value-{number}"),
         20..30 => format!("APPEND {key} {number}"),
@@ -111,7 +110,7 @@ fn collect(keyspace: &mut Keyspace, into: &mut (Digest, usize)) {
 }
 
 #[test]
-fn what_is_captured_under_random_commands_is_the_keyspace_at_the_beginning() {
+fn a_capture_is_point_in_time_under_random_commands() {
     let table = CommandTable::default();
     for seed in 1..25 {
         let names = if seed % 2 == 0 { SCATTERED } else { TOGETHER };
@@ -137,7 +136,7 @@ fn what_is_captured_under_random_commands_is_the_keyspace_at_the_beginning() {
             }
             steps += 1;
             if steps == 10 {
-                // What another node sends takes the place of all that is there.
+                // Installing a snapshot from another node replaces the whole keyspace.
                 let fresh = keyspace.replacement();
                 keyspace.install(fresh);
             }
@@ -153,7 +152,7 @@ fn what_is_captured_under_random_commands_is_the_keyspace_at_the_beginning() {
 }
 
 #[test]
-fn large_collections_stay_as_they_were_while_they_are_changed() {
+fn later_writes_do_not_change_captured_large_collections() {
     let table = CommandTable::default();
     let mut keyspace = keyspace();
     for number in 0..20_000 {
@@ -169,7 +168,7 @@ fn large_collections_stay_as_they_were_while_they_are_changed() {
     }
     let before = digest::of_keyspace(&keyspace);
     keyspace.begin_capture();
-    // The first change to each captures it; those after it must not show.
+    // The first change to a key captures it. No change may affect the captured copy.
     for number in 0..20_000 {
         for line in [
             format!("ZADD zset 5000 member-{number}"),
@@ -189,7 +188,7 @@ fn large_collections_stay_as_they_were_while_they_are_changed() {
 }
 
 #[test]
-fn usage_is_captured_where_the_policy_looks_at_it() {
+fn idle_time_is_captured_under_an_lru_policy() {
     let table = CommandTable::default();
     let mut keyspace = keyspace();
     keyspace.access.policy = EvictionPolicy::AllKeysLru;

@@ -1,12 +1,12 @@
-//! A hash or a sorted set that is changed where it is kept. A small one shares its key's allocation: it
-//! is taken out, changed, and put back.
+//! Mutable access to a stored hash or sorted set. A small one shares its key's allocation, so it is
+//! copied out, changed and written back.
 
 use std::ops::{Deref, DerefMut};
 
 use super::{Compact, CompactValue, Entry};
 use crate::value::Value;
 
-/// A collection in the keyspace, to be changed. What was done to it is there once this is dropped.
+/// A guard for mutable access to a collection. An inline collection is written back on drop.
 #[derive(Debug)]
 pub struct CompactMut<'a, C: Compact>(Place<'a, C>);
 
@@ -14,7 +14,7 @@ pub struct CompactMut<'a, C: Compact>(Place<'a, C>);
 enum Place<'a, C> {
     /// It has an allocation of its own.
     Own(&'a mut C),
-    /// It was taken out of this entry.
+    /// A copy of this entry's inline collection.
     Taken(&'a mut Entry, C),
 }
 

@@ -1,4 +1,4 @@
-//! Entries of every kind: what they cost, and what changes keep.
+//! Tests the size of entries, and that changing a value preserves the key and its metadata.
 
 use super::*;
 use crate::values::direction::Direction;
@@ -65,7 +65,7 @@ fn sorted_set_of(members: u32) -> SortedSet {
 }
 
 #[test]
-fn a_sorted_set_is_changed_in_its_entry_and_leaves_it_when_it_is_large() {
+fn a_sorted_set_stays_inline_until_it_is_large() {
     let encodings = Encodings::default();
     let mut entry = Entry::new(b"key", Value::SortedSet(SortedSet::new()).into(), None, 5);
     assert!(entry.collection_mut::<HashValue>().is_none());
@@ -109,7 +109,7 @@ fn a_small_hash_costs_its_listpack_and_twelve_bytes_more() {
 }
 
 #[test]
-fn a_hash_is_changed_in_its_entry_and_leaves_it_when_it_is_large_or_has_deadlines() {
+fn a_hash_stays_inline_until_it_is_large_or_has_field_ttls() {
     let encodings = Encodings::default();
     for deadline in [None, Some(7)] {
         let mut entry = Entry::new(b"key", Value::Hash(HashValue::new()).into(), deadline, 5);
@@ -145,7 +145,7 @@ fn a_hash_is_changed_in_its_entry_and_leaves_it_when_it_is_large_or_has_deadline
 }
 
 #[test]
-fn deadlines_come_and_go_behind_a_compact_string() {
+fn setting_and_clearing_a_ttl_preserves_a_compact_string() {
     let mut entry = Entry::new(b"key", whole(b"value"), None, 5);
     for deadline in [Some(1), Some(-2), None, None, Some(3)] {
         entry.set_expires_at_ms(deadline);

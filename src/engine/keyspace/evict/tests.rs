@@ -16,7 +16,7 @@ const EVICTING: [EvictionPolicy; 9] = [
     EvictionPolicy::VolatileTtl,
 ];
 
-/// Fifty keys used a hundred seconds ago, fifty used now, a deadline on every other.
+/// Creates 50 keys that have been idle for 100 seconds, and 50 new ones. Odd keys have a TTL.
 fn filled() -> Harness {
     let mut harness = Harness::new();
     harness.listen();
@@ -124,7 +124,7 @@ fn volatile_ttl_takes_the_earliest_deadline() {
 }
 
 #[test]
-fn random_policies_take_any_key_they_may() {
+fn random_policies_can_evict_every_eligible_key() {
     let mut evicted = evict(&mut filled(), EvictionPolicy::AllKeysRandom, 200);
     evicted.sort_unstable();
     assert_eq!(evicted, (0..100).collect::<Vec<_>>());

@@ -15,7 +15,7 @@ const SAME_TYPE: &str = "later changes are undone, so the key has its old type";
 
 type Name = Box<[u8]>;
 
-/// Some elements as they were, present or not.
+/// The previous state of some elements, including their absence.
 #[derive(Debug)]
 pub(super) enum Elements {
     Hash(Vec<(Name, Option<Field>)>),
