@@ -1,5 +1,5 @@
-//! Scores the repair of every damaged RDB file of the samples, and what `check` says that servers would
-//! do with the good ones, in the terms of the tool's promises.
+//! Scores the repair of every damaged RDB sample, and the accuracy of the server verdicts that
+//! `check` gives for the intact ones.
 //!
 //! `cargo run -p holdfast-doctor --example score -- SAMPLES [--verdicts | [--each] [FAULT]...]`, where
 //! SAMPLES is the folder that holds `public/corrupt`. A FAULT such as `trunc` selects the files whose
@@ -45,7 +45,7 @@ fn main() {
     println!("all: {sum}");
 }
 
-/// Compares verdicts with what servers did, as the samples' index has it.
+/// Compares verdicts with the real server behavior recorded in the samples' index.
 fn verdicts(samples: &Path) {
     let index = fs::read_to_string(samples.join("index.tsv")).expect("the index");
     let mut lines = index

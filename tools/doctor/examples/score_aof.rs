@@ -1,10 +1,9 @@
-//! Scores the repair of every damaged append-only sample against what dropping only the damaged commands
-//! gives, by kind of damage.
+//! Scores the repair of every damaged AOF sample, by kind of damage. The baseline is an ideal
+//! repair that drops only the damaged commands.
 //!
-//! `cargo run -p holdfast-doctor --example score_aof -- SAMPLES`, where SAMPLES is the folder that holds
-//! `public/aof`. What can be had is found by comparing each file with the whole one: the whole file is
-//! executed without the commands that lost a byte. A key counts as wrong if it has another value than
-//! there and is not called suspect.
+//! `cargo run -p holdfast-doctor --example score_aof -- SAMPLES`, where SAMPLES is the folder that
+//! holds `public/aof`. The baseline replays the intact file without the commands that lost a byte.
+//! A key counts as wrong if it differs from the baseline and is not reported as suspect.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs;
@@ -61,7 +60,7 @@ fn main() {
     for kind in kinds {
         for damaged in sorted(&kind) {
             let name = damaged.file_name().expect("a name").to_string_lossy();
-            // Whole directories of damage to manifests and images are scored by the tests.
+            // The tests cover the samples with a damaged manifest or base file.
             let is_of_commands = !name.starts_with("base") && !name.starts_with("manifest");
             if damaged.is_dir() && is_of_commands && Layout::of(&damaged).is_ok() {
                 let score = score(&kind.join("base"), &damaged);
@@ -137,11 +136,11 @@ fn score(base: &Path, damaged: &Path) -> Score {
     score
 }
 
-/// The state of the whole files without the commands that lost a byte.
+/// Replays the intact files without the commands that lost a byte.
 fn without_damage(base: &Path, damaged: &Path) -> Replay {
     let whole = Layout::of(base).expect("append-only files");
     let parts = Layout::of(damaged).expect("append-only files");
-    // One sample has its commands in two files; the truth is the same.
+    // Concatenate the files, because one sample splits the same commands across two.
     let behind: Vec<u8> = parts
         .parts
         .iter()
@@ -176,7 +175,7 @@ fn without_damage(base: &Path, damaged: &Path) -> Replay {
                     gap.start < start + range.end && start + range.start < gap.end
                 };
                 let words: Vec<&[u8]> = scan.words().collect();
-                // That a transaction was executed shows in what stands behind it.
+                // A lost EXEC can be inferred from the commands after it.
                 let is_exec = words
                     .first()
                     .is_some_and(|name| name.eq_ignore_ascii_case(b"exec"));
@@ -210,8 +209,8 @@ fn read(path: &Path) -> Vec<u8> {
     fs::read(path).expect("a file")
 }
 
-/// Which bytes of the whole file are not in the damaged one: each changed byte, or the one stretch
-/// between the longest equal beginning and the longest equal end.
+/// The byte ranges of the intact file that the damaged one lacks: each changed byte if the sizes
+/// are equal, otherwise the range between the common prefix and the common suffix.
 fn lost_bytes(before: &[u8], behind: &[u8]) -> Vec<Range<usize>> {
     if before.len() == behind.len() {
         let pairs = before.iter().zip(behind).enumerate();
@@ -224,7 +223,7 @@ fn lost_bytes(before: &[u8], behind: &[u8]) -> Vec<Range<usize>> {
     let pairs = before.iter().rev().zip(behind.iter().rev()).take(room);
     let end = pairs.take_while(|(one, other)| one == other).count();
     let lost = start..before.len() - end;
-    // Where something was only added, nothing is lost.
+    // A pure insertion loses nothing.
     Some(lost)
         .filter(|lost| !lost.is_empty())
         .into_iter()

@@ -1,5 +1,5 @@
-//! Append-only files and comparisons that do not fit into the memory that they may take: the result is
-//! the same, and what cannot be bounded says so.
+//! Replays and comparisons that exceed `--memory` give the same results. Those that cannot be
+//! partitioned fail with an error that names the limit.
 
 use std::fs;
 use std::path::Path;
@@ -23,14 +23,15 @@ use holdfast_formats::rdb::{Compression, KeyAttributes, RdbWriter};
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// A part of a state needs more than this for its tables alone.
+/// The smallest limit that `--memory` accepts.
 const BOUND: MemoryBound = MemoryBound {
     bytes_max: Bytes(16 << 20),
 };
-/// Several times as many bytes as the bound.
+/// Enough keys to exceed the memory that `BOUND` allows for keys.
 const KEYS: u32 = 40_000;
 
-/// Memory is counted for the process, so what one test frees would be room for another: each holds this from its first line.
+/// Serializes the tests, and must be taken first in each. Memory is counted per process, so
+/// concurrent tests would distort each other's limits.
 fn alone() -> MutexGuard<'static, ()> {
     static TURN: Mutex<()> = Mutex::new(());
     TURN.lock().unwrap_or_else(PoisonError::into_inner)
@@ -44,7 +45,7 @@ fn command(text: &mut Vec<u8>, line: &str) {
     }
 }
 
-/// Every kind of command that matters to where keys go.
+/// Writes an AOF with every kind of command that affects partitioning.
 fn write_file(path: &Path) {
     let mut text = Vec::new();
     let mut add = |line: String| command(&mut text, &line);
@@ -96,7 +97,7 @@ fn sum(path: &Path, bound: MemoryBound) -> (u128, u64) {
 }
 
 #[test]
-fn a_state_larger_than_the_bound_is_the_same_in_parts() {
+fn partitioned_replay_matches_in_memory_replay() {
     let _alone = alone();
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("in.aof");
@@ -128,7 +129,7 @@ fn a_state_larger_than_the_bound_is_the_same_in_parts() {
 }
 
 #[test]
-fn keys_that_come_twice_are_written_once_however_many_there_are() {
+fn duplicate_keys_are_written_once_when_names_exceed_the_memory_limit() {
     let _alone = alone();
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("in.rdb");
@@ -166,7 +167,7 @@ fn keys_that_come_twice_are_written_once_however_many_there_are() {
 }
 
 #[test]
-fn what_must_be_together_and_does_not_fit_is_refused_with_the_bound() {
+fn data_that_cannot_be_partitioned_fails_with_the_memory_limit() {
     let _alone = alone();
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("in.aof");

@@ -1,5 +1,5 @@
-//! States of the past that do not fit into the memory that they may take. By itself, as the allocator counts what all
-//! tests of a program take.
+//! Restores of states that exceed `--memory`. This is a separate test binary, because the allocator
+//! counts the whole process.
 
 #[allow(dead_code, reason = "other tests look at more of it")]
 mod world;
@@ -17,7 +17,7 @@ use world::{Dice, World};
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// The world's largest value fits, with what else is needed to put it; the whole state does not.
+/// Enough to load the largest value of `World`, but not the whole state.
 const BOUND: MemoryBound = MemoryBound {
     bytes_max: Bytes(5 << 20),
 };
@@ -27,7 +27,7 @@ const TOO_SMALL: MemoryBound = MemoryBound {
 };
 
 #[test]
-fn states_that_do_not_fit_are_the_same_in_parts() {
+fn partitioned_restore_matches_in_memory_restore() {
     let folder = tempfile::tempdir().expect("a folder");
     let world = World::copy_into(folder.path());
     let origin = Origin::open(&world.data, Some(&world.archive), &[]).expect("a data directory");

@@ -1,7 +1,7 @@
-//! What the doctor reads beside RDB files and append-only files: keys as JSON lines, and Holdfast's own data directories
-//! and archives with some bytes replaced. All is read or refused, and JSON lines that were read are written as they were.
+//! Fuzzes JSON lines, and Holdfast data directories and archives with some bytes overwritten. Every
+//! input must be read or rejected, and accepted JSON lines must round-trip.
 //!
-//! The first byte chooses what is done; those after it choose a file and a place in it.
+//! The first byte selects the operation. For a patch, the next three select a file and an offset.
 #![no_main]
 
 use std::fs::{self, File};
@@ -27,7 +27,7 @@ mod world;
 
 use world::World;
 
-/// Few, so that all of it is read thousands of times a minute.
+/// Kept small, so that the fuzzer runs thousands of times a minute.
 const BATCHES: u64 = 40;
 
 struct Left {
@@ -72,7 +72,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     }
 });
 
-/// Converts lines to lines, and those again.
+/// Checks that converting the converted JSON lines again changes nothing.
 fn read_lines(lines: &[u8]) {
     let converted = |lines: &[u8]| -> Result<Vec<u8>, DoctorError> {
         let path = LEFT.folder.path().join("lines");
@@ -97,7 +97,7 @@ fn read_lines(lines: &[u8]) {
     assert!(first == second, "other lines come back");
 }
 
-/// Replaces bytes of one file for as long as all files are looked at.
+/// Patches one file, runs an operation on the directories, and reverts the patch.
 fn read_patched(choice: u8, file: usize, at: usize, patch: &[u8]) {
     let path = &LEFT.files[file % LEFT.files.len()];
     let whole = fs::read(path).expect("a file");
@@ -127,7 +127,7 @@ fn look(choice: u8) {
         let origin = Origin::open(place, Some(archive), &[]);
         origin.and_then(|origin| restore(&origin, &wish, &interrupt).map(drop))
     };
-    // Whether it is refused is for tests to say; here it must end.
+    // Only panics and hangs matter here. The tests check the results.
     let _read_or_refused = match choice % 6 {
         0 => log::check(data, &interrupt).map(drop),
         1 => log::check_archive(archive, &interrupt).map(drop),

@@ -1,4 +1,5 @@
-//! Any bytes as an RDB or an append-only file: they are looked at and repaired without a panic, and what a repair writes is whole.
+//! Checks and repairs arbitrary bytes as an RDB or AOF file. Neither may panic, and the repaired
+//! file must be intact.
 #![no_main]
 
 use std::fs;
@@ -34,7 +35,7 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         false => rdb::check(path, &interrupt),
     };
     match check(&input) {
-        // A type that no server had yet: nothing more can be said.
+        // An unknown type is legitimately reported as unsupported.
         Ok(_) | Err(DoctorError::Unsupported { .. }) => {}
         Err(error) => panic!("{error}"),
     }
@@ -71,7 +72,7 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     }
 });
 
-/// A place in the folder at which nothing is.
+/// A path in the scratch folder, with any previous file removed.
 fn fresh(name: &str) -> PathBuf {
     let path = FOLDER.path().join(name);
     match fs::remove_file(&path) {

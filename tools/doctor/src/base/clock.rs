@@ -4,7 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use chrono::{DateTime, Local, SecondsFormat};
 
-/// The time, as servers see it that drop keys whose time is over.
+/// The current time in Unix milliseconds.
 pub(crate) fn now_ms() -> i64 {
     let since = SystemTime::now()
         .duration_since(UNIX_EPOCH)
@@ -20,7 +20,7 @@ pub(crate) fn utc_text(time_ms: i64) -> String {
     )
 }
 
-/// The same in the local time zone, such as `2026-11-25T04:30:00.250+01:00`.
+/// Like `utc_text`, in the local time zone, such as `2026-11-25T04:30:00.250+01:00`.
 pub(crate) fn local_text(time_ms: i64) -> String {
     let time = DateTime::from_timestamp_millis(time_ms).map(|it| it.with_timezone(&Local));
     time.map_or_else(

@@ -13,18 +13,18 @@ use super::report::shown_path;
 /// Why a command could not do its work.
 #[derive(Debug, thiserror::Error)]
 pub enum DoctorError {
-    /// The operating system refused.
+    /// An I/O operation failed.
     #[error("cannot {doing} {}", shown_path(path))]
     Io {
-        /// What was being done.
+        /// The operation, as a verb.
         doing: &'static str,
-        /// To which file.
+        /// The file that it was applied to.
         path: PathBuf,
-        /// Why not.
+        /// The underlying error.
         #[source]
         source: io::Error,
     },
-    /// An output would replace something.
+    /// The output path already exists.
     #[error(
         "{} exists; the doctor never overwrites a file, so choose another output",
         shown_path(path)
@@ -33,7 +33,7 @@ pub enum DoctorError {
         /// The output.
         path: PathBuf,
     },
-    /// The input is of no kind that the command takes.
+    /// The subcommand does not support this kind of input.
     #[error("{}: {what}", shown_path(path))]
     Unsupported {
         /// The input.
@@ -41,23 +41,23 @@ pub enum DoctorError {
         /// What it is, or seems to be.
         what: String,
     },
-    /// An option was given that is not for such an input.
+    /// An option does not apply to this kind of input.
     #[error("{option} does not apply to {kind}, which {} is", shown_path(path))]
     WrongOption {
         /// The option.
         option: &'static str,
         /// The input.
         path: PathBuf,
-        /// What that is.
+        /// The kind of input.
         kind: &'static str,
     },
     /// The value of an option is invalid.
     #[error("{0}")]
     Usage(String),
-    /// Two outputs would be one file.
+    /// Two outputs have the same path.
     #[error("{} is given for two different outputs", shown_path(path))]
     SameOutput {
-        /// Its name.
+        /// The shared path.
         path: PathBuf,
     },
     /// Nothing of the input could be saved or read.
@@ -65,21 +65,21 @@ pub enum DoctorError {
     NothingDone {
         /// The input.
         path: PathBuf,
-        /// Why.
+        /// The reason.
         what: String,
     },
     /// Keys that must be in memory at the same time do not fit.
     #[error("more than --memory {bytes_max} is needed: {what}")]
     MemoryExceeded {
-        /// What they may take.
+        /// The memory limit.
         bytes_max: Bytes,
-        /// Why they must.
+        /// What has to fit, and why.
         what: String,
     },
-    /// The effects in a log are not those of the state that they were executed on.
+    /// The logged effects do not apply to the state being replayed.
     #[error("{0}")]
     Diverged(ReplayError),
-    /// The user wishes to stop. What was being written is gone.
+    /// A signal stopped the work. Unfinished outputs are removed.
     #[error("interrupted; nothing was written")]
     Interrupted,
 }
@@ -110,7 +110,7 @@ impl From<FilesError> for DoctorError {
 }
 
 impl DoctorError {
-    /// An error of the operating system, with its place.
+    /// Returns a closure that adds the operation and the path to an I/O error.
     pub fn io(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_path_buf();
         move |source| Self::Io {
@@ -120,7 +120,7 @@ impl DoctorError {
         }
     }
 
-    /// What the program's exit status is to say.
+    /// The outcome that determines the exit status.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         match self {

@@ -9,12 +9,12 @@ use clap::Args;
 
 use super::error::DoctorError;
 
-/// What `--memory` is unless told otherwise.
+/// The default of `--memory`.
 pub const BYTES_DEFAULT: &str = "1G";
-/// Less is not believed: a key and the tables around it must fit.
+/// The smallest accepted limit: a key and the keyspace's tables must fit.
 const BYTES_MIN: u64 = 16 << 20;
 
-/// A number of bytes as people write it, such as 512M.
+/// A size in bytes, parsed and printed with a unit, such as 512M.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bytes(pub u64);
 
@@ -68,7 +68,7 @@ impl MemoryBound {
         bytes_max: Bytes(u64::MAX),
     };
 
-    /// The same for one of two that need memory at the same time.
+    /// Half the limit, for each of two concurrent uses.
     #[must_use]
     pub const fn half(self) -> Self {
         Self {
@@ -83,8 +83,8 @@ impl MemoryBound {
         DoctorError::MemoryExceeded { bytes_max, what }
     }
 
-    /// What keys may take. The rest is for what goes through memory on its way to a file, and for what
-    /// an allocator cannot use of its pages.
+    /// The part of the limit available to keys. The rest covers output buffers and allocator
+    /// fragmentation.
     #[must_use]
     pub const fn keys_bytes_max(self) -> u64 {
         self.bytes_max.0 / 8 * 5
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_are_read_and_shown_as_people_write_them() {
+    fn sizes_parse_and_print_with_units() {
         for (text, bytes, shown) in [
             ("512M", 512 << 20, "512M"),
             ("2g", 2 << 30, "2G"),

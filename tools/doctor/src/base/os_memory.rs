@@ -19,14 +19,14 @@ use mimalloc::MiMalloc;
 
 use super::error::DoctorError;
 
-/// Pages that were looked at are given back in steps of so many bytes.
+/// Pages that were read are released in steps of this many bytes.
 const PASSED_BYTES: usize = 4 * 1024 * 1024;
 
 /// The bytes of a file.
 #[derive(Debug)]
 pub struct FileBytes {
     map: Option<Mmap>,
-    /// Pages before this place were given back.
+    /// Pages before this offset have been released.
     passed: AtomicUsize,
 }
 
@@ -34,25 +34,25 @@ impl FileBytes {
     /// Opens a file.
     ///
     /// # Errors
-    /// If the operating system refuses.
+    /// If the file cannot be opened or mapped.
     pub fn open(path: &Path) -> Result<Self, DoctorError> {
         let file = File::open(path).map_err(DoctorError::io("open", path))?;
         Self::of(&file, path)
     }
 
-    /// The bytes of an open file; `path` is what errors call it.
+    /// Maps an open file. `path` is used only in errors.
     ///
     /// # Errors
-    /// If the operating system refuses.
+    /// If the file's size cannot be read, or the file cannot be mapped.
     pub fn of(file: &File, path: &Path) -> Result<Self, DoctorError> {
         let size = file.metadata().map_err(DoctorError::io("read", path))?;
         let passed = AtomicUsize::new(0);
         if size.len() == 0 {
             return Ok(Self { map: None, passed });
         }
-        // SAFETY: the mapping is private and only read. Should another process cut the file meanwhile,
-        // this process is ended by SIGBUS at the next look behind the cut; should one write to it,
-        // the bytes are whatever they are: every reader takes them for hostile and checks what it uses.
+        // SAFETY: the mapping is read-only. If another process truncates the file, the next access
+        // past the new end kills this process with SIGBUS. If one writes to it, the bytes may
+        // change: every reader treats them as untrusted and validates what it uses.
         let map = unsafe { memmap2::MmapOptions::new().map(file) };
         let map = map.map_err(DoctorError::io("map", path))?;
         Ok(Self {
@@ -61,11 +61,11 @@ impl FileBytes {
         })
     }
 
-    /// Says that a walk has come to `at`, so that the pages before it need not stay in memory. Whoever
-    /// looks at them again gets them again.
+    /// Records that a scan has reached `at`, so that earlier pages can be released. A later access
+    /// faults them in again.
     pub fn passed(&self, at: usize) {
         let before = self.passed.load(Ordering::Relaxed);
-        // Another walk may have begun.
+        // A lower offset means that a new scan has started.
         let from = if at < before { 0 } else { before };
         if at < from.saturating_add(PASSED_BYTES) {
             self.passed.store(from, Ordering::Relaxed);
@@ -76,7 +76,7 @@ impl FileBytes {
             // with the file's bytes.
             let advised =
                 unsafe { map.unchecked_advise_range(UncheckedAdvice::DontNeed, from, at - from) };
-            // Advice that is not taken costs memory and nothing else.
+            // A failed `madvise` only costs memory.
             drop(advised);
         }
         self.passed.store(at, Ordering::Relaxed);
@@ -91,20 +91,20 @@ impl Deref for FileBytes {
     }
 }
 
-/// A thread adds its own count to the common one in steps of so many bytes: an atomic addition for each
-/// allocation would take as long as the allocation.
+/// Each thread updates the global counter in steps of this many bytes. An atomic addition per
+/// allocation would cost as much as the allocation itself.
 const STEP_BYTES: u64 = 16 * 1024;
 
-/// Bytes in use; for a moment less than none, if one thread frees what another has not counted yet.
+/// Bytes in use. It wraps below zero if one thread frees what another has not yet counted.
 static USED_BYTES: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
-    /// What this thread has yet to add, above a middle of one step.
+    /// This thread's unpublished delta, biased by `STEP_BYTES` to keep it unsigned.
     static UNCOUNTED: Cell<u64> = const { Cell::new(STEP_BYTES) };
 }
 
-/// Mimalloc with a count of the bytes in use: the program's allocator. Other programs have their own, and
-/// then nothing is counted.
+/// The binary's allocator: mimalloc, plus a count of the bytes in use. Nothing is counted in a
+/// program that installs a different allocator.
 #[derive(Debug)]
 pub struct Counting;
 
@@ -115,9 +115,9 @@ pub fn used_bytes() -> u64 {
     if used > u64::MAX / 2 { 0 } else { used }
 }
 
-/// Counts a change, modulo 2^64, so that less is a change, too.
+/// Adds `change` modulo 2^64, so a decrease is passed as its two's complement.
 fn count(change: u64) {
-    // A thread that is ending has no own count any more; what it frees last is not worth counting.
+    // An exiting thread may have lost its thread-local. Its last frees are negligible.
     let _ending = UNCOUNTED.try_with(|uncounted| {
         let sum = uncounted.get().wrapping_add(change);
         if sum <= 2 * STEP_BYTES {
@@ -133,25 +133,25 @@ fn count(change: u64) {
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(layout.size() as u64);
-        // SAFETY: the caller's contract is the callee's.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract, which is all mimalloc needs.
         unsafe { MiMalloc.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
         count((layout.size() as u64).wrapping_neg());
-        // SAFETY: the caller's contract is the callee's.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract, which is all mimalloc needs.
         unsafe { MiMalloc.dealloc(pointer, layout) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         count(layout.size() as u64);
-        // SAFETY: the caller's contract is the callee's.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract, which is all mimalloc needs.
         unsafe { MiMalloc.alloc_zeroed(layout) }
     }
 
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
         count((new_size as u64).wrapping_sub(layout.size() as u64));
-        // SAFETY: the caller's contract is the callee's.
+        // SAFETY: the caller upholds the `GlobalAlloc` contract, which is all mimalloc needs.
         unsafe { MiMalloc.realloc(pointer, layout, new_size) }
     }
 }

@@ -9,7 +9,7 @@ pub enum Outcome {
     Good,
     /// Something is damaged, or was lost.
     Damaged,
-    /// What was asked for makes no sense.
+    /// The command line is invalid.
     WrongUsage,
     /// The input's kind or version is not supported.
     Unsupported,

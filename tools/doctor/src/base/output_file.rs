@@ -18,7 +18,7 @@ const BUFFER_BYTES: usize = 256 * 1024;
 const FILE_MODE: u32 = 0o640;
 const FOLDER_MODE: u32 = 0o750;
 
-/// A file in the making.
+/// An output file that is still being written.
 #[derive(Debug)]
 pub struct OutputFile {
     writer: BufWriter<File>,
@@ -27,18 +27,18 @@ pub struct OutputFile {
 }
 
 impl OutputFile {
-    /// Begins a file that will be called `path`, with the owner and the permissions of `model`: the server that had
-    /// that file is to have this one.
+    /// Like `create`, with the owner and permissions of `model`, so that the server that used
+    /// `model` can use this file too.
     ///
     /// # Errors
-    /// As `create`.
+    /// See `create`.
     pub fn create_like(path: &Path, model: &Path) -> Result<Self, DoctorError> {
         let output = Self::create(path)?;
         give_owner_of(model, output.writer.get_ref()).map_err(DoctorError::io("create", path))?;
         Ok(output)
     }
 
-    /// Begins a file that will be called `path`.
+    /// Creates a temporary file that `finish` renames to `path`.
     ///
     /// # Errors
     /// If something of that name exists, or the directory cannot be written to.
@@ -46,7 +46,7 @@ impl OutputFile {
         Self::create_with_mode(path, FILE_MODE)
     }
 
-    /// Begins a file that holds no data, and that everyone may read if the umask allows it.
+    /// Like `create`, but world-readable if the umask allows it. For files without user data.
     pub(crate) fn create_public(path: &Path) -> Result<Self, DoctorError> {
         Self::create_with_mode(path, 0o666)
     }
@@ -67,16 +67,16 @@ impl OutputFile {
         })
     }
 
-    /// Where the bytes stand until `finish`: what was written may be read back there, after `flush`.
+    /// The file's path until `finish`. It can be read back after `flush`.
     #[must_use]
     pub fn temporary_path(&self) -> &Path {
         &self.temporary
     }
 
-    /// Makes the file durable and gives it its name.
+    /// Fsyncs the file and renames it to its final path.
     ///
     /// # Errors
-    /// If any step fails, or something of that name has come to be meanwhile. Nothing is left then.
+    /// If any step fails, or the final path exists by now. The temporary file is removed.
     pub fn finish(mut self) -> Result<(), DoctorError> {
         let path = &self.path;
         self.writer
@@ -112,8 +112,8 @@ pub(crate) fn private_folder() -> tempfile::Builder<'static, 'static> {
     builder
 }
 
-/// Gives a new file or folder the owner and the permissions of another one, and the owner may write to it. Only root can
-/// give it to somebody else.
+/// Copies the owner and permissions of `model`, and adds write permission for the owner. Only root
+/// can change the owner, so a denied `chown` is ignored.
 pub(crate) fn give_owner_of(model: &Path, file: &File) -> io::Result<()> {
     let model = model.metadata()?;
     match fchown(file, Some(model.uid()), Some(model.gid())) {
@@ -123,10 +123,10 @@ pub(crate) fn give_owner_of(model: &Path, file: &File) -> io::Result<()> {
     file.set_permissions(Permissions::from_mode(model.mode() & 0o777 | 0o200))
 }
 
-/// An error if something of this name exists.
+/// Checks that `path` does not exist.
 ///
 /// # Errors
-/// If it does.
+/// If it exists, or cannot be looked up.
 pub fn refuse_existing(path: &Path) -> Result<(), DoctorError> {
     match path.symlink_metadata() {
         Ok(_) => Err(DoctorError::OutputExists {
@@ -146,10 +146,10 @@ pub fn folder_of(path: &Path) -> &Path {
     }
 }
 
-/// Makes the names in a directory durable.
+/// Fsyncs a directory.
 ///
 /// # Errors
-/// If the operating system refuses.
+/// If the directory cannot be opened or synced.
 pub fn sync_folder(folder: &Path) -> Result<(), DoctorError> {
     File::open(folder)
         .and_then(|folder| folder.sync_all())
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_has_its_name_only_once_it_is_whole() {
+    fn a_file_appears_only_after_finish() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("out.rdb");
         let mut output = OutputFile::create(&path).expect("a file");
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_finished_leaves_nothing() {
+    fn an_unfinished_file_is_removed() {
         let folder = tempfile::tempdir().expect("a folder");
         let mut output = OutputFile::create(&folder.path().join("out")).expect("a file");
         output.write_all(b"half").expect("room");

@@ -13,20 +13,20 @@ use tempfile::TempDir;
 use super::error::DoctorError;
 use super::output_file::{folder_of, give_owner_of, refuse_existing, sync_folder};
 
-/// A folder in the making.
+/// An output directory that is still being written.
 #[derive(Debug)]
 pub struct OutputFolder {
     temporary: TempDir,
     path: PathBuf,
-    /// Whose owner and permissions it gets.
+    /// The path whose owner and permissions are copied.
     model: Option<PathBuf>,
 }
 
 impl OutputFolder {
-    /// Begins a folder that will be called `path`, with the owner and the permissions of `model`.
+    /// Like `create`, with the owner and permissions of `model`.
     ///
     /// # Errors
-    /// As `create`.
+    /// See `create`.
     pub fn create_like(path: &Path, model: &Path) -> Result<Self, DoctorError> {
         Ok(Self {
             model: Some(model.to_path_buf()),
@@ -34,7 +34,7 @@ impl OutputFolder {
         })
     }
 
-    /// Begins a folder that will be called `path`.
+    /// Creates a temporary directory that `finish` renames to `path`.
     ///
     /// # Errors
     /// If something of that name exists, or its parent cannot be written to.
@@ -52,7 +52,7 @@ impl OutputFolder {
         })
     }
 
-    /// Where the files stand until `finish`.
+    /// The directory's path until `finish`.
     #[must_use]
     pub fn temporary_path(&self) -> &Path {
         self.temporary.path()
@@ -61,7 +61,7 @@ impl OutputFolder {
     /// Writes a file of the folder, piece by piece, with the owner and the permissions of `model`, and syncs it.
     ///
     /// # Errors
-    /// If the operating system refuses.
+    /// If the file cannot be created, written or synced.
     pub fn write<'a>(
         &self,
         name: &Path,
@@ -78,10 +78,10 @@ impl OutputFolder {
         file.sync_all().map_err(DoctorError::io("sync", &path))
     }
 
-    /// Makes the folder durable and gives it its name.
+    /// Fsyncs the directory and renames it to its final path.
     ///
     /// # Errors
-    /// If any step fails. Nothing is left then.
+    /// If any step fails. The temporary directory is removed.
     pub fn finish(self) -> Result<(), DoctorError> {
         let temporary = self.temporary.path();
         if let Some(model) = &self.model {
@@ -93,7 +93,7 @@ impl OutputFolder {
         refuse_existing(&self.path)?;
         fs::rename(self.temporary.path(), &self.path)
             .map_err(DoctorError::io("rename to", &self.path))?;
-        // It has another name now: there is nothing left to remove.
+        // The directory was renamed, so disable its removal on drop.
         let _old_name = self.temporary.keep();
         sync_folder(folder_of(&self.path))
     }
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_has_its_name_only_once_it_is_whole() {
+    fn a_folder_appears_only_after_finish() {
         let parent = tempfile::tempdir().expect("a folder");
         let path = parent.path().join("out");
         let output = OutputFolder::create_like(&path, parent.path()).expect("a folder");

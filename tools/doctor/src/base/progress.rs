@@ -17,19 +17,19 @@ use super::error::DoctorError;
 /// The status of a program that SIGINT has ended.
 const STATUS_INTERRUPTED: i32 = 130;
 
-/// Whether the user wishes to stop.
+/// A flag that a termination signal sets.
 #[derive(Clone, Debug, Default)]
 pub struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {
-    /// Listens to SIGINT, SIGTERM and SIGHUP from now on.
+    /// Installs handlers for SIGINT, SIGTERM and SIGHUP.
     ///
     /// # Errors
-    /// If the operating system refuses.
+    /// If a handler cannot be installed.
     pub fn install() -> Result<Self, DoctorError> {
         let options = Self::default();
         for signal in [SIGINT, SIGTERM, SIGHUP] {
-            // The order matters: the first signal finds the mark unset, the second one set.
+            // Register the shutdown first, so that only a second signal finds the flag set.
             flag::register_conditional_shutdown(signal, STATUS_INTERRUPTED, Arc::clone(&options.0))
                 .and_then(|_| flag::register(signal, Arc::clone(&options.0)))
                 .map_err(DoctorError::io(
@@ -40,10 +40,10 @@ impl Interrupt {
         Ok(options)
     }
 
-    /// To be called at every step of long work.
+    /// Polls the flag. Long operations call this at every step.
     ///
     /// # Errors
-    /// Once the user wishes to stop.
+    /// If a signal has arrived.
     pub fn check(&self) -> Result<(), DoctorError> {
         if self.0.load(Ordering::Relaxed) {
             Err(DoctorError::Interrupted)
@@ -53,7 +53,7 @@ impl Interrupt {
     }
 }
 
-/// How far work on a file has come.
+/// A progress bar that also polls for interruption.
 #[derive(Debug)]
 pub struct Progress {
     bar: ProgressBar,
@@ -61,23 +61,23 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Begins work on `bytes` bytes. `doing` stands before the bar.
+    /// Starts a bar for `bytes` bytes, labeled `doing`.
     ///
     /// # Panics
-    /// Never: the bar's template is a constant that tests draw.
+    /// Never: the template is a constant that the tests cover.
     #[must_use]
     pub fn new(doing: &'static str, bytes: u64, interrupt: &Interrupt) -> Self {
         let template = "{msg} [{bar:30}] {bytes}/{total_bytes} {bytes_per_sec}, {eta} left";
         Self::with_template(template, doing, bytes, interrupt)
     }
 
-    /// Begins work on `count` keys.
+    /// Starts a bar for `count` keys.
     pub(crate) fn of_keys(doing: &'static str, count: u64, interrupt: &Interrupt) -> Self {
         let template = "{msg} [{bar:30}] {human_pos}/{human_len} keys, {eta} left";
         Self::with_template(template, doing, count, interrupt)
     }
 
-    /// Begins work on an unknown number of log entries.
+    /// Starts a counter for an unknown number of log entries.
     pub(crate) fn of_entries(doing: &'static str, interrupt: &Interrupt) -> Self {
         Self::with_template("{msg}: entry {pos}, {elapsed}", doing, u64::MAX, interrupt)
     }
@@ -91,7 +91,7 @@ impl Progress {
         }
     }
 
-    /// Begins work on all of a file.
+    /// Starts a bar for the size of a file.
     ///
     /// # Errors
     /// If its size cannot be read.
@@ -104,10 +104,10 @@ impl Progress {
         Ok(Self::new(doing, file.len(), interrupt))
     }
 
-    /// The work has come to byte `position`.
+    /// Moves the bar to `position`.
     ///
     /// # Errors
-    /// Once the user wishes to stop.
+    /// If a signal has arrived.
     pub fn at(&self, position: u64) -> Result<(), DoctorError> {
         self.interrupt.check()?;
         self.bar.set_position(position);

@@ -11,18 +11,18 @@ use serde::{Serialize, Serializer};
 use super::outcome::Outcome;
 use super::target::Verdict;
 
-/// So many keys of one finding are named; more are only counted.
+/// The maximum number of keys listed per finding. The rest are only counted.
 pub const NAMED_KEYS_MAX: usize = 20;
-/// So many findings are kept; more are only counted.
+/// The maximum number of findings kept. The rest are only counted.
 pub const FINDINGS_MAX: usize = 10_000;
 
 /// How bad a finding is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// Worth knowing; costs nothing.
+    /// Informational. No data is affected.
     Note,
-    /// Costs nothing by itself, but no writer makes it.
+    /// Harmless by itself, but no known server writes it.
     Warning,
     /// Something is damaged.
     Damage,
@@ -30,15 +30,15 @@ pub enum Severity {
     Unsupported,
 }
 
-/// What is known of a key.
+/// How far a key's value can be trusted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Trust {
-    /// Nothing speaks against it.
+    /// There is no sign of damage.
     Good,
-    /// Part of it is missing or guessed, or something speaks against it.
+    /// Part of it is missing or guessed, or there are signs of damage.
     Suspect,
-    /// Nothing of it can be given back.
+    /// It cannot be recovered.
     Lost,
 }
 
@@ -62,19 +62,19 @@ fn bytes_as_characters<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::
     serializer.serialize_str(&characters(bytes))
 }
 
-/// The bytes that `characters` made a text of.
+/// The inverse of `characters`.
 pub(crate) fn bytes_of(text: &str) -> Vec<u8> {
     let byte = |character| u8::try_from(character).unwrap_or(b'?');
     text.chars().map(byte).collect()
 }
 
-/// Bytes for people: visible UTF-8 text as it is, all else as `\x00`.
+/// Formats bytes for display. Visible UTF-8 is kept, and other bytes are escaped like `\x00`.
 #[must_use]
 pub fn printable(bytes: &[u8]) -> String {
     Printable(bytes).to_string()
 }
 
-/// As `printable`, without a text of its own.
+/// Like `printable`, without allocating.
 #[derive(Clone, Copy, Debug)]
 pub struct Printable<'b>(pub &'b [u8]);
 
@@ -115,11 +115,11 @@ fn needs_escape(character: char) -> bool {
         )
 }
 
-/// So many bytes of one word of a command are shown, and so many words.
+/// Display limits for a command: bytes per argument, and number of arguments.
 const SHOWN_WORD_BYTES_MAX: usize = 80;
 const SHOWN_WORDS_MAX: usize = 40;
 
-/// A command for people.
+/// Formats a command for display, shortened if it is long.
 #[must_use]
 pub fn words_text<'w>(words: impl Iterator<Item = &'w [u8]>) -> String {
     let mut text = String::new();
@@ -139,7 +139,7 @@ pub fn words_text<'w>(words: impl Iterator<Item = &'w [u8]>) -> String {
     text
 }
 
-/// Bytes for people, of many only the first.
+/// Like `printable`, but truncates long input.
 fn shown(word: &[u8]) -> String {
     match word.get(..SHOWN_WORD_BYTES_MAX) {
         Some(first) if first.len() < word.len() => {
@@ -149,7 +149,7 @@ fn shown(word: &[u8]) -> String {
     }
 }
 
-/// The bytes that `printable` shows so. Other text stands for itself.
+/// The inverse of `printable`. Anything that is not a valid escape is taken literally.
 #[must_use]
 pub fn unprintable(text: &str) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(text.len());
@@ -193,24 +193,24 @@ pub fn suspects_text(named: &[KeyName], count: u64) -> String {
     text
 }
 
-/// One thing that was found.
+/// One problem or remark about an input.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     /// The file.
     #[serde(serialize_with = "path_as_text")]
     pub file: PathBuf,
-    /// Its first byte.
+    /// The start offset.
     pub offset: u64,
-    /// The first byte behind it, where that is known.
+    /// The exclusive end offset, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end: Option<u64>,
     /// How bad it is.
     pub severity: Severity,
-    /// What must stand there.
+    /// What the format requires at this offset.
     pub expected: String,
-    /// What stands there.
+    /// What the file contains instead.
     pub found: String,
-    /// The keys that it touches; the first of them, where there are many.
+    /// The affected keys, or the first few if there are many.
     pub keys: Vec<KeyName>,
 }
 
@@ -218,14 +218,14 @@ fn path_as_text<S: Serializer>(path: &Path, serializer: S) -> Result<S::Ok, S::E
     serializer.serialize_str(&path.to_string_lossy())
 }
 
-/// How many keys are known to be what.
+/// The numbers of good, suspect and lost keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct KeyCounts {
-    /// Nothing speaks against them.
+    /// Keys with no sign of damage.
     pub good: u64,
-    /// Something does.
+    /// Keys that may be wrong or incomplete.
     pub suspect: u64,
-    /// Nothing of them can be given back, as far as they are known to have been there.
+    /// Keys that are known to have existed and cannot be recovered.
     pub lost: u64,
 }
 
@@ -234,7 +234,7 @@ pub struct KeyCounts {
 #[serde(into = "bool")]
 pub(crate) enum LostKeys {
     Counted,
-    /// Nothing says how many keys the damaged part held.
+    /// The damaged part held an unknown number of keys.
     Unknown,
 }
 
@@ -259,15 +259,15 @@ pub struct Report {
     /// The input.
     #[serde(serialize_with = "path_as_text")]
     pub input: PathBuf,
-    /// What it is.
+    /// The kind of input.
     pub kind: String,
     /// The findings, in the order of the file.
     pub findings: Vec<Finding>,
-    /// How many more there were.
+    /// The number of findings beyond `FINDINGS_MAX`.
     pub findings_left_out: u64,
-    /// The keys.
+    /// The key counts.
     pub keys: KeyCounts,
-    /// Whether anything was looked at that has keys.
+    /// Whether the check counted keys. If not, the text omits the counts.
     #[serde(skip)]
     pub counts_keys: bool,
     /// What each server would do with the input.
@@ -289,7 +289,7 @@ impl Report {
         }
     }
 
-    /// Adds a finding, or counts it.
+    /// Adds a finding. Beyond `FINDINGS_MAX` it is only counted.
     pub fn add(&mut self, finding: Finding) {
         if self.findings.len() < FINDINGS_MAX {
             self.findings.push(finding);
@@ -298,7 +298,7 @@ impl Report {
         }
     }
 
-    /// What the program's exit status is to say.
+    /// The outcome that determines the exit status.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         if self.has(Severity::Damage) || self.keys.lost > 0 || self.keys.suspect > 0 {
@@ -316,13 +316,13 @@ impl Report {
         findings.any(|finding| finding.severity == severity)
     }
 
-    /// The report for people.
+    /// Renders the report as text.
     #[must_use]
     pub fn to_text(&self) -> String {
         self.text_with(LostKeys::Counted)
     }
 
-    /// The same, where the count of lost keys may be incomplete.
+    /// Like `to_text`, for a count of lost keys that may be incomplete.
     pub(crate) fn text_with(&self, lost_keys: LostKeys) -> String {
         let mut text = format!("{}: {}\n", shown_path(&self.input), self.kind);
         let KeyCounts {
@@ -354,7 +354,7 @@ impl Report {
     }
 }
 
-/// A path for people: what a terminal would act on is escaped, so that a name is never taken for a line of its own.
+/// Formats a path with control characters escaped, so that a file name cannot forge an output line.
 pub(crate) fn shown_path(path: &Path) -> String {
     without_controls(&path.display().to_string())
 }
@@ -400,7 +400,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_shown_can_be_given_back() {
+    fn escaping_round_trips_and_long_arguments_are_shortened() {
         for bytes in [&b"a:1"[..], b"\0\xff\\x41", b"\\", "n\u{e4}m".as_bytes()] {
             assert_eq!(unprintable(&printable(bytes)), bytes);
         }

@@ -3,20 +3,20 @@
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
-/// A path with an ending as a shell takes it.
+/// Appends the suffix `ending` to a path, and quotes the result for a shell.
 pub(crate) fn quoted(path: &Path, ending: &str) -> String {
     let bytes = path.as_os_str().as_bytes();
     let slashes = bytes.iter().rev().take_while(|byte| **byte == b'/').count();
     let mut bytes = bytes[..bytes.len() - slashes].to_vec();
     bytes.extend(ending.bytes());
-    // What begins with a dash would be taken for an option.
+    // A leading dash would be parsed as an option.
     if bytes.starts_with(b"-") {
         bytes.splice(..0, *b"./");
     }
     quoted_word(bytes)
 }
 
-/// Any bytes as one word of a shell.
+/// Quotes arbitrary bytes as one shell word.
 pub(crate) fn quoted_word(bytes: Vec<u8>) -> String {
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-".contains(byte);
     match String::from_utf8(bytes) {
@@ -24,7 +24,7 @@ pub(crate) fn quoted_word(bytes: Vec<u8>) -> String {
         Ok(text) if !text.contains(char::is_control) => {
             format!("'{}'", text.replace('\'', "'\\''"))
         }
-        // Names that a terminal cannot show, in the way that all larger shells read.
+        // Unprintable names use ANSI-C quoting, which the major shells support.
         other => {
             let bytes =
                 other.map_or_else(std::string::FromUtf8Error::into_bytes, String::into_bytes);

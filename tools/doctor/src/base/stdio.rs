@@ -6,13 +6,13 @@ use std::io::{self, ErrorKind, Write as _};
 
 use super::error::DoctorError;
 
-/// What errors call standard output.
+/// The name of standard output in error messages.
 pub(crate) const OUTPUT: &str = "standard output";
 
 /// Prints a report.
 ///
 /// # Errors
-/// If it cannot be written, unless nobody reads it any more.
+/// If the write fails with anything but a broken pipe.
 pub(crate) fn print(text: &str) -> Result<(), DoctorError> {
     let mut out = io::stdout().lock();
     let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
@@ -24,12 +24,12 @@ pub(crate) fn print(text: &str) -> Result<(), DoctorError> {
     }
 }
 
-/// Says something on standard error, if anyone listens.
+/// Prints a line to standard error, ignoring write errors.
 pub fn note(text: &str) {
     drop(writeln!(io::stderr(), "{text}"));
 }
 
-/// Whether an error says that whoever read the output has gone.
+/// Whether an error is a broken pipe.
 pub(crate) fn has_reader_gone(error: &DoctorError) -> bool {
     matches!(error, DoctorError::Io { source, .. } if source.kind() == ErrorKind::BrokenPipe)
 }

@@ -62,23 +62,23 @@ impl Target {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "action", rename_all = "lowercase")]
 pub enum Action {
-    /// Starts, with so many keys.
+    /// Starts and loads the data.
     Loads {
-        /// How many keys it has then.
+        /// The number of keys loaded.
         keys: u64,
-        /// Keys that it drops because their time is over.
+        /// The number of expired keys that it drops.
         expired: u64,
         /// Keys without elements, which it skips.
         empty: u64,
     },
     /// Does not start.
     Refuses {
-        /// Why.
+        /// The reason.
         reason: String,
     },
-    /// Starts without a word about what is missing.
+    /// Starts, but silently loses data.
     Loses {
-        /// How many keys it has then.
+        /// The number of keys loaded.
         keys: u64,
         /// What is missing.
         what: String,

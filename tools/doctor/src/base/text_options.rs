@@ -1,4 +1,4 @@
-//! The flags that say how bytes stand in JSON lines and CSV.
+//! The flags that control how bytes are encoded in JSON lines and CSV.
 
 use clap::Args;
 

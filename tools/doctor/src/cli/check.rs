@@ -80,7 +80,7 @@ pub(crate) fn run(
     }
     let mut restorable = None;
     let (mut report, lost_keys) = match input.cause {
-        // What a search finds in such a file would only mislead.
+        // Scanning such a file for records would give misleading results.
         Some(_) if input.is_beyond_repair() || kind == InputKind::Unknown => {
             (Report::new(path, "a damaged file"), LostKeys::Unknown)
         }
@@ -167,8 +167,8 @@ fn render(
     format!("{input} is {verdict}{explanation}\n{findings}{ranges}")
 }
 
-/// Whether a log is damaged so that `repair` is of use. Damage in the history of a data directory
-/// costs past moments, but no current key.
+/// Whether a log has damage that `repair` can help with. Damage in a data directory's history loses
+/// restore points, but no current key.
 fn has_repairable_damage(
     report: &Report,
     kind: InputKind,
@@ -194,7 +194,7 @@ fn examine(
         return Ok((undone.report(path), LostKeys::Counted));
     }
     let report = match kind {
-        // An empty file is a damaged one where a server expects an image.
+        // A server that expects an RDB file treats an empty one as damaged.
         InputKind::Rdb | InputKind::RdbWithoutHeader | InputKind::Empty => {
             return rdb::assess(path, interrupt);
         }
@@ -225,7 +225,7 @@ fn refuse_encoded(report: &mut Report) {
     }
 }
 
-/// What else may be done with an input of no known kind.
+/// A hint for an input of unknown kind.
 fn what_helps(path: &Path, kind: InputKind) -> &'static str {
     match kind {
         InputKind::Unknown if path.is_dir() => {
@@ -238,7 +238,7 @@ fn what_helps(path: &Path, kind: InputKind) -> &'static str {
     }
 }
 
-/// The RDB file beside append-only files: whoever starts a server without them gets that.
+/// Notes an RDB file next to the AOF files, which a server with `appendonly no` loads instead.
 fn image_beside(path: &Path) -> Option<Finding> {
     let file = path.join(RDB_NAME);
     file.is_file().then(|| Finding {

@@ -103,7 +103,7 @@ fn compare_files(arguments: &DiffArguments, interrupt: &Interrupt) -> Result<boo
         arguments.bound,
         interrupt,
     )?;
-    // Without them, nothing is known to be equal.
+    // Anything that was not compared counts as a difference.
     difference.others.extend(not_compared);
     print(&match arguments.json {
         true => serde_json::to_string_pretty(&difference).expect("no odd keys") + "\n",

@@ -241,12 +241,12 @@ fn show_summary(
     Ok(outcome)
 }
 
-/// Why something could not be printed.
+/// Wraps an error from writing to standard output.
 fn not_taken() -> impl FnOnce(io::Error) -> DoctorError {
     DoctorError::io("write to", OUTPUT.as_ref())
 }
 
-/// Hands over the keys of an input that is no RDB file, and says what it cannot hand over.
+/// Calls `each` for every key of a non-RDB input, and reports omissions on standard error.
 fn for_each_key(
     arguments: &InspectArguments,
     path: &Path,
@@ -267,7 +267,7 @@ fn for_each_key(
     Ok(say_skipped(&skipped))
 }
 
-/// Lists keys that do not stand in the file as they are: with what they take in memory.
+/// Lists the keys of a non-RDB input. They have no size in the file, so memory is estimated.
 fn list_in_memory(
     arguments: &InspectArguments,
     path: &Path,
@@ -300,7 +300,7 @@ fn show_key(
     let read = source.read(interrupt, &mut |item| match item {
         Item::Key(key) if key.database == database && key.name == name => {
             found = Some(key);
-            // Nothing else is of interest, unless skipped commands may have changed it.
+            // Stop early, except for an AOF: its skipped commands may have changed the key.
             is_replayed.then_some(()).ok_or(DoctorError::Interrupted)
         }
         _ => Ok(()),
@@ -343,7 +343,7 @@ fn filter_of(arguments: &InspectArguments) -> KeyFilter {
     }
 }
 
-/// Sums up the one value of a payload: its version and its encoding are the payload's own.
+/// Summarizes a DUMP payload, with the payload's own version and encoding.
 fn summarise_value(
     arguments: &InspectArguments,
     image: &AsImage,

@@ -56,7 +56,7 @@ pub(crate) fn man(arguments: &ManArguments) -> Result<Outcome, DoctorError> {
         })
         .map_err(DoctorError::io("list", made.path()))?;
     let place = |page: &PathBuf| folder.join(page.file_name().unwrap_or_default());
-    // All or none of them: a folder for manual pages holds those of other programs, too.
+    // Check all names before writing any page. The directory may hold other programs' pages.
     pages
         .iter()
         .try_for_each(|page| refuse_existing(&place(page)))?;

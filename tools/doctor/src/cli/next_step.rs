@@ -14,10 +14,10 @@ use crate::inputs::aof;
 use crate::inputs::detect::InputKind;
 use crate::inputs::open::Input;
 
-/// What stands before a command.
+/// The prefix of each suggested command.
 const RUN: &str = "run: ";
 
-/// The command that takes a rebuilt file into a new data directory.
+/// The command that imports a rebuilt file into a new data directory.
 pub(super) fn after_rebuild(output: &Path) -> String {
     let output = quoted(output, "");
     format!(
@@ -49,7 +49,7 @@ pub(super) fn after_check(input: &Input, report: &Report) -> Result<String, Doct
     let (input, output) = (quoted(&place, ""), quoted(&place, ending));
     let mut text = String::from("to write the recoverable data to a new path:\n");
     text += &format!("{RUN}holdfast-doctor repair {input} --output {output}{option}");
-    // Suspects of an append-only file stay among the others, as most of them are whole.
+    // An AOF's suspect keys stay in the main output, because most of them are intact.
     if is_of_kind && !is_aof {
         text += &format!(" --suspects {}", quoted(&place, ".suspects"));
     }

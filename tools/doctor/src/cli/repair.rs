@@ -151,7 +151,7 @@ fn refuse_outputs(arguments: &RepairArguments) -> Result<(), DoctorError> {
     Ok(())
 }
 
-/// An option that does not fit the input is no wish that could be left unheard.
+/// Rejects options that do not apply to the input, rather than ignoring them.
 fn refuse_options(
     arguments: &RepairArguments,
     path: &Path,
@@ -182,7 +182,7 @@ fn refuse_options(
     Ok(())
 }
 
-/// A payload whose checksum tells what was changed is written as it was.
+/// Writes a DUMP payload whose damage was corrected from its checksum.
 fn repair_payload(
     path: &Path,
     undone: &Undone,
@@ -199,7 +199,7 @@ fn repair_payload(
     Ok(Outcome::Good)
 }
 
-/// Repairs an RDB file and prints the report. Returns what to do next, too.
+/// Repairs an RDB file and prints the report. Also returns the suggested next step.
 fn repair_rdb(
     input: &Input,
     arguments: &RepairArguments,
@@ -232,7 +232,7 @@ fn repair_rdb(
     Ok((report.outcome(), next))
 }
 
-/// The same of append-only files.
+/// Like `repair_rdb`, for append-only files.
 fn repair_aof(
     input: &Input,
     arguments: &RepairArguments,
@@ -248,7 +248,7 @@ fn repair_aof(
         refuse_existing(output)?;
     }
     let path = &input.path;
-    // An output beside the input would make the answer ambiguous.
+    // Locate the input first: an output written beside it would make that ambiguous.
     let place = aof::place_of(path)?;
     let mut repair = aof::repair(path, paths, options, arguments.bound, interrupt)?;
     input.complete(&mut repair.report);
@@ -267,7 +267,7 @@ fn repair_aof(
     Ok((repair.outcome(), next))
 }
 
-/// Of Holdfast's own files: an RDB file of the state before the first damage.
+/// Repairs Holdfast's own files by writing the state before the first damage.
 fn repair_log(arguments: &RepairArguments, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
     let path = &arguments.input;
     let origin = Origin::open(path, arguments.archive.as_deref(), &[])?;

@@ -216,7 +216,7 @@ impl RestoreArguments {
 struct Run<'r> {
     arguments: &'r RestoreArguments,
     timeline: &'r dyn Timeline,
-    /// In the log's time.
+    /// The target. A time is log time, not wall time.
     until: Until,
     interrupt: &'r Interrupt,
 }

@@ -26,7 +26,7 @@ pub(super) struct Staged {
 }
 
 impl Staged {
-    /// Makes the folder for a repair whose results are to have a form. `None` if it writes nothing.
+    /// Creates the staging directory. Returns `None` if the repair has no outputs.
     ///
     /// # Errors
     /// If an output exists, or the folder cannot be made.
@@ -52,7 +52,7 @@ impl Staged {
         }))
     }
 
-    /// Where the repair is to write.
+    /// The staging paths that the repair writes to.
     pub(super) fn paths(&self) -> RepairPaths {
         let place =
             |wanted: &Option<_>, name| wanted.as_ref().map(|_| self.folder.path().join(name));
@@ -81,7 +81,7 @@ impl Staged {
             let (Some(from), Some(to)) = (from, to) else {
                 continue;
             };
-            // Where there was nothing to write, nothing was written.
+            // The repair creates no file for an output that would be empty.
             if !Path::exists(from) {
                 continue;
             }

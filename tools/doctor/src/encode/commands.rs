@@ -8,16 +8,16 @@ use holdfast_formats::rdb::{Compression, DumpWriter, StreamId};
 use super::rdb_value;
 use crate::model::{Field, Group, Key, Stream, Value, document, entries};
 
-/// So many elements go into one command.
+/// The maximum number of elements per command.
 const ELEMENTS_MAX: usize = 64;
 
-/// Where commands go.
+/// Receives each command.
 type Sink<'s> = &'s mut dyn FnMut(&[&[u8]]) -> io::Result<()>;
 
-/// Hands over the commands that make a key.
+/// Passes the commands that recreate a key to `sink`.
 ///
 /// # Errors
-/// What `sink` says.
+/// If `sink` fails.
 pub(crate) fn commands_of(key: &Key, sink: Sink<'_>) -> io::Result<()> {
     let name = key.name.as_slice();
     match &key.value {
@@ -49,7 +49,7 @@ pub(crate) fn commands_of(key: &Key, sink: Sink<'_>) -> io::Result<()> {
     }
 }
 
-/// A score as commands have it, without loss.
+/// Formats a score as a command argument, without loss of precision.
 #[must_use]
 pub fn score_text(score: f64) -> String {
     match score {
@@ -115,7 +115,7 @@ fn id_text(id: StreamId) -> String {
     format!("{}-{}", id.ms, id.sequence)
 }
 
-/// Whether a stream has pending entries that no command can make.
+/// Whether a stream has pending entries beyond its last id, which XCLAIM cannot recreate.
 pub(crate) fn has_pending_beyond_end(value: &Value) -> bool {
     matches!(value, Value::Stream(stream) if !stream.has_newest_state() && pending_ids(stream).any(|id| id > stream.meta.last_id))
 }
@@ -151,7 +151,7 @@ fn stream_commands(name: &[u8], stream: &Stream, sink: Sink<'_>) -> io::Result<(
         placeholders.push(add_placeholder(name, id, sink)?);
     }
     if stream.meta.length == 0 && trimmed.is_empty() {
-        // An entry that is trimmed at once leaves the stream; 0-0 is no id of an entry.
+        // Create an empty stream by adding an entry with MAXLEN 0. XADD rejects the id 0-0.
         let id = match stream.meta.last_id {
             StreamId { ms: 0, sequence: 0 } => "0-1".to_owned(),
             _ => last.clone(),

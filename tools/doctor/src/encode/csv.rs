@@ -16,7 +16,7 @@ pub(crate) const HEAD: &[u8] = b"db,key,type,expires_at_ms,element,value\n";
 /// Writes the lines of a key. Returns how many cells a spreadsheet would take for formulas.
 ///
 /// # Errors
-/// What the stream says.
+/// If a write fails.
 pub(crate) fn lines<W: Write>(key: &Key, options: TextOptions, stream: &mut W) -> io::Result<u64> {
     let mut formulas_count = 0;
     let mut cell = |bytes: &[u8], stream: &mut W| {

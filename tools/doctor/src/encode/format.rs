@@ -21,7 +21,7 @@ use crate::base::stdio::note;
 use crate::base::text_options::TextOptions;
 use crate::model::{AuxField, Item, Key, Value, document, json_text};
 
-/// So many keys of one loss are named.
+/// The maximum number of keys listed per kind of loss.
 const NAMED_KEYS_MAX: usize = 10;
 
 /// A form to write keys in.
@@ -50,7 +50,7 @@ pub enum Form {
 }
 
 impl Form {
-    /// What the names of such files end in.
+    /// The file name extension.
     #[must_use]
     pub const fn ending(self) -> &'static str {
         match self {
@@ -78,7 +78,7 @@ impl Form {
         }
     }
 
-    /// What a value is, if the servers that the form is for do not know its type. They would refuse the
+    /// Describes a value's type if this format's servers do not support it. They would refuse the
     /// whole file.
     fn refuses(self, value: &Value) -> Option<&'static str> {
         let Value::Module { id, .. } = value else {
@@ -111,26 +111,26 @@ fn has_field_ttls(value: &Value) -> bool {
     matches!(value, Value::Hash(fields) if fields.iter().any(|field| field.expires_at_ms.is_some()))
 }
 
-/// Something that was lost on the way.
+/// One kind of data that a conversion lost.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Lost {
-    /// How many keys, or other things, it concerns.
+    /// The number of affected keys or other items.
     pub count: u64,
-    /// The first of them.
+    /// The first few affected keys.
     pub keys: Vec<String>,
 }
 
-/// All that was lost, by what it is.
+/// All losses, by description.
 pub type Losses = BTreeMap<String, Lost>;
 
-/// Writes keys in one form.
+/// Writes keys in one format.
 pub struct FormWriter<W: Write> {
     stream: Stream<W>,
     form: Form,
     database: Option<u64>,
     keys: u64,
     losses: Losses,
-    /// The memory of a line on its way out, used again.
+    /// A reusable line buffer.
     line: Vec<u8>,
     text: TextOptions,
     /// How many CSV cells a spreadsheet would run.
@@ -144,15 +144,15 @@ enum Stream<W: Write> {
 }
 
 impl<W: Write> FormWriter<W> {
-    /// Begins to write.
+    /// Creates a writer, and writes the format's header.
     ///
     /// # Errors
-    /// Here and in every method: what the stream says.
+    /// If a write fails.
     pub fn new(mut stream: W, form: Form) -> io::Result<Self> {
         let stream = match (form.version(), form) {
             (Some(version), _) => {
                 let mut writer = RdbWriter::for_version(stream, Compression::Lzf, version)?;
-                // Servers show it, and nothing depends on it.
+                // Informational only.
                 writer.aux(b"created-by", b"holdfast-doctor")?;
                 Stream::Rdb(writer, version)
             }
@@ -176,25 +176,25 @@ impl<W: Write> FormWriter<W> {
         })
     }
 
-    /// Says how JSON lines and CSV are written.
+    /// Sets the options for JSON lines and CSV.
     pub(crate) fn with(self, text: TextOptions) -> Self {
         Self { text, ..self }
     }
 
-    /// Counts a key that is left out as another of its name was written.
+    /// Counts a key that is omitted because its name was already written.
     pub fn leave_out(&mut self, key: &Key) {
         self.lose("values of keys that came before", Some(&key.name));
     }
 
-    /// Counts a library or user that is left out as another of its name was written.
+    /// Counts a library or user that is omitted because its name was already written.
     pub fn leave_out_named(&mut self) {
         self.lose("libraries or users of a name that came before", None);
     }
 
-    /// Writes what a source handed over.
+    /// Writes an item, or counts it as lost.
     ///
     /// # Errors
-    /// As `new`.
+    /// If a write fails.
     pub fn item(&mut self, item: &Item) -> io::Result<()> {
         match item {
             Item::Key(key) => self.key(key),
@@ -273,7 +273,7 @@ impl<W: Write> FormWriter<W> {
 
     fn function(&mut self, source: &[u8]) -> io::Result<()> {
         match &mut self.stream {
-            // Servers before 7.0 end at a function: a file for them does without.
+            // Servers before 7.0 abort on a function record, so their files omit functions.
             Stream::Rdb(writer, version) if *version > FileVersion::Redis(9) => {
                 writer.function(source)
             }
@@ -287,7 +287,7 @@ impl<W: Write> FormWriter<W> {
         }
     }
 
-    /// Redis passes over fields that it does not know, and knows the one of scripts.
+    /// Writes an auxiliary field. Redis recognizes the script field, and skips unknown ones.
     fn beside(&mut self, beside: &AuxField) -> io::Result<()> {
         if let Stream::Rdb(writer, _) = &mut self.stream {
             return writer.aux(&beside.name, &beside.value);
@@ -309,7 +309,7 @@ impl<W: Write> FormWriter<W> {
     /// Ends the file. Returns the stream, how many keys there are, and what was lost.
     ///
     /// # Errors
-    /// As `new`.
+    /// If a write fails.
     pub fn finish(self) -> io::Result<(W, u64, Losses)> {
         if self.formulas_count > 0 && !self.text.escape_formulas {
             note(&format!(

@@ -10,7 +10,8 @@ use crate::base::report::characters;
 use crate::base::text_options::JsonOptions;
 use crate::model::{Field, Group, Key, Stream, Value, document, entries};
 
-/// Appends a key and a line end. All is written as it stands but consumer groups, which few keys have: they go by way of a tree.
+/// Appends a key as one line. It is serialized directly, except for consumer groups and IDMP state,
+/// which are rare and go through a JSON tree.
 pub(crate) fn line(key: &Key, options: JsonOptions, out: &mut Vec<u8>) {
     number(
         b"{\"db\":",
@@ -63,7 +64,7 @@ fn number(name: &[u8], number: i64, out: &mut Vec<u8>) {
 /// A string of the characters U+0000 to U+00FF.
 fn text(bytes: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');
-    // Most are plain throughout, which is told of many bytes at once.
+    // Most strings need no escaping. A fold without early exit can be vectorized.
     if bytes.iter().fold(true, |all, byte| all & is_plain(*byte)) {
         out.extend_from_slice(bytes);
     } else {
@@ -154,13 +155,13 @@ fn deadlines(fields: &[Field], out: &mut Vec<u8>) {
     }
 }
 
-/// The id of a stream's entry, behind its name.
+/// Appends `name` followed by a quoted stream id.
 fn id(name: &[u8], id: StreamId, out: &mut Vec<u8>) {
     out.extend_from_slice(name);
     out.extend_from_slice(format!("\"{}-{}\"", id.ms, id.sequence).as_bytes());
 }
 
-/// What a stream has beside its entries.
+/// Appends a stream's counters, groups, IDMP state and last id.
 fn stream_state(stream: &Stream, out: &mut Vec<u8>) {
     if let Some(counters) = stream.meta.counters {
         let added = counters.entries_added;
@@ -187,7 +188,8 @@ fn producers(state: &ProducerState) -> Json {
         "producers": producers.collect::<Json>()})
 }
 
-/// Released entries are pending with the consumer with the empty name, and also listed by themselves.
+/// Released entries appear as pending for the consumer with the empty name, and again in
+/// `released`.
 fn group(group: &Group) -> Json {
     let mut json = stock_group(&group.as_stock());
     if group.nobody().is_some() {
@@ -236,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn every_byte_is_the_character_of_its_number() {
+    fn every_byte_maps_to_the_same_code_point() {
         let field = Field {
             name: b"f".to_vec(),
             value: vec![255, b'"'],

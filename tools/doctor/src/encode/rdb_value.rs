@@ -13,13 +13,13 @@ use holdfast_formats::rdb::{
 
 use crate::model::{Field, Stream, Value, entries};
 
-/// The version that the engine reads all of.
+/// The RDB version that passes values to the engine without loss.
 const NATIVE: FileVersion = FileVersion::Redis(14);
 
-/// Something of a value that a version cannot hold.
+/// A part of a value that an RDB version cannot hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Loss {
-    /// When fields of a hash expire.
+    /// Hash field TTLs.
     FieldDeadlines,
     /// How many entries a stream ever had, its largest deleted id, and how much its groups have read.
     StreamCounters,
@@ -27,12 +27,12 @@ pub enum Loss {
     ConsumerActivity,
     /// The idempotent ids of a stream, and its settings for them.
     Producers,
-    /// That pending entries have no consumer.
+    /// The released state (XNACK) of pending entries.
     ReleasedEntries,
 }
 
 impl Loss {
-    /// What to call it in a sentence.
+    /// The description used in reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -45,18 +45,18 @@ impl Loss {
     }
 }
 
-/// Writes a value to memory, with everything that it has.
+/// Serializes a value in memory, without loss.
 ///
 /// # Panics
-/// Never: memory takes every write.
+/// Never: writing to memory cannot fail.
 pub fn native(value: &Value, writer: ValueWriter<'_, io::Empty>) {
     write(value, NATIVE, writer).expect("memory takes every write");
 }
 
-/// Writes a value, and returns what is lost of it.
+/// Writes a value, and returns the parts that `version` cannot hold.
 ///
 /// # Errors
-/// What the stream under the writer says.
+/// If a write fails.
 pub fn write<W: Write>(
     value: &Value,
     version: FileVersion,
@@ -119,7 +119,7 @@ fn write_hash<W: Write>(
     Ok(Vec::new())
 }
 
-/// When a field expires, as writers have it.
+/// A field's expiry time, as the `i64` that the RDB writer takes.
 fn deadline(field: &Field) -> Option<i64> {
     let at = field.expires_at_ms?;
     Some(i64::try_from(at).unwrap_or(i64::MAX))
@@ -176,7 +176,7 @@ fn write_stream<W: Write>(
     Ok(losses_of(stream, layout))
 }
 
-/// What a stream has that a layout has no place for.
+/// The stream state that `layout` cannot hold.
 fn losses_of(stream: &Stream, layout: StreamLayout) -> Vec<Loss> {
     let mut consumers = stream.groups.iter().flat_map(|group| &group.consumers);
     let has_activity = consumers.any(|consumer| consumer.active_ms.is_some());
@@ -193,14 +193,14 @@ fn losses_of(stream: &Stream, layout: StreamLayout) -> Vec<Loss> {
     losses
 }
 
-/// What a stream loses in a form that lacks the state of Redis 8.8.
+/// The stream state that is lost in formats older than Redis 8.8.
 pub(super) fn newest_losses(stream: &Stream) -> impl Iterator<Item = Loss> {
     let producers = stream.producers.is_some().then_some(Loss::Producers);
     let released = stream.has_released().then_some(Loss::ReleasedEntries);
     producers.into_iter().chain(released)
 }
 
-/// What servers take for the counters of a stream that comes without.
+/// The counters that servers assume for a stream saved without them.
 fn estimated_counters(stream: &Stream) -> StreamCounters {
     StreamCounters {
         first_id: entries(stream)

@@ -13,7 +13,7 @@ use crate::model::{Group, Key, Stream, Value, document, entries};
 /// Writes a key.
 ///
 /// # Errors
-/// What `out` says.
+/// If a write fails.
 pub fn write_key(key: &Key, out: &mut dyn Write) -> io::Result<()> {
     let (name, database) = (printable(&key.name), key.database);
     let kind = key.value.type_name();

@@ -4,7 +4,7 @@ use holdfast_engine::values::time_series::TimeSeries;
 
 use crate::model::{Item, Value};
 
-/// The time series that a value is, if it is one that can be read.
+/// Decodes a value as a time series. `None` if it has another type or is invalid.
 pub(crate) fn series_of(value: &Value) -> Option<TimeSeries> {
     let Value::Module { id, payload } = value else {
         return None;
@@ -12,7 +12,8 @@ pub(crate) fn series_of(value: &Value) -> Option<TimeSeries> {
     TimeSeries::of_module(*id, payload).ok().flatten()
 }
 
-/// Gives a time series that stands as in Holdfast's snapshots the form of Redis's module. Anything else stays as it is.
+/// Converts a time series from Holdfast's snapshot encoding to that of Redis's module. Other items
+/// are unchanged.
 pub(crate) fn for_redis(item: &mut Item) {
     let Item::Key(key) = item else {
         return;
@@ -32,7 +33,7 @@ mod tests {
     use crate::model::Key;
 
     #[test]
-    fn a_series_of_a_snapshot_becomes_one_of_the_module() {
+    fn a_snapshot_series_converts_to_the_redis_module_encoding() {
         let mut series = TimeSeries::default();
         let sample = Sample {
             ms: 1000,

@@ -15,12 +15,12 @@ const SCRIPT: &[u8] = b"lua";
 const USER: &[u8] = b"hf-acl-user";
 const SEEDED: &[u8] = b"hf-acl-seeded";
 
-/// A field that is data.
+/// An auxiliary field that holds data rather than file metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuxField {
     /// The field's name.
     pub name: Vec<u8>,
-    /// What it holds.
+    /// The field's value.
     pub value: Vec<u8>,
 }
 
@@ -30,7 +30,7 @@ impl AuxField {
         [SCRIPT, USER, SEEDED].contains(&name)
     }
 
-    /// All that an engine holds of it.
+    /// The scripts, users and ACL seed digests of a keyspace, as auxiliary fields.
     pub(crate) fn all_of(keyspace: &Keyspace) -> Vec<Self> {
         let of = |name: &[u8], value: Vec<u8>| Self {
             name: name.to_vec(),
@@ -45,7 +45,7 @@ impl AuxField {
         scripts.chain(users).chain(seeded).collect()
     }
 
-    /// Gives it to an engine.
+    /// Loads this field into a keyspace.
     pub(crate) fn put(&self, keyspace: &mut Keyspace) {
         match self.name.as_slice() {
             SCRIPT => {
@@ -63,7 +63,7 @@ impl AuxField {
         }
     }
 
-    /// What no two of a file have in common.
+    /// An identifier that is unique within a file, for detecting duplicates.
     pub(crate) fn full_name(&self) -> Vec<u8> {
         let value = match self.name.as_slice() {
             USER => self.value.split(|byte| *byte == b' ').next(),
@@ -72,7 +72,7 @@ impl AuxField {
         [&self.name, value.unwrap_or_default()].concat()
     }
 
-    /// What is lost with it.
+    /// The description used in loss reports.
     #[must_use]
     pub fn what(&self) -> &'static str {
         match self.name.as_slice() {
@@ -83,7 +83,7 @@ impl AuxField {
     }
 }
 
-/// Deadlines of fields that came before the hash to which they belong.
+/// Hash field TTLs that were read ahead of their hash.
 #[derive(Debug, Default)]
 pub(crate) struct PendingFieldTtls(Vec<Vec<u8>>);
 
@@ -92,7 +92,7 @@ impl PendingFieldTtls {
         self.0.push(piece);
     }
 
-    /// Gives them to the value that came behind them; what is wrong if they are not its own.
+    /// Applies the pending TTLs to the value that follows them. Fails if they do not match it.
     pub(crate) fn give(&mut self, value: Option<&mut Value>) -> Result<(), &'static str> {
         if self.0.is_empty() {
             return Ok(());
@@ -115,7 +115,7 @@ impl PendingFieldTtls {
     }
 }
 
-/// Gives a stream the state that came before it, if any did; what is wrong if that is not its own.
+/// Applies any state that preceded a stream in the file. Fails if it does not match the value.
 pub(super) fn give_stream_state(
     bytes: &[u8],
     value: Option<&mut Value>,
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn deadlines_go_to_the_fields_that_they_name() {
+    fn field_ttls_apply_to_the_named_fields() {
         let mut deadlines = PendingFieldTtls::default();
         let mut value = hash();
         deadlines.take(piece(7, b"two"));
@@ -162,12 +162,12 @@ mod tests {
         };
         let found: Vec<_> = fields.iter().map(|field| field.expires_at_ms).collect();
         assert_eq!(found, [None, Some(7)]);
-        // They were given: the next value gets none.
+        // The TTLs were consumed, so the next value gets none.
         assert_eq!(deadlines.give(None), Ok(()));
     }
 
     #[test]
-    fn deadlines_of_nothing_are_damage() {
+    fn truncated_or_unmatched_field_ttls_are_damage() {
         for (bytes, value) in [
             (piece(7, b"three"), Some(hash())),
             (piece(7, b"two"), Some(Value::String(b"two".to_vec()))),

@@ -11,7 +11,7 @@ use super::document;
 use super::stream::entries;
 use super::value::{Key, Stream, Value};
 
-/// A digest of a key's value and deadline, and of what modules keep beside it.
+/// A digest of a key's value, TTL and module metadata.
 #[must_use]
 pub fn digest(key: &Key) -> u128 {
     let mut hash = Hash(SipHasher13::new());
@@ -35,7 +35,7 @@ pub fn digest(key: &Key) -> u128 {
         Value::Zset(members) => {
             for (member, score) in members {
                 hash.bytes(&member);
-                // The two zeros are one score.
+                // Treat -0.0 and 0.0 as equal.
                 let score = if score == 0.0 { 0.0 } else { score };
                 hash.bytes(&score.to_bits().to_le_bytes());
             }
@@ -48,7 +48,7 @@ pub fn digest(key: &Key) -> u128 {
     hash.0.finish128().as_u128()
 }
 
-/// A digest of a key's database and name: so many bits that no two keys have the same.
+/// A digest of a key's database and name. At 128 bits, collisions are negligible.
 #[must_use]
 pub fn name_digest(key: &Key) -> u128 {
     let mut hash = Hash(SipHasher13::new());

@@ -19,7 +19,7 @@ use crate::base::report::printable;
 pub(crate) enum ImageError {
     /// It is damaged.
     Format(FormatError),
-    /// Someone wishes to stop.
+    /// Any other failure, such as an interrupt or an error from the sink.
     Doctor(DoctorError),
 }
 
@@ -40,10 +40,10 @@ fn damaged(path: &Path) -> impl Fn(FormatError) -> DoctorError {
     }
 }
 
-/// Hands over what an RDB image holds.
+/// Passes each item of an RDB image to `sink`.
 ///
 /// # Errors
-/// At damage, and what `step` and `sink` say.
+/// If the image is damaged, or `step` or `sink` fails.
 pub(crate) fn read_image<R: std::io::Read>(
     reader: &mut RdbReader<R>,
     step: &mut dyn FnMut(u64) -> Result<(), DoctorError>,
@@ -52,11 +52,11 @@ pub(crate) fn read_image<R: std::io::Read>(
     read_image_and_fields(reader, step, sink, &mut |_, _| {}, &mut |_, _| true)
 }
 
-/// The same, and to `field` the fields that say something of the file itself, by name and value.
-/// Keys that `wants` refuses, by database and name, are skipped without decoding.
+/// Like `read_image`, and passes the name and value of each file metadata field to `field`. Keys
+/// whose database and name `wants` rejects are skipped without decoding.
 ///
 /// # Errors
-/// As `read_image`.
+/// See `read_image`.
 pub(crate) fn read_image_and_fields<R: std::io::Read>(
     reader: &mut RdbReader<R>,
     step: &mut dyn FnMut(u64) -> Result<(), DoctorError>,
@@ -144,7 +144,7 @@ pub(crate) fn read_image_and_fields<R: std::io::Read>(
 pub(crate) fn has_commands_behind(path: &Path) -> Result<bool, DoctorError> {
     let file = File::open(path).map_err(DoctorError::io("open", path))?;
     let Ok(mut reader) = RdbReader::new(BufReader::new(file), None) else {
-        // What is wrong is told by whoever reads it.
+        // The later full read reports the error.
         return Ok(false);
     };
     while let Ok(Some(Record::Aux { name, value })) = reader.next_record() {

@@ -4,25 +4,25 @@ use super::aux_fields::AuxField;
 use super::value::Key;
 use crate::base::error::DoctorError;
 
-/// What a source hands over.
+/// One item read from an input.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Item {
     /// A key with its value.
     Key(Key),
     /// The source of a function library.
     Function(Vec<u8>),
-    /// What stands in a field of the file.
+    /// An auxiliary field that holds data.
     Beside(AuxField),
-    /// Something that it cannot hand over, in words.
+    /// A description of data that cannot be represented.
     Note(String),
 }
 
 impl Item {
-    /// Of what a server has once by its name beside keys: that name, and all of it.
+    /// The unique name and the content of a function library or auxiliary field.
     pub(crate) fn name_and_content(&self) -> Option<(Vec<u8>, Vec<u8>)> {
         match self {
             Self::Key(_) | Self::Note(_) => None,
-            // The first line says the name.
+            // The shebang line contains the library's name.
             Self::Function(source) => {
                 let line = source.split(|byte| *byte == b'\n').next();
                 Some((line.unwrap_or_default().to_vec(), source.clone()))
@@ -32,5 +32,5 @@ impl Item {
     }
 }
 
-/// Where items go.
+/// Receives each item.
 pub(crate) type Sink<'s> = &'s mut dyn FnMut(Item) -> Result<(), DoctorError>;

@@ -21,7 +21,7 @@ use super::stream::{Entry, NodePacker};
 use super::value::{Key, ValueBuilder};
 use super::{document, json_text};
 
-/// Bytes as characters.
+/// A byte string, encoded in JSON as one character per byte.
 #[derive(Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(try_from = "String")]
 struct Bytes(Vec<u8>);
@@ -58,7 +58,7 @@ impl TryFrom<String> for Id {
     }
 }
 
-/// The members of an object, in their order: one that comes twice does so here, too.
+/// The members of a JSON object, in order and including duplicates.
 #[derive(Debug)]
 struct Pairs<T>(Vec<(Bytes, T)>);
 
@@ -84,7 +84,6 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Pairs<T> {
     }
 }
 
-/// A line.
 #[derive(Debug, Deserialize)]
 struct Line<'l> {
     db: u64,
@@ -131,7 +130,6 @@ fn present<'l, D: Deserializer<'l>>(deserializer: D) -> Result<Option<&'l RawVal
     <&RawValue>::deserialize(deserializer).map(Some)
 }
 
-/// A consumer group.
 #[derive(Debug, Deserialize)]
 struct Group {
     name: Bytes,
@@ -172,7 +170,7 @@ pub(crate) fn begins(beginning: &[u8]) -> bool {
 /// The key of one line.
 ///
 /// # Errors
-/// In words, what is wrong with it.
+/// A message that explains why the line is invalid.
 pub(crate) fn key(line: &[u8]) -> Result<Key, String> {
     let line: Line<'_> = serde_json::from_slice(line).map_err(|error| error.to_string())?;
     let mut builder = ValueBuilder::default();
@@ -260,7 +258,7 @@ fn read<T: DeserializeOwned>(value: &RawValue) -> Result<T, String> {
     serde_json::from_str(value.get()).map_err(|error| format!("its value: {error}"))
 }
 
-/// No server has an empty collection.
+/// Rejects an empty collection, which no server can hold.
 fn some<T>(elements: T, is_empty: impl Fn(&T) -> bool) -> Result<T, String> {
     match is_empty(&elements) {
         true => Err("an empty collection".to_owned()),
@@ -392,7 +390,7 @@ mod tests {
     use crate::model::Value;
 
     #[test]
-    fn a_line_is_a_key() {
+    fn a_line_parses_into_a_key() {
         let line = br#"{"db":3,"expires_at_ms":7,"key":"\u0000\u00ff","type":"zset","value":{"a":"-inf","b":"1.5"}}"#;
         let key = key(line).expect("a key");
         assert_eq!((key.database, key.expires_at_ms), (3, Some(7)));
@@ -402,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_server_can_hold_is_refused_with_the_reason() {
+    fn invalid_values_are_rejected_with_a_reason() {
         let begin = r#"{"db":0,"key":"a","#;
         for (rest, want) in [
             (r#""type":"set","value":["x","x"]}"#, "a duplicate element"),

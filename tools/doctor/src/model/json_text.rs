@@ -15,7 +15,7 @@ use crate::base::text_options::JsonOptions;
 const UTF8: &str = "utf-8";
 const BYTES: &str = "bytes";
 
-/// A line with one character per byte as UTF-8 text, if all its names and values are that.
+/// Converts a line from one character per byte to UTF-8 text, if all its strings are valid UTF-8.
 pub(crate) fn as_text(line: &[u8]) -> Cow<'_, [u8]> {
     let Some(object) = line.strip_suffix(b"}\n").filter(|_| !line.is_ascii()) else {
         return Cow::Borrowed(line);
@@ -28,7 +28,7 @@ pub(crate) fn as_text(line: &[u8]) -> Cow<'_, [u8]> {
     Cow::Owned([object, b",\"charset\":\"", charset.as_bytes(), b"\"}\n"].concat())
 }
 
-/// An input line with one character per byte. What is no valid JSON is left for the parser to name.
+/// Converts an input line to one character per byte. Invalid JSON is left for the parser to report.
 pub(crate) fn as_bytes(line: &[u8], options: JsonOptions) -> Cow<'_, [u8]> {
     if is_plain(line) || !charset(line).map_or(options.utf8, |charset| charset == UTF8) {
         return Cow::Borrowed(line);
@@ -44,7 +44,7 @@ pub(crate) fn as_bytes(line: &[u8], options: JsonOptions) -> Cow<'_, [u8]> {
     Cow::Owned(out)
 }
 
-/// Whether a line seems to mean text, such as `Zoë`, where its characters are taken for bytes.
+/// Whether a line looks like hand-typed text, such as `Zoë`, that would be misread as bytes.
 pub(crate) fn looks_typed(line: &[u8]) -> bool {
     let is_typed = |text: String| {
         let ascii = text.chars().filter(char::is_ascii).count();

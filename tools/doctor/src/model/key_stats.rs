@@ -15,7 +15,7 @@ use super::{Key, Kind};
 use crate::base::clock::now_ms;
 use crate::base::report::{Printable, characters, printable};
 
-/// A key as it is told.
+/// The attributes of a key that listings and statistics use.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KeyInfo<'k> {
     pub(crate) database: u64,
@@ -24,7 +24,7 @@ pub(crate) struct KeyInfo<'k> {
     pub(crate) encoding: &'static str,
     pub(crate) expires_at_ms: Option<i64>,
     pub(crate) bytes: u64,
-    /// Where it stands in the file; `None` if these are bytes in memory.
+    /// The offset in the file. `None` if `bytes` is a memory estimate.
     pub(crate) offset: Option<u64>,
 }
 
@@ -46,28 +46,28 @@ impl<'k> KeyInfo<'k> {
 /// Which keys are listed.
 #[derive(Clone, Debug, Default)]
 pub struct KeyFilter {
-    /// Only names that this matches.
+    /// Only names that match this glob pattern.
     pub pattern: Option<Vec<u8>>,
     /// Only values of this type.
     pub kind: Option<Kind>,
     /// Only this database.
     pub database: Option<u64>,
-    /// Only these cluster slots, the first and the last of them.
+    /// Only this inclusive range of hash slots.
     pub slots: Option<(u16, u16)>,
-    /// Only keys of at least so many bytes.
+    /// Only keys of at least this size.
     pub bytes_min: u64,
-    /// Only keys with a deadline, or only those without.
+    /// Only keys with a TTL, or only those without.
     pub expiry: Option<Expiry>,
-    /// Only keys that expire within so many seconds.
+    /// Only keys that expire within this many seconds.
     pub expires_within: Option<u32>,
 }
 
-/// Whether keys have a deadline.
+/// Whether a key has a TTL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expiry {
-    /// They have one.
+    /// The key has a TTL.
     Set,
-    /// They never expire.
+    /// The key never expires.
     Never,
 }
 
@@ -98,9 +98,9 @@ impl KeyFilter {
 /// How results are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// One JSON value; of lists, one a line.
+    /// One JSON value, or one per line for listings.
     Json,
 }
 
@@ -122,7 +122,7 @@ struct ListedKey {
 /// Prints a key as a line of a list.
 ///
 /// # Errors
-/// What `out` says.
+/// If a write fails.
 pub(crate) fn put_key(out: &mut dyn Write, form: Form, key: &KeyInfo<'_>) -> io::Result<()> {
     if form == Form::Json {
         let listed = ListedKey {
@@ -153,38 +153,39 @@ pub(crate) fn put_key(out: &mut dyn Write, form: Form, key: &KeyInfo<'_>) -> io:
     out.write_all(b")\n")
 }
 
-/// What the keys of one type and encoding are together.
+/// Totals for the keys of one type and encoding.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct TypeTotals {
     pub(crate) keys: u64,
     pub(crate) bytes: u64,
 }
 
-/// What all keys are together.
+/// Statistics over all keys.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Overview {
     pub(crate) keys: u64,
     pub(crate) expiring: u64,
     pub(crate) expired: u64,
     by_database: BTreeMap<u64, u64>,
-    /// By type and encoding. Its owner fills it: RDB files have a shorter name for both.
+    /// Totals by type and encoding. The caller fills this, so that RDB files can be tallied by type
+    /// code.
     by_type: BTreeMap<String, TypeTotals>,
-    /// How many keys have how long to live.
+    /// A histogram of remaining TTLs.
     by_time_left: Vec<(&'static str, u64)>,
-    /// How many keys have up to how many bytes; the bounds are powers of two.
+    /// A histogram of key sizes. The upper bounds are powers of two.
     by_bytes: BTreeMap<u64, u64>,
     largest: Vec<(u64, u64, String)>,
-    /// How many keys have up to two to this power bytes, before the bounds have names.
+    /// The size histogram indexed by exponent. `finish` converts it to `by_bytes`.
     #[serde(skip)]
     by_power: [u64; 64],
-    /// The database of the newest key, and how many keys of it came in a row.
+    /// The current database, and the number of consecutive keys seen in it.
     #[serde(skip)]
     newest: (u64, u64),
     #[serde(skip)]
     now_ms: i64,
 }
 
-/// The bounds of times left, in milliseconds, and what to call them.
+/// The TTL histogram's buckets: upper bound in milliseconds, and label.
 const TIMES_LEFT: &[(i64, &str)] = &[
     (0, "none, it is over"),
     (60_000, "up to a minute"),
@@ -193,11 +194,11 @@ const TIMES_LEFT: &[(i64, &str)] = &[
     (604_800_000, "up to a week"),
     (i64::MAX, "longer"),
 ];
-/// So many of the largest keys are named.
+/// How many of the largest keys are listed.
 const LARGEST: usize = 10;
 
 impl Overview {
-    /// No key yet, at this Unix time.
+    /// Empty statistics. Remaining TTLs are measured from `now_ms`.
     pub(crate) fn new(now_ms: i64) -> Self {
         Self {
             keys: 0,
@@ -214,10 +215,10 @@ impl Overview {
         }
     }
 
-    /// Adds a key to everything but the types.
+    /// Adds a key to all statistics except `by_type`.
     pub(crate) fn add(&mut self, key: &KeyInfo<'_>) {
         self.keys += 1;
-        // Most keys are of the database of the one before.
+        // Consecutive keys mostly share a database, so count runs to avoid a map lookup.
         if self.newest.0 != key.database {
             self.end_database();
             self.newest.0 = key.database;
@@ -258,7 +259,7 @@ impl Overview {
         self.add_to_type(seen.kind, seen.encoding, &sum);
     }
 
-    /// Counts the keys since the database changed.
+    /// Adds the current run of keys to `by_database`.
     fn end_database(&mut self) {
         let (database, keys) = &mut self.newest;
         if *keys > 0 {
@@ -266,7 +267,7 @@ impl Overview {
         }
     }
 
-    /// To be called behind the last key.
+    /// Completes the statistics. Call it after the last key.
     pub(crate) fn finish(&mut self) {
         self.end_database();
         let powers = (0u32..).zip(self.by_power);
@@ -282,14 +283,14 @@ impl Overview {
         named.bytes += sum.bytes;
     }
 
-    /// All of it for people, of keys that were added as Redis 7 would hold them.
+    /// Renders the statistics of keys that were added with `add_in_memory`.
     pub(crate) fn to_text_in_memory(&self) -> String {
         let (keys, expiring, expired) = (self.keys, self.expiring, self.expired);
         let head = format!("keys: {keys}, {expiring} with a TTL, {expired} expired\n");
         head + &self.to_text("in Redis 7's memory")
     }
 
-    /// The sums for people; `place` is where the bytes are.
+    /// Renders the statistics. `place` labels the sizes as file or memory sizes.
     pub(crate) fn to_text(&self, place: &str) -> String {
         let mut text = String::new();
         for (database, keys) in &self.by_database {

@@ -54,7 +54,7 @@ impl Kind {
     }
 }
 
-/// What a type code stands for, and how the value is held.
+/// The data type and encoding name of an RDB type code.
 #[must_use]
 pub(crate) fn of_code(code: u8) -> (Kind, &'static str) {
     match code {

@@ -10,28 +10,28 @@ use holdfast_formats::rdb::StreamId;
 
 use super::{Field, Key, Stream, Value};
 
-/// The object in front of every value.
+/// The `robj` header of every value.
 const OBJECT: u64 = 16;
-/// An entry of a table: key, value, next.
+/// A `dictEntry`: key, value and next pointer.
 const TABLE_ENTRY: u64 = 24;
-/// A table without its entries.
+/// A `dict` without its entries.
 const TABLE: u64 = 56;
 /// A pointer.
 const POINTER: u64 = 8;
-/// A quick list, and one of its nodes.
+/// A quicklist, and one of its nodes.
 const QUICK_LIST: u64 = 40;
 const QUICK_LIST_NODE: u64 = 32;
-/// The bytes that the elements of a node may take.
+/// The size limit for the elements of a quicklist node.
 const LIST_NODE_BYTES_MAX: u64 = 8192;
 /// Header and end of a listpack.
 const LISTPACK: u64 = 7;
 /// A sorted set with its skip list, and the list's first node with all its levels.
 const SORTED_SET: u64 = 16 + 32 + 640;
-/// What the allocator gives for a node of a skip list at its mean: three words, and one and a third levels of two words.
+/// The mean allocation for a skip list node: three words, plus 4/3 levels of two words each.
 const SKIP_LIST_NODE: u64 = 53;
-/// The longest string that is in one piece with its object.
+/// The longest string with the `embstr` encoding.
 const EMBEDDED_BYTES_MAX: usize = 44;
-/// Above so many fields, members of sorted sets, or bytes of one of them, collections are tables.
+/// The limits of the compact encodings. Larger collections use hash tables.
 const PACKED_FIELDS_MAX: usize = 512;
 const PACKED_ENTRIES_MAX: usize = 128;
 const PACKED_VALUE_BYTES_MAX: usize = 64;
@@ -74,8 +74,8 @@ fn size(bytes: usize) -> u64 {
     u64::try_from(bytes).unwrap_or(u64::MAX)
 }
 
-/// What the allocator gives for so many bytes: the next size class. Above 64 there are four classes to
-/// each doubling, up to large sizes, where it is whole pages.
+/// Rounds a size up to jemalloc's size class. Above 64 bytes there are four classes per doubling,
+/// so large classes are whole pages.
 fn allocated(bytes: u64) -> u64 {
     match bytes {
         0..=8 => 8,
@@ -87,7 +87,7 @@ fn allocated(bytes: u64) -> u64 {
     }
 }
 
-/// A text by itself, with the header that its length needs.
+/// The allocation for an SDS string, including its header.
 fn text(bytes: &[u8]) -> u64 {
     let header = match bytes.len() {
         0..32 => 1,
@@ -109,7 +109,7 @@ fn string(bytes: &[u8]) -> u64 {
     }
 }
 
-/// One element of a listpack: its encoding, itself, and the way back.
+/// The size of a listpack element: header, data and back-length.
 fn packed(bytes: &[u8]) -> u64 {
     if let Some(number) = parse_i64(bytes) {
         return match number {
@@ -136,7 +136,7 @@ fn packed(bytes: &[u8]) -> u64 {
     header + length + back
 }
 
-/// The slots of a table with so many entries: the next power of two, at least four.
+/// The size of a hash table's bucket array: a power of two, with at least four buckets.
 fn slots(entries: usize) -> u64 {
     size(entries.next_power_of_two().max(4)) * POINTER
 }
@@ -155,7 +155,7 @@ fn list(elements: &[Vec<u8>]) -> u64 {
     total + QUICK_LIST_NODE + allocated(LISTPACK + node)
 }
 
-/// The members of a set that is held as integers.
+/// A set's members as integers, if it qualifies for the intset encoding.
 fn integers(members: &[Vec<u8>]) -> Option<Vec<i64>> {
     if members.len() > INTEGERS_MAX {
         return None;
@@ -225,7 +225,7 @@ fn packed_score(score: f64) -> u64 {
     };
     let digits = digits.trim_end_matches('0').trim_end_matches('.').len();
     let exponent: i32 = exponent.parse().unwrap_or(0);
-    // The sign, the point and the digits; then zeros in front of them, or the exponent.
+    // Besides sign, point and digits, the text has either leading zeros or an exponent.
     let more = match exponent {
         ..-99 | 100.. => 5,
         ..-4 | 17.. => 4,
@@ -260,7 +260,7 @@ fn stream_bytes(stream: &Stream) -> u64 {
         .sum();
     let mut groups = 0;
     for group in &stream.groups {
-        // A pending entry hangs in the tree of the group and in that of its consumer.
+        // A pending entry is in both the group's and its consumer's radix tree.
         let all = group.pending.iter().map(|one| one.id);
         groups += GROUP + tree(all) + size(group.pending.len()) * PENDING;
         let mut of_consumers = vec![Vec::new(); group.consumers.len()];
@@ -277,7 +277,7 @@ fn stream_bytes(stream: &Stream) -> u64 {
     OBJECT + STRUCTURE + tree(masters) + nodes + groups
 }
 
-/// What servers count for a radix tree of ids, which rise: a fixed number of bytes for each of its nodes.
+/// Redis's estimate for a radix tree of ascending ids: a fixed size per node and per key.
 fn tree(ids: impl Iterator<Item = StreamId>) -> u64 {
     const NODE: u64 = 244;
     const KEY: u64 = 16;
@@ -287,8 +287,8 @@ fn tree(ids: impl Iterator<Item = StreamId>) -> u64 {
     size(keys.len()) * KEY + tree_nodes(&keys, 0) * NODE
 }
 
-/// The nodes of a radix tree of keys, which rise, below their first `depth` bytes, which are equal: one for bytes
-/// that all share, one where they part, and one for the end of each.
+/// Counts the radix tree nodes for sorted keys, below their common prefix of `depth` bytes: one per
+/// run of shared bytes, one per branch, and one leaf per key.
 fn tree_nodes(keys: &[u128], depth: u32) -> u64 {
     const KEY_BYTES: u32 = 16;
     let (Some(first), Some(last)) = (keys.first(), keys.last()) else {
@@ -316,7 +316,7 @@ mod tests {
 
     /// What MEMORY USAGE of Redis 7.0.15 answers for these keys once it has loaded them.
     #[test]
-    fn small_keys_take_what_redis_says() {
+    fn estimates_for_small_keys_are_close_to_redis() {
         let key = |name: &str, value| Key {
             database: 0,
             name: name.as_bytes().to_vec(),
@@ -394,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn allocations_are_of_size_classes() {
+    fn allocations_round_up_to_size_classes() {
         for (bytes, want) in [
             (1, 8),
             (9, 16),

@@ -8,7 +8,7 @@ use holdfast_formats::{Element, Listpack, ListpackIter};
 
 use super::value::Stream;
 
-/// Marks of an entry.
+/// Entry flags.
 const DELETED: i64 = 1;
 const SAME_FIELDS: i64 = 2;
 
@@ -21,7 +21,7 @@ pub struct Entry {
     pub pairs: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
-/// The entries of a stream that are not deleted, ids rising.
+/// A stream's entries in ascending id order, without the deleted ones.
 pub fn entries(stream: &Stream) -> impl Iterator<Item = Entry> {
     stream
         .nodes
@@ -29,15 +29,15 @@ pub fn entries(stream: &Stream) -> impl Iterator<Item = Entry> {
         .flat_map(|(master, block)| node_entries(*master, block))
 }
 
-/// A node ends after so many entries or bytes, as servers have it by default.
+/// Redis's default limits for a stream node.
 const NODE_ENTRIES_MAX: i64 = 100;
 const NODE_BYTES_MAX: usize = 4096;
 
-/// Packs entries, ids rising, into nodes.
+/// Packs entries, given in ascending id order, into nodes.
 #[derive(Debug, Default)]
 pub(super) struct NodePacker {
     nodes: Vec<(StreamId, Listpack)>,
-    /// Of the last node: its entries, which its beginning counts, and the names that they share.
+    /// The entry count and the master fields of the last node.
     entries_count: i64,
     fields: Vec<Vec<u8>>,
 }
@@ -69,7 +69,7 @@ impl NodePacker {
             }
             block.push_back(value);
         }
-        // How many elements to go back for the entry's first one.
+        // `lp-count`: the entry's number of elements, for backward traversal.
         block.push_back_integer(if has_same { count + 3 } else { 2 * count + 4 });
         self.entries_count += 1;
         if let Some(first) = block.first() {
@@ -99,7 +99,7 @@ impl NodePacker {
 fn node_entries(master: StreamId, block: &Listpack) -> Vec<Entry> {
     let mut found = Vec::new();
     let mut elements = block.iter();
-    // What follows is as many entries as there are: the walk ends where the elements do.
+    // The counts in the master entry are ignored: read until the listpack ends.
     let Some(fields) = read_master(&mut elements) else {
         return found;
     };
@@ -111,7 +111,7 @@ fn node_entries(master: StreamId, block: &Listpack) -> Vec<Entry> {
     found
 }
 
-/// The field names that most entries of a node share.
+/// Reads a node's master entry, and returns its field names.
 fn read_master(elements: &mut ListpackIter<'_>) -> Option<Vec<Vec<u8>>> {
     let _count = elements.next()?.as_integer()?;
     let _deleted = elements.next()?.as_integer()?;

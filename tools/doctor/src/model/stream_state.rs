@@ -24,8 +24,9 @@ impl Stream {
         self.groups.iter().any(|group| group.nobody().is_some())
     }
 
-    /// Takes the state that precedes a stream in a snapshot; `None` if it does not fit. Active times
-    /// are left out, like the access times of a replay: no conversion is lossy for them alone.
+    /// Applies the state that precedes a stream in a snapshot. `None` if it does not match. Active
+    /// times are ignored, like access times in a replay, so that they alone never make a conversion
+    /// lossy.
     pub(super) fn complete(&mut self, state: StreamState) -> Option<()> {
         let default = holdfast_formats::rdb::ProducerState::default().to_bytes();
         self.producers = state.producers.filter(|bytes| *bytes != default);
@@ -36,7 +37,7 @@ impl Stream {
         Some(())
     }
 
-    /// Drops when its consumers last read something.
+    /// Clears the active times of all consumers.
     pub(crate) fn forget_active_times(&mut self) {
         for consumer in self.groups.iter_mut().flat_map(|it| &mut it.consumers) {
             consumer.active_ms = None;
@@ -45,7 +46,7 @@ impl Stream {
 }
 
 impl Group {
-    /// The index of the consumer that stands for nobody, if entries are released.
+    /// The index of the sentinel consumer that owns the released entries, if there are any.
     pub(crate) fn nobody(&self) -> Option<usize> {
         let last = self.consumers.len().checked_sub(1)?;
         (self.consumers[last].seen_ms == NEVER_SEEN).then_some(last)
@@ -77,8 +78,9 @@ impl Group {
             }));
     }
 
-    /// The reverse of [`Self::as_stock`]; `None` if the ids are not pending. With `has_placeholder` the
-    /// consumer with the empty name goes, and must own no others.
+    /// The inverse of [`Self::as_stock`]; `None` if the ids are not pending. With
+    /// `has_placeholder`, the consumer with the empty name is removed, and must own no other
+    /// entries.
     pub(super) fn release(&mut self, ids: &[StreamId], has_placeholder: bool) -> Option<()> {
         const TAKEN: usize = usize::MAX;
         if ids.is_empty() {

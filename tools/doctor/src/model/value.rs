@@ -20,18 +20,18 @@ pub struct Key {
     pub name: Vec<u8>,
     /// When it expires, in Unix milliseconds.
     pub expires_at_ms: Option<i64>,
-    /// For how many seconds nobody had used it.
+    /// Its LRU idle time.
     pub idle_seconds: Option<u64>,
-    /// How often it is used.
+    /// Its LFU counter.
     pub frequency: Option<u8>,
-    /// What modules keep beside it since Redis 8.6 (KEY_META), as in the file; mostly nothing.
+    /// Raw module metadata (KEY_META, since Redis 8.6). Usually empty.
     pub metadata: Vec<u8>,
     /// Its value.
     pub value: Value,
 }
 
 impl Key {
-    /// What it has that no form holds, in words.
+    /// Describes any part of the key that no output format keeps.
     pub(crate) fn lost_in_any_form(&self) -> Option<&'static str> {
         (!self.metadata.is_empty()).then_some("what modules keep beside keys (KEY_META)")
     }
@@ -75,13 +75,13 @@ pub struct Field {
 /// A stream.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Stream {
-    /// Its entries, packed, by the id that those of a node are relative to.
+    /// Its listpack nodes, each with the master id that its entries are relative to.
     pub nodes: Vec<(StreamId, Listpack)>,
-    /// What it knows beside them.
+    /// Its length, last id and counters.
     pub meta: StreamMeta,
     /// Its consumer groups.
     pub groups: Vec<Group>,
-    /// By what Redis 8.6 recognises repeated additions of its producers (IDMP), as in the file.
+    /// The raw state of its idempotent producers (IDMP, since Redis 8.6).
     pub producers: Option<Vec<u8>>,
 }
 
@@ -97,7 +97,7 @@ pub struct Group {
     /// Its consumers. If XNACK has released entries, the last one has the empty name, was seen at
     /// `i64::MIN`, and owns them.
     pub consumers: Vec<Consumer>,
-    /// What was delivered and not acknowledged, ids rising.
+    /// Its pending entries, in ascending id order.
     pub pending: Vec<Pending>,
 }
 
@@ -115,13 +115,13 @@ pub struct Consumer {
 /// An entry that was delivered and not acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pending {
-    /// Which entry.
+    /// The entry's id.
     pub id: StreamId,
     /// When it was delivered last, in Unix milliseconds.
     pub delivered_ms: i64,
     /// How often it was delivered.
     pub deliveries: u64,
-    /// Which of the group's consumers has it.
+    /// The owner's index in the group's consumers.
     pub consumer: usize,
 }
 
@@ -141,7 +141,7 @@ impl Value {
         })
     }
 
-    /// How many elements it has; of a string, how many bytes.
+    /// The number of elements, or of bytes for a string.
     #[must_use]
     pub fn len(&self) -> u64 {
         let count = match self {
@@ -159,13 +159,13 @@ impl Value {
         u64::try_from(count).unwrap_or(u64::MAX)
     }
 
-    /// Whether it is an empty string.
+    /// Whether its length is zero.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The same in one order, whatever that of the file was: equal values are equal then.
+    /// Sorts unordered collections, so that equality does not depend on file order.
     #[must_use]
     pub fn in_order(mut self) -> Self {
         match &mut self {
@@ -180,11 +180,11 @@ impl Value {
     }
 }
 
-/// Builds a value from the parts that a reader hands over.
+/// Builds a value from the parts that a reader yields.
 #[derive(Debug, Default)]
 pub struct ValueBuilder {
     value: Option<Value>,
-    /// The elements so far, of collections that come one by one.
+    /// Detects duplicates in collections that arrive element by element.
     seen: HashSet<Vec<u8>>,
 }
 
@@ -192,7 +192,7 @@ const MIXED: Refused = Refused("parts of different types in one value");
 const TWICE: Refused = Refused("a duplicate element");
 
 impl ValueBuilder {
-    /// The value, if one came.
+    /// The built value, or `None` if no part arrived.
     #[must_use]
     pub fn finish(mut self) -> Option<Value> {
         if let Some(Value::Stream(stream)) = &mut self.value {
@@ -387,10 +387,10 @@ fn pairs(block: &Listpack) -> impl Iterator<Item = (Vec<u8>, Element<'_>)> {
     std::iter::from_fn(move || Some((elements.next()?.to_vec(), elements.next()?)))
 }
 
-/// A score as sorted sets pack it: an integer or the text of a number.
+/// Parses a listpack score, which is an integer or a decimal string.
 fn number(element: Element<'_>) -> Option<f64> {
     if let Some(integer) = element.as_integer() {
-        // As servers do: scores are doubles, whatever they are packed as.
+        // As in Redis, a score is a double even if it is stored as an integer.
         #[expect(clippy::cast_precision_loss, reason = "a score is a double")]
         return Some(integer as f64);
     }

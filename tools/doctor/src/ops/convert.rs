@@ -39,22 +39,22 @@ pub fn json_of(key: &Key) -> Vec<u8> {
 pub struct Converted {
     /// How many keys were written.
     pub keys: u64,
-    /// What was lost on the way.
+    /// What the output lacks, such as data that its format cannot hold.
     pub losses: Losses,
 }
 
-/// What is to be written, whatever to.
+/// The inputs and options of a conversion, independent of its destination.
 #[derive(Clone, Copy, Debug)]
 pub struct Conversion<'c> {
-    /// Where the keys are, one input after the other.
+    /// The inputs, read in order.
     pub inputs: &'c [&'c Path],
-    /// Which of them are wanted.
+    /// The key filter.
     pub selection: &'c Selection,
-    /// The form to write.
+    /// The output format.
     pub form: Form,
-    /// What keys may take while commands are executed.
+    /// The memory limit for keys during replay.
     pub bound: MemoryBound,
-    /// Whether to go on.
+    /// Stops the conversion on a signal.
     pub interrupt: &'c Interrupt,
 }
 
@@ -90,10 +90,11 @@ impl Conversion<'_> {
         Ok(converted)
     }
 
-    /// Writes to a stream, which takes nothing back; `name` is what errors call it.
+    /// Writes to a stream. Unlike a file, it cannot be restarted after a duplicate key. `name` is
+    /// used only in errors.
     ///
     /// # Errors
-    /// As `to_file`.
+    /// See `to_file`.
     pub fn to_stream<W: Write>(
         &self,
         stream: W,
@@ -123,7 +124,7 @@ impl Conversion<'_> {
         self.write(text, stream, name, note)
     }
 
-    /// Whether commands build the keys up, so that none comes twice.
+    /// Whether the only input is an AOF, whose replay cannot yield duplicate keys.
     fn is_built(&self) -> Result<bool, DoctorError> {
         match self.inputs {
             [input] => Ok(Source::open(input)?.kind().is_append_only()),
@@ -181,17 +182,18 @@ impl Conversion<'_> {
     }
 }
 
-/// Is told of each wanted key, and says whether its name was written before.
+/// Called for each selected key. Returns whether its name was already written.
 type KeyObserver<'n> = &'n mut dyn FnMut(&Key) -> Result<Occurrence, DoctorError>;
 
-/// Writes an input as if no key came twice, and looks at the names meanwhile. `None` if one did, or there are too many.
+/// Writes optimistically, assuming unique keys, while collecting hashes of the names. Returns
+/// `None` if a hash repeats, or there are too many to track.
 fn write_distinct<T>(
     write: impl FnOnce(KeyObserver<'_>) -> Result<T, DoctorError>,
 ) -> Result<Option<T>, DoctorError> {
     let (mut names, mut are_told) = (NameHashes::default(), true);
     let written = write(&mut |key| {
         are_told = names.add(key.database, &key.name);
-        // What comes behind is of no interest.
+        // Abort the write once the hashes no longer fit.
         are_told
             .then_some(Occurrence::New)
             .ok_or(DoctorError::Interrupted)
@@ -204,7 +206,7 @@ fn write_distinct<T>(
     }
 }
 
-/// Gives a written file its name; an RDB file is read back before.
+/// Renames a written file to its final path. An RDB file is first verified by reading it back.
 fn finish(
     mut file: OutputFile,
     output: &Path,

@@ -21,13 +21,13 @@ use crate::model::{Item, digest};
 pub(crate) use partitions::Partitions;
 use partitions::Records;
 
-/// So many keys of each sort are named.
+/// The maximum number of keys listed per category.
 const NAMED_KEYS_MAX: usize = 100;
 
-/// Some keys: how many there are, and the first of them.
+/// A count of keys, with the first few names.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Keys {
-    /// How many.
+    /// The number of keys.
     pub count: u64,
     /// The first of them in the order of their names.
     pub named: Vec<KeyName>,
@@ -36,7 +36,7 @@ pub struct Keys {
 impl Keys {
     fn add(&mut self, key: KeyName) {
         self.count += 1;
-        // They come in no order.
+        // Keys arrive unsorted.
         let place = self.named.partition_point(|named| *named < key);
         if place < NAMED_KEYS_MAX {
             self.named.truncate(NAMED_KEYS_MAX - 1);
@@ -50,18 +50,19 @@ impl Keys {
 pub struct Difference {
     /// How many keys are equal.
     pub equal: u64,
-    /// Keys that are in both with another value or deadline.
+    /// Keys in both inputs whose values or TTLs differ.
     pub different: Keys,
     /// Keys that only the first has.
     pub only_first: Keys,
     /// Keys that only the second has.
     pub only_second: Keys,
-    /// Libraries of functions, scripts and users that differ or that only one has, unless keys were selected.
+    /// Function libraries, scripts and users that differ or exist in only one input. They are not
+    /// compared if a key filter is set.
     pub others: Vec<String>,
 }
 
 impl Difference {
-    /// Compares a part of both inputs.
+    /// Compares one partition of both inputs.
     fn add(
         &mut self,
         mut first: HashMap<KeyName, u128>,
@@ -79,7 +80,7 @@ impl Difference {
         Ok(())
     }
 
-    /// Whether there is none.
+    /// Whether the inputs are equal.
     #[must_use]
     pub const fn is_none(&self) -> bool {
         self.different.count == 0
@@ -88,7 +89,7 @@ impl Difference {
             && self.others.is_empty()
     }
 
-    /// The difference for people, one key a line.
+    /// Renders the difference as text, one key per line.
     #[must_use]
     pub fn to_text(&self) -> String {
         let mut text = format!("{} keys are equal\n", self.equal);
@@ -109,10 +110,10 @@ impl Difference {
     }
 }
 
-/// What a server has beside keys, by name.
+/// Function libraries, scripts and users, by name.
 type NamedItems = HashMap<Vec<u8>, Vec<u8>>;
 
-/// Compares two inputs. Half of the bound is for the keys of append-only files while they are built up.
+/// Compares two inputs. Half of the memory limit is reserved for replaying append-only files.
 ///
 /// # Errors
 /// If one is damaged or cannot be read, or the bound is too small for its names.
@@ -134,7 +135,7 @@ pub fn diff(
     .map(|(difference, _)| difference)
 }
 
-/// The same, with the commands and keys that could not be replayed and thus were not compared.
+/// Like `diff`, and also lists the commands and keys that could not be replayed or compared.
 pub(crate) fn diff_with(
     json: JsonOptions,
     first: &Path,

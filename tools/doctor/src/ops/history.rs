@@ -77,7 +77,7 @@ pub(crate) fn list(
 /// Calls `visitor` for each selected change.
 ///
 /// # Errors
-/// If the timeline cannot be read, and those of `visitor`.
+/// If the timeline cannot be read, or `visitor` fails.
 pub(crate) fn visit(
     timeline: &dyn Timeline,
     filter: &Filter,

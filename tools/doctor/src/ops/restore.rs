@@ -50,47 +50,47 @@ pub use report::{Restored, Snapshot};
 pub(crate) use target::{Rebuilt, Target};
 pub use timestamp::parse as parse_moment;
 
-/// Up to where the log is executed.
+/// The point up to which the log is replayed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Until {
-    /// The entry with this index is the last.
+    /// Up to and including this index.
     Index(u64),
-    /// The last batch is the last one of this Unix millisecond.
+    /// Up to and including this time, in Unix milliseconds.
     TimeMs(i64),
-    /// All that there is.
+    /// Up to the end of the log.
     #[default]
     End,
 }
 
-/// What to make of a log that is damaged before the state that was asked for.
+/// What to do if the log is damaged before the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnDamage {
     /// Nothing is written.
     Refuse,
-    /// The state before the damage is good enough, and marked as lossy.
+    /// Restore the state before the damage, and report it as lossy.
     KeepWhatIsBefore,
 }
 
-/// What to rebuild, and where to.
+/// The target and the output of a restore.
 #[derive(Clone, Debug)]
 pub struct RestoreOptions {
-    /// Up to where.
+    /// The recovery target.
     pub until: Until,
     /// What to do about damage.
     pub on_damage: OnDamage,
     /// The file to write; without one there is only a report.
     pub output: Option<PathBuf>,
-    /// Its form.
+    /// The output format.
     pub form: Form,
-    /// What its keys may take of memory at once.
+    /// The memory limit for keys during replay.
     pub bound: MemoryBound,
 }
 
 /// Rebuilds a state and writes it.
 ///
 /// # Errors
-/// If there is nothing to begin with, if the state that was asked for cannot be reached and `options`
-/// does not take less, or if the output cannot be written.
+/// If there is no usable snapshot or log, the target is unreachable and `options` allows no earlier
+/// state, or the output cannot be written.
 pub fn restore(
     origin: &Origin,
     options: &RestoreOptions,
@@ -105,10 +105,10 @@ pub fn restore(
     Ok(rebuilt.restored)
 }
 
-/// Hands over the newest state that a data directory, its log or an archive gives.
+/// Passes each item of the newest state of a data directory, log or archive to `sink`.
 ///
 /// # Errors
-/// If it is not whole, and what `sink` says.
+/// If that state cannot be fully rebuilt, or `sink` fails.
 pub(crate) fn for_each_item(
     path: &Path,
     bound: MemoryBound,

@@ -53,10 +53,10 @@ pub struct Selection {
     pub min_length: Option<u64>,
 }
 
-/// Reads hash slots as in `0-8191`, or one of them.
+/// Parses a slot range such as `0-8191`, or a single slot.
 ///
 /// # Errors
-/// In words, what is wrong.
+/// If a slot is invalid, or the range is reversed.
 pub fn slot_range(text: &str) -> Result<(u16, u16), String> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let slot = |text: &str| {
@@ -118,7 +118,7 @@ pub fn type_of(key: &Key) -> Type {
     }
 }
 
-/// Says whether a path is that of standard output.
+/// Whether a path is `-`, which means standard output.
 #[must_use]
 pub fn is_standard_output(path: &Path) -> bool {
     path.as_os_str() == "-"
@@ -130,7 +130,7 @@ mod tests {
     use crate::model::Value;
 
     #[test]
-    fn slots_are_a_range_that_holds_some() {
+    fn slot_ranges_must_be_ordered_and_in_bounds() {
         assert_eq!(slot_range("3-9"), Ok((3, 9)));
         assert_eq!(slot_range("7"), Ok((7, 7)));
         for wrong in ["9-3", "16384", "0-16384", "a", "3-", ""] {

@@ -32,7 +32,7 @@ use crate::inputs::open::Input;
 use crate::inputs::rdb::refuse_unsupported;
 use crate::model::{ImageError, Item, Key, Sink, ValueBuilder, json_lines, json_text, read_image};
 
-/// The bar moves once in so many records.
+/// The number of records between progress updates.
 const RECORDS_PER_STEP: u64 = 1024;
 const BUFFER_BYTES: usize = 1 << 20;
 
@@ -45,16 +45,16 @@ pub struct Source {
 }
 
 impl Source {
-    /// Looks at an input.
+    /// Opens an input and detects its kind.
     ///
     /// # Errors
-    /// If it cannot be read, or is of no kind that holds keys.
+    /// If it cannot be read, or its kind holds no keys.
     pub fn open(path: &Path) -> Result<Self, DoctorError> {
         let input = Input::open(path)?;
         input.refuse_damage()?;
         let (path, kind) = (&input.shown, input.kind);
         match kind {
-            // A file of commands or text may be empty and whole, an image never.
+            // An empty AOF or text file is valid, but an empty RDB file is not.
             InputKind::Empty if path.extension().is_some_and(|ending| ending == "rdb") => {
                 Err(DoctorError::NothingDone {
                     path: path.to_path_buf(),
@@ -88,35 +88,36 @@ impl Source {
         }
     }
 
-    /// Bounds the memory that keys take while they are built up from commands.
+    /// Sets the memory limit for keys during replay.
     #[must_use]
     pub fn within(mut self, bound: MemoryBound) -> Self {
         self.bound = bound;
         self
     }
 
-    /// Says how JSON lines are read.
+    /// Sets the options for reading JSON lines.
     pub(crate) fn reading(mut self, json: JsonOptions) -> Self {
         self.json = json;
         self
     }
 
-    /// What it is.
+    /// The kind of input.
     #[must_use]
     pub fn kind(&self) -> InputKind {
         self.input.kind
     }
 
-    /// Hands over everything.
+    /// Passes every item to `sink`.
     ///
     /// # Errors
-    /// If it is damaged or cannot be read, and what `sink` says.
+    /// If the input is damaged or unreadable, or `sink` fails.
     pub fn for_each(&self, interrupt: &Interrupt, sink: Sink<'_>) -> Result<(), DoctorError> {
         let mut skipped = self.read(interrupt, sink)?.into_iter();
         skipped.try_for_each(|what| sink(Item::Note(what)))
     }
 
-    /// The same, but what makes the keys themselves wrong or incomplete is returned, in words.
+    /// Like `for_each`, but returns the omissions that make keys wrong or incomplete, instead of
+    /// passing them as notes.
     pub(crate) fn read(
         &self,
         interrupt: &Interrupt,
@@ -224,7 +225,7 @@ impl Source {
             path: path.clone(),
             what,
         };
-        // Its checksum is right, so what is unknown in it is no damage.
+        // The checksum is valid, so an unknown version or type is unsupported, not damaged.
         restore(&payload, &mut builder).map_err(|error| match error {
             RestoreError::VersionOrChecksum
             | RestoreError::BadData(Some(FormatError::Unsupported { .. })) => {
@@ -237,7 +238,7 @@ impl Source {
         })?;
         let value = builder.finish();
         let value = value.ok_or_else(|| nothing("the payload holds no value".to_owned()))?;
-        // A payload has no name: the file's own stands in for it.
+        // A payload has no key name, so use the file name.
         let name = path.file_name().unwrap_or_default().as_encoded_bytes();
         sink(Item::Key(Key {
             database: 0,
@@ -256,7 +257,7 @@ impl Source {
         sink: Sink<'_>,
     ) -> Result<Vec<String>, DoctorError> {
         let layout = Layout::of(&self.input.path)?;
-        // What servers would load of these is half the data, without a word.
+        // With such a layout, a server would silently load only part of the data.
         if let Some(Finding {
             file,
             expected,
@@ -299,7 +300,7 @@ impl Source {
     }
 }
 
-/// Why the image in a file was not read.
+/// Converts an RDB read error, distinguishing unsupported data from damage.
 fn unread(path: &Path, error: ImageError, interrupt: &Interrupt) -> DoctorError {
     match &error {
         ImageError::Format(format) => refuse_unsupported(path, format, interrupt).err(),
@@ -308,10 +309,11 @@ fn unread(path: &Path, error: ImageError, interrupt: &Interrupt) -> DoctorError 
     .unwrap_or_else(|| error.at(path))
 }
 
-/// Hands over a part of what commands have built up. All parts have the same beside keys: it comes with the first.
+/// Passes one partition of a replayed state to `sink`. All partitions have the same functions,
+/// scripts and users, so only the first yields them.
 ///
 /// # Errors
-/// What `sink` says.
+/// If `sink` fails.
 pub(crate) fn hand_over(part: &Replay, is_first: bool, sink: Sink<'_>) -> Result<(), DoctorError> {
     if is_first {
         hand_over_others(part, sink)?;
@@ -329,10 +331,10 @@ fn hand_over_others(replay: &Replay, sink: Sink<'_>) -> Result<(), DoctorError> 
     Ok(())
 }
 
-/// What keys of images have that is lost when commands are executed on them: the first key, and how many.
+/// Data of RDB keys that a replay drops, by description: the first affected key, and the count.
 type ReplayLosses = BTreeMap<&'static str, (Vec<u8>, u64)>;
 
-/// Executes a whole and undamaged file.
+/// Replays one append-only file. Any damage is an error.
 fn execute_file(
     path: &Path,
     build: &mut Build,

@@ -1,9 +1,9 @@
-//! The program as its users run it.
+//! Runs the `holdfast-doctor` binary.
 
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// Runs it in a folder, and waits for its end.
+/// Runs the doctor in `folder`, and waits for it to exit.
 pub(crate) fn doctor(arguments: &[&str], folder: &Path) -> Output {
     Command::new(env!("CARGO_BIN_EXE_holdfast-doctor"))
         .args(arguments)

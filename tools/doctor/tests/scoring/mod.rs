@@ -121,7 +121,7 @@ pub(crate) struct Sample {
 }
 
 impl Sample {
-    /// All that the folders in `corrupt` hold, each beside its `base.rdb` and `damage.json`.
+    /// All samples under `corrupt`. Each subdirectory also has a `base.rdb` and a `damage.json`.
     pub(crate) fn all(corrupt: &Path) -> Vec<Self> {
         let mut samples = Vec::new();
         for entry in fs::read_dir(corrupt).expect("the folder of damaged samples") {

@@ -73,7 +73,7 @@ fn simulated_servers_load_what_servers_load() {
     assert!(wrong.len() * 100 <= count, "{}", wrong.join("\n"));
 }
 
-/// How many keys of a state are as the truth says, and how many are not and not doubted either.
+/// Counts the keys that match the ground truth, and those that differ without being suspect.
 fn equal_and_wrong(salvage: &Salvage, truth: &Truth) -> (u64, u64) {
     let (mut equal, mut wrong) = (0, 0);
     let each = salvage.state.for_each_key(&mut |key| {
@@ -91,14 +91,13 @@ fn equal_and_wrong(salvage: &Salvage, truth: &Truth) -> (u64, u64) {
     (equal, wrong)
 }
 
-/// Everything that can be had of a sample.
 fn salvaged(folder: &Path, wish: SalvageOptions) -> Salvage {
     let layout = Layout::of(folder).expect("append-only files");
     salvage(&layout, wish, MemoryBound::NONE, &Interrupt::default()).expect("readable")
 }
 
 #[test]
-fn repairs_give_what_dropping_only_damaged_commands_can_give() {
+fn repair_recovers_99_percent_of_the_recoverable_keys() {
     let (mut found, mut possible, mut wrong, mut below) = (0, 0, 0, Vec::new());
     for row in rows(&["corrupt-aof"]) {
         let file = &row["file"];
@@ -146,7 +145,7 @@ fn manifests_that_are_damaged_or_lost_cost_no_key() {
 }
 
 #[test]
-fn a_state_of_the_past_is_that_of_its_second() {
+fn repair_until_a_timestamp_gives_the_state_at_that_second() {
     for row in rows(&["aof-point-in-time"]) {
         for truth in row["expected_json"].split(' ') {
             let seconds = truth

@@ -208,7 +208,7 @@ fn retention_deletes_base_by_base_and_only_its_own_objects() {
     scene.assert_restores(&world, last);
     let error = scene.run(&["restore", "backup", "--to-index", "1"], 4);
     assert!(error.contains(&format!("index {first}")), "{error}");
-    // The node still has what has expired.
+    // The node still has the expired entries, but they must not be uploaded again.
     assert_eq!(scene.backup("node", &[])["bytes_uploaded"], 0);
 }
 

@@ -1,4 +1,4 @@
-//! Damage to a snapshot with block marks costs keys of the blocks that it touches, and of no other.
+//! Damage to a snapshot with block checksums loses keys only in the damaged blocks.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs;
@@ -15,7 +15,7 @@ use holdfast_formats::rdb::{
 };
 use proptest::prelude::*;
 
-/// Some values are longer than a block is otherwise.
+/// A value size that exceeds the normal block size.
 const LONG: usize = 90_000;
 const TRAILER_BYTES: usize = 8;
 
@@ -28,7 +28,7 @@ struct Snapshot {
     bytes: Vec<u8>,
     blocks: Vec<MarkedBlock>,
     keys: Keys,
-    /// In which block each is.
+    /// The block index of each key.
     block_of: HashMap<KeyName, usize>,
 }
 
@@ -66,7 +66,7 @@ impl Snapshot {
         }
     }
 
-    /// Whether bytes of a key's block or of its mark are in a stretch.
+    /// Whether `damage` overlaps the key's block or that block's checksum record.
     fn is_touched(&self, key: &KeyName, damage: &Range<usize>) -> bool {
         let block = &self.blocks[self.block_of[key]];
         (damage.start as u64) < block.behind && block.start < damage.end as u64
@@ -108,7 +108,7 @@ fn database_of(number: u32) -> u64 {
     }
 }
 
-/// Random digits, so that no value is like another, and packing them leaves most of them.
+/// Pseudo-random text, so that values are distinct and compress poorly.
 fn text(seed: u32, bytes: usize) -> Vec<u8> {
     let mut state = u64::from(seed) * 2 + 1;
     let next = || {
@@ -128,7 +128,7 @@ fn put_key(writer: &mut RdbWriter<Vec<u8>>, number: u32) {
     let name = format!("kind{}:{number}", number % 3);
     let mut value = writer.key(name.as_bytes(), attributes).expect("memory");
     match number % 3 {
-        // Some are blocks of their own.
+        // These values fill a whole block.
         0 if number.is_multiple_of(500) => value.string(&text(number, LONG)).expect("memory"),
         0 => value.string(&text(number, 300)).expect("memory"),
         1 => {
@@ -152,7 +152,7 @@ fn put_key(writer: &mut RdbWriter<Vec<u8>>, number: u32) {
     value.finish();
 }
 
-/// The keys that a repair calls good and suspect, and what it says.
+/// Repairs `bytes`. Returns the good keys, the suspect keys and the report.
 fn repaired(bytes: &[u8]) -> (Keys, Keys, RepairReport) {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("bad.rdb");
@@ -176,7 +176,7 @@ fn usize_of(number: u64) -> usize {
 }
 
 #[test]
-fn a_snapshot_that_was_cut_keeps_all_blocks_that_are_there() {
+fn a_truncated_snapshot_keeps_all_complete_blocks() {
     let snapshot = &*SNAPSHOT;
     for block in 3..5 {
         let cut = usize_of(snapshot.blocks[block].behind) + 100 * block;
@@ -190,7 +190,7 @@ fn a_snapshot_that_was_cut_keeps_all_blocks_that_are_there() {
 }
 
 #[test]
-fn a_mark_that_cannot_be_read_costs_no_key() {
+fn a_corrupt_block_mark_loses_no_key() {
     let snapshot = &*SNAPSHOT;
     let offsets = [0, 1, 3, 8, 12, 20, 50, 72];
     for (block, offset) in snapshot.blocks.iter().zip(offsets) {
@@ -205,7 +205,7 @@ fn a_mark_that_cannot_be_read_costs_no_key() {
     }
 }
 
-/// The value's new bytes look like any, and the damage shows only in the record behind it.
+/// The overwritten value still parses. Only the next record shows the damage.
 #[test]
 fn a_value_that_is_changed_beside_damage_is_not_called_good() {
     let snapshot = &*SNAPSHOT;
@@ -213,7 +213,7 @@ fn a_value_that_is_changed_beside_damage_is_not_called_good() {
     let mut windows = snapshot.bytes.windows(name.len());
     let at = windows.position(|window| window == name).expect("written");
     let mut bad = snapshot.bytes.clone();
-    // Before a name stand its type and length.
+    // Spare the type and length bytes before the name.
     bad[at - 200..at - 2].fill(b'x');
     bad[at + name.len()] = 0xff;
     let (good, suspects, _) = repaired(&bad);
@@ -223,7 +223,7 @@ fn a_value_that_is_changed_beside_damage_is_not_called_good() {
     assert!(suspects.keys().any(|name| name.key == b"kind0:585"));
 }
 
-/// The one digit is all that says where the first keys behind the damage belong.
+/// That digit alone determines the database of the first keys after the damage.
 #[test]
 fn a_wrong_database_in_a_mark_moves_no_key() {
     let snapshot = &*SNAPSHOT;
@@ -256,9 +256,9 @@ fn a_wrong_database_in_a_mark_moves_no_key() {
     }
 }
 
-/// Whoever writes a value may know at which byte of a snapshot it will stand.
+/// A client that writes a value may be able to predict its offset in a snapshot.
 #[test]
-fn forged_blocks_within_a_value_are_no_records() {
+fn forged_blocks_within_a_value_are_not_parsed_as_records() {
     let snapshot = &*SNAPSHOT;
     let block = snapshot.blocks[0];
     let mut bytes = snapshot.bytes.clone();
@@ -300,7 +300,7 @@ fn forged_blocks_within_a_value_are_no_records() {
     }
 }
 
-/// Writes the mark of a block behind it.
+/// Writes a block's checksum record after the block.
 fn put_mark(bytes: &mut [u8], block: Range<usize>, mark: BlockMark) {
     let mark = BlockMark {
         start: block.start as u64,
@@ -317,7 +317,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(12))]
 
     #[test]
-    fn a_key_that_the_damage_does_not_touch_stays_good_and_what_it_was(
+    fn keys_in_undamaged_blocks_stay_good_and_unchanged(
         place: prop::sample::Index,
         garbage in proptest::collection::vec(any::<u8>(), 5..400),
     ) {

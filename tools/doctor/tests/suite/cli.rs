@@ -79,7 +79,7 @@ fn repair(folder: &Path) -> (Option<i32>, serde_json::Value) {
 }
 
 #[test]
-fn repair_undoes_what_the_checksum_shows_byte_for_byte() {
+fn repair_corrects_small_damage_exactly_from_the_checksum() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = write_file(folder.path(), 50);
     let whole = fs::read(&path).expect("a file");
@@ -171,7 +171,7 @@ fn check_says_what_each_server_would_do() {
 }
 
 #[test]
-fn inspect_sums_up_lists_shows_one_key_and_explains_a_place() {
+fn inspect_shows_a_summary_a_listing_a_key_and_an_offset() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = write_file(folder.path(), 10);
     let run = |arguments: &[&str]| {
@@ -222,7 +222,7 @@ fn a_dump_payload_is_checked_and_inspected_as_its_value() {
     let inspect = doctor(&["inspect", "--key", "my-key", "my-key"], folder.path());
     let text = String::from_utf8_lossy(&inspect.stdout);
     assert!(text.contains("a value"), "{text}");
-    // Its own version and encoding are told, not those of what it is read as.
+    // The summary shows the payload's own version and encoding, not those of a converted copy.
     let mut writer = DumpWriter::new(Compression::None);
     let mut fields = Listpack::new();
     fields.push_back(b"field");
@@ -254,7 +254,7 @@ fn a_dump_payload_is_checked_and_inspected_as_its_value() {
 }
 
 #[test]
-fn a_hole_costs_little_where_no_sizes_follow_selections_either() {
+fn a_zeroed_range_loses_few_keys_without_resizedb_records() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = write_file(folder.path(), 500);
     let mut bytes = fs::read(&path).expect("a file");
@@ -268,7 +268,7 @@ fn a_hole_costs_little_where_no_sizes_follow_selections_either() {
 }
 
 #[test]
-fn where_only_the_checksum_tells_of_damage_no_key_is_called_good() {
+fn an_unlocated_checksum_mismatch_makes_every_key_suspect() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = write_file(folder.path(), 500);
     let mut bytes = fs::read(&path).expect("a file");
@@ -293,7 +293,7 @@ fn where_only_the_checksum_tells_of_damage_no_key_is_called_good() {
 }
 
 #[test]
-fn a_file_without_keys_is_never_to_be_put_in_place() {
+fn repair_suggests_no_replacement_for_unrecoverable_or_intact_files() {
     let folder = tempfile::tempdir().expect("a folder");
     fs::write(folder.path().join("dump.rdb"), [7; 4000]).expect("a file");
     let output = doctor(
@@ -318,7 +318,7 @@ fn a_file_without_keys_is_never_to_be_put_in_place() {
 }
 
 #[test]
-fn what_is_saved_has_the_form_of_the_server_that_is_to_load_it() {
+fn repair_writes_the_requested_format() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = write_file(folder.path(), 500);
     let mut bytes = fs::read(&path).expect("a file");
@@ -366,7 +366,7 @@ fn output_that_cannot_be_written_is_an_error_and_no_panic() {
 }
 
 #[test]
-fn a_place_in_a_file_is_told_field_by_field() {
+fn inspect_decodes_an_offset_field_by_field() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = write_file(folder.path(), 3);
     let bytes = fs::read(&path).expect("a file");

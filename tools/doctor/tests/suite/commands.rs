@@ -34,7 +34,7 @@ fn write_file(path: &Path) {
 }
 
 #[test]
-fn what_a_form_cannot_hold_is_said_and_shows_in_the_status() {
+fn a_lossy_conversion_is_reported_and_exits_with_1() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
     write_file(&folder.join("in.aof"));
@@ -105,7 +105,7 @@ fn a_filter_and_text_forms_give_the_wanted_keys() {
 }
 
 #[test]
-fn parts_merged_again_are_the_whole() {
+fn split_and_merge_round_trip() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
     write_file(&folder.join("in.aof"));
@@ -131,7 +131,7 @@ fn parts_merged_again_are_the_whole() {
     ];
     assert_eq!(status(&merge, folder), Some(0));
     assert_eq!(status(&["diff", "in.aof", "all.rdb"], folder), Some(0));
-    // What is in both inputs is taken once, and nothing is lost by that.
+    // Identical keys in both inputs are written once, and are not a loss.
     let twice = [
         "merge",
         "in.aof",
@@ -193,7 +193,7 @@ fn a_file_is_split_by_types_and_by_patterns() {
         ["key-0.json", "key-1.json", "key-rest.json"].map(lines),
         [2, 2, 0]
     );
-    // All of them together are the whole, on standard output, too.
+    // Merging the parts to standard output reproduces the input.
     let merge = [
         "merge",
         "type-hash.json",
@@ -246,7 +246,7 @@ fn memory_pages_and_completions_are_written() {
 }
 
 #[test]
-fn help_has_examples_and_says_how_bytes_stand_in_json() {
+fn help_has_examples_and_explains_the_json_byte_encoding() {
     let folder = tempfile::tempdir().expect("a folder");
     let help = |command: &str| {
         let output = doctor(&[command, "--help"], folder.path());
@@ -272,7 +272,7 @@ fn help_has_examples_and_says_how_bytes_stand_in_json() {
 }
 
 #[test]
-fn slots_that_go_backwards_are_wrong_usage() {
+fn a_reversed_slot_range_is_a_usage_error() {
     let folder = tempfile::tempdir().expect("a folder");
     write_file(&folder.path().join("in.aof"));
     for arguments in [
@@ -283,7 +283,7 @@ fn slots_that_go_backwards_are_wrong_usage() {
     }
 }
 
-/// A file as Holdfast's snapshots are: a script, a user, and a deadline of a field in fields of their own.
+/// Writes a Holdfast-style snapshot with a script, a user and a hash field TTL in auxiliary fields.
 fn write_snapshot(path: &Path) {
     let mut writer = RdbWriter::new(Vec::new(), Compression::Lzf).expect("memory");
     writer.aux(b"hf-keys", b"1").expect("memory");
@@ -313,7 +313,7 @@ fn write_snapshot(path: &Path) {
 }
 
 #[test]
-fn users_scripts_and_deadlines_of_a_snapshot_stay_in_rdb_files_and_are_said_where_not() {
+fn auxiliary_data_is_kept_in_rdb_and_its_loss_in_json_is_reported() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
     write_snapshot(&folder.join("in.rdb"));
@@ -331,7 +331,7 @@ fn users_scripts_and_deadlines_of_a_snapshot_stay_in_rdb_files_and_are_said_wher
         let mut windows = bytes.windows(kept.len());
         assert!(windows.any(|window| window == kept.as_bytes()), "{kept}");
     }
-    // What was true of the snapshot's file alone.
+    // File metadata is not copied.
     assert!(!bytes.windows(7).any(|window| window == b"hf-keys"));
     assert_eq!(status(&["diff", "in.rdb", "out.rdb"], folder), Some(0));
 
@@ -420,7 +420,7 @@ fn append_only_files_are_inspected_like_images() {
     }
     let listed = doctor(&["inspect", "in.aof", "--keys", "--type", "list"], folder);
     let text = String::from_utf8_lossy(&listed.stdout).into_owned();
-    // It stands nowhere as it is.
+    // A replayed key has no file offset, so its memory size is shown.
     assert_eq!(text, "0: jobs (list, quicklist, 136 bytes in memory)\n");
     let summary = doctor(&["inspect", "in.aof", "--json"], folder);
     let summary: serde_json::Value = serde_json::from_slice(&summary.stdout).expect("JSON");
@@ -432,12 +432,12 @@ fn append_only_files_are_inspected_like_images() {
 }
 
 #[test]
-fn suspects_of_an_append_only_file_are_put_apart() {
+fn suspect_aof_keys_go_to_a_separate_file() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
     write_file(&folder.join("in.aof"));
     let mut text = fs::read(folder.join("in.aof")).expect("a file");
-    // The command that pushes to `jobs`: its list may have been another one.
+    // Damage the first push to `jobs`, which makes that list suspect.
     let at = text
         .windows(5)
         .position(|word| word == b"RPUSH")

@@ -1,4 +1,4 @@
-//! Every healthy sample, written in every form that can be read again, holds the same keys.
+//! Converting any intact sample to any readable format preserves its keys.
 
 use holdfast_doctor::base::error::DoctorError;
 use holdfast_doctor::base::memory_bound::MemoryBound;
@@ -48,7 +48,7 @@ fn every_form_holds_the_same_keys() {
                     continue;
                 }
             };
-            // Whoever put those files together has put some keys into them twice, which no server loads.
+            // These third-party samples contain duplicate keys, so no server loads them.
             if converted
                 .losses
                 .contains_key("values of keys that came before")

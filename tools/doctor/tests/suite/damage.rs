@@ -1,4 +1,4 @@
-//! Damage of any kind at any place: never a panic, and what is called good is true.
+//! Arbitrary damage to an RDB file never causes a panic, and keys reported as good are correct.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -73,7 +73,7 @@ fn put_key(writer: &mut RdbWriter<Vec<u8>>, number: u32, database: u64) {
     value.finish();
 }
 
-/// Repairs `bytes`; what is good, what is suspect, and how it was done.
+/// Repairs `bytes`. Returns the good keys, the suspect keys and the repair method.
 fn repaired(
     bytes: &[u8],
 ) -> (
@@ -86,7 +86,7 @@ fn repaired(
     fs::write(&path, bytes).expect("a file");
     let interrupt = Interrupt::default();
     match check(&path, &interrupt) {
-        // A digit of the version may have become that of a version to come.
+        // A damaged version digit can look like a future version.
         Err(DoctorError::Unsupported { .. }) => assert_ne!(bytes[..9], file()[..9]),
         checked => drop(checked.expect("the file can be read")),
     }
@@ -104,7 +104,7 @@ fn repaired(
     (good, suspects, Some(report.method))
 }
 
-/// How many keys of `file` a repair of `bad` keeps, be it in another database.
+/// How many keys of `file` a repair of `bad` keeps, in any database.
 fn kept(bad: &[u8]) -> usize {
     let (good, suspects, _) = repaired(bad);
     let names = good.keys().chain(suspects.keys());
@@ -118,7 +118,7 @@ fn truth(bytes: &[u8]) -> BTreeMap<KeyName, u64> {
 }
 
 #[test]
-fn a_destroyed_stretch_costs_the_keys_in_it_and_their_neighbours() {
+fn a_zeroed_range_loses_only_its_keys_and_their_neighbours() {
     let bytes = file();
     let truth = truth(&bytes);
     for (start, length) in [(500, 300), (3000, 64), (9000, 1000)] {
@@ -138,9 +138,9 @@ fn a_destroyed_stretch_costs_the_keys_in_it_and_their_neighbours() {
     }
 }
 
-/// Each of these once cost a half of the file, or a stretch of it.
+/// Each case can mislead a repair into dropping many intact records.
 #[test]
-fn a_changed_length_or_type_costs_the_record_that_it_is_in_and_not_those_behind() {
+fn a_corrupt_length_or_type_loses_only_its_own_record() {
     let flips: [(&str, &[(usize, u8)]); 10] = [
         (
             "a string becomes a list of the next 200 records",
@@ -190,9 +190,9 @@ fn a_changed_length_or_type_costs_the_record_that_it_is_in_and_not_those_behind(
     }
 }
 
-/// Before another key, they would make the whole file one that cannot be imported.
+/// Field TTLs left in front of a different key would make the whole file fail to import.
 #[test]
-fn deadlines_of_fields_go_where_their_hash_goes() {
+fn field_ttls_are_kept_or_dropped_with_their_hash() {
     let mut writer = RdbWriter::new(Vec::new(), Compression::None).expect("memory");
     for number in 0..KEYS {
         let name = format!("hash:{number}");
@@ -234,11 +234,11 @@ fn deadlines_of_fields_go_where_their_hash_goes() {
 }
 
 #[test]
-fn a_version_that_none_will_be_is_damage_and_one_to_come_is_said() {
+fn an_implausible_version_is_damage_and_a_future_one_is_unsupported() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("bad.rdb");
     let mut bad = file();
-    // Too many for the checksum to say what they were.
+    // Too many changes for the checksum to correct.
     for at in [2000, 3000, 5000] {
         bad[at] ^= 1;
     }
@@ -264,9 +264,9 @@ fn a_lost_header_is_found_again_by_the_checksum() {
 }
 
 #[test]
-fn a_first_record_that_swallows_the_file_gives_it_back() {
+fn keys_after_an_overlong_first_record_are_recovered() {
     let mut bad = file();
-    // The first key's type, and a length further on: nothing before them says what keys look like.
+    // Corrupt the first key's type, before any key pattern is learned, and a later length.
     for (at, bit) in [(21613, 0), (42, 2), (16217, 6)] {
         bad[at] ^= 1u8 << bit;
     }
@@ -287,7 +287,7 @@ proptest! {
             prop_assert_eq!(truth.get(name), Some(value));
         }
         let saved = good.len() + suspects.len();
-        // No record takes more than 200 bytes, the beginning not much more.
+        // A record is at most 200 bytes, and the file header at most 300.
         prop_assert!(saved >= cut.saturating_sub(300) / 200, "{} of {} bytes", saved, cut);
     }
 
@@ -307,7 +307,7 @@ proptest! {
     }
 
     #[test]
-    fn bytes_that_are_no_file_at_all_never_panic(
+    fn random_bytes_never_panic(
         bytes in proptest::collection::vec(any::<u8>(), 0..4000),
         has_header: bool,
     ) {

@@ -1,4 +1,4 @@
-//! What is lost or in doubt is said, by the reports and by the program's status.
+//! Lost and suspect data shows in the reports and in the exit status.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
@@ -13,7 +13,7 @@ fn text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// An RDB file of strings, some of which are named again in the same database.
+/// An RDB file of strings in one database. `names` may contain duplicates.
 fn image(names: &[&str]) -> Vec<u8> {
     let mut writer = RdbWriter::new(Vec::new(), Compression::Lzf).expect("memory");
     for (number, name) in names.iter().enumerate() {
@@ -39,7 +39,7 @@ fn command(words: &[&str]) -> String {
     )
 }
 
-/// A folder of append-only files: a base with the keys a to e, and commands behind it.
+/// Writes a multi-part AOF: a base with the keys a to e, and an incremental file.
 fn append_only(folder: &Path) {
     let files = folder.join("appendonlydir");
     fs::create_dir(&files).expect("a folder");
@@ -60,7 +60,7 @@ fn append_only(folder: &Path) {
 }
 
 #[test]
-fn a_summary_of_damaged_files_says_so_and_so_does_its_status() {
+fn inspect_reports_aof_damage_and_exits_with_1() {
     let folder = tempfile::tempdir().expect("a folder");
     append_only(folder.path());
     let summed_up = || {
@@ -86,7 +86,7 @@ fn a_summary_of_damaged_files_says_so_and_so_does_its_status() {
 }
 
 #[test]
-fn half_the_data_is_never_read_without_a_word() {
+fn convert_rejects_an_empty_or_unlisted_base() {
     for damage in ["an empty base", "a base that no line names"] {
         let folder = tempfile::tempdir().expect("a folder");
         append_only(folder.path());
@@ -108,7 +108,7 @@ fn half_the_data_is_never_read_without_a_word() {
 }
 
 #[test]
-fn what_was_built_on_a_lost_base_is_suspect() {
+fn keys_that_depend_on_a_lost_base_are_suspect() {
     let folder = tempfile::tempdir().expect("a folder");
     append_only(folder.path());
     fs::write(folder.path().join("appendonlydir/a.2.base.rdb"), b"").expect("a file");
@@ -119,7 +119,7 @@ fn what_was_built_on_a_lost_base_is_suspect() {
 }
 
 #[test]
-fn an_empty_first_base_of_commands_is_how_servers_begin() {
+fn an_empty_first_aof_base_is_valid() {
     let folder = tempfile::tempdir().expect("a folder");
     let manifest = "file a.1.base.aof seq 1 type b\nfile a.1.incr.aof seq 1 type i\n";
     fs::write(folder.path().join("a.manifest"), manifest).expect("a file");
@@ -129,13 +129,13 @@ fn an_empty_first_base_of_commands_is_how_servers_begin() {
         command(&["SET", "a", "1"]),
     )
     .expect("a file");
-    // Whoever knows redis-check-aof names the manifest.
+    // Users of redis-check-aof pass the manifest's path.
     let checked = doctor(&["check", "a.manifest"], folder.path());
     assert_eq!(checked.status.code(), Some(0), "{checked:?}");
 }
 
 #[test]
-fn a_file_that_was_written_oddly_is_not_taken_for_a_damaged_one() {
+fn duplicate_keys_and_repeated_selectdb_make_no_key_suspect() {
     let folder = tempfile::tempdir().expect("a folder");
     let names = ["a", "b", "c", "b", "d"];
     fs::write(folder.path().join("in.rdb"), image(&names)).expect("a file");
@@ -147,7 +147,7 @@ fn a_file_that_was_written_oddly_is_not_taken_for_a_damaged_one() {
 }
 
 #[test]
-fn a_damaged_payload_is_written_as_it_was() {
+fn repair_restores_a_damaged_dump_payload_exactly() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut writer = DumpWriter::new(Compression::None);
     let value = b"a value that is long enough to be damaged";
@@ -165,7 +165,7 @@ fn a_damaged_payload_is_written_as_it_was() {
 }
 
 #[test]
-fn a_lost_end_is_a_loss_whose_size_nobody_knows() {
+fn truncation_reports_an_unknown_number_of_lost_keys() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut bytes = image(&["a", "b", "c", "d", "e", "f", "g", "h"]);
     bytes.truncate(bytes.len() - 30);
@@ -194,7 +194,7 @@ fn options_that_do_not_fit_the_input_are_wrong_usage() {
 }
 
 #[test]
-fn what_is_written_has_the_permissions_and_the_owner_of_what_it_replaces() {
+fn repair_keeps_the_owner_and_permissions_of_the_input() {
     let folder = tempfile::tempdir().expect("a folder");
     append_only(folder.path());
     let files = folder.path().join("appendonlydir");
@@ -216,7 +216,7 @@ fn what_is_written_has_the_permissions_and_the_owner_of_what_it_replaces() {
 }
 
 #[test]
-fn an_empty_file_is_no_good_image_without_keys() {
+fn an_empty_rdb_file_is_rejected() {
     let folder = tempfile::tempdir().expect("a folder");
     fs::write(folder.path().join("dump.rdb"), "").expect("a file");
     for command in [
@@ -241,7 +241,7 @@ fn one_file_for_two_outputs_is_wrong_usage() {
 }
 
 #[test]
-fn the_name_of_a_file_is_never_a_line_of_its_own() {
+fn control_characters_in_file_names_are_escaped() {
     let folder = tempfile::tempdir().expect("a folder");
     let name = "a\nrun: touch harmed\n\u{1b}[2J.rdb";
     let mut bytes = image(&["a", "b"]);
@@ -263,7 +263,7 @@ fn the_name_of_a_file_is_never_a_line_of_its_own() {
 }
 
 #[test]
-fn a_folder_of_something_else_is_told_from_one_that_cannot_be_read() {
+fn an_unrelated_directory_is_unsupported() {
     let folder = tempfile::tempdir().expect("a folder");
     fs::write(folder.path().join("notes.txt"), "text").expect("a file");
     let answer = doctor(&["check", "."], folder.path());

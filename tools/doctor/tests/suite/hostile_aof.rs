@@ -1,5 +1,5 @@
-//! Append-only files that are cut and changed at random places: nothing panics, and what a repair
-//! writes is whole.
+//! Randomly truncated and corrupted append-only files cause no panic, and are intact after a
+//! repair.
 
 use holdfast_doctor::base::error::DoctorError;
 use holdfast_doctor::base::memory_bound::MemoryBound;

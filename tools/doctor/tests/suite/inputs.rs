@@ -1,4 +1,4 @@
-//! Small inputs, and the program's answers to them as text.
+//! Helpers that build small inputs and capture the doctor's output.
 
 use std::fs;
 use std::path::Path;

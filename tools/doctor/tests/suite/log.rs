@@ -1,4 +1,4 @@
-//! Holdfast's own log, written by the log itself, whole and damaged.
+//! Checks and summaries of intact and damaged logs that `holdfast_wal` wrote.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -62,7 +62,7 @@ fn end_of(folder: &Path) -> End {
 }
 
 #[test]
-fn a_log_is_summed_up_and_is_not_written_to() {
+fn a_log_is_summarized_without_being_modified() {
     let folder = tempfile::tempdir().expect("a folder");
     let segment = write_log(folder.path());
     let before = fs::read(&segment).expect("a segment");
@@ -74,13 +74,13 @@ fn a_log_is_summed_up_and_is_not_written_to() {
     assert_eq!(found.times_ms, Some((1001, 1020)));
     assert_eq!(found.commands.get("SET"), Some(&ENTRIES));
     assert_eq!(found.end, End::Clean);
-    // One segment by itself tells the same.
+    // Inspecting the segment alone gives the same result.
     assert_eq!(end_of(&segment), End::Clean);
     assert_eq!(fs::read(&segment).expect("a segment"), before);
 }
 
 #[test]
-fn durable_damage_is_told_from_a_torn_tail() {
+fn durable_damage_is_distinguished_from_a_torn_tail() {
     let folder = tempfile::tempdir().expect("a folder");
     let segment = write_log(folder.path());
     let whole = fs::read(&segment).expect("a segment");
@@ -97,7 +97,7 @@ fn durable_damage_is_told_from_a_torn_tail() {
     assert_eq!(report.findings[0].file, segment);
     let status = |folder: &Path| doctor(&["inspect", "."], folder).status.code();
     assert_eq!(status(folder.path()), Some(1));
-    // The last frame is the seal: nothing behind it vouches for it.
+    // The last frame is the seal. No later frame proves that it was durable.
     let last = whole.iter().rposition(|byte| *byte != 0).expect("frames");
     change(last);
     assert_eq!(end_of(folder.path()), End::Torn);
@@ -105,7 +105,7 @@ fn durable_damage_is_told_from_a_torn_tail() {
 }
 
 #[test]
-fn a_segment_that_lost_its_end_is_read_as_far_as_it_goes() {
+fn a_truncated_segment_is_read_up_to_the_cut() {
     let folder = tempfile::tempdir().expect("a folder");
     let segment = write_log(folder.path());
     let whole = fs::read(&segment).expect("a segment");

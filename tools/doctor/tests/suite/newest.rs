@@ -1,4 +1,4 @@
-//! Files of the newest servers: what other servers cannot hold, and what the doctor itself does not know.
+//! Files of the newest servers, with data that older servers or the doctor do not support.
 
 use std::fs;
 use std::path::Path;
@@ -8,14 +8,14 @@ use holdfast_formats::rdb::{ModuleWriter, module_id};
 
 use crate::program::doctor;
 
-/// A file of these records, with the checksum that belongs to it.
+/// Writes an RDB file of these records, with a valid checksum.
 fn write_file(path: &Path, header: &[u8], records: &[&[u8]]) {
     let mut bytes = [header, b"\xfe\x00", &records.concat(), b"\xff"].concat();
     bytes.extend(crc64(0, &bytes).to_le_bytes());
     fs::write(path, bytes).expect("a file");
 }
 
-/// Converts `in.rdb`, and returns the status and what was said.
+/// Converts `in.rdb`, and returns the exit status and standard error.
 fn convert(form: &str, folder: &Path) -> (Option<i32>, String) {
     let arguments = ["convert", "in.rdb", "--to", form, "--output", form];
     let converted = doctor(&arguments, folder);
@@ -25,7 +25,7 @@ fn convert(form: &str, folder: &Path) -> (Option<i32>, String) {
 
 const TEXT: &[u8] = b"\x00\x04text\x05value";
 
-/// A string with what a module keeps beside it, and a stream that remembers a producer.
+/// A string with module metadata, and a stream with an idempotent producer.
 fn newest_records() -> [Vec<u8>; 2] {
     // One class of metadata, whose value is 7.
     let metadata = [b"\xf3\x01\x01\x02\x03\x04\x02\x07\x00", TEXT].concat();
@@ -57,7 +57,7 @@ fn a_vector_set_is_left_out_for_servers_that_would_refuse_the_file() {
 }
 
 #[test]
-fn what_only_redis_8_6_holds_beside_keys_is_listed_as_lost_and_differs() {
+fn dropped_key_metadata_and_idmp_state_are_reported_and_show_in_diff() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
     let records = newest_records();
@@ -88,7 +88,7 @@ fn what_only_redis_8_6_holds_beside_keys_is_listed_as_lost_and_differs() {
 }
 
 #[test]
-fn what_commands_cannot_take_over_of_the_image_before_them_is_listed_as_lost() {
+fn preamble_data_dropped_by_replay_is_reported_as_lost() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("in.rdb");
     let records = newest_records();
@@ -109,10 +109,10 @@ fn what_commands_cannot_take_over_of_the_image_before_them_is_listed_as_lost() {
 }
 
 #[test]
-fn an_unknown_type_is_not_supported_where_the_checksum_is_right_and_else_damage() {
+fn an_unknown_type_is_unsupported_with_a_valid_checksum_and_damage_otherwise() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("in.rdb");
-    // Read as a name, what follows would reach beyond the end.
+    // Parsed as a key name, the bytes after the type would run past the end of the file.
     write_file(&path, b"REDIS0012", &[TEXT, b"\x6b\x40\x43\x00\x01a"]);
     let unknown = doctor(&["check", "in.rdb"], folder.path());
     assert_eq!(unknown.status.code(), Some(3), "{unknown:?}");

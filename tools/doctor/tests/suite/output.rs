@@ -1,4 +1,4 @@
-//! What the reports say, and how names and values stand in text, CSV and JSON lines.
+//! The content of reports, and the encoding of names and values in text, CSV and JSON lines.
 
 use std::fs;
 

@@ -17,7 +17,7 @@ use crate::samples;
 use crate::samples::{bundled_or_external, rows};
 use crate::truth::Truth;
 
-/// Samples whose truth is about something else than what a server has of them.
+/// Samples whose ground truth differs from what a server would load, with the reason.
 const OF_THEIR_OWN: [(&str, &str); 4] = [
     (
         "corrupt_empty_keys.rdb",
@@ -33,7 +33,7 @@ const OF_THEIR_OWN: [(&str, &str); 4] = [
 /// Larger samples take too long without optimisation.
 const CUT_BYTES_MAX: usize = 64 << 10;
 
-/// What differs from the truth, in words.
+/// Describes each difference from the ground truth.
 fn differences(file: &Path, truth: &Truth) -> Result<Vec<String>, DoctorError> {
     let (mut found, mut wrong) = (0, Vec::new());
     Source::open(file)?.for_each(&Interrupt::default(), &mut |item| {
@@ -52,7 +52,7 @@ fn differences(file: &Path, truth: &Truth) -> Result<Vec<String>, DoctorError> {
 }
 
 #[test]
-fn healthy_samples_hold_what_their_truth_says() {
+fn intact_samples_match_their_ground_truth() {
     let rows = rows(&["fixture", "generated", "aof-base"]);
     let (mut equal, mut unread, mut different) = (0, Vec::new(), Vec::new());
     for row in rows {
@@ -75,7 +75,7 @@ fn healthy_samples_hold_what_their_truth_says() {
 }
 
 #[test]
-fn samples_that_are_cut_anywhere_are_looked_at_and_repaired_without_a_panic() {
+fn truncated_samples_are_checked_and_repaired_without_a_panic() {
     let rows = rows(&["fixture", "generated"]);
     let scratch = tempfile::tempdir().expect("a folder");
     let (input, output) = (scratch.path().join("in"), scratch.path().join("out"));
@@ -85,7 +85,7 @@ fn samples_that_are_cut_anywhere_are_looked_at_and_repaired_without_a_panic() {
         if bytes.len() > CUT_BYTES_MAX {
             continue;
         }
-        // Somewhere else in each sample, and the same in each run.
+        // A deterministic offset that varies between samples.
         let at = (number * 7919 + 13) % bytes.len().max(1);
         fs::write(&input, &bytes[..at]).expect("a file");
         let kind = recognise(&input).and_then(|kind| kind_of(&input, kind));

@@ -1,4 +1,4 @@
-//! How much a repair saves of damaged RDB files, and how little of what it calls good is wrong.
+//! The recovery rate and the error rate of RDB repair.
 
 use std::collections::HashSet;
 use std::fs;
@@ -13,7 +13,7 @@ use crate::samples;
 use crate::samples::{bundled_or_external, rows};
 use crate::scoring::{Sample, Score};
 
-/// At most one good key in so many may be wrong or a ghost: 0.05 %.
+/// At most one in this many good keys (0.05 %) may be wrong or absent from the original.
 const KEYS_PER_ERROR_MIN: u64 = 2000;
 const KEYS: u64 = 400;
 
@@ -41,7 +41,7 @@ fn check_external() {
     assert_limits(&sum, 91);
 }
 
-/// These files have too few keys for rates to mean anything, so they are only cut.
+/// These files have too few keys for meaningful rates, so only truncation is tested.
 fn check_bundled() {
     for row in rows(&["generated"]) {
         check_cuts(&fs::read(samples::path(&row["file"])).expect("a sample"));
@@ -70,7 +70,8 @@ fn one_damaged_stretch_leaves_the_other_keys_good() {
     for name_of in [prefixed, uuid] {
         let sum = score_stretches(&file(name_of), 8);
         eprintln!("{sum}");
-        // One place destroys the start of the stored RDB file, whose keys then cast doubt on the rest.
+        // One offset destroys the header of the embedded RDB file, whose keys then make the rest
+        // suspect.
         assert_limits(&sum, 85);
     }
 }
@@ -81,7 +82,7 @@ fn assert_limits(sum: &Score, good_percent_min: u64) {
     assert!(errors * KEYS_PER_ERROR_MIN <= sum.written, "{sum}");
 }
 
-/// Zeroes, overwrites and removes a stretch at each of so many places.
+/// Zeroes, overwrites and removes byte ranges at `places` evenly spaced offsets.
 fn score_stretches(bytes: &[u8], places: usize) -> Score {
     let mut sum = Score::default();
     for place in 1..=places {

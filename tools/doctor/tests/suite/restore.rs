@@ -1,5 +1,5 @@
-//! States of the past, rebuilt from snapshots, an archive and the log, against a keyspace that lived
-//! through them.
+//! Compares states restored from snapshots, an archive and the log with those that a simulated node
+//! recorded.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -41,7 +41,7 @@ fn open(data: &Path, archive: &Path) -> Origin {
 }
 
 #[test]
-fn a_hundred_states_of_the_past_equal_those_that_were() {
+fn restores_to_random_indexes_match_the_recorded_states() {
     let folder = tempfile::tempdir().expect("a folder");
     let world = World::copy_into(folder.path());
     let origin = open(&world.data, &world.archive);
@@ -81,7 +81,7 @@ fn a_state_inside_an_import_is_restored_only_by_its_index() {
 }
 
 #[test]
-fn what_is_written_holds_the_state_and_nothing_that_exists_is_replaced() {
+fn restore_writes_the_state_and_never_overwrites_a_file() {
     let folder = tempfile::tempdir().expect("a folder");
     let world = World::copy_into(folder.path());
     let origin = open(&world.data, &world.archive);
@@ -94,7 +94,7 @@ fn what_is_written_holds_the_state_and_nothing_that_exists_is_replaced() {
     let restored = run(&origin, &wish).expect("reached");
     assert_eq!(restored.losses.len(), 0, "{:?}", restored.losses);
     assert_eq!(restored.keys, world.state(index).keys);
-    // The same from the archive alone, and a snapshot that lies elsewhere.
+    // Restore the same state from the archive and an external snapshot.
     let moved = folder.path().join("moved.rdb");
     let first = world.snapshots().remove(0);
     fs::copy(first, &moved).expect("copied");
@@ -120,7 +120,7 @@ fn what_is_written_holds_the_state_and_nothing_that_exists_is_replaced() {
 }
 
 #[test]
-fn a_time_asks_for_the_last_state_of_it() {
+fn restore_to_a_time_gives_the_last_state_at_that_time() {
     let folder = tempfile::tempdir().expect("a folder");
     let world = World::copy_into(folder.path());
     let origin = open(&world.data, &world.archive);
@@ -135,7 +135,7 @@ fn a_time_asks_for_the_last_state_of_it() {
 }
 
 #[test]
-fn a_damaged_snapshot_is_passed_over_as_long_as_the_log_reaches_an_older_one() {
+fn restore_falls_back_to_an_older_snapshot_if_the_newest_is_damaged() {
     let folder = tempfile::tempdir().expect("a folder");
     let world = World::copy_into(folder.path());
     let newest = world.snapshots().pop().expect("snapshots");
@@ -149,8 +149,8 @@ fn a_damaged_snapshot_is_passed_over_as_long_as_the_log_reaches_an_older_one() {
     assert!(passed_over, "{:?}", restored.notes);
 }
 
-/// The last frame that another one vouches for: its file, and where it begins. Behind it may be the
-/// seal alone, whose loss takes nothing along.
+/// The file and offset of the last frame that a later one proves durable. The only frame after it
+/// may be the seal, whose loss costs no data.
 fn last_durable_frame(data: &Path) -> (PathBuf, usize) {
     let folder = data.join("wal");
     let storage = FileStorage::open(&folder, Method::default()).expect("a log");
@@ -198,7 +198,7 @@ fn damage_in_the_log_is_refused_or_kept_as_lossy() {
 }
 
 #[test]
-fn a_segment_that_lost_its_end_gives_what_is_before() {
+fn a_truncated_segment_restores_the_state_before_the_cut() {
     let folder = tempfile::tempdir().expect("a folder");
     let world = World::copy_into(folder.path());
     let (segment, frame) = last_durable_frame(&world.data);
@@ -216,11 +216,11 @@ fn a_segment_that_lost_its_end_gives_what_is_before() {
 }
 
 #[test]
-fn damage_in_what_a_snapshot_holds_already_costs_nothing_behind_it() {
+fn log_damage_before_the_snapshot_loses_nothing() {
     let folder = tempfile::tempdir().expect("a folder");
     let world = World::copy_into(folder.path());
     let newest = world.snapshots().pop().expect("a snapshot");
-    // The oldest segments hold what the newest snapshot holds, too.
+    // The newest snapshot already covers the oldest segments.
     let entries = fs::read_dir(world.data.join("wal")).expect("a log");
     let mut segments: Vec<PathBuf> = entries
         .map(|entry| entry.expect("an entry").path())
@@ -245,7 +245,7 @@ fn damage_in_what_a_snapshot_holds_already_costs_nothing_behind_it() {
 }
 
 #[test]
-fn a_snapshot_whose_checksum_tells_what_was_changed_is_undone_by_a_repair() {
+fn repair_corrects_a_snapshot_from_its_checksum() {
     let folder = tempfile::tempdir().expect("a folder");
     let world = World::copy_into(folder.path());
     let mut snapshots = world.snapshots();
@@ -257,7 +257,7 @@ fn a_snapshot_whose_checksum_tells_what_was_changed_is_undone_by_a_repair() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 0x21;
     fs::write(&newest, bytes).expect("damaged");
-    // Without the archive, the log begins behind the older snapshot: there is no other way.
+    // Without the archive the log's start is missing, so the damaged snapshot is the only base.
     let origin = Origin::open(&world.data, None, &[]).expect("a data directory");
     assert!(run(&origin, &wish(Until::End)).is_err());
     let keep = RestoreOptions {
@@ -298,7 +298,7 @@ fn an_archive_tells_which_entries_are_missing() {
     let damaged = || {
         let report = log::check_archive(&world.archive, &Interrupt::default());
         let mut findings = report.expect("an archive").findings;
-        // The last frame may go on in the log.
+        // The last archived frame may continue in the live log.
         findings.retain(|finding| finding.severity != Severity::Note);
         findings
     };
@@ -322,7 +322,7 @@ fn an_archive_tells_which_entries_are_missing() {
 }
 
 #[test]
-fn without_a_snapshot_an_archive_that_begins_late_gives_nothing() {
+fn without_a_snapshot_a_purged_log_needs_its_archive() {
     let folder = tempfile::tempdir().expect("a folder");
     let world = World::copy_into(folder.path());
     for path in world.snapshots() {

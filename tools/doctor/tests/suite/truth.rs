@@ -1,4 +1,4 @@
-//! What a sample's truth file says, and whether a key is as it says.
+//! Compares keys with a sample's ground truth file.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -25,7 +25,7 @@ impl Truth {
         Self(keys)
     }
 
-    /// Whether there is such a key with this value and deadline.
+    /// Whether the ground truth has this key, with the same value and TTL.
     pub(crate) fn holds(&self, key: &Key) -> bool {
         let Some(want) = self.0.get(&(key.database, key.name.clone())) else {
             return false;

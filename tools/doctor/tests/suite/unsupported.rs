@@ -1,4 +1,4 @@
-//! What the doctor does not understand is never damage, and what it skips or drops is never silent.
+//! Unsupported data is never reported as damage, and never skipped or dropped silently.
 
 use std::fs;
 

@@ -1,5 +1,5 @@
-//! A node that lives for a while: commands on an engine, their batches in a log with an archive,
-//! snapshots now and then, and every state on the way by its digest.
+//! A simulated node. It runs random commands on an engine, logs and archives their batches, takes
+//! occasional snapshots, and records the digest of every state.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -25,13 +25,13 @@ const GROUP: GroupId = GroupId(0);
 const LOG_NAME: &str = "6c6f6720756e64657220746573742121";
 pub(crate) const LOG_ID: [u8; 16] = *b"log under test!!";
 const BATCHES: u64 = 240;
-/// In this turn a batch is so large that it takes several entries.
+/// The iteration whose batch is large enough to span several entries.
 const LARGE_TURN: u64 = 90;
 const LARGE_BYTES: usize = 1_200_000;
 const DATABASES: u32 = 3;
 const WAIT: Duration = Duration::from_secs(60);
 
-/// Numbers that look random, the same ones for each seed.
+/// A seeded xorshift generator.
 pub(crate) struct Dice(u64);
 
 impl Dice {
@@ -51,7 +51,7 @@ impl Dice {
     }
 }
 
-/// What the state was as of an entry.
+/// The expected state as of one log entry.
 #[derive(Clone, Debug)]
 pub(crate) struct State {
     pub(crate) digest: String,
@@ -59,7 +59,7 @@ pub(crate) struct State {
     pub(crate) time_ms: i64,
 }
 
-/// What is left of the node.
+/// The files and recorded states of a finished run.
 pub(crate) struct World {
     pub(crate) data: PathBuf,
     pub(crate) archive: PathBuf,
@@ -68,7 +68,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// A copy of what one node left, which lived for all tests.
+    /// Copies the result of a single run that all tests share.
     pub(crate) fn copy_into(folder: &Path) -> Self {
         static LIFE: LazyLock<(TempDir, World)> = LazyLock::new(|| {
             let folder = tempfile::tempdir().expect("a folder");
@@ -84,12 +84,12 @@ impl World {
         }
     }
 
-    /// Lets a node live for so many batches.
+    /// Runs a node for `batches` batches.
     pub(crate) fn live(folder: &Path, seed: u64, batches: u64) -> Self {
         Self::live_with_pause(folder, seed, batches, u64::MAX, &mut |_| {})
     }
 
-    /// The same, but before the batch `pause_at` it calls `pause` with the last durable index.
+    /// Like `live`, but before the batch `pause_at` it calls `pause` with the last durable index.
     pub(crate) fn live_with_pause(
         folder: &Path,
         seed: u64,
@@ -131,7 +131,7 @@ impl World {
         &self.states[usize::try_from(index).expect("small") - 1]
     }
 
-    /// The last entry before any batch that is younger.
+    /// The last index before the first batch later than `time_ms`.
     pub(crate) fn last_of_time(&self, time_ms: i64) -> u64 {
         let younger = self.states.iter().position(|state| state.time_ms > time_ms);
         younger.unwrap_or(self.states.len()) as u64
@@ -176,7 +176,7 @@ struct Node {
     /// The term of each entry.
     terms: Vec<u64>,
     snapshots: Vec<u64>,
-    /// To be told when the next entry is durable.
+    /// Notified when the next append is durable.
     synced: Option<mpsc::Sender<()>>,
 }
 
@@ -205,7 +205,8 @@ impl Node {
         }
     }
 
-    /// One batch, and perhaps something else that happens to nodes.
+    /// Appends one batch. At random, it also adds a new term, a stale batch, a truncation or a
+    /// snapshot.
     fn turn(&mut self, turn: u64) {
         if self.dice.is_one_in(40) {
             self.term += 1;
@@ -272,7 +273,7 @@ impl Node {
             .collect()
     }
 
-    /// A batch that was executed on another one than the last.
+    /// Appends a stale batch, whose predecessor is not the last batch.
     fn void_batch(&mut self) {
         let prev = BatchId {
             seq: self.last.seq + 7,
@@ -282,7 +283,7 @@ impl Node {
         self.append(entries);
     }
 
-    /// Entries that are written, and taken back by another leader.
+    /// Appends entries and then truncates them, as a new leader would.
     fn take_back(&mut self) {
         let index = self.terms.len();
         let entries = self.evil(self.last);
@@ -309,7 +310,7 @@ impl Node {
         });
         let count = entries.len();
         for (at, (kind, payload)) in entries.into_iter().enumerate() {
-            // A batch happens with its last part.
+            // A batch takes effect with its last part.
             let is_whole = kind.0 == 1 && at + 1 == count;
             self.states.push(if is_whole {
                 state.clone()
@@ -324,7 +325,7 @@ impl Node {
                 payload,
             };
             let on_synced: Box<dyn FnOnce() + Send> = match self.synced.take() {
-                // Only who waits for the log wants to know.
+                // Notify only if `sync` is waiting.
                 Some(sender) if at + 1 == count => Box::new(move || {
                     sender.send(()).expect("the node waits");
                 }),
@@ -356,7 +357,7 @@ impl Node {
         self.write(&mut writer, index);
         writer.finish().expect("written");
         self.snapshots.push(index);
-        // The log reaches back to the snapshot before.
+        // Keep the log back to the previous snapshot.
         if let Some(at) = self.snapshots.len().checked_sub(2) {
             let index = self.snapshots[at];
             let term = self.terms[usize::try_from(index).expect("small") - 1];
@@ -427,7 +428,7 @@ impl Node {
             keyspace: &mut self.keyspace,
             effects,
         };
-        // One that answers an error has changed nothing.
+        // A command that fails has changed nothing, so errors can be ignored.
         let _outcome = engine.execute(
             handler,
             words,
@@ -461,7 +462,7 @@ impl Node {
     }
 }
 
-/// Commands: the kind of their keys, then their words.
+/// Command templates: the key prefix, then the command and its arguments.
 const KINDS: &[&[&str]] = &[
     &["string", "SET", "KEY", "TEXT"],
     &["string", "APPEND", "KEY", "NUMBER"],

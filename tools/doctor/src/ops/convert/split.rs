@@ -19,10 +19,10 @@ use crate::model::{Item, Key};
 use crate::ops::selection::{Selection, Type, type_of};
 use crate::ops::source::Source;
 
-/// How the keys of an input are shared among files.
+/// How keys are assigned to output files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Division {
-    /// So many files, each with an even share of the hash slots.
+    /// This many files, with the hash slots divided evenly.
     Slots(u16),
     /// A file for each type that occurs.
     Types,
@@ -31,7 +31,7 @@ pub enum Division {
 }
 
 impl Division {
-    /// What tells the names of the files apart.
+    /// The name suffix of each output file.
     fn parts(&self) -> Vec<String> {
         let numbers = |count: usize| (0..count).map(|number| number.to_string());
         match self {
@@ -66,9 +66,8 @@ impl Division {
     }
 }
 
-/// Writes the wanted keys of an input to several files, and what stands beside the keys (libraries of functions,
-/// users) to each. Their names are the prefix, what tells them apart, and the ending of the form. Returns
-/// those that were written.
+/// Splits the selected keys of an input across files named `PREFIX-PART.EXTENSION`. Function
+/// libraries and users are copied to every file. Returns the files that were written.
 ///
 /// # Errors
 /// If the input is damaged or cannot be read, or an output cannot be written.
@@ -136,7 +135,7 @@ impl Conversion<'_> {
         let count = writers.len();
         for (number, (output, writer)) in writers.into_iter().enumerate() {
             let (file, keys, losses) = writer.finish().map_err(write_failed(&output))?;
-            // What concerns no key is told with every file, so at least one must be left.
+            // Losses unrelated to keys are reported per file, so keep at least one file.
             let is_untold = written.is_empty() && number + 1 == count && !losses.is_empty();
             let has_lost_keys = losses.values().any(|lost| !lost.keys.is_empty());
             if keys == 0 && !has_lost_keys && !is_untold && *division == Division::Types {

@@ -24,17 +24,17 @@ use crate::ops::source::Source;
 /// Digests, which need no second hashing.
 type Digests = HashSet<u128, BuildHasherDefault<FirstBytes>>;
 
-/// What a digest takes while its table grows.
+/// The peak memory per digest, reached while the table is resized.
 const BYTES_PER_DIGEST: u64 = 48;
 
-/// What is known of a key that is to be written.
+/// Whether a key duplicates one that was already written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Occurrence {
-    /// None of its name was.
+    /// Its name is new.
     New,
-    /// The same one was.
+    /// An identical key was written.
     Same,
-    /// Another one of its name was.
+    /// Its name was written, possibly with a different value.
     Other,
 }
 
@@ -46,14 +46,14 @@ pub(super) struct WrittenKeys<'i> {
     json: JsonOptions,
     /// The digests of names.
     written: Digests,
-    /// Of several inputs: those of their values, too.
+    /// Value digests by name digest, used when there are several inputs.
     values: HashMap<u128, u128, BuildHasherDefault<FirstBytes>>,
-    /// Once not all names fit: those that come twice. Of no others the tables tell then.
+    /// The duplicate names, computed once memory runs out. From then on only these are tracked.
     repeated: Option<Digests>,
 }
 
 impl<'i> WrittenKeys<'i> {
-    /// No key of these inputs has been written.
+    /// Starts with no key written.
     pub(super) fn new(conversion: &Conversion<'i>, json: JsonOptions) -> Self {
         Self {
             inputs: conversion.inputs,
@@ -74,7 +74,7 @@ impl<'i> WrittenKeys<'i> {
             return Ok(Occurrence::New);
         }
         let known = match self.inputs {
-            // Of one file, a key that comes twice is worth telling whatever its values are.
+            // Within one file, a duplicate is reported even if the values are equal.
             [_] if self.written.insert(name) => Occurrence::New,
             [_] => Occurrence::Other,
             _ => self.compare(name, value_digest(key)),
@@ -103,7 +103,7 @@ impl<'i> WrittenKeys<'i> {
         }
     }
 
-    /// The names that come twice among the wanted keys of all inputs.
+    /// Scans all inputs for duplicate names among the selected keys.
     fn look_ahead(&self) -> Result<Digests, DoctorError> {
         let mut side = Partitions::new(self.bound);
         for input in self.inputs {
@@ -113,7 +113,7 @@ impl<'i> WrittenKeys<'i> {
             source.for_each(self.interrupt, &mut |item| match item {
                 Item::Key(key) if self.selection.wants(&key) => {
                     let digest = name_digest(&key);
-                    // Equal names are in one part.
+                    // Equal names land in the same partition.
                     let name = KeyName {
                         database: key.database,
                         key: key.name,

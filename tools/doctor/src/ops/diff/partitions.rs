@@ -14,21 +14,22 @@ use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::report::KeyName;
 
-/// So many parts, of which only one is in memory as a whole; each has a buffer and may have a file.
+/// Only one partition is fully in memory at a time. Each has a buffer and may have a file.
 pub(super) const PARTS_COUNT: usize = 256;
 const BUFFER_BYTES: usize = 8 * 1024;
-/// What a key takes in a table beside its name.
+/// The hash table's overhead per key, excluding the name.
 const TABLE_BYTES_PER_KEY: u64 = 160;
 
 pub(crate) struct Partitions {
     parts: Vec<BufWriter<SpooledTempFile>>,
 }
 
-/// A part that is read back.
+/// A reader for one partition.
 pub(crate) struct Records(BufReader<SpooledTempFile>);
 
 impl Partitions {
-    /// No key yet. Both sides together keep a quarter of the bound in memory, and a table as much.
+    /// The partitions of both inputs together use a quarter of the memory limit. The comparison
+    /// table uses another quarter.
     pub(crate) fn new(bound: MemoryBound) -> Self {
         let parts_bytes = usize::try_from(bound.bytes_max.0 / 8).unwrap_or(usize::MAX);
         let part = || {
@@ -46,7 +47,7 @@ impl Partitions {
         write(&mut self.parts[part], name, digest).map_err(failed())
     }
 
-    /// The parts in their order, to be read.
+    /// A reader for each partition, in order.
     pub(crate) fn into_parts(self) -> impl Iterator<Item = Result<Records, DoctorError>> {
         self.parts.into_iter().map(|writer| {
             let mut file = writer
@@ -63,7 +64,7 @@ impl Records {
         read(&mut self.0).map_err(failed())
     }
 
-    /// All of them, by name.
+    /// Loads the partition into a map from key name to digest.
     pub(crate) fn into_table(
         mut self,
         bound: MemoryBound,
@@ -107,6 +108,6 @@ fn read(stream: &mut impl Read) -> io::Result<Option<(KeyName, u128)>> {
 }
 
 fn failed() -> impl FnOnce(io::Error) -> DoctorError {
-    // Only an error has use for the folder's name.
+    // Look up the directory only on failure.
     |error| DoctorError::io("use a temporary file in", &std::env::temp_dir())(error)
 }

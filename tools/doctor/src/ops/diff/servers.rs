@@ -22,7 +22,7 @@ use crate::ops::selection::Selection;
 /// How many keys are read in one pipeline.
 const PIPELINE_KEYS: usize = 200;
 
-/// How patient and how exact a comparison is.
+/// The retry limits and tolerances of a comparison.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     pub(crate) rechecks_count: u32,
@@ -36,7 +36,7 @@ pub(crate) struct Limits {
 pub(crate) struct ServerDifference {
     #[serde(flatten)]
     keys: Difference,
-    /// Those of the different keys whose values are equal.
+    /// The differing keys that differ only in their TTL.
     ttl_only: Keys,
     /// Keys that were never seen equal, and changed between the last two reads.
     changing: Keys,

@@ -55,7 +55,7 @@ impl Coverage {
         last_index: Option<u64>,
         damage: Option<String>,
     ) {
-        // Every history begins somewhere.
+        // Entries before the start of the retained history are not a gap.
         let is_start = first_index == 1 && damage.is_none();
         if !is_start && self.gaps.len() < FINDINGS_MAX {
             self.gaps.push(Gap {

@@ -62,7 +62,7 @@ impl Change<'_> {
     pub(crate) fn line(&self, format: Format, length: Length) -> String {
         let name = self.words.first().map(|name| name.to_ascii_uppercase());
         let mut shown = self.shown(length);
-        // The log keeps the client's spelling, which would escape a search.
+        // The log keeps the client's letter case. Use upper case so that grep finds the command.
         if let (Some(first), Some(name)) = (shown.first_mut(), &name) {
             *first = Shown::Whole(name);
         }
@@ -141,7 +141,7 @@ fn has_password(rule: &[u8]) -> bool {
     parts.any(|part| matches!(part.first(), Some(b'>' | b'<' | b'#' | b'!')))
 }
 
-/// A word in escaped form, and in quotes where it could be taken for several or for a mark.
+/// Escapes an argument, and quotes it if it could be misread as several or as shortened.
 fn quoted(word: &[u8]) -> String {
     let text = printable(word);
     let is_special = |character: char| character.is_whitespace() || "\"…".contains(character);

@@ -8,11 +8,11 @@ use super::text::{bytes_text, is_mixed, prefix_text};
 use super::treemap::squarified;
 use crate::base::report::printable;
 
-/// So many prefixes have a rectangle of their own.
+/// The maximum number of prefixes in the treemap.
 const RECTANGLES_MAX: usize = 40;
-/// So many prefixes are in a table.
+/// The maximum number of prefixes in a table.
 const ROWS_MAX: usize = 30;
-/// How much wider than high the map is.
+/// The treemap's aspect ratio: width divided by height.
 const MAP_RATIO: f64 = 1.6;
 
 const STYLE: &str = "\
@@ -79,7 +79,7 @@ pub fn to_html(report: &MemoryReport, title: &str) -> String {
     page
 }
 
-/// A text in which nothing is taken for markup.
+/// Escapes text for HTML.
 fn escaped(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
@@ -193,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_keys_are_no_markup() {
+    fn key_names_are_html_escaped() {
         let mut report = MemoryReport::default();
         let sum = Sum {
             keys: 1,

@@ -19,11 +19,11 @@ use crate::model::{Item, Key};
 use crate::ops::selection::Selection;
 use crate::ops::source::Source;
 
-/// More prefixes than this are summed up together.
+/// Prefixes beyond this limit are counted as one group.
 const PREFIXES_MAX: usize = 100_000;
-/// What the prefixes beyond are called.
+/// The label for the prefixes beyond `PREFIXES_MAX`.
 const OTHER_PREFIXES: &str = "(other prefixes)";
-/// The upper ends of the times to live that are told apart, in seconds, with their names.
+/// The TTL histogram's buckets: upper bound in seconds, and label.
 const TTLS: [(i64, &str); 6] = [
     (0, "over"),
     (60, "a minute"),
@@ -34,23 +34,23 @@ const TTLS: [(i64, &str); 6] = [
 ];
 const NO_TTL: &str = "never";
 
-/// How to sum up.
+/// Options of the memory report.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// What ends a prefix.
+    /// The separator between the parts of a key name.
     pub delimiter: String,
     /// How many parts a prefix has.
     pub depth: usize,
-    /// How many of the largest keys are named.
+    /// How many of the largest keys are listed.
     pub largest: usize,
-    /// What time it is, in Unix milliseconds.
+    /// The current time in Unix milliseconds.
     pub now_ms: i64,
 }
 
-/// Some keys, summed up.
+/// Totals for a group of keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Sum {
-    /// How many keys.
+    /// The number of keys.
     pub keys: u64,
     /// Their estimated memory.
     pub bytes: u64,
@@ -92,7 +92,7 @@ fn as_characters<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S:
     serializer.serialize_str(&characters(bytes))
 }
 
-/// All sums.
+/// The estimated memory use of an input.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct MemoryReport {
     /// All keys.
@@ -105,13 +105,13 @@ pub struct MemoryReport {
     pub prefixes: Vec<(String, Sum)>,
     /// The largest keys.
     pub largest: Vec<Large>,
-    /// By memory of a key: up to so many bytes, a power of two.
+    /// By key size. The upper bounds are powers of two.
     pub sizes: BTreeMap<u64, Sum>,
-    /// By time to live: within which it ends.
+    /// By remaining TTL, labeled with the upper bound.
     pub ttls: Vec<(&'static str, Sum)>,
 }
 
-/// Sums up the wanted keys of an input.
+/// Builds the memory report for the selected keys of an input.
 ///
 /// # Errors
 /// If it is damaged or cannot be read.
@@ -126,7 +126,7 @@ pub fn tally(
     tally_of(&source, selection, settings, interrupt).map(|(report, _)| report)
 }
 
-/// The same, with what `Source::read` says the sums lack.
+/// Like `tally`, and also returns the omissions that `Source::read` reports.
 pub(crate) fn tally_of(
     source: &Source,
     selection: &Selection,
@@ -149,7 +149,7 @@ struct Tally<'s> {
     settings: &'s Settings,
     report: MemoryReport,
     prefixes: BTreeMap<String, Sum>,
-    /// The smallest of the largest on top.
+    /// A min-heap of the largest keys.
     largest: BinaryHeap<Reverse<Large>>,
 }
 
@@ -216,7 +216,7 @@ impl<'s> Tally<'s> {
     }
 }
 
-/// The part of a key's name up to its last wanted delimiter; the whole name stands for nothing.
+/// A name up to and including its last delimiter within `depth`. Empty if it has no delimiter.
 fn prefix_of(name: &[u8], settings: &Settings) -> String {
     let delimiter = settings.delimiter.as_bytes();
     if delimiter.is_empty() {

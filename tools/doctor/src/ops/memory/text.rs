@@ -6,10 +6,10 @@ use super::tally::{MemoryReport, Sum};
 use crate::base::report::{bytes_of, printable};
 use crate::encode::is_formula;
 
-/// So many prefixes are printed.
+/// The maximum number of prefixes printed.
 const PREFIXES_MAX: usize = 20;
 
-/// A number of bytes for people.
+/// Formats a size with a binary unit, such as `1.5 KiB`.
 pub(super) fn bytes_text(bytes: u64) -> String {
     const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
     let (mut whole, mut tenths, mut unit) = (bytes, 0, 0);
@@ -24,7 +24,7 @@ pub(super) fn bytes_text(bytes: u64) -> String {
     }
 }
 
-/// A prefix for people, or what stands for the keys without one.
+/// Formats a prefix for display, with a placeholder for the empty one.
 pub(super) fn prefix_text(prefix: &str) -> String {
     match prefix {
         "" => "(no prefix)".to_owned(),
@@ -32,7 +32,7 @@ pub(super) fn prefix_text(prefix: &str) -> String {
     }
 }
 
-/// The report for people.
+/// Renders the report as text.
 #[must_use]
 pub fn to_text(report: &MemoryReport) -> String {
     let mut text = String::new();
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_are_told_in_units() {
+    fn sizes_print_with_binary_units() {
         for (bytes, want) in [
             (0, "0 B"),
             (1023, "1023 B"),

@@ -3,7 +3,7 @@
 //! Starting with the largest weight, it fills a row along the shorter side of the remaining space
 //! while that improves the aspect ratios (Bruls, Huizing and van Wijk, "Squarified treemaps").
 
-/// A rectangle in parts of the whole, 0 to 1.
+/// A rectangle in normalized coordinates, from 0 to 1.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Rectangle {
     pub(super) x: f64,
@@ -12,8 +12,8 @@ pub(super) struct Rectangle {
     pub(super) height: f64,
 }
 
-/// One rectangle for each weight; weights are above zero and fall. `ratio` is how much wider than high
-/// the whole is.
+/// One rectangle per weight. Weights must be positive and in descending order. `ratio` is the map's
+/// width divided by its height.
 pub(super) fn squarified(weights: &[f64], ratio: f64) -> Vec<Rectangle> {
     let total: f64 = weights.iter().sum();
     let areas: Vec<f64> = weights
@@ -45,7 +45,7 @@ pub(super) fn squarified(weights: &[f64], ratio: f64) -> Vec<Rectangle> {
     rectangles
 }
 
-/// How far from a square the worst rectangle of a row is.
+/// The worst aspect ratio in a row.
 fn worst(row: &[f64], side: f64) -> f64 {
     let sum: f64 = row.iter().sum();
     let depth = sum / side;
@@ -57,7 +57,7 @@ fn worst(row: &[f64], side: f64) -> f64 {
         .fold(0.0, f64::max)
 }
 
-/// Lays a row along the shorter side; what is left beside it.
+/// Lays a row along the shorter side, and returns the remaining space.
 fn lay_row(row: &[f64], left: Rectangle, rectangles: &mut Vec<Rectangle>) -> Rectangle {
     let sum: f64 = row.iter().sum();
     let is_wide = left.width >= left.height;
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn areas_are_as_the_weights_and_cover_everything() {
+    fn areas_are_proportional_to_weights_and_within_bounds() {
         let weights = [6.0, 6.0, 4.0, 3.0, 2.0, 2.0, 1.0];
         let total: f64 = weights.iter().sum();
         let rectangles = squarified(&weights, 1.5);

@@ -27,7 +27,7 @@ pub(crate) struct Flush {
     wall_ms: i64,
     /// The databases that it emptied. `None` for all.
     databases: Option<Vec<u64>>,
-    /// Of the chosen flush: the earlier ones that were found, newest first.
+    /// The earlier flushes that were found, newest first. Set only on the chosen flush.
     earlier: Vec<Flush>,
 }
 

@@ -20,8 +20,8 @@ const RESTARTS_MAX: usize = 8;
 /// Rebuilds what `options` asks for.
 ///
 /// # Errors
-/// If there is nothing to begin with, or if the target cannot be reached and `options` does not take
-/// less.
+/// If there is no usable snapshot or log, or the target is unreachable and `options` allows no
+/// earlier state.
 pub(super) fn reach(
     timeline: &dyn Timeline,
     options: &RestoreOptions,
@@ -138,7 +138,7 @@ impl Rebuild<'_> {
         if let ReplayEnd::Diverged { index, why } = &end
             && self.options.on_damage == OnDamage::KeepWhatIsBefore
         {
-            // A batch that fails half-way leaves a state that never was: the one before it is built anew.
+            // A half-applied batch leaves an invalid state, so rebuild up to the previous entry.
             drop(state);
             self.options.until = Until::Index(index.saturating_sub(1));
             let mut again = self.run()?;
@@ -161,7 +161,7 @@ impl Rebuild<'_> {
         Ok((state, restored, end))
     }
 
-    /// Why a replay that ended so is not the requested state.
+    /// Explains why a replay fell short of the target, if it did.
     fn shortfall(
         &self,
         end: &ReplayEnd,

@@ -14,7 +14,8 @@ use crate::inputs::newer;
 use crate::inputs::timeline::batches::raises_level;
 use crate::inputs::timeline::{CommitWait, Entries, Next, Timeline};
 
-/// Which of the last entries of a stopped node count. On a running node only committed ones do.
+/// Which of a stopped node's last entries are replayed. For a running node, only committed ones
+/// are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tail {
     Committed,

@@ -9,7 +9,7 @@ use crate::base::outcome::Outcome;
 use crate::base::report::shown_path;
 use crate::encode::format::Losses;
 
-/// The snapshot with which a state begins.
+/// The snapshot that a restore started from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Snapshot {
     /// Its file.
@@ -23,7 +23,7 @@ pub struct Snapshot {
 pub struct Restored {
     /// The log's id in hexadecimal.
     pub log_id: String,
-    /// The snapshot that it begins with; without one it begins with nothing.
+    /// The starting snapshot. `None` if the replay started from an empty keyspace.
     pub snapshot: Option<Snapshot>,
     /// The last entry that it contains.
     pub last_index: u64,
@@ -31,34 +31,34 @@ pub struct Restored {
     pub time_ms: Option<i64>,
     /// How many batches of the log were executed.
     pub batches: u64,
-    /// How many counted for nothing, as they were executed on others than those before them.
+    /// The number of stale batches, skipped because they failed the batch chain check.
     pub void: u64,
     /// How many effects were executed.
     pub effects: u64,
     /// How many keys were written.
     pub keys: u64,
-    /// In how many parts it was built: one, if it fits into the memory that it may take.
+    /// The number of partitions that it was built in: 1 if it fits within the memory limit.
     pub parts: u64,
-    /// The digest of the state, as DEBUG DIGEST of a server says it.
+    /// The state's digest, as DEBUG DIGEST reports it.
     pub digest: String,
-    /// Why it is not the state that was asked for, if it is not.
+    /// The reasons why the target was not reached. Empty if it was.
     pub missing: Vec<String>,
-    /// What else is worth knowing.
+    /// Informational messages.
     pub notes: Vec<String>,
-    /// What the form that was written cannot hold.
+    /// The data that the output format cannot hold.
     pub losses: Losses,
-    /// What was written.
+    /// The file that was written, if any.
     pub output: Option<PathBuf>,
 }
 
 impl Restored {
-    /// Whether it is the state that was asked for.
+    /// Whether the target was reached.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.missing.is_empty()
     }
 
-    /// Why it is not.
+    /// Explains why the target was not reached, and what can be restored.
     #[must_use]
     pub fn why_incomplete(&self) -> String {
         let reached = match (self.last_index, &self.snapshot) {
@@ -70,7 +70,7 @@ impl Restored {
         format!("{}; {reached}", self.missing.join("; "))
     }
 
-    /// What the program's exit status is to say.
+    /// The outcome that determines the exit status.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         match self.is_complete() && self.losses.is_empty() {
@@ -79,7 +79,7 @@ impl Restored {
         }
     }
 
-    /// The report for people.
+    /// Renders the report as text.
     #[must_use]
     pub fn to_text(&self) -> String {
         let mut text = String::new();

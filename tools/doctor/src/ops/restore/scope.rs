@@ -31,7 +31,7 @@ const DEPENDENCIES_MAX: usize = 100_000;
 pub(super) struct Scope {
     /// Only its conditions on names and databases.
     selection: Selection,
-    /// Further names.
+    /// Unselected keys that the selected ones depend on.
     dependencies: HashSet<Vec<u8>>,
     has_grown: bool,
     passes_count: u32,

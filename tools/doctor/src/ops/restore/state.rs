@@ -58,7 +58,7 @@ impl State {
     /// Loads the keys of a snapshot that are in `scope`.
     ///
     /// # Errors
-    /// In words, what is wrong with it; in the outer result, the wish to stop.
+    /// The inner error describes the damage. The outer one is an interrupt or the memory limit.
     pub(super) fn load(
         base: &BaseFile,
         scope: &Scope,
@@ -88,7 +88,7 @@ impl State {
         }
     }
 
-    /// Loads a damaged snapshot whose checksum tells what was changed, so that nothing of it is lost.
+    /// Loads a damaged snapshot if its checksum allows a lossless correction.
     pub(super) fn load_corrected(
         base: &BaseFile,
         bound: MemoryBound,

@@ -106,14 +106,14 @@ pub(crate) struct Rebuilt<'t> {
     pub(super) shard_field: Option<Item>,
     /// The batch chain as of `restored.last_index`.
     pub(super) lineage: Lineage,
-    /// What it contains of the batch after that index.
+    /// The applied prefix of the batch after that index.
     pub(super) next_batch: Option<BatchStart>,
     pub(crate) restored: Restored,
     /// Why it may not be what the user wants.
     pub(crate) warnings: Vec<String>,
 }
 
-/// Gets a part of a state, and whether it is the first.
+/// Receives a partition of the state, and whether it is the first.
 type EachPart<'e> = &'e mut dyn FnMut(&Replay, bool) -> Result<(), DoctorError>;
 
 impl Rebuilt<'_> {
@@ -121,7 +121,8 @@ impl Rebuilt<'_> {
     /// counts and the digest to the report.
     ///
     /// # Errors
-    /// Those of `each`; the log is not of this state; keys that must be together do not fit.
+    /// If `each` fails, the log does not apply to this state, or interdependent keys exceed the
+    /// memory limit.
     pub(crate) fn for_each_part(&mut self, each: EachPart<'_>) -> Result<(), DoctorError> {
         let (mut parts, mut keys) = (0, 0);
         let mut digest = self.restored.digest.is_empty().then(Digest::default);

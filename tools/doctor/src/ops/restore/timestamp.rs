@@ -6,7 +6,8 @@ use chrono::{FixedOffset, NaiveDate, NaiveTime};
 use crate::base::clock::now_ms;
 
 const MS_PER_SECOND: i64 = 1000;
-/// Whole numbers from here on are milliseconds: seconds of the year 5138, or milliseconds of 1973.
+/// Integers from this value up are milliseconds. It is in the year 5138 as seconds, and in 1973 as
+/// milliseconds.
 const MS_MIN: i64 = 100_000_000_000;
 
 const EXPECTED: &str = "expected a time such as \"10m ago\", 2026-11-25T03:30:00Z or \
@@ -29,7 +30,7 @@ fn parse_at(text: &str, now_ms: i64) -> Option<i64> {
         .filter(|ms| *ms >= 0)
 }
 
-/// Digits, perhaps with a fraction of up to three.
+/// Parses Unix seconds with up to three decimals into milliseconds.
 fn seconds(text: &str) -> Option<i64> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     if fraction.len() > 3 {
@@ -112,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_refused() {
+    fn invalid_times_are_rejected() {
         for text in [
             "",
             "-5",

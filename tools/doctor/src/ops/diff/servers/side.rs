@@ -17,11 +17,11 @@ type Names = Vec<Vec<u8>>;
 pub(super) struct Side<'s> {
     endpoint: &'s Endpoint,
     nodes: Nodes<'s>,
-    /// As it was at the start.
+    /// The layout at the start of the comparison.
     layout: Layout,
 }
 
-/// What a side has under a name.
+/// The result of reading a key from one server.
 pub(super) enum Seen {
     Absent,
     Present {
@@ -51,12 +51,12 @@ impl<'s> Side<'s> {
             && !self.layout.ids.is_disjoint(&other.layout.ids)
     }
 
-    /// The database that the URL names, or else this one.
+    /// The database in the URL, or else `database`.
     pub(super) fn database_for(&self, database: u64) -> u64 {
         self.endpoint.address().database.unwrap_or(database)
     }
 
-    /// What there is to scan.
+    /// The nodes and databases to scan.
     pub(super) fn databases(&self) -> Vec<(NodeId, u64)> {
         let all = self.layout.databases.iter().copied();
         all.filter(|(_, number)| self.database_for(*number) == *number)
