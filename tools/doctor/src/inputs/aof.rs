@@ -47,7 +47,7 @@ use std::path::{Path, PathBuf};
 
 use crate::base::error::DoctorError;
 
-/// What a repair takes the place of: the folder of append-only files, or the one file.
+/// The path that a repair replaces: the directory of append-only files, or the single file.
 ///
 /// # Errors
 /// If it cannot be read, or holds no append-only data.

@@ -17,17 +17,16 @@ use crate::base::error::DoctorError;
 use crate::base::output_file::folder_of;
 use crate::model::{has_commands_behind, json_lines};
 
-/// How much of a file's beginning is looked at.
+/// The number of leading bytes read for detection.
 const BEGINNING_BYTES: usize = 4096;
-/// Larger files are not taken for a DUMP payload: a value has at most 512 MiB and a little.
+/// Larger files are not treated as DUMP payloads: allows a 512 MiB value plus overhead.
 const PAYLOAD_BYTES_MAX: u64 = 600 * 1024 * 1024;
 /// Type byte, one byte of value, version and checksum.
 const PAYLOAD_BYTES_MIN: u64 = 12;
-/// What servers call their RDB file unless told otherwise.
+/// The default name of a server's RDB file.
 pub(crate) const RDB_NAME: &str = holdfast_files::RDB_NAME;
-/// How the names of manifests end.
 const MANIFEST_ENDING: &str = ".manifest";
-/// How files begin that zstd, gzip, xz, bzip2 or lz4 have packed.
+/// The magic bytes of zstd, gzip, xz, bzip2 and lz4.
 const PACKED_MAGICS: [&[u8]; 5] = [
     b"\x28\xb5\x2f\xfd",
     b"\x1f\x8b\x08",
@@ -35,23 +34,23 @@ const PACKED_MAGICS: [&[u8]; 5] = [
     b"BZh",
     b"\x04\x22\x4d\x18",
 ];
-/// How Holdfast's log segments begin.
+/// The magic bytes of a Holdfast log segment.
 const SEGMENT_MAGIC: &[u8] = b"HFWAL\0\0";
-/// How many digits the name of a log's archive has.
+/// The length of the hexadecimal log id that names an archive directory.
 const LOG_ID_DIGITS: usize = 32;
-/// The lowest opcode of a record that is no key.
+/// The lowest RDB opcode of a non-key record.
 const OPCODE_MIN: u8 = 243;
 
 /// What a path holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InputKind {
-    /// An RDB file, or an append-only file that begins with one: its reader finds out.
+    /// An RDB file, or an append-only file with an RDB preamble. `kind_of` distinguishes them.
     Rdb,
     /// Records of an RDB file without its header.
     RdbWithoutHeader,
     /// Commands of an append-only file.
     Aof,
-    /// One value as DUMP gives it, its trailer right.
+    /// A DUMP payload with a valid checksum.
     DumpPayload,
     /// Keys as JSON, one object a line.
     JsonLines,
@@ -65,7 +64,7 @@ pub enum InputKind {
     AofDirectory,
     /// Holdfast's data directory.
     DataDirectory,
-    /// A file that was packed, as segments in an archive are.
+    /// A compressed file, such as an archived segment.
     Packed,
     /// An empty file.
     Empty,
@@ -74,13 +73,13 @@ pub enum InputKind {
 }
 
 impl InputKind {
-    /// Whether it holds commands as servers append them.
+    /// Whether it is an append-only file or directory.
     #[must_use]
     pub const fn is_append_only(self) -> bool {
         matches!(self, Self::Aof | Self::AofDirectory)
     }
 
-    /// Whether it is of Holdfast's own log.
+    /// Whether it contains Holdfast's Raft log.
     #[must_use]
     pub const fn is_of_log(self) -> bool {
         matches!(
@@ -89,7 +88,7 @@ impl InputKind {
         )
     }
 
-    /// What to call it in a sentence.
+    /// A noun phrase for use in messages.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -112,7 +111,8 @@ impl InputKind {
     }
 }
 
-/// What stands for an input: of a server's directory without append-only files, its RDB file.
+/// Resolves an input to the path to read. A server's directory without append-only files resolves
+/// to its RDB file.
 ///
 /// # Errors
 /// If it cannot be read, is a pipe, or is a directory with several data sets.
@@ -125,8 +125,8 @@ pub fn place_of(path: &Path) -> Result<PathBuf, DoctorError> {
         });
     }
     let located = |path| locate(path, &Names::default()).map(|located| located.data);
-    // Whoever names a manifest, as for redis-check-aof, means the files that it names. Their folder
-    // stands for them, unless it holds those of another server too.
+    // As with redis-check-aof, a manifest path means the files that it lists. Use their directory,
+    // unless it also holds another server's files.
     if metadata.is_file() && is_manifest(path) {
         let (folder, files) = (folder_of(path), located(path)?);
         let is_alone = located(folder).is_ok_and(|found| found == files);
@@ -146,8 +146,8 @@ fn is_manifest(path: &Path) -> bool {
     path.to_string_lossy().ends_with(MANIFEST_ENDING)
 }
 
-/// The kind of an input whose beginning or name does not tell all: an RDB file that says that it is
-/// the preamble of an append-only file, and a server's folder with append-only files in it.
+/// Refines the result of `recognise`. Detects an RDB file that is the preamble of an append-only
+/// file, and a server's directory that contains append-only files.
 ///
 /// # Errors
 /// If it cannot be read.
@@ -163,7 +163,7 @@ pub fn kind_of(path: &Path, kind: InputKind) -> Result<InputKind, DoctorError> {
     })
 }
 
-/// Looks at what `path` holds.
+/// Detects the kind of input at `path`.
 ///
 /// # Errors
 /// If it cannot be read, or a newer version of Holdfast wrote it.
@@ -200,7 +200,7 @@ fn recognise_any_version(path: &Path) -> Result<InputKind, DoctorError> {
     })
 }
 
-/// What a file's first bytes say for certain.
+/// The kind of a file, if its first bytes determine it.
 fn by_beginning(beginning: &[u8]) -> Option<InputKind> {
     if beginning.is_empty() {
         return Some(InputKind::Empty);
@@ -226,7 +226,7 @@ fn by_beginning(beginning: &[u8]) -> Option<InputKind> {
     (is_command || is_annotation).then_some(InputKind::Aof)
 }
 
-/// Whether the whole file is one value with a version and a checksum that is right.
+/// Whether the file ends with the CRC-64 of its other bytes, as a DUMP payload does.
 fn is_payload(file: &mut File, size: u64) -> std::io::Result<bool> {
     if !(PAYLOAD_BYTES_MIN..=PAYLOAD_BYTES_MAX).contains(&size) {
         return Ok(false);
@@ -248,7 +248,7 @@ fn is_payload(file: &mut File, size: u64) -> std::io::Result<bool> {
     Ok(crc == u64::from_le_bytes(stored))
 }
 
-/// Whether a file may be records, or a header that is no longer one and records behind it.
+/// Whether an RDB record may start at offset 0, or after a damaged 9-byte header.
 fn begins_like_records(beginning: &[u8]) -> bool {
     let is_record = |byte: &u8| *byte <= TYPE_CODE_MAX || *byte >= OPCODE_MIN;
     [0, 9]

@@ -120,7 +120,7 @@ impl Input {
         }
     }
 
-    /// Names the input, not its copy, in an error.
+    /// Replaces the decoded copy's path in an error with the original path.
     pub(crate) fn rename(&self, mut error: DoctorError) -> DoctorError {
         if let DoctorError::Unsupported { path, .. } | DoctorError::NothingDone { path, .. } =
             &mut error
@@ -131,7 +131,8 @@ impl Input {
         error
     }
 
-    /// Names the input, not its copy, in a report, and puts what opening it has found first.
+    /// Replaces the decoded copy's path in a report with the original path, and prepends the
+    /// findings from opening the input.
     pub(crate) fn complete(&self, report: &mut Report) {
         let files = report.findings.iter_mut().map(|finding| &mut finding.file);
         for path in files

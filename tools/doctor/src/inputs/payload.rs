@@ -23,34 +23,34 @@ use crate::base::report::{Finding, Report};
 const TRAILER_BYTES: usize = 10;
 /// The version of files and payloads of Valkey 9.
 const VALKEY_VERSION: u16 = 80;
-/// How a length of up to 14 bits begins.
+/// The RDB prefix of a 14-bit length.
 const LENGTH_14_BITS: u16 = 0x4000;
-/// Longer names are cut: they stand for nothing.
+/// Longer file names are truncated, since the key name is only a placeholder.
 const NAME_BYTES_MAX: usize = 1024;
 const END: u8 = 0xff;
-/// Of larger files that are no payload as they stand, nobody tries to make one.
+/// Maximum size of a file on which checksum-based correction is attempted.
 const UNDONE_BYTES_MAX: u64 = 64 << 20;
 
 /// An RDB file that holds the value of a payload.
 #[derive(Debug)]
 pub struct AsImage {
     path: PathBuf,
-    /// How much further behind each byte of the value stands in the image.
+    /// A value byte's offset in the image minus its offset in the payload.
     shift: u64,
     _folder: TempDir,
 }
 
 impl AsImage {
-    /// Makes it.
+    /// Wraps a payload in a temporary RDB file.
     ///
     /// # Errors
-    /// If the payload cannot be read, or the image not be written.
+    /// If the payload cannot be read or the image cannot be written.
     pub fn of(payload: &Path) -> Result<Self, DoctorError> {
         let bytes = fs::read(payload).map_err(DoctorError::io("read", payload))?;
         Self::of_bytes(payload, &bytes)
     }
 
-    /// Makes it of a payload that was damaged, as it was before.
+    /// Wraps a corrected payload in a temporary RDB file.
     ///
     /// # Errors
     /// As `of`.
@@ -93,23 +93,24 @@ impl AsImage {
         })
     }
 
-    /// Where it lies while this value lives.
+    /// The path of the temporary file, which is removed on drop.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 }
 
-/// A damaged payload as it was before.
+/// A damaged payload, corrected by means of its checksum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Undone {
     bytes: Vec<u8>,
-    /// What was changed back.
+    /// The correction that was applied.
     patch: Patch,
 }
 
 impl Undone {
-    /// The same of an input that is something else, as far as its beginning tells.
+    /// Like `of`, but only for files detected as unknown or as headerless RDB, as a damaged payload
+    /// would be.
     ///
     /// # Errors
     /// As `of`.
@@ -120,8 +121,8 @@ impl Undone {
         }
     }
 
-    /// Looks for the one small change after which a file is a payload whose value reads to its end; the checksum
-    /// tells where it is.
+    /// Uses the checksum to find a small correction that makes the file a valid payload. Returns
+    /// `None` unless there is exactly one.
     ///
     /// # Errors
     /// If the file cannot be read.
@@ -158,7 +159,7 @@ impl Undone {
         }
     }
 
-    /// The same in a report of its own.
+    /// A report that describes the correction.
     #[must_use]
     pub fn report(&self, path: &Path) -> Report {
         let mut report = Report::new(path, "a damaged DUMP payload");
@@ -173,7 +174,7 @@ impl Undone {
         rdb::undone(path, &self.patch)
     }
 
-    /// Writes the payload as it was.
+    /// Writes the corrected payload.
     ///
     /// # Errors
     /// If the output exists or cannot be written.
@@ -185,7 +186,7 @@ impl Undone {
     }
 }
 
-/// Checks a payload: every element of its value, and which servers take it.
+/// Validates every element of a payload, and predicts which servers accept it.
 ///
 /// # Errors
 /// If it cannot be read.

@@ -98,8 +98,8 @@ pub(crate) trait Timeline {
         Ok(u64::MAX)
     }
 
-    /// Whether no entry of a range seems to be missing, judging by a few reads. If in doubt, false.
-    /// It spares an error message the reading of the whole log.
+    /// Estimates from a few reads whether a range has all its entries; false if unsure. This avoids
+    /// reading the whole log just for an error message.
     fn seems_complete(
         &self,
         _indexes: RangeInclusive<u64>,

@@ -17,22 +17,23 @@ use crate::base::os_memory::used_bytes;
 use crate::base::progress::{Interrupt, Progress};
 use crate::model::{Item, Key};
 
-/// Parts are sorted into parts of their own so many times. What does not fit then must be together.
+/// Maximum partitioning depth. Keys that still do not fit are treated as inseparable.
 const SORTED_TIMES_MAX: u64 = 3;
-/// A value is there so many times at once: as a key, as a record, and on its way into a part.
+/// Copies of a value held at once while spilling: in the keyspace, as a record, and on its way to a
+/// partition file.
 const TIMES_HELD: u64 = 3;
 
-/// A state in the making.
+/// A replay in progress, in memory or spilled to disk.
 #[derive(Debug)]
 pub struct Build {
     bound: MemoryBound,
     interrupt: Interrupt,
     times_sorted: u64,
     seed: HashSeed,
-    /// What was in use before there was any key.
+    /// Memory in use before the first key was added, in bytes.
     used_before: u64,
     held: Storage,
-    /// Who wrote the append-only files. `None` for a Raft log.
+    /// The server that wrote the append-only files. `None` for a Raft log.
     origin: Option<Origin>,
 }
 
@@ -42,7 +43,7 @@ enum Storage {
     Commands(Box<Spill>),
 }
 
-/// A state that commands have built up.
+/// The result of a `Build`: keys in memory, or partition files to replay on demand.
 #[derive(Debug)]
 pub struct Built {
     bound: MemoryBound,
@@ -60,13 +61,13 @@ enum State {
 }
 
 impl Build {
-    /// Begins with no key.
+    /// Starts with an empty keyspace.
     #[must_use]
     pub fn new(bound: MemoryBound, interrupt: &Interrupt) -> Self {
         Self::with_seed(HashSeed::default(), bound, interrupt)
     }
 
-    /// The same with tables of this seed, which is part of what a log was written for.
+    /// Like `new`, with a hash seed. A Raft log must be replayed with the seed it was written with.
     #[must_use]
     pub fn with_seed(seed: HashSeed, bound: MemoryBound, interrupt: &Interrupt) -> Self {
         Self::sorted(seed, bound, interrupt, 0)
@@ -93,8 +94,8 @@ impl Build {
     /// Begins a new file: see `Replay::begin_file`.
     ///
     /// # Errors
-    /// Here and in every method: if temporary files cannot be written, or keys that must be together do
-    /// not fit.
+    /// If temporary files cannot be written, or keys that must share a partition exceed the memory
+    /// limit. The other methods fail in the same cases.
     pub fn begin_file(&mut self) -> Result<(), DoctorError> {
         self.set_origin(self.origin.map_or_else(configured_origin, Ok)?);
         match &mut self.held {
@@ -104,7 +105,7 @@ impl Build {
         Ok(())
     }
 
-    /// Takes what the RDB data at the start of the current file says about its writer.
+    /// Identifies the writing server from the auxiliary fields of the file's RDB preamble.
     pub(crate) fn note_writer(&mut self, image: &[u8]) {
         let reader = RdbReader::new(image, u64::try_from(image.len()).ok());
         if let (Ok(mut reader), Some(mut origin)) = (reader, self.origin) {
@@ -131,7 +132,7 @@ impl Build {
         }
     }
 
-    /// Puts what an RDB image holds.
+    /// Adds an item from an RDB image.
     ///
     /// # Errors
     /// As `begin_file`.
@@ -143,7 +144,7 @@ impl Build {
         self.make_room()
     }
 
-    /// Executes one command of a file. What it answers is no matter: servers ignore it while they load.
+    /// Executes one command from a file. The reply is ignored, as servers ignore it while loading.
     ///
     /// # Errors
     /// As `begin_file`.
@@ -156,11 +157,11 @@ impl Build {
         self.make_room()
     }
 
-    /// Executes the effects of a batch of Holdfast's log, made at this time. Returns how many there were.
+    /// Executes a Raft log batch written at `time_ms`. Returns the number of effects.
     ///
     /// # Errors
-    /// As `begin_file`; and if the effects are not those of this state. In parts, their `Replay::first_failure`
-    /// tells that.
+    /// As `begin_file`, or if the effects do not apply to this state. After a spill, each partition
+    /// reports such divergence through `Replay::first_failure` instead.
     pub fn execute_batch(&mut self, body: &[u8], time_ms: i64) -> Result<usize, DoctorError> {
         let count = match &mut self.held {
             Storage::Keys(replay) => replay
@@ -172,7 +173,7 @@ impl Build {
         Ok(count)
     }
 
-    /// All that there is, unless it went to temporary files.
+    /// The complete state, or `None` if it has spilled to temporary files.
     #[must_use]
     pub fn in_memory(&self) -> Option<&Replay> {
         match &self.held {
@@ -189,7 +190,8 @@ impl Build {
         self.make_room()
     }
 
-    /// Refuses a few bytes that make a string too long to be held several times, as happens on its way to a file.
+    /// Rejects a short command, such as SETRANGE, that would create a string too large to hold
+    /// `TIMES_HELD` times while spilling.
     fn refuse_reach(&self, words: &[&[u8]]) -> Result<(), DoctorError> {
         let reach = command_names::reach_bytes(words);
         if reach.saturating_mul(TIMES_HELD) <= self.bound.keys_bytes_max() {
@@ -201,7 +203,7 @@ impl Build {
             .exceeded(format!("{name} makes a string of {reach} bytes")))
     }
 
-    /// Has all keys leave memory if they take too much of it.
+    /// Spills all keys to disk if they exceed the memory limit.
     fn make_room(&mut self) -> Result<(), DoctorError> {
         let keys_bytes = used_bytes().saturating_sub(self.used_before);
         if keys_bytes <= self.bound.keys_bytes_max() {
@@ -239,7 +241,7 @@ impl Build {
 }
 
 impl Built {
-    /// Hands over every key.
+    /// Calls `each` for every key.
     ///
     /// # Errors
     /// As `for_each_part`.
@@ -250,11 +252,11 @@ impl Built {
         self.for_each_part(&mut |part| part.for_each_key(each))
     }
 
-    /// Hands over the state in parts without common keys: one, if it fits into memory. Scripts, functions
-    /// and users are in each of them.
+    /// Calls `each` for every partition; there is only one if the state fits in memory. Partitions
+    /// share no keys, but each has all scripts, functions and users.
     ///
     /// # Errors
-    /// As `Build::begin_file`, and what `each` says.
+    /// As `Build::begin_file`, or if `each` fails.
     pub fn for_each_part(
         &self,
         each: &mut dyn FnMut(&Replay) -> Result<(), DoctorError>,

@@ -14,7 +14,7 @@ use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, LostKeys, Report, Severity};
 use crate::base::target::{Action, Target, Verdict};
 
-/// So many bytes of what was found are shown.
+/// Maximum number of damaged bytes quoted in a finding.
 const SHOWN_BYTES_MAX: usize = 32;
 
 /// Checks append-only files: one, or a folder with its manifest. A command whose arguments are not
@@ -30,7 +30,8 @@ pub fn check(
     assess(path, Severity::Warning, bound, interrupt).map(|(report, _)| report)
 }
 
-/// The same with a severity for such commands, and whether the lost keys could be counted.
+/// Like `check`, but reports rejected commands with severity `of_rejection`. Also returns whether
+/// the count of lost keys is complete.
 pub(crate) fn assess(
     path: &Path,
     of_rejection: Severity,
@@ -68,7 +69,7 @@ pub(crate) fn assess(
         &gaps,
         report.keys.good + report.keys.suspect,
     );
-    // Its keys leave memory before others come.
+    // Free these keys before the simulated servers load theirs.
     drop(salvage);
     let mut starts: Vec<Started> = Vec::new();
     for target in Target::ALL {
@@ -93,8 +94,8 @@ pub(crate) fn assess(
     Ok((report, lost_keys))
 }
 
-/// Adds the commands that were not replayed. Damage explains why one fails; an intact file has an
-/// option that the doctor does not know.
+/// Reports the commands that were not replayed. In a damaged file a rejection is only a warning,
+/// because the damage explains it. In an intact file it points to an unsupported option.
 pub(super) fn add_skipped(report: &mut Report, gaps: &Gaps, of_rejection: Severity) {
     let of_rejection = match report.has(Severity::Damage) {
         true => Severity::Warning,
@@ -106,7 +107,7 @@ pub(super) fn add_skipped(report: &mut Report, gaps: &Gaps, of_rejection: Severi
     }
 }
 
-/// What Holdfast's import does. It tolerates only an unfinished end of the last file.
+/// Predicts the result of Holdfast's import, which tolerates only a torn tail in the last file.
 fn import(layout: &Layout, salvage: &Salvage, gaps: &Gaps, keys: u64) -> Action {
     let last = salvage.files.last();
     let is_torn = last.is_some_and(|file| file.plan.is_cut());
@@ -132,7 +133,7 @@ fn import(layout: &Layout, salvage: &Salvage, gaps: &Gaps, keys: u64) -> Action 
     }
 }
 
-/// What is wrong with the manifest and with which files there are.
+/// Findings about the manifest and about missing, empty or unlisted files.
 pub(super) fn layout_findings(layout: &Layout) -> Vec<Finding> {
     let manifest = layout.manifest_path();
     let mut findings = Vec::new();
@@ -199,7 +200,7 @@ pub(super) fn layout_findings(layout: &Layout) -> Vec<Finding> {
     findings
 }
 
-/// What is wrong with one file.
+/// Findings for one file's RDB image and commands.
 pub(super) fn file_findings(layout: &Layout, file: &Salvaged) -> Vec<Finding> {
     let path = layout.path(&file.part);
     let of_image = file.image_damage.iter().flat_map(|damage| &damage.findings);
@@ -208,13 +209,14 @@ pub(super) fn file_findings(layout: &Layout, file: &Salvaged) -> Vec<Finding> {
     findings
 }
 
-/// What is wrong with files of which servers would load half without a word, if anything is.
+/// The first damage to the manifest or file set. Such damage can make servers silently load only
+/// part of the data.
 pub(crate) fn first_layout_damage(layout: &Layout) -> Option<Finding> {
     let mut findings = layout_findings(layout).into_iter();
     findings.find(|finding| finding.severity == Severity::Damage)
 }
 
-/// What a plan says of a file.
+/// Findings for a plan's dropped ranges and flush commands.
 fn plan_findings(path: &Path, bytes: &[u8], plan: &Plan) -> Vec<Finding> {
     let of_size = |size: usize| u64::try_from(size).unwrap_or(u64::MAX);
     let mut findings: Vec<Finding> = plan
@@ -245,7 +247,7 @@ fn plan_findings(path: &Path, bytes: &[u8], plan: &Plan) -> Vec<Finding> {
     findings
 }
 
-/// What explains a fault, if anything does.
+/// The likely cause of a fault, as a message suffix. Empty if unknown.
 fn cause(kind: FaultKind, found: &[u8]) -> &'static str {
     match (kind, found) {
         (FaultKind::Count, [b'\n', b'$', ..]) => {

@@ -18,8 +18,8 @@ impl CommandFilter {
         *self == Self::default()
     }
 
-    /// Whether a command in `database` is wanted. One that empties or swaps databases is, because it
-    /// changes the wanted keys without naming them.
+    /// Whether a command in `database` matches. Commands that empty or swap databases match because
+    /// they change the selected keys without naming them.
     pub(crate) fn takes(&self, database: u64, words: &[&[u8]]) -> bool {
         let name = words.first().copied().unwrap_or_default();
         let is_for_all = name.eq_ignore_ascii_case(b"flushall")

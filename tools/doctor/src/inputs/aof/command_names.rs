@@ -12,11 +12,11 @@ use holdfast_formats::rdb::{JSON_TYPE, module_version};
 
 use crate::base::target::Target;
 
-/// Since which version of a server a command exists; `None`: never.
+/// The server version that introduced a command, or `None` if the server lacks it.
 type FirstVersion = Option<(u8, u8)>;
 
-/// Commands that the engine does not execute: name, since when in Redis, since when in Valkey, which
-/// began as Redis 7.2.
+/// Commands that the engine does not execute: name, first Redis version, first Valkey version.
+/// Valkey forked from Redis 7.2.
 const OTHERS: &[(&str, FirstVersion, FirstVersion)] = &[
     ("ardel", Some((8, 8)), None),
     ("ardelrange", Some((8, 8)), None),
@@ -63,10 +63,10 @@ const OTHERS: &[(&str, FirstVersion, FirstVersion)] = &[
     ("xnack", Some((8, 8)), None),
 ];
 
-/// How payloads with the value of a module begin.
+/// RDB type codes of module values, the first byte of their DUMP payloads.
 const MODULE: u8 = 6;
 const MODULE_2: u8 = 7;
-/// What precedes the eight bytes of the module's id.
+/// The RDB length prefix of the 8-byte module id.
 const LENGTH_64: u8 = 0x81;
 
 static TABLE: LazyLock<CommandTable> = LazyLock::new(CommandTable::default);
@@ -77,7 +77,7 @@ pub(super) fn is_known(name: &[u8]) -> bool {
     other(name).is_some() || TABLE.command(name).is_some()
 }
 
-/// Whether it looks like a command of a module, such as `JSON.SET`: its server must have the module.
+/// Whether the name looks like a module command, such as `JSON.SET`.
 #[must_use]
 pub(super) fn is_of_module(name: &[u8]) -> bool {
     if is_search_command(name) {
@@ -91,7 +91,7 @@ pub(super) fn is_of_module(name: &[u8]) -> bool {
     })
 }
 
-/// Whether a server has a command of this name of its own, without modules.
+/// Whether `target` has a built-in command of this name.
 #[must_use]
 pub(super) fn is_known_to(target: Target, name: &[u8]) -> bool {
     if target == Target::Holdfast {
@@ -102,7 +102,7 @@ pub(super) fn is_known_to(target: Target, name: &[u8]) -> bool {
             Target::Valkey8 | Target::Valkey9 => *valkey,
             _ => *redis,
         },
-        // Valkey has all that Redis 7.2 had, which is all that the engine documents so.
+        // The documented Redis version also serves for Valkey, which has all commands of Redis 7.2.
         None => TABLE
             .command(name)
             .and_then(|command| version_of(command.spec.docs.since)),
@@ -174,7 +174,7 @@ fn is_about_server(name: &[u8]) -> bool {
         .any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
 }
 
-/// Whether a command puts a new value for its keys or none, whatever was there.
+/// Whether a command overwrites or deletes its keys regardless of their previous values.
 #[must_use]
 pub(super) fn replaces(words: &[&[u8]]) -> bool {
     const NAMES: [&str; 6] = ["del", "unlink", "mset", "setex", "psetex", "getdel"];
@@ -189,7 +189,7 @@ pub(super) fn replaces(words: &[&[u8]]) -> bool {
         given.iter().any(is_one)
     };
     if is(&"set") {
-        // These look at what is there.
+        // With these options, the result depends on the existing key.
         return !has_option(
             3,
             &["nx", "xx", "keepttl", "ifeq", "ifne", "ifdeq", "ifdne"],
@@ -198,7 +198,8 @@ pub(super) fn replaces(words: &[&[u8]]) -> bool {
     is(&"restore") && has_option(4, &["replace"]) || NAMES.iter().any(is)
 }
 
-/// The other database that MOVE or COPY writes to, and whether it is MOVE, which has one key for both.
+/// The destination database of MOVE or COPY, and whether the command is MOVE, whose one key is both
+/// source and destination.
 #[must_use]
 pub(crate) fn other_database(words: &[&[u8]]) -> Option<(u64, bool)> {
     let (name, arguments) = words.split_first()?;
@@ -229,7 +230,7 @@ pub(crate) fn swapped(words: &[&[u8]]) -> Option<(u64, u64)> {
         .then(|| Some((number(one)?, number(other)?)))?
 }
 
-/// The one command whose name differs from this one in a single byte: what a damaged name was.
+/// Guesses the original of a damaged name: the command that differs in one byte, if it is unique.
 #[must_use]
 pub(super) fn undamaged(name: &[u8]) -> Option<&'static str> {
     let mut found = one_byte_from(name);
@@ -280,7 +281,8 @@ pub(crate) fn reads_any_key(name: &[u8]) -> bool {
         .any(|known| name.eq_ignore_ascii_case(known))
 }
 
-/// The highest number below `end` among the words of a command that may be for another database.
+/// The highest database number below `end` that a MOVE, SWAPDB or COPY may use. Any numeric
+/// argument counts.
 #[must_use]
 pub(super) fn database(words: &[&[u8]], end: u32) -> Option<u32> {
     let (name, arguments) = words.split_first()?;
@@ -292,7 +294,8 @@ pub(super) fn database(words: &[&[u8]], end: u32) -> Option<u32> {
     numbers.filter(|number| *number < end).max()
 }
 
-/// Whether a command without keys is about all of them, or about what other commands need.
+/// Whether a keyless command must run in every partition, because it affects all keys or shared
+/// state.
 #[must_use]
 pub(super) fn is_for_all(name: &[u8]) -> bool {
     let others = [
@@ -307,7 +310,8 @@ pub(super) fn is_for_all(name: &[u8]) -> bool {
     is_flush(name) || others.iter().any(|known| name.eq_ignore_ascii_case(known))
 }
 
-/// Whether a command may be about a time series: its compaction rules write to keys that nobody names.
+/// Whether a command may involve a time series, whose compaction rules write to keys that the
+/// command does not name.
 #[must_use]
 pub(crate) fn is_of_series(words: &[&[u8]]) -> bool {
     let name = words.first().copied().unwrap_or_default();
@@ -323,7 +327,8 @@ pub(crate) fn is_of_series(words: &[&[u8]]) -> bool {
     is_command || name.eq_ignore_ascii_case(b"restore") && words.get(3).is_some_and(is_module)
 }
 
-/// How long a string a command may make of whatever is there; 0 if it is longer than engines allow, who refuse that.
+/// The string length that a SETBIT, SETRANGE or BITFIELD may produce. Returns 0 above the maximum
+/// string size, because the engine rejects such a command.
 #[must_use]
 pub(super) fn reach_bytes(words: &[&[u8]]) -> u64 {
     const STRING_BYTES_MAX: u64 = 512 << 20;
@@ -341,7 +346,8 @@ fn wanted_bytes(words: &[&[u8]]) -> u64 {
         let bytes = u64::try_from(at(3).len()).unwrap_or(u64::MAX);
         number(at(2)).unwrap_or(0).saturating_add(bytes)
     } else if name.eq_ignore_ascii_case(b"bitfield") {
-        // SET or INCRBY, a type, a place; `#n` is that of the nth number, which has 64 bits at most.
+        // Match `SET|INCRBY type offset`. The offset `#n` means the nth field, and a field has at
+        // most 64 bits.
         let place = |three: &[&[u8]]| {
             let [name, _, place] = three else { return None };
             let writes = name.eq_ignore_ascii_case(b"set") || name.eq_ignore_ascii_case(b"incrby");
@@ -357,13 +363,13 @@ fn wanted_bytes(words: &[&[u8]]) -> u64 {
     }
 }
 
-/// Whether so many words are enough, and not too many, for a command that the engine has.
+/// Whether the argument count is valid. Always true for a command that the engine lacks.
 #[must_use]
 pub(super) fn accepts(words: &[&[u8]]) -> bool {
     spec(words).is_none_or(|spec| spec.arity.accepts(words.len()))
 }
 
-/// The keys that a command writes to: of those that the engine does not execute, all that it names.
+/// The keys that a command writes. For a command that the engine lacks, all keys that it names.
 #[must_use]
 pub(crate) fn written_keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
     let Some(spec) = spec(words) else {
@@ -426,7 +432,7 @@ pub(crate) fn keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
     if is_script_call(name) {
         return at(KeySpec::UPDATE.index(2).counted().positions(words)).collect();
     }
-    // All else that files hold has its one key first, or none.
+    // Every other logged command has one key, as its first argument, or none.
     let keyless = is_about_server(name)
         || [
             &b"select"[..],
@@ -462,7 +468,8 @@ fn other(name: &[u8]) -> Option<&'static (&'static str, FirstVersion, FirstVersi
         .find(|(known, ..)| name.eq_ignore_ascii_case(known.as_bytes()))
 }
 
-/// The version that a command's documentation names; those that replay alone knows name none.
+/// Parses the `since` version in a command's documentation. Replay-only commands have none and
+/// count as 1.0.
 fn version_of(since: &str) -> FirstVersion {
     let mut parts = since.split('.').map(str::parse);
     match (parts.next(), parts.next()) {
@@ -490,7 +497,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_where_each_command_has_them() {
+    fn keys_are_extracted_from_each_command() {
         for (line, want) in [
             ("SET a 1", &["a"][..]),
             ("MSET a 1 b 2", &["a", "b"]),
@@ -508,7 +515,7 @@ mod tests {
     }
 
     #[test]
-    fn only_places_make_a_string_long() {
+    fn string_size_estimate_uses_offsets_not_numeric_values() {
         for (line, want) in [
             ("SETBIT k 4294967295 1", 536_870_911),
             ("SETBIT k 99999999999 1", 0),

@@ -21,40 +21,40 @@ use crate::base::progress::Interrupt;
 use crate::base::report::{Severity, characters};
 use crate::model::key_stats::Overview;
 
-/// What append-only files hold.
+/// A summary of append-only files.
 #[derive(Clone, Debug, Serialize)]
 pub struct AofSummary {
-    /// The files, in the order in which they count.
+    /// The files, in load order.
     pub files: Vec<FileSummary>,
-    /// How often each command is there.
+    /// The number of occurrences of each command.
     pub commands: BTreeMap<String, u64>,
-    /// The first and the last Unix second that a timestamp names.
+    /// The first and last timestamp annotations, in Unix seconds.
     pub seconds: Option<(i64, i64)>,
-    /// The keys that there are in the end, as Redis 7 holds them.
+    /// The keys after replay, as Redis 7 would store them.
     #[serde(flatten)]
     pub(crate) overview: Overview,
-    /// How many places are damaged, or lack a file.
+    /// The number of damaged ranges and missing files.
     pub damaged: u64,
-    /// The commands whose effects the keys lack, in words.
+    /// Descriptions of the commands that were not replayed.
     skipped: Vec<String>,
     #[serde(skip)]
     is_unsupported: bool,
 }
 
-/// One of the files.
+/// A summary of one append-only file.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct FileSummary {
-    /// Its name.
+    /// The file name.
     pub name: String,
-    /// How long it is.
+    /// The file size.
     pub bytes: u64,
-    /// How much of it is its RDB image.
+    /// The size of the RDB preamble.
     pub image_bytes: u64,
-    /// How many commands it has.
+    /// The number of commands.
     pub commands: u64,
 }
 
-/// Looks through append-only files.
+/// Replays and summarizes append-only files.
 ///
 /// # Errors
 /// If they cannot be read.
@@ -128,7 +128,7 @@ impl AofSummary {
         });
     }
 
-    /// Whether all of it is whole.
+    /// Whether the files are intact, damaged or unsupported.
     #[must_use]
     pub const fn outcome(&self) -> Outcome {
         match self.damaged {
@@ -138,7 +138,7 @@ impl AofSummary {
         }
     }
 
-    /// The summary for people.
+    /// Formats the summary as human-readable text.
     #[must_use]
     pub fn to_text(&self) -> String {
         let mut text = String::new();

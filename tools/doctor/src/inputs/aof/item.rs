@@ -7,52 +7,52 @@ use std::ops::Range;
 
 use holdfast_formats::parse_i64;
 
-/// The longest line of a number: its mark, the digits, a line end.
+/// Maximum length of a count or length line, including the CR LF.
 const NUMBER_BYTES_MAX: usize = 24;
 /// The longest annotation that servers accept.
 const ANNOTATION_BYTES_MAX: usize = 1024;
 
-/// What stands somewhere in a file.
+/// One element of an append-only file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Item {
-    /// A command; its words were put where the caller wanted them.
+    /// A command. Its argument ranges are stored in the caller's `words`.
     Command,
     /// What follows was written in or after this Unix second.
     Timestamp(i64),
-    /// A line without meaning for the data.
+    /// Any other annotation. It does not affect the data.
     Annotation,
 }
 
-/// Why no item stands somewhere.
+/// A parse error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// The first byte that is wrong.
+    /// The offset of the first invalid byte.
     pub at: usize,
-    /// What is wrong with it.
+    /// The kind of error.
     pub kind: FaultKind,
 }
 
-/// What is wrong with a byte.
+/// The kinds of parse error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultKind {
     /// The file ends within the item.
     Cut,
     /// Neither `*` nor `#`.
     Start,
-    /// The number of words is none.
+    /// The argument count is invalid.
     Count,
-    /// A word does not begin with `$`.
+    /// An argument does not begin with `$`.
     Word,
-    /// The length of a word is none.
+    /// An argument length is invalid.
     Length,
-    /// A word does not end where its length says.
+    /// An argument is not followed by CR LF at its stated length.
     WordEnd,
-    /// A line that begins with `#` is too long, or a timestamp is none.
+    /// An annotation is too long, or its timestamp is invalid.
     Annotation,
 }
 
 impl FaultKind {
-    /// What should have been there.
+    /// Describes what the parser expected.
     #[must_use]
     pub const fn expected(self) -> &'static str {
         match self {
@@ -67,11 +67,11 @@ impl FaultKind {
     }
 }
 
-/// Reads the item that begins at `at`, which is inside of `bytes`. The words of a command replace
-/// those in `words`; after a fault they are the ones before it. Returns the item and its end.
+/// Parses the item at offset `at`, and returns it with its end offset. Overwrites `words` with a
+/// command's argument ranges; after a fault, `words` holds those parsed so far.
 ///
 /// # Errors
-/// At the first byte that no server writes there.
+/// At the first invalid byte.
 pub fn item_at(
     bytes: &[u8],
     at: usize,
@@ -86,10 +86,10 @@ pub fn item_at(
     }
 }
 
-/// A word's header, `$` and a length: the range of the word that it announces.
+/// Parses a `$length` header and returns the range of the argument that follows.
 ///
 /// # Errors
-/// As `item_at`. That the word is all there is not looked at.
+/// As `item_at`. The range is not checked against the end of `bytes`.
 pub(super) fn word_header_at(bytes: &[u8], at: usize) -> Result<Range<usize>, Fault> {
     match bytes.get(at) {
         Some(b'$') => {}
@@ -103,8 +103,8 @@ pub(super) fn word_header_at(bytes: &[u8], at: usize) -> Result<Range<usize>, Fa
     Ok(start..end)
 }
 
-/// The number of words that a command's header at `at` announces, and where the header ends. What
-/// the first byte is does not matter here.
+/// Parses the command header at `at`, ignoring its first byte. Returns the argument count and the
+/// header's end offset.
 pub(super) fn count_at(bytes: &[u8], at: usize) -> Result<(usize, usize), Fault> {
     let (count, end) = number_after(bytes, at, FaultKind::Count)?;
     if count == 0 {
@@ -128,7 +128,7 @@ fn command_at(bytes: &[u8], at: usize, words: &mut Vec<Range<usize>>) -> Result<
     Ok(at)
 }
 
-/// The number behind the mark at `at`, and where its line ends.
+/// Parses the number after the type byte at `at`. Returns it with the line's end offset.
 fn number_after(bytes: &[u8], at: usize, kind: FaultKind) -> Result<(usize, usize), Fault> {
     let start = at.saturating_add(1);
     let line = bytes.get(start..).unwrap_or_default();

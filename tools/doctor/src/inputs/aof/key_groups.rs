@@ -8,7 +8,7 @@ use std::hash::BuildHasher as _;
 
 use foldhash::fast::FixedState;
 
-/// There are more buckets than keys that meet in any file of a sane size; each takes four bytes.
+/// More buckets than any realistic file has joined keys. Each takes four bytes.
 const BUCKETS_MAX: u64 = 1 << 28;
 const BUCKETS_MIN: u64 = 1 << 10;
 
@@ -16,13 +16,12 @@ const BUCKETS_MIN: u64 = 1 << 10;
 pub(super) struct KeyGroups {
     hashing: FixedState,
     buckets_count: usize,
-    /// For each bucket the next one of its group towards the group's root, plus one; 0 is a root.
-    /// Empty until two keys meet.
+    /// Each bucket's parent index plus one, or 0 for a root. Allocated at the first join.
     next: Vec<u32>,
 }
 
 impl KeyGroups {
-    /// No key has met another. The table takes an eighth to a quarter of `bytes_max`.
+    /// Starts with no keys joined. The table takes an eighth to a quarter of `bytes_max`.
     pub(super) fn new(bytes_max: u64, seed: u64) -> Self {
         let buckets = (bytes_max / 16).clamp(BUCKETS_MIN, BUCKETS_MAX);
         let buckets = (buckets / 2).saturating_add(1).next_power_of_two();
@@ -44,13 +43,13 @@ impl KeyGroups {
             }
             let (one, other) = (self.root_of(first), self.root_of(other));
             if one != other {
-                // Which one leads does not matter: paths are halved at every look.
+                // Either root can be the parent: every lookup halves the path.
                 self.next[other] = u32::try_from(one + 1).expect("there are fewer buckets");
             }
         }
     }
 
-    /// Which of `count` parts a key belongs to.
+    /// Which of `count` partitions a key belongs to.
     pub(super) fn part_of(&mut self, key: &[u8], count: usize) -> usize {
         let root = self.root_of(key);
         let hash = self.hashing.hash_one(root as u64);
@@ -84,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_that_met_are_in_one_part_and_others_are_spread() {
+    fn joined_keys_share_a_partition_and_others_are_spread() {
         let mut groups = KeyGroups::new(1 << 24, 1);
         let name = |number: u32| format!("key:{number}");
         for number in 0..100 {

@@ -1,4 +1,4 @@
-//! The files of an append-only data set, as `holdfast_files` finds them, and which of them to believe.
+//! The files of an append-only data set, as `holdfast_files` finds them, and which of them to load.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -10,25 +10,25 @@ pub use holdfast_files::{ManifestState, Part, Role};
 
 use crate::base::error::DoctorError;
 
-/// What servers call their folder of append-only files unless told otherwise.
+/// The default name of a server's append-only directory.
 pub const FOLDER_NAME: &str = holdfast_files::APPEND_DIR_NAME;
 const MANIFEST_ENDING: &[u8] = b".manifest";
 
 /// The files of append-only data.
 #[derive(Clone, Debug)]
 pub struct Layout {
-    /// The folder that they are in.
+    /// The directory that contains the files.
     pub folder: PathBuf,
-    /// What their names begin with.
+    /// The common prefix of the file names.
     pub prefix: Vec<u8>,
-    /// What is known of the manifest.
+    /// The state of the manifest.
     pub manifest: ManifestState,
-    /// The files, in the order in which they count; those that the manifest does not name too.
+    /// The files in load order, including those that the manifest does not list.
     pub parts: Vec<Part>,
 }
 
 impl Layout {
-    /// Looks at a file, a folder of append-only files, or the folder around one.
+    /// Finds the layout of a file, an append-only directory, or the parent of such a directory.
     ///
     /// # Errors
     /// If something cannot be read, or holds no append-only data.
@@ -72,13 +72,13 @@ impl Layout {
         self.manifest != ManifestState::None
     }
 
-    /// Where a part lies.
+    /// The path of a part.
     #[must_use]
     pub fn path(&self, part: &Part) -> PathBuf {
         self.folder.join(OsStr::from_bytes(&part.name))
     }
 
-    /// Where the manifest lies, or should.
+    /// The path of the manifest, whether or not it exists.
     #[must_use]
     pub fn manifest_path(&self) -> PathBuf {
         let mut name = self.prefix.clone();
@@ -86,22 +86,23 @@ impl Layout {
         self.folder.join(std::ffi::OsString::from_vec(name))
     }
 
-    /// Whether the manifest should name a part and does not: the newest base, or increments newer
-    /// than all that it names.
+    /// Whether the manifest wrongly omits a part: the newest base, or an incremental file newer
+    /// than all listed ones.
     #[must_use]
     pub fn is_left_out(&self, part: &Part) -> bool {
         part.is_left_out(&self.parts)
     }
 
-    /// Whether a base has lost its contents, which servers take for one without keys. An RDB file has bytes even then; a
-    /// first base of commands (`aof-use-rdb-preamble no`) has none where the server began without keys.
+    /// Whether a base file was truncated to zero bytes, which servers load as an empty data set. An
+    /// RDB base is never empty. A first base of commands (`aof-use-rdb-preamble no`) is
+    /// legitimately empty if the server started without keys.
     #[must_use]
     pub fn is_emptied(&self, part: &Part) -> bool {
         self.is_multi_part() && part.is_emptied()
     }
 
-    /// The parts that make up the data, as far as can be told: what the manifest names and what it
-    /// should; without a manifest the newest base that is not empty, and all increments.
+    /// The parts to load: those that the manifest lists or wrongly omits. Without a manifest, the
+    /// newest non-empty base and all incremental files.
     #[must_use]
     pub fn believed(&self) -> Vec<&Part> {
         let bases = self.parts.iter().filter(|part| part.role == Role::Base);
@@ -148,7 +149,7 @@ mod tests {
     const INCREMENT: (&str, &str) = ("a.3.incr.aof", "x");
 
     #[test]
-    fn the_manifest_says_what_counts() {
+    fn old_files_missing_from_the_manifest_are_ignored() {
         let files = [
             ("a.manifest", MANIFEST),
             BASE,
@@ -161,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_damaged_manifest_should_name_counts_too() {
+    fn files_omitted_by_a_damaged_manifest_are_loaded() {
         for manifest in [
             "file a.2.base.rdb seq 2 type b\n",
             "file a.3.incr.aof seq 3 type i\n",
@@ -183,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_named_and_missing_is_kept_in_mind() {
+    fn a_listed_but_missing_file_stays_in_the_layout() {
         let layout = layout(&[("a.manifest", MANIFEST), INCREMENT]);
         assert_eq!(
             layout

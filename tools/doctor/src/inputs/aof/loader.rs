@@ -23,7 +23,7 @@ use crate::model::{Item, Key, ValueBuilder};
 
 /// The longest line that servers read at once.
 const LINE_BYTES_MAX: usize = 127;
-/// A longer word makes servers give up for want of memory.
+/// Servers run out of memory on an argument of this length or more.
 const WORD_BYTES_MAX: u64 = 1 << 40;
 
 /// How a simulated start ended.
@@ -31,20 +31,20 @@ const WORD_BYTES_MAX: u64 = 1 << 40;
 pub struct Started {
     /// What the server would do.
     pub action: Action,
-    /// What it serves, if it starts.
+    /// The loaded data, if the server starts.
     pub state: Option<Built>,
     answers: Answers,
 }
 
 impl Started {
-    /// Whether another server would do just the same.
+    /// Whether `target` would behave identically.
     #[must_use]
     pub fn holds_for(&self, target: Target) -> bool {
         self.answers.are_those_of(target)
     }
 }
 
-/// Starts a server on the files of a layout.
+/// Simulates starting `target` on the files of a layout.
 ///
 /// # Errors
 /// If a file cannot be read, and as `Build::begin_file`.
@@ -112,19 +112,19 @@ struct Loader {
     answers: Answers,
     build: Build,
     interrupt: Interrupt,
-    /// What is left out without a word.
+    /// Descriptions of the data that the server silently omits.
     missing: Vec<String>,
-    /// What is done to the files.
+    /// Descriptions of the server's destructive changes to the files.
     destroyed: Vec<String>,
 }
 
-/// Why a server does not start, in words.
+/// The reason that a server refuses to start.
 type Refusal = String;
 
 /// Why a simulated start ends early.
 enum Stop {
     Refused(Refusal),
-    /// It is the simulation that cannot go on.
+    /// The simulation itself failed.
     Failed(DoctorError),
 }
 
@@ -140,7 +140,7 @@ impl From<DoctorError> for Stop {
     }
 }
 
-/// What a server finds at some place.
+/// The result of parsing one item as a server does.
 enum Step {
     Command(usize),
     Annotation(usize),
@@ -196,7 +196,8 @@ impl Loader {
         Ok(Ok(()))
     }
 
-    /// Without a manifest servers begin with nothing, and with files number 1; each rewrite takes the next number.
+    /// Without a manifest, servers start empty and create files with sequence number 1. Each
+    /// rewrite uses the next number, so existing files get overwritten.
     fn begin_anew(&mut self, layout: &Layout) {
         let filled = layout.parts.iter().filter(|part| part.bytes > Some(0));
         let (at_once, later): (Vec<&Part>, Vec<&Part>) =
@@ -291,7 +292,7 @@ impl Loader {
         Ok(self.build.execute(&words)?)
     }
 
-    /// What the server cuts off a file, if anything.
+    /// Records what is lost when the server truncates a file to `whole` bytes.
     fn cut(&mut self, name: &str, bytes: &[u8], whole: usize) {
         if whole >= bytes.len() {
             return;
@@ -404,7 +405,7 @@ impl Loader {
             let start = at.saturating_add(line.len());
             let length = usize::try_from(length).unwrap_or(usize::MAX);
             let end = start.saturating_add(length);
-            // The line end behind the word is read, but not looked at.
+            // Servers skip the CR LF after an argument without checking it.
             at = end.saturating_add(2);
             if at > bytes.len() {
                 return Step::Short;
@@ -415,10 +416,11 @@ impl Loader {
     }
 }
 
-/// Where a file would be cut.
+/// The offsets at which a server would truncate a file.
 #[derive(Default)]
 struct Truncation {
-    /// After the last command. Servers do not count the image here: so they may cut it off.
+    /// The end of the last complete command. Servers do not advance it past the RDB preamble, so
+    /// truncation can remove the preamble.
     whole: usize,
     before_transaction: usize,
 }
@@ -431,7 +433,7 @@ fn line_at(bytes: &[u8], at: usize) -> Option<&[u8]> {
     rest.get(..end)
 }
 
-/// The number behind a line's mark as C reads it: blanks, a sign, the digits that are there.
+/// Parses the number after a line's type byte like C's `atoi`: whitespace, a sign, then any digits.
 fn leading_number(line: &[u8]) -> i64 {
     let text = line.get(1..).unwrap_or_default().trim_ascii_start();
     let (sign, digits) = match text.split_first() {
@@ -449,7 +451,7 @@ fn leading_number(line: &[u8]) -> i64 {
         .saturating_mul(sign)
 }
 
-/// How many commands behind a place are whole and were not within an unfinished transaction.
+/// Counts the complete commands from `at` on, excluding those in an unfinished transaction.
 fn whole_commands_behind(bytes: &[u8], at: usize) -> u64 {
     let mut scan = Scan::new(bytes, at);
     let (mut count, mut queued) = (0u64, None::<u64>);

@@ -16,23 +16,23 @@ use super::suspect_keys::SuspectKeys;
 use crate::base::error::DoctorError;
 use crate::base::report::KeyName;
 
-/// What EXEC looks like in a file.
+/// The RESP encoding of EXEC.
 pub const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
 
-/// What shows that bytes were wiped: names and numbers have no such row.
+/// Indicates a zeroed range: names and numbers do not contain such a run.
 const WIPED: &[u8] = &[0; 4];
 
-/// So far from a command of an unknown name, another one of that name is looked for.
+/// How far to search in each direction for a second use of an unknown command name.
 const NEARBY_BYTES: usize = 1 << 20;
 
-/// What becomes of intact commands that no known server has.
+/// How to treat intact commands that no known server has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum UnknownCommands {
     Kept,
     Dropped,
 }
 
-/// Why a stretch is dropped.
+/// Why a range is dropped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// It is damaged.
@@ -48,7 +48,7 @@ pub enum Reason {
 }
 
 impl Reason {
-    /// What should have stood there.
+    /// Describes what was expected in the range.
     #[must_use]
     pub const fn expected(&self) -> &'static str {
         match self {
@@ -59,49 +59,49 @@ impl Reason {
         }
     }
 
-    /// Whether a crash alone may leave it, at the end of a file.
+    /// Whether a crash alone can cause this at the end of a file.
     #[must_use]
     pub const fn is_of_crash(&self) -> bool {
         matches!(self, Self::Cut(_) | Self::HalfTransaction)
     }
 }
 
-/// A stretch that is dropped.
+/// A dropped range of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dropped {
-    /// Which bytes.
+    /// The byte range.
     pub range: Range<usize>,
-    /// Why.
+    /// Why the range is dropped.
     pub reason: Reason,
     /// The keys that its commands name, as far as they can be read.
     pub keys: Vec<KeyName>,
-    /// Whether EXEC takes its place.
+    /// Whether the repair writes an EXEC in place of the range.
     pub is_exec: bool,
 }
 
-/// What is to be done with one file.
+/// The repair plan for one file.
 #[derive(Clone, Debug, Default)]
 pub struct Plan {
-    /// What is dropped, in the order of the file.
+    /// The dropped ranges, in file order.
     pub dropped: Vec<Dropped>,
-    /// What is known of keys at the end of the file.
+    /// The suspect keys at the end of the file.
     pub doubt: SuspectKeys,
     /// How many commands are kept.
     pub commands: u64,
-    /// Where each FLUSHALL and FLUSHDB stands.
+    /// The offset of each FLUSHALL and FLUSHDB.
     pub flushes: Vec<usize>,
-    /// Each timestamp, with the place of its line.
+    /// Each timestamp annotation, with its offset.
     pub timestamps: Vec<(i64, usize)>,
-    /// Whether damage may have taken away which database commands are for.
+    /// Whether commands may run in the wrong database because damage removed a SELECT.
     pub is_database_in_doubt: bool,
 }
 
 impl Plan {
-    /// Plans for the commands of a file from `at` on; `doubt` is what the files before and the file's image left,
-    /// and `step` is told how far the walk has come.
+    /// Plans the commands from offset `at` on. `doubt` holds the suspect keys from earlier files
+    /// and this file's RDB preamble. `step` is called with the offset reached.
     ///
     /// # Errors
-    /// What `step` says.
+    /// If `step` fails.
     pub fn of(
         bytes: &[u8],
         at: usize,
@@ -111,7 +111,7 @@ impl Plan {
         Self::with(UnknownCommands::Dropped, bytes, at, doubt, step)
     }
 
-    /// The same, with a choice for unknown commands.
+    /// Like `of`, with a policy for unknown commands.
     pub(super) fn with(
         unknown: UnknownCommands,
         bytes: &[u8],
@@ -149,7 +149,7 @@ impl Plan {
         Ok(planner.end())
     }
 
-    /// What is left of a file from `at` on.
+    /// The kept bytes from `at` on, including any restored EXEC.
     pub fn kept<'a>(&'a self, bytes: &'a [u8], at: usize) -> impl Iterator<Item = &'a [u8]> {
         let starts = std::iter::once(at).chain(self.dropped.iter().map(|one| one.range.end));
         let ends = self
@@ -164,14 +164,14 @@ impl Plan {
         })
     }
 
-    /// Whether the file ends within a command, so that nobody knows what else it held.
+    /// Whether the file ends within a command or transaction, so an unknown amount may be missing.
     #[must_use]
     pub fn is_cut(&self) -> bool {
         let last = self.dropped.last();
         last.is_some_and(|one| one.reason.is_of_crash())
     }
 
-    /// Cuts everything from `at` on, which must not be inside of a transaction.
+    /// Drops everything from `at` on. The offset must not be inside a transaction.
     pub fn cut_at(&mut self, at: usize, bytes: &[u8], reason: Reason) {
         self.dropped.retain(|one| one.range.end <= at);
         self.dropped.push(Dropped {
@@ -187,7 +187,7 @@ impl Plan {
 struct OpenTransaction {
     start: usize,
     keys: BTreeSet<KeyName>,
-    /// Which of the dropped stretches was the last inside of it.
+    /// The index in `Plan::dropped` of the last dropped range inside the transaction.
     damage: Option<usize>,
     commands: u64,
 }
@@ -207,7 +207,7 @@ impl Planner<'_> {
         let name = words.first().copied().unwrap_or_default();
         let is = |other: &[u8]| name.eq_ignore_ascii_case(other);
         if is(b"multi") {
-            // Its predecessor's EXEC was lost, or nothing makes sense.
+            // Transactions do not nest, so one that is still open must have lost its EXEC.
             self.close_by_damage();
             self.open = Some(OpenTransaction {
                 start: range.start,
@@ -242,8 +242,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Whether a command of this name stays. A changed byte makes a name that is close to a known one,
-    /// and makes it once.
+    /// Whether to keep a command of this name. An unknown name counts as corruption if it differs
+    /// from a known one in one byte and does not recur nearby.
     fn keeps(&self, name: &[u8], range: &Range<usize>) -> bool {
         if command_names::is_known(name) || command_names::is_of_module(name) {
             return true;
@@ -264,7 +264,7 @@ impl Planner<'_> {
         command_names::one_byte_from(name).next().is_none() || is_repeated()
     }
 
-    /// Notes what a command does to what is known of keys.
+    /// Updates the selected database and the suspect keys for a kept command.
     fn note(&mut self, words: &[&[u8]], at: usize) {
         let name = words.first().copied().unwrap_or_default();
         if name.eq_ignore_ascii_case(b"select") {
@@ -347,7 +347,7 @@ impl Planner<'_> {
         });
     }
 
-    /// Puts the EXEC of the open transaction where the last damage is, if there is one.
+    /// Closes the open transaction by restoring its EXEC at its last damaged range, if any.
     fn close_by_damage(&mut self) {
         let damage = self.open.as_ref().and_then(|open| open.damage);
         if let Some(dropped) = damage.and_then(|number| self.plan.dropped.get_mut(number)) {
@@ -359,7 +359,7 @@ impl Planner<'_> {
     fn end(mut self) -> Plan {
         self.close_by_damage();
         if let Some(open) = self.open.take() {
-            // It was never executed: neither it nor what stands in it counts.
+            // The transaction never ran, so drop all of it as one range.
             self.plan.commands = self.plan.commands.saturating_sub(open.commands);
             self.plan.dropped.retain(|one| one.range.start < open.start);
             self.plan.dropped.push(Dropped {
@@ -380,7 +380,8 @@ impl Planner<'_> {
         self.with_database(command_names::written_keys(words), words)
     }
 
-    /// The keys of a command with their databases: the last one of MOVE and COPY may be in another.
+    /// Pairs a command's keys with their databases. The destination of MOVE or COPY may be in
+    /// another database.
     fn with_database(&self, keys: Vec<&[u8]>, words: &[&[u8]]) -> Vec<KeyName> {
         let name = |key: &[u8]| KeyName {
             database: self.database,
@@ -400,7 +401,8 @@ impl Planner<'_> {
     }
 }
 
-/// The command that a file ends in, without the word that is cut: a part of a name is another key.
+/// The complete arguments of a truncated last command. A partial argument is omitted, because it
+/// would name a different key.
 fn words_before_cut<'b>(bytes: &'b [u8], damage: &Damage) -> Vec<Vec<&'b [u8]>> {
     let next = damage.words.last().map(|word| word.end.saturating_add(2));
     let unterminated = next.and_then(|at| word_header_at(bytes, at).ok());
@@ -409,8 +411,8 @@ fn words_before_cut<'b>(bytes: &'b [u8], damage: &Damage) -> Vec<Vec<&'b [u8]>> 
     Vec::from_iter((!words.is_empty()).then_some(words))
 }
 
-/// The words that can be read in a damaged stretch, command by command: of its lines every other one, as
-/// a header stands before each word. What was wiped ends a command.
+/// Extracts the readable arguments of each command in a damaged range. Lines alternate between
+/// length headers and arguments. Zeroed bytes end a command.
 fn commands_in(text: &[u8]) -> Vec<Vec<&[u8]>> {
     let mut commands: Vec<Vec<&[u8]>> = vec![Vec::new()];
     let (mut from, mut is_word, mut is_wiped) = (0, false, false);
@@ -425,7 +427,7 @@ fn commands_in(text: &[u8]) -> Vec<Vec<&[u8]>> {
     let ends = memchr::memmem::find_iter(text, line_end).chain(std::iter::once(text.len()));
     for end in ends {
         let line = text.get(from..end).unwrap_or_default();
-        // A stretch begins with the header of a command, whatever has become of it.
+        // The range starts with a command header, however damaged.
         let is_start = from == 0;
         from = end.saturating_add(line_end.len());
         if is_start && !line.iter().all(u8::is_ascii_alphabetic) {
@@ -454,7 +456,7 @@ fn is_number(digits: &[u8]) -> bool {
     !digits.is_empty() && digits.iter().all(u8::is_ascii_digit)
 }
 
-/// The fault of a file that is cut where it is whole.
+/// The fault that represents a deliberate truncation at `at`.
 #[must_use]
 pub const fn cut_fault(at: usize) -> Fault {
     Fault {

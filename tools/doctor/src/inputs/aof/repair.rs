@@ -31,28 +31,28 @@ use crate::model::{Item, Key};
 /// What a repair did, or would do.
 #[derive(Debug, Serialize)]
 pub struct AofRepair {
-    /// What was found.
+    /// The findings and key counts.
     #[serde(flatten)]
     pub report: Report,
-    /// Whole commands that are kept.
+    /// The number of intact commands kept.
     pub commands_kept: u64,
-    /// Whole commands that are left out, as they stand behind damage or after what was wished.
+    /// The number of intact commands omitted because they follow damage or the requested end.
     pub commands_left_out: u64,
-    /// Keys whose value may be another than it was.
+    /// Keys whose values may be wrong.
     pub suspects: Vec<KeyName>,
-    /// Keys that commands changed which only a server can execute.
+    /// Keys named by commands that failed or that only a server can execute.
     pub not_executed: Vec<KeyName>,
     /// Whether the suspects were written to a file of their own, and are not in the output.
     pub suspects_apart: bool,
     /// Whether more keys may be lost than are counted.
     may_lack_more: LostKeys,
-    /// Whether an end was wished for, so that what is left out stands behind it.
+    /// Whether the user requested an end point, which explains the omitted commands.
     #[serde(skip)]
     is_cut_as_wished: bool,
 }
 
 impl AofRepair {
-    /// What the program's exit status is to say.
+    /// The outcome that determines the exit status.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         match self.commands_left_out {
@@ -61,7 +61,7 @@ impl AofRepair {
         }
     }
 
-    /// The report for people.
+    /// Formats the report as human-readable text.
     #[must_use]
     pub fn to_text(&self) -> String {
         let mut text = self.report.text_with(self.may_lack_more);
@@ -85,8 +85,9 @@ impl AofRepair {
     }
 }
 
-/// Repairs append-only files into the output, or only says what that would give. With a path for the suspects, they
-/// are written there as an RDB file, and deleted at the end of the output; else they stay in it.
+/// Repairs append-only files, or does a dry run if there is no output path. With a suspects path,
+/// suspect keys go to that RDB file, and the output ends with commands that delete them. Otherwise
+/// they stay in the output.
 ///
 /// # Errors
 /// If something cannot be read or written, or nothing can be saved.
@@ -109,7 +110,7 @@ pub fn repair(
             what: "all of its files are missing".to_owned(),
         });
     };
-    // Whoever had the first file is to have what is written.
+    // The output inherits the ownership of the first input file.
     let model = &layout.path(&first.part);
     let (mut want, gaps) = salvage.summary_and_gaps()?;
     let mut repair = report(input, &layout, &salvage, &want, options);
@@ -128,7 +129,7 @@ pub fn repair(
         repair.suspects_apart = true;
     }
     if let Some(output) = &paths.output {
-        // Its keys leave memory before those that are read back come.
+        // Free these keys before verification loads the output.
         let Salvage { files, state, .. } = salvage;
         drop(state);
         let verify = |written: &Path| verify(written, output, &want, bound, interrupt);
@@ -141,7 +142,7 @@ pub fn repair(
     Ok(repair)
 }
 
-/// Writes the suspects with the values that they have in the end.
+/// Writes the suspect keys, with their final values, to an RDB file.
 fn write_suspects(path: &Path, model: &Path, salvage: &Salvage) -> Result<(), DoctorError> {
     let failed = || DoctorError::io("write", path);
     let file = OutputFile::create_like(path, model)?;
@@ -187,12 +188,12 @@ fn deletions_of(keys: &BTreeSet<KeyName>) -> Vec<u8> {
 /// What a repair writes.
 struct Kept {
     files: Vec<Salvaged>,
-    /// Stands at the end of the last file.
+    /// Commands that delete the suspect keys, appended to the last file.
     deletions: Vec<u8>,
 }
 
 impl Kept {
-    /// What is kept of the files, one by one.
+    /// Each file with the byte slices to write for it.
     fn files(&self) -> impl Iterator<Item = (&Salvaged, Vec<&[u8]>)> {
         let last = self.files.len().saturating_sub(1);
         self.files.iter().enumerate().map(move |(index, file)| {
@@ -219,7 +220,7 @@ fn report(
     let is_wished = options.before_flush || options.until_seconds.is_some();
     for file in &salvage.files {
         for mut finding in file_findings(layout, file) {
-            // What is cut off as wished is no damage.
+            // A requested truncation is not damage.
             if is_wished && salvage.commands_behind > 0 && is_end(&finding, file) {
                 finding.severity = Severity::Note;
                 finding.expected = "the requested end".to_owned();
@@ -245,7 +246,7 @@ fn is_end(finding: &Finding, file: &Salvaged) -> bool {
     finding.end == u64::try_from(file.bytes.len()).ok()
 }
 
-/// What is kept of a file.
+/// The RDB preamble and kept commands of a file.
 fn pieces(file: &Salvaged) -> impl Iterator<Item = &[u8]> {
     std::iter::once(file.image()).chain(file.plan.kept(&file.bytes, file.at))
 }
@@ -284,7 +285,7 @@ fn write_folder(
     for (file, pieces) in kept.files() {
         interrupt.check()?;
         let part = &file.part;
-        // An empty base is what servers take for one that was lost, and so does a check.
+        // Omit an empty base, which would look like one that lost its contents.
         if part.role == Role::Base && pieces.iter().all(|piece| piece.is_empty()) {
             continue;
         }
@@ -308,7 +309,7 @@ fn write_folder(
     folder.finish()
 }
 
-/// Loads what was written, and compares its keys with those that it must have.
+/// Loads the output and compares its digest and key count with the expected ones.
 fn verify(
     written: &Path,
     output: &Path,

@@ -35,30 +35,31 @@ use super::scripts::{self, ScriptEnd};
 use super::skipped::{Fate, Skipped, is_rejection};
 use crate::model::{AuxField, Item, Key, ValueBuilder};
 
-/// More databases than any server is set up with; a number beyond is damage.
+/// More databases than any server is configured with. A higher index is treated as damage.
 pub(super) const DATABASES: u32 = 1024;
-/// So many are there from the beginning, as in servers: each takes memory, even without a key.
+/// The initial number of databases, as in servers. Even an empty database takes memory.
 const DATABASES_AT_FIRST: u32 = 16;
 
-/// What became of a command.
+/// The result of replaying a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ran {
     /// It was executed, or waits for its EXEC.
     Done,
-    /// It answers an error: it has an option that the engine lacks, or its keys are not as they were.
+    /// It returned an error: it has an option that the engine lacks, or its keys differ from when
+    /// it was logged.
     Failed(String),
-    /// It is one that only a server can execute: a script, or a module's.
+    /// Only a server can execute it, as with module commands and some scripts.
     NotExecuted,
 }
 
 /// A key by its database and name.
 type DatabaseKey = (u64, Vec<u8>);
 
-/// The state that commands build up.
+/// The state produced by replaying commands.
 #[derive(Debug)]
 pub struct Replay {
     keyspace: Keyspace,
-    /// Who logged the commands.
+    /// The server that logged the commands.
     pub(super) origin: Origin,
     table: CommandTable,
     effects: Effects,
@@ -67,17 +68,17 @@ pub struct Replay {
     transaction: Option<Vec<Vec<Vec<u8>>>>,
     /// Keys whose values the engine does not hold.
     beside: BTreeMap<DatabaseKey, Key>,
-    /// Keys of such types that commands made: they exist, but their values are unknown.
+    /// Keys of unsupported types that commands created. They exist, but their values are unknown.
     opaque: BTreeSet<DatabaseKey>,
-    /// Keys that commands changed which failed or were not executed.
+    /// Keys named by commands that failed or were not executed.
     not_executed: BTreeSet<DatabaseKey>,
     not_executed_count: u64,
     skipped: Skipped,
-    /// Whether the last error was about the form of its command.
+    /// Whether the last error was a syntax or argument error.
     is_rejected: bool,
-    /// Whether a script had to be stopped: no other one is run then, so that all of them end in time.
+    /// Whether a script hit its limits. Later scripts are then skipped, to bound the total time.
     is_script_stopped: bool,
-    /// Of a part: the first of its commands that did not work.
+    /// The first command that failed while replaying a partition.
     first_failure: Option<String>,
 }
 
@@ -88,7 +89,7 @@ impl Default for Replay {
 }
 
 impl Replay {
-    /// An empty state whose tables have this seed, which is part of what a log was written for.
+    /// Creates an empty state. A Raft log must be replayed with the hash seed it was written with.
     #[must_use]
     pub fn with_seed(seed: HashSeed) -> Self {
         Self {
@@ -110,15 +111,15 @@ impl Replay {
         }
     }
 
-    /// Executes the effects of a batch of Holdfast's log, made at this time. Returns how many there were.
+    /// Executes a Raft log batch written at `time_ms`. Returns the number of effects.
     ///
     /// # Errors
-    /// The state is not the one that the batch was logged for; it is of no further use then.
+    /// If the batch does not apply to this state. The state is unusable afterwards.
     pub fn execute_batch(&mut self, body: &[u8], time_ms: i64) -> Result<usize, ReplayError> {
         let (mut at, mut words) = (0, Vec::new());
         while let Some(rest) = body.get(at..).filter(|rest| !rest.is_empty()) {
             words.clear();
-            // What is malformed is told below.
+            // `replay` below reports malformed input.
             let Ok((piece, length)) = next_piece(rest, &mut words) else {
                 break;
             };
@@ -136,8 +137,7 @@ impl Replay {
         Ok(count)
     }
 
-    /// Begins a new file: its first commands are for database 0, and a transaction that the last
-    /// one left open never happened.
+    /// Begins a new file: selects database 0 and discards any unfinished transaction.
     pub fn begin_file(&mut self) {
         self.database = 0;
         self.transaction = None;
@@ -149,13 +149,13 @@ impl Replay {
         self.transaction.is_some()
     }
 
-    /// The database of the commands that come next.
+    /// The selected database.
     #[must_use]
     pub fn database(&self) -> u64 {
         self.database.into()
     }
 
-    /// Puts what an RDB image holds.
+    /// Adds an item from an RDB image.
     pub fn put_item(&mut self, item: Item) {
         match item {
             Item::Key(key) => self.put(key),
@@ -165,7 +165,7 @@ impl Replay {
         }
     }
 
-    /// Puts a key of an RDB image.
+    /// Adds a key from an RDB image.
     pub fn put(&mut self, key: Key) {
         let database = u32::try_from(key.database).ok();
         let Some(database) = database.filter(|number| *number < DATABASES) else {
@@ -184,7 +184,7 @@ impl Replay {
         self.database = before;
     }
 
-    /// Puts the source of a function library.
+    /// Loads a function library from its source.
     pub fn put_function(&mut self, source: &[u8]) {
         self.execute_now(&[b"FUNCTION", b"LOAD", b"REPLACE", source]);
     }
@@ -209,7 +209,7 @@ impl Replay {
         Ran::Done
     }
 
-    /// Executes what was queued. The answer is the first that is not good.
+    /// Executes all queued commands. Returns the first result other than `Ran::Done`, if any.
     fn end_transaction(&mut self) -> Ran {
         let queued = self.transaction.take().unwrap_or_default();
         let mut worst = Ran::Done;
@@ -304,7 +304,7 @@ impl Replay {
             reply.extend_from_slice(self.reply.joined());
             ran
         });
-        // A script's own database is not that of the commands behind it.
+        // A SELECT inside a script does not affect later commands.
         self.database = database;
         match ended {
             ScriptEnd::Itself(ran) => ran,
@@ -315,21 +315,22 @@ impl Replay {
         }
     }
 
-    /// Keeps a value that the engine does not hold, such as a module's; whether the payload is one.
+    /// Stores a value that the engine cannot hold, such as a module's. Returns whether the payload
+    /// could be decoded.
     fn restore_beside(&mut self, database: u64, name: &[u8], ttl: &[u8], payload: &[u8]) -> bool {
         let mut builder = ValueBuilder::default();
         let is_read = restore(payload, &mut builder).is_ok();
         let Some(value) = builder.finish().filter(|_| is_read) else {
             return false;
         };
-        // RESTORE with REPLACE may have met a key of the engine.
+        // RESTORE with REPLACE may overwrite a key that the engine holds.
         if database == u64::from(self.database) {
             self.run(&[b"DEL", name]);
         }
         self.keep_beside(Key {
             database,
             name: name.to_vec(),
-            // Files hold no relative times.
+            // Logged RESTORE commands have absolute expiry times.
             expires_at_ms: parse_i64(ttl).filter(|at| *at > 0),
             idle_seconds: None,
             frequency: None,
@@ -441,7 +442,7 @@ impl Replay {
         self.len() == 0
     }
 
-    /// The digest of all keys that the engine holds, and of the users: as DEBUG DIGEST of a server.
+    /// The digest of the engine's keys and the users, as a server's DEBUG DIGEST computes it.
     #[must_use]
     pub fn digest(&self) -> Digest {
         digest::of_keyspace(&self.keyspace)
@@ -453,15 +454,15 @@ impl Replay {
         digest::of_keys(&self.keyspace)
     }
 
-    /// Keys whose value is not known to be right, as commands changed them that were not executed.
+    /// Keys whose values may be wrong, because commands on them failed or were not executed.
     pub fn not_executed(&self) -> impl Iterator<Item = (u64, &[u8])> {
         self.not_executed
             .iter()
             .map(|(database, key)| (*database, key.as_slice()))
     }
 
-    /// Of a state that was built in parts, the first command that did not work. Servers that load an
-    /// append-only file ignore that; effects of a log always work on the state that they were logged for.
+    /// The first command that failed in this partition. Servers ignore such failures when loading
+    /// an append-only file. In a Raft log, a failure means divergence.
     #[must_use]
     pub fn first_failure(&self) -> Option<&str> {
         self.first_failure.as_deref()
@@ -478,7 +479,7 @@ impl Replay {
         &self.skipped
     }
 
-    /// What an RDB file holds in fields of its own: scripts and users.
+    /// The scripts and users, as RDB auxiliary fields.
     #[must_use]
     pub fn fields(&self) -> Vec<AuxField> {
         AuxField::all_of(&self.keyspace)
@@ -496,13 +497,13 @@ impl Replay {
         databases(&self.keyspace)
     }
 
-    /// Hands over every key, database by database.
+    /// Calls `each` for every key, database by database.
     ///
     /// # Errors
-    /// What `each` says.
+    /// If `each` fails.
     ///
     /// # Panics
-    /// Never: what the engine writes, the reader of payloads reads.
+    /// Only on a bug: if a DUMP payload written by the engine cannot be decoded.
     pub fn for_each_key<E>(&self, each: &mut dyn FnMut(Key) -> Result<(), E>) -> Result<(), E> {
         for index in self.databases() {
             for entry in self.keyspace.iter(index) {

@@ -26,24 +26,24 @@ use crate::base::report::{Finding, KeyCounts, KeyName, LostKeys, Severity};
 use crate::inputs::rdb::{self, Hashes, RepairPaths, hash_of};
 use crate::model::{ImageError, read_image};
 
-/// The mark at the end of an RDB image.
+/// The EOF opcode of an RDB image.
 const IMAGE_END: u8 = 0xff;
-/// That mark and the checksum behind it.
+/// The size of the EOF opcode and the checksum after it.
 const IMAGE_END_BYTES: usize = 9;
 
-/// What is wanted of the files.
+/// Options that select which commands to recover.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SalvageOptions {
-    /// Whether to go on behind damage, and drop the damaged commands only.
+    /// Whether to continue after damage, dropping only the damaged commands.
     pub past_damage: bool,
     /// Whether to end before the last command that emptied a database.
     pub before_flush: bool,
-    /// The last second whose commands count.
+    /// The last Unix second whose commands are kept.
     pub until_seconds: Option<i64>,
 }
 
 impl SalvageOptions {
-    /// Everything that can be had.
+    /// Recovers as much as possible.
     pub const ALL: Self = Self {
         past_damage: true,
         before_flush: false,
@@ -51,18 +51,18 @@ impl SalvageOptions {
     };
 }
 
-/// One file, looked through.
+/// One scanned file and its repair plan.
 #[derive(Debug)]
 pub struct Salvaged {
     /// The file.
     pub part: Part,
     /// Its bytes.
     pub bytes: FileBytes,
-    /// Where its commands begin: behind its RDB image.
+    /// The offset of the first command, after any RDB preamble.
     pub at: usize,
-    /// What is wrong with its image, and what could be saved of that.
+    /// The damage to the RDB preamble, and its repair.
     pub image_damage: Option<ImageDamage>,
-    /// What is known of keys where its commands begin.
+    /// The suspect keys before the file's first command.
     doubt_before: SuspectKeys,
     /// What to do with its commands.
     pub plan: Plan,
@@ -71,9 +71,9 @@ pub struct Salvaged {
 /// A damaged RDB image.
 #[derive(Debug)]
 pub struct ImageDamage {
-    /// What is wrong with it.
+    /// The damage found.
     pub findings: Vec<Finding>,
-    /// What is there of it in the end, if anything could be saved.
+    /// The repaired image, if anything could be recovered.
     pub mended: Option<Mended>,
 }
 
@@ -85,12 +85,12 @@ pub struct Mended {
     /// How many of its keys are lost, as far as they can be counted.
     pub lost: u64,
     may_lack_more: bool,
-    /// Where the bytes stand until nobody needs them.
+    /// Keeps the temporary file that backs `bytes` alive.
     _folder: TempDir,
 }
 
 impl Salvaged {
-    /// The RDB image that the file begins with, repaired where it had to be; empty, if there is none.
+    /// The file's RDB preamble, repaired if necessary. Empty if absent or unrecoverable.
     #[must_use]
     pub fn image(&self) -> &[u8] {
         match &self.image_damage {
@@ -99,7 +99,7 @@ impl Salvaged {
         }
     }
 
-    /// The keys that the kept commands of a base name.
+    /// Hashes of the keys named by the kept commands of a base file.
     fn keys_named(&self) -> Hashes {
         let mut keys = Hashes::default();
         let mut database = 0;
@@ -121,29 +121,29 @@ impl Salvaged {
     }
 }
 
-/// The files of a layout, looked through.
+/// The data recovered from all files of a layout.
 #[derive(Debug)]
 pub struct Salvage {
-    /// Those that count, in their order.
+    /// The files used, in load order.
     pub files: Vec<Salvaged>,
-    /// What their kept commands build up.
+    /// The state after replaying the kept commands.
     pub state: Built,
-    /// Keys whose value may be another than it was.
+    /// Keys whose values may be wrong.
     pub suspects: BTreeSet<KeyName>,
-    /// Whole commands that were not kept because they stand behind damage, or after what was wished.
+    /// The number of intact commands omitted because they follow damage or the requested end.
     pub commands_behind: u64,
 }
 
-/// What there is to be known of all keys together.
+/// Counts and digests of the recovered keys.
 #[derive(Debug, Default)]
 pub struct Summary {
-    /// How many of them are what.
+    /// The numbers of good, suspect and lost keys.
     pub counts: KeyCounts,
-    /// The digest of all of them, and of the users.
+    /// The digest of all keys and users.
     pub digest: Digest,
-    /// The digest of the suspects among them.
+    /// The digest of the suspect keys.
     pub suspects_digest: Digest,
-    /// Keys that commands changed which only a server can execute.
+    /// Keys named by commands that failed or that only a server can execute.
     pub not_executed: BTreeSet<KeyName>,
 }
 
@@ -158,7 +158,7 @@ pub(super) struct Gaps {
 }
 
 impl Salvage {
-    /// Whether damage took keys that nobody can count.
+    /// Whether damage may have destroyed an unknown number of keys.
     pub(super) fn lost_keys(&self, layout: &Layout) -> LostKeys {
         let lacks_file = layout
             .believed()
@@ -176,7 +176,7 @@ impl Salvage {
         (lacks_file || self.files.iter().any(is_uncounted)).into()
     }
 
-    /// Looks at all keys once.
+    /// Computes the summary in one pass over all keys.
     ///
     /// # Errors
     /// If they do not fit into memory, and temporary files cannot be read.
@@ -208,7 +208,7 @@ impl Salvage {
                 .filter_map(|key| replay.digest_of_key(key.database, &key.key));
             summary.suspects_digest = digests.fold(summary.suspects_digest, Digest::plus);
             keys = keys.saturating_add(replay.len());
-            // All parts have the same users.
+            // Every partition has the same users, so include them only once.
             let digest = match std::mem::take(&mut is_first) {
                 true => replay.digest(),
                 false => replay.digest_of_keys(),
@@ -243,7 +243,7 @@ impl Salvage {
     }
 }
 
-/// Looks through all files that count.
+/// Scans, plans and replays the files of a layout.
 ///
 /// # Errors
 /// If one cannot be read, and as `Build::begin_file`.
@@ -256,7 +256,7 @@ pub fn salvage(
     salvage_with(UnknownCommands::Dropped, layout, options, bound, interrupt)
 }
 
-/// The same, with a choice for unknown commands.
+/// Like `salvage`, with a policy for unknown commands.
 pub(super) fn salvage_with(
     unknown: UnknownCommands,
     layout: &Layout,
@@ -343,7 +343,8 @@ fn look_through(
     })
 }
 
-/// Repairs an RDB image beside everything. Its suspect keys stay in it, and `doubt` learns of them.
+/// Repairs an RDB image in a temporary directory. Suspect keys stay in the image and are added to
+/// `doubt`.
 fn mend(
     image: &[u8],
     path: &Path,
@@ -385,7 +386,7 @@ fn mend(
         })?;
         doubt.lose_unnamed(known);
     }
-    // The image begins where the file does.
+    // The image starts at offset 0, so the offsets also hold for the original file.
     let findings = repair.report.findings.into_iter().map(|finding| Finding {
         file: path.to_path_buf(),
         ..finding
@@ -401,7 +402,7 @@ fn mend(
     })
 }
 
-/// What is said of an image of which nothing can be saved.
+/// The finding for an unrecoverable image.
 fn image_finding(path: &Path, image: &[u8], what: String) -> Finding {
     Finding {
         file: path.to_path_buf(),
@@ -414,7 +415,7 @@ fn image_finding(path: &Path, image: &[u8], what: String) -> Finding {
     }
 }
 
-/// Where the commands of a file begin: behind its RDB image, if it has one.
+/// The offset of a file's first command, after any RDB preamble.
 pub(super) fn image_end(bytes: &FileBytes) -> Result<usize, FormatError> {
     if !bytes.starts_with(b"REDIS") && !bytes.starts_with(b"VALKEY") {
         return Ok(0);
@@ -427,8 +428,8 @@ pub(super) fn image_end(bytes: &FileBytes) -> Result<usize, FormatError> {
     Ok(usize::try_from(reader.position()).unwrap_or(bytes.len()))
 }
 
-/// The same of a damaged image: the first place behind an end mark and a checksum from which commands
-/// follow one another; the end of the file, if there is none.
+/// Finds the end of a damaged preamble: the first run of valid commands after an EOF opcode and
+/// checksum. Returns the file length if there is none.
 fn commands_behind_damaged_image(bytes: &[u8]) -> usize {
     let is_end = |at: &usize| {
         let mark = at.checked_sub(IMAGE_END_BYTES);
@@ -439,7 +440,7 @@ fn commands_behind_damaged_image(bytes: &[u8]) -> usize {
         .unwrap_or(bytes.len())
 }
 
-/// Where everything ends by a wish: in which file, and at which byte.
+/// The file index and offset at which `options` end the recovery, if any.
 fn end_of(files: &[Salvaged], options: SalvageOptions) -> Option<(usize, usize)> {
     let numbered = || files.iter().enumerate();
     let damage = numbered().find_map(|(number, file)| {
@@ -468,7 +469,8 @@ fn end_of(files: &[Salvaged], options: SalvageOptions) -> Option<(usize, usize)>
     .min()
 }
 
-/// Cuts a file at a byte and drops those behind it. How many commands that costs.
+/// Truncates the plan of file `number` at `at` and drops later files. Returns the number of
+/// commands removed.
 fn cut(
     unknown: UnknownCommands,
     files: &mut Vec<Salvaged>,
@@ -478,8 +480,8 @@ fn cut(
     let before: u64 = files.iter().map(|file| file.plan.commands).sum();
     files.truncate(number.saturating_add(1));
     if let Some(mut file) = files.pop() {
-        // What stands before the place is planned anew, as if the file ended there: a transaction
-        // that is open there is dropped whole.
+        // Plan again as if the file ended at `at`, so that a transaction open there is dropped
+        // entirely.
         let head = file.bytes.get(..at).unwrap_or_default();
         let mut plan = Plan::with(
             unknown,
@@ -504,7 +506,7 @@ fn execute(file: &Salvaged, build: &mut Build, interrupt: &Interrupt) -> Result<
     let progress = Progress::new("Executing", size, interrupt);
     build.begin_file()?;
     put_image(file, build)?;
-    // Less than where the command stands, if something before it is dropped.
+    // Lags behind the true file offset if ranges were dropped.
     let mut done = file.at;
     for kept in file.plan.kept(&file.bytes, file.at) {
         let mut scan = Scan::new(kept, 0);
@@ -521,7 +523,7 @@ fn execute(file: &Salvaged, build: &mut Build, interrupt: &Interrupt) -> Result<
     Ok(())
 }
 
-/// Puts the keys of an RDB image, up to its first damage.
+/// Loads the keys of an RDB image, up to its first damage.
 fn put_image(file: &Salvaged, build: &mut Build) -> Result<(), DoctorError> {
     let bytes = file.image();
     build.note_writer(bytes);
@@ -536,7 +538,7 @@ fn put_image(file: &Salvaged, build: &mut Build) -> Result<(), DoctorError> {
         Ok(())
     };
     match read_image(&mut reader, &mut step, &mut |item| build.put_item(item)) {
-        // What is wrong with it is told by whoever looked for its end.
+        // `look_through` has already recorded any format error.
         Ok(()) | Err(ImageError::Format(_)) => Ok(()),
         Err(ImageError::Doctor(error)) => Err(error),
     }

@@ -11,41 +11,42 @@ use memchr::memchr_iter;
 use super::command_names;
 use super::item::{Fault, FaultKind, Item, count_at, item_at, word_header_at};
 
-/// How many commands must follow one another behind damage for the walk to go on there.
+/// The number of consecutive valid commands needed to resume after damage.
 const CHAIN_COMMANDS: usize = 2;
-/// The same where the damaged command seems to reach beyond the end of the file. Mostly it does: then
-/// what follows is its own value, and may look like a few commands.
+/// The number needed if the damaged command extends past the end of the file. That is usually a
+/// real truncation, and the remaining bytes are a value that may resemble a few commands.
 const CHAIN_COMMANDS_AFTER_CUT: usize = 64;
 
-/// The next stretch of a file.
+/// A contiguous range of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Piece {
-    /// Something whole.
+    /// An intact item.
     Item(Item, Range<usize>),
-    /// Something that no server writes.
+    /// A damaged range.
     Damage(Damage),
 }
 
-/// A stretch that is not whole items.
+/// A range that cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
-    /// From the start of the damaged command to the next whole item.
+    /// From the start of the damaged command to the next intact item.
     pub range: Range<usize>,
     /// The first byte that is wrong.
     pub fault: Fault,
-    /// The words of the damaged command that were whole.
+    /// The arguments of the damaged command that precede the fault.
     pub words: Vec<Range<usize>>,
 }
 
 impl Damage {
-    /// Whether it is what a crash leaves: a file that ends within a command that is right so far.
+    /// Whether this is a torn tail, as left by a crash: the file ends within an otherwise valid
+    /// command.
     #[must_use]
     pub fn is_cut_tail(&self, bytes: &[u8]) -> bool {
         self.fault.kind == FaultKind::Cut && self.range.end == bytes.len()
     }
 }
 
-/// Walks over a file.
+/// A cursor over the pieces of a file.
 #[derive(Debug)]
 pub struct Scan<'a> {
     bytes: &'a [u8],
@@ -72,7 +73,7 @@ impl<'a> Scan<'a> {
             .map(move |range| bytes.get(range.clone()).unwrap_or_default())
     }
 
-    /// Where they stand.
+    /// The byte ranges of the last command's words.
     pub fn word_ranges(&self) -> impl Iterator<Item = Range<usize>> {
         self.words.iter().cloned()
     }
@@ -100,7 +101,7 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Where the walk goes on behind damage that begins at `start`.
+    /// The offset at which to resume after damage that begins at `start`.
     fn behind(&mut self, start: usize, fault: Fault) -> usize {
         let (wanted, wanted_by_frame) = match fault.kind {
             FaultKind::Cut => (CHAIN_COMMANDS_AFTER_CUT, CHAIN_COMMANDS_AFTER_CUT),
@@ -118,12 +119,12 @@ impl<'a> Scan<'a> {
             .unwrap_or(self.bytes.len())
     }
 
-    /// Whether commands begin at `at`, as behind an RDB image.
+    /// Whether a run of valid commands begins at `at`, as after an RDB preamble.
     pub(super) fn begins_at(bytes: &'a [u8], at: usize) -> bool {
         Self::new(bytes, at).is_chain(at, CHAIN_COMMANDS, &mut Vec::new())
     }
 
-    /// Whether known commands follow one another from `at`: so many, or up to the end of the file.
+    /// Whether `at` starts a run of `wanted` known commands, or a shorter run that ends the file.
     fn is_chain(&self, mut at: usize, wanted: usize, words: &mut Vec<Range<usize>>) -> bool {
         let mut commands = 0;
         while commands < wanted {
@@ -149,9 +150,9 @@ impl<'a> Scan<'a> {
         name.is_some_and(|name| command_names::is_known(name) || command_names::is_of_module(name))
     }
 
-    /// The end of a command of which one thing is wrong: its first byte, one word's header, one
-    /// word's length or end. All else of its frame must fit, and `wanted` known
-    /// commands follow.
+    /// Finds the end of a command with a single fault: in its first byte, or in one argument's
+    /// header, length or terminator. The rest of its framing must be valid, and `wanted` known
+    /// commands or the end of the file must follow.
     fn end_by_frame(&self, start: usize, wanted: usize) -> Option<usize> {
         let (count, mut at) = count_at(self.bytes, start).ok()?;
         let mut faults = usize::from(self.bytes.get(start) != Some(&b'*'));
@@ -178,10 +179,10 @@ impl<'a> Scan<'a> {
         (at == self.bytes.len() || self.is_chain(at, wanted, &mut words)).then_some(at)
     }
 
-    /// The next place behind a line end where a header stands: of a word if words are `left`, else
-    /// of a command.
+    /// Finds the next header after a CR LF: an argument header if `left` is nonzero, otherwise a
+    /// command header.
     fn next_header(&self, at: usize, left: usize) -> Option<usize> {
-        // The header line of the damaged word itself ends before its text does.
+        // Search from inside the damaged argument's own header line.
         let from = at.saturating_add(1);
         let rest = self.bytes.get(from..)?;
         memchr::memmem::find_iter(rest, b"\r\n")
@@ -214,7 +215,7 @@ mod tests {
         text
     }
 
-    /// The commands that are found, and the damaged stretches, as text.
+    /// The commands and damaged ranges found, as text.
     fn pieces(bytes: &[u8]) -> (Vec<String>, Vec<String>) {
         let (mut commands, mut damaged) = (Vec::new(), Vec::new());
         let mut scan = Scan::new(bytes, 0);
@@ -268,13 +269,13 @@ mod tests {
     }
 
     #[test]
-    fn commands_inside_of_a_damaged_command_stay_inside() {
+    fn commands_embedded_in_a_damaged_command_are_not_extracted() {
         let inner = command(&["FLUSHALL"]) + &command(&["SET", "ghost", "1"]).repeat(8);
         let around = command(&["SET", "mail", &inner]);
         let damaged = around.replacen("$3\r\nSET", "$3\r\rSET", 1);
         let text = format!("{damaged}{}", command(&["SET", "b", "2"]));
         assert_eq!(pieces(text.as_bytes()).0, ["SET b 2"]);
-        // A file that ends within the value of its last command holds no commands there either.
+        // Commands embedded in a truncated last value are not extracted either.
         let cut = format!("{}{around}", command(&["SET", "b", "2"]));
         let cut = &cut.as_bytes()[..cut.len() - 40];
         let (commands, lost) = pieces(cut);
@@ -283,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_tail_is_told_from_other_damage() {
+    fn a_torn_tail_is_distinguished_from_other_damage() {
         let text = command(&["SET", "a", "1"]);
         for (tail, want) in [(&text[..9], true), ("\0\0\0\0", false)] {
             let text = format!("{text}{tail}");

@@ -16,15 +16,15 @@ use mlua::{HookTriggers, Lua, LuaOptions, MultiValue, StdLib, Table, Value, VmSt
 use super::replay::Ran;
 
 const MEMORY_BYTES_MAX: usize = 64 << 20;
-/// The hook is called once in so many steps, of which each may touch all of the memory.
+/// Lua instructions between hook calls. Small, because one instruction may touch all memory.
 const STEPS_PER_CALL: u32 = 100;
 const CALLS_MAX: u32 = 200_000;
-/// Steps that touch much memory take longer than others.
+/// Counting instructions does not bound the time, because those that touch much memory are slow.
 const TIME_MAX: Duration = Duration::from_secs(10);
-/// Replies are not nested deeper by any command.
+/// No command's reply is nested deeper than this.
 const DEPTH_MAX: usize = 16;
 
-/// What the language itself offers beyond what a script of a server may use.
+/// Lua functions removed from the sandbox, by library.
 const FORBIDDEN: &[(&str, &[&str])] = &[
     (
         "",
@@ -38,7 +38,7 @@ const FORBIDDEN: &[(&str, &[&str])] = &[
             "newproxy",
             "getfenv",
             "setfenv",
-            // They would catch what stops a script.
+            // These could catch the error that stops a script at its limits.
             "pcall",
             "xpcall",
         ],
@@ -50,18 +50,18 @@ const FORBIDDEN: &[(&str, &[&str])] = &[
 /// Runs a command of a script; the reply is put into the buffer.
 pub(super) type Call<'c> = dyn FnMut(&[&[u8]], &mut Vec<u8>) -> Ran + 'c;
 
-/// How a script came to its end.
+/// The failures observed while a script ran.
 #[derive(Default)]
 struct ScriptStatus {
-    /// A command answered an error, which ends a script on every server alike.
+    /// The error from `redis.call`, which would also end the script on any server.
     command_failed: Option<String>,
     /// Only a server can execute one of the commands.
     not_executed: bool,
-    /// It was stopped by its bounds.
+    /// The script exceeded its instruction or time limit.
     exhausted: bool,
 }
 
-/// What became of a script.
+/// How a script ended.
 pub(super) enum ScriptEnd {
     /// It ended by itself.
     Itself(Ran),
@@ -69,8 +69,7 @@ pub(super) enum ScriptEnd {
     Stopped,
 }
 
-/// Runs the script of an EVAL: its words are the command's name, the script, how many keys there are,
-/// the keys and the other arguments.
+/// Runs `script`. `words` is the full command: `EVAL script numkeys key... arg...`.
 pub(super) fn eval(script: &[u8], words: &[&[u8]], call: &mut Call<'_>) -> ScriptEnd {
     let seen = RefCell::new(ScriptStatus::default());
     let ended = run(script, words, call, &seen);
@@ -131,14 +130,14 @@ fn run(
         }
         redis.raw_set("log", lua.create_function(|_, _: MultiValue| Ok(()))?)?;
         globals.raw_set("redis", redis)?;
-        // What it returns goes to a client that is long gone.
+        // There is no client to receive the return value.
         lua.load(script).set_name("=script").exec()
     });
     seen.borrow_mut().exhausted = exhausted.get();
     ended
 }
 
-/// The language without what reaches beyond a script, and with bounds.
+/// Creates a sandboxed Lua state with instruction, time and memory limits.
 fn bare(exhausted: &Rc<Cell<bool>>) -> mlua::Result<Lua> {
     let libraries = StdLib::TABLE | StdLib::STRING | StdLib::MATH;
     let lua = Lua::new_with(libraries, LuaOptions::default())?;
@@ -166,7 +165,7 @@ fn bare(exhausted: &Rc<Cell<bool>>) -> mlua::Result<Lua> {
     Ok(lua)
 }
 
-/// Executes one command of a script and gives its reply as Lua has it.
+/// Executes one command from a script and converts its reply to a Lua value.
 fn one(
     lua: &Lua,
     words: &MultiValue,
@@ -207,7 +206,7 @@ fn error_of(reply: &Value) -> Option<String> {
     Some(error.to_string_lossy())
 }
 
-/// The first reply in `rest`, as servers translate it; `None` if it is none.
+/// Converts the first reply in `rest` to Lua as servers do. `None` if it is malformed.
 fn value_of(lua: &Lua, rest: &mut &[u8], depth: usize) -> mlua::Result<Option<Value>> {
     let Some((line, behind)) = line_of(rest) else {
         return Ok(None);
@@ -220,7 +219,7 @@ fn value_of(lua: &Lua, rest: &mut &[u8], depth: usize) -> mlua::Result<Option<Va
     Ok(match mark {
         b'+' => Some(Value::Table(tagged(lua, "ok", lua.create_string(text)?)?)),
         b'-' => Some(Value::Table(tagged(lua, "err", lua.create_string(text)?)?)),
-        // Numbers of the language are doubles, on servers too.
+        // Lua numbers are doubles, as on servers.
         b':' => count().map(|number| Value::Number(number as f64)),
         b'$' => match count().map(usize::try_from) {
             Some(Ok(length)) => {
@@ -345,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_a_server_can_do_is_said_and_nothing_is_endless() {
+    fn unsupported_and_endless_scripts_count_as_not_executed() {
         for (script, want) in [
             ("return cjson.encode({1})", Ran::NotExecuted),
             (

@@ -10,7 +10,7 @@ use holdfast_formats::rdb::Dialect;
 use super::command_names;
 use crate::base::target::Target;
 
-/// Something that not every server takes.
+/// A feature that only some servers support.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Question {
     /// A folder of files with a manifest.
@@ -21,7 +21,7 @@ pub enum Question {
     Command(Vec<u8>),
     /// An RDB image of this version.
     RedisVersion(u32),
-    /// An RDB image of Valkey's own numbering.
+    /// An RDB image with Valkey's own version numbering.
     ValkeyVersion,
     /// A value or record of this type code under the magic of Redis, or of Valkey.
     TypeCode {
@@ -34,7 +34,7 @@ pub enum Question {
     Function,
 }
 
-/// Whether a server takes it.
+/// Whether `target` supports the feature.
 #[must_use]
 pub fn takes(target: Target, question: &Question) -> bool {
     use Target::{Holdfast, Redis6_2, Redis7_0, Redis7_2, Redis8, Valkey8, Valkey9};
@@ -75,7 +75,7 @@ pub fn version_question(dialect: Dialect, version: u32) -> Question {
     }
 }
 
-/// Answers for one server, and remembers what was asked.
+/// Answers questions for one server and records them.
 #[derive(Clone, Debug)]
 pub struct Answers {
     target: Target,
@@ -83,7 +83,7 @@ pub struct Answers {
 }
 
 impl Answers {
-    /// The answers of a server.
+    /// Starts an empty record for `target`.
     #[must_use]
     pub const fn of(target: Target) -> Self {
         Self {
@@ -92,7 +92,7 @@ impl Answers {
         }
     }
 
-    /// Whether the server takes it.
+    /// Whether the server supports the feature.
     pub fn takes(&mut self, question: Question) -> bool {
         let target = self.target;
         *self

@@ -17,10 +17,10 @@ use crate::base::report::{printable, words_text};
 use crate::base::stdio::OUTPUT;
 use crate::inputs::rdb;
 
-/// Lists all commands in the order in which they count, each with its file's name and its place there.
+/// Lists all commands in load order, each with its file name and offset.
 ///
 /// # Errors
-/// If they cannot be read, or what is printed finds no taker.
+/// If the files cannot be read or the output cannot be written.
 pub fn list_commands(
     path: &Path,
     interrupt: &Interrupt,
@@ -29,7 +29,8 @@ pub fn list_commands(
     list_commands_of(path, &CommandFilter::default(), interrupt, out)
 }
 
-/// The same for the commands that a filter takes. Each then names its database, as SELECT is left out.
+/// Lists the commands that match `filter`. Filtered lines show the database, because SELECT is
+/// omitted.
 pub(crate) fn list_commands_of(
     path: &Path,
     filter: &CommandFilter,
@@ -90,7 +91,7 @@ pub(crate) fn list_commands_of(
 /// Prints the bytes around `offset` of one file, and the command that they belong to with all its words.
 ///
 /// # Errors
-/// If it cannot be read, is shorter, or what is printed finds no taker.
+/// If the file cannot be read or ends before `offset`, or the output cannot be written.
 pub fn show_offset(path: &Path, offset: u64, out: &mut dyn Write) -> Result<Outcome, DoctorError> {
     let bytes = FileBytes::open(path)?;
     let wanted = usize::try_from(offset).unwrap_or(usize::MAX);

@@ -1,6 +1,6 @@
 //! `Skipped`: the commands that a replay could not execute, counted by name and error.
 //!
-//! The replayed keys lack their effects, so whoever uses those keys reports them.
+//! The replayed keys lack the effects of these commands, so callers must report them.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,11 +10,11 @@ use holdfast_engine::CommandError;
 use super::command_names;
 use crate::base::report::{Finding, Severity, printable, words_text};
 
-/// So many kinds are told apart; more are counted together.
+/// Maximum number of distinct kinds. Further kinds are counted together.
 const KINDS_MAX: usize = 100;
 const OTHER_NAME: &[u8] = b"(other)";
 
-/// The name of a command in upper case, and what became of it.
+/// An upper-case command name and the reason that it was skipped.
 pub(super) type Kind = (Vec<u8>, Fate);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,7 +22,7 @@ pub(super) enum Fate {
     NotExecuted,
     /// The engine does not understand its arguments, and gave this error.
     Rejected(String),
-    /// It gave this error for the keys that it found, as it does in a server.
+    /// It returned this error because of the state of its keys, as it would on a server.
     Failed(String),
     /// It was executed without this detail, which the engine cannot hold.
     Reduced(String),
@@ -83,7 +83,7 @@ impl Skipped {
         *sum = sum.saturating_add(count);
     }
 
-    /// Adds those of another partition.
+    /// Adds the counts of another partition.
     pub(crate) fn extend(&mut self, other: &Self) {
         for (kind, count) in other.iter() {
             self.add(kind.clone(), count);
@@ -94,7 +94,7 @@ impl Skipped {
         self.0.iter().map(|(kind, count)| (kind, *count))
     }
 
-    /// Each kind in words.
+    /// One line of description for each kind.
     pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
         self.iter().map(|(kind, count)| describe(kind, count))
     }

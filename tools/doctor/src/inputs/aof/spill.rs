@@ -22,10 +22,10 @@ use crate::base::os_memory::FileBytes;
 use crate::base::progress::{Interrupt, Progress};
 use crate::model::Item;
 
-/// Into so many parts commands are sorted at once; each has a buffer.
+/// The number of partitions per pass. Each has its own write buffer.
 const PARTS_COUNT: usize = 64;
 const BUFFER_BYTES: usize = 32 * 1024;
-/// Stands for a key with which all time series have met.
+/// A pseudo-key joined with every time series, so that they all share a partition.
 const ALL_SERIES: &[u8] = b"(time series)";
 
 /// Commands in a temporary file, each with the number of its database before its name.
@@ -35,7 +35,7 @@ pub(super) struct SpillFile {
     bytes: u64,
 }
 
-/// Where a transaction began.
+/// The spill file offset and selected database at MULTI, for rollback.
 #[derive(Clone, Copy, Debug)]
 struct OpenTransaction {
     bytes: u64,
@@ -48,12 +48,12 @@ pub(super) struct Spill {
     groups: KeyGroups,
     database: u64,
     transaction: Option<OpenTransaction>,
-    /// Scripts and users, which every part needs.
+    /// Scripts and users, which every partition needs.
     everywhere: Vec<Item>,
     bound: MemoryBound,
 }
 
-/// Parts to be executed each by itself.
+/// Partitions that can be replayed independently.
 #[derive(Debug)]
 pub(super) struct Parts {
     pub(super) files: Vec<SpillFile>,
@@ -61,7 +61,7 @@ pub(super) struct Parts {
 }
 
 impl Spill {
-    /// Begins with what a state holds, its open transaction included.
+    /// Starts a spill with the contents of `replay`, including its open transaction.
     pub(super) fn of(
         replay: &mut Replay,
         bound: MemoryBound,
@@ -114,7 +114,7 @@ impl Spill {
         }
     }
 
-    /// Takes a command of a file.
+    /// Appends a command from an append-only file.
     pub(super) fn execute(&mut self, words: &[&[u8]]) -> Result<(), DoctorError> {
         let name = words.first().copied().unwrap_or_default();
         let is = |other: &[u8]| name.eq_ignore_ascii_case(other);
@@ -137,8 +137,8 @@ impl Spill {
         Ok(())
     }
 
-    /// Takes a command for a database. One on several keys that does the same to each becomes several,
-    /// so that fewer keys must stay together.
+    /// Appends a command for `database`. DEL, UNLINK and MSET are split per key, so that fewer keys
+    /// must share a partition.
     pub(super) fn execute_in(&mut self, database: u64, words: &[&[u8]]) -> Result<(), DoctorError> {
         let Some(name) = words.first() else {
             return Ok(());
@@ -155,7 +155,7 @@ impl Spill {
         })
     }
 
-    /// Takes the effects of a batch of a log. Returns how many there were.
+    /// Appends the effects of a Raft log batch and returns their count.
     pub(super) fn execute_batch(&mut self, body: &[u8]) -> Result<usize, DoctorError> {
         let (mut at, mut count, mut database) = (0, 0, 0);
         let malformed = |at| DoctorError::Diverged(ReplayError::Malformed { at });
@@ -198,7 +198,7 @@ impl Spill {
         Ok(())
     }
 
-    /// Sorts everything into parts that have no key in common.
+    /// Splits the commands into partitions that share no keys.
     pub(super) fn sort(mut self, interrupt: &Interrupt) -> Result<Parts, DoctorError> {
         self.abandon_transaction()?;
         self.log.flush()?;
@@ -231,7 +231,7 @@ fn load_function(source: &[u8]) -> [&[u8]; 4] {
     [b"FUNCTION", b"LOAD", b"REPLACE", source]
 }
 
-/// What gets a record of a file: all its bytes, its database, its words.
+/// A callback that receives a spilled record's raw bytes, database and words.
 type RecordVisitor<'e> = &'e mut dyn FnMut(&[u8], u64, &[&[u8]]) -> Result<(), DoctorError>;
 
 impl SpillFile {
@@ -286,7 +286,7 @@ impl SpillFile {
             .map_err(failed("write a temporary file in"))
     }
 
-    /// Hands over every record, in order. All must be flushed.
+    /// Calls `each` for every record in order. The file must have been flushed.
     pub(super) fn for_each(
         &self,
         progress: &Progress,
@@ -314,6 +314,6 @@ impl SpillFile {
 }
 
 fn failed(doing: &'static str) -> impl FnOnce(io::Error) -> DoctorError {
-    // Only an error has use for the folder's name.
+    // Look up the temporary directory only on failure.
     move |error| DoctorError::io(doing, &std::env::temp_dir())(error)
 }

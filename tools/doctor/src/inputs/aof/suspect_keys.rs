@@ -8,25 +8,25 @@ use std::collections::BTreeSet;
 use crate::base::report::KeyName;
 use crate::inputs::rdb::{Hashes, hash_of};
 
-/// What is known of the keys at some place of the files.
+/// The keys that cannot be trusted at a given position in the files.
 #[derive(Clone, Debug, Default)]
 pub struct SuspectKeys {
-    /// Keys whose value may be another than it was.
+    /// Keys whose values may be wrong.
     pub suspects: BTreeSet<KeyName>,
-    /// Set where keys were lost that nobody can name: which are whole all the same.
+    /// Set once keys with unknown names were lost. Only the keys recorded here are then trusted.
     whole: Option<IntactKeys>,
 }
 
-/// Keys that are whole in files that have lost others.
+/// Keys known to be intact although others were lost.
 #[derive(Clone, Debug, Default)]
 struct IntactKeys {
     keys: Hashes,
-    /// Databases that were emptied since: all that is in them now is whole.
+    /// Databases flushed since the loss, which no longer affects them.
     databases: BTreeSet<u64>,
 }
 
 impl SuspectKeys {
-    /// Keys were lost, and nobody can say which: only those with these hashes are there for certain.
+    /// Records the loss of keys with unknown names. Only keys with hashes in `known` stay trusted.
     pub(super) fn lose_unnamed(&mut self, known: Hashes) {
         self.whole = Some(IntactKeys {
             keys: known,
@@ -34,7 +34,7 @@ impl SuspectKeys {
         });
     }
 
-    /// These keys were given a new value or none, whatever they had.
+    /// Marks keys as trusted because they were overwritten or deleted.
     pub(super) fn set_anew(&mut self, keys: &[KeyName]) {
         for key in keys {
             self.suspects.remove(key);
@@ -44,14 +44,14 @@ impl SuspectKeys {
         }
     }
 
-    /// A command made something of `keys`, and wrote it to some of them.
+    /// Marks `written` as suspect if any of the command's `keys` is suspect or possibly lost.
     pub(super) fn build_on(&mut self, keys: &[KeyName], written: Vec<KeyName>) {
         if keys.iter().any(|key| self.is_doubtful(key)) {
             self.suspects.extend(written);
         }
     }
 
-    /// One database was emptied, or all of them.
+    /// Applies FLUSHDB, or FLUSHALL for `None`.
     pub(super) fn empty(&mut self, database: Option<u64>) {
         let Some(database) = database else {
             *self = Self::default();
@@ -63,7 +63,7 @@ impl SuspectKeys {
         }
     }
 
-    /// Two databases changed places.
+    /// Applies SWAPDB.
     pub(super) fn swap(&mut self, one: u64, other: u64) {
         let swapped = |database: u64| match database {
             database if database == one => other,
@@ -80,7 +80,7 @@ impl SuspectKeys {
             .collect();
         if let Some(whole) = &mut self.whole {
             whole.databases = whole.databases.iter().copied().map(swapped).collect();
-            // Which database they were for cannot be told of hashes: all are doubted again.
+            // The hashes include the database number and cannot be remapped, so stop trusting them.
             whole.keys.clear();
         }
     }

@@ -29,7 +29,7 @@ pub(crate) fn name_of(base: Base) -> String {
     format!("{FOLDER}/{}{SUFFIX}", base.file_name())
 }
 
-/// `None` for the name of anything else.
+/// Parses an object name. `None` if it does not name a base.
 pub(crate) fn of_name(name: &str) -> Option<Base> {
     let file_name = name.strip_prefix(FOLDER)?.strip_prefix('/')?;
     Base::of_name(file_name.strip_suffix(SUFFIX)?).filter(|base| name_of(*base) == name)

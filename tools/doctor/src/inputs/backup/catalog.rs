@@ -15,14 +15,14 @@ use super::manifest::{MANIFEST_NAME, Manifest, joined};
 use super::store::{Store, Version};
 use crate::inputs::timeline::ranges::{Moment, Range};
 
-/// How often a listing is repeated while it lacks something different each time.
+/// Maximum number of listings while successive ones disagree on what is missing.
 const LISTINGS_MAX: usize = 8;
 
 /// A listing of a backup, with its manifest. Objects with other names are not ours, and are left
 /// out.
 #[derive(Debug, Default)]
 pub(crate) struct Catalog {
-    /// Each with its size.
+    /// The bases, with their sizes in bytes.
     pub(crate) bases: BTreeMap<Base, u64>,
     pub(crate) chunks: BTreeMap<Chunk, u64>,
     /// `None` if it is missing or damaged.

@@ -16,7 +16,7 @@ use crate::inputs::newer;
 use crate::inputs::timeline::ranges::Range;
 use crate::inputs::timeline::wall_clock::WallClock;
 
-/// How often the backup is listed while a concurrent run keeps removing listed objects.
+/// Maximum number of passes while a concurrent run keeps removing listed objects.
 const PASSES_MAX: usize = 16;
 const INTACT: &str = "an intact object";
 const MISSING: &str = "that the object is missing";

@@ -20,7 +20,7 @@ const ENTRY_HEADER_BYTES: u64 = 21;
 /// The encoder holds back up to this much input.
 const ZSTD_BLOCK_BYTES: u64 = 128 << 10;
 
-/// What the name of a chunk says.
+/// The index and time ranges encoded in a chunk's name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Chunk {
     pub(crate) first: u64,
@@ -39,7 +39,7 @@ impl Chunk {
         )
     }
 
-    /// `None` for the name of anything else.
+    /// Parses an object name. `None` if it does not name a chunk.
     pub(crate) fn of_name(name: &str) -> Option<Self> {
         let file_name = name.strip_prefix(FOLDER)?.strip_prefix('/')?;
         let mut fields = file_name.strip_suffix(SUFFIX)?.split('-');
@@ -209,7 +209,7 @@ impl ChunkWriter {
         Ok(())
     }
 
-    /// About how large the chunk would be now.
+    /// The approximate compressed size so far.
     pub(crate) fn bytes(&self) -> u64 {
         let compressed = self.encoder.get_ref().len() as u64;
         compressed.max(self.raw_bytes.min(ZSTD_BLOCK_BYTES))

@@ -27,7 +27,7 @@ pub(crate) enum BackupError {
 }
 
 impl BackupError {
-    /// An error of the operating system or the network, with its place.
+    /// Wraps an I/O or network error with the operation and path.
     pub(crate) fn io(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let error = DoctorError::io(doing, path);
         move |source| Self::Doctor(error(source))

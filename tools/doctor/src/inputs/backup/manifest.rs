@@ -53,7 +53,7 @@ pub(crate) struct Manifest {
     /// The newest position that any run has begun to upload. Only a log that agrees with it may
     /// continue the backup.
     pub(crate) tip: Option<Tip>,
-    /// Retention has given up the states before this index. It only rises.
+    /// States before this index have expired under the retention policy. It never decreases.
     pub(crate) floor: u64,
     /// The retention that a run without `--keep` applies. If it is unknown, nothing expires.
     #[serde(default)]
@@ -67,7 +67,7 @@ pub(crate) struct Manifest {
     entries: Vec<(u64, u64)>,
 }
 
-/// A position in the log, with enough to tell a diverged log.
+/// A log position with enough information to detect a diverged log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Tip {
     pub(crate) index: u64,

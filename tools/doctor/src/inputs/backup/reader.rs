@@ -36,7 +36,7 @@ pub(crate) struct Backup {
 }
 
 impl Backup {
-    /// Opens a backup, and refuses the additions that other timelines take.
+    /// Opens a backup. Rejects `--archive` and `--snapshot`, which apply only to other timelines.
     pub(crate) fn open_alone(
         location: &Path,
         archive: Option<&Path>,

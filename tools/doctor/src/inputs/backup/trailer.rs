@@ -1,7 +1,7 @@
 //! The CRC-32 at the end of a base or a chunk.
 //!
-//! zstd's checksum covers only the content, and misses a change in the bytes that describe it. The
-//! trailer is a skippable zstd frame, so `zstd -d` still reads the object.
+//! zstd's checksum covers only the decompressed content, so it can miss a change in the framing.
+//! The trailer is a skippable zstd frame, so `zstd -d` still reads the object.
 
 use std::io::{self, Cursor, Read};
 

@@ -12,7 +12,7 @@ use crate::base::progress::Interrupt;
 use crate::inputs::log::Origin;
 use crate::inputs::newer;
 
-/// What an archive holds.
+/// Summarizes an archive.
 ///
 /// # Errors
 /// If it cannot be read, or holds several logs.
@@ -30,15 +30,15 @@ pub fn summary_of_archive(path: &Path, interrupt: &Interrupt) -> Result<LogSumma
     })
 }
 
-/// Entries that the archive does not give.
+/// A range of entries that cannot be read from the archive.
 struct Gap {
-    /// Whether the log behind the archive may give them.
+    /// Whether the entries may continue in the live log.
     is_open_end: bool,
     what: String,
 }
 
-/// Whether all that is missing behind an index begins in the last segments, of which none is missing: its
-/// frame may go on behind the archive.
+/// Whether the entries after `reached` all begin in the archive's final run of contiguous segments.
+/// Their frame may then continue in the live log.
 fn may_go_on(archived: &[ArchivedSegment], reached: u64) -> bool {
     let ends_before = |one: &ArchivedSegment| {
         let indexes = one.indexes.as_ref();
@@ -58,7 +58,7 @@ fn may_go_on(archived: &[ArchivedSegment], reached: u64) -> bool {
     tail.first().is_none_or(begins_in) && tail.windows(2).all(follows)
 }
 
-/// Reads all of it; returns what is missing in words, too.
+/// Reads the whole archive. Returns its summary and its gaps.
 fn read(path: &Path, interrupt: &Interrupt) -> Result<(LogSummary, Vec<Gap>), DoctorError> {
     let history = Origin::open(path, None, &[])?.history()?;
     let archived = history.archived();
@@ -94,7 +94,7 @@ fn read(path: &Path, interrupt: &Interrupt) -> Result<(LogSummary, Vec<Gap>), Do
     Ok((summary, gaps))
 }
 
-/// Reads as far as the segments follow one another.
+/// Reads contiguous entries from `start`. Returns the last index read and the reason for stopping.
 fn read_run(
     path: &Path,
     history: &History,
@@ -125,7 +125,7 @@ fn read_run(
     Ok((last, why))
 }
 
-/// The first index of the first segment that begins at or behind this one.
+/// The first index of the first segment that begins at or after `index`.
 fn start_behind(archived: &[ArchivedSegment], index: u64) -> Option<u64> {
     let starts = archived.iter().filter_map(|one| one.indexes.as_ref());
     starts
@@ -133,7 +133,7 @@ fn start_behind(archived: &[ArchivedSegment], index: u64) -> Option<u64> {
         .find(|start| *start >= index)
 }
 
-/// The last index that the names speak of.
+/// The last archived index, according to the segment file names.
 fn last_archived(archived: &[ArchivedSegment]) -> Option<u64> {
     let mut ranges = archived.iter().rev().filter_map(|one| one.indexes.as_ref());
     ranges.next().map(|range| *range.end())

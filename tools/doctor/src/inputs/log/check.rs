@@ -22,7 +22,7 @@ const REFUSES: &str = "a node refuses to start without it";
 /// history. A node may be running on it.
 ///
 /// # Errors
-/// If it cannot be read, or no segment is one.
+/// If it cannot be read, or no segment has an intact header.
 pub fn check(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> {
     let kind = match path.join("wal").is_dir() {
         true => InputKind::DataDirectory,
@@ -39,8 +39,8 @@ pub fn check_archive(path: &Path, interrupt: &Interrupt) -> Result<Report, Docto
     Ok(assess(path, InputKind::Archive, None, &[], interrupt)?.0)
 }
 
-/// Checks any of them. For a data directory or an archive, it also says what can be restored, with
-/// the help of `archive` and `snapshots`.
+/// Checks any kind of log input. For a data directory or an archive, also returns the restorable
+/// ranges, taking `archive` and `snapshots` into account.
 pub(crate) fn assess(
     path: &Path,
     kind: InputKind,
@@ -135,7 +135,7 @@ fn check_node(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError>
     Ok(report)
 }
 
-/// The lines of an identity end with the checksum of those before.
+/// Verifies the identity file, whose last line is the checksum of the preceding lines.
 fn check_identity(path: &Path, report: &mut Report) -> Result<(), DoctorError> {
     let bytes = match fs::read(path) {
         Ok(bytes) => bytes,
@@ -196,7 +196,7 @@ fn check_snapshots(
             }
             report.add(finding);
         }
-        // The keys of the newest one stand for the directory.
+        // The paths are sorted, so the report ends up with the newest snapshot's key counts.
         report.keys = of_snapshot.keys;
     }
     Ok(has_any)

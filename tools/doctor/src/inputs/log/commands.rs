@@ -18,10 +18,10 @@ use crate::inputs::log::Origin;
 use crate::inputs::newer;
 use crate::inputs::timeline::{Next, Timeline as _};
 
-/// Lists the entries of a log, or of an archive and the log behind it.
+/// Lists the entries of a log, including archived ones.
 ///
 /// # Errors
-/// If it cannot be read, or what is printed finds no taker.
+/// If the log cannot be read or the output cannot be written.
 pub fn list_commands(
     path: &Path,
     interrupt: &Interrupt,
@@ -30,7 +30,7 @@ pub fn list_commands(
     list_commands_of(path, &CommandFilter::default(), interrupt, out)
 }
 
-/// The same for the commands that a filter takes.
+/// Lists the commands that match `filter`.
 pub(crate) fn list_commands_of(
     path: &Path,
     filter: &CommandFilter,

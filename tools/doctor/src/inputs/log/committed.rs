@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn only_entries_that_a_committed_position_vouches_for_are_released() {
+    fn only_entries_covered_by_a_committed_position_are_released() {
         for (script, want) in [
             ("e1.1 e1.2", ""),
             ("e1.1 e1.2 h1.1", "1.1"),

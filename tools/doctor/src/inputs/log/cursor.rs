@@ -40,7 +40,8 @@ struct Damage {
 
 impl<'o> LogCursor<'o> {
     pub(super) fn open(origin: &'o Origin, first: u64) -> Result<Self, DoctorError> {
-        // From the start of the log, the memberships tell.
+        // Without a base, this can be inferred only from membership entries, read from the start of
+        // the log.
         let seems_single_node = origin.is_single_node()?.is_none()
             && match origin.owner_of_newest_base() {
                 Some(owner) => owner == origin.log_id(),
@@ -109,10 +110,11 @@ impl<'o> LogCursor<'o> {
                     if let Some(damage) = &mut self.damage {
                         damage.resumed_at.get_or_insert(entry.index);
                     }
-                    // Damage before the wanted entries costs nothing.
+                    // Damage before the requested entries is irrelevant.
                     self.damage.take_if(|_| entry.index < self.due);
                 }
-                // The memberships before this segment are unknown, and no base has told.
+                // If earlier entries are missing, their memberships are unknown, and there is no
+                // base to rely on.
                 Record::Checkpoint(checkpoint) if self.due <= 1 => {
                     self.seems_single_node &= checkpoint.last_index <= self.tracker.last_index();
                 }
@@ -145,7 +147,7 @@ impl<'o> LogCursor<'o> {
             file: self.origin.path().to_path_buf(),
             offset: 0,
             end: None,
-            // A node runs well with a history that was off for a while.
+            // Not damage on a node: its history may have been disabled for a while.
             severity: match self.origin.is_current() {
                 true => Severity::Warning,
                 false => Severity::Damage,

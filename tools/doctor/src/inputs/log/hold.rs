@@ -32,11 +32,12 @@ pub(super) enum HoldError {
     LittleSpace,
 }
 
-/// Has the node that owns `folder` keep the states from `index` on. Its largest snapshot has `snapshot_bytes`.
+/// Asks the node that owns `folder` to keep the states from `index` on. `snapshot_bytes` is the
+/// size of its largest snapshot.
 pub(super) fn request(folder: &Path, index: u64, snapshot_bytes: u64) -> Result<(), HoldError> {
     let granted_ms = None;
     let path = folder.join(Hold { index, granted_ms }.file_name());
-    // The doctor may run as root, so it must not follow a link that lies there.
+    // The doctor may run as root, so it must not follow a symlink at this path.
     match File::options()
         .write(true)
         .create_new(true)

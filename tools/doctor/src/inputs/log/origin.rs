@@ -21,7 +21,7 @@ use crate::inputs::detect::{InputKind, recognise};
 use crate::inputs::newer;
 use crate::inputs::timeline::{Base, BaseFile, Entries, Next, Timeline, wall_clock};
 
-/// The group of Raft's own log.
+/// The WAL group that holds the Raft log.
 pub(super) const GROUP: GroupId = GroupId(0);
 const IDENTITY: &str = "identity";
 const SNAPSHOT_PREFIX: &str = "snapshot-";
@@ -38,15 +38,15 @@ pub struct Origin {
     wal: Option<PathBuf>,
     /// Snapshots besides those of the data directory and the archive.
     snapshots: Vec<PathBuf>,
-    /// The text that says whose data directory it is.
+    /// The contents of the data directory's identity file.
     identity: Option<String>,
     wall_clock: wall_clock::Cache,
 }
 
 impl Origin {
-    /// Looks at a data directory, a log's directory, an archive, or one log's directory in it.
-    /// A node may be running on it. A data directory's own history is found without `archive`.
-    /// `archive` is the directory of all archives; `snapshots` are files besides those of the data directory.
+    /// Opens a data directory, a log directory, an archive root, or one log's archive. A node may
+    /// be running on it. `archive` is an additional archive root; a data directory's own history is
+    /// found without it. `snapshots` are additional snapshot files.
     ///
     /// # Errors
     /// If something cannot be read, or it is not clear which log is meant.
@@ -87,7 +87,7 @@ impl Origin {
 
     fn take_archive(&mut self) -> Result<(), DoctorError> {
         let failed = self.nothing_to_do();
-        // One log's own directory, or that of all of them.
+        // The path is either one log's archive or the archive root.
         let parent = folder_of(&self.path);
         let name = self.path.file_name().unwrap_or_default().to_string_lossy();
         if let Ok(id) = u128::from_str_radix(&name, 16)
@@ -147,8 +147,8 @@ impl Origin {
         Ok(found)
     }
 
-    /// Whether a snapshot with this mark stands for the log: it is named after the log, or after a cluster
-    /// that the data directory belongs or belonged to. Without an identity nobody knows of clusters.
+    /// Whether a snapshot's `hf-log-id` names this log, or a current or former cluster of the data
+    /// directory. Without an identity file the clusters are unknown, so any id is accepted.
     fn has_name(&self, name: &str) -> bool {
         let is_own = name == hex(&self.log_id);
         let names = |text: &String| text.split_whitespace().any(|word| word == name);
@@ -163,7 +163,7 @@ impl Origin {
         }
     }
 
-    /// What was looked at.
+    /// The path given to `open`.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -238,7 +238,7 @@ impl Origin {
         position.map(|position| position.log_name)
     }
 
-    /// The named archive and the log as one. No node may be running on it.
+    /// Opens the named archive and the log as one history. No node may be running on it.
     pub(super) fn history(&self) -> Result<History, DoctorError> {
         let failed = self.nothing_to_do();
         History::open(self.archive.as_deref(), self.log_id, self.wal.as_deref())

@@ -11,11 +11,11 @@ use holdfast_wal::storage::{PlainSegment, ReadableStorage, SegmentFile};
 
 use super::origin::is_in_use;
 
-/// How much of a segment is its header.
+/// The size of a segment header.
 const HEADER_BYTES: usize = 4096;
 const SEGMENT_ENDING: &str = ".seg";
 
-/// One segment, or all of a directory.
+/// Read-only storage over one segment, or all segments in a directory.
 #[derive(Debug)]
 pub(crate) struct ReadOnly {
     folder: PathBuf,
@@ -61,7 +61,7 @@ impl ReadOnly {
         self.names.last().map(String::as_str)
     }
 
-    /// Whether a node is writing to all of these segments. A single one is taken as it is.
+    /// Whether a running node has this log open. Always false for a single segment.
     pub(super) fn is_live(&self) -> bool {
         self.is_whole_log && is_in_use(&self.folder)
     }
@@ -71,18 +71,18 @@ impl ReadOnly {
         self.names.len()
     }
 
-    /// How long all of them are together.
+    /// The total size of the segments.
     pub(crate) fn bytes(&self) -> io::Result<u64> {
         let size = |name: &String| Ok(self.path(name).metadata()?.len());
         self.names.iter().map(size).sum()
     }
 
-    /// Where a segment lies.
+    /// The path of a segment.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.folder.join(name)
     }
 
-    /// The segments that are shorter than they were made: where, how long they are, and how long they were.
+    /// The truncated segments, as (path, actual size, expected size).
     pub(crate) fn cut(&self) -> io::Result<Vec<(PathBuf, u64, u64)>> {
         let mut cut = Vec::new();
         for name in &self.names {
@@ -98,7 +98,7 @@ impl ReadOnly {
         Ok(cut)
     }
 
-    /// The id of the log, by the first header that is whole.
+    /// The log id from the first intact segment header.
     pub(crate) fn log_id(&self) -> io::Result<Option<[u8; 16]>> {
         for name in &self.names {
             let file = match File::open(self.path(name)) {

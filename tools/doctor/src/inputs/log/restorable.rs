@@ -11,7 +11,7 @@ use crate::inputs::log::snapshot_position::place_of;
 use crate::inputs::timeline::ranges::{Range, Survey, needs_snapshot, survey};
 use crate::inputs::timeline::{Base, Timeline as _};
 
-/// Adds the damage of a history to `report`, which has that of the node's own files already.
+/// Adds the history's findings to `report`, which must already cover the node's own files.
 pub(super) fn check_history(
     origin: &Origin,
     report: &mut Report,
@@ -60,7 +60,7 @@ fn check_base(base: &Base, report: &mut Report, interrupt: &Interrupt) -> Result
     Ok(())
 }
 
-/// The finding for an archive that restores nothing, or for last entries that no base leads to.
+/// The finding for an archive that restores nothing, or for trailing entries without a usable base.
 fn lack_of_base(origin: &Origin, survey: &Survey) -> Option<Finding> {
     let expected = "a base from which the log can be replayed".to_owned();
     let found = match survey.without_base {

@@ -10,17 +10,18 @@ use holdfast_engine::clock::{self, ClockRecords};
 use holdfast_formats::rdb::{RdbReader, Record};
 use serde_json::Value as Json;
 
-/// Fields of other kinds may stand among ours, but not more than so many before the first key.
+/// Maximum number of leading auxiliary fields to read. Other fields may be mixed in with
+/// Holdfast's.
 const HEAD_FIELDS_MAX: usize = 64;
 
-/// A snapshot's place.
+/// A snapshot's position in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SnapshotPosition {
     /// The last entry that it contains.
     pub(crate) index: u64,
     /// The last valid batch that it contains.
     pub(crate) batch: BatchId,
-    /// The newest time in the log as of it.
+    /// The latest log time at the snapshot.
     pub(crate) time_ms: i64,
     /// Whose log it is: the id of a log or of a cluster, in hexadecimal.
     pub(crate) log_name: String,
@@ -42,7 +43,7 @@ impl SnapshotFields {
         std::str::from_utf8(self.0.get(name.as_bytes())?).ok()
     }
 
-    /// The place, if all of its fields are there.
+    /// The log position, if all required fields are present and valid.
     pub(crate) fn place(&self) -> Option<SnapshotPosition> {
         let position: Json = serde_json::from_str(self.text("hf-position")?).ok()?;
         Some(SnapshotPosition {
@@ -59,12 +60,12 @@ impl SnapshotFields {
     }
 }
 
-/// The place of a snapshot by the beginning of its file; `None` if it is none.
+/// Reads the log position from the start of a file. `None` if it is not a readable snapshot.
 pub(crate) fn place_of(path: &Path) -> Option<SnapshotPosition> {
     position_in(&File::open(path).ok()?)
 }
 
-/// The same for an open file. It moves the file's offset.
+/// Like `place_of`, for an open file. Moves the file offset.
 pub(crate) fn position_in(mut file: &File) -> Option<SnapshotPosition> {
     file.rewind().ok()?;
     let size = file.metadata().ok()?.len();

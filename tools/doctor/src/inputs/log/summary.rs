@@ -26,16 +26,16 @@ use crate::inputs::newer;
 pub(crate) const KIND_PROPOSAL: u8 = 1;
 pub(super) const KIND_BLANK: u8 = 2;
 pub(crate) const KIND_MEMBERSHIP: u8 = 3;
-/// A batch's header: its parts' count is at 8, the leader's time at 12.
+/// The size of a batch header. The part count is at offset 8 and the leader's time at offset 12.
 const BATCH_HEADER_BYTES: usize = 60;
 
-/// What a batch says of itself.
+/// The header fields and body of a batch entry.
 pub(super) struct Batch<'p> {
-    /// In how many entries it is.
+    /// The number of entries that the batch spans.
     pub(super) parts: u32,
     /// The leader's time.
     pub(super) time_ms: i64,
-    /// Its effects, or what of them is in this entry.
+    /// The part of the batch's effects that is in this entry.
     pub(super) body: &'p [u8],
 }
 
@@ -49,29 +49,29 @@ impl<'p> Batch<'p> {
     }
 }
 
-/// How a log ends, and what a node makes of that.
+/// How a log ends, which determines what a starting node does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum End {
     /// After a whole frame.
     #[default]
     Clean,
-    /// Within a frame that was never promised: a node cuts it off.
+    /// Within a frame that was never acknowledged. A node truncates it.
     Torn,
-    /// Where something durable is damaged: a node refuses to start.
+    /// At damage to synced data. A node refuses to start.
     Damaged,
 }
 
-/// What a log holds.
+/// A summary of a Raft log.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct LogSummary {
     /// How many segments there are.
     pub segments: usize,
-    /// How many frames, each one commit to disk.
+    /// The number of frames. Each is one write and sync.
     pub frames: u64,
     /// How many records.
     pub records: u64,
-    /// How many entries, by what they are.
+    /// The number of entries of each kind.
     pub entries: BTreeMap<&'static str, u64>,
     /// How many entries of each term.
     pub terms: BTreeMap<u64, u64>,
@@ -81,19 +81,19 @@ pub struct LogSummary {
     pub vote: Option<(u64, u64)>,
     /// How often votes were written.
     pub votes: u64,
-    /// How often entries were taken back.
+    /// The number of truncation records.
     pub truncations: u64,
     /// The last index that was purged.
     pub purged: Option<u64>,
-    /// The last index that is noted as committed; those behind it may be, too.
+    /// The last index recorded as committed. Later entries may be committed too.
     pub committed: Option<u64>,
     /// The leader's time of the first and the last batch, in Unix milliseconds.
     pub times_ms: Option<(i64, i64)>,
-    /// How often each command is in batches of one part.
+    /// The number of occurrences of each command, in single-entry batches only.
     pub commands: BTreeMap<String, u64>,
     /// How it ends.
     pub end: End,
-    /// Where it ends: the segment and the byte.
+    /// The segment name and byte offset of the end.
     pub place: (String, u64),
     /// Why it ends there.
     pub fault: String,
@@ -102,7 +102,7 @@ pub struct LogSummary {
 /// Reads a log to its end.
 ///
 /// # Errors
-/// If it cannot be read, or is no log.
+/// If it cannot be read or is not a log.
 pub fn summary(path: &Path, interrupt: &Interrupt) -> Result<LogSummary, DoctorError> {
     let storage = ReadOnly::open(path).map_err(DoctorError::io("read", path))?;
     let id = storage.log_id().map_err(DoctorError::io("read", path))?;
@@ -121,7 +121,7 @@ pub fn summary(path: &Path, interrupt: &Interrupt) -> Result<LogSummary, DoctorE
     follow(path, &storage, id, interrupt)
 }
 
-/// Reads a log that a node is writing. Its end is no damage, wherever it is.
+/// Reads a log that a node is writing. An incomplete tail is not damage.
 fn follow(
     path: &Path,
     storage: &ReadOnly,
@@ -136,7 +136,7 @@ fn follow(
     };
     let cursor = FrameCursor::open(&[], id, Some(storage.folder()), (GROUP, 0));
     let mut cursor = cursor.map_err(failed)?;
-    // The node may write faster than this reads.
+    // Stop after the last listed segment, because the node may write faster than this reads.
     while Some(summary.place.0.as_str()) <= storage.last_name() {
         interrupt.check()?;
         let fault = match cursor.next_step().map_err(failed)? {
@@ -221,7 +221,7 @@ fn scan(
     if summary.end != End::Damaged
         && let Some((file, found, whole)) = cut.first()
     {
-        // What stood there, and what it promised, nobody can tell.
+        // The missing bytes may have held acknowledged writes.
         summary.end = End::Damaged;
         let file = shown_path(file);
         summary.fault = format!("{file} has {found} of its {whole} bytes");
@@ -307,7 +307,8 @@ impl LogSummary {
         }
     }
 
-    /// A log that was closed ends with a seal. Behind it may be anything: the middle of a frame of an earlier use, too.
+    /// Classifies the end of the log. A cleanly closed log ends with a seal frame. Any bytes may
+    /// follow it, including the middle of a stale frame in a recycled segment.
     fn end_at(&mut self, end: &ScanEnd, is_sealed: bool) {
         self.frames = end.frames_count;
         self.place = end.place.clone();
@@ -324,7 +325,7 @@ impl LogSummary {
         self.fault = fault_text(&end.fault);
     }
 
-    /// Whether a node would refuse it.
+    /// `Damaged` if a node would refuse to start on this log.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         match self.end {
@@ -333,7 +334,7 @@ impl LogSummary {
         }
     }
 
-    /// The summary for people.
+    /// Formats the summary as human-readable text.
     #[must_use]
     pub fn to_text(&self) -> String {
         let mut text = format!(
@@ -398,7 +399,7 @@ fn vote_of(state: &[u8]) -> Option<(u64, u64)> {
     (flags != 0).then_some((term, node))
 }
 
-/// The index in a note of what is committed, which has a term before it.
+/// The index in a commit hint, which is a term followed by an index.
 fn index_of(hint: &[u8]) -> Option<u64> {
     number_at(hint, 8).map(u64::from_le_bytes)
 }

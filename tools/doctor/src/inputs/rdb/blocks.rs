@@ -21,32 +21,34 @@ use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
 use crate::base::report::{Finding, Report, Severity};
 
-/// Writers end no block before it has so many bytes, but for a file's last.
+/// The minimum size of every block except a file's last.
 const BLOCK_BYTES_MIN: u64 = 64 * 1024;
-/// Databases above this are not believed.
+/// Higher database numbers are treated as damage.
 const DATABASE_MAX: u64 = 1023;
-/// A checksum in a mark has so many digits, and so many of them are enough: by chance they agree once in 2^27.
+/// The number of hex digits in a mark's checksum. `DIGITS_MIN` of them must match, which happens by
+/// chance once in 2^27.
 const DIGITS: usize = 16;
 const DIGITS_MIN: usize = 10;
 
-/// What is known of a stretch of a file.
+/// What the block checksums establish about a range of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RangeFacts {
     pub(crate) part: Range<u64>,
-    /// Every byte is as it was written, be it after some were changed back.
+    /// Whether the range is intact, possibly after correction.
     pub(crate) is_whole: bool,
-    /// The database that is selected where it begins, and how many keys it holds, where a mark says so.
+    /// The database selected at the start of the range. Like `keys`, it is known only from a
+    /// readable mark.
     pub(crate) database: Option<u64>,
     pub(crate) keys: Option<u64>,
 }
 
-/// A block of a file, and what its mark says.
+/// A block and the data from its checksum mark.
 #[derive(Debug)]
 struct Block {
     known: RangeFacts,
-    /// The first byte behind its mark.
+    /// The offset just after its mark.
     behind: u64,
-    /// What its checksum allows to change back.
+    /// The correction derived from its checksum.
     patch: Patch,
 }
 
@@ -54,13 +56,13 @@ struct Block {
 #[derive(Debug, Default)]
 pub(crate) struct Blocks(Vec<Block>);
 
-/// Finds them.
+/// The state of the scan for blocks.
 struct Search<'s> {
     source: Source<'s>,
     header: Header,
     progress: &'s Progress,
-    /// Some bytes have to be read once more, for a lost mark or a doubtful one. Crafted marks could ask for it
-    /// without end.
+    /// The remaining budget for rereading after a lost or suspect mark. Crafted marks could
+    /// otherwise cause unbounded rereading.
     again_bytes_max: u64,
     blocks: Vec<Block>,
 }
@@ -106,20 +108,20 @@ impl Blocks {
         self.0.is_empty()
     }
 
-    /// What all checksums together allow to change back.
+    /// The corrections of all blocks, combined.
     pub(crate) fn patch(&self) -> Patch {
         let patches = self.0.iter().map(|block| &block.patch);
         patches.flatten().copied().collect()
     }
 
-    /// Says what could be changed back, and which of the stretches are not whole.
+    /// Reports the corrections and the damaged ranges.
     pub(crate) fn describe(&self, path: &Path, stretches: &[RangeFacts], report: &mut Report) {
         let patches = self.0.iter().map(|block| &block.patch);
         for patch in patches.filter(|patch| !patch.is_empty()) {
             report.add(undone(path, patch));
         }
         let behind = self.0.last().map_or(0, |block| block.behind);
-        // What follows the last mark is the end of the file.
+        // Only the file's trailer follows the last mark.
         let inner = stretches.iter().filter(|known| known.part.start < behind);
         for known in inner.filter(|known| !known.is_whole) {
             let (expected, found) = match known.keys {
@@ -144,7 +146,7 @@ impl Blocks {
         }
     }
 
-    /// The file from its first record on: whole blocks side by side are one stretch.
+    /// Splits `records` into ranges, merging adjacent intact blocks.
     pub(crate) fn stretches(&self, records: Range<u64>) -> Vec<RangeFacts> {
         let mut stretches: Vec<RangeFacts> = Vec::new();
         let unknown = |part| RangeFacts {
@@ -160,7 +162,7 @@ impl Blocks {
             }
             let start = known.part.start.max(at);
             at = *behind;
-            // A mark that can be read is a record as others are.
+            // A readable mark is an ordinary record, so include it in the range.
             let is_readable = known.is_whole && known.keys.is_some();
             let end = if is_readable { at } else { known.part.end };
             match stretches.last_mut() {
@@ -168,7 +170,8 @@ impl Blocks {
                     last.part.end = end;
                 }
                 last => {
-                    // Nobody knows to which database its first keys belong.
+                    // After a damaged range, the database of the first keys is unknown unless the
+                    // mark gives it.
                     let is_lost =
                         known.database.is_none() && last.is_some_and(|last| !last.is_whole);
                     let is_whole = known.is_whole && !is_lost;
@@ -217,8 +220,8 @@ impl Search<'_> {
         self.push(block)
     }
 
-    /// A block whose mark cannot be read, up to where the next one begins: what is left of the mark may still
-    /// vouch for it.
+    /// Handles a block with an unreadable mark; `part` extends to the next block. The surviving
+    /// checksum digits may still verify it.
     fn take_unmarked(&mut self, part: Range<u64>) -> Result<(), DoctorError> {
         let end = part.end.saturating_sub(BlockMark::FIELD_BYTES as u64);
         if end <= part.start {
@@ -260,7 +263,8 @@ impl Search<'_> {
         left.is_some()
     }
 
-    /// Changes back what the checksum shows, if the records can be read then and are as many as they were.
+    /// Accepts the correction derived from the checksum, if the block then parses and has the
+    /// recorded number of keys.
     fn mend(&self, block: &mut Block, syndrome: u64) -> Result<(), DoctorError> {
         let Range { start, end } = block.known.part;
         let changes = syndrome::explain_block(end - start, syndrome);
@@ -277,7 +281,7 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Reads the records of a block; `None` if it does not consist of whole ones.
+    /// Parses a block. `None` unless it consists of complete, valid records.
     fn read(&self, part: &Range<u64>, patch: &Patch) -> Result<Option<BlockContents>, DoctorError> {
         let Header { version, dialect } = self.header;
         let source = Source {
@@ -301,7 +305,8 @@ impl Search<'_> {
         Ok(Some(held))
     }
 
-    /// Two marks that name different databases, with no selection between them: one of them is wrong.
+    /// Discards the database numbers of two adjacent marks that differ with no matching SELECTDB
+    /// between them, because one of them is wrong.
     fn doubt_databases(&mut self, next: &mut Block) -> Result<(), DoctorError> {
         let Some(last) = self.blocks.last() else {
             return Ok(());
@@ -328,7 +333,8 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Adds a block in place of those that are no more than a part of it, and of a short one before it.
+    /// Appends a block, first removing preceding blocks that overlap it or are too short to be
+    /// real.
     fn push(&mut self, mut block: Block) -> Result<(), DoctorError> {
         let start = block.known.part.start;
         let is_none = |last: &Block| {
@@ -343,7 +349,7 @@ impl Search<'_> {
     }
 }
 
-/// Whether the digits are those of the checksum, but for a few that were changed.
+/// Whether at least `DIGITS_MIN` of the digits match the checksum.
 fn is_sum(digits: &[u8], checksum: u64) -> bool {
     let want = format!("{checksum:016x}");
     let pairs = want.bytes().zip(digits);

@@ -21,7 +21,7 @@ pub fn check(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> 
     assess(path, interrupt).map(|(report, _)| report)
 }
 
-/// The same, and whether the lost keys could be counted.
+/// Like `check`, and also returns whether the count of lost keys is complete.
 pub(crate) fn assess(
     path: &Path,
     interrupt: &Interrupt,
@@ -58,7 +58,7 @@ fn good(path: &Path, size: u64, survey: &Survey) -> Report {
         let Some(missing) = announced.checked_sub(found).filter(|missing| *missing > 0) else {
             continue;
         };
-        // A right checksum says that they were never there.
+        // A valid checksum proves that the missing keys were never written.
         let severity = match survey.has_checksum {
             true => Severity::Warning,
             false => Severity::Damage,
@@ -113,7 +113,7 @@ fn note(path: &Path, offset: u64, expected: String, found: &str, severity: Sever
     }
 }
 
-/// All damage, as a repair that writes nothing finds it; and what servers say to it.
+/// Finds all damage with a dry-run repair, and adds the servers' verdicts.
 fn damaged(
     path: &Path,
     broken: &SurveyError,
@@ -156,7 +156,7 @@ fn finding(path: &Path, broken: &SurveyError) -> Finding {
     }
 }
 
-/// What an error of the reader says of a file.
+/// Converts a reader error to a finding.
 pub(super) fn finding_of(path: &Path, error: &FormatError) -> Finding {
     let (offset, expected, found) = match error {
         FormatError::Truncated { at } => (*at, "more bytes".into(), "the end of the file".into()),

@@ -1,7 +1,7 @@
 //! Collects the intact records of a damaged file for `repair`, one range at a time.
 //!
-//! Verified ranges are read first, because the others are judged by their keys. Damage in one range
-//! never counts against another.
+//! Verified ranges are read first, because their keys train the profile used to judge the other
+//! ranges. Damage in one range never counts against another.
 
 use super::blocks::RangeFacts;
 use super::findings::Findings;
@@ -13,23 +13,23 @@ use super::walk::{FileRange, RestOfFile, Walk};
 use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
 
-/// A damaged file, and what is known of all of it.
+/// A damaged file and the facts that apply to all its ranges.
 pub(crate) struct Collector<'c> {
     pub(crate) source: Source<'c>,
     pub(crate) size: u64,
     pub(crate) header: Header,
-    /// Its checksum is right: what is wrong was written so.
+    /// The checksum matches, so any invalid data came from the writer.
     pub(crate) is_as_written: bool,
-    /// Only its checksum tells that something is wrong.
+    /// The checksum mismatch is the only sign of damage.
     pub(crate) is_sum_wrong: bool,
-    /// The strict reader found no fault but the end of the file.
+    /// The strict reader failed with an unexpected end of file.
     pub(crate) is_short: bool,
-    /// It has marks, which tell where something is wrong.
+    /// The file has block checksums, which locate the damage.
     pub(crate) has_marks: bool,
     pub(crate) progress: &'c Progress,
 }
 
-/// What was found of a file.
+/// The combined findings of all ranges.
 #[derive(Debug, Default)]
 pub(crate) struct Collected {
     pub(crate) findings: Findings,
@@ -38,14 +38,14 @@ pub(crate) struct Collected {
 }
 
 impl Collector<'_> {
-    /// Walks through a file that consists of these stretches.
+    /// Walks each range of the file and combines the findings.
     pub(crate) fn collect(&self, stretches: &[RangeFacts]) -> Result<Collected, DoctorError> {
         let mut others = RestOfFile::default();
         let mut profile = Profile::default();
-        // How many keys the databases have by their sizes, for stretches of which no mark says it.
+        // The total of the RESIZEDB hints, used if a range has no key count from a block mark.
         let mut announced = 0u64;
         let mut whole = Vec::new();
-        // What a whole stretch leaves selected is surer than what the next mark says.
+        // The database selected at the end of an intact range is more reliable than the next mark.
         let mut selected = None;
         for known in stretches {
             if !known.is_whole {
@@ -91,7 +91,7 @@ impl Collector<'_> {
         Ok(collected)
     }
 
-    /// What is good of a stretch with bytes that were changed, and the reason if that is nothing for sure.
+    /// Walks a damaged range. Also returns the reason if all its keys are suspect.
     fn doubtful(
         &self,
         known: &RangeFacts,
@@ -112,7 +112,8 @@ impl Collector<'_> {
         if self.is_as_written {
             return Ok((first_walk()?, None));
         }
-        // A cut changes no byte before it. But a changed length runs past the end of the file too.
+        // Truncation leaves the earlier bytes intact. But a corrupt length can also run past the
+        // end of the file, so try both explanations.
         let cut = match self.is_short && known.part.end == self.size {
             true => Some(run(walk()?.up_to_cut())?),
             false => None,
@@ -139,7 +140,7 @@ impl Collector<'_> {
             let doubt = suspect_keys::spread(&mut findings, self.is_sum_wrong);
             return Ok((findings, doubt));
         }
-        // Unlike a cut, other damage may reach further than it shows, in any key of its block.
+        // Unlike truncation, corruption may have changed any key in the block undetectably.
         let is_cut = known.part.end == self.size && !findings.has_end_mark;
         if is_cut {
             suspect_keys::spread(&mut findings, false);
@@ -160,7 +161,7 @@ impl Collector<'_> {
             part: known.part.clone(),
             file_bytes: self.size,
             header: self.header,
-            // Snapshots select a database again where a key was captured early.
+            // Snapshots repeat SELECTDB, without RESIZEDB, where a key was captured early.
             has_sizes: self.header.version >= 7 && !self.has_marks,
             database,
             others,

@@ -11,8 +11,8 @@ use super::digest::{Digest, hash_of};
 use crate::base::error::DoctorError;
 use crate::base::report::KeyName;
 
-/// Reads a file; equal numbers stand for equal values with equal deadlines, however they are encoded.
-/// Where a key comes twice, the first one counts.
+/// Maps each key to a hash of its value and expiry time, independent of the encoding. For a
+/// duplicate key, the first occurrence wins.
 ///
 /// # Errors
 /// If the file cannot be opened; damage is the inner error.

@@ -1,6 +1,6 @@
-//! `DatabaseTally`: notices that damage took a database selector with it, for `walk`.
+//! `DatabaseTally`: detects that damage destroyed a SELECTDB record, for `walk`.
 //!
-//! The keys behind such damage read well, but belong to another database.
+//! The keys after such damage parse correctly but belong to another database.
 
 use holdfast_formats::rdb::KeyRecord;
 
@@ -9,16 +9,16 @@ use super::key_profile::{PLAUSIBLE_MIN, Profile};
 /// Fewer keys than this may all be unfamiliar by chance.
 const UNFAMILIAR_KEYS_MIN: u64 = 4;
 
-/// What is known of the database that is being read.
+/// Key statistics for the database being read.
 #[derive(Debug, Default)]
 pub(super) struct DatabaseTally {
     pub(super) announced: Option<u64>,
     pub(super) found: u64,
     /// The end of its first damage of unknown extent.
     pub(super) damaged_at: Option<u64>,
-    /// What its keys before that damage look like.
+    /// The profile of the keys before that damage.
     before: Profile,
-    /// How many keys follow the damage, and whether any is like those before.
+    /// The number of keys after the damage, until one matches `before` and sets `is_continued`.
     behind: u64,
     is_continued: bool,
 }
@@ -33,8 +33,8 @@ impl DatabaseTally {
         }
     }
 
-    /// From where on its keys may be another database's: there are more than it announced, or none
-    /// is like those before the damage.
+    /// The offset from which keys may belong to another database, because their count exceeds the
+    /// size hint or none resembles the keys before the damage.
     pub(super) fn doubtful_from(&self) -> Option<u64> {
         let has_surplus = self
             .announced

@@ -13,15 +13,15 @@ use holdfast_formats::{DecimalBuffer, Listpack};
 
 use super::oddity::Oddity;
 
-/// A member that comes twice is noticed within so many first members of one value.
+/// Duplicate detection covers only this many members of each value.
 pub(super) const TOLD_APART_MAX: usize = 2_000_000;
 
 pub(super) const TWICE: Refused = Refused("a duplicate member");
 
-/// A set of hashes, which need no second hashing.
+/// A set of hashes that does not hash them again.
 pub(crate) type Hashes = HashSet<u64, BuildHasherDefault<FirstBytes>>;
 
-/// The hasher of what is a hash already.
+/// A pass-through hasher for keys that are already hashes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FirstBytes(u64);
 
@@ -45,26 +45,26 @@ impl Hasher for FirstBytes {
     }
 }
 
-/// The hash of anything, the same in every run.
+/// A hash with a fixed seed, so it is the same in every run.
 pub(crate) fn hash_of(value: &(impl Hash + ?Sized)) -> u64 {
     FixedState::default().hash_one(value)
 }
 
-/// What a value is.
+/// An incremental hash of one value.
 #[derive(Debug, Default)]
 pub(crate) struct Digest {
-    /// The sum over members in any order, or the row of elements in theirs.
+    /// A sum of hashes for unordered types, or a hash chain for ordered ones.
     sum: u64,
     kind: u8,
     /// How many elements were fed.
     elements: u64,
     members: Hashes,
-    /// The most telling oddity of its texts.
+    /// The strongest oddity among the value's strings.
     pub(crate) oddity: Option<Oddity>,
 }
 
 impl Digest {
-    /// The number. Equal values have equal ones; of unequal values two in 2^64 do.
+    /// The final hash. Two different values collide with a probability of about 2^-64.
     pub(crate) fn value(&self) -> u64 {
         hash_of(&(self.kind, self.elements, self.sum))
     }
@@ -151,7 +151,7 @@ impl Digest {
     }
 }
 
-/// A score as a number that equal scores share.
+/// Parses a score into canonical bits, so that equal scores hash equally.
 fn score_of(text: &[u8]) -> u64 {
     let score: Option<f64> = std::str::from_utf8(text)
         .ok()
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_comes_twice_is_refused() {
+    fn a_duplicate_member_is_rejected() {
         let twice = [field("a", "1"), field("a", "2")];
         assert_eq!(digest_of(&twice), Err(TWICE));
     }

@@ -7,13 +7,13 @@ use holdfast_formats::rdb::{ARRAY_ID, Part, Refused, ValueSink, ZIPMAP_COUNT_255
 
 use super::digest::{Hashes, TOLD_APART_MAX, TWICE, hash_of};
 
-/// Members so far, and what is to be known of a value beside them.
+/// The member hashes of the current value, and other facts that the survey needs.
 #[derive(Debug, Default)]
 pub(crate) struct DuplicateCheck {
     members: Hashes,
-    /// The id of the module that the last module's value was of.
+    /// The module type id of the last module value.
     pub(crate) module: Option<u64>,
-    /// What a value had that stops servers and not this reader.
+    /// A feature that this reader accepts but servers reject, if one was seen.
     pub(crate) stops_servers: Option<&'static str>,
 }
 
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_may_come_again_in_another_value_only() {
+    fn duplicate_members_are_detected_per_value() {
         let mut distinct = DuplicateCheck::default();
         assert_eq!(distinct.part(Part::SetMember(b"a")), Ok(()));
         assert_eq!(distinct.part(Part::SetMember(b"b")), Ok(()));

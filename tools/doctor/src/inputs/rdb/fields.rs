@@ -7,12 +7,12 @@ use holdfast_formats::Listpack;
 
 use crate::base::report::printable;
 
-/// A stretch of the file and what it is.
+/// A start offset, an end offset and a description.
 pub(super) type Field = (u64, u64, String);
 
-/// So many fields before and behind the wanted place are told.
+/// The number of fields shown on each side of the requested offset.
 const AROUND: usize = 4;
-/// So many bytes of a text are shown.
+/// Maximum number of bytes shown of a string.
 const SHOWN_BYTES_MAX: usize = 64;
 
 /// Walks over the bytes of one value.
@@ -24,11 +24,11 @@ struct Walk<'v> {
     fields: Vec<Field>,
 }
 
-/// A length, or what stands in its place.
+/// An RDB length, or a special string encoding.
 enum Length {
     Plain(u64),
     Integer(i64),
-    /// A compressed string: its bytes here and unpacked.
+    /// A compressed string, with its compressed and uncompressed lengths.
     Compressed(u64, u64),
 }
 
@@ -40,13 +40,13 @@ pub(super) fn around(bytes: &[u8], start: u64, code: u8, offset: u64) -> Vec<Fie
         start,
         fields: Vec::new(),
     };
-    // What could be told before it did not add up is told.
+    // After a parse error, still show the fields read so far.
     let _all = walk.value(code);
     let is_before = |(_, end, _): &&Field| *end <= offset;
     let at = walk.fields.iter().take_while(is_before).count();
     let near = at.saturating_sub(AROUND)..at.saturating_add(AROUND + 1);
     let fields = walk.fields.into_iter().enumerate();
-    // The first one says how many there are.
+    // Always keep the first field, which has the element count.
     let is_near = |(index, _): &(usize, Field)| *index == 0 || near.contains(index);
     fields.filter(is_near).map(|(_, field)| field).collect()
 }
@@ -210,7 +210,7 @@ impl<'v> Walk<'v> {
         })
     }
 
-    /// A number of so many bytes, the highest first.
+    /// Reads a big-endian integer of `bytes` bytes.
     fn number(&mut self, bytes: u64) -> Option<u64> {
         let bytes = self.take(bytes)?;
         Some(
@@ -237,10 +237,10 @@ impl<'v> Walk<'v> {
     }
 }
 
-/// Size and number of elements.
+/// A listpack header holds the total size and the element count.
 const LISTPACK_HEAD_BYTES: usize = 6;
 
-/// How many bytes the entry at the front takes, its own length behind it included.
+/// The size of the first listpack entry in `bytes`, including its trailing back-length.
 fn listpack_entry_bytes(bytes: &[u8]) -> Option<usize> {
     let number = |at: usize, count: usize| -> Option<usize> {
         let bytes = bytes.get(at..at.checked_add(count)?)?;
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_values_are_told_element_by_element() {
+    fn plain_values_are_split_into_fields() {
         let hash = b"\x02\x01a\xc0\x05\x02bc\x01d";
         let want = [
             (100, 101, "count: 2"),
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn packed_blocks_are_told_by_their_elements() {
+    fn listpacks_are_split_into_elements() {
         let mut block = Listpack::new();
         block.push_back(b"field");
         block.push_back(&[b'x'; 200]);

@@ -15,10 +15,10 @@ use crate::base::report::{KeyName, Trust};
 
 /// Files up to this size are walked twice if anything is wrong with them.
 const CHEAP_BYTES_MAX: u64 = 64 * 1024 * 1024;
-/// The end mark and the checksum.
+/// The size of the EOF opcode and the checksum.
 const END_BYTES: u64 = 9;
 
-/// Some adjacent records of one database, or one that was made anew.
+/// A run of adjacent records in one database, or one rebuilt record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Piece {
     pub(crate) start: u64,
@@ -26,7 +26,7 @@ pub(crate) struct Piece {
     pub(crate) database: u64,
     pub(crate) keys: u64,
     pub(crate) trust: Trust,
-    /// What stands for these bytes.
+    /// The rebuilt record to write in place of the original bytes.
     pub(crate) replacement: Option<Vec<u8>>,
 }
 
@@ -36,7 +36,7 @@ impl Piece {
     }
 }
 
-/// Damage, and what became of the key that it was met in.
+/// A damaged range, and the affected key with its trust level.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Damage {
     pub(crate) start: u64,
@@ -51,35 +51,36 @@ impl Damage {
     }
 }
 
-/// What was found of a file.
+/// The recovered records and the damage of a file or range.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     pub(crate) pieces: Vec<Piece>,
     pub(crate) damages: Vec<Damage>,
-    /// Values in which a byte does not look as if it belonged there; not yet called suspect.
+    /// Values with out-of-place bytes. They are not yet marked suspect.
     pub(crate) odd: Vec<(Piece, Oddity)>,
-    /// How many keys each database's RESIZEDB announced, and how many were found.
+    /// The total key count from the RESIZEDB hints or block marks, to compare with `found`.
     pub(crate) announced: u64,
     pub(crate) found: u64,
-    /// Where the records end, and whether an end mark stands there.
+    /// The offset at which the records end. `has_end_mark` is set if the EOF opcode is there.
     pub(crate) end: u64,
     pub(crate) has_end_mark: bool,
-    /// Something was damaged of which nothing says how many keys it held.
+    /// Whether a damaged range held an unknown number of keys.
     pub(crate) is_loss_unknown: bool,
     /// The type code or opcode that needs the newest version.
     pub(crate) newest_code: u8,
-    /// What the good keys look like, and whether that was hardly known at the first damage.
+    /// The profile of the good keys. `is_damaged_early` is set if damage came before it had enough
+    /// samples.
     pub(crate) profile: Profile,
     pub(crate) is_damaged_early: bool,
-    /// The keys, the databases that were selected, and the one that is selected at the end.
+    /// Hashes of the keys found, with their databases.
     pub(crate) keys: Hashes,
     pub(crate) databases: BTreeSet<u64>,
     pub(crate) last_database: u64,
 }
 
 impl Findings {
-    /// Whether a walk that knows the keys of the whole file may do better: it is cheap, or the
-    /// damage came before it was known what keys look like, or there are more keys than announced.
+    /// Whether a second walk with the complete key profile is worthwhile: the file is small, the
+    /// damage came before the profile had enough samples, or more keys were found than announced.
     pub(crate) fn asks_for_a_second_walk(&self) -> bool {
         let is_worth = self.end <= CHEAP_BYTES_MAX || self.is_damaged_early;
         !self.damages.is_empty() && (is_worth || self.found > self.announced)
@@ -109,12 +110,12 @@ impl Findings {
         self.has_end_mark && (is_last || has_all_keys)
     }
 
-    /// Whether there is nothing but the end of a file.
+    /// Whether the range reaches the EOF opcode with no keys and no damage.
     pub(crate) fn is_bare_end(&self) -> bool {
         self.found == 0 && self.has_end_mark && self.damages.is_empty()
     }
 
-    /// Adds those of the stretch that comes next in the file.
+    /// Appends the findings of the next range.
     pub(crate) fn add(&mut self, next: Self, dialect: Dialect) {
         self.pieces.extend(next.pieces);
         self.damages.extend(next.damages);
@@ -126,7 +127,7 @@ impl Findings {
         self.needs(next.newest_code, dialect);
     }
 
-    /// A type code or opcode stands in the file.
+    /// Records the use of a type code or opcode, to track the minimum RDB version.
     pub(crate) fn needs(&mut self, code: u8, dialect: Dialect) {
         let version = |code| Header::oldest_with(code, dialect).version;
         if version(code) > version(self.newest_code) {
@@ -134,7 +135,8 @@ impl Findings {
         }
     }
 
-    /// Whether a closer look has found more, and not more than there can be. (Either may have lost a size.)
+    /// Whether this walk found more keys than `before` without newly exceeding the announced count.
+    /// Either walk may have missed a size hint.
     pub(crate) fn is_better_than(&self, before: &Self) -> bool {
         let announced = self.announced.max(before.announced);
         let is_surplus = announced > 0 && self.found > announced;

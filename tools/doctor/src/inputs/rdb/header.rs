@@ -6,13 +6,13 @@ use holdfast_formats::rdb::{Dialect, VERSION_REDIS_MAX};
 pub(crate) const HEADER_BYTES: u64 = 9;
 /// Files before this version have no checksum.
 const VERSION_WITH_CHECKSUM: u32 = 5;
-/// The newest version of Valkey.
+/// The newest RDB version of Valkey.
 const VERSION_VALKEY: u32 = 80;
 /// How far past the newest version a number is taken for a later version rather than for damage:
 /// Redis has raised its number by about one a year.
 const LATER_VERSIONS: u32 = 20;
 
-/// What a header says.
+/// The version and dialect of an RDB file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
     pub(crate) version: u32,
@@ -20,12 +20,12 @@ pub(crate) struct Header {
 }
 
 impl Header {
-    /// Reads a header; `None` if it is none of a version that is known.
+    /// Parses a header. `None` unless it has a known version.
     pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
         Self::all().find(|header| header.bytes() == bytes)
     }
 
-    /// As it stands at the beginning of a file.
+    /// The header as text, such as `REDIS0011`.
     pub(crate) fn text(self) -> String {
         String::from_utf8_lossy(&self.bytes()).into_owned()
     }
@@ -43,7 +43,7 @@ impl Header {
         matches!(self.version, VERSION_REDIS_MAX | VERSION_VALKEY)
     }
 
-    /// Every header that there is.
+    /// All known headers.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let redis = (1..=VERSION_REDIS_MAX).map(|version| Self {
             version,
@@ -59,7 +59,7 @@ impl Header {
     pub(crate) fn oldest_with(code: u8, dialect: Dialect) -> Self {
         let version = match code {
             _ if dialect == Dialect::Valkey => VERSION_VALKEY,
-            // Nothing is gained by a version below the last one without packed lists.
+            // There is no benefit in going below version 9, the last one before the listpack types.
             0..=14 => 9,
             15 | 248 | 249 | 247 => 9,
             16..=19 | 245 | 246 => 10,
@@ -72,7 +72,7 @@ impl Header {
         Self { version, dialect }
     }
 
-    /// The header as it stands in a file.
+    /// The encoded header.
     pub(crate) fn bytes(self) -> Vec<u8> {
         let text = match self.dialect {
             Dialect::Redis => format!("REDIS{:04}", self.version),

@@ -21,10 +21,10 @@ use crate::base::stdio::note;
 use crate::model::key_stats::{Form, KeyFilter, KeyInfo, Overview, TypeTotals, put_key};
 use crate::model::kind::of_code;
 
-/// Lists the keys that the filter takes, in the order of the file.
+/// Lists the keys that match `filter`, in file order.
 ///
 /// # Errors
-/// If the file cannot be read, or what is printed finds no taker.
+/// If the file cannot be read or the output cannot be written.
 pub fn list_keys(
     path: &Path,
     filter: &KeyFilter,
@@ -53,7 +53,7 @@ pub fn list_keys(
     ))
 }
 
-/// The status of an inspection that came to an end, or met damage, which it says.
+/// Converts an inspection result to an outcome, and prints any damage.
 pub(super) fn outcome(result: Result<(), String>) -> Outcome {
     match result {
         Ok(()) => Outcome::Good,
@@ -64,7 +64,7 @@ pub(super) fn outcome(result: Result<(), String>) -> Outcome {
     }
 }
 
-/// What a file holds, in numbers.
+/// Statistics of an RDB file.
 #[derive(Debug, Serialize)]
 pub struct Summary {
     header: String,
@@ -75,12 +75,12 @@ pub struct Summary {
     overview: Overview,
     #[serde(skip_serializing_if = "Option::is_none")]
     damage: Option<String>,
-    /// Where the sizes are taken.
+    /// A phrase for the output that says how sizes were measured.
     #[serde(skip)]
     place: &'static str,
 }
 
-/// Sums up a file.
+/// Summarizes an RDB file.
 ///
 /// # Errors
 /// If the file cannot be read.
@@ -124,7 +124,7 @@ pub fn summarise(path: &Path, interrupt: &Interrupt) -> Result<Summary, DoctorEr
     Ok(summary)
 }
 
-/// A key as it stands in the file.
+/// Describes a key with its on-disk encoding and size.
 fn seen<'k>(met: &VisitedKey<'k>) -> KeyInfo<'k> {
     let (kind, encoding) = of_code(met.key.type_code);
     KeyInfo {
@@ -147,7 +147,7 @@ impl Summary {
         self.modules = survey.modules.into_iter().collect();
     }
 
-    /// The same of a value by itself, whose record was made for the purpose.
+    /// Relabels the sizes for a DUMP payload, which was wrapped in a temporary RDB record.
     #[must_use]
     pub fn of_value(self) -> Self {
         Self {
@@ -156,16 +156,16 @@ impl Summary {
         }
     }
 
-    /// What the program's exit status is to say.
+    /// The outcome that determines the exit status.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         outcome(self.damage.clone().map_or(Ok(()), Err))
     }
 
-    /// The summary for people.
+    /// Writes the summary as human-readable text.
     ///
     /// # Errors
-    /// If it finds no taker.
+    /// If `out` cannot be written.
     pub fn write(&self, out: &mut dyn Write) -> std::io::Result<()> {
         match self.header.is_empty() {
             true => writeln!(out, "no header of a known version")?,

@@ -13,10 +13,10 @@ use super::stream::Source;
 use crate::base::error::DoctorError;
 use crate::base::report::{KeyName, Trust};
 
-/// Names are given up to so many bytes in all; the other keys are only counted.
+/// The memory limit for reported names. Further keys are only counted.
 const NAMES_BYTES_MAX: usize = 4 << 20;
 
-/// Hands over the names of all keys of a good file.
+/// Calls `each` with every key name of an intact file.
 ///
 /// # Errors
 /// If it cannot be read.
@@ -60,7 +60,7 @@ pub(super) fn names(
         let mut reader = RdbReader::resume(stream, None, at, header.version, header.dialect);
         let mut left_keys = piece.keys;
         while left_keys > 0 {
-            // Whether all of it reads back is looked at where it is written.
+            // Errors can be ignored here, because the output is verified when it is written.
             let Ok(Some(record)) = reader.next_record() else {
                 break;
             };

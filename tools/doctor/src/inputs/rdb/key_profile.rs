@@ -10,20 +10,21 @@ use holdfast_formats::rdb::KeyRecord;
 
 use super::digest::{Hashes, hash_of};
 
-/// So many different shapes are remembered.
+/// Maximum number of distinct key shapes stored.
 const SHAPES_MAX: usize = 4096;
-/// So many keys must have been seen before their text counts for anything.
+/// The number of keys needed before the profile is used.
 const KEYS_KNOWN_MIN: u64 = 4;
-/// Below so many keys, most shapes may not have been seen.
+/// With fewer keys than this, most shapes may still be unseen.
 const KEYS_YOUNG: u64 = 64;
-/// Unix milliseconds of the years 2001 and 10000: a deadline is plausible between them.
+/// Plausible expiry times: the years 2001 to 10000, in Unix milliseconds.
 pub(super) const PLAUSIBLE_MS: std::ops::Range<i64> = 978_307_200_000..253_402_300_800_000;
-/// Shorter names have the same characters as any hash field.
+/// Shorter names cannot be distinguished from hash fields by their alphabet.
 const LONG_BYTES_MIN: usize = 12;
-/// What ends the first part of a key.
+/// The bytes that end a key's prefix.
 const SEPARATORS: &[u8] = b":./|-_#@";
 
-/// How plausible a record must be for reading to go on at it; the sum over it and the next few.
+/// The minimum score for a familiar key. To resume reading at a record, it and the next few must
+/// reach this score together.
 pub(crate) const PLAUSIBLE_MIN: i32 = 6;
 
 /// What the keys of a file look like.
@@ -33,18 +34,18 @@ pub(crate) struct Profile {
     printable: u64,
     length_max: usize,
     shapes: Hashes,
-    /// How many keys had a shape of their own.
+    /// The number of keys whose shape was new.
     novel: u64,
     /// How many names were long enough to be compared by their alphabets.
     long: u64,
     alphabets: Hashes,
-    /// It has seen the whole file, so a second walk teaches it nothing.
+    /// Set once the whole file was seen, so that a second walk does not count keys again.
     is_complete: bool,
     types: HashSet<u8>,
 }
 
 impl Profile {
-    /// Learns from a key that is good.
+    /// Adds a key to the profile.
     pub(crate) fn learn(&mut self, key: &KeyRecord) {
         if self.is_complete {
             return;
@@ -65,7 +66,7 @@ impl Profile {
         }
     }
 
-    /// The same profile, which learns nothing more.
+    /// Freezes the profile, if it has seen enough keys.
     pub(crate) fn completed(self) -> Self {
         Self {
             is_complete: self.knows_keys(),
@@ -95,7 +96,7 @@ impl Profile {
         self.keys >= KEYS_KNOWN_MIN
     }
 
-    /// Whether hardly anything is known yet.
+    /// Whether the profile has too few samples to be representative.
     pub(crate) fn is_young(&self) -> bool {
         self.keys < KEYS_YOUNG
     }
@@ -105,7 +106,7 @@ impl Profile {
         !self.knows_keys() || self.printable * 20 >= self.keys * 19
     }
 
-    /// How plausible it is that `key` is one: below zero if it hardly is.
+    /// Scores how likely `key` is to be a real record. Negative means unlikely.
     pub(crate) fn plausibility(&self, key: &KeyRecord) -> i32 {
         if key.key.is_empty() {
             return -8;
@@ -142,7 +143,7 @@ fn is_printable(key: &[u8]) -> bool {
         || std::str::from_utf8(key).is_ok_and(|text| !text.chars().any(char::is_control))
 }
 
-/// The part of a key that it shares with its kin: up to its first separator, numbers as one digit.
+/// Hashes a key's prefix through its first separator, with each run of digits collapsed to `0`.
 fn shape(key: &[u8]) -> u64 {
     let end = key.iter().position(|byte| SEPARATORS.contains(byte));
     let (first, mark) = match end {
@@ -183,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_like_those_before_are_plausible_and_bytes_are_not() {
+    fn a_text_profile_accepts_similar_keys_and_rejects_binary_ones() {
         let mut profile = Profile::default();
         for number in 0..10 {
             profile.learn(&key(format!("user:{number}").as_bytes()));
@@ -196,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn where_keys_are_bytes_bytes_are_no_sign_against_one() {
+    fn a_binary_profile_accepts_binary_keys() {
         let mut profile = Profile::default();
         for number in 0..20u8 {
             profile.learn(&key(&[number, 255, number]));

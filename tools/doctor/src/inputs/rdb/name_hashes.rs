@@ -5,11 +5,12 @@
 
 use super::digest::hash_of;
 
-/// The most keys that are told apart.
+/// Duplicate detection covers only this many keys.
 pub(crate) const TOLD_APART_MAX: usize = 14_000_000;
-/// What the hashes of so many take.
+/// The memory needed for `TOLD_APART_MAX` hashes.
 pub(crate) const HASHES_BYTES_MAX: u64 = 10 * TOLD_APART_MAX as u64;
-/// Hashes are kept in so many tables, by their first byte: a small one grows and is sorted in the processor's cache.
+/// Hashes are split into tables by their first byte, so that each table can grow and be sorted
+/// within the CPU cache.
 const TABLES: usize = 256;
 
 /// The hashes of names so far.
@@ -29,10 +30,10 @@ impl Default for NameHashes {
 }
 
 impl NameHashes {
-    /// Makes room for so many more.
+    /// Reserves capacity for `keys` more names.
     pub(crate) fn reserve(&mut self, keys: usize) {
         let room = TOLD_APART_MAX.saturating_sub(self.count);
-        // Chance gives some tables more than their share.
+        // Allow four standard deviations above the mean table size.
         let share = keys.min(room) / TABLES;
         let share = share + 4 * share.isqrt();
         for table in &mut self.tables {
@@ -40,7 +41,7 @@ impl NameHashes {
         }
     }
 
-    /// Takes a name of a database. False if it is one too many, and is not taken.
+    /// Adds a key name. Returns false, without adding it, once the limit is reached.
     pub(crate) fn add(&mut self, database: u64, name: &[u8]) -> bool {
         if self.count == TOLD_APART_MAX {
             return false;
@@ -57,7 +58,7 @@ impl NameHashes {
         true
     }
 
-    /// Whether any came twice.
+    /// Whether any hash occurs twice.
     pub(crate) fn any_twice(self) -> bool {
         self.tables.into_iter().any(|mut table| {
             table.sort_unstable();
@@ -71,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_that_comes_twice_in_a_database_is_told() {
+    fn duplicate_names_are_detected_per_database() {
         let hashes_of = |again: u64| {
             let mut hashes = NameHashes::default();
             hashes.reserve(1000);

@@ -3,21 +3,21 @@
 //! Healthy values have such bytes too (MessagePack, Latin-1), so an oddity is a hint for
 //! `suspect_keys` to weigh, never damage by itself.
 
-/// Shorter texts are too short to tell whether a byte fits into them.
+/// Shorter strings give too little context to judge a byte.
 const TEXT_BYTES_MIN: usize = 6;
-/// So many bytes must be left around an overwritten range to show that it was text.
+/// The minimum number of text bytes around a range for it to count as overwritten text.
 const AROUND_BYTES_MIN: usize = 8;
 /// Shorter ranges count as single bytes.
 const RUN_BYTES_MIN: usize = 4;
 
-/// How a text differs from plain text. Later variants say more.
+/// How a string differs from plain text. Later variants are stronger evidence of damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Oddity {
     /// A few different bytes here and there, as in binary formats.
     Scattered,
-    /// This one byte, as a flipped bit leaves it. Decompression may have repeated it.
+    /// A single non-text byte value, as from a bit flip. Decompression may have repeated it.
     Stray(u8),
-    /// One range of such bytes, as an overwrite leaves it.
+    /// One range of non-text bytes, as from an overwrite.
     Run,
 }
 
@@ -41,7 +41,7 @@ impl Oddity {
             return None;
         }
         let stray = text[first];
-        // Short random values are printable by chance, but rarely words.
+        // Short random values can be printable by chance, but are rarely mostly alphanumeric.
         let wordy = count(text, |byte| byte.is_ascii_alphanumeric() || byte == b' ');
         let is_stray = count(text, |byte| byte == stray) == odd && wordy * 3 >= text.len() * 2;
         Some(match is_stray {
@@ -55,7 +55,8 @@ const fn is_odd(byte: u8) -> bool {
     !matches!(byte, b' '..=b'~' | b'\t' | b'\n' | b'\r')
 }
 
-/// Counts in bytes, which vectorizes: in a damaged file, a long text begins at every offset.
+/// Sums in `u8` so that the loop vectorizes. This is hot: in a damaged file, a long string may be
+/// tried at every offset.
 fn count(text: &[u8], is_counted: impl Fn(u8) -> bool) -> usize {
     let in_chunk = |chunk: &[u8]| {
         let counted = chunk.iter().map(|byte| u8::from(is_counted(*byte)));

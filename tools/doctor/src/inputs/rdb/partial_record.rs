@@ -9,10 +9,10 @@ use holdfast_formats::rdb::{
 
 use super::header::HEADER_BYTES;
 
-/// End mark and checksum.
+/// The size of the EOF opcode and the checksum.
 const END_BYTES: usize = 9;
 
-/// A record as it is to stand in a file.
+/// An encoded RDB record built from salvaged elements.
 #[derive(Debug)]
 pub(crate) struct Rebuilt {
     pub(crate) bytes: Vec<u8>,
@@ -34,7 +34,7 @@ pub(crate) fn record(key: &KeyRecord, salvaged: Salvaged) -> Option<Rebuilt> {
     })
 }
 
-/// Without members that come twice and scores that are none.
+/// Removes duplicate members and members with invalid scores.
 fn distinct(
     kind: SalvagedKind,
     elements: Vec<Vec<u8>>,

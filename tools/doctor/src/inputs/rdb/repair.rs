@@ -37,17 +37,18 @@ use crate::base::report::{Finding, KeyName, Report, Severity, Trust};
 const END_MARK: u8 = 255;
 const SELECT_DB: u8 = 254;
 const TRAILER_BYTES: u64 = 8;
-/// So much of a file without a header is looked at to tell whose it is.
+/// The number of leading bytes examined to guess a missing header.
 const BEGINNING_BYTES: u64 = 4096;
 
 /// Where the results go.
 #[derive(Clone, Debug, Default)]
 pub struct RepairPaths {
-    /// The good keys; nothing is written where it is absent, or where there are none.
+    /// The file for the good keys. Nothing is written if this is `None` or no good key is
+    /// recovered.
     pub output: Option<PathBuf>,
-    /// The suspect keys, in the same way.
+    /// The file for the suspect keys, written only if there are any.
     pub suspects: Option<PathBuf>,
-    /// Whether the suspect keys stand among the good ones as well.
+    /// Whether `output` also includes the suspect keys.
     pub keeps_suspects: bool,
 }
 
@@ -57,7 +58,7 @@ pub struct RepairPaths {
 pub enum Method {
     /// Nothing was damaged: the output is a copy.
     Copied,
-    /// The checksum told what had been changed: the output is the file as it was written.
+    /// A checksum located the changed bytes, so the output equals the original file.
     Undone,
     /// Whole records were collected around the damage.
     Collected,
@@ -71,15 +72,16 @@ pub struct RepairReport {
     pub report: Report,
     /// How it was repaired.
     pub method: Method,
-    /// How many keys the file announces, where it does.
+    /// The key count that the file declares, or 0 if it declares none.
     pub keys_announced: u64,
-    /// Whether more may be lost than are counted, as nothing says how many keys there were.
+    /// Whether more keys may be lost than reported, because the original count is unknown.
     pub may_lack_more: bool,
-    /// Why keys are suspect that no damage was found in.
+    /// The reason that keys without visible damage are suspect.
     pub doubt: Option<String>,
-    /// Whether values may be wrong that nothing shows to be: the checksum is that of the undamaged file.
+    /// Whether values may be wrong undetectably, because no checksum verifies the recovered
+    /// records.
     pub is_unvouched: bool,
-    /// The suspect keys; of very many, the first ones.
+    /// The names of the suspect keys, up to a size limit.
     pub suspects: Vec<KeyName>,
 }
 
@@ -96,7 +98,7 @@ impl RepairReport {
         }
     }
 
-    /// What the program's exit status is to say: damage that could be undone lost nothing.
+    /// The outcome that determines the exit status. Fully corrected damage counts as good.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         let keys = self.report.keys;
@@ -111,7 +113,7 @@ impl RepairReport {
     }
 }
 
-/// Repairs an RDB file, or finds out what a repair would do where no output is wished for.
+/// Repairs an RDB file, or does a dry run if `paths` names no output.
 ///
 /// # Errors
 /// If the input cannot be read, or an output cannot be written or does not read back.
@@ -136,7 +138,8 @@ pub fn repair(
             refuse_if_intact(path, &error)?;
             Some(error)
         }
-        // A changed length may have made one value of many keys, and no checksum would tell.
+        // A corrupt length may have merged many keys into one value, and there is no checksum to
+        // rule that out.
         Ok(whole) if whole.missing > 0 && whole.checksum != Checksum::Verified => None,
         Ok(whole) => {
             refuse_tail(path, whole.end)?;
@@ -162,7 +165,7 @@ pub fn repair(
         false => Blocks::of(path, size, guessed, &progress)?,
     };
     let patch = blocks.patch();
-    // Without a checksum of the file, nothing would tell that this is all.
+    // Only the file checksum can confirm that the block corrections fix all damage.
     if sums.is_some()
         && !patch.is_empty()
         && let Some(keys) = keys_with(path, size, &patch, &progress)?
@@ -182,7 +185,7 @@ pub fn repair(
     collect(path, size, (header, guessed), &damage, paths, &progress)
 }
 
-/// Commands behind the image are not this repair's to keep, nor to lose.
+/// Rejects an image followed by AOF commands, which an RDB repair would silently drop.
 fn refuse_tail(path: &Path, end: u64) -> Result<(), DoctorError> {
     let mut next = [0; 1];
     let count = stream::open_at(path, end)?
@@ -206,10 +209,10 @@ pub(super) fn beginning(path: &Path, bytes: u64) -> Result<Vec<u8>, DoctorError>
     Ok(beginning)
 }
 
-/// The checksum at the end of a file, and that of what stands before it.
+/// The stored and computed checksums of a file.
 #[derive(Clone, Copy)]
 struct Checksums {
-    /// Over so many bytes.
+    /// The number of bytes that the checksum covers.
     summed: u64,
     stored: u64,
     computed: u64,
@@ -243,7 +246,7 @@ impl Checksums {
         }))
     }
 
-    /// Whether the file is as its writer made it.
+    /// Whether the file is unchanged since it was written.
     const fn are_equal(self) -> bool {
         self.stored == self.computed
     }
@@ -259,7 +262,8 @@ pub(super) fn can_be_undone(path: &Path, interrupt: &Interrupt) -> Result<bool, 
     Ok(undo(path, size, header, sums, &progress)?.is_some())
 }
 
-/// The one small change that explains the checksum and after which the file reads to its end.
+/// Finds the unique small patch that fixes the checksum and makes the file valid. Returns it with
+/// the key count.
 fn undo(
     path: &Path,
     size: u64,
@@ -288,7 +292,7 @@ fn undo(
     Ok(if good.len() == 1 { good.pop() } else { None })
 }
 
-/// How many keys a file holds if some bytes are changed back, after which it must read to its end.
+/// The key count of the patched file, or `None` if it does not parse to its end.
 fn keys_with(
     path: &Path,
     size: u64,
@@ -300,7 +304,7 @@ fn keys_with(
     Ok(whole.map(|whole| whole.keys))
 }
 
-/// The headers that explain the checksum of a file whose own is lost.
+/// Patches that replace a destroyed header with a known one and thereby fix the checksum.
 fn headers(
     path: &Path,
     summed: u64,
@@ -327,7 +331,7 @@ fn headers(
         .collect())
 }
 
-/// What is said of changed bytes that the checksum of the file at `path` undoes.
+/// The finding for changed bytes that the checksum can correct.
 pub(crate) fn undone(path: &Path, patch: &Patch) -> Finding {
     let first = patch.first().map_or(0, |(at, _)| *at);
     let last = patch.last().map_or(first, |(at, _)| *at);
@@ -362,7 +366,8 @@ fn write_patched(
     read_back_and_finish(file, output, keys, progress)
 }
 
-/// Gives a file its name if the strict reader reads it to its end, and finds so many keys.
+/// Verifies an output with the strict reader, and gives it its final name if it has exactly `keys`
+/// keys.
 pub(crate) fn read_back_and_finish(
     mut file: OutputFile,
     output: &Path,
@@ -390,16 +395,17 @@ pub(crate) fn read_back_and_finish(
 
 /// What is known of damage before the file is walked through.
 struct Damage {
-    /// What the strict reader says; `None` if only the number of keys is wrong.
+    /// The strict reader's error, or `None` if only the key count is wrong.
     error: Option<FormatError>,
-    /// The checksum is right: what is wrong was written so.
+    /// The checksum matches, so any invalid data came from the writer.
     is_as_written: bool,
-    /// What its block marks say, and what they allow to change back.
+    /// The blocks found by their checksum marks. `patch` holds their corrections.
     blocks: Blocks,
     patch: Patch,
 }
 
-/// Collects what is good around the damage; the header is what the file says, and what it is taken for.
+/// Collects and writes the intact records. `header` is the file's header, if valid; `guessed` is
+/// the one used for parsing.
 fn collect(
     path: &Path,
     size: u64,
@@ -458,7 +464,7 @@ fn collect(
                 piece.trust == trust || (trust == Trust::Good && paths.keeps_suspects)
             };
             let pieces: Vec<&Piece> = findings.pieces.iter().filter(is_wanted).collect();
-            // A file without keys would look like something to go on with.
+            // Write no empty file, which could be mistaken for a usable result.
             if pieces.iter().all(|piece| piece.keys == 0) {
                 continue;
             }
@@ -468,8 +474,8 @@ fn collect(
     Ok(report)
 }
 
-/// What to read a file as whose header does not say it: by fields and sizes that only newer versions
-/// have, and by where the end mark stands.
+/// Guesses a missing header from auxiliary fields and size hints, which only newer versions have,
+/// and from the position of the EOF opcode.
 fn guess_header(path: &Path, size: u64) -> Result<Header, DoctorError> {
     let beginning = beginning(path, BEGINNING_BYTES)?;
     let holds = |bytes: &[u8]| beginning.windows(bytes.len()).any(|window| window == bytes);
@@ -492,7 +498,7 @@ fn guess_header(path: &Path, size: u64) -> Result<Header, DoctorError> {
     })
 }
 
-/// Whether nine bytes of something stand before the first record.
+/// Whether a record may start at offset 9, so that the header was overwritten rather than removed.
 fn has_lost_header(path: &Path) -> Result<bool, DoctorError> {
     let beginning = beginning(path, HEADER_BYTES + 1)?;
     Ok(beginning
@@ -530,7 +536,7 @@ fn describe(path: &Path, findings: &Findings, report: &mut RepairReport) {
     let missing = findings.announced.saturating_sub(findings.found);
     keys.lost = missing.max(named.count() as u64);
     report.keys_announced = findings.announced;
-    // A surplus shows that the damage took a key count with it.
+    // More keys than announced means that the damage destroyed a size hint.
     let is_uncounted = !findings.damages.is_empty()
         && findings.announced > 0
         && findings.found > findings.announced;
@@ -618,7 +624,7 @@ fn write_pieces(
     read_back_and_finish(file, output, keys, progress)
 }
 
-/// The record that selects a database, its number in the form that fits every number.
+/// Encodes a SELECTDB record, with a 6-bit or 32-bit database number.
 fn selection(database: u64) -> Vec<u8> {
     match u8::try_from(database) {
         Ok(number @ 0..=63) => vec![SELECT_DB, number],

@@ -20,52 +20,56 @@ use super::walk::{FileRange, stream_error};
 use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
 
-/// Of a record that may be too long, so many last bytes are searched for the next one.
+/// How far to search back into the previous record, whose length may be corrupt.
 pub(crate) const BACK_BYTES_MAX: u64 = 1024 * 1024;
 const WINDOW_BYTES: usize = 64 * 1024;
-/// So many records are read to judge a place.
+/// The number of records read to score a candidate offset.
 const PROBED_RECORDS: usize = 4;
-/// So many records must follow from an unfamiliar key, unless a familiar one comes sooner.
+/// The number of valid records required from an unfamiliar key on, unless a familiar key comes
+/// sooner.
 const CHAIN_RECORDS: usize = 32;
-/// So many bytes are read to judge a place, and a little more. A length that came about by chance may
-/// reach to the end of the file, and there is a place to judge for every few bytes of it. What is longer is
-/// judged by what was read: whoever goes on there reads all of it.
+/// The approximate read limit per candidate offset. Candidates occur every few bytes, and a garbage
+/// length may extend to the end of the file. A longer record is scored on the part read; the walk
+/// reads all of it if it resumes there.
 const PROBED_BYTES_MAX: u64 = 8 * 1024 * 1024;
-/// Crafted files have a long value begin at every few bytes. Once all places together were judged by so many times the
-/// stretch's size, and a little more, the others are judged by less.
+/// A crafted file can start a long value every few bytes. Once probes have read this multiple of
+/// the range's size plus `PROBED_BYTES_FREE`, each further probe is limited to `PROBED_BYTES_LATE`.
 const PROBED_TIMES_MAX: u64 = 32;
 const PROBED_BYTES_FREE: u64 = 64 * 1024 * 1024;
 const PROBED_BYTES_LATE: u64 = 4096;
-/// A better place is looked for within so many bytes of one that is hardly good enough.
+/// How far past a marginal candidate to search for a better one.
 const RIVAL_BYTES_MAX: u64 = 4096;
-/// How much more plausible a rival must be.
+/// A later candidate must lead by more than this score to win.
 const RIVAL_LEAD_MIN: i32 = 2;
-/// How much of a record must be in the window to see that it is none.
+/// The number of bytes that the quick check of a candidate needs.
 const FIRST_BYTES: usize = 12;
-/// The opcode of a database's size.
+/// The RESIZEDB opcode.
 const SIZE_CODE: u8 = 251;
-/// Databases above this are not believed behind damage.
+/// Higher database numbers are implausible after damage.
 const DATABASE_MAX: u64 = 1023;
 
-/// How much it says for records that they end where the file does, and against them that they do not.
+/// The bonus for records that end exactly at the end of the file, and the penalty for an EOF opcode
+/// elsewhere.
 const END_POINTS: i32 = 8;
 
-/// How plausible records must be that are no part of what was read as one value: the fields of a hash
-/// may look like a row of strings.
+/// The minimum total score for a candidate inside bytes that parsed as one value. Hash fields can
+/// resemble a run of string keys.
 const APART_MIN: i32 = 24;
-/// How plausible records must be to count although they do not go on to where reading failed.
+/// The minimum total score for accepting records that do not continue past the failure offset.
 const CERTAIN_MIN: i32 = 18;
 
 /// Where to search.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Search {
-    /// The first place.
+    /// The first candidate offset.
     pub(crate) from: u64,
-    /// Where no record could be read: those from an earlier place must go on to behind it.
+    /// The offset at which parsing failed. Records from an earlier candidate must continue past it.
     pub(crate) failed_at: u64,
-    /// Up to here the bytes made sense as part of one value; to be a record, they must do so much more.
+    /// The bytes before this offset parsed as part of one value, so candidates there need a higher
+    /// score.
     pub(crate) read_until: u64,
-    /// The database before the record that `failed_at` follows, and behind it.
+    /// The database selected before the record that precedes `failed_at`. `database` applies after
+    /// it.
     pub(crate) database_before: u64,
     pub(crate) database: u64,
 }
@@ -78,17 +82,17 @@ pub(crate) struct Scanner<R> {
     reader: RdbReader<Bounded<R>>,
     bound: Rc<Bound>,
     header: Header,
-    /// Where the stretch ends, and whether the file does.
+    /// The end offset of the range. `is_last` is set if the file also ends there.
     size: u64,
     is_last: bool,
-    /// How long the stretch is, and the file.
+    /// The length of the range.
     bytes: u64,
     file_bytes: u64,
     window: Vec<u8>,
     window_at: u64,
 }
 
-/// The records from a place on.
+/// The scores of the first few records at a candidate offset.
 #[derive(Debug, Default)]
 struct Probe {
     first: i32,
@@ -102,14 +106,15 @@ impl Probe {
         self.first > 0 && self.total >= PLAUSIBLE_MIN
     }
 
-    /// Whether they count although they do not go on to where reading failed.
+    /// Whether the scores are high enough that the records need not continue past the failure
+    /// offset.
     fn is_certain(&self) -> bool {
         self.first >= PLAUSIBLE_MIN && self.total >= CERTAIN_MIN
     }
 }
 
 impl<R: Read + Seek> Scanner<R> {
-    /// One stream of a stretch for raw bytes, one for records.
+    /// Takes two streams over the same range: one for raw bytes and one for parsing records.
     pub(crate) fn new(raw: R, records: R, stretch: &FileRange<'_>) -> Self {
         let (header, size) = (stretch.header, stretch.part.end);
         let (version, dialect) = (header.version, header.dialect);
@@ -164,7 +169,7 @@ impl<R: Read + Seek> Scanner<R> {
         Ok(())
     }
 
-    /// The first plausible place of a search.
+    /// Finds the first offset at which a record plausibly starts.
     pub(crate) fn find(
         &mut self,
         search: Search,
@@ -198,7 +203,7 @@ impl<R: Read + Seek> Scanner<R> {
         Ok(None)
     }
 
-    /// The first place within `places` at which records begin that are beyond doubt.
+    /// Finds the first offset in `places` whose records satisfy `Probe::is_certain`.
     pub(crate) fn find_certain(
         &mut self,
         places: Range<u64>,
@@ -221,8 +226,8 @@ impl<R: Read + Seek> Scanner<R> {
         Ok(None)
     }
 
-    /// The database of the size at `at`, if that is what stands there: its number is the byte before,
-    /// and the mark of the selection was lost.
+    /// If RESIZEDB is at `at`, recovers the database number from the preceding byte. This handles a
+    /// destroyed SELECTDB opcode.
     pub(crate) fn database_of_size(&mut self, at: u64) -> Result<Option<u64>, DoctorError> {
         let Some(before) = at.checked_sub(1) else {
             return Ok(None);
@@ -233,7 +238,7 @@ impl<R: Read + Seek> Scanner<R> {
         })
     }
 
-    /// Whether the records from `at` on go on to behind `failed_at`, or are beyond doubt themselves.
+    /// Whether the records from `at` continue past `failed_at`, or score high enough without that.
     fn reaches(&mut self, at: u64, failed_at: u64, probe: &Probe) -> Result<bool, DoctorError> {
         if probe.is_certain() {
             return Ok(true);
@@ -262,8 +267,8 @@ impl<R: Read + Seek> Scanner<R> {
         Ok(true)
     }
 
-    /// Whether the records from `at` on lead to a familiar key or the end of the file without a
-    /// fault. Those that chance forms in garbage or inside a value soon break off.
+    /// Whether the records from `at` lead to a familiar key or the end of the file without an
+    /// error. Spurious records in garbage or inside a value soon fail to parse.
     fn leads_to_familiar_keys(&mut self, at: u64, profile: &Profile) -> Result<bool, DoctorError> {
         if !profile.knows_keys() {
             return Ok(true);
@@ -288,7 +293,7 @@ impl<R: Read + Seek> Scanner<R> {
         Ok(true)
     }
 
-    /// Whether a record in a row of good ones begins at `at`, or the file ends there.
+    /// Whether a plausible run of records starts at `at`, or the range ends there.
     pub(crate) fn goes_on_at(
         &mut self,
         at: u64,
@@ -299,7 +304,7 @@ impl<R: Read + Seek> Scanner<R> {
         Ok(at == self.size || self.probe(at, database, profile, known)?.is_plausible())
     }
 
-    /// The place itself, or one within its first record that is clearly better.
+    /// Returns `at`, or a clearly better candidate inside its first record.
     fn best_of(
         &mut self,
         at: u64,
@@ -327,7 +332,7 @@ impl<R: Read + Seek> Scanner<R> {
         Ok(at)
     }
 
-    /// A quick look at the first bytes of what may be a record.
+    /// A cheap check of whether a record can start at `at`.
     fn may_begin_at(&mut self, at: u64, profile: &Profile) -> Result<bool, DoctorError> {
         let keys_are_text = profile.keys_are_text();
         let trailer = if self.header.has_checksum() { 8 } else { 0 };
@@ -350,7 +355,7 @@ impl<R: Read + Seek> Scanner<R> {
         })
     }
 
-    /// Reads the next few records and judges them.
+    /// Parses and scores the next few records.
     fn probe(
         &mut self,
         at: u64,
@@ -388,7 +393,7 @@ impl<R: Read + Seek> Scanner<R> {
                 }
                 Some(other) => other_points(&other),
             };
-            // A selection and its size are one.
+            // Score SELECTDB and the following RESIZEDB as one record.
             if probe.ends.is_empty() || (after_selection && probe.ends.len() == 1) {
                 probe.first += points;
             }
@@ -399,7 +404,7 @@ impl<R: Read + Seek> Scanner<R> {
             }
             let end = self.reader.position();
             probe.ends.push(end);
-            // Records that end where a whole block begins are as sure as those before an end mark.
+            // Ending exactly at a block boundary is evidence as strong as ending at the EOF opcode.
             if !self.is_last && end == self.size {
                 probe.total += END_POINTS;
                 break;
@@ -411,7 +416,7 @@ impl<R: Read + Seek> Scanner<R> {
         Ok(probe)
     }
 
-    /// How much of the file one place is judged by.
+    /// The current read limit per candidate.
     fn probed_bytes_max(&self) -> u64 {
         let allowed = self.bytes.saturating_mul(PROBED_TIMES_MAX);
         match self.bound.read_bytes.get() > allowed.saturating_add(PROBED_BYTES_FREE) {
@@ -420,7 +425,7 @@ impl<R: Read + Seek> Scanner<R> {
         }
     }
 
-    /// An end mark is plausible where the file ends.
+    /// Scores an EOF opcode, which is plausible only at the end of the file.
     fn end_points(&self) -> i32 {
         if self.is_last && self.reader.position() == self.size {
             END_POINTS
@@ -430,12 +435,12 @@ impl<R: Read + Seek> Scanner<R> {
     }
 }
 
-/// Where a stream seems to end, and whether it was read up to there.
+/// An adjustable read limit, and whether a read has hit it.
 #[derive(Debug, Default)]
 struct Bound {
     end: Cell<u64>,
     is_met: Cell<bool>,
-    /// How much was read in all.
+    /// The total number of bytes read.
     read_bytes: Cell<u64>,
 }
 
@@ -446,7 +451,7 @@ impl Bound {
     }
 }
 
-/// A stream that seems to end at a bound.
+/// A stream that reports end of file at a `Bound`.
 struct Bounded<R> {
     stream: R,
     at: u64,
@@ -474,7 +479,7 @@ impl<R: Seek> Seek for Bounded<R> {
     }
 }
 
-/// Whether a type code may be followed by a key: by its length, and its first byte.
+/// Whether the bytes after a type code can be a key name, judging by its length and first byte.
 fn may_be_key(rest: &[u8], keys_are_text: bool) -> bool {
     let is_text = |byte: Option<&u8>| !keys_are_text || byte.is_some_and(|byte| *byte >= b' ');
     match rest.first() {
@@ -487,7 +492,7 @@ fn may_be_key(rest: &[u8], keys_are_text: bool) -> bool {
     }
 }
 
-/// Values whose form says the same thing twice do not come about by chance.
+/// A bonus for encodings with redundant structure, which random bytes rarely satisfy.
 fn strictness(key: &KeyRecord) -> i32 {
     match key.type_code {
         9..=17 | 19..=TYPE_CODE_MAX => 2,

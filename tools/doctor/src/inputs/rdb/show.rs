@@ -17,10 +17,10 @@ use crate::base::report::printable;
 use crate::base::stdio::OUTPUT;
 use crate::model::kind::of_code;
 
-/// So many bytes before and behind the wanted one are printed.
+/// The number of bytes printed on each side of the requested offset.
 const AROUND_BYTES: u64 = 48;
 const LINE_BYTES: usize = 16;
-/// Of a longer value, what comes behind is not told field by field.
+/// Only this much of a value is split into fields.
 const VALUE_BYTES_MAX: u64 = 64 << 20;
 
 fn describe(key: &KeyRecord) -> String {
@@ -46,7 +46,7 @@ fn describe(key: &KeyRecord) -> String {
 /// Prints the bytes around `offset`, and what they are, field by field.
 ///
 /// # Errors
-/// If the file cannot be read, is shorter, or what is printed finds no taker.
+/// If the file cannot be read or ends before `offset`, or the output cannot be written.
 pub fn show_offset(path: &Path, offset: u64, out: &mut dyn Write) -> Result<Outcome, DoctorError> {
     let file = File::open(path).map_err(DoctorError::io("open", path))?;
     let (mut fields, value, damage) = fields_around(file, offset);
@@ -66,7 +66,7 @@ pub fn show_offset(path: &Path, offset: u64, out: &mut dyn Write) -> Result<Outc
     ))
 }
 
-/// Prints fields, the wanted place marked, and the bytes around it.
+/// Prints the fields, marking those that contain `offset`, and a hex dump around it.
 ///
 /// # Errors
 /// As `show_offset`.
@@ -112,14 +112,15 @@ pub(crate) fn print_fields(
     print().map_err(DoctorError::io("write to", OUTPUT.as_ref()))
 }
 
-/// Where a value stands, and its type code.
+/// The byte range and type code of a value.
 struct Value {
     start: u64,
     end: u64,
     code: u8,
 }
 
-/// The record that holds `offset`, the one before and the one behind, and where its value is; damage, if that comes first.
+/// Returns the fields of the record at `offset` and its two neighbours, the value that contains
+/// `offset`, and any error that stopped the scan.
 fn fields_around(
     file: impl Read + Seek,
     offset: u64,
@@ -167,7 +168,7 @@ fn fields_around(
     }
 }
 
-/// The next record as one field; of a key, its name and its value too, and its type code.
+/// Describes the next record. For a key, also returns its name and value fields and its type code.
 fn next_field<R: Read + Seek>(
     reader: &mut RdbReader<R>,
     start: u64,

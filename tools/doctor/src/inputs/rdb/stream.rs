@@ -16,12 +16,12 @@ use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
 
 const BUFFER_BYTES: usize = 256 * 1024;
-/// Keys that come twice are noticed among so many.
+/// Duplicate detection covers only this many keys.
 const KEYS_TOLD_APART_MAX: usize = 7_000_000;
-/// The bar moves, and signals are looked at, once in so many records.
+/// The number of records between progress updates and interrupt checks.
 const RECORDS_PER_STEP: u64 = 4096;
 
-/// A damaged file, and what is known of its bytes: those of the patch are read as they were written.
+/// A damaged file and the corrections to apply when reading it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Source<'s> {
     pub(crate) path: &'s Path,
@@ -29,7 +29,7 @@ pub(crate) struct Source<'s> {
 }
 
 impl<'s> Source<'s> {
-    /// A stretch of it, as a stream that has the file's positions and ends where the stretch does.
+    /// Opens a range as a stream that uses absolute file offsets and ends with the range.
     pub(crate) fn part(self, part: Range<u64>) -> Result<Patched<'s>, DoctorError> {
         Ok(Patched {
             file: open_at(self.path, part.start)?,
@@ -40,17 +40,17 @@ impl<'s> Source<'s> {
     }
 }
 
-/// A file of which some bytes are read as if they had been changed.
+/// A file reader that applies a patch to the bytes that it returns.
 pub(crate) struct Patched<'p> {
     file: File,
     at: u64,
     end: u64,
-    /// In the file's order.
+    /// Sorted by offset.
     patch: &'p Patch,
 }
 
 impl<'p> Patched<'p> {
-    /// All of a file.
+    /// Opens the whole file.
     pub(crate) fn open(path: &'p Path, patch: &'p Patch) -> Result<Self, DoctorError> {
         Source { path, patch }.part(0..u64::MAX)
     }
@@ -81,18 +81,18 @@ impl Seek for Patched<'_> {
     }
 }
 
-/// What a file is, read strictly.
+/// The result of a successful strict read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct VerifiedFile {
     pub(crate) keys: u64,
-    /// How many more the file announces.
+    /// The number of keys that the size hints announce but the file lacks.
     pub(crate) missing: u64,
     /// Where the image ends, its checksum included.
     pub(crate) end: u64,
     pub(crate) checksum: Checksum,
 }
 
-/// Reads a file as a server does at its strictest; no key and no member may come twice.
+/// Reads a file with a server's strictest validation. Rejects duplicate keys and members.
 pub(crate) fn read_whole(
     stream: impl Read,
     size: u64,
@@ -152,7 +152,7 @@ pub(crate) fn sum(stream: impl Read, bytes: u64, progress: &Progress) -> Result<
     Ok(crc)
 }
 
-/// Copies a stream's first `bytes` bytes, and gives what `crc` becomes over them.
+/// Copies a stream's first `bytes` bytes, and returns `crc` updated with them.
 pub(crate) fn copy(
     stream: impl Read,
     bytes: u64,
@@ -168,7 +168,7 @@ pub(crate) fn copy(
     Ok(crc)
 }
 
-/// A file, to be read from `at` on.
+/// Opens a file and seeks to `at`.
 pub(crate) fn open_at(path: &Path, at: u64) -> Result<File, DoctorError> {
     let mut file = File::open(path).map_err(DoctorError::io("open", path))?;
     file.seek(SeekFrom::Start(at))

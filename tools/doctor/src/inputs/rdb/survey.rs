@@ -26,9 +26,9 @@ use crate::base::error::DoctorError;
 use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::KeyName;
 
-/// The bar moves, and signals are looked at, once in so many records.
+/// The number of records between progress updates and interrupt checks.
 const RECORDS_PER_STEP: u64 = 4096;
-/// So many named fields of the file are kept.
+/// Maximum number of auxiliary fields kept.
 const AUX_MAX: usize = 1000;
 /// Type, name and value of the shortest record.
 const RECORD_BYTES_MIN: u64 = 3;
@@ -36,28 +36,28 @@ const TRAILER_BYTES: u64 = 8;
 pub(crate) const TYPE_MODULE: u8 = 7;
 const TYPE_ARRAY: u8 = 28;
 
-/// How closely values are looked at.
+/// How thoroughly to validate the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Depth {
-    /// Every element; keys and members that come twice are found.
+    /// Validates every element, and detects duplicate keys and members.
     Deep,
-    /// Names, of which none may come twice, and lengths.
+    /// Detects duplicate keys, and skips values by their lengths.
     Names,
-    /// Lengths only: where a value ends.
+    /// Only skips values by their lengths.
     Shallow,
 }
 
-/// A key as it was met.
+/// A key passed to the survey's callback.
 #[derive(Debug)]
 pub(crate) struct VisitedKey<'k> {
     pub(crate) key: &'k KeyRecord,
     pub(crate) database: u64,
-    /// Its record's bytes in the file.
+    /// The start offset of its record.
     pub(crate) start: u64,
     pub(crate) end: u64,
 }
 
-/// What a file holds.
+/// Statistics of an RDB file.
 #[derive(Debug)]
 pub(crate) struct Survey {
     pub(crate) header: Header,
@@ -67,9 +67,9 @@ pub(crate) struct Survey {
     pub(crate) modules: BTreeSet<String>,
     /// The first thing in it that Holdfast cannot hold.
     pub(crate) foreign: Option<&'static str>,
-    /// Values that are damaged inside of a packed block, while all else is good.
+    /// Values with damage inside a packed encoding whose outer framing is intact.
     pub(crate) inside: Vec<SurveyError>,
-    /// What it has that stops all servers and not this reader.
+    /// A feature that this reader accepts but Redis and Valkey reject.
     pub(crate) stops_servers: Option<&'static str>,
     /// Opcodes and type codes that it uses.
     pub(crate) codes: BTreeSet<u8>,
@@ -79,12 +79,12 @@ pub(crate) struct Survey {
     pub(crate) keys: u64,
     pub(crate) empty: u64,
     pub(crate) expiring: u64,
-    /// Keys whose time is over at the time of the survey.
+    /// The number of keys that had expired at the time of the survey.
     pub(crate) expired: u64,
     /// Where the image ends, its checksum included.
     pub(crate) end: u64,
     pub(crate) has_checksum: bool,
-    /// Keys since the last selection.
+    /// The number of keys since the last SELECTDB.
     database_keys: u64,
     last_type: Option<u8>,
 }
@@ -114,11 +114,11 @@ impl Survey {
     }
 }
 
-/// Why a survey came to no end.
+/// Damage found by a survey.
 #[derive(Debug)]
 pub(crate) struct SurveyError {
     pub(crate) error: FormatError,
-    /// The key in whose value that is, and where its record begins.
+    /// The record offset and name of the key whose value is damaged.
     pub(crate) key: Option<(u64, KeyName)>,
 }
 
@@ -135,7 +135,7 @@ impl SurveyError {
     }
 }
 
-/// Reads the file at `path`, as it stands at Unix time `now_ms`, and shows each key to `each`.
+/// Reads the file and calls `each` for every key. Expiry is evaluated at Unix time `now_ms`.
 pub(crate) fn survey(
     path: &Path,
     depth: Depth,
@@ -148,7 +148,8 @@ pub(crate) fn survey(
         .metadata()
         .map_err(DoctorError::io("read", path))?
         .len();
-    // Another reader sums what all but files with something behind their image are summed over.
+    // Compute the checksum in parallel, assuming that the image ends with the file. `compare`
+    // recomputes it if there is trailing data.
     let summed = size.saturating_sub(TRAILER_BYTES);
     let (read, sum) = thread::scope(|scope| {
         let sum = scope.spawn(|| stream::sum(stream::open_at(path, 0)?, summed, progress));
@@ -270,8 +271,8 @@ fn read(
     Ok(Ok(survey))
 }
 
-/// Makes room for as many keys as a database announces, since a table that grows is there twice for a
-/// while. What the file cannot hold is not believed.
+/// Preallocates from a RESIZEDB hint, because a growing table briefly needs twice its memory. The
+/// hint is capped at the number of keys that fit in the file.
 fn make_room(names: &mut NameHashes, record: &Record, size: u64) {
     if let Record::ResizeDb { keys, .. } = record {
         let keys = usize::try_from((*keys).min(size / RECORD_BYTES_MIN)).unwrap_or(0);
@@ -279,7 +280,8 @@ fn make_room(names: &mut NameHashes, record: &Record, size: u64) {
     }
 }
 
-/// Reads a value as closely as is wished; a module's always, since its name is in it.
+/// Validates or skips a value, depending on `depth`. Module values are always read, to get the
+/// module's name.
 fn read_value(
     reader: &mut RdbReader<File>,
     depth: Depth,
@@ -294,7 +296,8 @@ fn read_value(
     }
 }
 
-/// Goes on behind a value that is damaged inside of a packed block, which servers load unseen.
+/// Tries to skip a value with damage inside a packed encoding, which servers load without
+/// validation. Returns whether it succeeded.
 fn pass_inside_damage(
     reader: &mut RdbReader<File>,
     start: u64,
@@ -310,7 +313,7 @@ fn pass_inside_damage(
     Ok(is_key && reader.pass_over_value().is_ok())
 }
 
-/// Whether an RDB file is whole and has no key twice, told from names and lengths.
+/// Whether an RDB file is intact and provably has no duplicate keys. Values are skipped.
 ///
 /// # Errors
 /// If it cannot be read.
@@ -327,7 +330,7 @@ fn key_twice(at: u64) -> FormatError {
 
 impl Survey {
     fn count(&mut self, key: &KeyRecord, content: Content, now_ms: i64) {
-        // Most keys are of the type of the one before.
+        // Most keys have the same type as the previous one, so avoid the set insertion.
         if self.last_type != Some(key.type_code) {
             self.last_type = Some(key.type_code);
             self.codes.insert(key.type_code);
@@ -391,7 +394,8 @@ impl Survey {
                 self.modules.insert(module_name(id));
                 247
             }
-            // What the reader passes over: functions of a release candidate, and imports of slots.
+            // Records that the reader skips: Valkey's slot imports, and functions in Redis's
+            // release-candidate format.
             Record::NotKept(_) if self.header.dialect == Dialect::Valkey => 243,
             Record::NotKept(_) => 246,
         };
@@ -399,7 +403,7 @@ impl Survey {
     }
 }
 
-/// What time series are called that stand as in Holdfast's snapshots, which Redis's module does not read.
+/// The label for time series in Holdfast's own encoding, which Redis's module cannot read.
 pub(crate) const OWN_SERIES: &str = "TSDB-TYPE of Holdfast";
 
 /// The nine characters in a module type's id.
@@ -415,7 +419,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_module_has_the_name_that_its_id_spells() {
+    fn a_module_name_is_decoded_from_its_id() {
         // "ReJSON-RL", version 3.
         let characters = [17u64, 30, 9, 18, 14, 13, 62, 17, 11];
         let id = characters.iter().fold(0, |id, six| id << 6 | six) << 10 | 3;

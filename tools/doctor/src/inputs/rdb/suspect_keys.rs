@@ -11,19 +11,19 @@ use super::oddity::Oddity;
 use super::walk::{KEY_TWICE, ODD_VALUES_MAX};
 use crate::base::report::Trust;
 
-/// One key in so many may be wrong and still be called good.
+/// Keys count as good if at most one in this many is expected to be wrong.
 const KEYS_PER_WRONG_KEY_MIN: u64 = 2000;
-/// So many places make it a pattern.
+/// The number of damaged locations that suggests random corruption.
 const PLACES_MIN: u64 = 2;
-/// Damage with at most so many good keys in between is one range: the search for records stumbles
-/// more than once in garbage, and in the rest of a damaged value.
+/// Damaged ranges separated by at most this many good keys are merged. Resynchronization can fail
+/// repeatedly in garbage or in the rest of a damaged value.
 const KEYS_BETWEEN_MAX: u64 = 2;
 /// A flipped bit costs fewer keys than this.
 const WIDE_KEYS_MIN: u64 = 3;
 
-/// Makes suspect what is to be; the reason, if that is everything.
+/// Marks the keys that the damage makes suspect. Returns the reason if that is all keys.
 ///
-/// `is_sum_wrong` says that all records can be read, and only the checksum tells that bytes were changed.
+/// `is_sum_wrong` means that all records parse, and only the checksum shows damage.
 pub(crate) fn spread(findings: &mut Findings, is_sum_wrong: bool) -> Option<String> {
     let ranges = join_damage(findings);
     let odd = std::mem::take(&mut findings.odd);
@@ -35,7 +35,7 @@ pub(crate) fn spread(findings: &mut Findings, is_sum_wrong: bool) -> Option<Stri
         ranges.iter().any(is_adjacent)
     };
     let (adjacent, apart): (Vec<_>, Vec<_>) = odd.iter().partition(|(piece, _)| touches(piece));
-    // A cut changes no byte, so it is no sign of other changes.
+    // Truncation changes no bytes, so it is no evidence of other corruption.
     let is_cut = |range: &&Range<u64>| !findings.has_end_mark && range.end == findings.end;
     let damaged = ranges.iter().filter(|range| !is_cut(range)).count();
     let is_wide = findings.announced.saturating_sub(findings.found) >= WIDE_KEYS_MIN;
@@ -112,7 +112,7 @@ fn suspect(pieces: &mut [Piece]) {
     }
 }
 
-/// Makes one record of a row suspect.
+/// Splits one record out of a run of good records and marks it suspect.
 fn make_suspect(pieces: &mut Vec<Piece>, odd: &Piece) {
     let holds = |piece: &&Piece| piece.start <= odd.start && odd.end <= piece.end;
     let Some(index) = pieces.iter().position(|piece| holds(&piece)) else {
@@ -122,7 +122,8 @@ fn make_suspect(pieces: &mut Vec<Piece>, odd: &Piece) {
     if whole.replacement.is_some() || whole.trust != Trust::Good {
         return;
     }
-    // How many keys are on either side is not known any more; only the sum over pieces counts.
+    // The key count on each side is no longer known. Assign all to the first side, which keeps the
+    // total correct.
     let before = Piece {
         end: odd.start,
         keys: whole.keys - odd.keys,

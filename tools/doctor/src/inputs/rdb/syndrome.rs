@@ -8,22 +8,23 @@
 
 use holdfast_formats::crc64;
 
-/// Changes of up to so many adjacent bytes are found.
+/// Maximum number of adjacent changed bytes that can be located.
 pub(crate) const ADJACENT_BYTES_MAX: usize = 3;
-/// One byte more is, where a block has no more than so many bytes: by chance, one of 2^12 such blocks shows that.
+/// In blocks up to this size, one more changed byte can be located. A false match occurs in one of
+/// 2^12 such blocks.
 const SMALL_BLOCK_BYTES_MAX: u64 = 1024 * 1024;
-/// Two changed bits are looked for in files up to this size: their number grows with its square.
+/// Maximum file size for the search for two flipped bits. The number of pairs grows quadratically.
 const TWO_BITS_BYTES_MAX: u64 = 512 * 1024;
-/// More hits than this tell nothing.
+/// Maximum number of candidate patches. More would be too ambiguous to use.
 const HITS_MAX: usize = 16;
 
-/// Bytes to be changed back: position and what to combine it with by exclusive-or.
+/// Byte corrections, as (offset, XOR mask).
 pub(crate) type Patch = Vec<(u64, u8)>;
 
-/// The steps of the checksum over one byte, forwards and backwards.
+/// Tables that step the CRC forwards and backwards by one byte.
 struct CrcTables {
     forward: [u64; 256],
-    /// By the highest byte of a table's entry: which entry that is. It is a permutation.
+    /// Maps the high byte of a `forward` entry to its index. The high bytes form a permutation.
     index_of_high: [u8; 256],
 }
 
@@ -42,13 +43,13 @@ impl CrcTables {
         }
     }
 
-    /// The sum after one more zero byte.
+    /// The CRC after appending one zero byte.
     fn forwards(&self, sum: u64) -> u64 {
         let [low, ..] = sum.to_le_bytes();
         self.forward[usize::from(low)] ^ (sum >> 8)
     }
 
-    /// The sum before the last zero byte.
+    /// The inverse of `forwards`.
     fn backwards(&self, sum: u64) -> u64 {
         let index = self.index_of_high[usize::from(high(sum))];
         ((sum ^ self.forward[usize::from(index)]) << 8) | u64::from(index)
@@ -60,8 +61,8 @@ fn high(sum: u64) -> u8 {
     high
 }
 
-/// All small changes that explain why the `summed_bytes` bytes before a trailer that says `stored` sum
-/// to `computed`: usually one or none.
+/// Finds the small patches that reconcile `computed`, the CRC of the first `summed_bytes` bytes,
+/// with `stored` in the trailer after them. There is usually at most one.
 pub(crate) fn explain(summed_bytes: u64, computed: u64, stored: u64) -> Vec<Patch> {
     let steps = CrcTables::new();
     let syndrome = computed ^ stored;
@@ -75,7 +76,7 @@ pub(crate) fn explain(summed_bytes: u64, computed: u64, stored: u64) -> Vec<Patc
     patches
 }
 
-/// The same of a block of a file, whose checksum is not behind it and differs by `syndrome`.
+/// Like `explain`, for a block whose checksum is stored separately and differs by `syndrome`.
 pub(crate) fn explain_block(bytes: u64, syndrome: u64) -> Vec<Patch> {
     let count_max = match bytes <= SMALL_BLOCK_BYTES_MAX {
         true => ADJACENT_BYTES_MAX + 1,
@@ -84,14 +85,14 @@ pub(crate) fn explain_block(bytes: u64, syndrome: u64) -> Vec<Patch> {
     adjacent(&CrcTables::new(), bytes, syndrome, count_max)
 }
 
-/// What the bytes before `end`, of which nothing behind `end` was changed, must sum to by their change
-/// alone.
+/// Rewinds the syndrome to offset `end`. If all changes precede `end`, this is the CRC of their XOR
+/// mask.
 pub(crate) fn at_the_end_of_change(summed_bytes: u64, computed: u64, stored: u64, end: u64) -> u64 {
     let steps = CrcTables::new();
     (end..summed_bytes).fold(computed ^ stored, |sum, _| steps.backwards(sum))
 }
 
-/// The patch that combines the bytes from `at` on with those of `change`, lowest first.
+/// The patch that XORs the bytes from `at` on with the little-endian bytes of `change`.
 fn patch(at: u64, change: u64) -> Patch {
     let bytes = change.to_le_bytes();
     (at..)
@@ -100,14 +101,14 @@ fn patch(at: u64, change: u64) -> Patch {
         .collect()
 }
 
-/// The stored checksum itself was changed.
+/// Finds a change within the stored checksum.
 fn in_trailer(summed_bytes: u64, syndrome: u64) -> Option<Patch> {
     let patch = patch(summed_bytes, syndrome);
     let (first, last) = (patch.first()?.0, patch.last()?.0);
     (last - first < ADJACENT_BYTES_MAX as u64).then_some(patch)
 }
 
-/// The last bytes of the file and the first of its trailer were changed together.
+/// Finds changes that span the end of the data and the start of the stored checksum.
 fn across(steps: &CrcTables, summed_bytes: u64, syndrome: u64) -> Vec<Patch> {
     let mut patches = Vec::new();
     for before in 1..ADJACENT_BYTES_MAX as u64 {
@@ -129,13 +130,13 @@ fn across(steps: &CrcTables, summed_bytes: u64, syndrome: u64) -> Vec<Patch> {
     patches
 }
 
-/// Some adjacent bytes of the file were changed.
+/// Finds changes of up to `count_max` adjacent data bytes.
 fn adjacent(steps: &CrcTables, summed_bytes: u64, syndrome: u64, count_max: usize) -> Vec<Patch> {
     let mut patches = Vec::new();
     let mut sum = syndrome;
     for distance in 1..=summed_bytes {
         sum = steps.backwards(sum);
-        // The lowest byte is the first changed one: so each change is met once.
+        // Require a change in the first byte, so that each patch is found only once.
         if sum >> (8 * count_max) == 0 && sum & 0xff != 0 {
             let change = patch(summed_bytes - distance, sum);
             let fits = change.last().is_some_and(|(at, _)| *at < summed_bytes);
@@ -147,7 +148,7 @@ fn adjacent(steps: &CrcTables, summed_bytes: u64, syndrome: u64, count_max: usiz
     patches
 }
 
-/// Two bits anywhere were changed: each single bit's syndrome is met with its complement.
+/// Finds two flipped bits anywhere, as pairs of single-bit syndromes that XOR to `syndrome`.
 fn two_bits(steps: &CrcTables, summed_bytes: u64, syndrome: u64) -> Vec<Patch> {
     let mut single: Vec<(u64, u32)> = Vec::new();
     for bit in 0..8u32 {

@@ -16,10 +16,10 @@ const END_MARK: u8 = 255;
 /// Servers number their types upwards and their opcodes downwards, so the next ones lie here.
 const NEXT_CODES: [std::ops::RangeInclusive<u8>; 2] = [23..=48, 232..=242];
 
-/// Fails if `error`, met in the image that the file at `path` begins with, means a newer format.
+/// Fails if `error`, from the RDB image at the start of `path`, indicates a newer format.
 ///
 /// # Errors
-/// `Unsupported` then, and if the file cannot be read.
+/// `Unsupported` for a newer format, or an I/O error if the file cannot be read.
 pub(crate) fn refuse_unsupported(
     path: &Path,
     error: &FormatError,
@@ -35,7 +35,8 @@ pub(crate) fn refuse_unsupported(
     }
 }
 
-/// The same, unless the file is damaged too: a repair that was asked for may then try its best.
+/// Like `refuse_unsupported`, but accepts a file that is also damaged, so that an explicit repair
+/// can proceed.
 pub(super) fn refuse_if_intact(path: &Path, error: &FormatError) -> Result<(), DoctorError> {
     let may_be_new = match error {
         FormatError::Version { version } => Header::may_be_later(*version),
@@ -43,7 +44,7 @@ pub(super) fn refuse_if_intact(path: &Path, error: &FormatError) -> Result<(), D
         _ => return Ok(()),
     };
     let bytes = FileBytes::open(path)?;
-    // With `rdbchecksum no`, only the number itself can tell.
+    // With `rdbchecksum no`, the unknown version or code is the only evidence.
     let has_no_checksum = bytes.ends_with(&[END_MARK, 0, 0, 0, 0, 0, 0, 0, 0]);
     let is_newest = bytes
         .get(..9)
@@ -55,7 +56,7 @@ pub(super) fn refuse_if_intact(path: &Path, error: &FormatError) -> Result<(), D
     }
 }
 
-/// Whether an end mark with the right checksum stands anywhere: commands or padding may follow it.
+/// Whether an EOF opcode with a valid checksum occurs anywhere. Commands or padding may follow it.
 fn has_right_checksum(bytes: &FileBytes) -> bool {
     let (mut crc, mut summed) = (0, 0);
     memchr::memchr_iter(END_MARK, bytes).any(|mark| {

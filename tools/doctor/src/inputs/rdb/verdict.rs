@@ -6,12 +6,12 @@ use holdfast_formats::rdb::{BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP, Dialect};
 use super::survey::{OWN_SERIES, Survey, SurveyError, TYPE_MODULE};
 use crate::base::target::{Action, Target, Verdict};
 
-/// Databases that a server has unless it is configured otherwise.
+/// The default number of databases in a server.
 const DATABASES: u64 = 16;
 /// Modules that are part of Redis 8.
 const BUILT_INTO_REDIS_8: &[&str] = &["vectorset"];
 
-/// What all servers do with a file that is good.
+/// Each server's verdict on a file that parses to its end.
 pub(crate) fn of_good(survey: &Survey) -> Vec<Verdict> {
     let verdict = |target| Verdict {
         target,
@@ -20,7 +20,7 @@ pub(crate) fn of_good(survey: &Survey) -> Vec<Verdict> {
     servers().map(verdict).collect()
 }
 
-/// What all servers do with a file that none can read to its end.
+/// Each server's verdict on a file that does not parse.
 pub(crate) fn of_broken(reason: &str) -> Vec<Verdict> {
     let verdict = |target| Verdict {
         target,
@@ -122,7 +122,8 @@ fn refused_database(survey: &Survey) -> Option<String> {
     })
 }
 
-/// Servers look at the size of a packed block as they load it, and into those that they convert to a newer form.
+/// On load, servers check only the size of a packed block, unless they convert it to a newer
+/// encoding.
 fn refused_value(target: Target, survey: &Survey) -> Option<String> {
     let is_seen = |broken: &&SurveyError| match broken.error {
         FormatError::Corrupt { what, .. } => {

@@ -1,9 +1,9 @@
 //! `Walk`: one pass over a range of a damaged file that sorts it into intact records, rebuilt
 //! records and damage. Called by `collect`.
 //!
-//! Pieces are in file order and do not overlap. The record directly before damage other than a cut
-//! is never called good, because a changed length may be why it ends there. Memory is bounded:
-//! adjacent pieces are merged, and values are streamed.
+//! Pieces are in file order and do not overlap. The record directly before damage other than
+//! truncation is not trusted, because its own length may be corrupt. Memory is bounded: adjacent
+//! pieces are merged, and values are streamed.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Seek};
@@ -26,32 +26,35 @@ use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
 use crate::base::report::Trust;
 
-/// A record of an empty string and its neighbour are shorter than this.
+/// The number of zero bytes that indicates a zeroed range. A real empty key with an empty value and
+/// the start of the next record have fewer.
 const ZEROS_MIN: usize = 6;
-/// Keys that come twice are noticed among the first so many keys of a file.
+/// Duplicate detection covers only this many keys.
 const KEYS_TOLD_APART_MAX: usize = 7_000_000;
-/// So many odd values are remembered. Where there are more, that is what the data looks like.
+/// Maximum number of odd values recorded. More than this means that such bytes are normal for the
+/// data.
 pub(super) const ODD_VALUES_MAX: usize = 1000;
-/// Where names do not tell real keys from others, reading is taken to be in step with the records
-/// again after so many keys in a row.
+/// If the profile cannot recognize real keys by name, the walk counts as resynchronized after this
+/// many consecutive keys.
 const UNLIKE_KEYS_MAX: u32 = 8;
 /// The type code of Redis's large hashes with field TTLs.
 const TYPE_HASH_WITH_TTLS: u8 = 24;
-/// The bar moves, and signals are looked at, once in so many records.
+/// The number of records between progress updates and interrupt checks.
 const RECORDS_PER_STEP: u64 = 4096;
 
-/// What is wrong with the second record of a key.
+/// The error text for the second occurrence of a key.
 pub(super) const KEY_TWICE: &str = "a duplicate key";
 
-/// The record that was read last: whether it is good shows with the next one.
+/// The last record read. Its trust level depends on whether the next record parses.
 #[derive(Debug)]
 struct Pending {
     piece: Piece,
     key: Option<KeyRecord>,
-    /// Where the deadlines of its fields or its stream state begin, which stand before it and go with it.
+    /// The offset of the preceding auxiliary fields that belong to this key: its field TTLs or
+    /// stream state.
     prefix_at: Option<u64>,
     hash: u64,
-    /// The database before it, if it selected another one.
+    /// The database selected before this record.
     database_before: u64,
     oddity: Option<Oddity>,
 }
@@ -60,12 +63,13 @@ struct Pending {
 struct Failure {
     error: FormatError,
     key: Option<KeyRecord>,
-    /// Where reading goes on, if that is known: within the record.
+    /// The offset inside this record at which to resume, if known.
     goes_on_at: Option<u64>,
 }
 
 impl Failure {
-    /// Up to where the bytes from `at` on belong to this record, unless familiar keys begin there.
+    /// The offset up to which the bytes from `at` are attributed to this record, unless familiar
+    /// keys start among them.
     fn read_until(&self, at: u64, profile: &Profile) -> u64 {
         let enough = if profile.recognizes_keys() {
             1
@@ -86,22 +90,23 @@ impl Failure {
         }
     }
 
-    /// Whether it is the value of a key like the file's keys.
+    /// Whether the failure is in the value of a key that matches the profile.
     fn is_of_a_likely_key(&self, profile: &Profile) -> bool {
         let is_like = |key: &KeyRecord| profile.plausibility(key) >= PLAUSIBLE_MIN;
         self.key.as_ref().is_some_and(is_like)
     }
 }
 
-/// What is walked through, and what is known of it.
+/// The range to walk, and its context.
 #[derive(Clone, Debug)]
 pub(crate) struct FileRange<'k> {
-    /// Its bytes. A record begins with the first, and none goes on behind the last.
+    /// The byte range. It starts at a record boundary, and no record extends past its end.
     pub(crate) part: Range<u64>,
     /// Size of the whole file.
     pub(crate) file_bytes: u64,
     pub(crate) header: Header,
-    /// Whether sizes may follow all selections: since version 7 servers write them, other programs may not.
+    /// Whether to expect RESIZEDB after each SELECTDB. Servers write it since RDB version 7; other
+    /// tools may not.
     pub(crate) has_sizes: bool,
     /// The database that is selected where it begins.
     pub(crate) database: u64,
@@ -116,7 +121,7 @@ impl FileRange<'_> {
     }
 }
 
-/// What is known of the rest of a file while a stretch of it is walked through.
+/// The keys and databases found in the file's other ranges.
 #[derive(Debug, Default)]
 pub(crate) struct RestOfFile {
     pub(crate) keys: Hashes,
@@ -124,7 +129,7 @@ pub(crate) struct RestOfFile {
 }
 
 impl RestOfFile {
-    /// Takes the keys of a stretch for known.
+    /// Moves the keys and databases out of a range's findings.
     pub(crate) fn take(&mut self, findings: &mut Findings) {
         let keys = std::mem::take(&mut findings.keys);
         match self.keys.is_empty() {
@@ -157,30 +162,30 @@ pub(crate) struct Walk<'a, R> {
     reader: RdbReader<R>,
     scanner: Scanner<R>,
     header: Header,
-    /// Where the stretch ends, and whether the file does.
+    /// The end offset of the range. `is_last` is set if the file also ends there.
     size: u64,
     is_last: bool,
     profile: Profile,
-    /// What the suspect keys look like: it says something where hardly a key is good.
+    /// The profile of the suspect keys, used if too few keys are good.
     suspects_profile: Profile,
     keys: Keys<'a>,
     database: u64,
     pending: Option<Pending>,
-    /// Where the deadlines begin that belong to the next key.
+    /// The offset of the auxiliary fields that belong to the next key.
     prefix_at: Option<u64>,
-    /// The next record stands behind damage that may have been part of it.
+    /// The next record is suspect, because the preceding damage may have held its expiry time.
     doubts_next: bool,
     /// How many more unfamiliar keys are suspect. Damage sets it, and a familiar key clears it.
     doubted_keys: u32,
-    /// The databases that were selected, whether this one was before, and whether its number is in doubt.
+    /// The databases selected so far, used to detect a corrupt database number.
     selected: BTreeSet<u64>,
     is_selected_again: bool,
     doubts_database: bool,
     /// Every value is searched for records in it, not just those that look odd.
     looks_inside: bool,
-    /// The checksum is right: what is read was written so, however odd it is.
+    /// The bytes are known to be unchanged, so implausible data is accepted.
     is_as_written: bool,
-    /// The file is cut short: no record follows the first one that cannot be read.
+    /// The file is truncated, so no record follows the first unreadable one.
     is_cut: bool,
     has_sizes: bool,
     sized: DatabaseTally,
@@ -189,7 +194,7 @@ pub(crate) struct Walk<'a, R> {
 }
 
 impl<'a, R: Read + Seek> Walk<'a, R> {
-    /// Three streams of the same stretch: one is read, the others are looked at.
+    /// Takes three streams over the same range: one for the walk and two for the scanner.
     pub(crate) fn new(streams: [R; 3], stretch: FileRange<'a>, progress: &'a Progress) -> Self {
         let header = stretch.header;
         let (version, dialect) = (header.version, header.dialect);
@@ -225,7 +230,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         }
     }
 
-    /// Knows from an earlier walk what keys look like.
+    /// Uses the key profile from an earlier walk.
     pub(crate) fn knowing(self, profile: Profile) -> Self {
         Self { profile, ..self }
     }
@@ -238,7 +243,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         }
     }
 
-    /// Takes every byte for what the writer wrote.
+    /// Assumes that no byte has changed since it was written.
     pub(crate) fn trusting(self) -> Self {
         Self {
             is_as_written: true,
@@ -246,7 +251,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         }
     }
 
-    /// Takes the file for one that is only cut short, so nothing is searched for.
+    /// Assumes that truncation is the only damage, and stops at the first error.
     pub(crate) fn up_to_cut(self) -> Self {
         Self {
             is_cut: true,
@@ -254,7 +259,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         }
     }
 
-    /// Finds all that is good.
+    /// Walks the range and classifies its records.
     pub(crate) fn run(mut self) -> Result<Findings, DoctorError> {
         let mut at = self.reader.position();
         let mut records = 0u64;
@@ -294,7 +299,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         Ok(self.findings)
     }
 
-    /// Reads the record at `at`: where it ends, or `None` at the file's end mark.
+    /// Reads the record at `at`. Returns its end offset, or `None` at the EOF opcode.
     fn record(&mut self, at: u64) -> Result<Result<Option<u64>, Failure>, DoctorError> {
         let record = match self.reader.next_record() {
             Ok(record) => record,
@@ -331,7 +336,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         Ok(Ok(Some(end)))
     }
 
-    /// A record that begins at `at`, nothing known of it yet.
+    /// Creates an empty pending record at `at`.
     fn pending_at(&mut self, at: u64) -> Pending {
         let trust = if std::mem::take(&mut self.doubts_next) {
             Trust::Suspect
@@ -355,7 +360,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         }
     }
 
-    /// Reads the value of a key, which must not be one that the file holds already.
+    /// Reads a key's value, and rejects a duplicate key.
     fn take_key(
         &mut self,
         at: u64,
@@ -413,7 +418,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         Ok(Ok(()))
     }
 
-    /// Takes note of a record that is no key.
+    /// Handles a non-key record.
     fn take_other(&mut self, at: u64, record: &Record) -> Result<Result<(), Failure>, DoctorError> {
         match record {
             Record::SelectDb(database) => {
@@ -428,7 +433,8 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             }
             Record::ResizeDb { keys, .. } => {
                 self.findings.announced = self.findings.announced.saturating_add(*keys);
-                // A selector with its size is a sure start, and the new database may have other names.
+                // SELECTDB followed by RESIZEDB is a reliable record boundary, and the new database
+                // may use different key names.
                 if self.sized.announced.is_none() && self.sized.damaged_at.is_none() {
                     self.doubted_keys = 0;
                 }
@@ -442,8 +448,8 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         Ok(Ok(()))
     }
 
-    /// The same database was selected twice, and its keys come twice: one number was changed, nobody
-    /// can tell which. What comes now goes where nothing is.
+    /// Handles a repeated SELECTDB followed by a duplicate key. One of the two database numbers is
+    /// corrupt, so both groups of keys become suspect, and the second moves to an unused database.
     fn leave_doubtful_database(&mut self) {
         for piece in &mut self.findings.pieces {
             if piece.database == self.database && piece.keys > 0 {
@@ -456,7 +462,8 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         self.doubts_database = true;
     }
 
-    /// Whether many zero bytes stand at `at`: they would read as strings without name and value.
+    /// Whether a run of zeros starts at `at`. It would parse as strings with empty names and
+    /// values.
     fn is_zeros(&mut self, at: u64) -> Result<bool, DoctorError> {
         let bytes = self.scanner.window(at, ZEROS_MIN)?;
         Ok(bytes.iter().all(|byte| *byte == 0))
@@ -466,7 +473,8 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         self.findings.needs(code, self.header.dialect);
     }
 
-    /// The size of a database follows its selection, or does so nowhere in a file; and databases rise.
+    /// Checks a SELECTDB against two conventions: RESIZEDB follows all of them or none, and
+    /// database numbers ascend.
     fn is_plausible_selection(&mut self, database: u64) -> Result<bool, DoctorError> {
         let at = self.reader.position();
         let next = self.scanner.window(at, 1)?.first().copied();
@@ -479,13 +487,13 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         Ok(self.is_as_written || !self.has_sizes || is_followed || (is_rising && database < 64))
     }
 
-    /// Whether the file ends at `at` within its checksum.
+    /// Whether `at` is the EOF opcode followed by a truncated checksum.
     fn is_cut_trailer(&mut self, at: u64) -> Result<bool, DoctorError> {
         let is_end_mark = self.scanner.window(at, 1)?.first() == Some(&255);
         Ok(is_end_mark && self.is_last && self.size - at <= 8)
     }
 
-    /// Whether the end mark at `at` is the file's own.
+    /// Whether the EOF opcode at `at` really ends the image.
     fn is_end(&mut self, at: u64) -> Result<bool, DoctorError> {
         if self.is_as_written || !self.is_last {
             return Ok(self.is_last);
@@ -526,7 +534,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         }
     }
 
-    /// The file, or what can be read of it, ends at `at`.
+    /// Finishes the walk at offset `at`.
     fn end(&mut self, at: u64, has_end_mark: bool) {
         self.settle(Trust::Good);
         self.end_database();
@@ -534,7 +542,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         self.findings.has_end_mark = has_end_mark;
     }
 
-    /// Decides about the record before.
+    /// Adds the pending record to the findings, with the worse of `trust` and its own trust level.
     fn settle(&mut self, trust: Trust) {
         let Some(Pending {
             mut piece,
@@ -568,7 +576,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         self.push(piece);
     }
 
-    /// Adds a piece, to the one before if they are one.
+    /// Appends a piece, merging it with the previous one if possible.
     fn push(&mut self, piece: Piece) {
         if piece.start == piece.end {
             return;
@@ -588,8 +596,8 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
     }
 }
 
-/// Selections and hints on sizes are written anew, marks are of the blocks of this file, and deadlines go with their
-/// key; all else is copied.
+/// Whether a record is copied to the output as its own piece. SELECTDB is regenerated, size hints
+/// and block marks would be stale, and a key's auxiliary fields are copied with the key.
 fn is_copied(record: &Record) -> bool {
     match record {
         Record::SelectDb(_) | Record::ResizeDb { .. } => false,
@@ -621,7 +629,7 @@ fn corrupt<T>(
     failed(FormatError::Corrupt { at, what }, key)
 }
 
-/// The stream itself failed, which is no damage of the file's.
+/// Converts a stream failure to an I/O error, as opposed to damage in the file.
 pub(super) fn stream_error(error: FormatError) -> DoctorError {
     let source = match error {
         FormatError::Io { source, .. } => source,

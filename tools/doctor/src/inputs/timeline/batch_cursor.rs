@@ -26,7 +26,7 @@ pub(crate) struct BatchCursor<'t> {
     next_index: u64,
     /// The index after the last gap.
     pub(crate) resumed_at: Option<u64>,
-    /// Why the first entry that it could not use is missing.
+    /// The error for the first entry that could not be used.
     loss: Option<DoctorError>,
 }
 

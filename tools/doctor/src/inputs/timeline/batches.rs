@@ -45,7 +45,7 @@ impl Chain {
     }
 }
 
-/// Gets the database and the words of an effect.
+/// A callback that receives an effect's database and words.
 type EachChange<'e, E> = &'e mut dyn FnMut(u32, &[&[u8]]) -> Result<(), E>;
 
 /// Visits the effects of a batch, except for control effects that change no key. Returns false if
@@ -58,7 +58,7 @@ pub(crate) fn for_each_change<E>(body: &[u8], each: EachChange<'_, E>) -> Result
     })
 }
 
-/// The step of a slot move that an effect is.
+/// Parses an effect as a step of a slot move.
 pub(crate) fn move_step(words: &[&[u8]]) -> Option<(Step, OpenMove)> {
     moves::parse_effect(words.strip_prefix(&[MOVE])?)
 }
@@ -128,7 +128,8 @@ mod tests {
 
     use super::*;
 
-    /// Which of these batches count. Each is the term and number of itself and of its predecessor.
+    /// Which batches are valid. Each is given as its term and sequence number, then its
+    /// predecessor's.
     fn valid(mut chain: Chain, batches: &[[u64; 4]]) -> Vec<bool> {
         let id = |term, seq| BatchId {
             epoch: Epoch {

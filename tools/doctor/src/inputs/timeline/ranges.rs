@@ -42,7 +42,7 @@ impl Range {
     }
 }
 
-/// What `check` says about the ranges.
+/// The restorable ranges, as `check` reports them.
 #[derive(Debug, serde::Serialize)]
 pub(crate) struct Restorable {
     earliest: Option<Moment>,
@@ -88,7 +88,7 @@ impl fmt::Display for Restorable {
 pub(crate) struct Survey {
     /// Oldest first, in wall time.
     pub(crate) ranges: Vec<Range>,
-    /// The first and last index of the entries after the last range, which no base leads to.
+    /// The first and last index of the entries after the last range, which have no usable base.
     pub(crate) without_base: Option<(u64, u64)>,
     /// The damage in the log.
     pub(crate) findings: Vec<Finding>,
@@ -103,8 +103,8 @@ pub(crate) fn survey(
     walk(timeline, damaged, None, interrupt)
 }
 
-/// The same, but it skips from base to base where nothing seems to be missing, and so overlooks
-/// damage there. It never skips the entry `doubtful`.
+/// Like `survey`, but skips from base to base where no entry seems to be missing, so it can
+/// overlook damage. It never skips the entry `doubtful`.
 pub(crate) fn outline(
     timeline: &dyn Timeline,
     damaged: &[Base],
@@ -148,7 +148,7 @@ fn walk(
             Next::End | Next::Damaged(_) => break,
         }
     }
-    // A running node may have saved a snapshot after the horizon, which is no gap.
+    // A running node may have saved a snapshot after the horizon. That does not indicate a gap.
     walk.begin_ranges_before(match walk.next_index > horizon {
         true if !walk.survey.ranges.is_empty() => walk.next_index,
         _ => u64::MAX,
@@ -174,7 +174,7 @@ impl Survey {
     }
 }
 
-/// What to do about entries that no base leads to.
+/// The advice for entries that have no usable base.
 pub(crate) fn needs_snapshot(first: u64, last: u64) -> String {
     format!(
         "entries {first} to {last} need a snapshot at index {} or later; give one with --snapshot, or give the data directory with --archive",
@@ -214,7 +214,7 @@ impl Walk<'_> {
             };
         };
         range.latest.index = index;
-        // Index 0 is no target.
+        // Index 0 is not a valid restore target.
         range.earliest.index = range.earliest.index.max(1);
         if entry.kind.0 == KIND_PROPOSAL
             && let Ok(Verdict::Valid { time_ms, .. }) = self.lineage.judge(&entry.payload)

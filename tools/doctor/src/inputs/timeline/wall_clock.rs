@@ -1,8 +1,9 @@
 //! Translates between wall time, which users give and read, and the log's time.
 //!
-//! The two differ after a step of the leader's wall clock. The clock records that say how are in
-//! the newest base and the log after it. A step also means that the clock was wrong on one side of
-//! it, so a wall time can have several readings. It is ambiguous if they select different states.
+//! The two differ after a step of the leader's wall clock. Clock records in the newest base and the
+//! log after it describe the steps. A step also means that the clock was wrong before or after it,
+//! so a wall time can have several interpretations (`Reading`). It is ambiguous if they select
+//! different states.
 
 mod scan;
 
@@ -16,7 +17,7 @@ use crate::base::clock::utc_text;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 
-/// Steps that add up to no more than this cast no doubt on the times before them.
+/// Clock steps that total at most this much do not make earlier times ambiguous.
 const NEGLIGIBLE_STEP_MS: u64 = 1000;
 
 /// Where a timeline keeps its [`WallClock`] once that has been read.
@@ -26,7 +27,7 @@ pub(crate) type Cache = OnceLock<WallClock>;
 #[derive(Clone, Debug)]
 pub(crate) struct WallClock(ClockRecords);
 
-/// One way to understand a wall time.
+/// One interpretation of a wall time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reading {
     /// The clock showed it.
@@ -71,7 +72,7 @@ impl WallClock {
         last.unwrap_or(wall_ms)
     }
 
-    /// Says why a wall time has several readings, if it has.
+    /// Explains why a wall time has several readings, or `None` if it has only one.
     pub(crate) fn doubt(&self, wall_ms: i64) -> Option<String> {
         self.readings(wall_ms).get(1)?;
         let records = self.0.as_slice().iter();
@@ -183,12 +184,13 @@ fn describe(candidate: Candidate, reading: Reading) -> String {
     }
 }
 
-/// The time from one record to the next.
+/// The interval between two clock records.
 struct Period {
     record: ClockRecord,
     first_wall_ms: i64,
     next: Option<ClockRecord>,
-    /// The sum of all later steps. It turns a time of this period into one by the newest clock.
+    /// The sum of all later steps. Adding it converts a time in this period to the latest clock
+    /// setting.
     shift_ms: i64,
 }
 
@@ -202,7 +204,7 @@ const fn doubtful_until(record: &ClockRecord) -> i64 {
     stepped_from(record) + record.step_ms.abs()
 }
 
-/// The last log time at or before a time by the newest clock.
+/// The last log time at or before `time_ms`, which is given in the latest clock setting.
 fn log_ms_at(periods: &[Period], time_ms: i64) -> i64 {
     let own_ms = |period: &Period| time_ms.saturating_sub(period.shift_ms);
     let period = periods.iter().rfind(|it| it.first_wall_ms <= own_ms(it));

@@ -18,7 +18,7 @@ fn plan(text: &str) -> Plan {
     plan.expect("nobody stops it")
 }
 
-/// The commands that a plan keeps, and the keys that it doubts.
+/// The commands that a plan keeps, and its suspect keys.
 fn kept(text: &str) -> (Vec<String>, Vec<String>) {
     let plan = plan(text);
     let bytes = plan.kept(text.as_bytes(), 0).collect::<Vec<_>>().concat();
@@ -65,7 +65,7 @@ fn the_keys_of_a_damaged_command_are_suspect_until_they_are_set_anew() {
 }
 
 #[test]
-fn what_commands_make_of_lost_keys_is_suspect() {
+fn keys_derived_from_lost_keys_are_suspect() {
     let mut doubt = SuspectKeys::default();
     doubt.lose_unnamed([hash_of(&(0u64, b"known"))].into_iter().collect());
     let lines = [
@@ -87,7 +87,7 @@ fn what_commands_make_of_lost_keys_is_suspect() {
 }
 
 #[test]
-fn commands_that_look_at_what_is_there_clear_no_doubt() {
+fn commands_that_depend_on_the_old_value_keep_keys_suspect() {
     for (lost, next, want) in [
         ("DXL lock", "SET lock B NX", &["0 lock"][..]),
         ("SXT n 1", "SET n 5 XX", &["0 n"]),
@@ -106,7 +106,7 @@ fn commands_that_look_at_what_is_there_clear_no_doubt() {
 }
 
 #[test]
-fn what_was_wiped_is_no_key() {
+fn zeroed_bytes_are_not_reported_as_a_key() {
     let command = command("SET key value");
     let at = command.find("key").expect("it is there");
     let text = file(&["SET a 1"]) + &command[..at] + &"\0".repeat(20) + &file(&["SET b 1"]);
@@ -130,7 +130,7 @@ fn a_transaction_without_its_end_is_dropped_whole() {
 }
 
 #[test]
-fn the_frame_of_a_transaction_is_made_whole_where_damage_took_it() {
+fn a_damaged_exec_is_restored_and_an_unmatched_exec_is_dropped() {
     let exec = command("EXEC");
     let lines = file(&[
         "MULTI", "SET a 1", "EXEC", "SET b 1", "MULTI", "SET c 1", "EXEC",
@@ -152,7 +152,7 @@ fn the_frame_of_a_transaction_is_made_whole_where_damage_took_it() {
 }
 
 #[test]
-fn commands_are_in_doubt_where_their_database_may_be_lost() {
+fn keys_written_after_a_damaged_select_are_suspect() {
     let select = command("SELECT 1");
     let lines = file(&["SET a 1", "SELECT 1", "SET b 1", "SELECT 2", "SET c 1"]);
     let text = lines.replacen(&select, &select.replacen('*', "+", 1), 1);

@@ -14,18 +14,18 @@ use crate::encode::rdb_value;
 use crate::inputs::aof::skipped::Fate;
 use crate::model::{Key, Value, ValueBuilder};
 
-/// Stand in spilled commands for what was not executed before: how many of which command, which
-/// keys it changed, and which it made.
+/// Pseudo-commands that preserve replay state across a spill: the counts of skipped commands, the
+/// keys that they created, and the keys that they changed.
 const SKIPPED: &[u8] = b"(skipped)";
 const OPAQUE_KEY: &[u8] = b"(opaque)";
 const NOT_EXECUTED_KEY: &[u8] = b"(key)";
 
-/// Where commands go, with their databases.
+/// A callback that receives each command with its database.
 type Commands<'e, E> = &'e mut dyn FnMut(u64, &[&[u8]]) -> Result<(), E>;
 
 impl Replay {
-    /// Makes more databases if this one is not there. Few files need it, and early on, when there are few
-    /// keys to move.
+    /// Grows the keyspace to include database `number`, copying all keys. Few files need this, and
+    /// usually early, while there are few keys.
     pub(super) fn make_database(&mut self, number: u32) {
         if number < self.keyspace.databases_count() {
             return;
@@ -47,7 +47,7 @@ impl Replay {
         self.database = selected;
     }
 
-    /// Hands over the command that puts a key.
+    /// Emits the RESTORE command for a key.
     pub(in crate::inputs::aof) fn restore_of<E>(key: &Key, each: Commands<'_, E>) -> Result<(), E> {
         let mut payload = DumpWriter::new(Compression::None);
         rdb_value::native(&key.value, payload.value());
@@ -55,7 +55,8 @@ impl Replay {
         restore_command(key.database, words, each)
     }
 
-    /// Hands over commands that build up this state, without functions, fields and the open transaction.
+    /// Emits commands that recreate this state, except for functions, auxiliary fields and the open
+    /// transaction.
     pub(in crate::inputs::aof) fn for_each_restore<E>(
         &self,
         each: Commands<'_, E>,
@@ -77,7 +78,7 @@ impl Replay {
         Ok(())
     }
 
-    /// Executes one of the commands of `for_each_restore`, or one that was executed behind them.
+    /// Executes a spilled command: one from `for_each_restore`, or one appended after the spill.
     pub(in crate::inputs::aof) fn execute_in(&mut self, database: u64, words: &[&[u8]]) {
         match words {
             [NOT_EXECUTED_KEY, key] => {
@@ -109,7 +110,7 @@ impl Replay {
                 });
             }
         } else if let [_, key, ttl, payload, ..] = words {
-            // Only images have keys in such databases.
+            // Only RDB images have keys in databases with such high numbers.
             self.restore_beside(database, key, ttl, payload);
         }
     }
@@ -137,13 +138,13 @@ impl Replay {
         (self.run(words) == Ran::Done).then(|| self.reply.joined())
     }
 
-    /// The commands of an open transaction, which it then is no more.
+    /// Removes the open transaction and returns its queued commands.
     pub(in crate::inputs::aof) fn take_transaction(&mut self) -> Option<Vec<Vec<Vec<u8>>>> {
         self.transaction.take()
     }
 }
 
-/// Hands over the commands that put all keys of the engine.
+/// Emits a RESTORE command for every key in the engine.
 fn restore_all<E>(keyspace: &Keyspace, each: Commands<'_, E>) -> Result<(), E> {
     for index in databases(keyspace) {
         for entry in keyspace.iter(index) {
@@ -160,7 +161,7 @@ pub(super) fn key_of(database: DatabaseIndex, entry: &Entry) -> Key {
     restore(&payload_of(entry), &mut builder).expect("what was written is read");
     let mut value = builder.finish().unwrap_or(Value::String(Vec::new()));
     if let Value::Stream(stream) = &mut value {
-        // Commands do not carry them; the replay has made them up.
+        // Commands do not record consumers' active times, so these are artifacts of the replay.
         stream.forget_active_times();
     }
     Key {
@@ -174,7 +175,7 @@ pub(super) fn key_of(database: DatabaseIndex, entry: &Entry) -> Key {
     }
 }
 
-/// A value of the engine as DUMP gives it.
+/// Serializes a value as a DUMP payload.
 fn payload_of(entry: &Entry) -> Vec<u8> {
     let mut payload = DumpWriter::new(Compression::None);
     saved::write_value(entry.value(), payload.value()).expect("memory takes every write");

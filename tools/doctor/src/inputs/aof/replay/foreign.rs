@@ -55,7 +55,7 @@ impl Replay {
         Some(Ran::Done)
     }
 
-    /// Notes the key that a command made although it was not executed.
+    /// Records the foreign key that a skipped command would have created.
     pub(super) fn note_opaque(&mut self, words: &[&[u8]]) {
         let [name, key, ..] = words else {
             return;
@@ -72,7 +72,7 @@ impl Replay {
         keys.filter(|(database, name)| !self.has_value(*database, name))
     }
 
-    /// The type of some value that is kept beside the engine.
+    /// The type name of the first value stored outside the engine, if any.
     pub(in crate::inputs::aof) fn foreign_type(&self) -> Option<Cow<'static, str>> {
         self.beside.values().next().map(|key| key.value.type_name())
     }
@@ -109,7 +109,7 @@ impl Replay {
         self.opaque.remove(place);
     }
 
-    /// Moves each foreign key to the database that `to` gives for its own, or deletes it.
+    /// Maps each foreign key's database through `to`, and deletes the key on `None`.
     fn move_foreign(&mut self, to: impl Fn(u64) -> Option<u64>) {
         for mut key in std::mem::take(&mut self.beside).into_values() {
             if let Some(database) = to(key.database) {

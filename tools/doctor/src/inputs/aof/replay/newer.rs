@@ -11,7 +11,7 @@ use crate::inputs::aof::skipped::Fate;
 /// The doctor's form of the server option `holdfast-import-json-module`.
 const JSON_MODULE_VARIABLE: &str = "HOLDFAST_IMPORT_JSON_MODULE";
 
-/// What the user says about the server that wrote the append-only files.
+/// Reads the user's setting for the server that wrote the append-only files.
 pub(in crate::inputs::aof) fn configured_origin() -> Result<Origin, DoctorError> {
     let text = std::env::var_os(JSON_MODULE_VARIABLE).filter(|text| !text.is_empty());
     let module = text.map_or(Ok(None), |text| JsonModule::parse(&text.to_string_lossy()));
@@ -38,7 +38,7 @@ impl Replay {
         };
         let name = words.first().copied().unwrap_or_default();
         let ran = match omitted {
-            // A payload that the engine refuses is kept beside it.
+            // Skip the translation: a payload that the engine rejects is stored outside the engine.
             _ if name.eq_ignore_ascii_case(b"restore") => self.run(words),
             Some(Omitted::Data(_)) if commands.is_empty() => Ran::NotExecuted,
             _ => self.run_all(commands),

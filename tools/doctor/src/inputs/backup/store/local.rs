@@ -153,7 +153,7 @@ impl Store for LocalStore {
     }
 }
 
-/// A file whose read errors are not taken for damage.
+/// Wraps a file's read errors so that they are not mistaken for corruption.
 struct ObjectFile {
     file: File,
     path: PathBuf,

@@ -17,11 +17,12 @@ use crate::inputs::rdb::resync::{BACK_BYTES_MAX, Search};
 
 /// Elements of one damaged value are kept up to this size.
 const SALVAGED_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// A file that ends so few bytes into a record is taken for cut, whatever those bytes are.
+/// A file that ends at most this many bytes into a record counts as truncated, whatever those bytes
+/// are.
 const SHORT_BYTES_MAX: u64 = 256;
 
 impl<R: Read + Seek> Walk<'_, R> {
-    /// Finds where reading goes on after the record at `at` could not be read.
+    /// Finds the offset at which to resume after the record at `at` failed to parse.
     pub(super) fn recover(
         &mut self,
         at: u64,
@@ -33,7 +34,7 @@ impl<R: Read + Seek> Walk<'_, R> {
                 format!("the input at byte {at}").as_ref(),
             )(source));
         }
-        // Without their key, deadlines would be taken for those of the next one.
+        // Drop the damaged key's auxiliary fields, or they would apply to the next key.
         self.prefix_at = None;
         if self.is_cut {
             self.end_at_cut(at, failure)?;
@@ -99,7 +100,8 @@ impl<R: Read + Seek> Walk<'_, R> {
         Ok(found)
     }
 
-    /// The file ends inside the record at `at`. If that begins like a record, the one before is whole.
+    /// Handles truncation inside the record at `at`. If that record starts plausibly, the previous
+    /// one is intact.
     fn end_at_cut(&mut self, at: u64, failure: Failure) -> Result<(), DoctorError> {
         let is_plausible = |key: &KeyRecord| self.profile.plausibility(key) >= 0;
         match self.size - at <= SHORT_BYTES_MAX || failure.key.as_ref().is_some_and(is_plausible) {
@@ -109,8 +111,8 @@ impl<R: Read + Seek> Walk<'_, R> {
         self.keep_damaged(at, self.size, failure, Certainty::EndGuessed)
     }
 
-    /// Whether the key that was just read stands between other records, as those of a healthy range
-    /// do. Its value is not searched then, whatever it looks like.
+    /// Whether the key just read lies between plausible records, as in an intact range. If so, its
+    /// value is not searched for embedded records, however odd it looks.
     pub(super) fn is_in_step(&mut self, plausibility: i32) -> Result<bool, DoctorError> {
         if plausibility < 0 || self.doubted_keys > 0 {
             return Ok(false);
@@ -121,7 +123,7 @@ impl<R: Read + Seek> Walk<'_, R> {
             .goes_on_at(end, self.database, &self.profile, &known)
     }
 
-    /// Where reading goes on if the damaged record itself says so: behind it or within it.
+    /// The resume offset, if the damaged record itself determines one, at its end or inside it.
     fn end_without_search(
         &mut self,
         at: u64,
@@ -136,7 +138,8 @@ impl<R: Read + Seek> Walk<'_, R> {
         }
     }
 
-    /// Where the record at `at` ends if only its content is damaged: the next records tell.
+    /// Finds the end of the record at `at` from its stored lengths, and confirms it against the
+    /// following records.
     fn end_by_lengths(
         &mut self,
         at: u64,
@@ -164,7 +167,7 @@ impl<R: Read + Seek> Walk<'_, R> {
         Ok(goes_on.then_some((end, Certainty::EndKnown)))
     }
 
-    /// The first record beyond doubt that begins within the record of `own` from byte `at` to `end`.
+    /// Finds the first high-confidence record embedded in `own`, whose record spans `at..end`.
     pub(super) fn record_within(
         &mut self,
         at: u64,
@@ -181,7 +184,8 @@ impl<R: Read + Seek> Walk<'_, R> {
             .find_certain(at + 1..end, self.database, &self.profile, &known)
     }
 
-    /// The record before damage ends where it does by its own account only.
+    /// Settles the record before damage. A key is suspect, because no following record confirms its
+    /// length.
     fn settle_before_damage(&mut self, at: u64) {
         let is_selection = self
             .pending
@@ -195,7 +199,7 @@ impl<R: Read + Seek> Walk<'_, R> {
         }
     }
 
-    /// A record was found within the one before: that one is longer than it is to be.
+    /// Treats the pending record as damaged, because another record starts inside it at `next`.
     fn drop_pending(&mut self, next: u64) -> Result<(), DoctorError> {
         let Some(pending) = self.pending.take() else {
             return Ok(());
@@ -212,7 +216,7 @@ impl<R: Read + Seek> Walk<'_, R> {
         self.keep_damaged(pending.piece.start, next, failure, Certainty::EndGuessed)
     }
 
-    /// Notes damage, and keeps what is certain of the value that it is in.
+    /// Records a damaged range, and salvages the intact elements of its value.
     fn keep_damaged(
         &mut self,
         start: u64,
@@ -255,7 +259,7 @@ impl<R: Read + Seek> Walk<'_, R> {
         Ok(())
     }
 
-    /// Makes a record of what is certain of a damaged one; how far that is to be trusted.
+    /// Rebuilds a damaged record from its intact elements, and returns its trust level.
     fn rebuild(
         &mut self,
         start: u64,
@@ -287,7 +291,7 @@ impl<R: Read + Seek> Walk<'_, R> {
         Ok(trust)
     }
 
-    /// Whether the record at `next` may have lost the mark of its deadline.
+    /// Whether the record at `next` may have lost its expiry opcode.
     fn is_behind_deadline(&mut self, at: u64, next: u64) -> Result<bool, DoctorError> {
         let from = at.max(next.saturating_sub(8)).min(next);
         let count = usize::try_from(next - from).unwrap_or(0);
@@ -295,7 +299,7 @@ impl<R: Read + Seek> Walk<'_, R> {
     }
 }
 
-/// What looks like a deadline: seconds, or milliseconds, from the year 2001 on.
+/// Whether `before` ends with a plausible expiry time: 2001 or later, in seconds or milliseconds.
 fn is_deadline(before: &[u8]) -> bool {
     let ms = before.last_chunk().map(|bytes| i64::from_le_bytes(*bytes));
     let seconds = before.last_chunk().map(|bytes| i32::from_le_bytes(*bytes));
