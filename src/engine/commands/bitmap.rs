@@ -1,7 +1,10 @@
-//! Bitmaps: strings whose bits are set, counted, searched and combined, or read as numbers.
+//! Bitmap commands, which treat a string as an array of bits or of integer fields.
 //!
-//! - `bit` one bit · `search` counting and searching · `combine` BITOP
-//! - `field` BITFIELD, which reads its arguments with `field_options` · `offset` positions of bits
+//! - `bit`: SETBIT and GETBIT
+//! - `search`: BITCOUNT and BITPOS
+//! - `combine`: BITOP
+//! - `field`, `field_options`: BITFIELD and its arguments
+//! - `offset`: bit offsets
 
 mod bit;
 mod combine;
@@ -13,7 +16,7 @@ mod search;
 use crate::command::Command;
 use crate::execute::Handler;
 
-/// The family.
+/// The bitmap commands.
 pub const COMMANDS: &[Command<Handler>] = &[
     bit::SETBIT,
     bit::GETBIT,

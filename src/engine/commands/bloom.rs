@@ -1,4 +1,4 @@
-//! Bloom filters: BF.RESERVE, BF.ADD and their kin, with the replies of Redis's module.
+//! The Bloom filter commands (BF.*), with the replies of RedisBloom.
 
 mod add;
 mod dump;
@@ -7,7 +7,7 @@ mod read;
 use crate::command::Command;
 use crate::execute::Handler;
 
-/// The family.
+/// The Bloom filter commands.
 pub const COMMANDS: &[Command<Handler>] = &[
     add::RESERVE,
     add::ADD,

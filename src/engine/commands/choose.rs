@@ -5,17 +5,17 @@ use crate::error::CommandError;
 /// How many elements a client asks for: distinct ones, or with repetition when negative.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wanted {
-    /// So many different ones, or all.
+    /// Up to this many distinct elements.
     Distinct(usize),
-    /// So many draws, each from all.
+    /// Exactly this many elements, sampled with replacement.
     Draws(usize),
 }
 
 impl Wanted {
-    /// Reads the count of a client.
+    /// Interprets a `count` argument.
     ///
     /// # Errors
-    /// Its magnitude is more than half of what 64 bits hold, or more than they hold.
+    /// Fails if the magnitude exceeds `i64::MAX / 2`. `i64::MIN` has a separate error.
     pub(crate) fn from_count(count: i64) -> Result<Self, CommandError> {
         if count == i64::MIN {
             return Err(CommandError::BeyondRange);
@@ -33,7 +33,7 @@ impl Wanted {
     }
 }
 
-/// Chooses `count` of the items, each choice as likely as any other, in random order.
+/// Samples up to `count` items uniformly without replacement, in random order.
 pub(crate) fn distinct<T>(
     mut items: Vec<T>,
     count: usize,

@@ -1,7 +1,7 @@
-//! Deadlines of keys: EXPIRE, TTL, PERSIST and their kin.
+//! Key expiry: EXPIRE, TTL, PERSIST and their variants.
 //!
-//! What always holds: the log has deadlines, never times to live; a deadline that has passed
-//! already removes the key at once.
+//! Effects carry absolute expiry times, never relative TTLs. An expiry time in the past deletes the
+//! key immediately.
 
 use holdfast_resp::Reply;
 
@@ -16,7 +16,7 @@ use crate::keyspace::Mode;
 use crate::notify::NotifyClasses;
 use crate::number::{DecimalBuffer, parse_i64};
 
-/// The family.
+/// The key expiry commands.
 pub const COMMANDS: &[Command<Handler>] = &[
     EXPIRE,
     PEXPIRE,
@@ -29,7 +29,7 @@ pub const COMMANDS: &[Command<Handler>] = &[
     PERSIST,
 ];
 
-/// When a key or a field gets the new deadline, as the command table has it.
+/// The command table's description of NX, XX, GT and LT, for keys and hash fields.
 pub(super) const CONDITION: Argument = Argument::one_of(
     "condition",
     &[
@@ -158,7 +158,7 @@ const PERSIST: Command<Handler> = Command::write("persist", Group::Generic, pers
         &[Argument::key("key")],
     );
 
-/// When the deadline is set.
+/// The NX, XX, GT and LT options.
 #[derive(Clone, Copy, Debug, Default)]
 struct Conditions {
     if_none: bool,
@@ -195,7 +195,7 @@ impl Conditions {
         Ok(conditions)
     }
 
-    /// Whether a key with the deadline `old` may get `new`. No deadline is the latest of all.
+    /// Whether the expiry time may change from `old` to `new`. No TTL counts as infinite.
     fn allow(self, old: Option<i64>, new: i64) -> bool {
         !(self.if_none && old.is_some()
             || self.if_any && old.is_none()
@@ -268,7 +268,7 @@ fn set_deadline(
     if !sets {
         return Ok(());
     }
-    // The log says itself when a key is removed.
+    // Replay never expires a key, because the leader logs an explicit DEL.
     if context.keyspace.mode() == Mode::Execute && deadline <= context.now_ms() {
         context.remove(key);
         context.changed(key, NotifyClasses::GENERIC, "del");
@@ -341,7 +341,7 @@ fn to_seconds(ms: i64) -> i64 {
     ms.saturating_add(500) / 1000
 }
 
-/// Replies what `of` makes of the key's deadline; -1 if it has none, -2 if there is no key.
+/// Replies with `of(expiry time)`, -1 if the key has no TTL, or -2 if it does not exist.
 fn reply_deadline(
     context: &ReadContext<'_>,
     args: &mut Args<'_>,
@@ -363,7 +363,7 @@ mod tests {
     use crate::commands::testing::Harness;
 
     #[test]
-    fn deadlines_are_set_and_shown() {
+    fn ttls_are_set_and_reported() {
         let mut harness = Harness::new();
         harness.run("SET a 1");
         for (line, reply, logged) in [
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn conditions_are_kept() {
+    fn expire_honours_nx_xx_gt_and_lt() {
         Harness::new().expect(&[
             ("SET a 1", "+OK"),
             ("EXPIRE a 10 XX", ":0"),
@@ -438,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_expired_is_not_there() {
+    fn reading_an_expired_key_deletes_it() {
         let mut harness = Harness::new();
         harness.listen();
         harness.run("SET a 1 PX 100");

@@ -1,8 +1,12 @@
 //! Commands on keys of any type.
 //!
-//! - `keys` being there, removing, touching · `moving` RENAME, COPY, MOVE
-//! - `listing` KEYS, SCAN, RANDOMKEY · `object` OBJECT · `dump` DUMP, RESTORE
-//! - `sort`, `sort_options`, `sort_patterns` SORT · `slots` CLUSTERSCAN, CLUSTER FLUSHSLOT
+//! - `keys`: DEL, UNLINK, EXISTS, TOUCH, TYPE
+//! - `moving`: RENAME, COPY, MOVE
+//! - `listing`: KEYS, SCAN, RANDOMKEY
+//! - `object`: OBJECT
+//! - `dump`: DUMP, RESTORE
+//! - `sort`, `sort_options`, `sort_patterns`: SORT
+//! - `slots`: CLUSTERSCAN, CLUSTER FLUSHSLOT
 
 mod dump;
 mod keys;
@@ -17,7 +21,7 @@ mod sort_patterns;
 use crate::command::Command;
 use crate::execute::Handler;
 
-/// The family.
+/// The generic key commands.
 pub const COMMANDS: &[Command<Handler>] = &[
     keys::DEL,
     keys::UNLINK,

@@ -1,8 +1,10 @@
-//! Geo: sorted sets whose scores are places on Earth.
+//! Geospatial commands on sorted sets whose scores are geohashes.
 //!
-//! - `add` GEOADD · `read` distances and places of members · `units` what distances are given in
-//! - `search` the commands that search, in their old and new forms · `search_options` what they
-//!   take · `found` what they find, of which `nearest` are the first
+//! - `add`: GEOADD
+//! - `read`: GEODIST, GEOHASH, GEOPOS
+//! - `search`, `search_options`: GEOSEARCH, GEORADIUS and their arguments
+//! - `found`, `nearest`: search results and their sorting
+//! - `units`: distance units
 
 mod add;
 mod found;
@@ -20,7 +22,7 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::values::geo::Place;
 
-/// The family.
+/// The geospatial commands.
 pub const COMMANDS: &[Command<Handler>] = &[
     add::GEOADD,
     read::GEODIST,
@@ -49,7 +51,7 @@ fn write_place(reply: &mut Reply, place: Place) {
     reply.double(place.latitude);
 }
 
-/// Writes a distance, to a tenth of a thousandth.
+/// Writes a distance with four decimal places.
 fn write_distance(reply: &mut Reply, distance: f64) {
     reply.bulk_display(format_args!("{distance:.4}"));
 }

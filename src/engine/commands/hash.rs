@@ -1,4 +1,4 @@
-//! Hashes: HSET, HGET and their kin, and the deadlines of fields.
+//! Hash commands, including field expiry.
 
 mod expiring_fields;
 mod expiry;
@@ -10,7 +10,7 @@ mod write;
 use crate::command::Command;
 use crate::execute::Handler;
 
-/// The family.
+/// The hash commands.
 pub const COMMANDS: &[Command<Handler>] = &[
     read::HGET,
     read::HMGET,

@@ -1,9 +1,9 @@
-//! HyperLogLog: PFADD, PFCOUNT, PFMERGE, and what looks inside.
+//! HyperLogLog: PFADD, PFCOUNT, PFMERGE and the debugging commands.
 //!
 //! - `add` PFADD · `count` PFCOUNT · `merge` PFMERGE · `debug` PFDEBUG · `selftest` PFSELFTEST
 //!
-//! The bytes of such a string are what clients see, and what replicas compare. When runs become
-//! dense is a matter of this node's configuration, so the log says when they did: see
+//! A HyperLogLog is a string whose bytes are visible to clients and compared between nodes. The
+//! sparse-to-dense threshold is a per-node setting, so the leader logs each conversion: see
 //! [`log_change`].
 
 mod add;
@@ -21,7 +21,7 @@ use crate::value::Value;
 use crate::values::hyperloglog::{self, Encoding};
 use crate::values::string::{IntegerText, StringRef, StringValue};
 
-/// The family.
+/// The HyperLogLog commands.
 pub const COMMANDS: &[Command<Handler>] = &[
     add::PFADD,
     count::PFCOUNT,
@@ -30,7 +30,7 @@ pub const COMMANDS: &[Command<Handler>] = &[
     selftest::PFSELFTEST,
 ];
 
-/// One key at argument 1 that is read, and of which the form may change.
+/// A key at argument 1 that is logically only read, but whose representation may change.
 const RESHAPE: KeySpec = KeySpec {
     access: KeyAccess {
         mode: "RW",
@@ -53,7 +53,8 @@ fn encoding_of(string: StringRef<'_>) -> Result<Encoding, CommandError> {
     hyperloglog::encoding(string.bytes(&mut text)).ok_or(CommandError::NotHyperLogLog)
 }
 
-/// Changes the HyperLogLog at a key, or a new one; `edit` is told which encoding it had. Answers that, too.
+/// Edits the HyperLogLog at a key, creating it if needed. The previous encoding (`None` for a new
+/// key) is passed to `edit` and also returned.
 fn edit<R>(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
@@ -72,13 +73,13 @@ fn edit<R>(
     Ok((before, result.ok_or(CommandError::WrongType)?))
 }
 
-/// Gives a string that was set as a whole the form of one that changes in place, as Redis does
-/// before it looks inside: only the name of the encoding tells.
+/// Converts the string to the `raw` encoding, as Redis does before it inspects a HyperLogLog. Only
+/// OBJECT ENCODING shows the difference.
 fn make_raw(context: &mut WriteContext<'_>, key: Key<'_>) -> Result<(), CommandError> {
     context.edit_string(key, |_| ())
 }
 
-/// How long runs may get before they become dense. Where the log decides, it says so itself.
+/// The size limit of the sparse encoding. Replay has none, because conversions are logged.
 fn sparse_bytes_max(context: &WriteContext<'_>) -> usize {
     match context.keyspace.mode() {
         Mode::Execute => context.encodings().hll_sparse_max_bytes,
@@ -86,9 +87,9 @@ fn sparse_bytes_max(context: &WriteContext<'_>) -> usize {
     }
 }
 
-/// Logs the command as given. If what was absent or made of runs is dense now, the log makes it so
-/// before: dense registers come out the same whatever they were made of, and the header's last
-/// count is carried over.
+/// Logs the command as given, preceded by a conversion if a missing or sparse value became dense.
+/// Converting first gives the same bytes: dense registers do not depend on when the conversion
+/// happens, and the header's cached cardinality is preserved.
 fn log_change(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
@@ -104,7 +105,7 @@ fn log_change(
     context.log_as_given();
 }
 
-/// Takes the registers of some keys together; says also whether any of them is dense.
+/// Merges the registers of the keys. Also returns whether any of them is dense.
 fn merged(
     context: &ReadContext<'_>,
     keys: &[Key<'_>],

@@ -1,5 +1,4 @@
-//! Indexes as clients write them: from 0 at the front, from -1 at the back. For lists and sorted
-//! sets.
+//! Index arguments of lists and sorted sets: 0 is the first element and -1 is the last.
 
 use std::ops::Range;
 
@@ -22,12 +21,12 @@ impl IndexRange {
         })
     }
 
-    /// Reads both ends from two texts.
+    /// Parses the start and stop indexes.
     pub(crate) fn parse(start: &[u8], stop: &[u8]) -> Result<Self, CommandError> {
         Self::read(&mut Args::new(&[start, stop], 0))
     }
 
-    /// What it selects of `len` elements.
+    /// Resolves negative indexes and clamps the range to `len` elements.
     pub(crate) fn within(self, len: usize) -> Range<usize> {
         let start = from_front(self.start, len).max(0);
         let end = from_front(self.stop, len).saturating_add(1);
@@ -37,7 +36,7 @@ impl IndexRange {
     }
 }
 
-/// The place of one index among `len` elements, if it is inside.
+/// Resolves a possibly negative index among `len` elements. `None` if it is out of range.
 pub(crate) fn place(index: i64, len: usize) -> Option<usize> {
     usize::try_from(from_front(index, len))
         .ok()
@@ -57,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_are_cut_to_the_elements() {
+    fn ranges_are_clamped_to_the_length() {
         for (start, stop, want) in [
             (0, -1, 0..5),
             (1, 2, 1..3),

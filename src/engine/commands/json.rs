@@ -30,7 +30,7 @@ use editor::{Allowance, Resize};
 pub(crate) use scalar::arithmetic;
 pub(crate) use set::keep_outermost;
 
-/// The family.
+/// The JSON commands.
 pub const COMMANDS: &[Command<Handler>] = &[
     set::SET,
     set::MSET,

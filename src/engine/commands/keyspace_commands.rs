@@ -11,7 +11,7 @@ use crate::execute::Handler;
 use crate::keyspace::DatabaseIndex;
 use crate::number;
 
-/// The family.
+/// The commands on whole databases.
 pub const COMMANDS: &[Command<Handler>] = &[DBSIZE, FLUSHDB, FLUSHALL, SWAPDB];
 
 const DBSIZE: Command<Handler> = Command::read("dbsize", Group::Server, dbsize)
@@ -91,7 +91,7 @@ fn flushdb(
         context.keyspace.flush(context.database);
     }
     context.keyspace.note_flush();
-    // Logged even if there was nothing, as Redis propagates it: who follows may hold something else.
+    // As in Redis, this is logged even for an empty database, because a replica's may not be empty.
     context.log(&[b"FLUSHDB"]);
     context.keyspace.observe_all();
     reply.ok();
@@ -159,7 +159,7 @@ mod tests {
     use crate::keyspace::DatabaseIndex;
 
     #[test]
-    fn databases_are_emptied_and_exchanged() {
+    fn databases_are_flushed_and_swapped() {
         let mut harness = Harness::new();
         harness.expect(&[
             ("MSET a 1 b 2", "+OK"),

@@ -1,4 +1,4 @@
-//! Lists: LPUSH, LRANGE and their kin, and those that wait for elements.
+//! List commands, including the blocking ones.
 
 mod edit;
 mod moving;
@@ -12,7 +12,7 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::values::list::End;
 
-/// The family.
+/// The list commands.
 pub const COMMANDS: &[Command<Handler>] = &[
     push::LPUSH,
     push::RPUSH,
@@ -38,7 +38,6 @@ pub const COMMANDS: &[Command<Handler>] = &[
     moving::BLMOVE,
 ];
 
-/// The words for the ends of a list.
 const ENDS: &[Argument] = &[
     Argument::word("left", "LEFT"),
     Argument::word("right", "RIGHT"),
@@ -55,7 +54,7 @@ fn read_end(args: &mut Args<'_>) -> Result<End, CommandError> {
     }
 }
 
-/// The event of adding at this end.
+/// The keyspace event for a push at this end.
 const fn push_event(end: End) -> &'static str {
     match end {
         End::Front => "lpush",
@@ -63,7 +62,7 @@ const fn push_event(end: End) -> &'static str {
     }
 }
 
-/// The event of taking from this end.
+/// The keyspace event for a pop from this end.
 const fn pop_event(end: End) -> &'static str {
     match end {
         End::Front => "lpop",

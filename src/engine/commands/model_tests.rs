@@ -1,5 +1,5 @@
-//! Random sequences of commands on few keys, while time passes: every reply must be that of a model made of the standard
-//! collections. A run that fails names its seed.
+//! Model-based tests: random commands run on a few keys while the clock advances. Every reply must
+//! match a model built on the standard collections. A failure prints its seed.
 
 mod model;
 
@@ -10,7 +10,8 @@ use model::Model;
 const SEEDS: u64 = 3;
 const STEPS: u32 = 5000;
 
-/// By family. `k` is a key, `v` a value or member, `i` a small integer, `t` a time to live.
+/// Command templates for each family. `k` is a key, `v` a value or member, `i` a small integer, `t`
+/// a time to live.
 const TEMPLATES: [&str; 6] = [
     "SET k v, GET k, APPEND k v, INCRBY k i, STRLEN k, GETDEL k",
     "LPUSH k v, RPUSH k v, RPUSH k v, LPOP k, RPOP k, LLEN k, LRANGE k i i, LREM k 0 v",
@@ -46,7 +47,8 @@ fn random_commands_are_answered_as_by_a_simple_model() {
     }
 }
 
-/// A family mostly keeps to a key of its own, so that values grow; now and then it meets another type.
+/// Generates a command. Each family mostly uses its own key, so that values grow, and occasionally
+/// hits a key of another type.
 fn command(random: &mut Random) -> Vec<String> {
     let types_count = TEMPLATES.len() - 1;
     let family = random.index(TEMPLATES.len());
@@ -65,7 +67,7 @@ fn command(random: &mut Random) -> Vec<String> {
     words.map(fill).collect()
 }
 
-/// What is compared of a reply: the code of an error, and no order where none is promised.
+/// Normalizes a reply for comparison: reduces an error to its code, and sorts unordered results.
 fn parts<'r>(name: &str, reply: &'r str) -> Vec<&'r str> {
     let mut parts: Vec<&str> = reply.split(['|', ' ']).collect();
     if reply.starts_with('-') {

@@ -1,10 +1,10 @@
 //! `numkeys key [key …]` and the options after it, for the commands that take a counted list of
-//! keys: LMPOP, ZMPOP, ZUNION and their kin.
+//! keys: LMPOP, ZMPOP, ZUNION and similar commands.
 
 use crate::args::Args;
 use crate::error::CommandError;
 
-/// Reads the keys of a command that has a word after them (LMPOP, ZMPOP).
+/// Parses `numkeys key [key …]`, which precedes the direction in LMPOP and ZMPOP.
 pub(crate) fn read_before_where<'a>(args: &mut Args<'a>) -> Result<&'a [&'a [u8]], CommandError> {
     let count = read_positive(args).ok_or(CommandError::NumkeysNotPositive)?;
     args.take(count)

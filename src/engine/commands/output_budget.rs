@@ -6,7 +6,7 @@ use holdfast_resp::Reply;
 use crate::error::CommandError;
 use crate::keyspace::Keyspace;
 
-/// What an element takes in a reply at least: an empty string.
+/// The size of the smallest reply element, an empty string.
 const ELEMENT_BYTES_MIN: usize = b"$0\r\n\r\n".len();
 
 /// What is left of `holdfast-command-output-max`. Every method fails once that is used up.
@@ -16,7 +16,7 @@ pub(super) struct OutputBudget {
 }
 
 impl OutputBudget {
-    /// The whole of it.
+    /// A full budget.
     pub(super) const fn of(keyspace: &Keyspace) -> Self {
         Self {
             left_bytes: keyspace.output_bytes_max,
@@ -45,7 +45,8 @@ impl OutputBudget {
         Ok(())
     }
 
-    /// Counts an item that is kept, with its place in a vector, which is more than the log adds to it.
+    /// Charges for a retained item and its vector element, which is larger than the item's framing
+    /// in an effect.
     pub(super) fn keep(&mut self, item: Option<Vec<u8>>) -> Result<Option<Vec<u8>>, CommandError> {
         self.spend(size_of_val(&item) + item.as_ref().map_or(0, Vec::len))?;
         Ok(item)
@@ -64,7 +65,7 @@ mod tests {
     use crate::commands::testing::Harness;
 
     #[test]
-    fn what_would_pass_the_bound_is_refused_and_changes_nothing() {
+    fn output_over_the_limit_is_refused_and_changes_nothing() {
         let mut harness = Harness::new();
         harness.keyspace.output_bytes_max = 1000;
         for line in [

@@ -1,7 +1,6 @@
-//! Random commands on few keys: whatever they answer, their effects alone must give a replica with
-//! another hash seed, other thresholds, another clock and random source the same contents, after each of them.
-//! Every write command of the engine is among them and
-//! succeeds often. A run that fails names its seed.
+//! Replays the effects of random commands on a replica, whose contents must match after each one.
+//! The replica has a different hash seed, encoding thresholds, clock and random source. Every write
+//! command of the engine must succeed repeatedly. A failure prints its seed.
 
 mod rollback;
 mod templates;
@@ -21,7 +20,7 @@ const GROUPS: [&[&str]; 5] = [
     templates::TIME_SERIES,
     templates::JSON,
 ];
-/// How often every command has to succeed; the long run asks for as many as the project does.
+/// How often each write command must succeed, in the normal run and in the long run.
 const SUCCESSES: u32 = 10;
 const SUCCESSES_LONG: u32 = 1000;
 const TRIES_MAX: u32 = 3_000_000;
@@ -40,7 +39,8 @@ impl Random {
         usize::try_from(self.below(len as u64)).expect("it is below a length")
     }
 
-    /// One of all, or of those that have succeeded too seldom. Whole databases vanish seldom enough for keys to meet.
+    /// Picks from all templates or from `rare`, those with too few successes. Most flushes are
+    /// skipped, so that keys live long enough to interact.
     fn template<'a>(&mut self, templates: &[&'a str], rare: &[&'a str]) -> &'a str {
         let from = if self.below(2) == 0 { templates } else { rare };
         let template = from[self.index(from.len())];
@@ -103,7 +103,7 @@ impl Random {
             "b" => format!("{}.{}", self.below(160).cast_signed() - 80, self.below(10)),
             "p" => self.below(100).to_string(),
             "d" => self.below(3).to_string(),
-            // Near the times at which entries are added, so that they meet some.
+            // Stay close to the ids of recent entries, so that some match.
             "x" => match self.below(4) {
                 0 => "0".to_owned(),
                 1 => format!("{}-{}", self.below(50), self.below(3)),
@@ -162,7 +162,7 @@ fn write_commands() -> BTreeSet<String> {
     names
 }
 
-/// The command that a template is one of, with its subcommand if it has one.
+/// The template's command name, including any subcommand.
 fn name_of(template: &str) -> String {
     let words: Vec<&str> = template.split(' ').collect();
     let named = if words[0] == "XGROUP" { 2 } else { 1 };
@@ -175,12 +175,12 @@ fn run_all(seed: u64, successes: u32) {
     }
 }
 
-/// Executes until each command that writes has changed something often enough.
+/// Runs random commands until each write command has changed data `successes` times.
 fn run(templates: &[&str], seed: u64, successes: u32) {
     let writing = write_commands();
     let mut random = Random(seed);
     let mut harness = Harness::new().at_level(FormatLevel::NEWEST);
-    // So small that approximate trims find whole nodes.
+    // Small nodes give approximate trims whole nodes to remove.
     harness.keyspace.encodings.stream_node_max_entries = 3;
     let mut counts: BTreeMap<String, u32> = BTreeMap::new();
     let mut rare: Vec<&str> = templates.to_vec();

@@ -11,10 +11,10 @@ use crate::pattern;
 
 const COUNT_DEFAULT: usize = 10;
 
-/// Where to go on, what to show, and about how much of it.
+/// The cursor, MATCH pattern and COUNT of a scan.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ScanOptions<'a> {
-    /// The position to go on from.
+    /// The cursor position to resume from.
     pub(crate) from: u64,
     /// About how many elements to visit.
     pub(crate) count: usize,
@@ -55,7 +55,7 @@ impl<'a> ScanOptions<'a> {
         })
     }
 
-    /// Reads the next option, if it is one of those that all forms have.
+    /// Parses MATCH or COUNT. Returns whether one was next.
     pub(crate) fn accept(&mut self, args: &mut Args<'a>) -> Result<bool, CommandError> {
         if args.remaining() >= 2 && args.accept("COUNT") {
             let count = args.next_i64()?;
@@ -66,14 +66,14 @@ impl<'a> ScanOptions<'a> {
             return Ok(true);
         }
         if args.remaining() >= 2 && args.accept("MATCH") {
-            // Everything matches a lone star: no need to look.
+            // `*` matches everything, so skip matching.
             self.pattern = Some(args.next()?).filter(|pattern| *pattern != b"*");
             return Ok(true);
         }
         Ok(false)
     }
 
-    /// Reads all that is left, which must be options that all forms have.
+    /// Parses the remaining arguments, allowing only MATCH and COUNT.
     pub(crate) fn rest(
         mut self,
         context: &ReadContext<'_>,
@@ -92,14 +92,14 @@ impl<'a> ScanOptions<'a> {
         self.pattern
     }
 
-    /// Whether an element is to be shown.
+    /// Whether an element passes the MATCH filter.
     pub(crate) fn shows(&self, text: &[u8]) -> bool {
         self.pattern
             .is_none_or(|pattern| pattern::matches(pattern, text))
     }
 }
 
-/// The error for the next argument, which is no option of this command.
+/// The error for an unrecognized next argument.
 pub(crate) fn unknown(context: &ReadContext<'_>, args: &Args<'_>) -> CommandError {
     if context.keyspace.compatibility().is_eight() && args.next_is("NOVALUES") {
         DataError::NoValuesOutsideHscan.into()
@@ -108,7 +108,7 @@ pub(crate) fn unknown(context: &ReadContext<'_>, args: &Args<'_>) -> CommandErro
     }
 }
 
-/// Writes the reply: where to go on, and what was found.
+/// Replies with the next cursor and the elements found.
 pub(crate) fn write(reply: &mut Reply, next: Option<u64>, found: &[Vec<u8>]) {
     reply.array(2);
     reply.bulk_display(next.unwrap_or(0));

@@ -1,5 +1,5 @@
-//! The effects of loading scripts and functions: what the log holds of SCRIPT and FUNCTION. Clients
-//! reach the server's commands of the same names, which compile first and then execute these.
+//! The logged effects of SCRIPT and FUNCTION. Clients call the server's commands of the same names,
+//! which compile the code and then execute these.
 
 use holdfast_resp::Reply;
 
@@ -10,7 +10,7 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::DirtyTable;
 
-/// What replay knows beside the commands of clients.
+/// Commands that replay accepts in addition to the client commands.
 pub const EFFECTS: &[Command<Handler>] = &[SCRIPT, FUNCTION];
 
 const SCRIPT: Command<Handler> = Command::<Handler>::container("script", Group::Scripting)
@@ -47,7 +47,7 @@ fn flush_scripts(
     Ok(())
 }
 
-/// FUNCTION LOAD REPLACE: whether it may take another's place was decided before.
+/// FUNCTION LOAD REPLACE. The server has already checked that a replacement is allowed.
 fn load_library(
     context: &mut WriteContext<'_>,
     args: &mut Args<'_>,
@@ -89,7 +89,7 @@ mod tests {
     use crate::commands::testing::Harness;
 
     #[test]
-    fn what_was_loaded_is_the_same_after_a_replay() {
+    fn scripts_and_functions_are_the_same_after_a_replay() {
         let mut harness = Harness::new();
         for (line, changes) in [
             ("SCRIPT FLUSH", false),

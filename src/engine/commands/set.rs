@@ -1,4 +1,4 @@
-//! Sets: SADD, SINTER and their kin.
+//! Set commands.
 
 mod algebra;
 mod random;
@@ -8,7 +8,7 @@ mod write;
 use crate::command::Command;
 use crate::execute::Handler;
 
-/// The family.
+/// The set commands.
 pub const COMMANDS: &[Command<Handler>] = &[
     read::SISMEMBER,
     read::SMISMEMBER,

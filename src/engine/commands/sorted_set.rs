@@ -1,4 +1,4 @@
-//! Sorted sets: ZADD, ZRANGE and their kin, and those that wait for members.
+//! Sorted set commands, including the blocking ones.
 
 mod add;
 mod algebra;
@@ -19,7 +19,7 @@ use crate::command::Command;
 use crate::commands::element::write_element;
 use crate::execute::Handler;
 
-/// The family.
+/// The sorted set commands.
 pub const COMMANDS: &[Command<Handler>] = &[
     add::ZADD,
     add::ZINCRBY,
@@ -64,7 +64,7 @@ fn write_header(reply: &mut Reply, count: usize, with_scores: bool) {
     reply.array(if is_flat { count * 2 } else { count });
 }
 
-/// Writes one member of that array.
+/// Writes one member of the array opened by `write_header`.
 fn write_member(reply: &mut Reply, member: Element<'_>, score: f64, with_scores: bool) {
     if with_scores && reply.protocol() == Protocol::Resp3 {
         reply.array(2);

@@ -1,13 +1,18 @@
-//! Streams: XADD, XRANGE and their kin, and the consumer groups that read them.
+//! Stream and consumer group commands.
 //!
-//! What depends on time or on how a stream is cut into nodes is logged as what came of it: XADD with
-//! the id that it made, trims with the length that they left, reads of groups as XCLAIM and
-//! XGROUP SETID. A stream stays when its last entry goes.
+//! Commands that depend on the clock or on a stream's node layout log their results: XADD logs the
+//! generated id, a trim logs the remaining length, and a group read logs XCLAIM and XGROUP SETID.
+//! Removing the last entry does not delete a stream.
 //!
-//! - `ids` ids as clients write them · `trimming` MAXLEN and MINID · `effects` what groups log
-//! - `references` KEEPREF, DELREF and ACKED · `idempotence` IDMP, XCFGSET and XIDMPRECORD
-//! - `add`, `edit`, `delete`, `read` entries · `reading` XREAD and XREADGROUP · `delivery` what a consumer gets
-//! - `group`, `pending`, `claim`, `release` consumer groups · `info` XINFO
+//! - `ids`: parsing of ids
+//! - `trimming`: MAXLEN and MINID
+//! - `effects`: the effects of group commands
+//! - `references`: KEEPREF, DELREF and ACKED
+//! - `idempotence`: IDMP, XCFGSET and XIDMPRECORD
+//! - `add`, `edit`, `delete`, `read`: commands on entries
+//! - `reading`, `delivery`: XREAD, XREADGROUP and delivery to consumers
+//! - `group`, `pending`, `claim`, `release`: consumer groups
+//! - `info`: XINFO
 
 /// The handler of a write whose first argument is a stream. It also frees expired idempotent ids.
 macro_rules! expiring {
@@ -44,7 +49,7 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::values::stream::Entry;
 
-/// The family.
+/// The stream commands.
 pub const COMMANDS: &[Command<Handler>] = &[
     add::XADD,
     add::XTRIM,
@@ -92,12 +97,12 @@ fn no_key_or_group(key: &[u8], group: &[u8], place: &'static str) -> CommandErro
     }
 }
 
-/// A count as clients see it.
+/// Converts a count to a RESP integer, saturating.
 fn count(number: usize) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
-/// A counter as clients see it.
+/// Converts a counter to a RESP integer, saturating.
 fn counter(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }

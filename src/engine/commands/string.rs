@@ -1,9 +1,14 @@
-//! Strings: GET, SET and their kin.
+//! String commands.
 //!
-//! - `read` commands that only look · `set` commands that put whole values
-//! - `edit` commands that change a part · `count` the INCR commands · `lcs` common subsequences
-//! - `options` what SET and GETEX take after the key · `multiple` MSETEX · `bounded` INCREX
-//! - `compare` conditions on the current value: DIGEST, DELEX, DELIFEQ
+//! - `read`: read-only commands
+//! - `set`: commands that replace whole values
+//! - `edit`: APPEND, SETRANGE, GETEX, GETDEL
+//! - `count`: INCR and its variants
+//! - `lcs`: LCS
+//! - `options`: the options of SET, MSETEX and GETEX
+//! - `multiple`: MSETEX
+//! - `bounded`: INCREX
+//! - `compare`: conditions on the current value, DIGEST, DELEX, DELIFEQ
 
 mod bounded;
 mod compare;
@@ -18,7 +23,7 @@ mod set;
 use crate::command::Command;
 use crate::execute::Handler;
 
-/// The family.
+/// The string commands.
 pub const COMMANDS: &[Command<Handler>] = &[
     read::GET,
     read::MGET,

@@ -1,5 +1,5 @@
-//! Drives commands over a small keyspace in the families' tests: a line in, the reply out, and a
-//! second keyspace that lives from the effects alone.
+//! The harness for command tests. It runs command lines on one keyspace, replays their effects on a
+//! second keyspace, and compares the two.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,8 @@ use crate::values::encodings::Encodings;
 /// The time at which every test begins, in milliseconds since 1970.
 pub(crate) const START_MS: i64 = 1_700_000_000_000;
 
-/// The replica's clock is past the deadlines that random commands give. Real ones get the batch's time, but effects do not depend on it.
+/// Puts the replica's clock past the expiry times that random commands set. Real followers use the
+/// batch's time, but effects must not depend on it.
 const REPLICA_AHEAD_MS: i64 = 86_400_123;
 
 /// A keyspace with a client, and a replica of it.
@@ -35,7 +36,7 @@ pub(crate) struct Harness {
     pub(crate) protocol: Protocol,
     /// How the last command ended.
     pub(crate) outcome: Outcome,
-    /// Where a random test is, for the message of a failure.
+    /// A random test's seed and step, for failure messages.
     pub(crate) note: String,
     /// The effects of the last command, as `SET a b; DEL c`.
     pub(crate) logged: String,
@@ -47,7 +48,7 @@ impl Harness {
             seed: HashSeed(1),
             ..Encodings::default()
         };
-        // Nothing that is logged may depend on any of these.
+        // The replica uses different settings, because effects must not depend on them.
         let other = Encodings {
             seed: HashSeed(2),
             hash_max_listpack_entries: 2,
@@ -85,8 +86,8 @@ impl Harness {
         self
     }
 
-    /// Runs a line with the quoting of inline commands; returns the reply without its last line
-    /// end and with `|` for the others. The replica follows, and must come to the same contents.
+    /// Runs a line with inline-command quoting, and replays its effects on the replica, which must
+    /// match. Returns the reply with the final CRLF removed and the others replaced by `|`.
     pub(crate) fn run(&mut self, line: &str) -> String {
         let (mut bytes, mut spans) = (Vec::new(), Vec::new());
         split_inline(line.as_bytes(), &mut bytes, |start, end| {
@@ -97,7 +98,7 @@ impl Harness {
         self.run_words(&words)
     }
 
-    /// Runs a command given in words.
+    /// Like `run`, for arguments that are already split.
     pub(crate) fn run_words(&mut self, words: &[&[u8]]) -> String {
         let mut reply = self.execute(words);
         let text = String::from_utf8_lossy(reply.joined()).into_owned();
@@ -106,7 +107,7 @@ impl Harness {
             .replace("\r\n", "|")
     }
 
-    /// What DUMP says of a key; nothing if there is none.
+    /// The key's DUMP payload, which is empty if the key is missing.
     pub(crate) fn dumped(&mut self, name: &str) -> Vec<u8> {
         let mut reply = self.execute(&[b"DUMP", name.as_bytes()]);
         let reply = reply.joined();
@@ -146,14 +147,14 @@ impl Harness {
         )
         .expect("the effects replay");
         self.commands_count += 1;
-        // A digest walks through everything: a test that runs thousands of commands gets fewer.
+        // A digest scans the whole keyspace, so long tests compare only periodically.
         if self.commands_count > 100 && !self.commands_count.is_multiple_of(64) {
             return;
         }
         self.compare();
     }
 
-    /// Compares all contents.
+    /// Asserts that the keyspace and the replica have the same contents.
     pub(crate) fn compare(&self) {
         assert_eq!(
             crate::digest::of_keyspace(&self.keyspace),
@@ -170,7 +171,7 @@ impl Harness {
         assert!(own.holds_the_same(replicas), "{}", self.logged);
     }
 
-    /// Puts a value on both sides, as if it had always been there.
+    /// Stores a value directly in both keyspaces, without an effect.
     pub(crate) fn put(&mut self, name: &str, value: &Value) {
         for keyspace in [&mut self.keyspace, &mut self.replica] {
             let key = keyspace.key(name.as_bytes());
@@ -183,19 +184,19 @@ impl Harness {
         }
     }
 
-    /// Lets the keyspace remove what is due, and the replica follow.
+    /// Runs active expiry and replays its effects on the replica.
     pub(crate) fn expire_due(&mut self, count_max: usize) -> usize {
         let removed = self.keyspace.expire_due(&mut self.effects, count_max);
         self.follow();
         removed
     }
 
-    /// Lets time pass.
+    /// Advances the clock.
     pub(crate) fn wait_ms(&mut self, ms: i64) {
         self.keyspace.set_now_ms(self.keyspace.now_ms() + ms);
     }
 
-    /// Runs each line and compares its reply, and what it logged where that is given.
+    /// Runs each line and compares its reply.
     pub(crate) fn expect(&mut self, cases: &[(&str, &str)]) {
         for (line, want) in cases {
             assert_eq!(self.run(line), *want, "{line}");
@@ -210,7 +211,7 @@ impl Harness {
         }
     }
 
-    /// Runs a line that must succeed; whether it has changed anything.
+    /// Runs a line that must succeed. Returns whether it changed anything.
     pub(crate) fn changes(&mut self, line: &str) -> bool {
         self.run(line);
         assert_eq!(self.outcome.error, None, "{line}");
@@ -218,13 +219,13 @@ impl Harness {
         self.outcome.changed
     }
 
-    /// Turns every notification on and forgets those before.
+    /// Enables keyspace notifications and clears the earlier ones.
     pub(crate) fn listen(&mut self) {
         self.keyspace.notify = crate::notify::NotifyClasses::ALL;
         self.keyspace.notices.clear();
     }
 
-    /// The notifications since the last time, as `set a, expire a`.
+    /// Drains the notifications, formatted as `set a, expire a`.
     pub(crate) fn heard(&mut self) -> String {
         let notices = std::mem::take(&mut self.keyspace.notices);
         let heard = notices

@@ -1,4 +1,4 @@
-//! Time series: TS.CREATE, TS.ADD, TS.RANGE and their kin, with the replies of Redis's module.
+//! The time series commands (TS.*), with the replies of RedisTimeSeries.
 
 mod add;
 mod buckets;
@@ -19,7 +19,7 @@ use crate::execute::Handler;
 
 pub(crate) use compaction::renamed;
 
-/// The family.
+/// The time series commands.
 pub const COMMANDS: &[Command<Handler>] = &[
     create::CREATE,
     create::ALTER,

@@ -1,9 +1,9 @@
-//! In what clients give times: seconds or milliseconds, from now on or since 1970.
+//! Units of time arguments: seconds or milliseconds, relative or since the Unix epoch.
 
 use crate::args::Args;
 use crate::command::{Argument, ArgumentKind};
 
-/// The words before times in options, as the command table has them.
+/// The command table's descriptions of the expiration options.
 pub(super) const EX: Argument = Argument::integer("seconds").token("EX");
 pub(super) const PX: Argument = Argument::integer("milliseconds").token("PX");
 pub(super) const EXAT: Argument =
@@ -11,10 +11,10 @@ pub(super) const EXAT: Argument =
 pub(super) const PXAT: Argument =
     Argument::new("unix-time-milliseconds", ArgumentKind::UnixTime).token("PXAT");
 
-/// A time as it was given, not looked at yet.
+/// An unparsed time argument with its unit.
 pub(super) type GivenTime<'a> = (TimeUnit, &'a [u8]);
 
-/// See the module.
+/// The unit and origin of a time argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TimeUnit {
     /// EXPIRE, `EX`.
@@ -45,7 +45,7 @@ impl TimeUnit {
         matches!(self, Self::SecondsSinceEpoch | Self::MillisecondsSinceEpoch)
     }
 
-    /// The deadline that `time` means, in milliseconds since 1970; `None` if no number can hold it.
+    /// Converts `time` to an expiry time in Unix milliseconds. `None` on overflow.
     pub(super) fn deadline_ms(self, time: i64, now_ms: i64) -> Option<i64> {
         let unit_ms = match self {
             Self::Seconds | Self::SecondsSinceEpoch => 1000,

@@ -1,5 +1,5 @@
-//! The effects of ACL commands: what the log holds of users. Clients reach the server's commands of the
-//! same names, which check the rules first and then execute these.
+//! The logged effects of ACL commands. Clients call the server's commands of the same names, which
+//! validate the rules and then execute these.
 
 use holdfast_resp::Reply;
 
@@ -10,7 +10,7 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::DirtyTable;
 
-/// What replay knows beside the commands of clients.
+/// Commands that replay accepts in addition to the client commands.
 pub const EFFECTS: &[Command<Handler>] = &[ACL];
 
 const ACL: Command<Handler> = Command::<Handler>::container("acl", Group::Server).subcommands(&[
@@ -19,7 +19,7 @@ const ACL: Command<Handler> = Command::<Handler>::container("acl", Group::Server
     Command::write("seeded", Group::Server, note_seeded),
 ]);
 
-/// ACL SETUSER name reset …: all rules of the user, whatever they were before.
+/// `ACL SETUSER name reset …`: replaces all of the user's rules.
 fn set_user(
     context: &mut WriteContext<'_>,
     args: &mut Args<'_>,
@@ -45,7 +45,8 @@ fn delete_user(
     Ok(())
 }
 
-/// ACL SEEDED digest: a definition of a configuration file has been taken over. Of our own making.
+/// `ACL SEEDED digest`, specific to Holdfast: records that a user definition from a configuration
+/// file has been applied.
 fn note_seeded(
     context: &mut WriteContext<'_>,
     args: &mut Args<'_>,

@@ -1,4 +1,4 @@
-//! What the blocking commands share: their timeouts, and what they do when there is nothing yet.
+//! Shared helpers for blocking commands: parsing timeouts, blocking, and retrying after a wake-up.
 
 use holdfast_resp::Reply;
 
@@ -6,15 +6,15 @@ use crate::context::{Block, OnTimeout, WriteContext};
 use crate::error::CommandError;
 use crate::number::parse_f64;
 
-/// Reads a timeout in seconds as milliseconds; `None`, which clients write as 0, is for ever.
+/// Parses a timeout in seconds into milliseconds. 0 gives `None`, which blocks indefinitely.
 pub(crate) fn parse_timeout(text: &[u8]) -> Result<Option<u64>, CommandError> {
-    /// About 2^63 milliseconds: more cannot be added to a time.
+    /// About 2^63 milliseconds. A larger timeout would overflow when added to the clock.
     const MS_MAX: f64 = 9.2e18;
     let seconds = parse_f64(text).ok_or(CommandError::InvalidTimeout)?;
     if seconds < 0.0 {
         return Err(CommandError::NegativeTimeout);
     }
-    // A part of a millisecond counts as a whole one, so that it is not taken for no timeout.
+    // Round up, so that a sub-millisecond timeout does not become 0 and block indefinitely.
     let ms = (seconds * 1000.0).ceil();
     if ms >= MS_MAX {
         return Err(CommandError::TimeoutOutOfRange);
@@ -28,8 +28,7 @@ pub(crate) fn parse_timeout(text: &[u8]) -> Result<Option<u64>, CommandError> {
     Ok((ms > 0).then_some(ms))
 }
 
-/// Nothing was found at `keys`: waits for them, or answers at once that there is nothing where the
-/// caller may not wait.
+/// Blocks on `keys`, or replies with `at_once` if the caller may not block.
 pub(crate) fn wait_or_answer(
     context: &mut WriteContext<'_>,
     reply: &mut Reply,
@@ -42,7 +41,8 @@ pub(crate) fn wait_or_answer(
             command: None,
             keys: keys.iter().map(|&key| key.into()).collect(),
             timeout_ms,
-            // Redis answers all blocked commands alike here, whatever they answer at once.
+            // On timeout Redis always replies with a null array, whatever the non-blocking reply
+            // is.
             on_timeout: OnTimeout::NullArray,
         });
         return;
@@ -50,8 +50,8 @@ pub(crate) fn wait_or_answer(
     at_once.write(reply);
 }
 
-/// The keys that a command looks at: all of them, or, once it has waited, the one that woke it. Another one may have got
-/// something later.
+/// The keys to try: all of them at first, and after a wake-up only the key that caused it. Another
+/// key may have received data too, but later.
 pub(crate) fn keys_to_try<'k, 'a>(
     context: &WriteContext<'_>,
     keys: &'a [&'k [u8]],
@@ -63,8 +63,8 @@ pub(crate) fn keys_to_try<'k, 'a>(
     }
 }
 
-/// Tells whether a key of another type ends the command with an error: a command that has waited
-/// passes over it and goes on waiting.
+/// Treats a key of the wrong type as missing if the command was woken, so that it keeps blocking.
+/// On the first attempt, WRONGTYPE remains an error.
 pub(crate) fn pass_over<T>(
     context: &WriteContext<'_>,
     found: Result<Option<T>, CommandError>,

@@ -1,4 +1,4 @@
-//! BITOP: strings combined bit by bit. Shorter ones count as if zeros followed.
+//! BITOP: bitwise operations on strings. Shorter strings are padded with zeros.
 //!
 //! Older nodes know only AND, OR, XOR and NOT. The other operations are logged as a sequence of
 //! those where one exists, because the result may be large. Otherwise the result is logged.

@@ -1,4 +1,4 @@
-//! BITFIELD and BITFIELD_RO: a string as a row of numbers of any width.
+//! BITFIELD and BITFIELD_RO: integer fields of arbitrary width inside a string.
 
 use holdfast_resp::Reply;
 
@@ -104,7 +104,8 @@ fn bitfield(
         let each = steps.iter().map(|step| run(*step, bytes, reply));
         (grows, each.fold(Done::default(), Done::and))
     })?;
-    // A string that only became longer, because all that was to be written failed, is no event.
+    // If every write overflowed and failed, the string may still have grown. That emits no keyspace
+    // event.
     if done.changes || (grows && done.writes) {
         context.changed(key, NotifyClasses::STRING, "setbit");
     } else if grows {
@@ -116,12 +117,12 @@ fn bitfield(
     Ok(())
 }
 
-/// What was done to a string.
+/// How BITFIELD operations affected the string.
 #[derive(Clone, Copy, Default)]
 struct Done {
-    /// A number was written, be it the one that was there.
+    /// A field was written, possibly with its old value.
     writes: bool,
-    /// A number is another one now.
+    /// A field's value changed.
     changes: bool,
 }
 
@@ -134,7 +135,7 @@ impl Done {
     }
 }
 
-/// Does one thing and answers it.
+/// Executes one operation and writes its reply.
 fn run(step: Step, bytes: &mut [u8], reply: &mut Reply) -> Done {
     let old = step.field.get(bytes, step.position);
     let (new, answer) = match step.action {
@@ -175,7 +176,7 @@ fn bitfield_ro(
     Ok(())
 }
 
-/// Answers fields that are only read.
+/// Replies to a command that has only GET operations.
 fn look(string: Option<StringRef<'_>>, steps: &[Step], reply: &mut Reply) {
     let mut text = IntegerText::default();
     let bytes = string.map_or(&[][..], |string| string.bytes(&mut text));
@@ -195,7 +196,7 @@ fn bitfield_keys(words: &[&[u8]]) -> Vec<(usize, KeyAccess)> {
     words.get(1).map(|_| (1, spec.access)).into_iter().collect()
 }
 
-/// Whether BITFIELD has nothing but GET. What is malformed counts as a write.
+/// Whether BITFIELD only reads. A malformed command counts as a write.
 fn only_reads_fields(words: &[&[u8]]) -> bool {
     let mut at = 2;
     while let Some(word) = words.get(at) {

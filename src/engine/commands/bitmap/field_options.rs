@@ -1,4 +1,4 @@
-//! What BITFIELD takes after its key: types of fields, their positions, and what is done with them.
+//! Parses BITFIELD's operations, with their field types and offsets.
 
 use super::offset;
 use crate::args::Args;
@@ -7,11 +7,11 @@ use crate::keyspace::Keyspace;
 use crate::number::parse_i64;
 use crate::values::bits::{Field, Overflow};
 
-/// One thing that is done with one field.
+/// One GET, SET or INCRBY operation on a field.
 #[derive(Clone, Copy)]
 pub(super) struct Step {
     pub(super) field: Field,
-    /// The position of its first bit.
+    /// The offset of the field's first bit.
     pub(super) position: u64,
     pub(super) action: Action,
 }
@@ -24,7 +24,7 @@ pub(super) enum Action {
 }
 
 impl Step {
-    /// Reads all of them.
+    /// Parses all remaining arguments as operations.
     pub(super) fn read_all(
         keyspace: &Keyspace,
         args: &mut Args<'_>,
@@ -66,7 +66,7 @@ impl Step {
         matches!(self.action, Action::Get)
     }
 
-    /// The position of its last bit.
+    /// The offset of the field's last bit.
     pub(super) fn last_bit(&self) -> u64 {
         self.position + u64::from(self.field.bits) - 1
     }

@@ -1,24 +1,24 @@
-//! Positions of bits as clients write them, and the room that writing there takes.
+//! Parses bit offsets, and grows a string to include one.
 
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::keyspace::{Key, Keyspace, Mode};
 use crate::number::parse_i64;
 
-/// Reads a position. The longest string that commands may build bounds it, for reading too; that
-/// limit is this node's own, so the log overrules it.
+/// Parses a bit offset. The maximum string length limits it, even for reads. That limit is a
+/// per-node setting, so replay ignores it.
 pub(super) fn read(keyspace: &Keyspace, text: &[u8]) -> Result<u64, CommandError> {
     checked(keyspace, parse_i64(text))
 }
 
-/// Reads a position that may count fields of `bits` bits instead, after a `#`.
+/// Parses a bit offset, or `#index`, which counts fields of `bits` bits.
 pub(super) fn read_counted(
     keyspace: &Keyspace,
     text: &[u8],
     bits: u32,
 ) -> Result<u64, CommandError> {
     match text.strip_prefix(b"#") {
-        // As in Redis, a product that is too large wraps, and is then looked at like any other.
+        // As in Redis, the product wraps on overflow before the range check.
         Some(text) => checked(
             keyspace,
             parse_i64(text).map(|index| index.wrapping_mul(bits.into())),
@@ -35,8 +35,8 @@ fn checked(keyspace: &Keyspace, position: Option<i64>) -> Result<u64, CommandErr
     position.filter(is_allowed).ok_or(CommandError::BitOffset)
 }
 
-/// Changes the bytes of a string that is made long enough for a bit. What `edit` gets as well is
-/// whether the string is new or was too short.
+/// Pads the string with zeros to include bit `position`, then calls `edit`. The second argument of
+/// `edit` is true if the string was created or extended.
 pub(super) fn edit_with_room<R>(
     context: &mut WriteContext<'_>,
     key: Key<'_>,

@@ -1,4 +1,4 @@
-//! BITCOUNT and BITPOS: how many bits are set, and where the first one of a kind is.
+//! BITCOUNT and BITPOS: count the set bits, or find the first 0 or 1.
 //!
 //! Redis 7.0 looks at the key before the range, so a missing key hides a bad range. Redis 8 checks
 //! the range first. `holdfast-compatibility` selects the order.
@@ -67,7 +67,7 @@ const INDEX_UNIT: Argument = Argument::one_of(
 )
 .optional();
 
-/// What the ends of a range count.
+/// The unit of a range's bounds.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Unit {
     Byte,
@@ -75,12 +75,12 @@ enum Unit {
 }
 
 impl Unit {
-    /// Reads the last argument, which may be left out.
+    /// Parses the optional final BYTE or BIT.
     fn read(args: &mut Args<'_>) -> Result<Self, CommandError> {
         let unit = if args.accept("BIT") {
             Self::Bit
         } else {
-            // Bytes are what is meant without a word.
+            // BYTE is the default.
             if !args.is_done() && !args.accept("BYTE") {
                 return Err(CommandError::Syntax);
             }
@@ -90,7 +90,7 @@ impl Unit {
         Ok(unit)
     }
 
-    /// The bits between two ends, both included and negative ones counted from behind.
+    /// Converts inclusive bounds to bit offsets. Negative bounds count from the end.
     fn bits_between(self, start: i64, end: i64, bytes_len: usize) -> RangeInclusive<u64> {
         let bits_per_unit = match self {
             Self::Byte => 8,
@@ -223,7 +223,7 @@ fn bitpos(
         _ => return Err(CommandError::BitNeitherOneNorZero),
     };
     let Some((string, given)) = string_and_range(context, key, *args, Range::read_to_find)? else {
-        // An absent string is an endless row of zeros.
+        // A missing key counts as an infinite run of zeros.
         reply.integer(if bit { -1 } else { 0 });
         return Ok(());
     };
@@ -231,7 +231,7 @@ fn bitpos(
     let bytes = string.bytes(&mut text);
     let range = given.bits(bytes);
     let found = bits::position(bytes, &range, bit).map(u64::cast_signed);
-    // Without an end, what comes after the string counts as zeros.
+    // Without an explicit end, the string counts as padded with zeros.
     let behind =
         (!bit && given.end.is_none() && !range.is_empty()).then(|| range.end().cast_signed() + 1);
     reply.integer(found.or(behind).unwrap_or(-1));

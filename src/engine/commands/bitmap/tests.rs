@@ -1,4 +1,5 @@
-//! What the bitmap commands answer, log and announce. Replies were compared with Redis 7.0.15.
+//! Tests of the bitmap commands: replies, effects and keyspace events. Replies were compared with
+//! Redis 7.0.15.
 
 use crate::commands::testing::Harness;
 
@@ -68,7 +69,7 @@ fn only_what_changes_is_logged_and_announced() {
 }
 
 #[test]
-fn a_field_that_fails_still_leaves_the_room_that_it_asked_for() {
+fn a_failed_bitfield_write_still_extends_the_string() {
     let mut harness = Harness::new();
     harness.expect(&[
         ("BITFIELD a OVERFLOW FAIL SET u8 8 256", "*1|$-1"),
@@ -106,7 +107,7 @@ fn bits_are_counted() {
 }
 
 #[test]
-fn bits_are_found() {
+fn bitpos_finds_the_first_matching_bit() {
     let mut harness = Harness::new();
     harness.run_words(&[b"SET", b"a", b"\xff\xf0\x00"]);
     harness.run_words(&[b"SET", b"full", b"\xff\xff\xff"]);
@@ -132,7 +133,7 @@ fn bits_are_found() {
 }
 
 #[test]
-fn strings_are_combined() {
+fn bitop_combines_strings() {
     let mut harness = Harness::new();
     harness.run_words(&[b"SET", b"a", b"\x0f\xff\x01"]);
     harness.run_words(&[b"SET", b"b", b"\x31"]);

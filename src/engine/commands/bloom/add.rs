@@ -1,4 +1,4 @@
-//! Making filters and adding items: BF.RESERVE, BF.ADD, BF.MADD, BF.INSERT.
+//! Creating filters and adding items: BF.RESERVE, BF.ADD, BF.MADD, BF.INSERT.
 
 use holdfast_resp::Reply;
 
@@ -88,7 +88,7 @@ pub(super) const INSERT: Command<Handler> = Command::write("bf.insert", Group::M
         ],
     );
 
-/// The filter that is made where there is none.
+/// The parameters for creating a filter.
 #[derive(Clone, Copy, Debug)]
 struct Wanted {
     capacity: u64,
@@ -113,7 +113,7 @@ impl Wanted {
     }
 }
 
-/// A rate between nothing and everything.
+/// Accepts a rate strictly between 0 and 1, and caps it at `ERROR_RATE_MAX`.
 fn checked_rate(rate: f64) -> Option<f64> {
     (rate > 0.0 && rate < 1.0).then(|| rate.min(ERROR_RATE_MAX))
 }
@@ -247,8 +247,8 @@ fn insert(
     insert_all(context, key, may_create.then_some(wanted), items, reply)
 }
 
-/// Adds items until one finds no room, to a filter that is made if there is none and one is wanted.
-/// Says what became of each.
+/// Adds items and returns the result for each, stopping at the first that does not fit. A missing
+/// filter is created from `wanted`, if given.
 fn add_all(
     context: &mut WriteContext<'_>,
     key: Key<'_>,

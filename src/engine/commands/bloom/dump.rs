@@ -1,6 +1,6 @@
-//! Filters in pieces: BF.SCANDUMP gives them, BF.LOADCHUNK takes them.
+//! BF.SCANDUMP and BF.LOADCHUNK: dump and restore a filter in chunks.
 //!
-//! The number that goes with a piece is one more than the bytes of bits that stand before its end.
+//! A chunk's iterator value is the byte offset of its end in the bit arrays, plus one.
 
 use holdfast_resp::Reply;
 
@@ -16,7 +16,7 @@ use crate::number::parse_i64;
 use crate::value::Collection;
 use crate::values::bloom::BloomFilter;
 
-/// The largest piece.
+/// The maximum size of a chunk.
 const PIECE_BYTES_MAX: usize = 16 << 20;
 
 pub(super) const SCANDUMP: Command<Handler> = Command::read("bf.scandump", Group::Module, scandump)

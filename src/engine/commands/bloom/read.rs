@@ -1,4 +1,4 @@
-//! Looking at filters: BF.EXISTS, BF.MEXISTS, BF.INFO, BF.CARD, BF.DEBUG.
+//! Reading filters: BF.EXISTS, BF.MEXISTS, BF.INFO, BF.CARD, BF.DEBUG.
 
 use holdfast_resp::{Protocol, Reply};
 
@@ -83,7 +83,7 @@ fn exists(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, item) = (context.key(args.next()?), args.next()?);
-    // What is no filter holds nothing, as in Redis.
+    // As in Redis, a key of another type counts as an empty filter.
     let filter = context.get::<BloomFilter>(key).ok().flatten();
     reply.boolean(filter.is_some_and(|filter| filter.contains(item)));
     Ok(())
@@ -141,7 +141,7 @@ fn debug(
     Ok(())
 }
 
-/// One fact: its word, its name in replies, and what writes it.
+/// A BF.INFO field: its option keyword, its name in replies, and a function that writes its value.
 type Fact = (&'static str, &'static str, fn(&BloomFilter, &mut Reply));
 
 const FACTS: [Fact; 5] = [
@@ -187,7 +187,7 @@ fn info(
     let (_, name, write) = fact.ok_or(CommandError::BloomFact)?;
     args.finish()
         .map_err(|_| CommandError::WrongArity("bf.info".into()))?;
-    // A single fact is its value alone for those who know no maps.
+    // RESP2 omits the name when a single field is requested.
     match reply.protocol() {
         Protocol::Resp2 => reply.array(1),
         Protocol::Resp3 => {

@@ -33,7 +33,7 @@ fn items_are_added_and_found() {
 }
 
 #[test]
-fn a_filter_that_does_not_grow_is_full_at_last() {
+fn a_full_nonscaling_filter_refuses_items() {
     let mut harness = Harness::new();
     harness.run("BF.RESERVE b 0.001 2 NONSCALING");
     assert_eq!(
@@ -45,7 +45,7 @@ fn a_filter_that_does_not_grow_is_full_at_last() {
 }
 
 #[test]
-fn facts_have_the_shape_of_the_module() {
+fn bf_info_and_bf_debug_match_redisbloom() {
     let mut harness = Harness::new();
     harness.run("BF.RESERVE b 0.01 100");
     let facts = "+Capacity|:100|+Size|:240|+Number of filters|:1|+Number of items inserted|:0|\
@@ -121,7 +121,7 @@ fn arguments_are_checked_as_in_the_module() {
 }
 
 #[test]
-fn a_filter_goes_to_another_key_in_pieces_and_as_a_payload() {
+fn a_filter_is_copied_by_loadchunk_and_by_restore() {
     let mut harness = Harness::new();
     for number in 0..300 {
         harness.run(&format!("BF.ADD b item:{number}"));

@@ -1,4 +1,4 @@
-//! DUMP and RESTORE: one value as bytes that any Redis can read.
+//! DUMP and RESTORE: one value in Redis's serialization format.
 
 use holdfast_formats::rdb::{
     self, Compression, DumpWriter, Part, Refused, ReleasedEntry, RestoreError, ValueSink,
@@ -101,7 +101,7 @@ fn without_expired_fields(context: &ReadContext<'_>, value: ValueRef<'_>) -> Opt
     has_expired.then(|| Value::Hash(fields.to_value(&context.keyspace.encodings)))
 }
 
-/// How the key was used where it came from.
+/// The access statistics given by IDLETIME or FREQ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Use {
     Unsaid,
@@ -223,10 +223,10 @@ fn read_payload(context: &WriteContext<'_>, payload: &[u8]) -> Result<Value, Com
 /// replay still drops them, and this version logs the next type code instead.
 const STREAM_OF_8_6: u8 = 26;
 
-/// Builds a payload's value, and names what it cannot hold.
+/// Builds a value from a payload, and records the name of any unsupported feature.
 struct PayloadSink<'e> {
     builder: ValueBuilder<'e>,
-    /// Idempotent ids that are in force at this time would be lost.
+    /// If set, refuses idempotent ids that are unexpired at this time, because they would be lost.
     refuses_ids_at_ms: Option<i64>,
     absent: Option<&'static str>,
 }
@@ -249,8 +249,8 @@ impl ValueSink for PayloadSink<'_> {
     }
 }
 
-/// The value encoded again, if `payload` would not replay as that value on every node. The result has
-/// only what the format level lets the value have.
+/// Re-encodes the value if `payload` would not replay identically on every node. The result
+/// contains only the state that the format level allows.
 fn older_payload(payload: &[u8], value: &Value) -> Option<Vec<u8>> {
     if matches!(rdb::payload_version(payload), Some(..=13 | 80)) && !is_new_type(payload) {
         return None;
@@ -261,8 +261,8 @@ fn older_payload(payload: &[u8], value: &Value) -> Option<Vec<u8>> {
     Some(writer.finish())
 }
 
-/// Whether a payload starts with a type code from Redis 8.6 on, or with key metadata that may precede one.
-/// Readers do not tie type codes to the version in the trailer.
+/// Whether a payload starts with a type code from Redis 8.6 on, or with key metadata that may
+/// precede one. Readers do not tie type codes to the version in the trailer.
 fn is_new_type(payload: &[u8]) -> bool {
     matches!(payload.first(), Some(STREAM_OF_8_6..))
 }

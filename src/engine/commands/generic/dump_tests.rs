@@ -24,7 +24,7 @@ fn restore(harness: &mut Harness, payload: &[u8], before: &str, after: &str) -> 
 }
 
 #[test]
-fn what_is_restored_is_dumped_the_same() {
+fn restore_and_dump_round_trip_redis_payloads() {
     let mut harness = Harness::new();
     for payload in PAYLOADS {
         assert_eq!(restore(&mut harness, payload, "a 0", "REPLACE"), "+OK");
@@ -36,7 +36,7 @@ fn what_is_restored_is_dumped_the_same() {
 }
 
 #[test]
-fn large_collections_come_back_as_they_were() {
+fn large_collections_survive_dump_and_restore() {
     let mut harness = Harness::new();
     for number in 0..600 {
         harness.run(&format!("SADD set member:{number}"));
@@ -95,7 +95,7 @@ fn restore_takes_a_time_to_live() {
 }
 
 #[test]
-fn restore_takes_the_use_of_a_key() {
+fn restore_applies_idletime_and_freq() {
     let mut harness = Harness::new();
     restore(&mut harness, HELLO, "a 0", "IDLETIME 1000");
     assert_eq!(harness.run("OBJECT IDLETIME a"), ":1000");
@@ -107,7 +107,7 @@ fn restore_takes_the_use_of_a_key() {
 }
 
 #[test]
-fn what_cannot_be_restored_changes_nothing() {
+fn a_failed_restore_changes_nothing() {
     let mut harness = Harness::new();
     harness.run("SET a 1");
     let bad = b"\x12\x00\x0a\x00".as_slice();
@@ -172,7 +172,8 @@ fn fields_keep_their_deadlines_in_a_payload_of_redis_7_4() {
     let mut writer = holdfast_formats::rdb::DumpWriter::new(Default::default());
     crate::saved::write_value(value, writer.value()).expect("memory does not fail");
     let payload = writer.finish();
-    // Type 24, the earliest deadline, then each field's distance from one before it; version 12.
+    // Type 24, the earliest expiry time, then each field's offset from that time plus one (0 means
+    // no TTL). The trailer has version 12.
     let start = [
         &[24],
         &1_700_000_000_500_u64.to_le_bytes()[..],
@@ -212,7 +213,7 @@ fn a_payload_of_version_14_is_logged_in_the_form_of_version_10() {
 }
 
 #[test]
-fn an_absent_type_is_refused_by_name() {
+fn an_unsupported_type_is_refused_by_name() {
     let array = of_version_14(b"\x1c\x01\x00\x00\x03\x01a");
     assert_eq!(
         restore(&mut Harness::new(), &array, "a 0", ""),

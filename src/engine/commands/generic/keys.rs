@@ -1,4 +1,4 @@
-//! Whether keys are there, of which type they are, and their removal.
+//! DEL, UNLINK, EXISTS, TOUCH and TYPE.
 
 use holdfast_resp::Reply;
 
@@ -112,7 +112,7 @@ fn touch(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    // Not `context.entry`: a session that does not touch by reading still does so by this command.
+    // Bypass `context.entry`, because TOUCH counts as an access even under CLIENT NO-TOUCH.
     let found = |key: &&&[u8]| {
         context
             .keyspace

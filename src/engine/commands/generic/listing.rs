@@ -1,5 +1,5 @@
-//! Which keys there are: KEYS, SCAN, RANDOMKEY. Their replies depend on every key of the database,
-//! also on those that are not in them.
+//! KEYS, SCAN and RANDOMKEY. Their replies depend on every key of the database, including keys that
+//! they do not return.
 
 use holdfast_resp::Reply;
 
@@ -13,7 +13,7 @@ use crate::execute::Handler;
 use crate::keyspace::{Entry, Mode};
 use crate::pattern;
 
-/// How often RANDOMKEY draws before it takes the key that lives longest.
+/// How many random keys RANDOMKEY tries before it falls back to the key that expires last.
 const DRAWS_MAX: usize = 100;
 
 pub(super) const RANDOMKEY: Command<Handler> =
@@ -50,7 +50,7 @@ pub(super) const SCAN: Command<Handler> = Command::read("scan", Group::Generic, 
         ],
     );
 
-/// Whether a client may see the key; one whose time has come is removed after the command.
+/// Whether a client may see the key. An expired key is queued for deletion after the command.
 pub(super) fn is_visible(context: &ReadContext<'_>, entry: &Entry) -> bool {
     let is_expired = context.keyspace.mode() == Mode::Execute && entry.is_expired(context.now_ms());
     if is_expired {
@@ -74,7 +74,7 @@ fn randomkey(
     let any = || {
         let last = context.keyspace.last_to_expire(context.database)?;
         if context.keyspace.hides_all_fields(last) {
-            // Its key TTL says nothing about the other keys.
+            // This hash is hidden by its field TTLs, so other keys may still be live.
             let mut entries = context.keyspace.iter(context.database);
             return entries.find(|entry| is_visible(context, entry));
         }
@@ -123,7 +123,7 @@ fn scan(
         options.shows(entry.key()) && type_name.is_none_or(|name| name.eq_ignore_ascii_case(own))
     };
     context.keyspace.observe_all();
-    // The cursor stands before the keys, and is known after them.
+    // Buffer the keys: the cursor comes first in the reply, but is known only after the scan.
     let mut keys = Reply::new(reply.protocol());
     let mut count = 0;
     let next = context.keyspace.scan(

@@ -1,7 +1,7 @@
-//! Keys under other names and in other databases: RENAME, COPY, MOVE.
+//! RENAME, RENAMENX, COPY and MOVE.
 //!
-//! What always holds: keys that have expired are removed, as effects, before anything is decided,
-//! so that the command itself gives the same on every node.
+//! Expired keys are deleted first, with their own effects, so that the command replays with the
+//! same result on every node.
 
 use holdfast_resp::Reply;
 
@@ -124,7 +124,7 @@ fn give_name(context: &mut WriteContext<'_>, from: Key<'_>, to: Key<'_>) {
     context.log_as_given();
 }
 
-/// Moves what is at `from` to `to` in a database, in place of what is there.
+/// Moves the value at `from` to `to` in `database`, replacing any existing value.
 fn relocate(context: &mut WriteContext<'_>, from: Key<'_>, to: Key<'_>, database: DatabaseIndex) {
     let Some(access) = context.entry(from).map(crate::keyspace::Entry::access) else {
         return;
@@ -135,13 +135,13 @@ fn relocate(context: &mut WriteContext<'_>, from: Key<'_>, to: Key<'_>, database
         }
         context.in_database(database, |context| {
             context.put_anew(to, value, deadline.map_or(Expiry::Never, Expiry::At));
-            // A key that moves is not a key that is used.
+            // Moving a key does not count as an access.
             context.set_access(to, access);
         });
     }
 }
 
-/// A time series that is copied, or leaves its database, is no part of rules any more.
+/// Detaches a time series from its compaction rules when it is copied or changes database.
 fn untie(value: &mut Value) {
     if let Value::TimeSeries(series) = value {
         series.untie();

@@ -1,4 +1,4 @@
-//! OBJECT: how a value is stored, and when its key was used. Looking does not count as a use.
+//! OBJECT: a key's encoding and access statistics. It does not count as an access.
 
 use holdfast_resp::Reply;
 
@@ -21,9 +21,9 @@ pub(super) const OBJECT: Command<Handler> = Command::container("object", Group::
     )
     .subcommands(&[ENCODING, FREQ, IDLETIME, REFCOUNT, HELP]);
 
-/// The integers from 0 up to here are shared in Redis.
+/// Redis shares the objects of non-negative integers below this value.
 const SHARED_INTEGERS_END: i64 = 10_000;
-/// How many references Redis says that such an integer has.
+/// The reference count that Redis reports for a shared integer.
 const REFERENCES_OF_SHARED: i64 = i32::MAX as i64;
 
 const KEY: &[KeySpec] = &[KeySpec::PEEK.index(2)];
@@ -131,7 +131,8 @@ fn refcount(
 ) -> Result<(), CommandError> {
     match entry(context, args)?.map(Entry::value) {
         None => reply.null(),
-        // Redis 7.0 shares its small integers, and clients can see that; here they cost no more than 1.
+        // Mimic the shared small integers of Redis 7.0, which clients can observe. Nothing is
+        // actually shared here.
         Some(ValueRef::String(StringRef::Integer(0..SHARED_INTEGERS_END)))
             if !context.keyspace.compatibility().is_eight() =>
         {

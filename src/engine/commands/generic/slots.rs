@@ -1,9 +1,10 @@
 //! The handlers of Valkey's CLUSTERSCAN and CLUSTER FLUSHSLOT. The server defines and routes these
 //! commands, because they need cluster mode.
 //!
-//! A cursor is `fingerprint-{tag}-position`. The tag hashes to the slot where the scan continues, so
-//! clients route the cursor like a key. The position depends on the hash seed, which the fingerprint
-//! identifies: after a slot has moved to a shard with another seed, its scan starts again.
+//! A cursor is `fingerprint-{tag}-position`. The tag hashes to the slot where the scan continues,
+//! so clients route the cursor like a key. The position depends on the hash seed, which the
+//! fingerprint identifies: after a slot has moved to a shard with another seed, its scan starts
+//! again.
 
 use std::sync::LazyLock;
 
@@ -203,7 +204,8 @@ fn clusterscan(
     Ok(())
 }
 
-/// Scans from the cursor through this shard's adjoining slots, up to `last`. Returns the next cursor.
+/// Scans from the cursor through this shard's adjoining slots, up to `last`. Returns the next
+/// cursor.
 fn scan(
     context: &ReadContext<'_>,
     cursor: &Cursor<'_>,

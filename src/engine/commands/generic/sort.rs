@@ -1,4 +1,4 @@
-//! SORT: the elements of a list, set or sorted set in an order, and what other keys know of them.
+//! SORT and SORT_RO: sort a list, set or sorted set, with optional lookups in other keys.
 //!
 //! With STORE, the result is logged as DEL and RPUSH, because set order, the keys that a pattern
 //! names and the collation may differ between nodes.
@@ -89,7 +89,7 @@ const ORDER: Argument = Argument::one_of(
 .optional();
 const ALPHA: Argument = Argument::word("sorting", "ALPHA").optional();
 
-/// What is returned for the elements, in order; `None` where a key does not know.
+/// The result items in order. `None` marks a GET lookup that found nothing.
 type Output = Vec<Option<Vec<u8>>>;
 
 fn sort(
@@ -127,7 +127,8 @@ fn sort_ro(
     Ok(())
 }
 
-/// A user who may not read all keys may not ask for keys by patterns, as these name none.
+/// Refuses BY and GET lookups unless the user may read all keys, because ACL cannot check the keys
+/// of a pattern in advance.
 fn check_confined(caller: Caller, options: &SortOptions<'_>) -> Result<(), CommandError> {
     if !caller.is_confined {
         return Ok(());
@@ -173,7 +174,7 @@ fn store(context: &mut WriteContext<'_>, target: Key<'_>, output: Output) {
     context.changed(target, NotifyClasses::LIST, "sortstore");
 }
 
-/// Sorts, cuts and looks up.
+/// Sorts the elements, then applies LIMIT and GET.
 fn sorted(
     context: &ReadContext<'_>,
     key: Key<'_>,
@@ -205,7 +206,6 @@ fn sorted(
         .collect()
 }
 
-/// How elements are put in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Order {
     AsStored,
@@ -217,7 +217,7 @@ impl Order {
     fn of(value: Option<ValueRef<'_>>, options: &SortOptions<'_>, caller: Caller) -> Self {
         let is_unordered = matches!(value, Some(ValueRef::Set(_)));
         if options.is_as_stored() {
-            // What is stored has to be the same wherever the command runs.
+            // Set order differs between nodes, but STORE and scripts need a deterministic result.
             if is_unordered && (options.store.is_some() || caller.in_script) {
                 Self::ByText
             } else {
@@ -269,7 +269,7 @@ fn elements_of(
     })
 }
 
-/// What an element is sorted by: what a key knows of it, or itself.
+/// An element's sort key: the result of the BY lookup, or the element itself.
 fn weight(context: &ReadContext<'_>, element: &[u8], options: &SortOptions<'_>) -> Option<Vec<u8>> {
     match options.by.filter(|_| !options.is_as_stored()) {
         Some(pattern) => Pattern::new(pattern).look_up(context, element),
@@ -318,7 +318,8 @@ fn sort_by_number(
     Ok(())
 }
 
-/// Reads a score. Unlike everywhere else blanks may stand before it, and no text at all is zero.
+/// Parses a sort score. Unlike `parse_f64`, it allows leading whitespace and reads an empty string
+/// as zero.
 fn score_of(text: &[u8]) -> Option<f64> {
     // Redis reads it as a C string: it ends at its first NUL.
     let end = text.iter().position(|byte| *byte == 0);

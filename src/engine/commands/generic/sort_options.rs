@@ -7,7 +7,7 @@ use crate::args::Args;
 use crate::command::{KeyAccess, KeySpec};
 use crate::error::CommandError;
 
-/// What SORT was asked for.
+/// The parsed options of SORT.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SortOptions<'a> {
     pub(super) by: Option<&'a [u8]>,
@@ -18,7 +18,7 @@ pub(super) struct SortOptions<'a> {
     limit: Option<Limit>,
 }
 
-/// `LIMIT offset count`; a negative count is all.
+/// `LIMIT offset count`. A negative count means no limit.
 #[derive(Clone, Copy, Debug)]
 struct Limit {
     offset: i64,
@@ -53,7 +53,7 @@ impl<'a> SortOptions<'a> {
         Ok(options)
     }
 
-    /// Whether no order is wanted: a pattern without a place for the element says so.
+    /// Whether sorting is disabled by a BY pattern without `*`.
     pub(super) fn is_as_stored(&self) -> bool {
         self.by.is_some_and(|pattern| !pattern.contains(&b'*'))
     }
@@ -66,7 +66,7 @@ impl<'a> SortOptions<'a> {
         }
     }
 
-    /// Which of `len` sorted elements are wanted.
+    /// The range that LIMIT selects from `len` sorted elements.
     pub(super) fn range(&self, len: usize) -> Range<usize> {
         let Some(Limit { offset, count }) = self.limit else {
             return 0..len;

@@ -1,4 +1,4 @@
-//! The patterns of SORT's BY and GET: a key, or a field of a hash, with a place for the element.
+//! SORT's BY and GET patterns. They name a key or a hash field, with `*` replaced by the element.
 
 use holdfast_formats::Element;
 
@@ -7,12 +7,12 @@ use crate::value::ValueRef;
 use crate::values::hash::UnexpiredFields;
 use crate::values::string::IntegerText;
 
-/// Where to look something up about an element.
+/// A parsed BY or GET pattern.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Pattern<'a> {
     /// `#`: the element itself.
     Element,
-    /// A pattern without a place for the element: no key is meant.
+    /// A pattern without `*`, which names no key.
     Nothing,
     /// `before*after`, or `before*after->field`.
     Key {
@@ -46,7 +46,7 @@ impl<'a> Pattern<'a> {
         }
     }
 
-    /// What the keyspace knows of `element`.
+    /// Substitutes `element` into the pattern and looks up the value.
     pub(super) fn look_up(self, context: &ReadContext<'_>, element: &[u8]) -> Option<Vec<u8>> {
         let (before, after, field) = match self {
             Self::Element => return Some(element.to_vec()),

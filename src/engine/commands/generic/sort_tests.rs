@@ -57,7 +57,7 @@ fn elements_are_sorted() {
 }
 
 #[test]
-fn other_keys_give_the_order_and_the_replies() {
+fn by_and_get_look_up_other_keys() {
     let mut harness = Harness::new();
     harness.put("l", &list("1 2 3"));
     harness.run("MSET w_1 30 w_2 20 w_3 10 d_1 one d_3 three_of");
@@ -87,7 +87,7 @@ fn other_keys_give_the_order_and_the_replies() {
 }
 
 #[test]
-fn what_cannot_be_sorted_is_refused() {
+fn sort_refuses_invalid_input() {
     let mut harness = Harness::new();
     harness.put("text", &list("a b"));
     harness.put("nan", &list("1 nan"));
@@ -119,7 +119,7 @@ fn what_cannot_be_sorted_is_refused() {
 }
 
 #[test]
-fn nothing_to_store_removes_the_target() {
+fn storing_an_empty_result_deletes_the_destination() {
     let mut harness = Harness::new();
     harness.listen();
     harness.run("SET target 1");
@@ -132,7 +132,7 @@ fn nothing_to_store_removes_the_target() {
 }
 
 #[test]
-fn what_is_stored_is_logged_as_a_list() {
+fn sort_store_is_logged_as_del_and_rpush() {
     let mut harness = Harness::new();
     harness.listen();
     harness.run("RPUSH l 3 1 2");
@@ -174,7 +174,7 @@ fn what_is_stored_is_logged_as_a_list() {
 }
 
 #[test]
-fn what_is_stored_over_an_expired_weight_stays() {
+fn a_result_stored_over_an_expired_weight_key_survives() {
     let mut harness = Harness::new();
     harness.expect(&[("RPUSH l 1", ":1"), ("SET w_1 5 PX 5", "+OK")]);
     harness.wait_ms(10);

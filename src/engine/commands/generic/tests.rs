@@ -1,4 +1,5 @@
-//! What the commands on keys answer, log and announce. Replies were compared with Redis 7.0.15.
+//! Tests of the commands on keys: replies, effects and keyspace events. Replies were compared with
+//! Redis 7.0.15.
 
 use crate::commands::testing::Harness;
 use crate::keyspace::{DatabaseIndex, EvictionPolicy};
@@ -22,7 +23,7 @@ fn keys_are_counted_and_removed() {
 }
 
 #[test]
-fn keys_get_other_names() {
+fn keys_are_renamed() {
     let mut harness = Harness::new();
     harness.listen();
     harness.expect(&[
@@ -91,7 +92,7 @@ fn values_are_copied_with_their_deadline() {
     harness.heard();
     harness.run("COPY a c");
     assert_eq!(harness.heard(), "copy_to c");
-    // Redis removes what was there before: the name is that of a new key.
+    // Redis deletes the old destination first, so overwriting it emits `new`.
     harness.keyspace.notify = NotifyClasses::NEW;
     harness.run("COPY a c REPLACE");
     harness.run("SET a 2");
@@ -170,7 +171,7 @@ fn scan_walks_through_all_keys() {
 }
 
 #[test]
-fn lists_of_keys_hide_what_has_expired() {
+fn key_listings_omit_expired_keys() {
     let mut harness = Harness::new();
     harness.run("MSET a 1 bb 2");
     harness.run("SET c 1 PX 5");
@@ -216,7 +217,7 @@ fn object_tells_how_a_value_is_stored() {
     harness.run("DEL int");
     harness.run("SET int 1");
     assert_eq!(harness.run("OBJECT FREQ int"), ":5");
-    // A new value is not a new key: its counter stays.
+    // Overwriting a value keeps the key's LFU counter.
     harness.keyspace.access.lfu_log_factor = 0;
     harness.expect(&[
         ("TOUCH int", ":1"),
@@ -239,7 +240,7 @@ fn object_tells_how_a_value_is_stored() {
 }
 
 #[test]
-fn the_mean_time_to_live_is_that_of_all_deadlines() {
+fn the_average_ttl_covers_all_keys_with_a_ttl() {
     let mut harness = Harness::new();
     for seconds in 1..=100 {
         harness.run(&format!("SET k{seconds} v EX {seconds}"));

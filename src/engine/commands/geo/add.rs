@@ -1,4 +1,4 @@
-//! GEOADD: ZADD with places for scores.
+//! GEOADD: ZADD with coordinates encoded as scores.
 
 use holdfast_resp::Reply;
 

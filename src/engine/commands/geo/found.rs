@@ -1,4 +1,4 @@
-//! What a search finds: members of a sorted set within a shape, in the order of the answer.
+//! Search results: the members within a shape, in reply order.
 
 use std::cmp::Ordering;
 
@@ -32,7 +32,7 @@ pub(super) struct Found<'a> {
 }
 
 impl<'a> Found<'a> {
-    /// Reads what is behind the key, and searches.
+    /// Parses the arguments after the key and runs the search.
     pub(super) fn search(
         context: &ReadContext<'_>,
         key: Key<'_>,
@@ -53,12 +53,12 @@ impl<'a> Found<'a> {
         })
     }
 
-    /// How far a member is from the middle, in the unit that the command named.
+    /// A member's distance from the centre, in the requested unit.
     fn distance(&self, point: &Point) -> f64 {
         self.unit.of_metres(point.distance_m)
     }
 
-    /// The members with the scores to store: their places, or their distances.
+    /// The members to store, scored by geohash or by distance.
     pub(super) fn into_elements(self) -> Vec<(Vec<u8>, f64)> {
         let (unit, stores_distances) = (self.unit, self.options.stores_distances);
         let element = |point: Point| match stores_distances {
@@ -68,7 +68,7 @@ impl<'a> Found<'a> {
         self.points.into_iter().map(element).collect()
     }
 
-    /// Answers the members, each with what the options ask for.
+    /// Replies with the members and their requested details.
     pub(super) fn write(&self, reply: &mut Reply) {
         let options = &self.options;
         let details = [
@@ -96,7 +96,7 @@ impl<'a> Found<'a> {
     }
 }
 
-/// All members in the area, or as many as are wanted.
+/// The members in the area, sorted and limited according to the options.
 fn find(set: SortedSetRef<'_>, area: &impl Region, options: &Options<'_>) -> Vec<Point> {
     let enough = options.count.filter(|_| options.any).unwrap_or(usize::MAX);
     let mut points = Vec::new();

@@ -1,14 +1,14 @@
-//! Puts the first few of many in order. It could be any sort, were it not for members at the same
-//! distance: which of them come first, and which are left out, is to be the same as in Redis.
+//! Partial sort of search results. The algorithm must match Redis's, because it decides the order
+//! of members at equal distance, and which of them COUNT drops.
 //!
-//! The method is the quicksort of Bentley and `McIlroy` ("Engineering a Sort Function", 1993), cut
-//! short behind the elements that are wanted.
+//! The method is the quicksort of Bentley and `McIlroy` ("Engineering a Sort Function", 1993),
+//! which here skips partitions beyond the requested elements.
 
 use std::cmp::Ordering;
 
-/// Fewer elements than this are sorted by insertion, which keeps the order of equal ones.
+/// Slices shorter than this get a stable sort.
 const SMALL: usize = 7;
-/// More elements than this have their pivot chosen among nine.
+/// Slices longer than this choose their pivot from nine elements.
 const LARGE: usize = 40;
 
 /// Sorts, at least as far as the first `wanted` elements.
@@ -36,12 +36,12 @@ fn quicksort<T>(mut items: &mut [T], mut wanted: usize, compare: &impl Fn(&T, &T
     items.sort_by(compare);
 }
 
-/// Brings what is less than some element to the front and what is greater to the back; returns how
-/// many there are of each.
+/// Partitions around a pivot. Returns the number of smaller elements, now at the front, and of
+/// greater elements, now at the back.
 fn partition<T>(items: &mut [T], compare: &impl Fn(&T, &T) -> Ordering) -> (usize, usize) {
     let len = items.len();
     items.swap(0, pivot(items, compare));
-    // Equal elements gather at both ends first: before `equal_end`, and behind `equal_start`.
+    // Elements equal to the pivot first collect before `equal_end` and after `equal_start`.
     let (mut equal_end, mut low) = (1, 1);
     let (mut high, mut equal_start) = (len - 1, len - 1);
     loop {
@@ -87,8 +87,8 @@ fn swap_blocks<T>(items: &mut [T], start: usize, end: usize, count: usize) {
     }
 }
 
-/// Where the element to compare with is: in the middle or, of more elements, at the median of three
-/// or of three medians.
+/// The pivot's index: the middle element, the median of three, or the median of three medians,
+/// depending on the length.
 fn pivot<T>(items: &[T], compare: &impl Fn(&T, &T) -> Ordering) -> usize {
     let (len, middle) = (items.len(), items.len() / 2);
     if len == SMALL {
@@ -111,7 +111,7 @@ fn median<T>(items: &[T], compare: &impl Fn(&T, &T) -> Ordering, at: [usize; 3])
     let [one, two, three] = at;
     let is_less = |a: usize, b: usize| compare(&items[a], &items[b]).is_lt();
     let is_greater = |a: usize, b: usize| compare(&items[a], &items[b]).is_gt();
-    // Which one is taken of equal elements is a part of the outcome.
+    // Tie-breaking here affects the order of the result.
     if is_less(one, two) {
         if is_less(two, three) {
             two
@@ -133,7 +133,7 @@ fn median<T>(items: &[T], compare: &impl Fn(&T, &T) -> Ordering, at: [usize; 3])
 mod tests {
     use super::*;
 
-    /// Numbers with names; only the numbers are compared.
+    /// Pairs of a sort key and the original index.
     fn items(len: usize, bound: usize) -> Vec<(usize, usize)> {
         (0..len).map(|name| (name * 7919 % bound, name)).collect()
     }
@@ -159,8 +159,8 @@ mod tests {
     }
 
     #[test]
-    fn equal_elements_come_as_in_redis() {
-        // The last of a hundred members at one place is the pivot, so it comes first.
+    fn ties_are_ordered_as_in_redis() {
+        // Of a hundred equal elements, the last is the pivot, so it comes first.
         let mut sorted = items(100, 1);
         sort_first(&mut sorted, 5, &|one, two| one.0.cmp(&two.0));
         let names: Vec<usize> = sorted.iter().take(5).map(|item| item.1).collect();

@@ -227,7 +227,6 @@ pub(super) const GEOSEARCHSTORE: Command<Handler> =
             ],
         );
 
-/// Searches and answers.
 fn answer(
     context: &ReadContext<'_>,
     args: &mut Args<'_>,
@@ -239,7 +238,7 @@ fn answer(
     Ok(())
 }
 
-/// Searches, and answers or stores.
+/// Runs a search, and stores the result if there is a destination. Otherwise replies with it.
 fn answer_or_store(
     context: &mut WriteContext<'_>,
     args: &mut Args<'_>,

@@ -1,4 +1,4 @@
-//! What the searching commands take: where to search, in which shape, and what to answer.
+//! Parses the arguments of geo searches: the centre, the shape and the reply options.
 
 use super::read_place;
 use super::units::Unit;
@@ -10,20 +10,20 @@ use crate::values::direction::Direction;
 use crate::values::geo::{Area, Place, Polygon, Shape};
 use crate::values::sorted_set::SortedSetRef;
 
-/// Which command it is.
+/// The command whose syntax is parsed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
-    /// GEORADIUS: a place and a radius come first.
+    /// GEORADIUS: coordinates and a radius come first.
     Radius(Storing),
     /// GEORADIUSBYMEMBER: a member and a radius come first.
     RadiusByMember(Storing),
-    /// GEOSEARCH: all is said by options.
+    /// GEOSEARCH: options give the centre and the shape.
     Search,
-    /// GEOSEARCHSTORE: the same, and the outcome is stored.
+    /// GEOSEARCHSTORE: like GEOSEARCH, but stores the result.
     SearchStore,
 }
 
-/// Whether the old commands may store.
+/// Whether a GEORADIUS variant accepts STORE and STOREDIST.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Storing {
     Allowed,
@@ -43,7 +43,7 @@ impl Form {
     }
 }
 
-/// What is searched and answered.
+/// The parsed arguments of a search.
 pub(super) struct Options<'a> {
     centre: Option<Place>,
     shape: Option<(Shape, Unit)>,
@@ -54,23 +54,23 @@ pub(super) struct Options<'a> {
     pub(super) with_distance: bool,
     /// The reply has the score of each member.
     pub(super) with_score: bool,
-    /// The reply has the place of each member.
+    /// The reply has the coordinates of each member.
     pub(super) with_place: bool,
     /// The order by distance.
     pub(super) order: Option<Direction>,
-    /// How many members are wanted at most.
+    /// COUNT: the maximum number of results.
     pub(super) count: Option<usize>,
-    /// Any so many will do, rather than the nearest.
+    /// ANY: stop at the first `count` matches, which need not be the nearest.
     pub(super) any: bool,
-    /// Where the outcome is stored.
+    /// The destination key.
     pub(super) store: Option<&'a [u8]>,
-    /// Distances are stored instead of places.
+    /// Distances are stored instead of geohashes.
     pub(super) stores_distances: bool,
 }
 
 impl<'a> Options<'a> {
-    /// Reads everything behind the key. Redis looks members up while it reads: one that is not in
-    /// `set` ends the reading, but nothing is looked up where there is no set.
+    /// Parses the arguments after the key. As in Redis, members are looked up during parsing, so
+    /// one that is not in `set` fails immediately. The lookup is skipped if the key is missing.
     pub(super) fn read(
         args: &mut Args<'a>,
         form: Form,
@@ -101,13 +101,13 @@ impl<'a> Options<'a> {
         }
         options.check(args, form)?;
         if options.count.is_some() && !options.any {
-            // The nearest ones are meant.
+            // COUNT without ANY returns the nearest members by default.
             options.order.get_or_insert(Direction::Forward);
         }
         Ok(options)
     }
 
-    /// What stands before the options in the old commands.
+    /// Parses the positional arguments of GEORADIUS and GEORADIUSBYMEMBER.
     fn read_head(
         &mut self,
         args: &mut Args<'a>,
@@ -132,7 +132,7 @@ impl<'a> Options<'a> {
         Ok(())
     }
 
-    /// Options of all commands.
+    /// Parses an option common to all searches. Returns whether one matched.
     fn read_plain(&mut self, args: &mut Args<'a>) -> Result<bool, CommandError> {
         if args.accept("WITHDIST") {
             self.with_distance = true;
@@ -158,7 +158,7 @@ impl<'a> Options<'a> {
         Ok(true)
     }
 
-    /// STORE and STOREDIST of the old commands, each with a key.
+    /// Parses `STORE key` or `STOREDIST key` of the GEORADIUS variants.
     fn read_store(&mut self, args: &mut Args<'a>) -> Result<bool, CommandError> {
         if args.remaining() < 2 {
             return Ok(false);
@@ -174,7 +174,7 @@ impl<'a> Options<'a> {
         Ok(true)
     }
 
-    /// Options of the new commands.
+    /// Parses an option specific to GEOSEARCH and GEOSEARCHSTORE.
     fn read_search(
         &mut self,
         args: &mut Args<'a>,
@@ -206,12 +206,12 @@ impl<'a> Options<'a> {
         Ok(true)
     }
 
-    /// A member was named as the middle.
+    /// Whether the centre was given as a member.
     const fn has_member(&self) -> bool {
         self.from_member
     }
 
-    /// A place was named as the middle.
+    /// Whether the centre was given as coordinates.
     const fn has_place(&self) -> bool {
         self.centre.is_some() && !self.from_member
     }
@@ -238,7 +238,8 @@ impl<'a> Options<'a> {
         Ok(())
     }
 
-    /// What is searched, and the unit of its distances; nothing where there was no set.
+    /// The search area and its distance unit. `None` for a polygon, or if the centre is a member of
+    /// a missing key.
     pub(super) fn area(&self) -> Option<(Area, Unit)> {
         let (centre, (shape, unit)) = (self.centre?, self.shape?);
         Some((Area { centre, shape }, unit))
@@ -268,7 +269,7 @@ pub(super) fn radius_keys(words: &[&[u8]], options_at: usize) -> Vec<(usize, Key
     source.into_iter().chain(destinations).collect()
 }
 
-/// The place of a member; none where there is no set.
+/// A member's coordinates, or `None` if the key is missing.
 fn find(member: &[u8], set: Option<SortedSetRef<'_>>) -> Result<Option<Place>, CommandError> {
     let Some(set) = set else {
         return Ok(None);

@@ -1,11 +1,11 @@
-//! What the geo commands answer, log and announce. Replies are those of Redis 7.0.15, with
-//! coordinates as Redis 8.8 prints them.
+//! Tests of the geo commands: replies, effects and keyspace events. Replies are those of Redis
+//! 7.0.15, with coordinates as Redis 8.8 prints them.
 
 use crate::commands::testing::Harness;
 use holdfast_resp::Protocol;
 
 #[test]
-fn places_are_added() {
+fn geoadd_adds_and_updates_members() {
     Harness::new().expect(&[
         (
             "GEOADD s 13.361389 38.115556 Palermo 15.087269 37.502669 Catania",
@@ -35,7 +35,7 @@ fn places_are_added() {
 }
 
 #[test]
-fn places_and_distances_of_members_are_told() {
+fn coordinates_and_distances_are_reported() {
     Harness::new().expect(&[
         ("GEOADD s 13.361389 38.115556 Palermo 15.087269 37.502669 Catania", ":2"),
         ("GEODIST s Palermo Catania", "$11|166274.1516"),
@@ -80,7 +80,7 @@ fn members_within_a_shape_are_found() {
 }
 
 #[test]
-fn what_was_found_is_stored() {
+fn search_results_are_stored() {
     Harness::new().expect(&[
         ("GEOADD s 13.361389 38.115556 Palermo 15.087269 37.502669 Catania 12.758489 38.788135 edge1 17.241510 38.788135 edge2", ":4"),
         ("GEORADIUS s 15 37 200 km STORE to", ":2"),
@@ -97,7 +97,7 @@ fn what_was_found_is_stored() {
 }
 
 #[test]
-fn what_is_malformed_is_refused() {
+fn malformed_searches_are_refused() {
     Harness::new().expect(&[
         ("GEOADD s 13.361389 38.115556 Palermo 15.087269 37.502669 Catania", ":2"),
         ("RPUSH l a", ":1"),
@@ -156,7 +156,7 @@ fn replicas_get_the_members_that_were_stored() {
 }
 
 #[test]
-fn events_have_their_names() {
+fn writes_emit_keyspace_events() {
     let mut harness = Harness::new();
     harness.listen();
     for line in [
@@ -174,7 +174,7 @@ fn events_have_their_names() {
 }
 
 #[test]
-fn places_are_numbers_in_resp3_and_distances_are_texts() {
+fn resp3_has_double_coordinates_and_string_distances() {
     let mut harness = Harness::new();
     harness.protocol = Protocol::Resp3;
     harness.expect(&[

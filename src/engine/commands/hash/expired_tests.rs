@@ -79,7 +79,7 @@ fn every_hash_read_is_among_the_cases() {
 }
 
 #[test]
-fn randomkey_passes_over_hidden_hashes() {
+fn randomkey_skips_hashes_whose_fields_have_all_expired() {
     let mut harness = Harness::new();
     for number in 0..2_000 {
         harness.run(&format!("HSETEX h{number} PX 10 FIELDS 1 f v"));

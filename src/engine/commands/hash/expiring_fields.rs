@@ -1,4 +1,4 @@
-//! Commands that get or set fields and change their deadlines at once: HGETEX, HSETEX, HGETDEL.
+//! HGETEX, HSETEX and HGETDEL, which combine field access with a TTL change or a deletion.
 
 use holdfast_resp::Reply;
 
@@ -91,7 +91,7 @@ pub(super) const HGETDEL: Command<Handler> = Command::write("hgetdel", Group::Ha
         &[Argument::key("key"), FIELDS],
     );
 
-/// What becomes of the fields' deadlines.
+/// The expiration option of HGETEX or HSETEX.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Expiration {
     Unsaid,
@@ -101,7 +101,7 @@ enum Expiration {
 }
 
 impl Expiration {
-    /// Reads one of the words, if the next one is.
+    /// Parses an expiration option. Returns whether one was next.
     fn read(
         &mut self,
         context: &WriteContext<'_>,
@@ -128,7 +128,7 @@ impl Expiration {
     }
 }
 
-/// Replies the value of each field, or null.
+/// Replies with the value of each field, or null.
 fn reply_values(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
@@ -146,7 +146,7 @@ fn reply_values(
     Ok(())
 }
 
-/// Calls `change` with each field; returns those for which it said that something was changed.
+/// Calls `change` for each field, and returns the fields for which it returned true.
 fn change_fields<'a>(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
@@ -205,8 +205,8 @@ fn hgetex(
     Ok(())
 }
 
-/// Replies the value of each field and removes it: who names a field twice gets its value once.
-/// Returns how many fields it removed.
+/// Replies with each field's value and deletes the field, so a repeated field gets null. Returns
+/// the number of deleted fields.
 fn take(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
@@ -248,7 +248,8 @@ fn hgetdel(
     take(context, key, fields, reply).map(|_count| ())
 }
 
-/// When HSETEX sets. Each member says whether something must exist; `None` if it does not matter.
+/// The conditions of HSETEX. Each member says whether something must exist; `None` if it does not
+/// matter.
 #[derive(Clone, Copy, Debug, Default)]
 struct Conditions {
     /// Valkey's XX and NX.
@@ -329,8 +330,8 @@ fn set_if(
     Ok(is_met)
 }
 
-/// Fields that are set with a deadline which has passed are gone at once. Subscribers are told of the
-/// whole way, as by Redis.
+/// Handles an expiry time in the past by deleting the fields. As in Redis, keyspace events report
+/// both the write and the deletion.
 fn set_in_the_past(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
@@ -427,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_that_is_taken_twice_is_there_once() {
+    fn a_repeated_field_is_returned_once_when_deleted() {
         run_all(&[
             ("HSET h a 1 b 2 c 3", ":3", "HSET h a 1 b 2 c 3"),
             ("HGETDEL h FIELDS 2 a a", "*2|$1|1|$-1", "HDEL h a"),
@@ -437,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn hgetex_says_what_is_wrong_with_its_fields() {
+    fn hgetex_refuses_a_malformed_field_list() {
         let misplaced = "-ERR Mandatory argument FIELDS is missing or not at the right position";
         let not_positive = "-ERR Number of fields must be a positive integer";
         let mismatch = "-ERR The `numfields` parameter must match the number of arguments";
@@ -452,7 +453,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_that_are_set_in_the_past_come_and_go() {
+    fn hsetex_with_a_past_expiry_emits_hset_and_hdel() {
         let mut harness = Harness::new();
         harness.listen();
         harness.keyspace.notify = NotifyClasses::ALL.with(NotifyClasses::NEW);

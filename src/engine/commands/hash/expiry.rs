@@ -1,7 +1,7 @@
-//! Deadlines of fields: HEXPIRE, HTTL, HPERSIST and their kin.
+//! Hash field expiry: HEXPIRE, HTTL, HPERSIST and their variants.
 //!
-//! What always holds: the log has deadlines, never times to live; a deadline that has passed already
-//! removes the field at once.
+//! Effects carry absolute expiry times, never relative TTLs. An expiry time in the past deletes the
+//! field immediately.
 
 use holdfast_resp::Reply;
 
@@ -19,10 +19,10 @@ use crate::number::{DecimalBuffer, parse_i64};
 use crate::options::Compatibility;
 use crate::values::hash::HashValue;
 
-/// The latest deadline of a field, as in Redis.
+/// The maximum expiry time of a field, as in Redis.
 const DEADLINE_MS_MAX: i64 = (1 << 46) - 1;
 
-/// What HEXPIRE, HTTL and HPERSIST answer of a field that is not there.
+/// The reply of HEXPIRE, HTTL and HPERSIST for a missing field.
 const NO_FIELD: i64 = -2;
 
 pub(super) const FIELDS: Argument = Argument::block(
@@ -163,7 +163,7 @@ pub(super) const HPERSIST: Command<Handler> = Command::write("hpersist", Group::
         ONLY_FIELDS,
     );
 
-/// The deadline, in milliseconds since 1970, that a time means to `command`.
+/// Converts a time argument to an expiry time in Unix milliseconds. `command` is named in errors.
 pub(super) fn deadline_of(
     (unit, time): GivenTime<'_>,
     now_ms: i64,
@@ -178,7 +178,7 @@ pub(super) fn deadline_of(
     deadline.ok_or(CommandError::InvalidExpireTime(command))
 }
 
-/// Reads `FIELDS numfields field …`, which nothing follows.
+/// Parses `FIELDS numfields field …`, which must end the command.
 pub(super) fn read_fields<'a>(args: &mut Args<'a>) -> Result<&'a [&'a [u8]], CommandError> {
     if !args.accept("FIELDS") {
         return Err(CommandError::FieldsMissing);
@@ -197,7 +197,7 @@ pub(super) fn read_fields<'a>(args: &mut Args<'a>) -> Result<&'a [&'a [u8]], Com
     }
 }
 
-/// Records a command that names fields: `words`, FIELDS, how many, the fields.
+/// Logs `words` followed by `FIELDS numfields field …`.
 pub(super) fn log_of_fields(context: &mut WriteContext<'_>, words: &[&[u8]], fields: &[&[u8]]) {
     let mut count = DecimalBuffer::new();
     let mut command = words.to_vec();
@@ -207,7 +207,7 @@ pub(super) fn log_of_fields(context: &mut WriteContext<'_>, words: &[&[u8]], fie
     context.log(&command);
 }
 
-/// Says that fields were removed, and removes the hash that they may have left empty.
+/// Notifies and logs the deletion of fields, and deletes the hash if it is now empty.
 pub(super) fn removed_fields(context: &mut WriteContext<'_>, key: Key<'_>, fields: &[&[u8]]) {
     context.changed_fields(key, "hdel", fields);
     log_removed(context, key, fields);
@@ -222,7 +222,7 @@ pub(super) fn log_removed(context: &mut WriteContext<'_>, key: Key<'_>, fields: 
     context.log(&command);
 }
 
-/// Says that fields have got a deadline.
+/// Notifies and logs a new expiry time for the fields.
 pub(super) fn deadlines_set(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
@@ -236,19 +236,20 @@ pub(super) fn deadlines_set(
     log_of_fields(context, &words, fields);
 }
 
-/// Says that fields have lost their deadlines.
+/// Notifies and logs the removal of the fields' TTLs.
 pub(super) fn deadlines_removed(context: &mut WriteContext<'_>, key: Key<'_>, fields: &[&[u8]]) {
     context.field_deadlines_changed(key);
     context.changed_fields(key, "hpersist", fields);
     log_of_fields(context, &[b"HPERSIST", key.bytes], fields);
 }
 
-/// Whether a deadline has passed, so that its field goes at once. The log says itself when one goes.
+/// Whether the expiry time has passed. Always false in replay, because the leader logs deletions
+/// explicitly.
 pub(super) fn is_past(context: &WriteContext<'_>, deadline: i64) -> bool {
     context.keyspace.mode() == Mode::Execute && deadline <= context.now_ms()
 }
 
-/// When a field gets the new deadline.
+/// The NX, XX, GT or LT option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Condition {
     Always,
@@ -290,7 +291,7 @@ impl Condition {
         found.map(|(_, condition)| condition)
     }
 
-    /// Whether a field with the deadline `old` may get `new`. No deadline is the latest of all.
+    /// Whether the expiry time may change from `old` to `new`. No TTL counts as infinite.
     fn allows(self, old: Option<i64>, new: i64) -> bool {
         match self {
             Self::Always => true,
@@ -466,12 +467,12 @@ fn hpexpiretime(
     reply_deadlines(context, args, reply, |at| at)
 }
 
-/// Seconds, begun ones counted as whole.
+/// Rounds up to whole seconds.
 fn to_seconds(ms: i64) -> i64 {
     ms.saturating_add(999) / 1000
 }
 
-/// Replies what `of` makes of each field's deadline; -1 if it has none, -2 if there is no field.
+/// Replies for each field with `of(expiry time)`, -1 if it has no TTL, or -2 if it does not exist.
 fn reply_deadlines(
     context: &ReadContext<'_>,
     args: &mut Args<'_>,

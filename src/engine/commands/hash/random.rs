@@ -118,7 +118,7 @@ fn hrandfield(
 }
 
 fn distinct<'a>(hash: HashRef<'a>, count: usize, random: &mut dyn FnMut() -> u64) -> Vec<Pair<'a>> {
-    /// Up to this share of the fields, drawing until they differ is cheaper than copying all.
+    /// For up to `1 / SHARE` of the fields, rejection sampling is cheaper than copying them all.
     const SHARE: usize = 3;
     if count >= hash.len() {
         return hash.iter().collect();

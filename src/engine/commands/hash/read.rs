@@ -1,4 +1,4 @@
-//! Looking at hashes.
+//! Read-only hash commands.
 
 use holdfast_formats::Element;
 use holdfast_resp::Reply;

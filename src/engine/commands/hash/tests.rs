@@ -66,7 +66,7 @@ fn odd_pairs_and_other_types_are_refused_before_anything_changes() {
 }
 
 #[test]
-fn random_fields_are_distinct_or_drawn() {
+fn hrandfield_repeats_fields_only_with_a_negative_count() {
     let mut client = Harness::new();
     for number in 0..300 {
         client.run(&format!("HSET h f{number} v"));

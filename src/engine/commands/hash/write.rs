@@ -194,7 +194,7 @@ fn updating_field(
     }
 }
 
-/// Sets one field, which keeps its deadline if it has one.
+/// Sets one field, which keeps its TTL if it has one.
 fn set_one(
     context: &mut WriteContext<'_>,
     key: Key<'_>,

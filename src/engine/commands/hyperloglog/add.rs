@@ -50,9 +50,10 @@ fn pfadd(
     Ok(())
 }
 
-/// Adds all elements or, to what turns out to be corrupt, none; says whether a register changed.
+/// Adds all elements, or none if the value is corrupt. Returns whether a register changed.
 fn add_all(bytes: &mut Vec<u8>, elements: &[&[u8]], bytes_max: usize) -> Result<bool, Corrupt> {
-    // Only runs can be corrupt, and they are short; the first element that fails changes nothing.
+    // Only the sparse encoding can be corrupt, and it is cheap to copy. A single element needs no
+    // backup, because a failed add changes nothing.
     let is_at_risk = elements.len() > 1 && hyperloglog::encoding(bytes) == Some(Encoding::Sparse);
     let unchanged = is_at_risk.then(|| bytes.clone());
     let mut changes = false;

@@ -1,4 +1,4 @@
-//! PFCOUNT. It is a read that may write: the estimate of one key is kept in the key itself.
+//! PFCOUNT. It is a read that may write, because it caches a single key's estimate in the value.
 
 use holdfast_resp::Reply;
 
@@ -46,7 +46,7 @@ fn pfcount(
     Ok(())
 }
 
-/// The count of one key: the one that it holds, or a new estimate, which it holds from then on.
+/// Returns the cached cardinality, or computes it. Caches it unless the Raft log is full.
 fn count_one(context: &mut WriteContext<'_>, key: Key<'_>) -> Result<u64, CommandError> {
     let may_store = !context.keyspace.options.is_log_full;
     let Some(string) = context.looking().string(key)? else {
@@ -71,7 +71,7 @@ fn count_one(context: &mut WriteContext<'_>, key: Key<'_>) -> Result<u64, Comman
         bytes[at..at + coded.len()].copy_from_slice(&coded);
     })?;
     context.changed_quietly(key);
-    // Floating point numbers made the count: the log holds what came out.
+    // The estimate uses floating point, so log the result instead of recomputing it in replay.
     let mut text = DecimalBuffer::new();
     let at = text.format(i64::try_from(at).expect("the header is short"));
     context.log(&[b"SETRANGE", key.bytes, at, &coded]);

@@ -1,4 +1,4 @@
-//! PFDEBUG: a look inside a HyperLogLog, and the change of its encoding.
+//! PFDEBUG: inspects a HyperLogLog or converts it to the dense encoding.
 
 use std::fmt::Write;
 
@@ -64,7 +64,7 @@ fn pfdebug(
     Ok(())
 }
 
-/// Makes runs dense; says whether they were runs.
+/// Converts to the dense encoding. Returns whether the value was sparse.
 fn make_dense(context: &mut WriteContext<'_>, key: Key<'_>) -> Result<bool, CommandError> {
     let changes = context
         .edit_string(key, hyperloglog::make_dense)?
@@ -81,7 +81,8 @@ fn registers_at(context: &mut WriteContext<'_>, key: Key<'_>) -> Result<Register
     Ok(registers)
 }
 
-/// The runs as Redis writes them: `z` and `Z` for one and two bytes of zeros, `v` for a value.
+/// Formats the sparse opcodes as Redis does: `z` and `Z` for one-byte and two-byte zero runs, and
+/// `v` for a value run.
 fn decoded(context: &mut WriteContext<'_>, key: Key<'_>) -> Result<String, CommandError> {
     let string = context.string(key)?.ok_or(CommandError::KeyDoesNotExist)?;
     let mut text = IntegerText::default();

@@ -58,7 +58,8 @@ fn pfmerge(
     Ok(())
 }
 
-/// Raises every register that is lower. The runs are sound: their registers have been read before.
+/// Raises each register to at least its value in `registers`. The caller has already validated
+/// `bytes` by reading its registers.
 fn merge_into(
     bytes: &mut Vec<u8>,
     registers: &Registers,

@@ -1,4 +1,4 @@
-//! PFSELFTEST: whether this build counts as it should, on the machine that it runs on.
+//! PFSELFTEST: checks that both encodings agree and that estimates are within the error bound.
 
 use holdfast_resp::Reply;
 
@@ -22,7 +22,7 @@ pub(super) const PFSELFTEST: Command<Handler> =
         )
         .of_the_system();
 
-/// Enough for every register to be raised, few enough to be over in milliseconds.
+/// Enough to set nearly every register, yet few enough to finish in milliseconds.
 const ELEMENTS_COUNT: u64 = 100_000;
 /// Six standard errors of 1.04 / sqrt(16,384).
 const ERROR_MAX: f64 = 0.0488;
@@ -46,7 +46,7 @@ fn count_in_both_encodings() -> Result<(), String> {
     hyperloglog::make_dense(&mut dense).map_err(failed)?;
     let mut next_look = 1;
     for number in 1..=ELEMENTS_COUNT {
-        // Runs get slow when they are long, so they are left where any configuration leaves them.
+        // A long sparse encoding is slow, so it is converted to dense at the usual threshold.
         let element = number.to_le_bytes();
         hyperloglog::add(&mut dense, &element, 0).map_err(failed)?;
         hyperloglog::add(&mut sparse, &element, 3000).map_err(failed)?;

@@ -1,4 +1,5 @@
-//! What the HyperLogLog commands answer, log and announce. Replies were compared with Redis 7.0.15.
+//! Tests of the HyperLogLog commands: replies, effects and keyspace events. Replies were compared
+//! with Redis 7.0.15.
 
 use crate::commands::testing::Harness;
 use crate::value::Value;
@@ -8,7 +9,7 @@ use crate::values::string::StringValue;
 const NOT_ONE: &str = "-WRONGTYPE Key is not a valid HyperLogLog string value.";
 const CORRUPT: &str = "-INVALIDOBJ Corrupted HLL object detected";
 
-/// Puts a string that begins like a HyperLogLog and goes on with these bytes.
+/// Stores a sparse HyperLogLog header followed by `runs`.
 fn put_runs(harness: &mut Harness, name: &str, runs: &[u8]) {
     let mut bytes = hyperloglog::empty();
     bytes.truncate(hyperloglog::HEADER_BYTES);
@@ -82,7 +83,7 @@ fn other_values_are_refused_and_left_as_they_are() {
 }
 
 #[test]
-fn debug_shows_the_inside() {
+fn pfdebug_shows_the_representation() {
     let mut harness = Harness::new();
     harness.expect(&[
         ("PFADD a a b c d e f g", ":1"),
@@ -109,7 +110,7 @@ fn debug_shows_the_inside() {
 }
 
 #[test]
-fn the_count_is_kept_and_logged_once() {
+fn the_cardinality_is_cached_and_logged_once() {
     let mut harness = Harness::new();
     harness.run("PFADD a x");
     harness.listen();
@@ -128,7 +129,7 @@ fn the_count_is_kept_and_logged_once() {
 }
 
 #[test]
-fn replicas_learn_when_runs_became_dense() {
+fn conversion_to_dense_is_logged() {
     let mut harness = Harness::new();
     harness.keyspace.encodings.hll_sparse_max_bytes = 24;
     for (line, logged) in [

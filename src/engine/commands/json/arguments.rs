@@ -63,7 +63,7 @@ pub(super) fn operand(text: &[u8], limits: Limits) -> Result<Node, JsonError> {
 pub(super) struct NewValue<'a> {
     pub(super) node: Node,
     pub(super) depth: usize,
-    /// What the effects carry.
+    /// The JSON text to log.
     pub(super) text: Cow<'a, [u8]>,
 }
 

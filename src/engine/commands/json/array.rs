@@ -220,8 +220,8 @@ fn arrtrim(
     Ok(())
 }
 
-/// The arrays at a path, in an order in which elements can be removed from each.
-/// `popped_index` is `None` if they go only from the ends, which shifts nothing.
+/// The arrays at a path, in an order in which elements can be removed from each. `popped_index` is
+/// `None` if elements are removed only from the ends, which shifts nothing.
 fn arrays<'k>(
     context: &mut WriteContext<'_>,
     key: Key<'k>,

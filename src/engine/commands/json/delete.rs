@@ -61,7 +61,7 @@ fn del(
     keep_outermost(&mut matches);
     let count = matches.len();
     let locations = matches.iter().map(|(location, _)| location);
-    // As in RedisJSON, the key goes with the last child of the root.
+    // As in RedisJSON, deleting the root's last child deletes the key.
     let top_count = locations.clone().filter(|it| it.depth() == 1).count();
     if path.is_root() || (count > 0 && root.children_count() == Some(top_count)) {
         context.remove(key);

@@ -9,11 +9,11 @@ use crate::notify::NotifyClasses;
 use crate::value::Collection;
 use crate::values::json::{Budget, Document, Limits, Location, Node, Step};
 
-/// What an effect takes beside its key, names and values, at most.
+/// The maximum size of an effect, excluding its key, names and values.
 const EFFECT_BYTES: usize = 64;
 const STEP_BYTES: usize = 12;
 
-/// What one command may still do.
+/// The limits and remaining budgets of one command.
 #[derive(Debug)]
 pub(super) struct Allowance {
     pub(super) limits: Limits,
@@ -134,7 +134,7 @@ impl<'c, 'a, 'k> Editor<'c, 'a, 'k> {
         self.has_changed = true;
     }
 
-    /// Replaces the value at `location` by what `compute` makes of it, and logs the result.
+    /// Replaces the value at `location` with the result of `compute`, and logs it.
     pub(super) fn replace(
         &mut self,
         location: &Location,

@@ -1,5 +1,5 @@
-//! Facts about values: JSON.TYPE, JSON.STRLEN, JSON.ARRLEN, JSON.ARRINDEX, JSON.OBJLEN,
-//! JSON.OBJKEYS and JSON.DEBUG.
+//! Inspecting values: JSON.TYPE, JSON.STRLEN, JSON.ARRLEN, JSON.ARRINDEX, JSON.OBJLEN, JSON.OBJKEYS
+//! and JSON.DEBUG.
 //!
 //! RedisJSON's commands differ in what they reply for a missing key, a missing path and a value of
 //! another type. [`Cases`] describes that for each.

@@ -200,7 +200,7 @@ fn replies_and_effects_are_limited() {
 }
 
 #[test]
-fn character_classes_are_paid_for_before_they_are_built() {
+fn character_classes_count_as_work_before_they_are_built() {
     let mut harness = with(r#"["ab"]"#);
     for pattern in [
         format!("(?i)[{}a]", r"\\S&&".repeat(100)),
@@ -214,7 +214,7 @@ fn character_classes_are_paid_for_before_they_are_built() {
 }
 
 #[test]
-fn a_command_pays_for_a_pattern_once() {
+fn a_regex_counts_as_work_once_per_command() {
     let mut harness = with(r#"["Ab","1"]"#);
     let line = format!("JSON.MGET{} $[?(@=~'(?i)^[a-z]+$')]", " j".repeat(200));
     assert_eq!(run(&mut harness, &line).matches(r#"["Ab"]"#).count(), 200);

@@ -5,7 +5,7 @@ use holdfast_resp::Reply;
 use crate::error::{CommandError, JsonError};
 use crate::values::json::{Layout, Node, Printer};
 
-/// What an element of a reply takes beside its string, roughly.
+/// The approximate framing overhead of a reply element.
 const ELEMENT_BYTES: usize = 8;
 
 /// The `FORMAT` of a reply.

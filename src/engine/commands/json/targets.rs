@@ -1,5 +1,5 @@
-//! The common course of commands that edit each match of one type, such as every array. They reply
-//! with null for a match of another type.
+//! Shared logic for commands that edit each match of one type, such as every array. They reply with
+//! null for a match of another type.
 
 use holdfast_resp::Reply;
 
@@ -13,7 +13,7 @@ use crate::values::json::{Location, Node};
 /// The matches that a command will edit.
 pub(super) struct Targets<'k> {
     key: Key<'k>,
-    /// Each with its position among all matches.
+    /// Each target's index among all matches, and its location.
     locations: Vec<(usize, Location)>,
     matches_count: usize,
 }
@@ -21,7 +21,7 @@ pub(super) struct Targets<'k> {
 /// The result of each match.
 pub(super) struct Results<R> {
     all: Vec<Option<R>>,
-    /// The position of the one that was edited last.
+    /// The index of the match that was edited last.
     last: usize,
 }
 
@@ -60,7 +60,8 @@ impl<'k> Targets<'k> {
         self.locations.is_empty()
     }
 
-    /// Fails if the reply needs a result and there is nothing to edit. `problem` ends the error's text.
+    /// Fails if the reply needs a result and there is nothing to edit. `problem` ends the error's
+    /// text.
     pub(super) fn or_error(self, shape: Shape, problem: &'static str) -> Result<Self, JsonError> {
         if shape == Shape::Last && self.is_empty() {
             return Err(JsonError::NoMatchOr(problem));
@@ -99,9 +100,9 @@ impl<'k> Targets<'k> {
 /// Which results a reply has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Shape {
-    /// An array with one for each match.
+    /// An array with one result per match.
     All,
-    /// That of the last edit, as for a legacy path.
+    /// Only the result of the last edit, as for a legacy path.
     Last,
 }
 

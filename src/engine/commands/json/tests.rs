@@ -20,7 +20,7 @@ pub(super) fn with(document: &str) -> Harness {
     harness
 }
 
-/// Runs a line without quoting. The reply has no lengths of strings.
+/// Runs a line split at spaces. Bulk string headers are stripped from the reply.
 pub(super) fn run(harness: &mut Harness, line: &str) -> String {
     let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
     let reply = harness.run_words(&words);

@@ -1,4 +1,4 @@
-//! Changing lists in their middle.
+//! LSET, LINSERT, LREM and LTRIM.
 
 use holdfast_resp::Reply;
 
@@ -85,7 +85,7 @@ fn lset(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    // As in Redis, an index is not looked at where there is no list.
+    // As in Redis, the index is not validated if the key is missing.
     let len = context.get::<ListValue>(key)?.map(ListValue::len);
     let len = len.ok_or(CommandError::NoSuchKey)?;
     let (index, element) = (args.next_i64()?, args.next()?);
@@ -176,7 +176,7 @@ fn ltrim(
     let len = list.len();
     let range = range.within(len);
     if range.len() == len {
-        // Nothing changes, but Redis tells subscribers all the same.
+        // Nothing changes, but Redis still emits the event.
         context.notify(key, NotifyClasses::LIST, "ltrim");
         return Ok(());
     }

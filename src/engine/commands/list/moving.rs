@@ -1,5 +1,4 @@
-//! Moving an element from the end of one list to the end of another, at once or as soon as there
-//! is one.
+//! LMOVE, RPOPLPUSH and their blocking variants.
 
 use holdfast_resp::Reply;
 
@@ -67,7 +66,6 @@ pub(super) const BLMOVE: Command<Handler> = Command::write("blmove", Group::List
         &[SOURCE, DESTINATION, FROM, TO, Argument::double("timeout")],
     );
 
-/// From where to where.
 struct Move<'a> {
     source: &'a [u8],
     destination: &'a [u8],
@@ -76,7 +74,7 @@ struct Move<'a> {
 }
 
 impl<'a> Move<'a> {
-    /// Reads the keys of the forms without ends.
+    /// Parses the keys of RPOPLPUSH and BRPOPLPUSH.
     fn back_to_front(args: &mut Args<'a>) -> Result<Self, CommandError> {
         Ok(Self {
             source: args.next()?,
@@ -86,7 +84,7 @@ impl<'a> Move<'a> {
         })
     }
 
-    /// Reads keys and ends.
+    /// Parses the keys and directions of LMOVE and BLMOVE.
     fn read(args: &mut Args<'a>) -> Result<Self, CommandError> {
         Ok(Self {
             source: args.next()?,
@@ -96,7 +94,7 @@ impl<'a> Move<'a> {
         })
     }
 
-    /// Moves an element and writes it; says whether there was one.
+    /// Moves an element and replies with it. Returns whether there was one.
     fn run(&self, context: &mut WriteContext<'_>, reply: &mut Reply) -> Result<bool, CommandError> {
         let (source, destination) = (context.key(self.source), context.key(self.destination));
         let found = context
@@ -111,7 +109,7 @@ impl<'a> Move<'a> {
         let Some(element) = list.and_then(|list| list.pop(self.from, &encodings)) else {
             return Ok(false);
         };
-        // A list that is moved around itself may be empty in between: it stays.
+        // The source may also be the destination, so it is not deleted while temporarily empty.
         let list = context.get_or_create::<ListValue>(destination)?;
         list.push(self.to, &element, &encodings);
         context.changed(destination, NotifyClasses::LIST, push_event(self.to));

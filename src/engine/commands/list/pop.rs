@@ -1,6 +1,6 @@
-//! Taking elements from the ends of lists, at once or as soon as there are some.
+//! LPOP, RPOP, LMPOP and their blocking variants.
 //!
-//! All forms log what was really taken: LPOP or RPOP with its count.
+//! All are logged as LPOP or RPOP with the number of elements actually popped.
 
 use holdfast_formats::DecimalBuffer;
 use holdfast_resp::Reply;
@@ -100,7 +100,7 @@ pub(super) const BLMPOP: Command<Handler> = Command::write("blmpop", Group::List
         ],
     );
 
-/// Takes one element, tells about it, and records it.
+/// Pops one element, emits the keyspace event and logs the effect.
 fn take_one(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
@@ -117,7 +117,7 @@ fn take_one(
     Ok(Some(element))
 }
 
-/// Takes up to `count` elements of a list that is there, and writes them as an array.
+/// Pops up to `count` elements from an existing list, and replies with them as an array.
 fn take_many(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
@@ -252,7 +252,7 @@ fn brpop(
     blocking_pop(context, args, reply, End::Back)
 }
 
-/// What LMPOP and BLMPOP take from where.
+/// The arguments of LMPOP and BLMPOP.
 struct Wanted<'a> {
     keys: &'a [&'a [u8]],
     end: End,
@@ -267,7 +267,7 @@ impl<'a> Wanted<'a> {
         Ok(Self { keys, end, count })
     }
 
-    /// Whether there was something.
+    /// Pops from the first non-empty list and replies. Returns false if there is none.
     fn take(
         &self,
         context: &mut WriteContext<'_>,

@@ -1,4 +1,4 @@
-//! Adding at the ends of lists.
+//! LPUSH, RPUSH, LPUSHX and RPUSHX.
 
 use holdfast_resp::Reply;
 
@@ -64,7 +64,7 @@ pub(super) const RPUSHX: Command<Handler> = Command::write("rpushx", Group::List
         KEY_AND_ELEMENTS,
     );
 
-/// Adds elements one after the other, each at the end itself.
+/// Pushes the elements one at a time, so the last argument ends up outermost.
 fn push(
     context: &mut WriteContext<'_>,
     args: &mut Args<'_>,

@@ -1,4 +1,4 @@
-//! Looking at lists.
+//! Read-only list commands.
 
 use holdfast_resp::Reply;
 
@@ -81,7 +81,7 @@ fn lindex(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    // As in Redis, an index is not looked at where there is no list.
+    // As in Redis, the index is not validated if the key is missing.
     let Some(list) = context.get::<ListValue>(key)? else {
         reply.null();
         return Ok(());
@@ -113,7 +113,7 @@ fn lrange(
     Ok(())
 }
 
-/// Reads the options of LPOS; the flag says whether COUNT is there, and the reply an array.
+/// Parses the options of LPOS. The flag is true if COUNT was given, which makes the reply an array.
 fn read_search(args: &mut Args<'_>) -> Result<(Search, bool), CommandError> {
     let (mut rank, mut count, mut compared_max) = (1, None, 0);
     while !args.is_done() {
@@ -136,7 +136,7 @@ fn read_search(args: &mut Args<'_>) -> Result<(Search, bool), CommandError> {
             return Err(CommandError::Syntax);
         }
     }
-    // No limit is written as 0.
+    // 0 means unlimited.
     let limit = |value: usize| if value == 0 { usize::MAX } else { value };
     let search = Search {
         direction: if rank > 0 {

@@ -1,4 +1,5 @@
-//! What the list commands answer, log and announce. Replies were compared with Redis 7.0.15.
+//! Tests of the list commands: replies, effects and keyspace events. Replies were compared with
+//! Redis 7.0.15.
 
 use crate::commands::testing::Harness;
 
@@ -64,7 +65,7 @@ fn elements_are_found_by_index_and_range() {
 }
 
 #[test]
-fn positions() {
+fn lpos_honours_rank_count_and_maxlen() {
     Harness::new().expect(&[
         ("RPUSH l a b c 1 2 3 c c", ":8"),
         ("LPOS l c", ":2"),
@@ -135,7 +136,7 @@ fn elements_are_edited_in_the_middle() {
 }
 
 #[test]
-fn what_a_trim_takes_from_a_long_list_is_freed_elsewhere() {
+fn a_large_ltrim_frees_in_the_background() {
     let mut harness = Harness::new();
     let long = format!(" {}", "x".repeat(5000));
     harness.expect(&[
@@ -178,7 +179,7 @@ fn elements_are_moved() {
 }
 
 #[test]
-fn several_lists_are_popped() {
+fn lmpop_pops_from_the_first_non_empty_list() {
     Harness::new().expect(&[
         ("RPUSH l a b c d", ":4"),
         ("RPUSH m 1 2", ":2"),
@@ -210,7 +211,7 @@ fn several_lists_are_popped() {
 }
 
 #[test]
-fn blocking_forms_answer_at_once_where_there_is_something() {
+fn blocking_commands_reply_immediately_if_an_element_exists() {
     Harness::new().expect(&[
         ("RPUSH l a b c d e f g", ":7"),
         ("BLPOP none l 0", "*2|$1|l|$1|a"),
@@ -316,7 +317,7 @@ fn other_types_are_refused() {
 }
 
 #[test]
-fn what_was_taken_is_logged() {
+fn pops_are_logged_as_non_blocking_commands() {
     let mut harness = Harness::new();
     for (line, logged) in [
         ("RPUSH l a b c d e f g h", "RPUSH l a b c d e f g h"),
@@ -341,7 +342,7 @@ fn what_was_taken_is_logged() {
 }
 
 #[test]
-fn a_command_waits_where_it_may() {
+fn commands_block_only_if_the_caller_may_block() {
     let mut harness = Harness::new();
     for (line, reply) in [
         ("BLPOP a b 0", "*-1"),
@@ -378,7 +379,7 @@ fn a_command_waits_where_it_may() {
 }
 
 #[test]
-fn subscribers_hear_of_pushes_and_pops() {
+fn writes_emit_keyspace_events() {
     let mut harness = Harness::new();
     harness.listen();
     for (line, heard) in [

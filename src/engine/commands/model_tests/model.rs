@@ -1,9 +1,10 @@
-//! What commands mean, said as simply as can be, and with no code of the engine. Replies are written as the harness shows them.
+//! A minimal reference model of the commands that shares no code with the engine. Replies use the
+//! harness's text format.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Display;
 
-/// One database. A key goes at the moment when its time is over.
+/// One database. Keys are deleted as soon as they expire.
 #[derive(Default)]
 pub(super) struct Model {
     keys: BTreeMap<String, Stored>,
@@ -24,7 +25,7 @@ enum Value {
 }
 
 impl Model {
-    /// Lets time pass.
+    /// Advances the clock and deletes expired keys.
     pub(super) fn wait_ms(&mut self, ms: i64) {
         self.keys.retain(|_, stored| {
             stored.ttl_ms = stored.ttl_ms.map(|ttl_ms| ttl_ms - ms);
@@ -65,7 +66,7 @@ impl Model {
         "+OK".into()
     }
 
-    /// A key that is not there is an empty value of the command's type, and the other way round.
+    /// Treats a missing key as an empty value of the command's type, and deletes empty values.
     fn run_on_value(&mut self, name: &str, key: &str, rest: &[String]) -> String {
         let empty = match name.as_bytes()[0] {
             b'L' | b'R' => Value::List(VecDeque::new()),

@@ -124,7 +124,7 @@ impl Run {
         panic!("seed {:#x}: these change too seldom: {rare:?}", self.seed);
     }
 
-    /// Fills the collections that the templates use. Some elements are ones that they name.
+    /// Fills the collections that the templates use. The templates name some of the elements.
     fn enlarge(&mut self, templates: &[&str]) {
         for (placeholder, command, prefix, pattern) in [
             ("S", "SADD", "S", "#"),
@@ -169,7 +169,7 @@ impl Run {
             let words: Vec<&[u8]> = line.iter().map(Vec::as_slice).collect();
             harness.execute_unreplicated(&words);
             if is_atomic && harness.outcome.changed && harness.outcome.error.is_none() {
-                // Some commands seldom change anything, so no such chance is wasted.
+                // Some commands rarely change anything, so force a rollback until they are covered.
                 let count = self.rollbacks.entry(name_of(template)).or_default();
                 fails |= *count < ROLLBACKS_MIN;
                 *count += u32::from(fails);

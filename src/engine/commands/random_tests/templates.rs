@@ -1,9 +1,9 @@
-//! What the random commands of this folder's test are. The last two of each group empty whole databases, and are executed
-//! seldom.
+//! Command templates for the random tests. The templates that flush databases run rarely.
 
-/// `k` is a key, `v` a value, `i` an integer, `f` a float, `t` a time from now in milliseconds, `T` one since 1970,
-/// `d` a database, `p` a position of a bit, `h`, `g` and `m` keys of which others keep away, `q` a field, `l` a
-/// longitude, `b` a latitude, `=` the string at the first key.
+/// Placeholders: `k` is a key, `v` a value, `i` an integer, `f` a float, `t` a TTL in milliseconds,
+/// `T` a Unix time in milliseconds, `d` a database, `p` a bit offset, `q` a field, `l` a longitude,
+/// `b` a latitude, and `=` the string at the first key. `h`, `g` and `m` are keys reserved for
+/// HyperLogLogs, geo sets and hashes.
 pub(super) const VALUES: &[&str] = &[
     "SET k v",
     "SET k v NX PX t",
@@ -130,7 +130,7 @@ pub(super) const VALUES: &[&str] = &[
     "FLUSHDB",
 ];
 
-/// The same for streams; `x` is a stream id, `G` a group, `c` a consumer.
+/// Templates for streams; `x` is a stream id, `G` a group, `c` a consumer.
 pub(super) const STREAMS: &[&str] = &[
     "XADD k * v v",
     "XADD k * v v v v",
@@ -191,7 +191,7 @@ pub(super) const STREAMS: &[&str] = &[
     "FLUSHDB",
 ];
 
-/// The same for time series; `s` is a series, `z` a time near now, `a` an aggregator.
+/// Templates for time series; `s` is a series, `z` a time near now, `a` an aggregator.
 pub(super) const TIME_SERIES: &[&str] = &[
     "TS.CREATE s CHUNK_SIZE 64 LABELS name n kind q",
     "TS.CREATE s RETENTION 2000 DUPLICATE_POLICY LAST",
@@ -221,7 +221,8 @@ pub(super) const TIME_SERIES: &[&str] = &[
     "FLUSHDB",
 ];
 
-/// The same for lists (`L`), sets (`S`), sorted sets (`Z`) and hashes (`H`); `P` is what DUMP says of a key.
+/// Templates for lists (`L`), sets (`S`), sorted sets (`Z`) and hashes (`H`); `P` is a DUMP
+/// payload.
 pub(super) const COLLECTIONS: &[&str] = &[
     "LPUSH L v v",
     "RPUSH L v v v",

@@ -107,7 +107,7 @@ pub(super) const SDIFFSTORE: Command<Handler> =
             STORE,
         );
 
-/// What is made of several sets.
+/// A set operation.
 #[derive(Clone, Copy)]
 enum Algebra {
     Intersection,
@@ -123,7 +123,7 @@ fn sets<'a>(context: &ReadContext<'a>, keys: &[Key<'_>]) -> Result<Sets<'a>, Com
         .collect()
 }
 
-/// Visits what all sets have, until `visit` wants no more.
+/// Visits the members of the intersection until `visit` returns false.
 fn intersect<'a>(sets: &Sets<'a>, visit: &mut dyn FnMut(Element<'a>) -> bool) {
     let Some(mut present) = sets.iter().copied().collect::<Option<Vec<&SetValue>>>() else {
         return; // one of them is empty

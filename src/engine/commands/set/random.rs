@@ -20,7 +20,7 @@ use crate::value::Collection as _;
 use crate::values::set::SetValue;
 
 const KEY_AND_COUNT: &[Argument] = &[Argument::key("key"), Argument::integer("count").optional()];
-/// Members named in one effect of SPOP.
+/// The maximum number of members in one effect of SPOP.
 const MEMBERS_PER_EFFECT: usize = 1024;
 
 pub(super) const SRANDMEMBER: Command<Handler> =
@@ -89,13 +89,13 @@ fn srandmember(
     Ok(())
 }
 
-/// So many different members, or all.
+/// Samples up to `count` distinct members.
 fn distinct<'a>(
     set: &'a SetValue,
     count: usize,
     random: &mut dyn FnMut() -> u64,
 ) -> Vec<Element<'a>> {
-    /// Up to this share of the members, drawing until they differ is cheaper than copying all.
+    /// For up to `1 / SHARE` of the members, rejection sampling is cheaper than listing them all.
     const SHARE: usize = 3;
     if count >= set.len() {
         return set.iter().collect();
@@ -128,7 +128,7 @@ fn spop(
         Some(args.next_i64())
     };
     args.finish()?;
-    // One error for all that is no count.
+    // Non-integer and negative counts get the same error.
     let count = count
         .map(|count| {
             let count = count.ok().and_then(|count| usize::try_from(count).ok());
@@ -165,8 +165,8 @@ fn choose_members(
     Ok(chosen.into_iter().map(Element::to_vec).collect())
 }
 
-/// Takes these members out; chance has chosen them, so the effects name them. Where a number of members
-/// was asked for and all are taken, the effect is a DEL; as in Redis, whose replicas see the same.
+/// Removes the members and logs them by name, because the choice was random. If SPOP with a count
+/// empties the set, the effect is a DEL, as Redis sends to its replicas.
 fn take(
     context: &mut WriteContext<'_>,
     key: Key<'_>,

@@ -1,4 +1,4 @@
-//! Looking at sets.
+//! Read-only set commands.
 
 use holdfast_resp::Reply;
 

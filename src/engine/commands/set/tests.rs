@@ -33,7 +33,7 @@ fn members_are_added_found_moved_and_removed() {
 }
 
 #[test]
-fn algebra_answers_and_stores() {
+fn set_operations_return_and_store_their_results() {
     let mut client = Harness::new();
     client.run("SADD a 1 2 3 x");
     client.run("SADD b 2 3 4 x");
@@ -65,7 +65,7 @@ fn algebra_answers_and_stores() {
 }
 
 #[test]
-fn what_chance_takes_out_is_named_in_the_effect() {
+fn spop_logs_the_members_that_it_removed() {
     let mut client = Harness::new();
     client.run("SADD s a b c");
     let taken = client.run("SPOP s");
@@ -87,7 +87,7 @@ fn what_chance_takes_out_is_named_in_the_effect() {
 }
 
 #[test]
-fn random_members_are_distinct_or_drawn() {
+fn srandmember_repeats_members_only_with_a_negative_count() {
     let mut client = Harness::new();
     for number in 0..1000 {
         client.run(&format!("SADD s m{number}"));

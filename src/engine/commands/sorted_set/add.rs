@@ -60,16 +60,16 @@ pub(super) const ZINCRBY: Command<Handler> = Command::write("zincrby", Group::So
         ],
     );
 
-/// Which changes are wanted, and how they are told.
+/// The options of ZADD.
 #[derive(Clone, Copy, Default)]
 pub(in crate::commands) struct Options {
-    /// Members that are there are left as they are.
+    /// NX: never update existing members.
     pub(in crate::commands) only_new: bool,
-    /// No member is added.
+    /// XX: never add members.
     pub(in crate::commands) only_present: bool,
     only_greater: bool,
     only_less: bool,
-    /// The reply counts changed scores, too.
+    /// CH: the reply also counts updated members.
     pub(in crate::commands) counts_changed: bool,
     increments: bool,
 }
@@ -116,7 +116,7 @@ impl Options {
         Ok(())
     }
 
-    /// The score that a member is to get from `given`, if it is to be touched at all.
+    /// The member's new score, or `None` if a condition prevents the write.
     fn score(self, current: Option<f64>, given: f64) -> Result<Option<f64>, CommandError> {
         let Some(current) = current else {
             return Ok((!self.only_present).then_some(given));
@@ -167,7 +167,7 @@ fn zadd(
     add(context, key, options, &members, reply)
 }
 
-/// Adds members or changes their scores, and answers how many.
+/// Adds members or changes their scores, and replies with the count.
 pub(in crate::commands) fn add(
     context: &mut WriteContext<'_>,
     key: Key<'_>,

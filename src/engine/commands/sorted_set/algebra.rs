@@ -126,7 +126,7 @@ pub(super) const ZDIFFSTORE: Command<Handler> =
             &[DESTINATION, NUMKEYS, STORE_KEYS],
         );
 
-/// What is made of several sets.
+/// A set operation.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Algebra {
     Union,
@@ -134,7 +134,7 @@ enum Algebra {
     Difference,
 }
 
-/// How the scores of a member in several sets become one.
+/// How a member's scores from several sets are combined.
 #[derive(Clone, Copy)]
 enum Aggregate {
     Sum,
@@ -169,7 +169,7 @@ impl Aggregate {
 
     fn of(self, one: f64, two: f64) -> f64 {
         match self {
-            // Infinities of both signs cancel out.
+            // The sum of opposite infinities is NaN, which becomes 0.
             Self::Sum | Self::Count => number_or_zero(one + two),
             Self::Min => one.min(two),
             Self::Max => one.max(two),
@@ -181,7 +181,7 @@ const fn number_or_zero(score: f64) -> f64 {
     if score.is_nan() { 0.0 } else { score }
 }
 
-/// The sets that a command names, and what is to be done with their scores.
+/// The input sets and options of a set operation.
 struct Operands<'a> {
     sources: Vec<Source<'a>>,
     weights: Vec<f64>,
@@ -199,7 +199,7 @@ fn read_keys<'a>(args: &mut Args<'a>, name: &'static str) -> Result<&'a [&'a [u8
 }
 
 impl<'a> Operands<'a> {
-    /// Reads the options behind the keys.
+    /// Reads the options after the keys.
     fn read(
         args: &mut Args<'_>,
         sources: Vec<Source<'a>>,
@@ -231,13 +231,13 @@ impl<'a> Operands<'a> {
         Ok(operands)
     }
 
-    /// The elements of the result, in no order, none twice.
+    /// The distinct members of the result with their scores, unordered.
     fn compute(self, algebra: Algebra) -> Vec<(Vec<u8>, f64)> {
         let mut weighted: Vec<_> = self.sources.into_iter().zip(self.weights).collect();
         if algebra == Algebra::Difference {
             return subtract(&weighted);
         }
-        // The order of sums is part of the result: from the smallest set on, as in Redis.
+        // Floating-point sums depend on order, so start with the smallest set, as Redis does.
         weighted.sort_by_key(|(source, _)| source.len());
         match algebra {
             Algebra::Union => unite(&weighted, self.aggregate),
@@ -253,7 +253,7 @@ impl<'a> Operands<'a> {
     }
 }
 
-/// A set of either kind, or none.
+/// An input key: a sorted set, a plain set, or missing.
 #[derive(Clone, Copy)]
 enum Source<'a> {
     Absent,
@@ -261,7 +261,7 @@ enum Source<'a> {
     Plain(&'a SetValue),
 }
 
-/// Plain members count as this.
+/// The score of every member of a plain set.
 const PLAIN_SCORE: f64 = 1.0;
 
 impl<'a> Source<'a> {
@@ -321,7 +321,8 @@ fn unite(sources: &[(Source<'_>, f64)], aggregate: Aggregate) -> Vec<(Vec<u8>, f
     scores.into_iter().collect()
 }
 
-/// Visits what all sets have, until `visit` wants no more. The first set is the smallest.
+/// Visits the members of the intersection until `visit` returns false. The first set is the
+/// smallest.
 fn intersect(
     sources: &[(Source<'_>, f64)],
     aggregate: Aggregate,
@@ -336,8 +337,8 @@ fn intersect(
         let start = number_or_zero(aggregate.weighted(score, weight));
         let total = others.iter().try_fold(start, |total, &(source, weight)| {
             let score = source.score(member)?;
-            // What is no number (infinity times zero) takes a sum along, but is neither least nor largest: as in Redis,
-            // unlike for the first set and in unions.
+            // As in Redis, a NaN product (infinity times zero) resets a sum to 0 and is ignored by
+            // MIN and MAX. For the first set and in unions, the product itself becomes 0 instead.
             Some(aggregate.of(total, aggregate.weighted(score, weight)))
         });
         if let Some(total) = total
@@ -373,7 +374,7 @@ impl Algebra {
     ) -> Result<(), CommandError> {
         let keys = read_keys(args, name)?;
         let keys: Vec<Key<'_>> = keys.iter().map(|key| context.key(key)).collect();
-        // As in Redis, types are looked at before options.
+        // As in Redis, types are checked before options.
         let operands = Operands::read(args, sources(context, &keys)?, self, false)?;
         let with_scores = operands.with_scores;
         let elements = operands.compute(self);

@@ -1,6 +1,6 @@
-//! Taking the members with the lowest or the highest scores, at once or as soon as there are some.
+//! ZPOPMIN, ZPOPMAX, ZMPOP and their blocking variants.
 //!
-//! All forms log what was really taken: ZPOPMIN or ZPOPMAX with its count.
+//! All are logged as ZPOPMIN or ZPOPMAX with the number of members actually popped.
 
 use holdfast_formats::{DecimalBuffer, Element};
 use holdfast_resp::Reply;
@@ -112,7 +112,7 @@ pub(super) const BZMPOP: Command<Handler> = Command::write("bzmpop", Group::Sort
         ],
     );
 
-/// Takes up to `count` members, tells about it, and records it.
+/// Pops up to `count` members, emits the keyspace event and logs the effect.
 fn take(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
@@ -162,7 +162,7 @@ fn pop(
         }
         return Ok(());
     }
-    // A lone member is flat in both protocols.
+    // Without a count, the reply is a flat array in both protocols.
     reply.array(popped.len() * 2);
     for (member, score) in &popped {
         reply.bulk(member);
@@ -239,7 +239,7 @@ fn bzpopmax(
     blocking_pop(context, args, reply, Direction::Backward)
 }
 
-/// What ZMPOP and BZMPOP take from where.
+/// The arguments of ZMPOP and BZMPOP.
 struct Wanted<'a> {
     keys: &'a [&'a [u8]],
     direction: Direction,
@@ -264,7 +264,7 @@ impl<'a> Wanted<'a> {
         })
     }
 
-    /// Whether there was something.
+    /// Pops from the first non-empty sorted set and replies. Returns false if there is none.
     fn take(
         &self,
         context: &mut WriteContext<'_>,
@@ -276,7 +276,7 @@ impl<'a> Wanted<'a> {
         let popped = take(context, key, self.direction, self.count)?;
         reply.array(2);
         reply.bulk(key.bytes);
-        // Made of pairs in both protocols.
+        // The members are nested pairs in both protocols.
         reply.array(popped.len());
         for (member, score) in &popped {
             reply.array(2);

@@ -79,7 +79,7 @@ fn zrandmember(
 }
 
 fn random_rank(set: SortedSetRef<'_>, random: &mut dyn FnMut() -> u64) -> usize {
-    // A set in the keyspace has members.
+    // A stored set is never empty.
     let len = (set.len() as u64).max(1);
     usize::try_from(random() % len).unwrap_or(0)
 }
@@ -91,7 +91,7 @@ fn write_rank(reply: &mut Reply, set: SortedSetRef<'_>, rank: usize, with_scores
 }
 
 fn distinct(set: SortedSetRef<'_>, count: usize, random: &mut dyn FnMut() -> u64) -> Vec<usize> {
-    /// Up to this share of the members, drawing until they differ is cheaper than listing all.
+    /// For up to `1 / SHARE` of the members, rejection sampling is cheaper than listing them all.
     const SHARE: usize = 3;
     let len = set.len();
     if count >= len / SHARE {

@@ -148,7 +148,7 @@ pub(super) const ZREVRANGEBYLEX: Command<Handler> =
         )
         .deprecated("6.2.0", "`ZRANGE` with the `REV` and `BYLEX` arguments");
 
-/// Writes what the arguments select.
+/// Replies with the selected range.
 fn answer(
     context: &ReadContext<'_>,
     args: &mut Args<'_>,

@@ -1,4 +1,4 @@
-//! Looking at single members, counting, and walking piece by piece.
+//! Score and rank lookups, counts and ZSCAN.
 
 use holdfast_resp::{DoubleText, Reply};
 

@@ -75,7 +75,7 @@ pub(super) const ZREMRANGEBYLEX: Command<Handler> =
             ],
         );
 
-/// Says what was removed, and records the command if it was anything.
+/// Replies with the number of removed members. If there were any, also notifies and logs.
 fn finish(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
@@ -124,7 +124,7 @@ fn remove_ranks(
         }
     });
     if let Some(rest) = rest {
-        // Replaced as a whole, a large set is freed in the background.
+        // Replacing the whole value lets a large set be freed in the background.
         context.put(key, rest.into_value(), Expiry::Keep);
     }
     finish(context, key, removed, event, reply);

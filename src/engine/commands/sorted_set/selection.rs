@@ -1,5 +1,4 @@
-//! What the ranges of sorted sets select: bounds, order, offset and limit, read from arguments and
-//! turned into ranks.
+//! Parses sorted set ranges (bounds, direction, offset and limit) and converts them to ranks.
 
 use std::ops::Range;
 
@@ -12,7 +11,7 @@ use crate::number::parse_f64;
 use crate::values::direction::Direction;
 use crate::values::sorted_set::{LexBound, LexRange, ScoreBound, ScoreRange, SortedSetRef};
 
-/// What the bounds of a range are.
+/// The type of a range's bounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum By {
     Index,
@@ -33,7 +32,8 @@ fn score_bound(text: &[u8]) -> Result<ScoreBound, CommandError> {
         Some(text) => (text, true),
         None => (text, false),
     };
-    // Redis is more lenient with a bound than with a score: blanks may lead, no number is zero, and one beyond the range is rounded.
+    // Redis parses bounds more leniently than scores: it allows leading whitespace, reads an empty
+    // string as zero, and rounds out-of-range values.
     let rounded = |text| str::from_utf8(text).ok()?.parse::<f64>().ok();
     let score = match text.trim_ascii_start() {
         _ if text.is_empty() => 0.0,
@@ -48,7 +48,7 @@ fn score_bound(text: &[u8]) -> Result<ScoreBound, CommandError> {
     })
 }
 
-/// Reads `min` and `max` as members.
+/// Reads `min` and `max` as lexicographic bounds.
 pub(super) fn parse_lex<'a>(min: &'a [u8], max: &'a [u8]) -> Result<LexRange<'a>, CommandError> {
     Ok(LexRange {
         min: lex_bound(min)?,
@@ -68,9 +68,9 @@ const fn lex_bound(text: &[u8]) -> Result<LexBound<'_>, CommandError> {
 
 /// The ranks, in ascending order, of the members in the range.
 ///
-/// The order of members is that of the set only where all scores are equal. Where they are not,
-/// Redis leaves the answer open; its small encoding walks from the lowest score, and so does this,
-/// so that the answer is the same in every encoding and on every node.
+/// The set is in lexicographic order only if all scores are equal. Otherwise Redis leaves the
+/// result unspecified. This then scans from the lowest score, as Redis does for a listpack, so that
+/// the result is the same in every encoding and on every node.
 pub(super) fn ranks_by_lex(set: SortedSetRef<'_>, range: &LexRange<'_>) -> Range<usize> {
     let score_at = |rank| set.at_rank(rank).map(|(_, score)| score);
     if score_at(0) == score_at(set.len().saturating_sub(1)) {
@@ -105,28 +105,28 @@ enum Bounds<'a> {
     Lex(LexRange<'a>),
 }
 
-/// A part of a sorted set, and the order in which it is walked.
+/// A range of a sorted set, with its iteration order.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Selection<'a> {
     bounds: Bounds<'a>,
-    /// The order of the walk.
+    /// The iteration order.
     pub(super) direction: Direction,
     /// The reply has scores.
     pub(super) with_scores: bool,
-    /// Elements to pass over; `None`, which clients write as a negative number, for all.
+    /// How many elements to skip. `None`, for a negative offset, skips all of them.
     offset: Option<usize>,
-    /// Elements to select at most.
+    /// The maximum number of elements.
     limit: usize,
 }
 
-/// What a command fixes of its selection; the rest are its options.
+/// The parts of a selection that the command name implies.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Form {
-    /// What the bounds are; `None` where an option says it.
+    /// The type of the bounds, or `None` if an option selects it.
     pub(super) by: Option<By>,
-    /// The order; `None` where an option says it.
+    /// The direction, or `None` if an option selects it.
     pub(super) direction: Option<Direction>,
-    /// The selection is stored, so it has its scores without saying so.
+    /// The result is stored, always with scores, so WITHSCORES is not accepted.
     pub(super) is_stored: bool,
 }
 
@@ -159,7 +159,8 @@ impl<'a> Selection<'a> {
         if by == By::Lex && with_scores {
             return Err(CommandError::ScoresByLex);
         }
-        // Backwards, the upper bound comes first; indexes count from the end of the walk anyway.
+        // Reversed score and lex ranges give the upper bound first. Indexes already follow the
+        // iteration order.
         let (min, max) = match (by, direction) {
             (By::Score | By::Lex, Direction::Backward) => (second, first),
             _ => (first, second),
@@ -177,7 +178,7 @@ impl<'a> Selection<'a> {
         })
     }
 
-    /// The ranks, in ascending order, of what it selects of a set.
+    /// The ranks of the selected members, in ascending order.
     pub(super) fn ranks(&self, set: SortedSetRef<'_>) -> Range<usize> {
         let len = set.len();
         let ranks = match &self.bounds {

@@ -1,4 +1,5 @@
-//! What the sorted-set commands answer, log and announce. Replies were compared with Redis 7.0.15.
+//! Tests of the sorted-set commands: replies, effects and keyspace events. Replies were compared
+//! with Redis 7.0.15.
 
 use holdfast_resp::Protocol;
 
@@ -54,7 +55,7 @@ fn members_are_added_under_conditions() {
 }
 
 #[test]
-fn ranks() {
+fn ranks_count_from_either_end() {
     Harness::new().expect(&[
         ("ZADD z 1 a 2 b 3 c", ":3"),
         ("ZRANK z a", ":0"),
@@ -67,7 +68,7 @@ fn ranks() {
 }
 
 #[test]
-fn ranges() {
+fn ranges_select_by_index_and_by_score() {
     Harness::new().expect(&[
         ("ZADD z 1 a 2 b 3 c 4 d 5 e", ":5"),
         ("ZRANGE z 0 -1", "*5|$1|a|$1|b|$1|c|$1|d|$1|e"),
@@ -116,7 +117,7 @@ fn ranges() {
 }
 
 #[test]
-fn ranges_of_members() {
+fn ranges_select_lexicographically() {
     Harness::new().expect(&[
         ("ZADD z 0 alpha 0 bar 0 cool 0 down 0 elephant 0 foo", ":6"),
         ("ZRANGEBYLEX z - [cool", "*3|$5|alpha|$3|bar|$4|cool"),
@@ -183,7 +184,7 @@ fn ranges_are_removed_and_stored() {
 }
 
 #[test]
-fn a_large_set_of_which_little_stays_keeps_its_deadline_and_its_encoding() {
+fn removing_most_of_a_large_set_keeps_its_ttl_and_encoding() {
     let members: Vec<_> = (0..300).map(|score| format!("{score} m{score}")).collect();
     Harness::new().expect(&[
         (&format!("ZADD z {}", members.join(" ")), ":300"),
@@ -324,7 +325,7 @@ fn sets_are_united_intersected_and_subtracted() {
 }
 
 #[test]
-fn the_algebra_of_sets_checks_its_arguments() {
+fn set_operations_handle_infinite_scores_and_bad_arguments() {
     Harness::new().expect(&[
         ("ZADD x 1 a 2 b 3 c 4 d", ":4"),
         ("ZADD i inf a", ":1"),
@@ -395,7 +396,7 @@ fn the_algebra_of_sets_checks_its_arguments() {
 }
 
 #[test]
-fn sets_are_scanned_and_members_drawn() {
+fn zscan_and_zrandmember_work_on_small_sets() {
     Harness::new().expect(&[
         ("ZADD z 1.5 a 2 b", ":2"),
         ("ZSCAN z 0", "*2|$1|0|*4|$1|a|$3|1.5|$1|b|$1|2"),
@@ -545,7 +546,7 @@ fn ranks_come_with_scores() {
 }
 
 #[test]
-fn what_was_taken_is_logged() {
+fn only_actual_changes_are_logged() {
     let mut harness = Harness::new();
     for (line, logged) in [
         ("ZADD z 1 a 2 b 3 c 4 d 5 e", "ZADD z 1 a 2 b 3 c 4 d 5 e"),
@@ -580,7 +581,7 @@ fn an_expired_source_is_gone_before_a_result_is_stored() {
 }
 
 #[test]
-fn subscribers_hear_of_changes() {
+fn writes_emit_keyspace_events() {
     let mut harness = Harness::new();
     harness.listen();
     for (line, heard) in [
@@ -603,7 +604,7 @@ fn subscribers_hear_of_changes() {
 }
 
 #[test]
-fn a_command_waits_where_it_may() {
+fn commands_block_only_if_the_caller_may_block() {
     let mut harness = Harness::new();
     assert_eq!(harness.run("BZPOPMIN a b 0"), "*-1");
     assert_eq!(harness.run("BZMPOP 1 1 a MIN"), "*-1");
@@ -621,7 +622,7 @@ fn a_command_waits_where_it_may() {
 }
 
 #[test]
-fn large_sets_are_drawn_from_and_scanned() {
+fn zscan_and_zrandmember_work_on_large_sets() {
     let mut harness = Harness::new();
     for number in 0..500 {
         harness.run(&format!("ZADD z {number} m{number}"));
@@ -640,7 +641,7 @@ fn large_sets_are_drawn_from_and_scanned() {
 }
 
 #[test]
-fn members_with_other_scores_are_walked_from_the_lowest() {
+fn lex_ranges_with_unequal_scores_scan_from_the_lowest_score() {
     let mut harness = Harness::new();
     harness.expect(&[
         ("ZADD z 1 a 2 b 3 c 4 d", ":4"),

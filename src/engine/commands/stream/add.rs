@@ -184,7 +184,7 @@ fn xadd(
     if trimmed.count() > 0 {
         context.notify(key, NotifyClasses::STREAM, "xtrim");
     }
-    // XIDMPRECORD needs its entry, which the trim may take, so the trim is logged after it.
+    // XIDMPRECORD needs its entry, which the trim may remove, so the trim is logged after it.
     let length = idempotent_id.is_none().then(|| trimmed.take_front());
     log(context, key, id, length.flatten(), addition.fields);
     if is_new {
@@ -198,7 +198,7 @@ fn xadd(
     Ok(())
 }
 
-/// Records the entry with its id, and the length that a trim has left.
+/// Logs XADD with the resolved id, and with the remaining length if the stream was trimmed.
 fn log(
     context: &mut WriteContext<'_>,
     key: Key<'_>,

@@ -1,7 +1,7 @@
-//! XCLAIM and XAUTOCLAIM: pending entries go to another consumer.
+//! XCLAIM and XAUTOCLAIM: transfer pending entries to another consumer.
 //!
-//! Entries that are pending but no longer in the stream are dropped on the way. XCLAIM is also what
-//! replicas execute for all that makes entries pending; then its times stand as they are.
+//! A claim drops pending entries that no longer exist in the stream. XCLAIM is also the effect that
+//! assigns pending entries on followers, where its times are applied unchanged.
 
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::Reply;
@@ -72,25 +72,26 @@ pub(super) const XAUTOCLAIM: Command<Handler> =
             ],
         );
 
-/// How entries are claimed.
+/// The parameters of a claim.
 struct Claim<'a> {
     consumer: &'a [u8],
     idle_ms_min: i64,
     clock: Clock,
-    /// The consumer's active time if it gets an entry. `None` if this is no activity.
+    /// The consumer's active time if it gets an entry. `None` if the claim does not count as
+    /// activity.
     active_ms: Option<i64>,
-    /// When they count as delivered.
+    /// The delivery time to record.
     delivered_ms: i64,
-    /// What the number of deliveries becomes, if that was said.
+    /// RETRYCOUNT: the delivery count to record.
     deliveries: Option<u64>,
-    /// Entries that nobody has may be claimed as well.
+    /// FORCE: also claim entries that are not pending.
     takes_unowned: bool,
     /// The consumer is created or seen even if it gets no entry, as in Redis 8.
     always_visits: bool,
     just_ids: bool,
 }
 
-/// What a claim has done.
+/// The result of a claim.
 #[derive(Default)]
 struct Claimed {
     entries: Vec<(StreamId, Pending)>,
@@ -100,7 +101,7 @@ struct Claimed {
 }
 
 impl Claim<'_> {
-    /// Claims the entries among these that it may.
+    /// Claims the eligible entries among `wanted`.
     fn take(&self, stream: &mut StreamValue, name: &[u8], wanted: &[StreamId]) -> Claimed {
         let mut claimed = Claimed::default();
         if self.always_visits
@@ -168,7 +169,7 @@ impl Claim<'_> {
         }
     }
 
-    /// Records what was done.
+    /// Logs the claim's effects.
     fn log(
         &self,
         context: &mut WriteContext<'_>,
@@ -183,7 +184,8 @@ impl Claim<'_> {
             visit.log(context, place, self.consumer, &claimed.entries);
         }
         effects::log_acknowledged(context, place, &claimed.gone);
-        // An effect has one time for both its entry and its consumer, so another time takes one more.
+        // An effect's TIME sets both the delivery time and the consumer's active time. If they
+        // differ, an extra effect is needed.
         if let Some(delivered_ms) = self.active_ms.filter(|ms| *ms != self.delivered_ms)
             && let Some(&(id, pending)) = claimed.entries.first()
             && effects::records_activity(context.keyspace)
@@ -198,7 +200,7 @@ impl Claim<'_> {
     }
 }
 
-/// What was found at the key, if the group is in it.
+/// Returns the stream, or a NOGROUP error if the key or the group is missing.
 fn with_group<'s>(
     found: Option<&'s mut StreamValue>,
     place: Place<'_>,
@@ -249,7 +251,7 @@ impl Options {
         Ok(options)
     }
 
-    /// Whether they are those with which servers log a delivery.
+    /// Whether the options have the form that servers use to log a delivery.
     const fn is_as_logged(&self) -> bool {
         self.force && self.just_ids && self.deliveries.is_some() && self.delivered_ms.is_some()
     }
@@ -279,7 +281,8 @@ fn xclaim(
         args.next()?;
     }
     let options = Options::read(args, now_ms)?;
-    // A time that cannot be is taken for now: clients compute it from clocks of their own.
+    // A negative or future time becomes the current time, because clients compute it from their own
+    // clocks.
     let delivered_ms = options
         .delivered_ms
         .filter(|ms| is_replay || (0..=now_ms).contains(ms));
@@ -311,7 +314,7 @@ fn xclaim(
     let moves_on = options.last_id.is_some_and(|last| last > group.last_id);
     group.last_id = options.last_id.unwrap_or(StreamId::MIN).max(group.last_id);
     let position = Position::of(group);
-    // A blocked XREADGROUP with CLAIM has not reckoned with a delivery in the past.
+    // A backdated entry may become claimable before a blocked XREADGROUP with CLAIM is due to wake.
     if delivered_ms < now_ms && group.has_claim_order() && !claimed.entries.is_empty() {
         context.wake_waiting(place.key);
     }
@@ -323,11 +326,11 @@ fn xclaim(
     Ok(())
 }
 
-/// How many pending entries XAUTOCLAIM looks at for each that it may claim.
+/// XAUTOCLAIM scans at most COUNT times this many pending entries.
 const LOOKED_AT_FOR_EACH: usize = 10;
 
 fn read_count(args: &mut Args<'_>) -> Result<usize, CommandError> {
-    /// More would not fit into Redis's memory.
+    /// Redis's limit, above which its allocation size would overflow.
     const MAX: i64 = i64::MAX / 16;
     let count = parse_i64(args.next()?).filter(|count| (1..=MAX).contains(count));
     let count = count.and_then(|count| usize::try_from(count).ok());
@@ -386,8 +389,8 @@ fn xautoclaim(
 }
 
 impl Claim<'_> {
-    /// The pending entries from an id on that can be claimed or are gone, and where a next walk
-    /// begins: 0-0 if this one came to the end.
+    /// Scans from `start` for pending entries that are claimable or deleted. Returns them and the
+    /// next cursor, which is 0-0 at the end.
     fn choose(
         &self,
         stream: &StreamValue,

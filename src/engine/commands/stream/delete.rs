@@ -47,7 +47,7 @@ pub(super) const XACKDEL: Command<Handler> =
             ],
         );
 
-/// The answers for one id.
+/// The reply codes for one id.
 const NOT_FOUND: i64 = -1;
 const DELETED: i64 = 1;
 const STILL_REFERENCED: i64 = 2;
@@ -93,7 +93,7 @@ impl Deletion {
         }
     }
 
-    /// Deletes an entry if it may, and returns the answer for it.
+    /// Deletes an entry unless ACKED prevents it, and returns its reply code.
     fn delete(&mut self, stream: &mut StreamValue, id: StreamId) -> i64 {
         match self.references {
             References::Acknowledged if stream.is_referenced(id) => return STILL_REFERENCED,
@@ -142,7 +142,7 @@ fn xdelex(
     Ok(())
 }
 
-/// `XDELEX key TRIMMED IDS count id ...` is the effect of a trim with ACKED that has passed over
+/// `XDELEX key TRIMMED IDS count id ...` is the effect of a trim with ACKED that has skipped
 /// entries. Unlike XDEL it leaves the largest deleted id as it is.
 fn take_trimmed(
     context: &mut WriteContext<'_>,
@@ -190,7 +190,7 @@ fn xackdel(
         reply.integer(match was_pending.then(|| deletion.delete(stream, id)) {
             None => NOT_FOUND,
             Some(STILL_REFERENCED) => STILL_REFERENCED,
-            // Also if the entry was gone already.
+            // This includes an entry that was already deleted from the stream.
             Some(_) => DELETED,
         });
         was_pending

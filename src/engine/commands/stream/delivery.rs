@@ -1,5 +1,5 @@
-//! What XREADGROUP gives a consumer from one stream: new entries, with CLAIM also those that have been
-//! pending for too long, or its own pending entries again. Any read makes the consumer.
+//! XREADGROUP on one stream. It delivers new entries (with CLAIM, also idle pending entries), or
+//! redelivers the consumer's own pending entries. Any read creates the consumer.
 
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::Reply;
@@ -15,7 +15,7 @@ use crate::values::stream::{
     COUNTER_MAX, ConsumerId, Entry, Group as ConsumerGroup, Pending, StreamValue,
 };
 
-/// For whom and how a group is read.
+/// The group, consumer and options of an XREADGROUP.
 pub(super) struct Reader<'a> {
     pub(super) group: &'a [u8],
     pub(super) consumer: &'a [u8],
@@ -27,7 +27,7 @@ pub(super) struct Reader<'a> {
     pub(super) count_max: usize,
 }
 
-/// From where on a stream is read.
+/// Where a read starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum From {
     /// After this id.
@@ -127,7 +127,7 @@ impl<'a> Reader<'a> {
             .collect()
     }
 
-    /// Has a read with CLAIM that is about to block run again when it may find an entry idle enough.
+    /// Schedules a blocking read with CLAIM to wake at the earliest time an entry can be claimable.
     pub(super) fn wake_when_claimable(&self, context: &mut WriteContext<'_>, key: Key<'_>) {
         let (Some(idle_ms_min), now_ms) = (self.claim_idle_ms, context.now_ms()) else {
             return;
@@ -140,7 +140,7 @@ impl<'a> Reader<'a> {
             .into_iter()
             .flat_map(ConsumerGroup::in_claim_order);
         let oldest = { all }.find(|(id, _)| stream.get(*id).is_some());
-        // An entry that becomes pending later cannot be idle enough before one that did so now.
+        // Future deliveries cannot become claimable sooner than a delivery made now.
         let since_ms = oldest.map_or(now_ms, |(_, pending)| pending.delivered_ms.min(now_ms));
         let (interest, at_ms) = (
             &mut context.keyspace.interest,
@@ -149,7 +149,7 @@ impl<'a> Reader<'a> {
         interest.wake_at(context.database, key.bytes, at_ms);
     }
 
-    /// Writes an entry, with CLAIM also for how long it was idle and how often it was delivered before.
+    /// Writes an entry. With CLAIM, adds its idle time and previous delivery count.
     fn write(&self, entry: &Entry<'_>, (idle_ms, deliveries): (i64, u64), reply: &mut Reply) {
         if self.claim_idle_ms.is_none() {
             return write_entry(reply, entry);
@@ -160,8 +160,7 @@ impl<'a> Reader<'a> {
         reply.integer(counter(deliveries));
     }
 
-    /// Gives the consumer what it may claim and what the group has not delivered yet; whether there
-    /// was any.
+    /// Delivers claimable entries, then new entries. Returns whether there were any.
     pub(super) fn deliver(
         &self,
         context: &mut WriteContext<'_>,
@@ -231,8 +230,8 @@ impl<'a> Reader<'a> {
         found_any
     }
 
-    /// Gives the consumer again what it has not acknowledged, those after an id. There is always an
-    /// answer, if an empty one.
+    /// Redelivers the consumer's pending entries after an id. The stream appears in the reply even
+    /// if there are none.
     pub(super) fn deliver_again(
         &self,
         context: &mut WriteContext<'_>,

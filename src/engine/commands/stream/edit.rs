@@ -53,7 +53,7 @@ fn xdel(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    // Ids for a key that is not there are not even read.
+    // The ids are not validated if the key is missing.
     if context.get::<StreamValue>(key)?.is_none() {
         reply.integer(0);
         return Ok(());
@@ -100,7 +100,8 @@ fn xsetid(
     let Some(stream) = context.get_mut::<StreamValue>(key)? else {
         return Err(CommandError::NoSuchKey);
     };
-    // Older logs hold such commands. Where Redis 7.0 has an error too, mode 7 gives that one.
+    // Replay skips this check, because older logs contain such commands. In mode 7, the errors that
+    // Redis 7.0 has take precedence.
     let is_below_deleted = last_id < stream.max_deleted_id() && !is_replay;
     if is_below_deleted && is_eight {
         return Err(StreamError::SetIdBelowMaxDeleted.into());

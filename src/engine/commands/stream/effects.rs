@@ -1,5 +1,5 @@
-//! What replicas need of a group's reads and claims: XCLAIM with all that follows from time and
-//! choice, XGROUP SETID with the group's counters.
+//! The effects of group reads and claims: XCLAIM with explicit ids, times and delivery counts, and
+//! XGROUP SETID with the group's counters.
 
 use holdfast_formats::DecimalBuffer;
 use holdfast_formats::rdb::StreamId;
@@ -18,10 +18,10 @@ use crate::values::stream::{ConsumerId, Group, NEVER_ACTIVE, Pending};
 pub(super) const TRIMMED: &str = "TRIMMED";
 /// Ids in one effect, at most.
 const IDS_MAX: usize = 1_000;
-/// About what the effect for one pending entry takes, besides the names in it.
+/// The approximate size of one pending entry's effect, excluding the names in it.
 const PENDING_EFFECT_BYTES: usize = 200;
 
-/// A group of a stream, by its names.
+/// A stream key and a group name.
 #[derive(Clone, Copy)]
 pub(super) struct Place<'a> {
     pub(super) key: Key<'a>,
@@ -60,7 +60,7 @@ impl PendingBudget {
     }
 }
 
-/// How far a group has come.
+/// A group's read position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Position {
     pub(super) last_id: StreamId,
@@ -81,7 +81,7 @@ pub(super) fn records_activity(keyspace: &Keyspace) -> bool {
     keyspace.format_level() >= FormatLevel::THREE
 }
 
-/// A consumer that a command has named.
+/// A consumer that a command has looked up or created.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Visit {
     pub(super) consumer: ConsumerId,
@@ -89,7 +89,7 @@ pub(super) struct Visit {
     records_activity: bool,
 }
 
-/// When consumers are named, and whether their active times are recorded.
+/// The command's time, and whether consumers' active times are recorded.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
     pub(super) now_ms: i64,
@@ -104,7 +104,7 @@ impl Clock {
         }
     }
 
-    /// Notes that a consumer was seen, and makes it if need be.
+    /// Updates a consumer's seen time, creating the consumer if needed.
     pub(super) fn visit(self, group: &mut Group, name: &[u8]) -> Visit {
         let found = group.find_consumer(name);
         let visit = Visit {
@@ -128,8 +128,8 @@ impl Visit {
         }
     }
 
-    /// Announces a consumer that came into being by being named. It is logged unless the effect of
-    /// one of `pending` makes it.
+    /// Emits the event for an implicitly created consumer. Logs the creation only if `pending` is
+    /// empty, because an XCLAIM effect also creates the consumer.
     pub(super) fn log(
         self,
         context: &mut WriteContext<'_>,
@@ -154,8 +154,8 @@ impl Visit {
     }
 }
 
-/// Records that entries are pending now, all with one consumer, which this makes if need be. One
-/// command an entry, as Redis sends them to its replicas. Their times are the consumer's active time.
+/// Logs one XCLAIM per pending entry, as Redis does for its replicas. On replay, these create the
+/// consumer if needed and set its active time from the delivery times.
 pub(super) fn log_pending(
     context: &mut WriteContext<'_>,
     place: Place<'_>,
@@ -167,8 +167,8 @@ pub(super) fn log_pending(
     log_claims(context, place, consumer, entries, tail);
 }
 
-/// Records that a consumer has read its own pending entries again. That is no activity, which the
-/// effect shows by its lack of FORCE.
+/// Logs a consumer's reread of its own pending entries. This must not update the active time, which
+/// the effect signals by omitting FORCE.
 pub(super) fn log_read_again(
     context: &mut WriteContext<'_>,
     place: Place<'_>,
@@ -209,7 +209,7 @@ fn log_claims(
     }
 }
 
-/// Records how far a group has come.
+/// Logs a group's read position as XGROUP SETID.
 pub(super) fn log_position(context: &mut WriteContext<'_>, place: Place<'_>, position: Position) {
     let (last_id, mut read) = (ids::text(position.last_id), DecimalBuffer::new());
     let read = read.format(position.entries_read.map_or(-1, counter));
@@ -224,7 +224,7 @@ pub(super) fn log_position(context: &mut WriteContext<'_>, place: Place<'_>, pos
     ]);
 }
 
-/// Records that entries are pending no more.
+/// Logs the removal of pending entries as XACK.
 pub(super) fn log_acknowledged(
     context: &mut WriteContext<'_>,
     place: Place<'_>,
@@ -270,7 +270,7 @@ pub(super) fn log_deleted(context: &mut WriteContext<'_>, key: Key<'_>, gone: &[
     }
 }
 
-/// Records that a trim took entries that were not at the front. It needs format level 3.
+/// Records that a trim removed entries that were not at the front. It needs format level 3.
 pub(super) fn log_trimmed(context: &mut WriteContext<'_>, key: Key<'_>, gone: &[StreamId]) {
     for gone in gone.chunks(IDS_MAX) {
         let count = gone.len().to_string();

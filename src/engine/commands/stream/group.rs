@@ -1,4 +1,4 @@
-//! XGROUP: consumer groups and their consumers, made and removed by name.
+//! XGROUP: manages consumer groups and their consumers.
 
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::Reply;
@@ -106,7 +106,7 @@ const HELP: Command<Handler> = Command::new("help", CommandGroup::Stream, Handle
     .flags(Flags::LOADING.with(Flags::STALE))
     .doc("5.0.0", "O(1)", "Explains the subcommands.", &[]);
 
-/// What CREATE and SETID are told.
+/// The arguments of CREATE and SETID.
 struct Options<'a> {
     place: Place<'a>,
     id: &'a [u8],
@@ -181,7 +181,7 @@ fn read_place<'a>(
     })
 }
 
-/// The stream of a subcommand that needs one.
+/// Looks up the stream, which must exist.
 fn stream<'c>(
     context: &'c mut WriteContext<'_>,
     place: Place<'_>,
@@ -190,7 +190,7 @@ fn stream<'c>(
     found.ok_or(CommandError::GroupNeedsKey)
 }
 
-/// The group of a subcommand that needs one.
+/// Looks up the group, which must exist.
 fn group<'c>(
     context: &'c mut WriteContext<'_>,
     place: Place<'_>,
@@ -264,7 +264,7 @@ fn setid(
     let (last, entries_added) = (stream.last_id(), stream.entries_added());
     options.cap_entries_read(context.keyspace.mode(), entries_added);
     let group = group(context, options.place)?;
-    // Unlike CREATE this takes `-` and `+` as well, in Redis too.
+    // As in Redis, SETID accepts `-` and `+`, but CREATE does not.
     group.last_id = match options.id {
         b"$" => last,
         text => ids::parse_or_edge(text, 0)?,
@@ -286,9 +286,9 @@ fn destroy(
     reply.integer(removed.is_some().into());
     if let Some(group) = removed {
         changed(context, place, "xgroup-destroy");
-        // Those who wait for its entries are told that it is gone.
+        // Wake blocked readers so that they get the error for the missing group.
         context.wake_waiting(place.key);
-        // What is pending may be much: it is freed as a large value is, in a stream of its own.
+        // The pending entries list may be large. Wrap the group in a stream to free it lazily.
         let mut remains = StreamValue::new();
         remains.put_group(place.group, group);
         context.keyspace.discard(Value::Stream(remains));

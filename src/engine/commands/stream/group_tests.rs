@@ -97,7 +97,7 @@ fn an_entry_stays_until_every_group_has_acknowledged_it() {
 }
 
 #[test]
-fn a_trim_that_passes_over_entries_keeps_the_largest_deleted_id() {
+fn a_trim_that_skips_entries_keeps_the_largest_deleted_id() {
     let mut harness = filled(Harness::new().at_level(FormatLevel::THREE));
     harness.changes("XACK s g 1");
     let logged = "XTRIM s MAXLEN = 3; XDELEX s TRIMMED IDS 1 4-0";
@@ -273,7 +273,7 @@ fn bad_arguments_change_nothing() {
 }
 
 #[test]
-fn a_last_id_that_is_too_small_in_two_ways_gets_the_error_of_the_mode() {
+fn xsetid_error_precedence_depends_on_the_compatibility_mode() {
     let mut harness = filled(Harness::new());
     harness.changes("XDEL s 5");
     for (mode, end) in [
@@ -303,7 +303,7 @@ fn new_state_needs_format_level_3() {
 }
 
 #[test]
-fn a_woken_read_reports_a_lost_stream_by_the_mode() {
+fn a_woken_read_of_a_deleted_stream_gets_a_mode_specific_error() {
     let mut harness = Harness::new();
     harness.changes("SET text v");
     harness.caller.has_waited = true;

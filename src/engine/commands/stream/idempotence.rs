@@ -1,8 +1,8 @@
 //! Idempotent producers: IDMP and IDMPAUTO of XADD, XCFGSET and XIDMPRECORD.
 //!
-//! XADD logs its idempotent id as XIDMPRECORD. Three options of XCFGSET are Holdfast's own, and are
-//! there to be logged: `IDMP-EXPIRE time` removes expired ids, `IDMP-FORGET producer id` removes one,
-//! and `IDMP-DUPLICATES count` sets the number of repetitions.
+//! XADD logs its idempotent id as XIDMPRECORD. XCFGSET has three Holdfast-specific options for use
+//! in effects: `IDMP-EXPIRE time` removes expired ids, `IDMP-FORGET producer id` removes one id,
+//! and `IDMP-DUPLICATES count` sets the duplicate counter.
 
 use std::ops::RangeInclusive;
 
@@ -22,7 +22,8 @@ use crate::level::FormatLevel;
 use crate::value::Collection;
 use crate::values::stream::{COUNTER_MAX, Idempotence, StreamValue, Window};
 
-/// Expired ids are removed once the oldest is overdue by this much, so that few effects do it.
+/// Expired ids are removed once the oldest is overdue by this much, to batch removals into few
+/// effects.
 const EXPIRY_DELAY_MS: i64 = 1000;
 
 /// How the option of XADD is documented.
@@ -77,12 +78,12 @@ pub(super) const XIDMPRECORD: Command<Handler> =
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Producer<'a> {
     pub(super) name: &'a [u8],
-    /// `None` if the entry's content gives the id.
+    /// `None` for IDMPAUTO, which derives the id from the entry's content.
     pub(super) id: Option<&'a [u8]>,
 }
 
 impl<'a> Producer<'a> {
-    /// Reads the option; whether the next argument was it.
+    /// Parses IDMP or IDMPAUTO into `place`. Returns whether one was next.
     pub(super) fn read(
         place: &mut Option<Self>,
         args: &mut Args<'a>,
@@ -104,8 +105,8 @@ impl<'a> Producer<'a> {
     }
 }
 
-/// The idempotent id of IDMPAUTO. It does not depend on the order of the fields. It is computed as in
-/// Redis, so that the ids of an imported stream still match.
+/// The idempotent id of IDMPAUTO. It does not depend on the order of the fields. It is computed as
+/// in Redis, so that the ids of an imported stream still match.
 pub(crate) fn content_id(fields: &[&[u8]]) -> [u8; 16] {
     let (mut sums, mut xors, mut text) = ([0u64; 2], [0u64; 2], Vec::new());
     for [field, value] in fields.as_chunks().0 {
@@ -126,7 +127,8 @@ pub(crate) fn content_id(fields: &[&[u8]]) -> [u8; 16] {
     (u128::from(high) << 64 | u128::from(low)).to_le_bytes()
 }
 
-/// The window of a stream that has none of its own yet. Replay does not depend on the options.
+/// The window of a stream that has none of its own yet. Replay does not depend on this node's
+/// configuration.
 fn default_window(keyspace: &Keyspace) -> Window {
     match keyspace.mode() {
         Mode::Execute => keyspace.options.idempotence,
@@ -140,13 +142,13 @@ pub(super) fn window_of(keyspace: &Keyspace, stream: &StreamValue) -> Window {
     own.unwrap_or_else(|| default_window(keyspace))
 }
 
-/// The stream that the command has found or made.
+/// The stream that the command has found or created.
 fn stream<'c>(context: &'c mut WriteContext<'_>, key: Key<'_>) -> &'c mut StreamValue {
     let found = context.get_mut::<StreamValue>(key).ok().flatten();
     found.expect("the caller has looked the stream up")
 }
 
-/// Gives a stream without a window the one of the options, unless that goes without saying.
+/// Stores the configured window in a stream that has none, unless it is the built-in default.
 pub(super) fn adopt_options(context: &mut WriteContext<'_>, key: Key<'_>) {
     let window = default_window(context.keyspace);
     if window != Window::default()
@@ -176,7 +178,7 @@ fn log_setting(context: &mut WriteContext<'_>, key: Key<'_>, options: &[&[u8]]) 
     context.log(&[&[b"XCFGSET", key.bytes], options].concat());
 }
 
-/// The time with which a stream's expired ids are to be removed, if that is due.
+/// The cutoff time for removing a stream's expired ids, if a removal is due.
 pub(crate) fn due_expiry(stream: &StreamValue, now_ms: i64) -> Option<u64> {
     let state = stream.idempotence()?;
     state.expired_through_ms(now_ms.saturating_sub(EXPIRY_DELAY_MS))?;
@@ -273,7 +275,7 @@ fn xidmprecord(
     let stream = context.get::<StreamValue>(key)?;
     let stream = stream.ok_or(CommandError::NoSuchKey)?;
     stream.get(entry).ok_or(StreamError::NoSuchEntry)?;
-    // The leader has decided by its clock what had expired.
+    // Replay skips the conflict check, because the leader's clock decided which ids had expired.
     let state = stream.idempotence().filter(|_| !is_replay);
     let is_known = state.and_then(|state| state.stored(producer, id)) == Some(entry);
     if !is_known {

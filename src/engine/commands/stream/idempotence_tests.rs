@@ -64,13 +64,13 @@ fn a_repeated_addition_gets_the_first_id_even_after_a_trim() {
 }
 
 #[test]
-fn the_id_of_a_content_is_that_of_redis() {
+fn idmpauto_ids_match_redis() {
     let of_redis = b"\xd6\xd9\x08\x58\x9f\x09\x6a\x89\x47\x09\x6f\x2d\xdd\x9d\xc0\x9c";
     assert_eq!(&content_id(&[b"a", b"b"]), of_redis);
 }
 
 #[test]
-fn ids_go_by_time_by_number_and_with_a_new_window() {
+fn ids_are_dropped_by_age_by_count_and_on_a_window_change() {
     let mut harness = Harness::new().at_level(FormatLevel::THREE);
     harness.keyspace.options.idempotence.duration_seconds = 2;
     let window = |size| format!("XCFGSET s IDMP-DURATION 2 IDMP-MAXSIZE {size}");
@@ -245,7 +245,7 @@ fn with_all_state() -> Harness {
 }
 
 #[test]
-fn a_payload_is_of_the_oldest_version_that_holds_what_the_mode_promises() {
+fn dump_uses_the_oldest_version_that_fits_the_mode_and_state() {
     for (mut harness, mode, type_code, version) in [
         (with_consumer(), Compatibility::Seven, 19, 10),
         (with_consumer(), Compatibility::Eight, 21, 11),

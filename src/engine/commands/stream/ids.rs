@@ -1,4 +1,4 @@
-//! Stream ids as clients write them: whole, without their number, as the ends of a range.
+//! Parses stream ids: complete ids, ids without a sequence number, and range bounds.
 
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::Reply;
@@ -16,10 +16,10 @@ pub(super) const COUNTED: Argument = Argument::block(
 )
 .token("IDS");
 
-/// Longest text that is an id, in bytes; Redis draws the same line.
+/// The maximum length of an id in bytes, as in Redis.
 const TEXT_BYTES_MAX: usize = 127;
 
-/// An id with or without the number within its millisecond.
+/// A parsed id whose sequence number may be missing.
 struct Halves {
     ms: u64,
     sequence: Sequence,
@@ -52,8 +52,8 @@ fn halves(text: &[u8]) -> Option<Halves> {
     })
 }
 
-/// Reads a number as Redis does: plain decimal, or what C's `strtoull` makes of other texts, with
-/// blanks and a sign in front and with zeros that lead.
+/// Parses a number as Redis does: as a strict decimal, or else like C's `strtoull`, which allows
+/// leading whitespace, a sign and leading zeros.
 fn parse_u64(text: &[u8]) -> Option<u64> {
     if let Some(number) = crate::number::parse_i64(text) {
         return u64::try_from(number).ok();
@@ -78,7 +78,7 @@ fn parse_u64(text: &[u8]) -> Option<u64> {
     })
 }
 
-/// Reads an id; `sequence` stands for the number if that is missing.
+/// Parses an id. `sequence` is the default sequence number.
 pub(crate) fn parse(text: &[u8], sequence: u64) -> Result<StreamId, CommandError> {
     let halves = halves(text).ok_or(CommandError::InvalidStreamId)?;
     let sequence = match halves.sequence {
@@ -92,7 +92,7 @@ pub(crate) fn parse(text: &[u8], sequence: u64) -> Result<StreamId, CommandError
     })
 }
 
-/// Reads ids without more: a number that is missing is 0.
+/// Parses ids whose sequence numbers default to 0.
 pub(super) fn parse_all(texts: &[&[u8]]) -> Result<Vec<StreamId>, CommandError> {
     texts.iter().map(|text| parse(text, 0)).collect()
 }
@@ -100,11 +100,11 @@ pub(super) fn parse_all(texts: &[&[u8]]) -> Result<Vec<StreamId>, CommandError> 
 /// The id of an entry that is to be added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AddedId {
-    /// `*`: made from the time.
+    /// `*`: generated from the clock.
     Made,
-    /// `ms-*`: the next number in this millisecond.
+    /// `ms-*`: the next sequence number in this millisecond.
     In(u64),
-    /// This one.
+    /// An explicit id.
     Given(StreamId),
 }
 
@@ -126,7 +126,7 @@ impl AddedId {
     }
 }
 
-/// The lower end of a range of ids, the id itself included.
+/// Parses the start of a range into an inclusive bound.
 pub(super) fn parse_start(text: &[u8]) -> Result<StreamId, CommandError> {
     match text {
         [b'(', rest @ ..] if !rest.is_empty() => {
@@ -136,7 +136,7 @@ pub(super) fn parse_start(text: &[u8]) -> Result<StreamId, CommandError> {
     }
 }
 
-/// The upper end of a range of ids, the id itself included.
+/// Parses the end of a range into an inclusive bound.
 pub(super) fn parse_end(text: &[u8]) -> Result<StreamId, CommandError> {
     match text {
         [b'(', rest @ ..] if !rest.is_empty() => parse(rest, u64::MAX)?
@@ -146,7 +146,7 @@ pub(super) fn parse_end(text: &[u8]) -> Result<StreamId, CommandError> {
     }
 }
 
-/// Reads an id, or `-` and `+` for the first and the last one.
+/// Parses an id, or `-` and `+` for the minimum and maximum ids.
 pub(super) fn parse_or_edge(text: &[u8], sequence: u64) -> Result<StreamId, CommandError> {
     match text {
         b"-" => Ok(StreamId::MIN),
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_may_lack_its_number() {
+    fn the_sequence_number_is_optional() {
         let id = |ms, sequence| Ok(StreamId { ms, sequence });
         let wrong = Err(CommandError::InvalidStreamId);
         for (text, want) in [

@@ -1,4 +1,4 @@
-//! XINFO: facts about streams, their groups and consumers.
+//! XINFO: information about streams, their groups and consumers.
 
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::Reply;
@@ -78,7 +78,8 @@ fn find<'a>(
     found.ok_or(CommandError::NoSuchKey)
 }
 
-/// Entries that FULL shows, and pending entries of each group and consumer, unless told otherwise.
+/// The default COUNT of FULL. It limits the entries, and each group's and consumer's pending
+/// entries.
 const FULL_COUNT: usize = 10;
 
 fn stream(
@@ -116,7 +117,7 @@ fn stream(
     Ok(())
 }
 
-/// Reads FULL with its count; 0 is for all.
+/// Parses `FULL [COUNT count]`. A count of 0 means unlimited.
 fn read_full(args: &mut Args<'_>) -> Result<usize, CommandError> {
     let is_whole = matches!(args.remaining(), 1 | 3) && args.accept("FULL");
     if !is_whole || !(args.is_done() || args.accept("COUNT")) {
@@ -133,13 +134,13 @@ fn read_full(args: &mut Args<'_>) -> Result<usize, CommandError> {
     })
 }
 
-/// Seven facts that both forms begin with.
+/// Writes the first seven fields of XINFO STREAM, with or without FULL.
 fn write_facts(stream: &StreamValue, reply: &mut Reply) {
     let nodes = count(stream.nodes_count());
     reply.bulk(b"length");
     reply.integer(counter(stream.len()));
-    // Nodes hang in an ordered map here: it is said to have one node more than keys, as a radix
-    // tree without forks would.
+    // Nodes are stored in an ordered map, not a radix tree. Report one more node than keys, as a
+    // radix tree without branches would have.
     reply.bulk(b"radix-tree-keys");
     reply.integer(nodes);
     reply.bulk(b"radix-tree-nodes");
@@ -154,7 +155,7 @@ fn write_facts(stream: &StreamValue, reply: &mut Reply) {
     ids::write(reply, stream.first_id());
 }
 
-/// Six facts about idempotent producers that both forms go on with.
+/// Writes the six fields about idempotent producers, with or without FULL.
 fn write_producers(context: &ReadContext<'_>, stream: &StreamValue, reply: &mut Reply) {
     let window = idempotence::window_of(context.keyspace, stream);
     let state = stream.idempotence();
@@ -189,7 +190,7 @@ fn write_integer_or_null(reply: &mut Reply, number: Option<i64>) {
     }
 }
 
-/// How far a group has come: three facts that both forms have.
+/// Writes the three fields about a group's progress, for XINFO GROUPS and XINFO STREAM FULL.
 fn write_progress(stream: &StreamValue, group: &Group, reply: &mut Reply) {
     reply.bulk(b"last-delivered-id");
     ids::write(reply, group.last_id);

@@ -62,7 +62,7 @@ fn xack(
 ) -> Result<(), CommandError> {
     let (key, name) = (context.key(args.next()?), args.next()?);
     let found = context.read_mut::<StreamValue>(key)?;
-    // Ids for a group that is not there are not even read.
+    // The ids are not validated if the group is missing.
     let Some(group) = found.and_then(|stream| stream.group_mut(name)) else {
         reply.integer(0);
         return Ok(());
@@ -77,7 +77,7 @@ fn xack(
     Ok(())
 }
 
-/// Which pending entries are asked for.
+/// The filters of the extended form of XPENDING.
 struct Filters<'a> {
     idle_ms_min: i64,
     start: StreamId,
@@ -87,7 +87,7 @@ struct Filters<'a> {
 }
 
 impl<'a> Filters<'a> {
-    /// Reads them; none for the summary.
+    /// Parses the filters. Returns `None` for the summary form.
     fn read(args: &mut Args<'a>) -> Result<Option<Self>, CommandError> {
         if args.is_done() {
             return Ok(None);
@@ -110,7 +110,7 @@ impl<'a> Filters<'a> {
             start: ids::parse_start(start)?,
             end: ids::parse_end(end)?,
             count: usize::try_from(count).unwrap_or(0),
-            // What stands behind the name is not looked at, in Redis neither.
+            // As in Redis, arguments after the consumer name are ignored.
             consumer: rest.first().copied(),
         }))
     }

@@ -1,7 +1,7 @@
-//! XREAD and XREADGROUP: entries of several streams from ids on, or as soon as there are some.
+//! XREAD and XREADGROUP: read from several streams, optionally blocking until entries arrive.
 //!
-//! A command that has waited answers for the stream that woke it alone, as Redis 7.0 does. In mode 8, or
-//! with CLAIM, it looks at all of its streams again.
+//! As in Redis 7.0, a woken command reads only the stream that woke it. In mode 8, or with CLAIM,
+//! it rereads all of its streams.
 
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::{Protocol, Reply};
@@ -31,7 +31,7 @@ const STREAMS: Argument = Argument::block(
 )
 .token("STREAMS");
 
-// Only its wait needs a writer's context: it changes nothing.
+// XREAD changes nothing, but needs a write context in order to block.
 pub(super) const XREAD: Command<Handler> =
     Command::new("xread", Group::Stream, Handler::Write(xread))
         .arity(AtLeast(4))
@@ -69,14 +69,14 @@ pub(super) const XREADGROUP: Command<Handler> =
             ],
         );
 
-/// What is asked for.
+/// The arguments that XREAD and XREADGROUP share.
 struct Wanted<'a> {
     count: usize,
-    /// Whether to wait, and for how long.
+    /// The BLOCK timeout in milliseconds. `Some(None)` blocks indefinitely.
     wait: Option<Option<u64>>,
     keys: &'a [&'a [u8]],
     after: &'a [&'a [u8]],
-    /// After a wait, only the stream that has ended it is read.
+    /// A woken command reads only the stream that woke it.
     reads_one_after_wait: bool,
 }
 
@@ -175,8 +175,8 @@ fn read_timeout(text: &[u8]) -> Result<Option<u64>, CommandError> {
 }
 
 impl<'a> Wanted<'a> {
-    /// The streams to look at, each with what stands for its id: all of them, or the one that woke
-    /// the command.
+    /// The streams to read, each with its id argument: all of them, or the one that woke the
+    /// command.
     fn streams(&self, context: &WriteContext<'_>) -> Vec<(Key<'a>, &'a [u8])> {
         let (skipped, taken) = if context.caller.has_waited && self.reads_one_after_wait {
             (context.caller.woken_by, 1)
@@ -188,7 +188,8 @@ impl<'a> Wanted<'a> {
             .collect()
     }
 
-    /// Nothing was found: waits, or says so. `last_ids` stand for `$` and `+` from now on.
+    /// Blocks, or replies with null, after an empty read. The blocked command has `$` and `+`
+    /// replaced by `last_ids`.
     fn wait(&self, context: &mut WriteContext<'_>, reply: &mut Reply, last_ids: &[StreamId]) {
         let Some(timeout_ms) = self.wait.filter(|_| context.caller.may_block) else {
             reply.null_array();
@@ -211,7 +212,8 @@ impl<'a> Wanted<'a> {
     }
 }
 
-/// Writes streams with their entries, as many as `body` says; whether there are any.
+/// Wraps the streams that `body` writes and counts. Returns false and writes nothing if there are
+/// none.
 fn write_streams(reply: &mut Reply, body: impl FnOnce(&mut Reply) -> usize) -> bool {
     let before = reply.len();
     let count = match reply.protocol() {
@@ -267,13 +269,13 @@ fn xread(
     Ok(())
 }
 
-/// `+`: after which id the last entry is all that there is; where there is none yet, it is the next one.
+/// Resolves `+` to the id just before the last entry. On an empty stream, `+` acts like `$`.
 fn before_last(stream: &StreamValue) -> StreamId {
     let last = stream.last().and_then(|last| last.id.previous());
     last.unwrap_or_else(|| stream.last_id())
 }
 
-/// Writes a stream with its entries after an id; whether there are any.
+/// Writes a stream with its entries after an id. Returns whether there are any.
 fn write_after(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
@@ -281,7 +283,7 @@ fn write_after(
     count_max: usize,
     reply: &mut Reply,
 ) -> bool {
-    // Another type was refused, or passed over, before.
+    // The caller has already refused or skipped keys of other types.
     let Ok(Some(stream)) = context.looking().get::<StreamValue>(key) else {
         return false;
     };
@@ -347,8 +349,7 @@ fn xreadgroup(
     Ok(())
 }
 
-/// Whether the group is there. In mode 7, a command that has waited for it is told in other words
-/// that it is not.
+/// Checks that the group exists. In mode 7, a woken command gets different errors.
 fn check_group(
     context: &mut WriteContext<'_>,
     key: Key<'_>,

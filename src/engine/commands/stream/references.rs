@@ -1,5 +1,5 @@
-//! `KEEPREF|DELREF|ACKED`: what the removal of an entry means for the groups that refer to it. Trims,
-//! XDELEX and XACKDEL take it.
+//! `KEEPREF|DELREF|ACKED`: what the removal of an entry means for the groups that refer to it.
+//! Trims, XDELEX and XACKDEL take it.
 
 use holdfast_formats::rdb::StreamId;
 
@@ -24,17 +24,17 @@ pub(super) const ARGUMENT: Argument = Argument::one_of(
 /// What happens to the pending entries of a removed entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum References {
-    /// KEEPREF: they stay.
+    /// KEEPREF: pending entries are kept.
     #[default]
     Kept,
-    /// DELREF: they go too.
+    /// DELREF: pending entries are removed too.
     Deleted,
-    /// ACKED: the entry goes only if every group has read and acknowledged it.
+    /// ACKED: the entry is removed only if every group has read and acknowledged it.
     Acknowledged,
 }
 
 impl References {
-    /// Reads the option into an empty place; whether it did.
+    /// Parses the option into `place` unless that is already set. Returns whether it did.
     pub(super) fn read(place: &mut Option<Self>, args: &mut Args<'_>) -> bool {
         if place.is_some() {
             return false;
@@ -68,7 +68,7 @@ impl Dropped {
         Self(groups.collect())
     }
 
-    /// Records their removal.
+    /// Logs the removals as XACK.
     pub(super) fn log(&self, context: &mut WriteContext<'_>, key: Key<'_>) {
         for (group, ids) in &self.0 {
             context.changed_beside(key);

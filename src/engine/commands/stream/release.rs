@@ -40,7 +40,7 @@ pub(super) const XNACK: Command<Handler> = Command::write("xnack", Group::Stream
         ],
     );
 
-/// What becomes of an entry's delivery count.
+/// How XNACK changes an entry's delivery count.
 #[derive(Clone, Copy, Debug)]
 enum Deliveries {
     /// SILENT: the last delivery does not count.
@@ -55,7 +55,7 @@ enum Deliveries {
 pub(crate) struct Release {
     pub(crate) ids: Vec<StreamId>,
     deliveries: Deliveries,
-    /// Entries that are not pending become so.
+    /// FORCE: also release entries that are not pending.
     is_forced: bool,
 }
 
@@ -93,7 +93,7 @@ impl Release {
         })
     }
 
-    /// The delivery count with which an entry is released, if it is.
+    /// The entry's delivery count after release, or `None` if it cannot be released.
     pub(crate) fn deliveries_of(
         &self,
         stream: &StreamValue,

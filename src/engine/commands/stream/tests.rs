@@ -1,4 +1,4 @@
-//! Streams as clients see them, and what is logged of what they do.
+//! Tests of the stream commands' replies and effects.
 
 use holdfast_resp::{Protocol, Reply};
 
@@ -31,7 +31,7 @@ fn with_group() -> Harness {
 }
 
 #[test]
-fn an_entry_gets_the_id_that_was_asked_for_or_one_from_the_time() {
+fn xadd_uses_the_given_id_or_generates_one() {
     let mut harness = Harness::new();
     let made = format!("{START_MS}-0");
     for (line, id, logged) in [
@@ -75,7 +75,7 @@ fn an_entry_gets_the_id_that_was_asked_for_or_one_from_the_time() {
 }
 
 #[test]
-fn trims_are_logged_by_what_they_left() {
+fn trims_log_the_remaining_length() {
     let mut harness = Harness::new();
     harness.keyspace.encodings.stream_node_max_entries = 3;
     for number in 1..=8 {
@@ -153,7 +153,7 @@ fn ranges_include_or_exclude_their_ends() {
 }
 
 #[test]
-fn a_read_of_a_group_is_logged_as_what_it_made_pending() {
+fn xreadgroup_logs_its_deliveries_as_xclaim() {
     let mut harness = with(&[
         "XADD s 1-1 f 1",
         "XADD s 1-2 f 2",
@@ -192,7 +192,7 @@ fn a_read_of_a_group_is_logged_as_what_it_made_pending() {
 }
 
 #[test]
-fn claims_are_logged_with_their_times_and_drop_what_is_gone() {
+fn claims_log_their_times_and_drop_deleted_entries() {
     let mut harness = with_group();
     harness.run("XDEL s 1-1");
     harness.wait_ms(100);
@@ -233,7 +233,7 @@ fn claims_are_logged_with_their_times_and_drop_what_is_gone() {
 }
 
 #[test]
-fn an_automatic_claim_goes_on_where_it_stopped() {
+fn xautoclaim_resumes_from_its_cursor() {
     let mut harness = with_group();
     harness.run("XREADGROUP GROUP g alice STREAMS s >");
     harness.run("XDEL s 1-2");
@@ -250,7 +250,7 @@ fn an_automatic_claim_goes_on_where_it_stopped() {
 }
 
 #[test]
-fn groups_need_a_stream_and_names_of_their_own() {
+fn groups_need_a_stream_and_a_unique_name() {
     let mut harness = with_group();
     let needs_key = "-ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use \
                      the MKSTREAM option to create an empty stream automatically.";
@@ -322,7 +322,7 @@ fn a_plus_stands_for_the_last_entry() {
 }
 
 #[test]
-fn a_reader_waits_for_what_comes_after_the_moment_in_which_it_began() {
+fn a_blocked_xread_waits_for_entries_added_after_it_started() {
     let mut harness = with(&["XADD s 1-1 f 1"]);
     assert_eq!(harness.run("XREAD BLOCK 10 STREAMS s t $ 0"), "*-1");
     harness.caller.in_script = true;
@@ -343,7 +343,7 @@ fn a_reader_waits_for_what_comes_after_the_moment_in_which_it_began() {
     harness.caller.has_waited = true;
     harness.caller.woken_by = 1;
     let words: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
-    // Only what woke it is in its answer.
+    // The reply contains only the stream that woke the command.
     let want = "*1|*2|$1|s|*1|*2|$3|5-0|*2|$1|f|$1|1";
     assert_eq!(harness.run_words(&words), want);
     harness.protocol = Protocol::Resp3;
@@ -372,7 +372,7 @@ fn a_waiting_consumer_is_told_that_its_group_is_gone() {
 }
 
 #[test]
-fn facts_tell_how_far_a_group_has_come() {
+fn xinfo_reports_group_progress() {
     let mut harness = with_group();
     harness.wait_ms(7);
     harness.expect(&[
@@ -405,7 +405,7 @@ fn facts_tell_how_far_a_group_has_come() {
 }
 
 #[test]
-fn subscribers_hear_of_what_happens_to_streams() {
+fn writes_emit_keyspace_events() {
     let mut harness = Harness::new();
     harness.listen();
     for (line, heard) in [
@@ -428,7 +428,7 @@ fn subscribers_hear_of_what_happens_to_streams() {
 }
 
 #[test]
-fn only_entries_concern_those_who_watch_a_stream() {
+fn only_entry_changes_touch_a_watched_stream() {
     let mut harness = with_group();
     let database = harness.database;
     for (line, is_concern) in [
@@ -452,7 +452,7 @@ fn only_entries_concern_those_who_watch_a_stream() {
 }
 
 #[test]
-fn copies_and_payloads_hold_groups_and_what_is_pending() {
+fn copy_preserves_groups_and_pending_entries() {
     let mut harness = with_group();
     harness.expect(&[
         ("COPY s t", ":1"),
@@ -472,7 +472,7 @@ fn a_batch_is_replayed_at_its_own_time() {
     ] {
         effects.push(DatabaseIndex(0), words);
     }
-    // The clock is ahead of the log, as at a start.
+    // The clock is ahead of the log, as after a restart.
     let mut keyspace = Keyspace::new(1, Encodings::default(), 1);
     keyspace.set_now_ms(START_MS);
     let replayed = replay(&mut keyspace, &table, &effects.take(), START_MS - 5000);

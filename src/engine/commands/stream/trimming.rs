@@ -1,5 +1,5 @@
-//! `MAXLEN|MINID [=|~] threshold [LIMIT count] [KEEPREF|DELREF|ACKED]`, as XADD and XTRIM take it, and
-//! the effects of a trim.
+//! `MAXLEN|MINID [=|~] threshold [LIMIT count] [KEEPREF|DELREF|ACKED]`, as XADD and XTRIM take it,
+//! and the effects of a trim.
 
 use holdfast_formats::DecimalBuffer;
 use holdfast_formats::rdb::StreamId;
@@ -19,7 +19,7 @@ use super::{counter, effects, ids};
 
 /// How the options are documented.
 pub(super) const ARGUMENTS: &[Argument] = ARGUMENTS_OF_XTRIM.split_at(4).0;
-/// The same with the condition, which XADD lists by itself.
+/// XTRIM's options, including the reference condition that XADD documents separately.
 pub(super) const ARGUMENTS_OF_XTRIM: &[Argument] = &[
     Argument::one_of(
         "strategy",
@@ -41,7 +41,7 @@ pub(super) const ARGUMENTS_OF_XTRIM: &[Argument] = &[
     references::ARGUMENT,
 ];
 
-/// The options as far as they were read.
+/// The trim options parsed so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct TrimOptions {
     bound: Option<Bound>,
@@ -51,12 +51,13 @@ pub(super) struct TrimOptions {
 }
 
 impl TrimOptions {
-    /// Reads one option; whether the next argument was one.
+    /// Parses one trim option. Returns whether one was next.
     pub(super) fn read_next(&mut self, args: &mut Args<'_>) -> Result<bool, CommandError> {
         if References::read(&mut self.references, args) {
             return Ok(true);
         }
-        // A word without its value is no option: XADD takes it for an id, XTRIM for an error.
+        // A keyword without a value is not an option. XADD parses it as an id, and XTRIM refuses
+        // it.
         if args.remaining() < 2 {
             return Ok(false);
         }
@@ -98,7 +99,7 @@ impl TrimOptions {
         self.limit.is_some()
     }
 
-    /// The trim that they ask for, if they do.
+    /// Validates the options and returns the requested trim, if any.
     pub(super) fn finish(self, encodings: &Encodings) -> Result<Option<Trimming>, CommandError> {
         let Some(bound) = self.bound else {
             let is_limited = self.limit.is_some_and(|limit| limit > 0);
@@ -126,7 +127,7 @@ impl TrimOptions {
     }
 }
 
-/// A trim that is asked for.
+/// A validated trim request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Trimming {
     trim: Trim,
@@ -172,10 +173,10 @@ impl Trimming {
 /// What a trim has removed.
 #[derive(Debug, Default)]
 pub(super) struct Trimmed {
-    /// How many entries went from the front, and the length that this left.
+    /// The number of entries removed from the front. `length` is the length after that.
     front_count: u64,
     length: u64,
-    /// The entries after one that had to stay.
+    /// The removed entries that followed a retained entry.
     others: Vec<StreamId>,
     dropped: Dropped,
 }
@@ -204,8 +205,7 @@ impl Trimmed {
     }
 }
 
-/// How many entries an approximate trim takes at most: a hundred nodes, so that no command takes
-/// long.
+/// The default LIMIT of an approximate trim: a hundred nodes' worth of entries, to bound latency.
 fn limit_unsaid(encodings: &Encodings) -> u64 {
     const NODES: u64 = 100;
     const WITHOUT_NODE_LIMIT: u64 = 10_000;

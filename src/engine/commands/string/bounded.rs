@@ -160,7 +160,8 @@ enum Increment {
     Float(LongDouble),
 }
 
-/// The options. None may be repeated. The bounds are parsed once the type of the increment is known.
+/// The options. None may be repeated. The bounds are parsed once the type of the increment is
+/// known.
 struct Options<'a> {
     increment: Option<Increment>,
     lower: Option<&'a [u8]>,

@@ -1,4 +1,4 @@
-//! Strings as numbers: INCR and its kin.
+//! Strings as numbers: INCR and its variants.
 
 use holdfast_resp::Reply;
 

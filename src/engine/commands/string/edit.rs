@@ -1,4 +1,4 @@
-//! The string commands that change a part of a key: some of its bytes, its deadline, its being there.
+//! APPEND, SETRANGE, GETEX and GETDEL.
 
 use holdfast_resp::Reply;
 
@@ -92,7 +92,7 @@ fn getex(
     let key = context.key(args.next()?);
     let lifetime = options::read_getex(args)?;
     if !reply_string(context, key, reply)? {
-        // Redis looks at the time only when there is a key to give it to.
+        // Redis validates the time only if the key exists.
         return Ok(());
     }
     match lifetime {
@@ -122,7 +122,7 @@ fn getex(
     Ok(())
 }
 
-/// Replies the string at a key; says whether there is one.
+/// Replies with the string at a key, or null. Returns whether the key exists.
 fn reply_string(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
@@ -190,7 +190,7 @@ fn setrange(
     Ok(())
 }
 
-/// Refuses what would make a string too long. The limit is this node's own, so the log overrules it.
+/// Enforces the maximum string length. The limit is a per-node setting, so replay ignores it.
 fn check_len(context: &WriteContext<'_>, len: usize) -> Result<(), CommandError> {
     let is_too_long = u64::try_from(len).is_ok_and(|len| len > context.keyspace.string_bytes_max);
     if is_too_long && context.keyspace.mode() == Mode::Execute {

@@ -28,7 +28,6 @@ pub(super) const LCS: Command<Handler> = Command::read("lcs", Group::String, lcs
         ],
     );
 
-/// What is asked for.
 #[derive(Clone, Copy, Debug, Default)]
 struct Options {
     length: bool,
@@ -112,7 +111,7 @@ fn reply_indexes(lengths: &Lengths, one: &[u8], other: &[u8], options: Options, 
     reply.integer(i64::from(lengths.at(one.len(), other.len())));
 }
 
-/// Bytes that follow each other in both strings.
+/// A contiguous match: its offset in each string, and its length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Run {
     one: usize,
@@ -120,14 +119,14 @@ struct Run {
     len: usize,
 }
 
-/// The length of the longest common subsequence of each pair of beginnings.
+/// The length of the longest common subsequence of each pair of prefixes.
 struct Lengths {
     cells: Vec<u32>,
     width: usize,
 }
 
 impl Lengths {
-    /// The table takes four bytes for each pair of positions, which `bytes_max` bounds.
+    /// Builds the table, at four bytes per pair of positions. Fails if it would exceed `bytes_max`.
     fn of(one: &[u8], other: &[u8], bytes_max: u64) -> Result<Self, CommandError> {
         let width = other.len() + 1;
         let count = (one.len() + 1).checked_mul(width);
@@ -155,8 +154,8 @@ impl Lengths {
         self.cells[one * self.width + other]
     }
 
-    /// The runs of one longest common subsequence, from the back. Where several are possible, the
-    /// second string is shortened first, as Redis does it.
+    /// The runs of one longest common subsequence, last run first. On a tie, backtracking steps
+    /// through the second string first, as in Redis.
     fn runs(&self, one: &[u8], other: &[u8]) -> Vec<Run> {
         let mut runs: Vec<Run> = Vec::new();
         let (mut i, mut j) = (one.len(), other.len());

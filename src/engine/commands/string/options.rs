@@ -7,7 +7,7 @@ use crate::error::CommandError;
 use crate::keyspace::Expiry;
 use crate::number;
 
-/// The deadline, in milliseconds since 1970, that a time means to `command`.
+/// Converts a time argument to an expiry time in Unix milliseconds. `command` is named in errors.
 pub(super) fn deadline_of(
     (unit, time): GivenTime<'_>,
     now_ms: i64,
@@ -18,16 +18,16 @@ pub(super) fn deadline_of(
     deadline.ok_or(CommandError::InvalidExpireTime(command))
 }
 
-/// What becomes of the deadline.
+/// The expiration option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lifetime<'a> {
-    /// Nothing was said.
+    /// No option was given.
     Unsaid,
     /// `KEEPTTL`.
     Keep,
     /// `PERSIST`.
     Persist,
-    /// `EX` and its kin.
+    /// `EX`, `PX`, `EXAT` or `PXAT`.
     Given(GivenTime<'a>),
 }
 
@@ -42,14 +42,14 @@ impl Lifetime<'_> {
     }
 }
 
-/// When SET sets.
+/// The existence condition of SET.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Condition {
-    /// In any case.
+    /// No condition.
     Always,
-    /// `NX`: the key must not be there.
+    /// `NX`: the key must not exist.
     IfAbsent,
-    /// `XX`: the key must be there.
+    /// `XX`: the key must exist.
     IfPresent,
 }
 
@@ -119,7 +119,7 @@ impl<'a> SetOptions<'a> {
         Ok(())
     }
 
-    /// Reads an option that both commands have.
+    /// Parses an option that SET and MSETEX share.
     fn read_shared(&mut self, args: &mut Args<'a>) -> Result<(), CommandError> {
         if self.condition != Condition::IfPresent && args.accept("NX") {
             self.condition = Condition::IfAbsent;
@@ -149,8 +149,8 @@ pub(super) fn read_getex<'a>(args: &mut Args<'a>) -> Result<Lifetime<'a>, Comman
     Ok(lifetime)
 }
 
-/// Reads a word of time and its number. Only one such word may stand in a command, except that it
-/// may be repeated, and then the last counts.
+/// Parses EX, PX, EXAT or PXAT and its value. They are mutually exclusive, but one may be repeated,
+/// and then the last value wins.
 fn read_time<'a>(args: &mut Args<'a>, before: Lifetime<'a>) -> Result<Lifetime<'a>, CommandError> {
     let unit = TimeUnit::read(args).ok_or(CommandError::Syntax)?;
     match before {

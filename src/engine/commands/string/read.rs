@@ -1,4 +1,4 @@
-//! The string commands that only look.
+//! Read-only string commands.
 
 use holdfast_resp::Reply;
 
@@ -125,12 +125,12 @@ fn getrange(
     Ok(())
 }
 
-/// A length as the wire has it: nothing in memory is longer than an `i64` can say.
+/// Converts a length to a RESP integer. Any in-memory length fits in an `i64`.
 pub(super) fn wire_len(len: usize) -> i64 {
     i64::try_from(len).unwrap_or(i64::MAX)
 }
 
-/// The bytes from `start` to `end`, both included, negative ones counted from behind.
+/// The bytes from `start` to `end` inclusive. Negative indexes count from the end.
 fn part(bytes: &[u8], start: i64, end: i64) -> &[u8] {
     if start < 0 && end < 0 && start > end {
         return &[];

@@ -1,4 +1,4 @@
-//! The string commands that put whole values.
+//! SET and its variants, which replace whole values.
 
 use holdfast_resp::Reply;
 
@@ -203,7 +203,7 @@ fn delete(context: &mut WriteContext<'_>, key: Key<'_>) {
     }
 }
 
-/// Puts a string and says so to everybody.
+/// Stores a string, emits the keyspace events and logs the effect.
 fn store(context: &mut WriteContext<'_>, key: Key<'_>, value: &[u8], expiry: Expiry) {
     context.expire_if_due(key);
     context.put_string(key, value, expiry);
@@ -325,6 +325,6 @@ fn store_pairs(context: &mut WriteContext<'_>, pairs: &[[&[u8]; 2]]) {
         context.put_string(key, value, Expiry::Never);
         context.changed(key, NotifyClasses::STRING, "set");
     }
-    // MSETNX sets in any case when it is executed again: what it asked for is still so.
+    // MSETNX can be logged as given, because its condition also holds on replay.
     context.log_as_given();
 }

@@ -1,4 +1,5 @@
-//! What the string commands answer, log and announce. Replies were compared with Redis 7.0.15.
+//! Tests of the string commands: replies, effects and keyspace events. Replies were compared with
+//! Redis 7.0.15.
 
 use crate::commands::testing::{Harness, START_MS};
 use holdfast_resp::Protocol;
@@ -44,7 +45,7 @@ fn set_with_conditions() {
 }
 
 #[test]
-fn set_logs_the_deadline_and_not_the_time_to_live() {
+fn set_logs_an_absolute_expiry_time() {
     let mut harness = Harness::new();
     for (line, logged) in [
         ("SET a 1 EX 10 EX 20", "SET a 1 PXAT 1700000020000"),
@@ -128,7 +129,7 @@ fn getex_changes_the_deadline() {
 }
 
 #[test]
-fn whole_numbers_are_counted() {
+fn integers_are_incremented_and_decremented() {
     Harness::new().expect(&[
         ("INCR a", ":1"),
         ("INCRBY a 41", ":42"),
@@ -153,7 +154,7 @@ fn whole_numbers_are_counted() {
 }
 
 #[test]
-fn floating_point_numbers_are_counted() {
+fn floats_are_incremented() {
     Harness::new().expect(&[
         ("INCRBYFLOAT a 3.0e3", "$4|3000"),
         ("INCRBYFLOAT a 200", "$4|3200"),
@@ -171,7 +172,7 @@ fn floating_point_numbers_are_counted() {
 }
 
 #[test]
-fn parts_of_strings() {
+fn substrings_are_read_and_written() {
     Harness::new().expect(&[
         ("APPEND a hello", ":5"),
         ("APPEND a ' world'", ":11"),
@@ -215,7 +216,7 @@ fn parts_of_strings() {
 }
 
 #[test]
-fn many_keys_at_once() {
+fn mset_msetnx_and_mget_handle_several_keys() {
     Harness::new().expect(&[
         ("MSET a 1 b 2 a 3", "+OK"),
         ("MGET a b c", "*3|$1|3|$1|2|$-1"),
@@ -231,7 +232,7 @@ fn many_keys_at_once() {
 }
 
 #[test]
-fn common_subsequences() {
+fn lcs_returns_the_subsequence_its_length_or_its_indexes() {
     let mut harness = Harness::new();
     harness.run("MSET a ohmytext b mynewtext");
     harness.expect(&[
@@ -259,7 +260,7 @@ fn common_subsequences() {
 }
 
 #[test]
-fn subscribers_learn_what_happened() {
+fn writes_emit_keyspace_events() {
     let mut harness = Harness::new();
     harness.listen();
     for (line, heard) in [

@@ -1,6 +1,6 @@
 //! Adding and removing samples: TS.ADD, TS.MADD, TS.INCRBY, TS.DECRBY, TS.DEL.
 //!
-//! The log gets the same commands with the time that `*` stood for, and only the samples that were taken.
+//! Effects are the same commands, with `*` resolved to a timestamp and only the accepted samples.
 
 use holdfast_resp::Reply;
 
@@ -117,15 +117,15 @@ pub(super) const DEL: Command<Handler> = Command::write("ts.del", Group::Module,
         ],
     );
 
-/// What became of a sample.
+/// The result of adding a sample.
 enum Taken {
-    /// It is in the series.
+    /// The sample was stored.
     Yes,
-    /// It is too close to the last one, whose time this is.
+    /// IGNORE dropped the sample as too close to the last one. Holds the last sample's timestamp.
     Ignored(u64),
 }
 
-/// The time that a word stands for.
+/// Parses a timestamp. `*` means the current time.
 fn sample_time(context: &WriteContext<'_>, word: &[u8]) -> Result<u64, TimeSeriesError> {
     let ms = if word == b"*" {
         context.now_ms()
@@ -139,13 +139,13 @@ fn decimal(buffer: &mut DecimalBuffer, ms: u64) -> &[u8] {
     buffer.format(i64::try_from(ms).unwrap_or(i64::MAX))
 }
 
-/// Not infinity, and not what is no number: sums and means of its bucket would be lost with it.
+/// Parses a value. Refuses infinity and NaN, which would poison their bucket's sum and average.
 fn sample_value(word: &[u8]) -> Result<f64, TimeSeriesError> {
     let value = parse_f64(word).filter(|value| value.is_finite());
     value.ok_or(TimeSeriesError::Value)
 }
 
-/// Adds a sample to a series that is there, and to those that are made of it.
+/// Adds a sample to an existing series, and updates its compaction destinations.
 fn add_sample(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
@@ -169,7 +169,7 @@ fn add_sample(
     Ok(Taken::Yes)
 }
 
-/// The last sample, if this one is so close to it that it is to be passed over.
+/// Returns the last sample if the new one is within the IGNORE thresholds of it.
 fn close_before(series: &TimeSeries, sample: Sample, policy: DuplicatePolicy) -> Option<Sample> {
     let settings = &series.settings;
     let is_close = |last: &Sample| {
@@ -333,8 +333,8 @@ fn step(
     Ok(())
 }
 
-/// Gives a command its time, before all options: there it wins over a `TIMESTAMP *`, which has to stay, as it
-/// may be a label too.
+/// Inserts `TIMESTAMP time` before all options, where it overrides a later `TIMESTAMP *`. The later
+/// one must stay, because it may also be a label.
 fn set_time<'w>(command: &mut Vec<&'w [u8]>, time: &'w [u8]) {
     /// The command, the key, the amount.
     const WORDS_BEFORE: usize = 3;

@@ -1,39 +1,40 @@
-//! Samples bucket by bucket: what the AGGREGATION of TS.RANGE and its kin makes of those that were asked for.
+//! The AGGREGATION option of range queries: reduces the selected samples to one per bucket.
 //!
-//! What always holds: buckets come in the order of their times; without EMPTY each has a sample.
+//! Buckets are in time order. Without EMPTY, buckets with no samples are omitted.
 
 use super::range_options::Aggregation;
 use crate::error::TimeSeriesError;
 use crate::values::direction::Direction;
 use crate::values::time_series::{Aggregator, Bucket, Buckets, Sample, time_weighted};
 
-/// Which buckets are wanted.
+/// The limit on returned buckets.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Wanted {
-    /// How many at most.
+    /// The maximum number of buckets.
     pub(super) count: usize,
-    /// From which end on they are counted.
+    /// Whether to count from the first bucket or from the last.
     pub(super) direction: Direction,
 }
 
-/// Most buckets that one reply shows where empty ones are shown.
+/// The maximum number of buckets in a reply with EMPTY.
 const BUCKETS_MAX: u64 = 10_000_000;
 
-/// The samples that were asked for.
+/// The samples that a query selected.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Span<'s> {
-    /// The first time asked for.
+    /// The inclusive start of the query range.
     pub(super) from: u64,
-    /// The last one.
+    /// The inclusive end of the query range.
     pub(super) to: u64,
     pub(super) samples: &'s [Sample],
-    /// Their neighbours outside of these times, where there are such. Only means over time have use for them.
+    /// `before` and `after` are the nearest samples outside the range, if any. Only time-weighted
+    /// averages need them.
     pub(super) before: Option<Sample>,
     pub(super) after: Option<Sample>,
 }
 
 impl Wanted {
-    /// The part of a time that the wanted buckets take, where each bucket of it is shown.
+    /// Narrows a time range to `count` buckets, assuming that empty buckets are reported too.
     fn of_all(self, buckets: Buckets, first_ms: u64, last_ms: u64) -> (u64, u64) {
         let others = u64::try_from(self.count.saturating_sub(1)).unwrap_or(u64::MAX);
         let others_ms = others.saturating_mul(buckets.duration_ms);
@@ -45,7 +46,7 @@ impl Wanted {
 }
 
 impl Span<'_> {
-    /// One sample for each bucket, in the order of their times. Those beyond the wanted ones may be among them.
+    /// Returns one sample per bucket, in time order. The result may exceed `wanted.count`.
     pub(super) fn aggregate(
         &self,
         aggregation: &Aggregation,
@@ -71,7 +72,8 @@ impl Span<'_> {
         let mut before = earlier.last().copied().or(self.before);
         let mut next_ms = Some(first_ms);
         while let Some(bucket) = next_ms.map(|ms| buckets.of(ms)) {
-            // Counted one by one: most buckets are small beside what is left.
+            // Search linearly, because a bucket is usually small compared with the remaining
+            // samples.
             let inside = rest.iter().take_while(|sample| sample.ms < bucket.end);
             let (inside, later) = rest.split_at(inside.count());
             let after = later.first().copied().or(self.after);
@@ -90,8 +92,8 @@ impl Span<'_> {
         Ok(shown)
     }
 
-    /// The first and the last time of which there is something to say: between two samples a mean over time
-    /// is known too.
+    /// The first and last timestamps to report. With EMPTY, a neighbouring sample extends them to
+    /// the query's bound, because a time-weighted average is defined between samples.
     fn extent(&self, shows_empty: bool) -> Option<(u64, u64)> {
         let before = self.before.filter(|_| shows_empty).map(|_| self.from);
         let after = self.after.filter(|_| shows_empty).map(|_| self.to);
@@ -100,7 +102,7 @@ impl Span<'_> {
         Some((first, last))
     }
 
-    /// The value of a bucket with the samples `inside`, of which there may be none.
+    /// Aggregates one bucket. `inside` holds its samples and may be empty.
     fn value(
         &self,
         aggregator: Aggregator,
@@ -110,7 +112,7 @@ impl Span<'_> {
         after: Option<Sample>,
     ) -> f64 {
         if aggregator == Aggregator::Twa {
-            // What lies outside of the times asked for does not count, though the lines lead there.
+            // Clip the bucket to the query range. Samples outside it serve only for interpolation.
             let asked = Bucket {
                 start: bucket.start.max(self.from),
                 end: bucket.end.min(self.to),

@@ -1,8 +1,8 @@
-//! Series that are made of others: TS.CREATERULE, TS.DELETERULE, and what a change of one series does
-//! to those that are made of it.
+//! Compaction rules: TS.CREATERULE, TS.DELETERULE, and propagation from a source series to its
+//! destinations.
 //!
-//! What always holds: a rule and the series that it makes name each other, or the rule is of no effect. A
-//! replayed command does the same to the destinations as the command did, so nothing of that is logged.
+//! A rule is live only while its source and destination refer to each other. Replaying a command
+//! repeats its changes to the destinations, so those changes are not logged.
 
 use holdfast_resp::Reply;
 
@@ -122,21 +122,21 @@ fn deleterule(
     Ok(())
 }
 
-/// Whether `other` is a series that names `key` as what it is made of.
+/// Whether `other` is a series whose source is `key`.
 fn is_made_of(context: &mut WriteContext<'_>, other: &[u8], key: &[u8]) -> bool {
     let other = context.key(other);
     let found = context.get::<TimeSeries>(other).ok().flatten();
     found.is_some_and(|series| series.source.as_deref() == Some(key))
 }
 
-/// Whether `other` is a series with a rule that makes `key`.
+/// Whether `other` is a series with a rule whose destination is `key`.
 fn makes(context: &mut WriteContext<'_>, other: &[u8], key: &[u8]) -> bool {
     let other = context.key(other);
     let found = context.get::<TimeSeries>(other).ok().flatten();
     found.is_some_and(|series| series.makes(key))
 }
 
-/// The rules of a series that are of effect.
+/// The series' rules whose destinations still refer back to it.
 pub(super) fn live_rules(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
@@ -147,11 +147,11 @@ pub(super) fn live_rules(
     Ok(rules)
 }
 
-/// To which series one is tied.
+/// The state of a series' compaction links.
 struct Ties {
     has_source: bool,
     has_rules: bool,
-    /// What its rules make that is gone, or is made of something else by now.
+    /// Destinations that were deleted or no longer have this series as their source.
     lost: Vec<Box<[u8]>>,
 }
 
@@ -188,7 +188,7 @@ fn destinations(series: &TimeSeries) -> Vec<Box<[u8]>> {
     rules.map(|rule| rule.destination.clone()).collect()
 }
 
-/// Puts what the rules of the series at `source` have made into the series that are made of it.
+/// Writes the compacted buckets of `source` to its destination series.
 pub(super) fn put_compacted(
     context: &mut WriteContext<'_>,
     source: Key<'_>,
@@ -218,8 +218,8 @@ pub(super) fn put_compacted(
     }
 }
 
-/// A key has another name now: series that are tied to it follow. Ties of no effect end, as under the new
-/// name both sides could come to name each other.
+/// Updates linked series after a rename. Drops stale links, which the new name could otherwise
+/// revive by making both ends refer to each other.
 pub(crate) fn renamed(context: &mut WriteContext<'_>, from: &[u8], to: Key<'_>) {
     let Ok(Some(series)) = context.get::<TimeSeries>(to) else {
         return;
@@ -240,21 +240,21 @@ pub(crate) fn renamed(context: &mut WriteContext<'_>, from: &[u8], to: Key<'_>) 
     }
 }
 
-/// Lets the rule of a series follow what it makes to its new name; says whether there is one.
+/// Points the source's rule at the renamed destination. Returns whether there was such a rule.
 fn source_follows(context: &mut WriteContext<'_>, source: &[u8], from: &[u8], to: &[u8]) -> bool {
     let source = context.key(source);
     let found = context.get_mut::<TimeSeries>(source).ok().flatten();
     let Some(series) = found.filter(|series| series.makes(from)) else {
         return false;
     };
-    // What it made under that name before is gone.
+    // The rename overwrote any earlier destination with the new name.
     series.remove_rule(to);
     series.rename_destination(from, to);
     context.changed_quietly(source);
     true
 }
 
-/// Lets a series follow what it is made of to its new name; says whether it is made of that.
+/// Points a destination at its renamed source. Returns whether its source was `from`.
 fn destination_follows(
     context: &mut WriteContext<'_>,
     destination: &[u8],

@@ -1,4 +1,4 @@
-//! Making and altering series: TS.CREATE, TS.ALTER.
+//! Creating and altering series: TS.CREATE, TS.ALTER.
 
 use holdfast_resp::Reply;
 
@@ -72,14 +72,14 @@ fn create(
     Ok(())
 }
 
-/// Puts a series without samples.
+/// Creates an empty series.
 pub(super) fn put_new(context: &mut WriteContext<'_>, key: Key<'_>, mut options: CreateOptions) {
     let labels = options.take_labels().unwrap_or_default();
     let series = TimeSeries::new(options.settings(), labels);
     context.put(key, series.into_value(), Expiry::Never);
 }
 
-/// The series at a key, to be changed.
+/// Looks up a series for writing. Fails if the key is missing.
 pub(super) fn series_mut<'c>(
     context: &'c mut WriteContext<'_>,
     key: Key<'_>,

@@ -1,4 +1,4 @@
-//! The options with which a series is made or altered.
+//! The options with which a series is created or altered.
 
 use crate::command::Argument;
 use crate::error::TimeSeriesError;
@@ -50,7 +50,7 @@ const POLICIES: &[Argument] = &[
     Argument::word("sum", "SUM"),
 ];
 
-/// What was said of the series itself.
+/// The series options that the command gave.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CreateOptions {
     retention_ms: Option<u64>,
@@ -62,7 +62,7 @@ pub(super) struct CreateOptions {
 }
 
 impl CreateOptions {
-    /// Reads the words behind those that have their place.
+    /// Parses the options after the positional arguments.
     pub(super) fn read(words: &[&[u8]]) -> Result<Self, TimeSeriesError> {
         let labels = behind(words, "LABELS").map(read_labels);
         let retention_ms = behind(words, "RETENTION").map(read_retention);
@@ -79,7 +79,7 @@ impl CreateOptions {
         })
     }
 
-    /// Changes what was said, and nothing else.
+    /// Overrides only the settings that were given.
     pub(super) fn apply(&self, settings: &mut Settings) {
         settings.retention_ms = self.retention_ms.unwrap_or(settings.retention_ms);
         settings.chunk_bytes = self.chunk_bytes.unwrap_or(settings.chunk_bytes);
@@ -98,13 +98,13 @@ impl CreateOptions {
         settings
     }
 
-    /// The labels, where there were any.
+    /// Takes the labels, if LABELS was given.
     pub(super) fn take_labels(&mut self) -> Option<Vec<Label>> {
         self.labels.take()
     }
 }
 
-/// What becomes of this one sample at a time at which there is one.
+/// Parses ON_DUPLICATE, which overrides the duplicate policy for one sample.
 pub(super) fn read_on_duplicate(
     words: &[&[u8]],
 ) -> Result<Option<DuplicatePolicy>, TimeSeriesError> {
@@ -112,24 +112,24 @@ pub(super) fn read_on_duplicate(
     policy.transpose()
 }
 
-/// The time of a sample, as it was given.
+/// The unparsed value of the TIMESTAMP option.
 pub(super) fn read_timestamp<'w>(words: &[&'w [u8]]) -> Result<Option<&'w [u8]>, TimeSeriesError> {
     let time = behind(words, "TIMESTAMP").map(<[&[u8]]>::first);
     time.map(|time| time.copied().ok_or(TimeSeriesError::Timestamp))
         .transpose()
 }
 
-/// The words behind the first one that is an option's name.
+/// The arguments after the first occurrence of the keyword `name`.
 ///
-/// As in the module, an option counts wherever it stands, behind `LABELS` too, where clients put some; words
-/// that mean nothing are passed over.
+/// As in RedisTimeSeries, an option is recognized anywhere, even after `LABELS`, where some clients
+/// put options. Unknown arguments are ignored.
 fn behind<'s, 'w>(words: &'s [&'w [u8]], name: &str) -> Option<&'s [&'w [u8]]> {
     let is_name = |word: &&[u8]| word.eq_ignore_ascii_case(name.as_bytes());
     let at = words.iter().position(is_name)?;
     words.get(at + 1..)
 }
 
-/// `ENCODING` wins over the words of old that stand alone, and of those the one that is no default.
+/// `ENCODING` overrides the legacy bare keywords. Of those, `UNCOMPRESSED` overrides `COMPRESSED`.
 fn read_packing(words: &[&[u8]]) -> Result<Option<Packing>, TimeSeriesError> {
     if let Some(rest) = behind(words, "ENCODING") {
         let name = rest.first().map(|name| name.to_ascii_lowercase());
@@ -174,8 +174,8 @@ fn read_ignored(words: &[&[u8]]) -> Result<(u64, f64), TimeSeriesError> {
     }
 }
 
-/// Labels go on to the end, and a name without a value is passed over. So options behind them are labels as
-/// well, as in the module: whoever has a label `retention` does not lose it.
+/// Parses all remaining arguments as labels, ignoring a final name without a value. As in
+/// RedisTimeSeries, options among them also become labels, so a label named `retention` is kept.
 fn read_labels(words: &[&[u8]]) -> Result<Vec<Label>, TimeSeriesError> {
     let (pairs, _) = words.as_chunks::<2>();
     let is_value =

@@ -1,29 +1,28 @@
-//! Which series are meant: filters on labels.
+//! Label filters, which select series.
 
 use crate::error::TimeSeriesError;
 use crate::values::time_series::TimeSeries;
 
-/// What a label must be.
+/// A condition on one label.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Condition<'a> {
-    /// One of these.
+    /// The label has one of these values.
     OneOf(Vec<&'a [u8]>),
-    /// None of these, or not there.
+    /// The label is missing or has none of these values.
     NoneOf(Vec<&'a [u8]>),
-    /// Not there.
+    /// `label=`: the label is missing.
     Absent,
-    /// There.
+    /// `label!=`: the label exists.
     Present,
 }
 
-/// A filter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Filter<'a> {
     label: &'a [u8],
     condition: Condition<'a>,
 }
 
-/// Filters, all of which must hold; at least one of them names values.
+/// A conjunction of filters, of which at least one is an equality filter (`Condition::OneOf`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Filters<'a>(Vec<Filter<'a>>);
 
@@ -40,7 +39,7 @@ impl<'a> Filters<'a> {
         Ok(Self(filters))
     }
 
-    /// The filters that name values: label and values. There is one at least.
+    /// The label and values of each equality filter. There is at least one.
     pub(super) fn naming_values(&self) -> impl Iterator<Item = (&'a [u8], &[&'a [u8]])> {
         self.0.iter().filter_map(|filter| match &filter.condition {
             Condition::OneOf(values) => Some((filter.label, values.as_slice())),
@@ -48,7 +47,7 @@ impl<'a> Filters<'a> {
         })
     }
 
-    /// Whether a series is meant.
+    /// Whether a series matches all filters.
     pub(super) fn accept(&self, series: &TimeSeries) -> bool {
         self.0.iter().all(|filter| filter.accepts(series))
     }
@@ -93,7 +92,7 @@ impl<'a> Filter<'a> {
     }
 }
 
-/// Values between commas, none of them empty.
+/// Splits a comma-separated list. `None` if any value is empty.
 fn list_of(list: &[u8]) -> Option<Vec<&[u8]>> {
     let values: Vec<&[u8]> = list.split(|&byte| byte == b',').collect();
     values

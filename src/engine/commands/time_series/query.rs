@@ -1,4 +1,4 @@
-//! From options to samples: what TS.RANGE and its kin answer for one series.
+//! Evaluates a range query on one series.
 
 use super::buckets::{Span, Wanted};
 use super::range_options::RangeOptions;
@@ -15,14 +15,14 @@ pub(super) struct Named<'a> {
 }
 
 impl<'a> Named<'a> {
-    /// The series that it is made of, which names it as well.
+    /// The compaction source, if it still has a rule for this series.
     pub(super) fn source(&self, context: &ReadContext<'a>) -> Option<Named<'a>> {
         let name = self.series.source.as_deref()?;
         let series = context.get::<TimeSeries>(context.key(name)).ok()??;
         series.makes(self.name).then_some(Named { name, series })
     }
 
-    /// The rules by which series are made of it that name it as well.
+    /// The compaction rules whose destinations still refer back to this series.
     pub(super) fn rules(&self, context: &ReadContext<'_>) -> Vec<&'a Rule> {
         let is_live = |rule: &&Rule| {
             let made = context.get::<TimeSeries>(context.key(&rule.destination));
@@ -32,12 +32,12 @@ impl<'a> Named<'a> {
         self.series.rules().iter().filter(is_live).collect()
     }
 
-    /// The bucket that is not full yet, of the rule by which the series is made.
+    /// The open bucket of the compaction rule that writes to this series.
     pub(super) fn unfinished(&self, context: &ReadContext<'a>) -> Option<Sample> {
         self.source(context)?.series.unfinished(self.name)
     }
 
-    /// The samples that are wanted.
+    /// Returns the samples in the range, after filters, aggregation and COUNT.
     pub(super) fn select(
         &self,
         context: &ReadContext<'a>,

@@ -1,4 +1,4 @@
-//! Which samples are wanted, and what is to become of them: the options of TS.RANGE and its kin.
+//! Parses the filter and aggregation options of TS.RANGE and its variants.
 
 use std::collections::BTreeSet;
 
@@ -76,7 +76,7 @@ pub(super) fn timestamp(text: &[u8]) -> Option<u64> {
     u64::try_from(parse_i64(text)?).ok()
 }
 
-/// Reads an aggregator and how long a bucket is.
+/// Parses an aggregator and a bucket duration.
 pub(super) fn read_aggregation(args: &mut Args<'_>) -> Result<(Aggregator, u64), TimeSeriesError> {
     let name = args.next().map_err(|_| TimeSeriesError::Aggregation)?;
     let duration = args.next().ok().and_then(parse_i64);
@@ -86,7 +86,7 @@ pub(super) fn read_aggregation(args: &mut Args<'_>) -> Result<(Aggregator, u64),
     Ok((aggregator, duration.ok_or(TimeSeriesError::BucketDuration)?))
 }
 
-/// Where buckets begin.
+/// The ALIGN option: the reference time for bucket boundaries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Align {
     Unsaid,
@@ -95,7 +95,7 @@ enum Align {
     At(u64),
 }
 
-/// Which time a bucket is given.
+/// The BUCKETTIMESTAMP option: which timestamp is reported for a bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BucketTime {
     Start,
@@ -103,7 +103,7 @@ enum BucketTime {
     End,
 }
 
-/// What is to become of the samples of each bucket.
+/// The AGGREGATION option and its modifiers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Aggregation {
     pub(super) aggregator: Aggregator,
@@ -114,7 +114,7 @@ pub(super) struct Aggregation {
 }
 
 impl Aggregation {
-    /// The time that a bucket is given.
+    /// The timestamp to report for a bucket.
     pub(super) const fn time_of(&self, bucket: Bucket) -> u64 {
         let duration = self.buckets.duration_ms;
         match self.time {
@@ -125,12 +125,12 @@ impl Aggregation {
     }
 }
 
-/// Which samples are wanted.
+/// The options of a range query.
 #[derive(Clone, Debug)]
 pub(super) struct RangeOptions {
     pub(super) from: u64,
     pub(super) to: u64,
-    /// Whether the bucket that is not full yet counts, in a series that is made by a rule.
+    /// LATEST: include the open bucket of a compaction destination.
     pub(super) latest: bool,
     pub(super) times: Option<BTreeSet<u64>>,
     pub(super) values: Option<(f64, f64)>,
@@ -138,17 +138,17 @@ pub(super) struct RangeOptions {
     pub(super) aggregation: Option<Aggregation>,
 }
 
-/// What else TS.MRANGE takes.
+/// The options of TS.MRANGE and TS.MREVRANGE.
 #[derive(Clone, Debug)]
 pub(super) struct SeveralOptions<'a> {
     pub(super) range: RangeOptions,
     pub(super) shown: Shown<'a>,
     pub(super) filters: Filters<'a>,
-    /// Series with the same value of this label become one by this.
+    /// `GROUPBY label REDUCE reducer`.
     pub(super) group: Option<(&'a [u8], Aggregator)>,
 }
 
-/// What has been read so far.
+/// The options parsed so far.
 struct Reading<'a> {
     range: RangeOptions,
     from_is_open: bool,
@@ -163,7 +163,7 @@ struct Reading<'a> {
 }
 
 impl RangeOptions {
-    /// Reads the times and all that is left, of a command on one series.
+    /// Parses the time range and options of a single-series query.
     pub(super) fn read(args: &mut Args<'_>) -> Result<Self, CommandError> {
         let mut reading = Reading::begin(args)?;
         while !args.is_done() {
@@ -176,7 +176,7 @@ impl RangeOptions {
 }
 
 impl<'a> SeveralOptions<'a> {
-    /// Reads the times and all that is left, of a command on several series.
+    /// Parses the time range and options of a multi-series query.
     pub(super) fn read(args: &mut Args<'a>) -> Result<Self, CommandError> {
         let mut reading = Reading::begin(args)?;
         while !args.is_done() {
@@ -249,7 +249,7 @@ impl<'a> Reading<'a> {
         Ok(reading)
     }
 
-    /// Reads an option that every range takes; says whether there was one.
+    /// Parses an option common to all range queries. Returns whether one matched.
     fn option(&mut self, args: &mut Args<'a>) -> Result<bool, CommandError> {
         if args.accept("LATEST") {
             self.range.latest = true;
@@ -347,12 +347,13 @@ impl<'a> Reading<'a> {
     }
 }
 
-/// Leaves a word that means nothing unread, as the module does: it looks only for those that it knows.
+/// Skips an unknown argument. RedisTimeSeries ignores it too, as it searches only for known
+/// keywords.
 fn pass_over(args: &mut Args<'_>) -> Result<(), CommandError> {
     args.next().map(drop)
 }
 
-/// The words up to the next one that means something.
+/// Consumes the arguments up to the next keyword.
 fn list<'a>(args: &mut Args<'a>) -> &'a [&'a [u8]] {
     let is_keyword = |word: &[u8]| {
         let mut keywords = KEYWORDS.iter();

@@ -1,4 +1,4 @@
-//! The latest sample and the facts of one series: TS.GET, TS.INFO.
+//! The latest sample and the metadata of one series: TS.GET, TS.INFO.
 
 use holdfast_resp::{Protocol, Reply};
 
@@ -77,7 +77,7 @@ fn info(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    /// How many facts there are, and how many more for those who look for faults.
+    /// The number of reply fields. DEBUG adds `FACTS_MORE`.
     const FACTS: usize = 14;
     const FACTS_MORE: usize = 2;
     let named = named(context, args.next()?)?;

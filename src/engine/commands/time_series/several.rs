@@ -1,7 +1,7 @@
 //! Several series, found by their labels: TS.MRANGE, TS.MREVRANGE, TS.MGET, TS.QUERYINDEX.
 //!
-//! What always holds: series come in the order of their names, groups in that of their label's value; the
-//! reply depends on every effect so far, as any of them may have made a series.
+//! Series are sorted by name, and groups by label value. The reply depends on every earlier effect,
+//! because any of them may have created a series.
 
 use std::collections::BTreeMap;
 
@@ -89,7 +89,7 @@ pub(super) const QUERYINDEX: Command<Handler> =
             &[Argument::string("filterExpr").multiple()],
         );
 
-/// The series that are meant, in the order of their names: among those that the filter with the fewest finds.
+/// The matching series, sorted by name. The most selective equality filter supplies the candidates.
 fn find<'a>(context: &ReadContext<'a>, filters: &Filters<'_>) -> Vec<Named<'a>> {
     context.keyspace.observe_all();
     let (keyspace, database) = (context.keyspace, context.database);
@@ -110,7 +110,8 @@ fn find<'a>(context: &ReadContext<'a>, filters: &Filters<'_>) -> Vec<Named<'a>> 
     named.filter(|it| filters.accept(it.series)).collect()
 }
 
-/// The same for a command that shows their samples: not to a user who may not read every key.
+/// Like `find`, for commands that return samples. Fails if a series matches and the user may not
+/// read all keys.
 fn find_readable<'a>(
     context: &ReadContext<'a>,
     filters: &Filters<'_>,
@@ -155,8 +156,7 @@ fn mget(
     Ok(())
 }
 
-/// Begins what is said of one series: `len` things with its name. It is a map's key for those who know
-/// maps.
+/// Starts one series' reply of `len` elements, including its name. In RESP3 the name is a map key.
 fn begin_series(reply: &mut Reply, name: &[u8], len: usize) {
     if reply.protocol() == Protocol::Resp2 {
         reply.array(len);
@@ -220,7 +220,7 @@ fn reply_ranges(
     Ok(())
 }
 
-/// Series that become one for each value of a label.
+/// A GROUPBY query, which merges the series that share a label value.
 struct Grouped<'g> {
     context: &'g ReadContext<'g>,
     options: &'g SeveralOptions<'g>,
@@ -249,7 +249,7 @@ impl Grouped<'_> {
         Ok(())
     }
 
-    /// The samples of all members, those at one time made one.
+    /// Merges the members' samples, reducing those with the same timestamp to one.
     fn reduce(
         &self,
         members: &[&Named<'_>],
@@ -263,7 +263,7 @@ impl Grouped<'_> {
                 values.entry(sample.ms).or_default().push(sample.value);
             }
         }
-        // An empty bucket of one series says nothing of what the others have there.
+        // Skip NaN, so that one series' empty bucket does not mask the values of the others.
         let reduced = values.into_iter().map(|(ms, values)| {
             let known = values.into_iter().filter(|value| !value.is_nan());
             let value = self.reducer.of(known).unwrap_or(f64::NAN);

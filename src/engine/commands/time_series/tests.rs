@@ -1,4 +1,4 @@
-//! Time series as clients see them, and what is logged of what they do.
+//! Tests of the time series commands' replies and effects.
 
 use holdfast_resp::Protocol;
 
@@ -76,9 +76,9 @@ fn samples_are_added_and_returned() {
     }
 }
 
-/// Clients send some behind the labels. There they are labels as well, as in the module.
+/// Some clients send options after LABELS. These also become labels, as in RedisTimeSeries.
 #[test]
-fn options_count_wherever_they_stand() {
+fn options_are_recognized_in_any_position() {
     let mut harness = Harness::new();
     for (line, reply, facts) in [
         (
@@ -120,13 +120,13 @@ fn options_count_wherever_they_stand() {
         ("TS.ADD k 1 2 LABELS a b ON_DUPLICATE LAST", ":1"),
         ("TS.ADD k 1 3 LABELS a b ON_DUPLICATE LAST", ":1"),
         ("TS.GET k", "*2|:1|+3"),
-        // Options of a series that is there already are not even read.
+        // Creation options are not validated if the series exists.
         ("TS.ADD k 2 3 RETENTION none", ":2"),
     ]);
 }
 
 #[test]
-fn close_samples_are_passed_over_and_old_ones_refused() {
+fn close_samples_are_ignored_and_old_ones_refused() {
     let mut harness = with(&[
         "TS.CREATE t DUPLICATE_POLICY LAST IGNORE 10 0.5",
         "TS.ADD t 100 1",
@@ -194,7 +194,7 @@ fn buckets_are_aggregated() {
 }
 
 #[test]
-fn no_more_buckets_are_made_than_are_wanted() {
+fn count_limits_the_buckets_that_are_generated() {
     let mut harness = Harness::new();
     harness.run("TS.ADD t 5 1");
     harness.run("TS.ADD t 86400000 2");
@@ -215,7 +215,7 @@ fn no_more_buckets_are_made_than_are_wanted() {
 }
 
 #[test]
-fn empty_buckets_lie_between_samples_that_were_asked_for() {
+fn empty_buckets_appear_only_between_selected_samples() {
     let mut harness = with(&["TS.CREATE t", "TS.MADD t 0 1 t 50 2 t 100 3"]);
     harness.expect(&[
         (
@@ -231,7 +231,7 @@ fn empty_buckets_lie_between_samples_that_were_asked_for() {
 }
 
 #[test]
-fn means_over_time_know_the_samples_next_to_the_range() {
+fn time_weighted_averages_use_samples_next_to_the_range() {
     let mut harness = with(&[
         "TS.CREATE t",
         "TS.MADD t 10 1 t 20 2 t 30 3 t 45 4 t 100 5 t 205 6",
@@ -247,7 +247,7 @@ fn means_over_time_know_the_samples_next_to_the_range() {
             "*2|*2|:50|+4.318181818181818|*2|:75|+4.681818181818182",
         ),
         ("TS.RANGE t 90 50 AGGREGATION twa 25 EMPTY", "*0"),
-        // A neighbour that is not asked for is none.
+        // A sample that is filtered out does not count as a neighbour.
         (
             "TS.RANGE t 15 25 FILTER_BY_VALUE 2 3 AGGREGATION twa 50",
             "*1|*2|:0|+2.25",
@@ -275,7 +275,7 @@ fn an_empty_bucket_adds_nothing_to_a_group() {
 }
 
 #[test]
-fn rules_make_other_series() {
+fn compaction_rules_write_to_their_destinations() {
     let mut harness = with(&[
         "TS.CREATE t",
         "TS.CREATE sums",
@@ -292,7 +292,7 @@ fn rules_make_other_series() {
         ("TS.GET sums", "*2|:0|+3"),
         ("TS.RANGE sums - + LATEST", "*2|*2|:0|+3|*2|:10|+4"),
         ("TS.REVRANGE sums - + LATEST COUNT 1", "*1|*2|:10|+4"),
-        // What comes late counts, and what was there before the rule with it.
+        // A late sample recomputes its bucket, including samples that predate the rule.
         ("TS.ADD t 9 10", ":9"),
         ("TS.GET sums", "*2|:0|+113"),
         ("TS.DEL t 0 9", ":4"),
@@ -351,7 +351,7 @@ fn a_late_sample_counts_in_the_bucket_that_is_being_filled() {
 }
 
 #[test]
-fn rules_end_with_either_series() {
+fn deleting_either_series_ends_a_rule() {
     let mut harness = with(&[
         "TS.CREATE s RETENTION 50",
         "TS.CREATE d",
@@ -391,9 +391,9 @@ fn rules_end_with_either_series() {
     assert_eq!(ties(&mut harness, "d"), "+sourceKey|$-1|+rules|*0");
 }
 
-/// Neither side was told that the other is gone, and a new name makes them name each other.
+/// Both ends keep a stale link, and the rename would make them refer to each other.
 #[test]
-fn rules_that_ended_do_not_come_back_by_a_new_name() {
+fn rename_does_not_revive_a_stale_rule() {
     let mut harness = with(&[
         "TS.CREATE s",
         "TS.CREATE old",
@@ -407,7 +407,7 @@ fn rules_that_ended_do_not_come_back_by_a_new_name() {
         "TS.MADD s 1 1 s 11 1",
     ]);
     assert_eq!(harness.run("TS.RANGE d - +"), "*0");
-    // What one series is made of twice, by the last rule only.
+    // Renaming one destination over another keeps only the renamed series' rule.
     harness.expect(&[
         ("DEL d", ":1"),
         ("TS.CREATE d", "+OK"),
@@ -426,7 +426,7 @@ fn rules_that_ended_do_not_come_back_by_a_new_name() {
 }
 
 #[test]
-fn facts_have_the_shape_of_the_module() {
+fn ts_info_matches_redistimeseries() {
     let mut harness = with(&[
         "TS.CREATE t RETENTION 1000 DUPLICATE_POLICY MIN LABELS a 1",
         "TS.CREATE made",
@@ -589,7 +589,7 @@ fn arguments_are_checked_as_in_the_module() {
 }
 
 #[test]
-fn what_is_no_number_or_asks_for_nothing_is_refused_and_unknown_words_are_not() {
+fn non_finite_values_and_count_zero_are_refused_but_unknown_options_are_ignored() {
     with(&["TS.CREATE t"]).expect(&[
         ("TS.ADD t 1 nan", "-ERR TSDB: invalid value"),
         ("TS.MADD t 1 -inf", "*1|-ERR TSDB: invalid value"),
@@ -618,7 +618,7 @@ fn a_user_who_may_not_read_all_keys_sees_no_samples() {
 }
 
 #[test]
-fn millions_of_empty_buckets_are_not_made() {
+fn too_many_empty_buckets_are_refused() {
     with(&["TS.CREATE t", "TS.ADD t 1 1", "TS.ADD t 100000000000 1"]).expect(&[(
         "TS.RANGE t - + AGGREGATION count 1 EMPTY",
         "-ERR TSDB: more than 10000000 buckets would be shown",
@@ -627,7 +627,7 @@ fn millions_of_empty_buckets_are_not_made() {
 
 /// Whatever happens to the keys, a query finds those that have the label now, and no other.
 #[test]
-fn queries_find_what_a_model_has() {
+fn label_queries_match_a_model() {
     use std::collections::BTreeMap;
 
     let mut harness = Harness::new();
@@ -657,7 +657,7 @@ fn queries_find_what_a_model_has() {
             "TS.CREATE" | "TS.ALTER" if worked => drop(model.insert(one, value)),
             "DEL" | "SET" => drop(model.remove(&one)),
             "RENAME" | "COPY" if worked && one != two => {
-                // What is not in the model may be a text, or a series without labels.
+                // A key that is not in the model may be a string, or a series without labels.
                 let moved = model.get(&one).copied();
                 let is_there =
                     words[0] == "RENAME" || harness.run(&format!("EXISTS s{one}")) == ":1";
@@ -683,7 +683,7 @@ fn queries_find_what_a_model_has() {
     }
 }
 
-/// As in Redis, whose module has the same form of it.
+/// RedisTimeSeries uses the same payload format.
 #[test]
 fn a_payload_holds_a_series_without_its_rules() {
     let mut harness = with(&[

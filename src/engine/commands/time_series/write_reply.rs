@@ -4,10 +4,10 @@ use holdfast_resp::{Protocol, Reply};
 
 use crate::values::time_series::{Label, Sample, TimeSeries};
 
-/// Whole numbers below this are written without an exponent, whatever zeros they end with: 2^52.
+/// 2^52. Integers below this are written without an exponent, even with trailing zeros.
 const PLAIN_WHOLE_BOUND: f64 = 4_503_599_627_370_496.0;
 
-/// A value as a line of text, or as RESP3's own type: as few digits as bring it back.
+/// Writes a value as a simple string or a RESP3 double, with the fewest digits that round-trip.
 pub(super) fn value(reply: &mut Reply, value: f64) {
     match reply.protocol() {
         Protocol::Resp2 => reply.simple(module_text(value)),
@@ -15,8 +15,9 @@ pub(super) fn value(reply: &mut Reply, value: f64) {
     }
 }
 
-/// The text that the module gives a value, found by comparing 200,000 of all sizes with RedisTimeSeries 1.12.2:
-/// below 1 always with an exponent, above only where zeros would have to be added behind the digits.
+/// Formats a value as RedisTimeSeries 1.12.2 does, based on a comparison of 200,000 values of all
+/// magnitudes. A non-zero magnitude below 1 always has an exponent. From `PLAIN_WHOLE_BOUND` on, a
+/// value has one if its digits would otherwise need padding with zeros.
 fn module_text(value: f64) -> String {
     if value.is_nan() {
         return "NaN".to_owned();
@@ -30,12 +31,12 @@ fn module_text(value: f64) -> String {
     match exponent.parse::<usize>() {
         Ok(exponent) if exponent >= digits_count && value.abs() >= PLAIN_WHOLE_BOUND => scientific,
         Ok(_) => value.to_string(),
-        // It is negative: the value is below 1.
+        // The exponent is negative, so the magnitude is below 1.
         Err(_) => scientific,
     }
 }
 
-/// Fewest digits, with an exponent only where it saves many zeros.
+/// The shortest round-trip digits, with an exponent only for very large or very small values.
 fn short_text(value: f64) -> String {
     if value.is_nan() {
         return "NaN".to_owned();
@@ -60,20 +61,20 @@ pub(super) fn sample_or_empty(reply: &mut Reply, found: Option<Sample>) {
     }
 }
 
-/// Time and value.
+/// Writes a sample as a timestamp and a value.
 pub(super) fn sample(reply: &mut Reply, sample: Sample) {
     reply.array(2);
     reply.integer(i64::try_from(sample.ms).unwrap_or(i64::MAX));
     value(reply, sample.value);
 }
 
-/// Samples, in their order.
+/// Writes an array of samples.
 pub(super) fn samples(reply: &mut Reply, samples: &[Sample]) {
     reply.array(samples.len());
     samples.iter().for_each(|&it| sample(reply, it));
 }
 
-/// A map, which is an array of as many arrays of two for those who know no maps.
+/// Starts a map, which in RESP2 is an array of `len` nested arrays.
 pub(super) fn map_of_pairs(reply: &mut Reply, len: usize) {
     match reply.protocol() {
         Protocol::Resp2 => reply.array(len),
@@ -89,7 +90,7 @@ fn pair(reply: &mut Reply, name: &[u8], value: Option<&[u8]>) {
     reply.bulk_or_null(value);
 }
 
-/// All of some labels.
+/// Writes labels as name-value pairs.
 pub(super) fn labels(reply: &mut Reply, labels: &[Label]) {
     map_of_pairs(reply, labels.len());
     for (name, value) in labels {
@@ -106,7 +107,7 @@ pub(super) enum Shown<'a> {
 }
 
 impl Shown<'_> {
-    /// Writes those of a series.
+    /// Writes the selected labels of a series.
     pub(super) fn write(&self, reply: &mut Reply, series: &TimeSeries) {
         match self {
             Self::None => map_of_pairs(reply, 0),
@@ -126,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_have_the_text_of_the_module() {
+    fn values_are_formatted_as_in_redistimeseries() {
         for (value, text) in [
             (0.0, "0"),
             (-0.0, "-0"),
@@ -151,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn values_have_as_few_digits_as_bring_them_back() {
+    fn values_use_the_fewest_digits_that_round_trip() {
         for (value, text) in [
             (0.0, "0"),
             (-0.1, "-0.1"),

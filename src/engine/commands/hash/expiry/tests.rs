@@ -1,9 +1,9 @@
-//! Deadlines of fields: replies, effects, notifications, and that nothing expired is shown.
+//! Tests of field expiry: replies, effects, notifications and the hiding of expired fields.
 
 use crate::commands::testing::{Harness, START_MS};
 
 #[test]
-fn deadlines_of_fields_are_set_and_shown() {
+fn field_ttls_are_set_and_reported() {
     let mut harness = Harness::new();
     harness.run("HSET h a 1 b 2 c 3");
     for (line, reply, logged) in [
@@ -45,7 +45,7 @@ fn deadlines_of_fields_are_set_and_shown() {
 }
 
 #[test]
-fn reads_that_may_remove_nothing_leave_overdue_fields_in_place() {
+fn hide_only_reads_do_not_delete_expired_fields() {
     let mut harness = Harness::new();
     harness.run("HSET h a 1 b 2");
     harness.run("HPEXPIRE h 10 FIELDS 1 a");
@@ -152,7 +152,7 @@ fn a_field_that_has_expired_is_gone_for_every_command() {
 }
 
 #[test]
-fn expiry_is_logged_and_told() {
+fn field_expiry_is_logged_and_notified() {
     let mut harness = Harness::new();
     harness.run("HSET h a 1 b 2");
     harness.listen();
@@ -171,7 +171,7 @@ fn expiry_is_logged_and_told() {
 }
 
 #[test]
-fn a_large_hash_whose_fields_are_all_due_goes_as_a_whole() {
+fn a_large_fully_expired_hash_is_deleted_as_a_whole() {
     let names: Vec<_> = (0..300).map(|number| format!("f{number}")).collect();
     let hash_after = |last: &str| {
         let mut harness = Harness::new();
@@ -200,7 +200,7 @@ fn a_large_hash_whose_fields_are_all_due_goes_as_a_whole() {
 }
 
 #[test]
-fn active_expiry_is_bounded_and_meets_what_moved() {
+fn active_expiry_is_bounded_and_finds_renamed_and_copied_hashes() {
     let mut harness = Harness::new();
     for number in 0..5_u32 {
         let at = START_MS + i64::from(number) + 1;
