@@ -1,12 +1,12 @@
-//! Append-only files: rows of commands, perhaps behind an RDB preamble, and the manifest that names them.
+//! Append-only files (commands, optionally after an RDB preamble) and the manifest that lists them.
 //!
-//! Called by the importer and the offline tool. Files are opened by the caller; here are only streams.
+//! Used by import and the doctor. This module works on streams; the caller opens the files.
 //!
 //! | file | what |
 //! |---|---|
 //! | `reader` | commands and timestamps of one file, and how it ends |
-//! | `writer` | the same, written |
-//! | `manifest` | the list of files of the layout since Redis 7.0 |
+//! | `writer` | writes commands and timestamps |
+//! | `manifest` | the file list of a multi-part AOF (Redis 7.0 and later) |
 
 mod manifest;
 mod reader;

@@ -1,14 +1,14 @@
 //! Growing and shrinking a boxed block of bytes with little slack.
 //!
-//! Called by `Listpack` and `Intset`, whose blocks say themselves how much of them is in use. A
-//! `Box<[u8]>` takes sixteen bytes where a `Vec` takes twenty-four; in a keyspace of millions of
-//! small values that is what counts.
+//! Used by `Listpack` and `Intset`, whose headers record the used length. They can therefore use a
+//! `Box<[u8]>` (16 bytes) instead of a `Vec` (24), which matters with millions of small values.
 
-/// The size to allocate for a block of `bytes`. Small ones step by 16: most never grow again, and one
-/// that does is grown in place as long as the allocator's size class has room. Then mimalloc's and
-/// jemalloc's classes, four per doubling, which let the next few elements in without asking. Large
-/// blocks step finer, eight per doubling, because there the slack is real; never by a constant, or
-/// growing would be quadratic.
+/// The allocation size for a block of `bytes`.
+///
+/// Small blocks round up to a multiple of 16: most never grow, and the others grow in place within
+/// the allocator's size class. Medium blocks use the size classes of mimalloc and jemalloc, four
+/// per doubling, so the next few elements need no reallocation. Large blocks use eight steps per
+/// doubling to waste less memory. A constant step would make growth quadratic.
 #[inline]
 pub(crate) fn class_bytes(bytes: usize) -> usize {
     let steps_log = match bytes {
@@ -33,7 +33,7 @@ pub(crate) fn from_bytes(bytes: &[u8]) -> Box<[u8]> {
     block.into_boxed_slice()
 }
 
-/// As `from_bytes`, without a copy if `bytes` has room for its size class, no more and no less.
+/// Like `from_bytes`, but does not reallocate if the capacity already equals the size class.
 pub(crate) fn from_vec(mut bytes: Vec<u8>) -> Box<[u8]> {
     let size = class_bytes(bytes.len());
     bytes.reserve_exact(size.saturating_sub(bytes.len()));
@@ -49,8 +49,8 @@ pub(crate) fn grow(block: &mut Box<[u8]>, used: usize) {
     }
 }
 
-/// Gives memory back once `used` bytes leave half of `block` empty. Not earlier: a value that
-/// swings around one size must not reallocate at each change.
+/// Shrinks `block` once it is half empty. The hysteresis keeps a value whose size fluctuates from
+/// reallocating on every change.
 #[inline]
 pub(crate) fn shrink(block: &mut Box<[u8]>, used: usize) {
     if used <= block.len() / 2 && block.len() > 16 {

@@ -1,26 +1,24 @@
 //! CRC-64 "Jones", the checksum of RDB files and DUMP payloads.
 //!
-//! Called by the RDB reader and writer over everything they see. Polynomial 0xad93d23594c935a9,
-//! reflected both ways, start 0, no final exclusive-or: so the checksum of two parts can be
-//! continued from the first part's value.
+//! Polynomial 0xad93d23594c935a9, reflected input and output, initial value 0, no final XOR. A
+//! checksum can therefore be continued over more data.
 
 /// The polynomial with its bits reversed, as the byte-wise step needs it.
 const POLYNOMIAL: u64 = 0x95ac_9329_ac4b_c9b5;
 
-/// How many bytes one step takes. Eight tables are 16 KiB and leave room in the first-level cache
-/// for the data.
+/// Bytes per step (slicing-by-8). Eight tables take 16 KiB, which leaves L1 cache for the data.
 const STRIDE: usize = 8;
 
-/// Long input is summed in three lanes of this size at once: each step of one sum waits for the step
-/// before, and three sums that wait side by side take little longer than one.
+/// Long input is processed in three interleaved lanes of this size. Each CRC step depends on the
+/// previous one, so three independent chains take little longer than one.
 const LANE_BYTES: usize = 2048;
 const LANES_BYTES: usize = 3 * LANE_BYTES;
 
 /// `TABLES[k][b]`: the checksum of byte `b` followed by `k` zero bytes.
 static TABLES: [[u64; 256]; STRIDE] = tables();
 
-/// `LANE_SHIFT[k][b]`: what a checksum whose byte `k` is `b` and all others zero becomes over one
-/// lane of zero bytes. Checksums are linear, so this joins those of neighbouring lanes.
+/// `LANE_SHIFT[k][b]`: the checksum `b << (8 * k)`, advanced over one lane of zero bytes. CRCs are
+/// linear, so this table combines the checksums of adjacent lanes.
 static LANE_SHIFT: [[u64; 256]; 8] = lane_shift();
 
 #[expect(
@@ -48,7 +46,7 @@ const fn tables() -> [[u64; 256]; STRIDE] {
     tables
 }
 
-/// What the checksum `crc` becomes over one zero byte.
+/// Advances `crc` over one zero byte.
 #[expect(clippy::arithmetic_side_effects, reason = "`bit` counts to 8")]
 const fn over_zero_byte(mut crc: u64) -> u64 {
     let mut bit = 0;
@@ -70,7 +68,8 @@ const fn over_zero_byte(mut crc: u64) -> u64 {
     reason = "evaluated at compile time, where a panic is a build error and iterators are not const"
 )]
 const fn lane_shift() -> [[u64; 256]; 8] {
-    // What each bit of a checksum becomes over one zero byte, doubled up to the size of a lane.
+    // Build the matrix that advances a checksum over one zero byte, then square it until it covers
+    // a lane.
     let mut columns = [0u64; 64];
     let mut bit = 0;
     while bit < 64 {
@@ -102,7 +101,7 @@ const fn lane_shift() -> [[u64; 256]; 8] {
     shift
 }
 
-/// The columns that the bits of `vector` choose, added.
+/// Multiplies a matrix by `vector` over GF(2): XORs the columns that its bits select.
 #[expect(
     clippy::indexing_slicing,
     clippy::arithmetic_side_effects,
@@ -142,7 +141,7 @@ pub fn crc64(crc: u64, bytes: &[u8]) -> u64 {
 /// The checksum of two parts together, from the checksum of each and the length of the second.
 #[must_use]
 pub fn crc64_joined(first: u64, second: u64, second_bytes: u64) -> u64 {
-    // What each bit becomes over 1, 2, 4, ... zero bytes.
+    // The matrix that advances a checksum over 1, 2, 4, ... zero bytes.
     let mut columns: [u64; 64] = std::array::from_fn(|bit| over_zero_byte(1 << bit));
     let (mut shifted, mut left) = (first, second_bytes);
     while left > 0 {
@@ -155,7 +154,7 @@ pub fn crc64_joined(first: u64, second: u64, second_bytes: u64) -> u64 {
     shifted ^ second
 }
 
-/// Sums three lanes side by side and joins them.
+/// Checksums three interleaved lanes and combines the results.
 fn step_lanes(crc: u64, block: &[u8; LANES_BYTES]) -> u64 {
     let (lanes, _) = block.as_chunks::<LANE_BYTES>();
     let [one, two, three] = lanes else {
@@ -173,7 +172,7 @@ fn step_lanes(crc: u64, block: &[u8; LANES_BYTES]) -> u64 {
     shift_by_lane(two_crc) ^ three_crc
 }
 
-/// What the checksum `crc` becomes over a lane of zero bytes.
+/// Advances `crc` over one lane of zero bytes.
 fn shift_by_lane(crc: u64) -> u64 {
     let [c0, c1, c2, c3, c4, c5, c6, c7] = crc.to_le_bytes();
     entry(&LANE_SHIFT, 0, c0)
@@ -214,7 +213,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// The definition, bit by bit.
+    /// The bit-by-bit reference implementation.
     fn slow(mut crc: u64, bytes: &[u8]) -> u64 {
         for &byte in bytes {
             crc ^= u64::from(byte);
@@ -247,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn lanes_equal_the_definition() {
+    fn lanes_match_the_bitwise_reference() {
         let bytes: Vec<u8> = (0u32..20_000)
             .flat_map(|n| n.wrapping_mul(n).to_le_bytes())
             .collect();
@@ -258,7 +257,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn strides_equal_the_definition(
+        fn strides_match_the_bitwise_reference(
             start: u64,
             bytes in proptest::collection::vec(any::<u8>(), 0..200),
             cut in 0usize..200,

@@ -1,10 +1,9 @@
 //! Decimal text of signed 64-bit integers, exactly as Redis reads and writes it.
 //!
-//! Used by the packed encodings here (which store such text as a number) and by the engine. The
-//! work is `resp`'s, so that a number on the wire and a number in a value can never differ; this
-//! file names it and adds sizes.
+//! Used by the engine and by the packed encodings, which store such text as a number. The
+//! implementation is re-exported from `resp`, so the protocol and stored values always agree.
 
-/// Room for the decimal text of one integer, so that formatting needs no allocation.
+/// A buffer for formatting one integer without allocating.
 pub use holdfast_resp::DecimalText as DecimalBuffer;
 pub use holdfast_resp::parse_i64;
 

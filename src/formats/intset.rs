@@ -3,14 +3,14 @@
 //! The engine keeps small sets of integers in it; RDB files and DUMP payloads hold the same bytes.
 //! Layout: u32 width (2, 4 or 8), u32 count, the integers little endian, strictly ascending.
 //!
-//! Always holds: `bytes()` is a well-formed block; the width only ever grows, as in Redis.
+//! Invariant: `bytes()` is a well-formed block; the width only ever grows, as in Redis.
 
 use crate::block;
 use crate::integer::size_from_u32;
 
 const HEADER_BYTES: usize = 8;
 
-/// How many bytes each integer of a set takes.
+/// The size of each integer in a set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Width {
     Two,
@@ -40,7 +40,7 @@ impl Width {
     }
 }
 
-/// Why bytes are not an intset.
+/// An intset validation error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IntsetError {
     /// The width is none of 2, 4 and 8.
@@ -51,7 +51,7 @@ pub enum IntsetError {
     Size {
         /// Eight bytes of header and the integers.
         expected: usize,
-        /// How many bytes there are.
+        /// The actual size in bytes.
         found: usize,
     },
     /// An integer is not larger than the one before it.
@@ -62,15 +62,15 @@ pub enum IntsetError {
     },
 }
 
-/// An owned intset. Sixteen bytes and one allocation; slack only up to the allocator's class.
+/// An owned intset. It takes 16 bytes plus one allocation, rounded up to a size class.
 #[derive(Clone)]
 pub struct Intset {
-    /// The block, then unused bytes. Its own header says where it ends.
+    /// The encoded bytes, then spare capacity. The header gives the used length.
     block: Box<[u8]>,
 }
 
 impl Intset {
-    /// A set without integers.
+    /// Creates an empty set.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -78,10 +78,10 @@ impl Intset {
         }
     }
 
-    /// Takes over foreign bytes after checking every integer.
+    /// Validates untrusted bytes in full and copies them.
     ///
     /// # Errors
-    /// Says what is wrong; nothing is repaired.
+    /// If the width, size or order is invalid.
     pub fn from_bytes_checked(bytes: &[u8]) -> Result<Self, IntsetError> {
         let header = bytes.first_chunk::<HEADER_BYTES>();
         let &[w0, w1, w2, w3, c0, c1, c2, c3] = header.ok_or(IntsetError::Size {
@@ -117,7 +117,7 @@ impl Intset {
         Ok(set)
     }
 
-    /// The block, as files and payloads hold it.
+    /// The encoded bytes, as stored in RDB files and DUMP payloads.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
         self.block.get(..self.used()).unwrap_or(&[])
@@ -129,7 +129,7 @@ impl Intset {
         self.used()
     }
 
-    /// What the allocator was asked for, for memory accounting.
+    /// The requested allocation size, for memory accounting.
     #[must_use]
     pub fn allocated_bytes(&self) -> usize {
         self.block.len()
@@ -147,14 +147,14 @@ impl Intset {
         }
     }
 
-    /// Whether there is none.
+    /// Whether the set is empty.
     #[inline]
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Adds an integer; false if it was there.
+    /// Adds an integer. Returns false if it was already present.
     ///
     /// # Panics
     /// At 2^32 integers; callers convert to a table long before (`set-max-intset-entries`).
@@ -177,7 +177,7 @@ impl Intset {
         }
     }
 
-    /// Takes an integer out; false if it was not there.
+    /// Removes an integer. Returns false if it was absent.
     pub fn remove(&mut self, value: i64) -> bool {
         let Ok(index) = self.search(value) else {
             return false;
@@ -191,7 +191,7 @@ impl Intset {
         true
     }
 
-    /// Whether the integer is there.
+    /// Whether the set contains `value`.
     #[inline]
     #[must_use]
     pub fn contains(&self, value: i64) -> bool {
@@ -225,13 +225,13 @@ impl Intset {
         self.get(self.len().checked_sub(1)?)
     }
 
-    /// All integers, ascending; also backwards.
+    /// Iterates over the integers in ascending order.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = i64> + ExactSizeIterator + '_ {
-        // Every index below `len` is there; the default only satisfies the types.
+        // Every index below `len` is valid, so the default is never used.
         (0..self.len()).map(|index| self.get(index).unwrap_or_default())
     }
 
-    /// Where `value` is, or where it belongs.
+    /// Returns `Ok` with the index of `value`, or `Err` with its insertion point.
     #[inline]
     fn search(&self, value: i64) -> Result<usize, usize> {
         let integers = self
@@ -310,7 +310,7 @@ impl Default for Intset {
     }
 }
 
-/// Equal bytes; slack does not count.
+/// Compares the encoded bytes and ignores spare capacity.
 impl PartialEq for Intset {
     fn eq(&self, other: &Self) -> bool {
         self.bytes() == other.bytes()
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_bytes_are_checked_in_every_respect() {
+    fn malformed_intsets_are_rejected() {
         for bytes in [
             &[][..],
             &[2, 0, 0, 0, 0, 0, 0],
@@ -374,7 +374,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_a_sorted_set(
+        fn operations_match_a_btree_set(
             changes in proptest::collection::vec((any::<bool>(), values()), 0..80),
         ) {
             let mut set = Intset::new();
@@ -395,7 +395,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_taken_or_refused(bytes in proptest::collection::vec(any::<u8>(), 0..60)) {
+        fn accepted_bytes_are_unchanged(bytes in proptest::collection::vec(any::<u8>(), 0..60)) {
             if let Ok(set) = Intset::from_bytes_checked(&bytes) {
                 prop_assert_eq!(set.bytes(), bytes);
             }

@@ -4,8 +4,8 @@
 //! and DUMP payloads hold the same bytes. Layout: u32 total size, u16 count (65,535 = "walk to
 //! count"), entries (`entry`), an end byte.
 //!
-//! Always holds: `bytes()` is a well-formed block, because every way in either builds it here or
-//! goes through `check`. A position is valid until the next change at or before it.
+//! Invariant: `bytes()` is well formed, because every block is either built here or validated by
+//! `check`. A position is valid until the next change at or before it.
 
 mod element;
 mod entry;
@@ -27,10 +27,10 @@ const HEADER_BYTES: usize = 6;
 const EMPTY_BYTES: usize = 7;
 /// The stored count that means "too many to store".
 const COUNT_UNKNOWN: u16 = u16::MAX;
-/// No block grows above this; Redis draws the same line.
+/// The maximum size of a listpack, the same as in Redis.
 pub const LISTPACK_BYTES_MAX: usize = 1 << 30;
 
-/// Where an element stands in its block.
+/// The byte offset of an element in its listpack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position(u32);
 
@@ -46,15 +46,15 @@ impl Position {
     }
 }
 
-/// An owned listpack. Sixteen bytes and one allocation; slack only up to the allocator's class.
+/// An owned listpack. It takes 16 bytes plus one allocation, rounded up to a size class.
 #[derive(Clone)]
 pub struct Listpack {
-    /// The block, then unused bytes. Its own header says where it ends.
+    /// The encoded bytes, then spare capacity. The header gives the used length.
     block: Box<[u8]>,
 }
 
 impl Listpack {
-    /// A list without elements.
+    /// Creates an empty listpack.
     #[must_use]
     pub fn new() -> Self {
         let empty: [u8; EMPTY_BYTES] = [7, 0, 0, 0, 0, 0, END];
@@ -63,10 +63,10 @@ impl Listpack {
         }
     }
 
-    /// Takes over foreign bytes after checking every one of them.
+    /// Validates untrusted bytes in full and copies them.
     ///
     /// # Errors
-    /// Says what is wrong and where; nothing is repaired.
+    /// If the size, an entry, the end byte or the count is invalid.
     pub fn from_bytes_checked(bytes: &[u8]) -> Result<Self, ListpackError> {
         Self::check(bytes)?;
         Ok(Self {
@@ -74,10 +74,10 @@ impl Listpack {
         })
     }
 
-    /// As `from_bytes_checked`, of bytes that are the caller's own.
+    /// Like `from_bytes_checked`, but takes ownership of the bytes.
     ///
     /// # Errors
-    /// As `from_bytes_checked`.
+    /// Same as `from_bytes_checked`.
     pub fn from_vec_checked(bytes: Vec<u8>) -> Result<Self, ListpackError> {
         Self::check(&bytes)?;
         Ok(Self {
@@ -85,20 +85,20 @@ impl Listpack {
         })
     }
 
-    /// Size of what stands before the first entry.
+    /// The size of the header.
     pub(crate) const HEADER_BYTES: usize = HEADER_BYTES;
 
-    /// The first element of `rest` and what follows it, whatever its back length says.
+    /// Splits the first element off `rest`, without validating its back length.
     pub(crate) fn first_entry(rest: &[u8]) -> Option<(Element<'_>, &[u8])> {
         let (element, size) = entry::decode(rest)?;
         let after = rest.get(size.checked_add(entry::back_bytes(size))?..)?;
         Some((element, after))
     }
 
-    /// Checks a block of foreign bytes and counts its elements, without taking it over.
+    /// Validates untrusted bytes without copying them, and returns the element count.
     ///
     /// # Errors
-    /// As `from_bytes_checked`.
+    /// Same as `from_bytes_checked`.
     pub fn check(bytes: &[u8]) -> Result<usize, ListpackError> {
         let size = bytes.len();
         let stated = bytes
@@ -134,14 +134,14 @@ impl Listpack {
         }
     }
 
-    /// A look at it.
+    /// A borrowed, read-only view.
     #[inline(always)]
     #[must_use]
     pub fn view(&self) -> ListpackRef<'_> {
         ListpackRef::of_bytes(&self.block)
     }
 
-    /// The block, as files and payloads hold it.
+    /// The encoded bytes, as stored in RDB files and DUMP payloads.
     #[inline]
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
@@ -155,7 +155,7 @@ impl Listpack {
         self.view().bytes_len()
     }
 
-    /// What the allocator was asked for, for memory accounting.
+    /// The requested allocation size, for memory accounting.
     #[inline]
     #[must_use]
     pub fn allocated_bytes(&self) -> usize {
@@ -176,8 +176,8 @@ impl Listpack {
         self.view().is_empty()
     }
 
-    /// Whether elements of `text_bytes` altogether can be added without passing the block's limit.
-    /// Callers ask before they add what a client sent.
+    /// Whether `elements` more elements, totalling `text_bytes`, fit within `LISTPACK_BYTES_MAX`.
+    /// Check this before adding client input.
     #[must_use]
     pub fn has_room_for(&self, text_bytes: usize, elements: usize) -> bool {
         self.view().has_room_for(text_bytes, elements)
@@ -186,7 +186,8 @@ impl Listpack {
     /// Adds an element at the end.
     ///
     /// # Panics
-    /// If the block would pass `LISTPACK_BYTES_MAX`, as every method that adds; see `has_room_for`.
+    /// If the listpack would exceed `LISTPACK_BYTES_MAX`. This applies to every method that adds
+    /// data; see `has_room_for`.
     #[inline]
     pub fn push_back(&mut self, text: &[u8]) -> Position {
         self.put(self.end(), 0, &Encoded::text(text), 1)
@@ -210,7 +211,7 @@ impl Listpack {
         self.put(HEADER_BYTES, 0, &Encoded::text(text), 1)
     }
 
-    /// Adds two elements at the end with one growth: a field and its value, a member and its score.
+    /// Appends two elements, such as a field and its value, with at most one reallocation.
     pub fn append_pair(&mut self, first: &[u8], second: &[u8]) {
         let (first, second) = (Encoded::text(first), Encoded::text(second));
         let at = self.end();
@@ -242,20 +243,20 @@ impl Listpack {
         }
     }
 
-    /// Adds an element before the one at `position`, and says where it is.
+    /// Adds an element before the one at `position`, and returns its position.
     #[inline]
     pub fn insert_before(&mut self, position: Position, text: &[u8]) -> Position {
         self.put(self.clamp(position), 0, &Encoded::text(text), 1)
     }
 
-    /// Adds an element after the one at `position`, and says where it is.
+    /// Adds an element after the one at `position`, and returns its position.
     #[inline]
     pub fn insert_after(&mut self, position: Position, text: &[u8]) -> Position {
         let after = self.view().after(position);
         self.put(after, 0, &Encoded::text(text), 1)
     }
 
-    /// Puts `text` in place of the element at `position`, which stays valid.
+    /// Replaces the element at `position` with `text`. The position stays valid.
     #[inline]
     pub fn replace(&mut self, position: Position, text: &[u8]) -> Position {
         let at = self.clamp(position);
@@ -271,14 +272,14 @@ impl Listpack {
         self.put(at, old, &Encoded::integer(value), usize::from(old == 0))
     }
 
-    /// Takes out the element at `position`; the one that followed it now stands there.
+    /// Removes the element at `position`, and returns the position of its successor, if any.
     #[inline]
     pub fn remove(&mut self, position: Position) -> Option<Position> {
         self.remove_at(position, 1);
         self.view().at_or_end(position.offset())
     }
 
-    /// Takes out up to `count` elements from `position` on, and says how many.
+    /// Removes up to `count` elements from `position` on, and returns the number removed.
     pub fn remove_at(&mut self, position: Position, count: usize) -> usize {
         let from = self.clamp(position);
         let mut to = from;
@@ -297,7 +298,8 @@ impl Listpack {
         removed
     }
 
-    /// Takes out up to `count` elements from `index` on (negative: from the end), and says how many.
+    /// Removes up to `count` elements from `index` on (negative: from the end), and returns the
+    /// number removed.
     pub fn remove_range(&mut self, index: i64, count: usize) -> usize {
         match self.seek(index) {
             Some(position) => self.remove_at(position, count),
@@ -305,7 +307,7 @@ impl Listpack {
         }
     }
 
-    /// Takes out every element and gives the memory back.
+    /// Removes all elements and frees their memory.
     pub fn clear(&mut self) {
         *self = Self::new();
     }
@@ -316,7 +318,7 @@ impl Listpack {
         self.view().get(index)
     }
 
-    /// Where the element at `index` stands; a negative index counts from the end.
+    /// The position of the element at `index`; a negative index counts from the end.
     #[must_use]
     pub fn seek(&self, index: i64) -> Option<Position> {
         self.view().seek(index)
@@ -329,36 +331,36 @@ impl Listpack {
         self.view().element(position)
     }
 
-    /// Where the first element stands.
+    /// The position of the first element.
     #[inline]
     #[must_use]
     pub fn first(&self) -> Option<Position> {
         self.view().first()
     }
 
-    /// Where the last element stands.
+    /// The position of the last element.
     #[inline]
     #[must_use]
     pub fn last(&self) -> Option<Position> {
         self.view().last()
     }
 
-    /// Where the element after `position` stands.
+    /// The position of the element after `position`.
     #[inline]
     #[must_use]
     pub fn next(&self, position: Position) -> Option<Position> {
         self.view().next(position)
     }
 
-    /// Where the element before `position` stands.
+    /// The position of the element before `position`.
     #[inline]
     #[must_use]
     pub fn prev(&self, position: Position) -> Option<Position> {
         self.view().prev(position)
     }
 
-    /// Where the first element equal to `needle` stands. Between two that are compared, `skip`
-    /// elements are passed over: 1 finds a field among fields and values.
+    /// The position of the first element equal to `needle`. Skips `skip` elements after each
+    /// comparison, so 1 searches only the fields of field-value pairs.
     #[inline]
     #[must_use]
     pub fn find(&self, needle: &[u8], skip: usize) -> Option<Position> {
@@ -371,7 +373,7 @@ impl Listpack {
         self.view().find_from(position, needle, skip)
     }
 
-    /// All elements in order; also backwards.
+    /// A double-ended iterator over the elements.
     #[inline]
     #[must_use]
     pub fn iter(&self) -> Iter<'_> {
@@ -385,7 +387,7 @@ impl Listpack {
         self.view().iter_from(position)
     }
 
-    /// Where each element stands, in order; also backwards.
+    /// A double-ended iterator over the positions of the elements.
     #[inline]
     #[must_use]
     pub fn positions(&self) -> Positions<'_> {
@@ -407,7 +409,7 @@ impl Listpack {
         self.view().clamp(position)
     }
 
-    /// Puts one entry at `at` in place of `removed` bytes; `added` elements more than before.
+    /// Replaces `removed` bytes at `at` with `entry`, and increases the element count by `added`.
     #[inline]
     fn put(&mut self, at: usize, removed: usize, entry: &Encoded<'_>, added: usize) -> Position {
         self.open_gap(at, removed, entry.len());
@@ -418,7 +420,7 @@ impl Listpack {
         Position::new(at)
     }
 
-    /// Makes room for `added` bytes at `at` in place of `removed` ones, and restates the size.
+    /// Replaces `removed` bytes at `at` with a gap of `added` bytes, and updates the stored size.
     fn open_gap(&mut self, at: usize, removed: usize, added: usize) {
         let used = self.used();
         let after = used.saturating_sub(removed).saturating_add(added);
@@ -435,7 +437,7 @@ impl Listpack {
         block::shrink(&mut self.block, after);
     }
 
-    /// Keeps the stored count true after `removed` and `added` elements.
+    /// Updates the stored element count, unless it is `COUNT_UNKNOWN`.
     #[inline]
     fn recount(&mut self, removed: usize, added: usize) {
         let stored = stored_count(&self.block);
@@ -456,7 +458,7 @@ impl Listpack {
     }
 }
 
-/// Equal bytes; slack does not count.
+/// Compares the encoded bytes and ignores spare capacity.
 impl PartialEq for Listpack {
     fn eq(&self, other: &Self) -> bool {
         self.bytes() == other.bytes()
@@ -494,8 +496,8 @@ fn stored_count(block: &[u8]) -> u16 {
     }
 }
 
-/// The entry at the start of `rest`, if it decodes, fits before the end byte and its back length
-/// is right; its size.
+/// The size of the first entry in `rest`, if it decodes, fits before the end byte and has a correct
+/// back length.
 fn check_entry(rest: &[u8]) -> Option<usize> {
     let (_, data) = entry::decode(rest)?;
     let entry = data.checked_add(entry::back_bytes(data))?;

@@ -1,9 +1,10 @@
 //! LZF, the compression of long strings in RDB files.
 //!
-//! Called by the RDB writer and reader for single strings. A stream is a row of control bytes:
-//! below 32 that many and one literal bytes follow; else the top three bits are a length (7: one more
-//! byte adds to it) and thirteen bits a distance back. Always holds: what `compress` gives,
-//! `decompress` turns back; `decompress` never writes or allocates more than it was told to expect.
+//! Each item starts with a control byte. A value `n` below 32 is followed by `n + 1` literal bytes.
+//! Any other value starts a back-reference: its top three bits are the length (if 7, the next byte
+//! is added), and 13 bits are the distance.
+//!
+//! `decompress` inverts `compress`, and never writes or allocates more than the expected size.
 
 use crate::integer::size_from_u32;
 
@@ -13,20 +14,20 @@ const MATCH_BYTES_MAX: usize = 264;
 const DISTANCE_MAX: usize = 8192;
 /// Three bytes of input give at most `MATCH_BYTES_MAX` of output.
 const EXPANSION_MAX: usize = 88;
-/// The table of recent positions is as large as the input deserves, between these.
+/// Bounds on the hash table's size, which scales with the input.
 const TABLE_BITS_MIN: u32 = 8;
 const TABLE_BITS_MAX: u32 = 14;
 
-/// Why bytes are not the compressed form of what was announced.
+/// An LZF decompression error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LzfError {
     /// The compressed bytes end inside an item.
     #[error("compressed string ends inside an item")]
     Cut,
-    /// A copy refers to bytes before the start.
+    /// A back-reference points before the start of the output.
     #[error("compressed string refers to before its start")]
     Distance,
-    /// The stream gives another size than announced, or no stream of its size could give it.
+    /// The output size differs from the expected size, or the input is too short to produce it.
     #[error("compressed string gives another size than the {expected} bytes announced")]
     Size {
         /// The announced size.
@@ -34,17 +35,17 @@ pub enum LzfError {
     },
 }
 
-/// Turns `input` back into exactly `expected` bytes.
+/// Decompresses `input` into exactly `expected` bytes.
 ///
 /// # Errors
-/// On every stream that does not give exactly that many; nothing large is allocated for a small
-/// stream.
+/// If the input is malformed or decompresses to another size. A small input never causes a large
+/// allocation.
 pub fn decompress(input: &[u8], expected: usize) -> Result<Vec<u8>, LzfError> {
     let mut output = Vec::new();
     decompress_into(input, expected, &mut output).map(|()| output)
 }
 
-/// As [`decompress`], in place of whatever `output` held.
+/// Like [`decompress`], but overwrites `output`.
 pub(crate) fn decompress_into(
     input: &[u8],
     expected: usize,
@@ -92,7 +93,7 @@ pub(crate) fn decompress_into(
     }
 }
 
-/// Appends `length` bytes that stand `distance` back; the copy may read what it just wrote.
+/// Appends `length` bytes from `distance` bytes back. Source and destination may overlap.
 fn copy_back(output: &mut Vec<u8>, distance: usize, length: usize) -> Result<(), LzfError> {
     let start = output
         .len()
@@ -104,7 +105,7 @@ fn copy_back(output: &mut Vec<u8>, distance: usize, length: usize) -> Result<(),
     }
     let mut left = length;
     while left > 0 {
-        // The pattern repeats: what was copied so far doubles what can be copied at once.
+        // The pattern repeats, so each iteration can copy twice as much as the previous one.
         let count = left.min(output.len().saturating_sub(start));
         output.extend_from_within(start..start.saturating_add(count));
         left = left.saturating_sub(count);
@@ -112,10 +113,10 @@ fn copy_back(output: &mut Vec<u8>, distance: usize, length: usize) -> Result<(),
     Ok(())
 }
 
-/// Compresses strings; keeps its table of positions between them.
+/// Compresses strings, reusing the allocation of its hash table.
 #[derive(Debug, Default)]
 pub struct Compressor {
-    /// Where three bytes with this hash were last seen, plus one; 0 is never.
+    /// Maps the hash of three bytes to their last offset plus one. Zero marks an empty entry.
     table: Vec<u32>,
 }
 
@@ -158,7 +159,7 @@ impl Compressor {
         (output.len() <= output_max).then_some(output)
     }
 
-    /// Notes that `three` bytes stand at `at`, and says where such bytes stood before, plus one.
+    /// Records that `three` occurs at `at`, and returns the previous table entry for its hash.
     fn remember(&mut self, three: &[u8; 3], at: usize, bits: u32) -> u32 {
         let [a, b, c] = *three;
         let hash = u32::from_le_bytes([0, a, b, c]).wrapping_mul(0x9e37_79b1);
@@ -173,7 +174,7 @@ impl Compressor {
     }
 }
 
-/// Distance and length of the match between `at` and the place that `found` (plus one) names.
+/// The distance and length of the match between offsets `at` and `found - 1`.
 fn match_bytes(input: &[u8], found: u32, at: usize) -> Option<(usize, usize)> {
     let earlier = size_from_u32(found).checked_sub(1)?;
     let distance = at.checked_sub(earlier)?;
@@ -217,7 +218,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn runs_compress_and_come_back() {
+    fn runs_compress_and_round_trip() {
         let input = vec![b'a'; 10_000];
         let packed = Compressor::new()
             .compress(&input, input.len())
@@ -227,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_pay_is_refused() {
+    fn incompressible_input_returns_none() {
         let input: Vec<u8> = (0..=255).collect();
         assert_eq!(Compressor::new().compress(&input, 252), None);
         assert_eq!(Compressor::new().compress(b"", 10), None);
@@ -253,11 +254,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_string_comes_back(
+        fn strings_round_trip(
             seed in proptest::collection::vec(any::<u8>(), 1..40),
             picks in proptest::collection::vec((0usize..40, 1usize..40), 0..200),
         ) {
-            // Text made of repeated parts, so that there is something to find.
+            // Build the input from repeated parts, so that it contains matches.
             let mut input = Vec::new();
             for (from, count) in picks {
                 input.extend(seed.iter().cycle().skip(from).take(count));
@@ -270,7 +271,7 @@ mod tests {
         }
 
         #[test]
-        fn any_stream_is_bounded(
+        fn decompressed_output_always_has_the_expected_size(
             stream in proptest::collection::vec(any::<u8>(), 0..100),
             expected in 0usize..5000,
         ) {

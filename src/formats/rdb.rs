@@ -3,16 +3,16 @@
 //! | file | what |
 //! |---|---|
 //! | `codes` | opcodes, type codes, markers |
-//! | `part` | the pieces in which values are handed over; the trait that takes them |
-//! | `reader` | files as rows of records |
-//! | `salvage` | what is certain of a damaged value |
-//! | `skip` | where a value ends, without looking into it |
+//! | `part` | the parts of a decoded value, and the trait that receives them |
+//! | `reader` | reads a file record by record |
+//! | `salvage` | recovers elements from a damaged value |
+//! | `skip` | skips a value without decoding it |
 //! | `value`, `stream`, `stream_id`, `stream_producers`, `ziplist`, `packed`, `module`, `array` | one value, by its type code |
-//! | `module_values` | what modules save, taken apart and put together |
+//! | `module_values` | encodes and decodes module payloads |
 //! | `json` | JSON documents as RedisJSON and valkey-json save them |
 //! | `series` | time series as Redis's module saves them |
 //! | `writer`, `value_writer`, `stream_writer` | files of version 10 |
-//! | `block_mark`, `block_scan` | what lets a reader go on behind damage |
+//! | `block_mark`, `block_scan` | block checksums, for resuming after corruption |
 //! | `dump` | payloads of DUMP and RESTORE |
 //! | `input`, `output` | lengths and strings, position and checksum |
 

@@ -1,15 +1,15 @@
-//! The strict form of a command that effects have in the log: an array of strings, `*2\r\n$3\r\n…`.
+//! The strict encoding of effects in the Raft log: an array of bulk strings, `*2\r\n$3\r\n…`.
 //!
 //! The engine writes effects with [`encode_command`] and replays them with [`read_command`]; both
-//! run for every write. Always holds: what the reader accepts is exactly what the writer gives,
-//! so equal effects have equal bytes.
+//! run for every write. The reader accepts only the writer's canonical encoding, so equal effects
+//! have equal bytes.
 
 use bytes::BytesMut;
 use thiserror::Error;
 
 use crate::decimal::{parse_i64, put_header, short_header};
 
-/// Bytes that `encode_command` has not written, or not all of them.
+/// The input is truncated, or is not in the encoding of `encode_command`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("malformed command: {expected} expected at byte {at}")]
 pub struct MalformedCommand {
@@ -21,8 +21,8 @@ pub struct MalformedCommand {
 
 /// The longest header: a marker, a number of nineteen digits, a line end.
 const HEADER_BYTES_MAX: usize = 22;
-/// This fraction of a command's size is reserved behind it. Otherwise the next small command would
-/// double a buffer that a large one has filled.
+/// This fraction of a command's size is reserved as extra capacity. Otherwise the next small
+/// command would double a buffer that a large one has filled.
 const SLACK_DIVISOR: usize = 64;
 
 /// Appends one command. It has at least one argument, its name.
@@ -43,13 +43,12 @@ pub fn encode_command<A: AsRef<[u8]>>(arguments: &[A], out: &mut BytesMut) {
     }
 }
 
-/// Reads the command at the front of `input`: appends its arguments to `arguments`, in place, and
-/// returns how many bytes it has.
+/// Reads the first command in `input`. Appends its arguments to `arguments` as borrowed slices, and
+/// returns its length in bytes.
 ///
 /// # Errors
 ///
-/// If the bytes are not a whole command as `encode_command` writes it. `arguments` may then hold
-/// some of them.
+/// If the command is truncated or not canonical. Some arguments may already have been appended.
 #[inline]
 pub fn read_command<'a>(
     input: &'a [u8],
@@ -109,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_have_these_bytes() {
+    fn commands_encode_to_the_golden_bytes() {
         assert_eq!(
             &encoded(&[&b"SET"[..], b"", b"a\r\nb"])[..],
             b"*3\r\n$3\r\nSET\r\n$0\r\n\r\n$4\r\na\r\nb\r\n"
@@ -159,7 +158,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn commands_come_back(
+        fn commands_round_trip(
             commands in prop::collection::vec(
                 prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 1..15), 1..5)
         ) {
@@ -192,7 +191,7 @@ mod tests {
         }
 
         #[test]
-        fn a_cut_command_is_refused(
+        fn a_truncated_command_is_rejected(
             command in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..30), 1..5)
         ) {
             let bytes = encoded(&command);

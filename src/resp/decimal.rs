@@ -1,7 +1,7 @@
-//! Whole numbers as decimal text, and the `$12\r\n` headers that are made of them.
+//! Formats and parses decimal integers and RESP headers such as `$12\r\n`.
 //!
 //! Replies, effects and the parser call it for every command, so it avoids `core::fmt` and the
-//! heap. Always holds: `parse_i64` accepts exactly the texts that `DecimalText` gives.
+//! heap. Invariant: `parse_i64` accepts exactly the texts that `DecimalText` gives.
 
 use bytes::BytesMut;
 
@@ -11,7 +11,7 @@ const DECIMAL_BYTES_MAX: usize = 20;
 /// A marker, the longest number and the line end.
 pub(crate) const HEADER_BYTES_MAX: usize = 24;
 
-/// The texts of 0 to 99. Two digits a division halve the divisions.
+/// The two-digit strings 00 to 99. Emitting pairs halves the number of divisions.
 const DIGIT_PAIRS: [[u8; 2]; 100] = digit_pairs();
 
 #[expect(
@@ -34,12 +34,12 @@ const fn digit_pairs() -> [[u8; 2]; 100] {
     pairs
 }
 
-/// Room for the decimal text of one integer, so that formatting needs no allocation.
+/// A buffer for formatting one integer without allocating.
 #[derive(Clone, Debug)]
 pub struct DecimalText([u8; DECIMAL_BYTES_MAX]);
 
 impl DecimalText {
-    /// Room without content.
+    /// Creates an empty buffer.
     #[must_use]
     #[inline]
     pub const fn new() -> Self {
@@ -60,7 +60,7 @@ impl Default for DecimalText {
     }
 }
 
-/// Room for one header line: a marker, a number and the line end.
+/// A buffer for one header line: a marker, a number and the line end.
 pub(crate) struct HeaderText([u8; HEADER_BYTES_MAX]);
 
 impl HeaderText {
@@ -89,13 +89,13 @@ impl HeaderText {
     /// The line for `marker` and a size or count.
     #[inline]
     pub(crate) fn format_len(&mut self, marker: u8, len: usize) -> &[u8] {
-        // Nothing in memory is larger than `isize::MAX` bytes, so the cap is never met.
+        // Nothing in memory is larger than `isize::MAX` bytes, so the conversion cannot fail.
         self.format(marker, i64::try_from(len).unwrap_or(i64::MAX))
     }
 }
 
-/// Appends the line for `marker` and a size or count. Nearly all have three digits or fewer: copies of a known length are single
-/// stores, others a call.
+/// Appends a header line with `marker` and `len`. Up to three digits, the common case, use
+/// fixed-size copies, which compile to plain stores instead of a `memcpy` call.
 #[inline]
 pub(crate) fn put_header(out: &mut BytesMut, marker: u8, len: usize) {
     let number = u64::try_from(len).unwrap_or(u64::MAX);
@@ -131,7 +131,7 @@ fn write_backwards(room: &mut [u8], value: i64) -> usize {
     rest.len()
 }
 
-/// Writes `bytes` at the end of `room` and returns the room before them.
+/// Writes `bytes` at the end of `room` and returns the slice before them.
 #[inline]
 fn put_last<const N: usize>(room: &mut [u8], bytes: [u8; N]) -> &mut [u8] {
     match room.split_last_chunk_mut::<N>() {
@@ -139,7 +139,7 @@ fn put_last<const N: usize>(room: &mut [u8], bytes: [u8; N]) -> &mut [u8] {
             *tail = bytes;
             head
         }
-        // Both rooms are made for the longest number.
+        // Unreachable: both callers' buffers fit the longest number.
         None => &mut [],
     }
 }
@@ -177,9 +177,8 @@ pub fn parse_i64(text: &[u8]) -> Option<i64> {
     }
 }
 
-/// Reads a header of one to three digits, as nearly all are, at the front of `input`: its number
-/// and how many bytes it has, with the carriage return and the byte after that, whatever it is.
-/// `None` means to look closer.
+/// Fast path for a header of one to three digits. Returns its value and its length, including the
+/// CR and the unchecked byte after it. `None` means that the caller must use the slow path.
 #[inline]
 pub(crate) fn short_header(input: &[u8], marker: u8) -> Option<(u16, usize)> {
     fn digit(byte: u8) -> u16 {
@@ -252,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_at_every_power_of_ten_have_their_text() {
+    fn numbers_around_every_power_of_ten_are_formatted_correctly() {
         let mut value = 1i64;
         loop {
             for near in [value.saturating_sub(1), value, value.saturating_add(1)] {
@@ -276,7 +275,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_number_comes_back(value: i64) {
+        fn integers_round_trip(value: i64) {
             let mut room = DecimalText::new();
             let text = room.format(value);
             prop_assert_eq!(text.to_vec(), value.to_string().into_bytes());

@@ -1,6 +1,6 @@
 //! Floating point numbers as text: C's `%.17g` here, and the short form of replies in `shortest`.
 //!
-//! Always holds: reading a text back gives the same number.
+//! Both forms parse back to the same number.
 
 mod grisu;
 mod shortest;
@@ -9,25 +9,25 @@ use std::fmt::{self, Write as _};
 
 use crate::decimal::DecimalText;
 
-/// How many significant digits `%.17g` keeps: enough for every double to come back.
+/// How many significant digits `%.17g` keeps: enough for every double to round-trip.
 const SIGNIFICANT_DIGITS: i32 = 17;
 
 /// The longest text is a sign, `0.000`, and seventeen digits; `e` notation is shorter.
 const DOUBLE_BYTES_MAX: usize = 32;
 
-/// Room for the text of one floating point number, so that formatting needs no allocation.
+/// A buffer for the text of one floating point number, so that formatting needs no allocation.
 #[derive(Clone, Debug, Default)]
 pub struct DoubleText(Room);
 
 impl DoubleText {
-    /// Room without content.
+    /// Creates an empty buffer.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Writes `value` as `%.17g` does, and returns its text.
-    /// Infinities are `inf` and `-inf`, no number is `nan`.
+    /// Writes `value` as `%.17g` does, and returns its text. Infinities are `inf` and `-inf`, and
+    /// NaN is `nan`.
     pub fn format(&mut self, value: f64) -> &[u8] {
         self.0.len = 0;
         if value.is_nan() {
@@ -62,7 +62,7 @@ fn small_integer(value: f64) -> Option<i64> {
 /// `%.17g` of a finite number.
 fn write_general(value: f64, out: &mut Room) {
     let mut scientific = Room::default();
-    // The room is larger than any such text, and writing to it does nothing else that could fail.
+    // The buffer fits any double, and writing to it cannot fail.
     let _ = write!(scientific, "{:.16e}", value.abs());
     let Some((digits, exponent)) = split_scientific(scientific.filled()) else {
         return;
@@ -77,7 +77,7 @@ fn write_general(value: f64, out: &mut Room) {
     }
 }
 
-/// Takes `d.ddde-5` apart: its digits without trailing zeros, and its exponent.
+/// Splits `d.ddde-5` into its digits, without trailing zeros, and its exponent.
 fn split_scientific(text: &[u8]) -> Option<(Digits, i32)> {
     let text = std::str::from_utf8(text).ok()?;
     let (mantissa, exponent) = text.split_once('e')?;
@@ -89,11 +89,12 @@ fn split_scientific(text: &[u8]) -> Option<(Digits, i32)> {
     Some((Digits(digits), exponent.parse().ok()?))
 }
 
-/// At least one significant digit, without trailing zeros (but for zero itself).
+/// At least one significant digit, without trailing zeros (except for zero itself).
 struct Digits(Room);
 
 impl Digits {
-    /// The first `count` digits and the others; zeros are added where `count` is more than all.
+    /// Returns the first `count` digits, the number of zeros needed to pad them to `count`, and the
+    /// remaining digits.
     fn split(&self, count: usize) -> (&[u8], usize, &[u8]) {
         match self.0.filled().split_at_checked(count) {
             Some((whole, fraction)) => (whole, 0, fraction),
@@ -140,7 +141,7 @@ fn write_scientific(digits: Digits, exponent: i32, out: &mut Room) {
     out.push(DecimalText::new().format(magnitude));
 }
 
-/// A short text on the stack. What does not fit is dropped, which no caller here can reach.
+/// A fixed-size stack buffer. Writes that do not fit are dropped, but no caller writes that much.
 #[derive(Clone, Debug, Default)]
 struct Room {
     bytes: [u8; DOUBLE_BYTES_MAX],
@@ -179,7 +180,7 @@ mod tests {
 
     /// The right-hand sides are what `printf("%.17g")` of the GNU C library prints.
     #[test]
-    fn texts_are_those_of_printf() {
+    fn output_matches_printf() {
         for (value, want) in [
             (0.0, "0"),
             (-0.0, "-0"),
@@ -219,7 +220,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_double_comes_back(bits: u64) {
+        fn doubles_round_trip(bits: u64) {
             let value = f64::from_bits(bits);
             let text = text_of(value);
             let read: f64 = text.parse().expect("it is a number");
@@ -227,7 +228,7 @@ mod tests {
         }
 
         #[test]
-        fn a_whole_number_is_its_digits(value in -99_999_999_999_999_900i64..99_999_999_999_999_900) {
+        fn integers_print_as_plain_digits(value in -99_999_999_999_999_900i64..99_999_999_999_999_900) {
             let value = value as f64;
             prop_assert_eq!(text_of(value), format!("{value:.0}"));
         }

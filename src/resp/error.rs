@@ -1,22 +1,22 @@
-//! What makes a connection's input unusable, in Redis's words.
+//! Protocol errors, with Redis's messages.
 //!
-//! The parser gives it, the server answers it and closes the connection: after such an error
-//! nobody knows where the next command would begin.
+//! The server replies with the error and closes the connection, because the start of the next
+//! command is unknown.
 
 use thiserror::Error;
 
 use crate::Reply;
 
-/// Input that no further command can be read from. Its text is Redis's, without the `ERR` before it.
+/// An unrecoverable parse error. Its message is Redis's, without the `ERR` prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum ProtocolError {
-    /// A typed command without an end within the limit.
+    /// An inline command exceeds the line length limit.
     #[error("Protocol error: too big inline request")]
     InlineTooBig,
-    /// A typed command in which a quotation is not closed, or closes in the middle of a word.
+    /// An inline command has an unclosed quote, or a closing quote in the middle of a word.
     #[error("Protocol error: unbalanced quotes in request")]
     UnbalancedQuotes,
-    /// The count of arguments has no end within the limit.
+    /// The argument count's line exceeds the line length limit.
     #[error("Protocol error: too big mbulk count string")]
     CountTooLong,
     /// The count of arguments is not a number, or above the limit.
@@ -25,10 +25,10 @@ pub enum ProtocolError {
     /// More arguments than a client may send before it has authenticated.
     #[error("Protocol error: unauthenticated multibulk length")]
     CountUnauthenticated,
-    /// The length of an argument has no end within the limit.
+    /// A bulk length's line exceeds the line length limit.
     #[error("Protocol error: too big bulk count string")]
     LengthTooLong,
-    /// Something else stands where an argument should begin.
+    /// An argument does not start with `$`.
     #[error("Protocol error: expected '$', got '{}'", printable(*.got))]
     DollarExpected {
         /// The byte that was found.
@@ -46,7 +46,7 @@ impl ProtocolError {
     /// Writes the error that the client gets before its connection closes.
     pub fn write_to(&self, reply: &mut Reply) {
         match *self {
-            // The byte goes back as it came, which text cannot do.
+            // Echo the raw byte, which may not be valid UTF-8.
             Self::DollarExpected { got } => {
                 reply
                     .error([b"ERR Protocol error: expected '$', got '", &[got][..], b"'"].concat());
@@ -56,7 +56,7 @@ impl ProtocolError {
     }
 }
 
-/// A byte for a log line: line ends are blanks, as on the wire.
+/// Converts a byte for the server log. CR and LF become spaces, as in the reply.
 fn printable(byte: u8) -> char {
     match byte {
         b'\r' | b'\n' => ' ',

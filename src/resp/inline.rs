@@ -7,12 +7,12 @@
 
 use crate::ProtocolError;
 
-/// Splits `line` into words. Their bytes are appended to `words`, and `on_word` learns the start
-/// and end of each in it.
+/// Splits `line` into words. Appends each word to `words`, and calls `on_word` with its start and
+/// end offsets there.
 ///
 /// # Errors
 ///
-/// `UnbalancedQuotes`, after which what was appended means nothing.
+/// `UnbalancedQuotes`. The appended bytes must then be ignored.
 pub fn split_inline(
     line: &[u8],
     words: &mut Vec<u8>,
@@ -39,12 +39,12 @@ fn skip_blanks(mut rest: &[u8]) -> &[u8] {
     rest
 }
 
-/// What C's `isspace` calls a blank. Inside of a word only some of these end it.
+/// Matches C's `isspace`. Vertical tab and form feed do not end an unquoted word.
 fn is_blank(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\n' | b'\r' | 0x0b | 0x0c)
 }
 
-/// Appends one word, in which quotations may begin anywhere, and returns what follows it.
+/// Appends one word and returns the rest of the line. A quote may open in the middle of a word.
 fn read_word<'a>(mut rest: &'a [u8], word: &mut Vec<u8>) -> Result<&'a [u8], ProtocolError> {
     loop {
         rest = match rest {
@@ -185,7 +185,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn quoted_bytes_come_back(words in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..20), 0..6)) {
+        fn quoted_words_round_trip(words in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..20), 0..6)) {
             let mut line = Vec::new();
             for word in &words {
                 line.push(b'"');

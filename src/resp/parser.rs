@@ -1,39 +1,40 @@
-//! Finds one command after another in a connection's read buffer, as Redis 7.0 does.
+//! Parses commands incrementally from a connection's read buffer, as Redis 7.0 does.
 //!
-//! The connection calls [`CommandParser::parse`] with all bytes that it has not consumed yet. A
-//! command that is not complete is taken up again where it was left, so that a large argument that
-//! arrives in a thousand reads is not looked at a thousand times. Arguments are not copied: they
-//! are places in the buffer (those of inline commands, which may need unescaping, in a buffer
-//! of the parser). Always holds: `position <= input.len()`, and every place lies before `position`.
+//! The connection passes all unconsumed bytes to [`CommandParser::parse`]. Parsing of an incomplete
+//! command resumes where it stopped, so an argument that spans many reads is not rescanned.
+//! Arguments are ranges of the read buffer, not copies. Only inline commands are copied, into the
+//! parser's own buffer, because they may need unescaping.
+//!
+//! Invariant: `position <= input.len()`, and every range lies before `position`.
 
 use std::mem;
 
 use crate::decimal::{parse_i64, short_header};
 use crate::{ProtocolError, split_inline};
 
-/// The longest inline command and the longest header line that is waited for.
+/// The maximum length of an inline command or a header line.
 const LINE_BYTES_MAX: usize = 64 * 1024;
 
-/// Redis takes as many arguments as a C `int` counts.
+/// Redis limits the argument count to C's `INT_MAX`.
 const ARGUMENTS_COUNT_MAX: i64 = 0x7fff_ffff;
 
 /// Before it has authenticated, a client needs little more than `AUTH` and `HELLO`.
 const UNAUTHENTICATED_ARGUMENTS_COUNT_MAX: i64 = 10;
 const UNAUTHENTICATED_BULK_BYTES_MAX: i64 = 16 * 1024;
 
-/// Places that are kept for the next command; a larger command gives its room back.
+/// The capacity that is retained between commands. Any excess is freed.
 const KEPT_PLACES_COUNT_MAX: usize = 1024;
 const KEPT_WORDS_BYTES_MAX: usize = 4096;
 
-/// `proto-max-bulk-len` as it is without configuration.
+/// The default of `proto-max-bulk-len`.
 const BULK_BYTES_MAX_DEFAULT: usize = 512 * 1024 * 1024;
 
-/// Whether the client has shown who it is, or need not.
+/// The client's authentication state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
     /// A password is required and has not been given.
     Unauthenticated,
-    /// All commands may come.
+    /// The client has authenticated, or does not need to.
     Authenticated,
 }
 
@@ -60,23 +61,23 @@ impl Default for Limits {
 pub enum Progress {
     /// No whole command yet. Read more, append it, and parse again from the same first byte.
     Incomplete {
-        /// At least so many bytes are missing. Useful for the next read's size, but it is the
-        /// client's word: room for all of it should not be set aside at once.
+        /// A lower bound on the missing bytes, for sizing the next read. The client controls it, so
+        /// do not preallocate all of it.
         missing_bytes_hint: usize,
     },
     /// A command: see [`CommandParser::arguments`]. Then drop its bytes and parse the next.
     Command {
-        /// How many bytes it has.
+        /// Its length in bytes.
         consumed_bytes: usize,
     },
-    /// An empty line or an array of nothing. It has no reply. Drop its bytes and go on.
+    /// An empty line or array, which gets no reply. Drop its bytes and continue.
     Empty {
-        /// How many bytes it has.
+        /// Its length in bytes.
         consumed_bytes: usize,
     },
 }
 
-/// Where one argument stands.
+/// The byte range of one argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Place {
     start: usize,
@@ -97,7 +98,7 @@ enum State {
         remaining: i64,
         bytes: usize,
     },
-    /// A command was given out; the next call begins a new one.
+    /// A command was returned; the next call begins a new one.
     Complete,
 }
 
@@ -105,7 +106,7 @@ enum State {
 #[derive(Debug)]
 pub struct CommandParser {
     state: State,
-    /// The first byte that has not been understood yet.
+    /// The offset of the first unparsed byte.
     position: usize,
     /// The bytes from `position` to here hold no line end.
     searched: usize,
@@ -122,7 +123,7 @@ impl Default for CommandParser {
 }
 
 impl CommandParser {
-    /// A parser before its first command.
+    /// Creates a parser.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -135,12 +136,12 @@ impl CommandParser {
         }
     }
 
-    /// Looks for a whole command at the front of `input`, which holds all bytes since the end of
-    /// the last command. After `Incomplete` the same bytes come again with more behind them.
+    /// Parses the first command in `input`, which must start where the last command ended. After
+    /// `Incomplete`, call again with the same bytes plus the new ones.
     ///
     /// # Errors
     ///
-    /// The input can not be understood any more: answer, and close the connection.
+    /// If the input violates the protocol. Send the error and close the connection.
     #[inline]
     pub fn parse(&mut self, input: &[u8], limits: &Limits) -> Result<Progress, ProtocolError> {
         if self.state == State::Complete {
@@ -170,7 +171,7 @@ impl CommandParser {
                 },
                 State::Bulk { remaining, bytes } => {
                     let end = self.position.saturating_add(bytes);
-                    // The two bytes after it are not looked at, as in Redis.
+                    // As in Redis, the trailing CRLF is skipped without being checked.
                     let next = end.saturating_add(2);
                     if next > input.len() {
                         return Ok(incomplete(next.saturating_sub(input.len())));
@@ -188,10 +189,10 @@ impl CommandParser {
         }
     }
 
-    /// The short way for a command that has arrived whole and has only arguments below 1,000 bytes, as nearly all have: gives
-    /// each of them to `take`, and returns how many bytes the command has.
+    /// Fast path for a complete command whose arguments are all below 1,000 bytes, the common case.
+    /// Passes each argument to `take`, and returns the command's length in bytes.
     ///
-    /// `None` means to ask [`CommandParser::parse`], and to forget what `take` was given.
+    /// On `None`, discard what `take` received and call [`CommandParser::parse`].
     #[inline]
     pub fn parse_small<'a>(
         &mut self,
@@ -226,8 +227,8 @@ impl CommandParser {
         }
     }
 
-    /// The arguments of a command that came as an array: they stand in `input` and outlive the
-    /// parser's next command. Those of an inline command do not: it has none here.
+    /// Like `arguments`, but the slices borrow only from `input`, so they outlive the next `parse`.
+    /// Yields nothing for an inline command.
     #[inline]
     pub fn arguments_in_input<'s, 'a>(
         &'s self,
@@ -251,7 +252,7 @@ impl CommandParser {
         self.inline = false;
         self.places.clear();
         self.words.clear();
-        // One command with a million arguments must not hold their room for ever.
+        // Do not retain the memory of one huge command forever.
         self.places.shrink_to(KEPT_PLACES_COUNT_MAX);
         self.words.shrink_to(KEPT_WORDS_BYTES_MAX);
     }
@@ -266,7 +267,7 @@ impl CommandParser {
         }
     }
 
-    /// The number of arguments, once its line is there.
+    /// Parses the argument count. `None` if its line is incomplete.
     #[inline]
     fn parse_count(&mut self, input: &[u8], limits: &Limits) -> Result<Option<i64>, ProtocolError> {
         if let Some(count) = self.take_short_header(input, b'*') {
@@ -282,7 +283,7 @@ impl CommandParser {
         check_count(count, limits).map(Some)
     }
 
-    /// The length of the next argument, once its line is there.
+    /// Parses the next argument's length. `None` if its line is incomplete.
     #[inline]
     fn parse_length(
         &mut self,
@@ -300,7 +301,7 @@ impl CommandParser {
                 let bytes = parse_i64(digits).ok_or(ProtocolError::LengthInvalid)?;
                 check_length(bytes, limits).map(Some)
             }
-            // A line of nothing: what was found is its end.
+            // For an empty line, the unexpected byte is its CR.
             _ => Err(ProtocolError::DollarExpected {
                 got: line.first().copied().unwrap_or(b'\r'),
             }),
@@ -314,7 +315,7 @@ impl CommandParser {
         Some(i64::from(value))
     }
 
-    /// Takes a line up to its carriage return and the byte after that, whatever it is.
+    /// Consumes a line, its CR, and the following byte, which is not checked.
     #[cold]
     fn take_header<'a>(
         &mut self,
@@ -352,9 +353,8 @@ impl CommandParser {
         Ok(self.finish())
     }
 
-    /// Finds `wanted` from `position` on, or learns that there is none yet. A NUL byte hides all
-    /// that follows: text has none, so the connection carries something else, and is refused
-    /// once it has sent too much of it.
+    /// Finds `wanted` at or after `position`. The search never passes a NUL byte, which indicates
+    /// binary data. Such input is rejected once it exceeds the line length limit.
     fn find_line_end(
         &mut self,
         input: &[u8],
@@ -367,8 +367,8 @@ impl CommandParser {
         let stop = from.saturating_add(found.unwrap_or(rest.len()));
         self.searched = stop;
         let is_line_end = input.get(stop) == Some(&wanted);
-        // A line that is too long is refused even if its end is there, so that the answer does
-        // not depend on how the bytes were cut into reads.
+        // Reject an overlong line even if it is complete, so that the result does not depend on how
+        // the input was split into reads.
         let seen = if is_line_end { stop } else { input.len() };
         if seen.saturating_sub(self.position) > LINE_BYTES_MAX {
             return Err(too_long);

@@ -1,8 +1,8 @@
-//! Writes replies into one buffer, in the shape of the session's protocol.
+//! Encodes replies into a buffer, in the session's protocol version.
 //!
-//! Handlers call one method per element; the connection sends the bytes from the front. Always
-//! holds: an aggregate's header is followed by as many elements as it says, which is the
-//! caller's duty, and no text of an error or a status can break out of its line.
+//! Handlers call one method per element, and the connection sends bytes from the front. The caller
+//! must write as many elements as an aggregate's header declares. Errors and simple strings are
+//! sanitized so that they cannot contain a line break.
 
 mod buffer;
 
@@ -17,14 +17,14 @@ use crate::double::DoubleText;
 /// Which version of the protocol a session speaks; `HELLO` changes it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Protocol {
-    /// What every client begins with.
+    /// The initial protocol of every connection.
     #[default]
     Resp2,
     /// With maps, sets, doubles, booleans and pushed messages.
     Resp3,
 }
 
-/// What [`Reply::unmute`] puts back.
+/// The state that [`Reply::unmute`] restores.
 #[derive(Debug)]
 #[must_use = "the reply takes no string until this is given back"]
 pub struct Muted {
@@ -59,8 +59,8 @@ impl Reply {
         }
     }
 
-    /// From now on a string is left out if the buffer would hold more bytes than this with it: a
-    /// short command may ask for one large value again and again.
+    /// Limits the buffer's size: `bulk` drops a string that would exceed it, and flags an overflow.
+    /// Otherwise a short command could exhaust memory by requesting a large value many times.
     #[inline]
     pub const fn set_bytes_max(&mut self, bytes_max: usize) {
         self.bytes_max = bytes_max;
@@ -72,14 +72,15 @@ impl Reply {
         self.bytes_max
     }
 
-    /// Whether a string was ever left out. Then nothing of the buffer may be sent any more.
+    /// Whether the size limit has dropped a string. If so, the buffer must not be sent.
     #[must_use]
     #[inline]
     pub const fn has_overflowed(&self) -> bool {
         self.has_overflowed
     }
 
-    /// Leaves all strings out of a reply that nobody is to hear. What is left of it must be truncated.
+    /// Makes `bulk` drop its strings, for a reply that will not be sent. Other elements are still
+    /// written, so the caller must truncate them.
     pub const fn mute(&mut self) -> Muted {
         Muted {
             bytes_max: std::mem::replace(&mut self.bytes_max, 0),
@@ -87,7 +88,7 @@ impl Reply {
         }
     }
 
-    /// Takes strings again; those that were left out meanwhile are no overflow.
+    /// Undoes `mute`. Strings that were dropped while muted do not count as an overflow.
     pub const fn unmute(&mut self, muted: &Muted) {
         self.bytes_max = muted.bytes_max;
         self.has_overflowed = muted.has_overflowed;
@@ -110,13 +111,13 @@ impl Reply {
         self.out.put(b"+OK\r\n");
     }
 
-    /// A status: one line. Line ends in `text` become blanks.
+    /// Writes a simple string. CR and LF become spaces.
     pub fn simple(&mut self, text: impl AsRef<[u8]>) {
         self.line(b'+', text.as_ref());
     }
 
-    /// An error, which begins with its code word. Line ends in `text` become blanks, but for those
-    /// at its end, which vanish.
+    /// Writes an error. `text` starts with the error code. Trailing CR and LF are removed, and any
+    /// others become spaces.
     pub fn error(&mut self, text: impl AsRef<[u8]>) {
         let mut text = text.as_ref();
         while let [head @ .., b'\r' | b'\n'] = text {
@@ -125,13 +126,13 @@ impl Reply {
         self.line(b'-', text);
     }
 
-    /// A whole number.
+    /// Writes an integer.
     #[inline]
     pub fn integer(&mut self, value: i64) {
         self.header(b':', value);
     }
 
-    /// A string of any bytes.
+    /// Writes a bulk string.
     #[inline]
     pub fn bulk(&mut self, bytes: &[u8]) {
         if self.out.len().saturating_add(bytes.len()) > self.bytes_max {
@@ -141,7 +142,7 @@ impl Reply {
         self.out.put_bulk(bytes);
     }
 
-    /// A string, or null where there is none.
+    /// Writes a bulk string, or null for `None`.
     #[inline]
     pub fn bulk_or_null(&mut self, bytes: Option<&[u8]>) {
         match bytes {
@@ -150,23 +151,23 @@ impl Reply {
         }
     }
 
-    /// A string that is made by `Display`, without a detour over the heap.
+    /// Formats `value` as a bulk string, without a temporary allocation.
     pub fn bulk_display(&mut self, value: impl Display) {
         let start = self.out.len();
-        // Writing to the buffer does not fail; a `Display` that does leaves a shorter text.
+        // Writing to the buffer cannot fail. A failing `Display` just yields a shorter string.
         let _ = write!(self.out, "{value}");
         let len = self.out.len().saturating_sub(start);
         self.insert_header(start, b'$', len);
         self.out.put(b"\r\n");
     }
 
-    /// A whole number as a string.
+    /// Writes an integer as a bulk string.
     #[inline]
     pub fn bulk_integer(&mut self, value: i64) {
         self.bulk(DecimalText::new().format(value));
     }
 
-    /// Nothing, where a string could be.
+    /// Writes a null, which is a null bulk string in RESP2.
     #[inline]
     pub fn null(&mut self) {
         self.out.put(match self.protocol {
@@ -175,7 +176,7 @@ impl Reply {
         });
     }
 
-    /// Nothing, where an array could be.
+    /// Writes a null, which is a null array in RESP2.
     #[inline]
     pub fn null_array(&mut self) {
         self.out.put(match self.protocol {
@@ -184,26 +185,26 @@ impl Reply {
         });
     }
 
-    /// `len` elements follow.
+    /// Starts an array of `len` elements.
     #[inline]
     pub fn array(&mut self, len: usize) {
         self.header_len(b'*', len);
     }
 
-    /// `pairs` keys follow, each with its value.
+    /// Starts a map of `pairs` key-value pairs.
     #[inline]
     pub fn map(&mut self, pairs: usize) {
         let (marker, len) = self.map_header(pairs);
         self.header_len(marker, len);
     }
 
-    /// `len` elements follow, in no order and without doubles.
+    /// Starts a set of `len` distinct, unordered elements.
     #[inline]
     pub fn set(&mut self, len: usize) {
         self.header_len(self.set_marker(), len);
     }
 
-    /// A message of `len` elements that answers no command.
+    /// Starts an out-of-band push message of `len` elements.
     #[inline]
     pub fn push(&mut self, len: usize) {
         let marker = match self.protocol {
@@ -213,19 +214,19 @@ impl Reply {
         self.header_len(marker, len);
     }
 
-    /// `pairs` facts about the reply that comes after them. Only RESP3 has attributes: the caller
-    /// checks `protocol` first.
+    /// Starts an attribute map of `pairs` entries, which annotates the next reply. RESP3 only: the
+    /// caller must check `protocol`.
     pub fn attribute(&mut self, pairs: usize) {
         debug_assert_eq!(self.protocol, Protocol::Resp3, "RESP2 has no attributes");
         self.header_len(b'|', pairs);
     }
 
-    /// A floating point number: its shortest text as a string, or RESP3's own type.
+    /// Writes a double in its short form. RESP2 uses a bulk string.
     pub fn double(&mut self, value: f64) {
         self.double_text(DoubleText::new().shortest(value));
     }
 
-    /// A floating point number whose text the caller made.
+    /// Writes a double that the caller has formatted.
     pub fn double_text(&mut self, text: &[u8]) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(text),
@@ -233,7 +234,7 @@ impl Reply {
         }
     }
 
-    /// True or false: 1 or 0 in RESP2.
+    /// Writes a boolean, which is 1 or 0 in RESP2.
     pub fn boolean(&mut self, value: bool) {
         self.out.put(match (self.protocol, value) {
             (Protocol::Resp2, false) => b":0\r\n",
@@ -243,7 +244,7 @@ impl Reply {
         });
     }
 
-    /// A whole number of any size, as its digits.
+    /// Writes a big number from its decimal digits.
     pub fn big_number(&mut self, digits: &str) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(digits.as_bytes()),
@@ -251,7 +252,7 @@ impl Reply {
         }
     }
 
-    /// A text for people; `format` says what it is, as in `txt` or `mkd`.
+    /// Writes a verbatim string with a `format` such as `txt` or `mkd`.
     pub fn verbatim(&mut self, format: [u8; 3], text: &[u8]) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(text),
@@ -265,17 +266,18 @@ impl Reply {
         }
     }
 
-    /// Bytes that are a reply already, in this protocol.
+    /// Appends bytes that are already encoded in this protocol version.
     pub fn raw(&mut self, encoded: &[u8]) {
         self.out.put(encoded);
     }
 
-    /// Moves all that another one holds, in this protocol, to the end. What is large is not copied.
+    /// Moves the contents of `other`, which must use the same protocol version, to the end. Large
+    /// contents are not copied.
     pub fn append(&mut self, other: &mut Self) {
         self.out.append(&mut other.out);
     }
 
-    /// Puts a few bytes before what was written from `start` on.
+    /// Inserts a few bytes at offset `start`.
     pub fn insert(&mut self, start: usize, bytes: &[u8]) {
         self.out.insert(start, bytes);
     }
@@ -320,27 +322,27 @@ impl Reply {
         self.out.len() == 0
     }
 
-    /// Drops what was written after the buffer had `len` bytes: what a failing handler left.
+    /// Truncates the buffer to `len` bytes, for example to drop a failed handler's partial reply.
     #[inline]
     pub fn truncate(&mut self, len: usize) {
         self.out.truncate(len);
     }
 
-    /// The first of the bytes that wait to be sent, as far as they stand together: none only if nothing waits.
+    /// The first contiguous slice of unsent bytes. Empty only if the buffer is empty.
     #[must_use]
     #[inline]
     pub fn front(&self) -> &[u8] {
         self.out.front()
     }
 
-    /// All that waits, which is copied together first if it is large.
+    /// All unsent bytes as one slice. Copies them if they are not contiguous.
     #[inline]
     pub fn joined(&mut self) -> &[u8] {
         self.out.join();
         self.out.front()
     }
 
-    /// What was written after the buffer had `start` bytes: a copy, if it does not stand together.
+    /// The bytes from offset `start` on. Copies them if they are not contiguous.
     #[must_use]
     pub fn bytes_from(&self, start: usize) -> Cow<'_, [u8]> {
         self.out.bytes_from(start)
@@ -357,13 +359,13 @@ impl Reply {
         self.out.take_front(count)
     }
 
-    /// Gives an empty buffer back that has room for more than this.
+    /// Frees the buffer if it is empty and its capacity exceeds `kept_bytes_max`.
     #[inline]
     pub fn shrink(&mut self, kept_bytes_max: usize) {
         self.out.shrink(kept_bytes_max);
     }
 
-    /// Gives the buffer back, with what is in it.
+    /// Drops the contents and frees the buffer.
     pub fn discard(&mut self) {
         self.out = Buffer::default();
     }
@@ -404,7 +406,7 @@ impl Reply {
         self.out.insert(start, room.format_len(marker, len));
     }
 
-    /// One line of text, in which a line end would begin a forged reply.
+    /// Writes one line, replacing CR and LF with spaces to prevent reply injection.
     fn line(&mut self, marker: u8, text: &[u8]) {
         self.out.reserve(text.len().saturating_add(3));
         let mut before = marker;

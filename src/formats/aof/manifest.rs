@@ -1,16 +1,15 @@
-//! The manifest of an append-only directory: which files there are and in which order they count.
+//! The manifest of an append-only directory: its files and their replay order.
 //!
-//! Called by the importer and the offline tool. Always holds of a parsed manifest: at most one base,
-//! incremental files with rising numbers, names that stay in the directory.
+//! Used by import and the doctor. A parsed manifest has at most one base file, incremental files
+//! with increasing sequence numbers, and no file name with a slash.
 
 use holdfast_resp::split_inline;
 
 use crate::integer::{DecimalBuffer, parse_i64};
 
-/// The longest line, without its end.
+/// The maximum line length, excluding the newline.
 const LINE_BYTES_MAX: usize = 1024;
 
-/// The longest name of a file.
 const NAME_BYTES_MAX: usize = 255;
 
 /// One file that a manifest names.
@@ -18,30 +17,30 @@ const NAME_BYTES_MAX: usize = 255;
 pub struct ManifestFile {
     /// Its name within the directory: at most 255 bytes, no slash, no control characters.
     pub name: Vec<u8>,
-    /// Its number; base and incremental files count apart.
+    /// The sequence number. Base and incremental files are numbered separately.
     pub sequence: u64,
-    /// The replication offset at its start, where Redis 8 noted it.
+    /// The replication offset at its start, if Redis 8 recorded it.
     pub start_offset: Option<u64>,
-    /// The replication offset at its end, where Redis 8 noted it.
+    /// The replication offset at its end, if Redis 8 recorded it.
     pub end_offset: Option<u64>,
 }
 
-/// Which files make up the data, in the order in which they are to be read.
+/// The files of a multi-part AOF, in replay order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Manifest {
-    /// The image that all else builds on; absent until the first rewrite.
+    /// The base file, which is loaded first. Absent until the first rewrite.
     pub base: Option<ManifestFile>,
     /// Files that were replaced and are yet to be deleted. Not to be read.
     pub history: Vec<ManifestFile>,
-    /// What came after the base, oldest first.
+    /// The incremental files, oldest first.
     pub incremental: Vec<ManifestFile>,
 }
 
-/// Why a manifest is not one.
+/// A manifest parse error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("manifest line {line}: {what}")]
 pub struct ManifestError {
-    /// Which line, from 1.
+    /// The line number, starting at 1.
     pub line: usize,
     /// What is wrong with it.
     pub what: &'static str,
@@ -145,7 +144,8 @@ fn parse_line(line: &[u8]) -> Result<(Role, ManifestFile), &'static str> {
             if value.is_empty() || value.contains(&b'/') {
                 return Err("a file name that leaves the directory");
             }
-            // No file system has longer ones, and a line with its escapes stays below its limit.
+            // File systems allow no longer names. The limit also keeps an escaped line below
+            // `LINE_BYTES_MAX`.
             if value.len() > NAME_BYTES_MAX || value.iter().any(u8::is_ascii_control) {
                 return Err("not a file name");
             }
@@ -168,7 +168,7 @@ fn parse_line(line: &[u8]) -> Result<(Role, ManifestFile), &'static str> {
         } else if name.eq_ignore_ascii_case(b"endoffset") {
             file.end_offset = Some(parse_number(value).ok_or("a bad offset")?);
         }
-        // Pairs of other names are those of later versions, and mean nothing here.
+        // Unknown names are ignored, for compatibility with later versions.
     }
     match role {
         Some(role) if named && numbered => Ok((role, file)),
@@ -200,7 +200,7 @@ fn put_line(text: &mut Vec<u8>, file: &ManifestFile, role: u8) {
     text.push(b'\n');
 }
 
-/// A name, in quotes if it would not be read back as one word.
+/// Appends a name, quoted if it would not parse back as one word.
 fn put_name(text: &mut Vec<u8>, name: &[u8]) {
     let plain = |byte: &u8| byte.is_ascii_graphic() && !br#"\"'"#.contains(byte);
     if !name.is_empty() && !name.starts_with(b"#") && name.iter().all(plain) {

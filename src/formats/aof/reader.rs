@@ -1,8 +1,8 @@
 //! `AofReader`: the commands of one append-only file.
 //!
-//! Called by the importer and the offline tool, through `open`, which tells files that begin with an
-//! RDB preamble from those that do not. Bounded memory: one command at a time. Always holds: nothing is
-//! repaired; `valid_through` is where a cut would lose no whole command and split no transaction.
+//! Import and the doctor call `open`, which detects an RDB preamble. The reader holds one command
+//! in memory at a time and repairs nothing. Truncating the file at `valid_through` splits neither a
+//! command nor a transaction.
 
 use std::io::Read;
 
@@ -10,7 +10,7 @@ use crate::error::FormatError;
 use crate::integer::parse_i64;
 use crate::rdb::{Input, RdbReader};
 
-/// The longest line between strings: `*` or `$`, a number, a line end.
+/// The maximum length of a header line: `*` or `$`, a number, and CRLF.
 const HEADER_BYTES_MAX: usize = 24;
 /// The longest annotation that servers write or accept.
 const ANNOTATION_BYTES_MAX: usize = 1024;
@@ -18,13 +18,13 @@ const ANNOTATION_BYTES_MAX: usize = 1024;
 /// How a file begins.
 #[derive(Debug)]
 pub enum AofStart<R> {
-    /// With an RDB image. Read it to its end, then go on with `AofReader::after_preamble`.
+    /// With an RDB preamble. Read all of it, then call `AofReader::after_preamble`.
     Preamble(RdbReader<R>),
-    /// With commands, or not at all.
+    /// With commands, or the file is empty.
     Commands(AofReader<R>),
 }
 
-/// Looks at how a file begins. `size` is how many bytes the stream has, where that is known.
+/// Detects whether a file has an RDB preamble. `size` is the stream's length in bytes, if known.
 ///
 /// # Errors
 /// If the stream fails, or begins as an RDB file of an unknown version.
@@ -38,16 +38,16 @@ pub fn open<R: Read>(stream: R, size: Option<u64>) -> Result<AofStart<R>, Format
     }
 }
 
-/// What came next in a file.
+/// The next item in a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AofStep {
     /// A command; `arguments` gives it.
     Command,
     /// What follows was written in or after this Unix second.
     Timestamp(i64),
-    /// A line of another kind, without meaning for the data.
+    /// Any other annotation. It does not affect the data.
     Annotation,
-    /// The file is over.
+    /// The end of the file.
     End(AofTail),
 }
 
@@ -64,7 +64,7 @@ pub enum AofTail {
 #[derive(Debug)]
 pub struct AofReader<R> {
     input: Input<R>,
-    /// The arguments of the last command, one behind the other, and where each ends.
+    /// The last command's arguments, concatenated. `ends` holds the end offset of each.
     text: Vec<u8>,
     ends: Vec<usize>,
     line: Vec<u8>,
@@ -73,7 +73,7 @@ pub struct AofReader<R> {
 }
 
 impl<R: Read> AofReader<R> {
-    /// Goes on behind an RDB preamble.
+    /// Continues reading after an RDB preamble.
     ///
     /// # Panics
     /// If the preamble was not read to its end.
@@ -100,7 +100,7 @@ impl<R: Read> AofReader<R> {
     /// The next command or line, or how the file ends.
     ///
     /// # Errors
-    /// At the first byte that no server writes there. The reader is of no further use then.
+    /// On an I/O error or malformed input. The reader must not be used afterwards.
     pub fn next_step(&mut self) -> Result<AofStep, FormatError> {
         if self.input.at_end()? {
             let tail = if self.in_transaction {
@@ -116,7 +116,7 @@ impl<R: Read> AofReader<R> {
             _ => Err(self.input.corrupt("neither a command nor an annotation")),
         };
         match step {
-            // The end of the file within a command is not damage: every crash may leave that.
+            // EOF inside a command is a torn write, not corruption: any crash can cause it.
             Err(FormatError::Truncated { .. }) => Ok(AofStep::End(AofTail::Torn)),
             Err(error) => Err(error),
             Ok(step) => {
@@ -144,7 +144,7 @@ impl<R: Read> AofReader<R> {
         self.input.into_rest()
     }
 
-    /// The arguments of the command that `next_step` said came; at least one, the command's name.
+    /// The arguments of the command that `next_step` last reported, starting with its name.
     pub fn arguments(&self) -> impl Iterator<Item = &[u8]> {
         let starts = std::iter::once(0).chain(self.ends.iter().copied());
         starts
@@ -152,8 +152,8 @@ impl<R: Read> AofReader<R> {
             .map(|(start, end)| self.text.get(start..end).unwrap_or(&[]))
     }
 
-    /// The position up to which everything is whole: the start of the command or of the transaction
-    /// that was being read.
+    /// The length of the valid prefix read so far. It excludes an incomplete command or
+    /// transaction.
     #[must_use]
     pub fn valid_through(&self) -> u64 {
         self.valid_through
@@ -197,7 +197,7 @@ impl<R: Read> AofReader<R> {
             .ok_or_else(|| self.input.corrupt(what))
     }
 
-    /// Reads up to a line end, which is not kept.
+    /// Reads one line into `self.line`, without its CRLF.
     fn read_line(&mut self, bytes_max: usize) -> Result<(), FormatError> {
         self.line.clear();
         loop {

@@ -1,4 +1,4 @@
-//! Real append-only files against `redis-check-aof`, damage, and manifests as servers wrote them.
+//! Tests of AOF reading against `redis-check-aof`, of corrupt files, and of real manifests.
 
 use std::io::Read;
 use std::path::Path;
@@ -11,7 +11,7 @@ use crate::samples::{self, bundled_or_external, files};
 
 type Commands = Vec<Vec<Vec<u8>>>;
 
-/// Reads a whole file: its commands, how it ends, and through where it is valid.
+/// Reads a whole file. Returns its commands, how it ends, and the length of its valid prefix.
 fn read_all<R: Read>(stream: R) -> (Commands, Result<AofTail, FormatError>, u64) {
     let mut commands = Vec::new();
     let mut reader = match open(stream, None) {
@@ -68,7 +68,7 @@ fn every_file_is_valid_as_far_as_the_official_checker_says() {
     let folders = bundled_or_external(&["aof"][..], &["aof", "fixtures"]);
     for file in files(folders, ".aof") {
         let bytes = std::fs::read(&file).expect("a sample");
-        // The checker takes a file that begins with an image for an image only.
+        // The checker treats a file with an RDB preamble as a plain RDB file.
         if bytes.starts_with(b"REDIS") || bytes.is_empty() {
             continue;
         }
@@ -99,7 +99,7 @@ fn commands_follow_a_preamble() {
 }
 
 #[test]
-fn a_cut_keeps_whole_commands_and_whole_transactions() {
+fn the_valid_prefix_of_a_truncated_file_has_only_whole_commands_and_transactions() {
     let file = b"*1\r\n$4\r\nPING\r\n*1\r\n$5\r\nMULTI\r\n*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n*1\r\n$4\r\nexec\r\n";
     let multi = 14;
     for cut in 0..=file.len() {
@@ -117,7 +117,7 @@ fn a_cut_keeps_whole_commands_and_whole_transactions() {
 }
 
 #[test]
-fn what_no_server_writes_is_corrupt() {
+fn malformed_commands_are_reported_as_corrupt() {
     for bytes in [
         &b"PING\r\n"[..],
         b"*0\r\n",
@@ -141,14 +141,14 @@ fn what_no_server_writes_is_corrupt() {
     }
     let long = [&b"#"[..], &[b'x'; 2000], b"\r\n"].concat();
     assert!(read_all(&*long).1.is_err());
-    // A length beyond the file is what a cut looks like, and takes no memory.
+    // A length past EOF looks like truncation, and must not cause a huge allocation.
     let (_, end, through) = read_all(&b"*1\r\n$9000000000000000000\r\nx"[..]);
     assert!(matches!(end, Ok(AofTail::Torn)));
     assert_eq!(through, 0);
 }
 
 #[test]
-fn timestamps_are_told() {
+fn timestamps_and_annotations_are_reported() {
     let mut writer = AofWriter::new(Vec::new());
     writer.timestamp(1_700_000_000).expect("memory");
     writer.command(&["SET", "a", "b"]).expect("memory");
@@ -165,7 +165,7 @@ fn timestamps_are_told() {
 }
 
 #[test]
-fn manifests_of_servers_are_read_and_written_alike() {
+fn real_manifests_round_trip() {
     let (mut good, mut bad) = (0, 0);
     for file in files(&["aof"], ".manifest") {
         let bytes = std::fs::read(&file).expect("a sample");
@@ -217,7 +217,7 @@ fn bad_manifest_lines_name_their_line() {
 
 proptest! {
     #[test]
-    fn commands_come_back(
+    fn commands_round_trip(
         commands in proptest::collection::vec(
             proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..40), 1..6),
             0..20,
@@ -239,13 +239,13 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_read_or_refused(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         let _ = read_all(&*bytes);
         let _ = Manifest::parse(&bytes);
     }
 
     #[test]
-    fn manifests_come_back(
+    fn manifests_round_trip(
         base in proptest::option::of(("[^/\\p{Cc}]{1,20}", 1u64..100)),
         incremental in proptest::collection::btree_map(1u64..1000, "[^/\\p{Cc}]{1,20}", 0..5),
         start_offset: Option<u32>,

@@ -1,6 +1,6 @@
 //! `AofWriter`: commands in the form of append-only files.
 //!
-//! Called by exports. Making the file durable is the caller's.
+//! Used by exports. The caller must sync the file.
 
 use std::io::{self, Write};
 
@@ -9,7 +9,7 @@ use holdfast_resp::encode_command;
 
 use crate::integer::DecimalBuffer;
 
-/// Bytes are handed on once there are this many.
+/// The buffer is written to the stream when it reaches this size.
 const BUFFER_BYTES: usize = 64 * 1024;
 
 /// Writes the commands of one append-only file to any stream.
@@ -20,7 +20,8 @@ pub struct AofWriter<W> {
 }
 
 impl<W: Write> AofWriter<W> {
-    /// A file without commands yet. Behind an RDB preamble, `stream` is what `RdbWriter::finish` gave.
+    /// Creates a writer. To continue after an RDB preamble, pass the stream that
+    /// `RdbWriter::finish` returned.
     #[must_use]
     pub fn new(stream: W) -> Self {
         Self {
@@ -29,19 +30,20 @@ impl<W: Write> AofWriter<W> {
         }
     }
 
-    /// One command.
+    /// Writes one command.
     ///
     /// # Errors
-    /// Here and in every method: what the underlying stream says.
+    /// If writing to the underlying stream fails.
     pub fn command<A: AsRef<[u8]>>(&mut self, arguments: &[A]) -> io::Result<()> {
         encode_command(arguments, &mut self.buffer);
         self.after_item()
     }
 
-    /// Says that what follows was written in or after this Unix second. Servers before 7.0 refuse it.
+    /// Writes a timestamp annotation: later commands were written in or after this Unix second.
+    /// Redis before 7.0 rejects it.
     ///
     /// # Errors
-    /// As `command`.
+    /// Same as `command`.
     pub fn timestamp(&mut self, unix_seconds: i64) -> io::Result<()> {
         self.buffer.extend_from_slice(b"#TS:");
         let mut text = DecimalBuffer::new();
@@ -50,10 +52,10 @@ impl<W: Write> AofWriter<W> {
         self.after_item()
     }
 
-    /// Hands everything on and gives the stream back. Nothing is synced.
+    /// Flushes the buffer and returns the stream. Does not sync.
     ///
     /// # Errors
-    /// As `command`.
+    /// Same as `command`.
     pub fn finish(mut self) -> io::Result<W> {
         self.stream.write_all(&self.buffer)?;
         self.stream.flush()?;

@@ -1,6 +1,5 @@
 //! Nanoseconds per operation of listpacks and intsets, and gigabytes per second of checksum and
-//! compression: `cargo bench -p holdfast-formats`. Best of several rounds, so that a busy machine
-//! disturbs less.
+//! compression: `cargo bench -p holdfast-formats`. Best of several rounds, to reduce noise.
 
 use std::hint::black_box;
 use std::time::Instant;
@@ -12,7 +11,7 @@ use holdfast_formats::{Element, Intset, Listpack, LzfCompressor, crc64, lzf_deco
 
 const ROUNDS: u32 = 7;
 
-/// The shortest time of one `work`, in nanoseconds, with `count` of them in a row.
+/// The nanoseconds per call of `work` in the fastest round of `count` calls.
 fn best(count: u32, mut work: impl FnMut(u32)) -> f64 {
     (0..ROUNDS)
         .map(|_| {

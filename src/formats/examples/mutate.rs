@@ -1,5 +1,5 @@
-//! Mutates a small corpus for some minutes and asks the properties of `fuzz/properties.rs`, without more than
-//! the stable compiler:
+//! A mutation fuzzer for stable Rust. It mutates a small corpus and checks the properties in
+//! `fuzz/properties.rs`:
 //!
 //! ```text
 //! export CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS=true CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS=true
@@ -7,8 +7,8 @@
 //! cargo run --release -p holdfast-formats --example mutate -- file|payload|aof|blocks [--minutes N] [--seed N]
 //! ```
 //!
-//! Inputs that lead to another end than any before are kept and mutated further. An input that breaks a property
-//! is written beside, as `mutate-<target>.input`, before the panic ends the process.
+//! Inputs with a new outcome are kept and mutated further. An input that violates a property is
+//! saved as `mutate-<target>.input` in the working directory, and the run fails.
 
 #[path = "../fuzz/properties.rs"]
 mod properties;
@@ -18,11 +18,11 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-/// Longer inputs are cut: what breaks does so within a few values.
+/// Longer inputs are truncated, because bugs show within a few values.
 const INPUT_BYTES_MAX: usize = 8 << 10;
-/// So many inputs are kept; then a new one takes the place of an old one.
+/// The pool's capacity. When it is full, a new input replaces an old one.
 const POOL_COUNT_MAX: usize = 5000;
-/// Bytes that mean something: borders of lengths, type codes and opcodes, signs, ends of lines.
+/// Interesting bytes: length boundaries, type codes, opcodes, RESP markers and line endings.
 const TELLING: &[u8] = &[
     0, 1, 2, 4, 9, 10, 11, 13, 14, 16, 17, 18, 19, 20, 21, 24, 25, 0x3F, 0x40, 0x7F, 0x80, 0x81,
     0xC0, 0xC3, 0xEF, 0xF0, 0xF5, 0xF7, 0xFA, 0xFC, 0xFE, 0xFF, b'*', b'$', b'#', b'-', b'\r',
@@ -31,7 +31,7 @@ const TELLING: &[u8] = &[
 
 type Property = fn(&[u8]) -> u64;
 
-/// A small generator of chance: equal seeds give equal runs.
+/// A deterministic pseudorandom number generator.
 struct Chance(u64);
 
 impl Chance {
@@ -113,7 +113,7 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
             ("payload" | "blocks", Some("payload")) => {
                 seeds.push(bytes[..bytes.len() - 10].to_vec());
             }
-            // Values stand in files as they do in payloads: their pieces are bodies to begin with.
+            // Files and payloads encode values alike, so suffixes of a file are useful seeds.
             ("payload" | "blocks", Some("rdb")) => {
                 seeds.extend((9..bytes.len()).step_by(7).map(|at| bytes[at..].to_vec()));
             }

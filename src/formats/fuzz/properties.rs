@@ -1,7 +1,7 @@
-//! What holds of any bytes, whatever made them: the targets of cargo-fuzz and `examples/mutate.rs` ask this.
+//! Properties that hold for any input, checked by the cargo-fuzz targets and `examples/mutate.rs`.
 //!
-//! Each property panics if it does not hold. What it returns says how far the bytes led and how that ended:
-//! other numbers mean other code, which is worth to go on from.
+//! Each function panics on a violation. It returns a hash of how far parsing got and how it ended.
+//! A new hash suggests a new code path, so that input is worth mutating further.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -13,7 +13,7 @@ use holdfast_formats::{FormatError, Intset, Listpack, crc64, lzf_decompress};
 
 fn signature(what: &str, count: usize) -> u64 {
     let mut hasher = DefaultHasher::new();
-    // Positions, and bytes of the input in quotes, would make everything new.
+    // Ignore offsets and quoted input, which would make every signature unique.
     for words in what.split('"').step_by(2) {
         let words = words.chars().filter(|c| !c.is_ascii_digit());
         words.collect::<String>().hash(&mut hasher);
@@ -22,7 +22,7 @@ fn signature(what: &str, count: usize) -> u64 {
     hasher.finish()
 }
 
-/// What is no file at all ends in one way, whatever stands there.
+/// The signature of a header error. All inputs with a bad magic number share one.
 fn end_of_head(error: &FormatError) -> u64 {
     match error {
         FormatError::Magic { .. } => 0,
@@ -30,7 +30,7 @@ fn end_of_head(error: &FormatError) -> u64 {
     }
 }
 
-/// A value of a module, as a document or a time series: read to the end or refused, samples in order of time.
+/// Decodes a JSON document or a time series, and asserts that sample timestamps increase.
 fn module(id: u64, payload: &[u8]) -> Result<(), Refused> {
     if let Some(version) = module_version(id, JSON_TYPE) {
         return json_text(version, payload).map(drop);
@@ -47,7 +47,7 @@ fn module(id: u64, payload: &[u8]) -> Result<(), Refused> {
     })
 }
 
-/// Any bytes as an RDB file: read to the end or refused.
+/// Reads arbitrary bytes as an RDB file, and checks that count hints are bounded by its size.
 pub(crate) fn file(bytes: &[u8]) -> u64 {
     let size = u64::try_from(bytes.len()).ok();
     let mut reader = match RdbReader::new(bytes, size) {
@@ -84,7 +84,7 @@ pub(crate) fn file(bytes: &[u8]) -> u64 {
     signature(&end, count)
 }
 
-/// Any bytes as the value of a DUMP payload, with a right trailer: taken or refused.
+/// Fuzzes `restore` with an arbitrary body and a valid trailer.
 pub(crate) fn payload(body: &[u8]) -> u64 {
     let mut seen = 0;
     for version in [10u16, 13, 80] {
@@ -111,7 +111,7 @@ pub(crate) fn payload(body: &[u8]) -> u64 {
     seen
 }
 
-/// Any bytes as an append-only file and as a manifest: read to the end or refused.
+/// Reads arbitrary bytes as an append-only file and as a manifest.
 pub(crate) fn aof(bytes: &[u8]) -> u64 {
     if let Ok(manifest) = Manifest::parse(bytes) {
         let text = manifest.to_bytes();
@@ -146,7 +146,7 @@ pub(crate) fn aof(bytes: &[u8]) -> u64 {
     signature(&end, count)
 }
 
-/// Any bytes as a listpack, an intset and a compressed string; what is taken is then changed.
+/// Fuzzes the listpack, intset and LZF decoders, and modifies the collections that they accept.
 pub(crate) fn blocks(bytes: &[u8]) -> u64 {
     let mut seen = u64::from(lzf_decompress(bytes, bytes.len().saturating_mul(7)).is_ok());
     if let Ok(mut set) = Intset::from_bytes_checked(bytes) {

@@ -1,11 +1,10 @@
-//! `Element`: one value of a listpack, as bytes or as the number that it is held as.
+//! `Element`: one listpack value, stored as a string or as an integer.
 //!
-//! Given out by everything that reads a listpack. Always holds: equality is that of the bytes, however
-//! they are held.
+//! Elements are equal if their text is equal, regardless of their encoding.
 
 use crate::integer::{DecimalBuffer, decimal_len, parse_i64};
 
-/// What one element is. Canonical decimal text is always held as an integer.
+/// A listpack element. This crate always encodes canonical decimal text as an integer.
 #[derive(Clone, Copy, Debug)]
 pub enum Element<'a> {
     /// Bytes that are not the canonical text of an `i64`.
@@ -39,7 +38,7 @@ impl<'a> Element<'a> {
     #[must_use]
     pub fn as_integer(self) -> Option<i64> {
         match self {
-            // Only blocks that others wrote can hold a number as text.
+            // A listpack from another writer may store a number as text.
             Self::Text(text) => parse_i64(text),
             Self::Integer(value) => Some(value),
         }
@@ -70,7 +69,7 @@ impl PartialEq for Element<'_> {
         match (*self, *other) {
             (Self::Text(one), Self::Text(two)) => one == two,
             (Self::Integer(one), Self::Integer(two)) => one == two,
-            // A number that a foreign block holds as text is still the same bytes.
+            // A listpack from another writer may store a number as text.
             (Self::Text(text), Self::Integer(value)) | (Self::Integer(value), Self::Text(text)) => {
                 parse_i64(text) == Some(value)
             }

@@ -1,8 +1,8 @@
-//! One entry of a listpack: how its bytes are laid out, both ways.
+//! Encodes and decodes one listpack entry.
 //!
-//! Called by the block operations in `listpack`. An entry is its encoding byte, its data, and the
-//! size of both again (`back length`), so that a walk can go backwards. Always holds: what
-//! `Encoded` writes, `decode` reads back equal; `decode` never looks outside the slice it is given.
+//! An entry consists of an encoding byte, the data, and their combined size (the back length),
+//! which allows backward traversal. `decode` is the inverse of `Encoded`, and never reads outside
+//! its slice.
 
 use super::Element;
 use crate::integer::{parse_i64, size_from_u32};
@@ -14,8 +14,8 @@ pub(super) const END: u8 = 0xff;
 const HEAD_BYTES_MAX: usize = 9;
 const BACK_BYTES_MAX: usize = 5;
 
-/// How many bytes encoding and data of the entry at the start of `rest` take, back length not
-/// counted. `None` at the end byte, at an unknown encoding and where `rest` is too short to tell.
+/// The size of the first entry in `rest`, excluding its back length. `None` at the end byte, for an
+/// unknown encoding, or if the length prefix is truncated.
 #[inline(always)]
 pub(super) fn data_bytes(rest: &[u8]) -> Option<usize> {
     let &first = rest.first()?;
@@ -42,7 +42,7 @@ pub(super) fn data_bytes(rest: &[u8]) -> Option<usize> {
 /// How many bytes the back length of an entry of `data_bytes` takes.
 #[inline(always)]
 pub(super) fn back_bytes(data_bytes: usize) -> usize {
-    // These limits are one below what the groups of seven bits could hold; they are the format.
+    // The multi-byte limits are one less than the 7-bit groups could hold. The format requires it.
     match data_bytes {
         0..=127 => 1,
         128..=16_382 => 2,
@@ -56,8 +56,8 @@ pub(super) fn back_bytes(data_bytes: usize) -> usize {
 #[inline(always)]
 pub(super) fn entry_bytes(rest: &[u8]) -> Option<usize> {
     let &first = rest.first()?;
-    // A walk waits for one size after the other, so the two commonest kinds take the shortest way
-    // from the byte to the size: one byte of encoding, short data, one byte of back length.
+    // Fast path for short strings and small integers, which have one encoding byte and a one-byte
+    // back length. Latency matters, because each step of a traversal depends on the previous size.
     if first & 0xc0 == 0x80 {
         return Some(usize::from(first & 0x3f).saturating_add(2));
     }
@@ -68,12 +68,12 @@ pub(super) fn entry_bytes(rest: &[u8]) -> Option<usize> {
     Some(data.saturating_add(back_bytes(data)))
 }
 
-/// Text that is searched for, prepared so that most entries are told from it by one byte.
+/// A search string, preprocessed so that most entries can be ruled out by their first byte.
 pub(super) struct Needle<'a> {
     text: &'a [u8],
-    /// The encoding byte of `text` as an entry, if one byte tells its length.
+    /// The encoding byte of `text`, if it is short enough for the 6-bit length encoding.
     short: Option<u8>,
-    /// The number that `text` is the canonical form of.
+    /// The value of `text`, if it is a canonical integer.
     number: Option<i64>,
 }
 
@@ -96,7 +96,7 @@ impl<'a> Needle<'a> {
     pub(super) fn is_at(&self, rest: &[u8]) -> Option<bool> {
         let &first = rest.first()?;
         if self.number.is_none() && first < 0xe0 {
-            // Small numbers and short texts: the length must be that of the needle.
+            // The entry is a small integer or a short string, so its encoding byte must match.
             if Some(first) != self.short {
                 return Some(false);
             }
@@ -122,7 +122,7 @@ pub(super) fn decode(rest: &[u8]) -> Option<(Element<'_>, usize)> {
         0x80..=0xbf => Element::Text(tail),
         0xc0..=0xdf => {
             let raw = i16::from_be_bytes([first & 0x1f, *tail.first()?]);
-            // Thirteen bits, the highest of them the sign.
+            // Sign-extend from 13 bits.
             Element::Integer(i64::from((raw << 3) >> 3))
         }
         0xe0..=0xef => Element::Text(tail.get(1..)?),
@@ -139,7 +139,7 @@ pub(super) fn decode(rest: &[u8]) -> Option<(Element<'_>, usize)> {
     Some((element, size))
 }
 
-/// The size that the back length ending at the end of `before` states, and its own size.
+/// Decodes the back length at the end of `before`. Returns its value and its size in bytes.
 #[inline]
 pub(super) fn decode_back(before: &[u8]) -> Option<(usize, usize)> {
     let mut value = 0usize;
@@ -154,7 +154,7 @@ pub(super) fn decode_back(before: &[u8]) -> Option<(usize, usize)> {
     None
 }
 
-/// An element laid out, ready to be copied into a block.
+/// An encoded element, ready to be copied into a listpack.
 pub(super) struct Encoded<'a> {
     head: [u8; HEAD_BYTES_MAX],
     head_bytes: usize,
@@ -164,7 +164,7 @@ pub(super) struct Encoded<'a> {
 }
 
 impl<'a> Encoded<'a> {
-    /// Text, or the integer that it is the canonical form of.
+    /// Encodes `text`, as an integer if it is a canonical one.
     #[inline]
     pub(super) fn text(text: &'a [u8]) -> Self {
         match parse_i64(text) {
@@ -181,7 +181,6 @@ impl<'a> Encoded<'a> {
         }
     }
 
-    /// Text that stays text.
     fn raw_text(text: &'a [u8]) -> Self {
         if let Ok(length @ 0..=63) = u8::try_from(text.len()) {
             return Self::assemble(&[0x80 | length], text);
@@ -189,7 +188,7 @@ impl<'a> Encoded<'a> {
         if let Ok(length @ 0..=4095) = u16::try_from(text.len()) {
             return Self::assemble(&(0xe000 | length).to_be_bytes(), text);
         }
-        // The block's own limit, asserted where it grows, is below 4 GiB.
+        // The length fits: `open_gap` asserts a size limit below 4 GiB.
         let [a, b, c, d] = u32::try_from(text.len()).unwrap_or(u32::MAX).to_le_bytes();
         Self::assemble(&[0xf0, a, b, c, d], text)
     }
@@ -219,7 +218,7 @@ impl<'a> Encoded<'a> {
         let mut back = [0; BACK_BYTES_MAX];
         let mut left = data;
         for slot in back.iter_mut().take(back_bytes).rev() {
-            // Most significant group first; every byte but the first says that more precede it.
+            // Most significant group first. Every byte but the first has the continuation bit set.
             *slot = u8::try_from(left & 0x7f).unwrap_or(0) | 0x80;
             left >>= 7;
         }

@@ -1,14 +1,14 @@
-//! Why bytes are not a listpack: what `Listpack::check` says of foreign ones.
+//! The errors of `Listpack::check`.
 
-/// Why bytes are not a listpack.
+/// A listpack validation error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ListpackError {
-    /// The stated total size is not the size that there is.
+    /// The size in the header differs from the actual size, or is out of range.
     #[error("a listpack of {found} bytes states {stated}")]
     Size {
-        /// What the header says.
+        /// The value in the header.
         stated: usize,
-        /// How many bytes there are.
+        /// The actual size in bytes.
         found: usize,
     },
     /// An entry does not decode, overruns the block, or its back length is wrong.
@@ -17,7 +17,7 @@ pub enum ListpackError {
         /// Offset in the block.
         at: usize,
     },
-    /// The end byte is missing or stands before the end.
+    /// The end byte is not the last byte.
     #[error("a listpack ends at byte {at} of {size}")]
     End {
         /// Offset of the end byte.
@@ -28,7 +28,7 @@ pub enum ListpackError {
     /// The stated count is not the number of entries.
     #[error("a listpack of {found} elements states {stated}")]
     Count {
-        /// What the header says.
+        /// The value in the header.
         stated: usize,
         /// How many entries there are.
         found: usize,

@@ -1,7 +1,7 @@
-//! Walks over a listpack's elements, from either end.
+//! Double-ended iterators over a listpack.
 //!
-//! Made by `Listpack::iter` and `positions`. Always holds: the range still to be walked begins and
-//! ends on entry boundaries of one well-formed block.
+//! Created by `Listpack::iter` and `positions`. Invariant: the remaining range begins and ends on
+//! entry boundaries of one well-formed block.
 
 use super::{Element, HEADER_BYTES, Position, entry};
 
@@ -32,7 +32,7 @@ impl<'a> Iter<'a> {
         Self { block, front, back }
     }
 
-    /// Where the next element from the front stands; `None` at the end of the walk.
+    /// The position of the next element from the front; `None` at the end of the walk.
     #[inline]
     #[must_use]
     pub fn position(&self) -> Option<Position> {
@@ -60,7 +60,7 @@ impl<'a> Iter<'a> {
         Some((at, element))
     }
 
-    /// Passes over `count` elements without decoding them.
+    /// Skips `count` elements without decoding them.
     #[inline]
     fn skip_front(&mut self, count: usize) {
         for _ in 0..count {

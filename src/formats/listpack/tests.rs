@@ -16,13 +16,13 @@ fn contents(list: &Listpack) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn it_is_two_words_wide() {
+fn a_listpack_handle_is_two_words() {
     assert_eq!(size_of::<Listpack>(), 16);
     assert_eq!(size_of::<Option<Listpack>>(), 16);
 }
 
 #[test]
-fn entries_have_redis_bytes() {
+fn entries_are_encoded_as_in_redis() {
     for (text, entry) in [
         (&b"0"[..], &[0x00, 1][..]),
         (b"127", &[0x7f, 1]),
@@ -64,7 +64,7 @@ fn long_texts_have_wide_lengths_and_back_lengths() {
 }
 
 #[test]
-fn the_count_is_walked_above_its_field() {
+fn a_count_that_overflows_the_header_is_found_by_traversal() {
     let mut list = Listpack::new();
     for value in 0..70_000 {
         list.push_back_integer(value);
@@ -79,7 +79,7 @@ fn the_count_is_walked_above_its_field() {
 }
 
 #[test]
-fn find_skips_what_it_is_told_to() {
+fn find_skips_elements_between_comparisons() {
     let list = pack(&[b"a", b"b", b"b", b"1", b"1", b"c", b"c", b"a"]);
     let found = |needle: &[u8], skip| {
         let position = list.find(needle, skip)?;
@@ -119,7 +119,7 @@ fn hostile_blocks_are_refused() {
     for cut in 0..good.len() {
         assert!(Listpack::check(&good[..cut]).is_err(), "cut at {cut}");
     }
-    // A change of text or of a number's bits gives another good list; all else must be noticed.
+    // Skip data bytes: changing one just yields another valid listpack.
     let free = [7, 8, 9, 13, 16, 17, 11];
     for at in (0..good.len()).filter(|at| !free.contains(at)) {
         for bit in 0..8 {
@@ -135,7 +135,7 @@ fn hostile_blocks_are_refused() {
     unknown[4] = 0xff;
     unknown[5] = 0xff;
     assert_eq!(Listpack::check(&unknown), Ok(3));
-    // A back length of more bytes than its size needs is not what a writer makes.
+    // A back length with an overlong encoding.
     let long_back = [10, 0, 0, 0, 1, 0, 5, 0x00, 0x81, 0xff];
     assert!(Listpack::check(&long_back).is_err());
     // A text that claims four gigabytes.
@@ -181,7 +181,8 @@ fn change() -> impl Strategy<Value = Change> {
     ]
 }
 
-/// Does `change` to both; an index past the end is taken modulo the length.
+/// Applies `change` to the listpack and the model; an index past the end is taken modulo the
+/// length.
 fn apply(list: &mut Listpack, model: &mut Vec<Vec<u8>>, change: Change) {
     let place = |list: &Listpack, at: usize| {
         let index = at.checked_rem(list.len())?;
@@ -254,7 +255,7 @@ fn apply(list: &mut Listpack, model: &mut Vec<Vec<u8>>, change: Change) {
 
 proptest! {
     #[test]
-    fn it_is_a_list(changes in proptest::collection::vec(change(), 1..60)) {
+    fn operations_match_a_vec(changes in proptest::collection::vec(change(), 1..60)) {
         let mut list = Listpack::new();
         let mut model: Vec<Vec<u8>> = Vec::new();
         for change in changes {
@@ -292,7 +293,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_taken_or_refused(
+    fn arbitrary_bytes_are_rejected_or_decode_consistently(
         bytes in proptest::collection::vec(any::<u8>(), 0..60),
         honest_size: bool,
     ) {

@@ -1,4 +1,4 @@
-//! A look at a listpack, wherever its bytes are kept.
+//! `ListpackRef`: a borrowed view of a listpack.
 //!
 //! Made by `Listpack::view`, and by the engine for blocks that share an allocation with their key.
 
@@ -11,23 +11,23 @@ use super::{
 use crate::block;
 use crate::integer::size_from_u32;
 
-/// A listpack that is only read.
+/// A borrowed, read-only listpack.
 #[derive(Clone, Copy)]
 pub struct ListpackRef<'a> {
-    /// The block, then bytes that do not belong to it.
+    /// The encoded bytes, possibly followed by unrelated ones.
     block: &'a [u8],
 }
 
 impl<'a> ListpackRef<'a> {
-    /// A look at bytes that came out of a `Listpack`. Bytes of any other origin give elements of no
-    /// meaning, and nothing worse.
+    /// Wraps bytes that came from a `Listpack`, without validation. Other bytes are safe to pass,
+    /// but yield meaningless elements.
     #[inline(always)]
     #[must_use]
     pub const fn of_bytes(block: &'a [u8]) -> Self {
         Self { block }
     }
 
-    /// A listpack of its own with the same elements.
+    /// Copies the view into an owned listpack.
     #[must_use]
     pub fn to_listpack(self) -> Listpack {
         Listpack {
@@ -35,7 +35,7 @@ impl<'a> ListpackRef<'a> {
         }
     }
 
-    /// The block, as files and payloads hold it.
+    /// The encoded bytes, as stored in RDB files and DUMP payloads.
     #[inline]
     #[must_use]
     pub fn bytes(self) -> &'a [u8] {
@@ -66,8 +66,8 @@ impl<'a> ListpackRef<'a> {
         self.used() == EMPTY_BYTES
     }
 
-    /// Whether elements of `text_bytes` altogether can be added without passing the block's limit.
-    /// Callers ask before they add what a client sent.
+    /// Whether `elements` more elements, totalling `text_bytes`, fit within `LISTPACK_BYTES_MAX`.
+    /// Check this before adding client input.
     #[must_use]
     pub fn has_room_for(self, text_bytes: usize, elements: usize) -> bool {
         // At most five bytes of length and five of back length come with each text.
@@ -84,7 +84,7 @@ impl<'a> ListpackRef<'a> {
         self.element(self.seek(index)?)
     }
 
-    /// Where the element at `index` stands; a negative index counts from the end.
+    /// The position of the element at `index`; a negative index counts from the end.
     #[must_use]
     pub fn seek(self, index: i64) -> Option<Position> {
         let steps = usize::try_from(index.unsigned_abs()).ok()?;
@@ -103,7 +103,6 @@ impl<'a> ListpackRef<'a> {
             count.checked_sub(steps)?
         };
         let from_end = count.checked_sub(from_start)?.checked_sub(1)?;
-        // Walk from the nearer end.
         if from_start <= from_end {
             self.positions().nth(from_start)
         } else {
@@ -119,21 +118,21 @@ impl<'a> ListpackRef<'a> {
         entry::decode(rest).map(|(element, _)| element)
     }
 
-    /// Where the first element stands.
+    /// The position of the first element.
     #[inline]
     #[must_use]
     pub fn first(self) -> Option<Position> {
         self.at_or_end(HEADER_BYTES)
     }
 
-    /// Where the last element stands.
+    /// The position of the last element.
     #[inline]
     #[must_use]
     pub fn last(self) -> Option<Position> {
         self.before(self.end())
     }
 
-    /// Where the element after `position` stands.
+    /// The position of the element after `position`.
     #[inline]
     #[must_use]
     pub fn next(self, position: Position) -> Option<Position> {
@@ -142,15 +141,15 @@ impl<'a> ListpackRef<'a> {
         self.at_or_end(at.saturating_add(entry))
     }
 
-    /// Where the element before `position` stands.
+    /// The position of the element before `position`.
     #[inline]
     #[must_use]
     pub fn prev(self, position: Position) -> Option<Position> {
         self.before(position.offset())
     }
 
-    /// Where the first element equal to `needle` stands. Between two that are compared, `skip`
-    /// elements are passed over: 1 finds a field among fields and values.
+    /// The position of the first element equal to `needle`. Skips `skip` elements after each
+    /// comparison, so 1 searches only the fields of field-value pairs.
     #[inline]
     #[must_use]
     pub fn find(self, needle: &[u8], skip: usize) -> Option<Position> {
@@ -173,7 +172,7 @@ impl<'a> ListpackRef<'a> {
         }
     }
 
-    /// All elements in order; also backwards.
+    /// A double-ended iterator over the elements.
     #[inline]
     #[must_use]
     pub fn iter(self) -> Iter<'a> {
@@ -187,7 +186,7 @@ impl<'a> ListpackRef<'a> {
         Iter::new(self.block, position.offset().max(HEADER_BYTES), self.end())
     }
 
-    /// Where each element stands, in order; also backwards.
+    /// A double-ended iterator over the positions of the elements.
     #[inline]
     #[must_use]
     pub fn positions(self) -> Positions<'a> {

@@ -7,21 +7,21 @@
 //! Invariants: a mark lies between two keys and is never compressed. Blocks and marks together
 //! cover the whole file except its trailer.
 
-/// A block is ended by the first key that begins behind this many bytes.
+/// A block ends at the first key boundary after it reaches this size.
 pub(super) const BLOCK_BYTES: u64 = 64 * 1024;
 
 const FIELDS: usize = 5;
 const DIGITS: usize = 16;
 
-/// What stands before a mark's value: the opcode of a field, its name, the value's size (84).
+/// The prefix of a mark: the AUX opcode, the field name and the value's length (84).
 const HEAD: &[u8] = b"\xfa\x08hf-block\x40\x54";
 
-/// What a mark says of the block before it.
+/// The checksum and metadata of the preceding block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockMark {
     /// Where the block begins in the file.
     pub start: u64,
-    /// How many bytes it has; the mark's field begins behind them.
+    /// The block's length in bytes. The mark follows immediately.
     pub length: u64,
     /// How many keys begin in it.
     pub keys: u64,
@@ -36,16 +36,16 @@ impl BlockMark {
     pub const NAME: &'static [u8] = b"hf-block";
     /// Size of the field's value: five numbers of sixteen hexadecimal digits, with a space between.
     pub const BYTES: usize = FIELDS * (DIGITS + 1) - 1;
-    /// Size of the whole field: of what is before the next block.
+    /// The size of the whole AUX field, which is the gap between two blocks.
     pub const FIELD_BYTES: usize = HEAD.len() + Self::BYTES;
 
-    /// Reads a whole field, the opcode included; `None` if it is none of a mark.
+    /// Reads a whole field, the opcode included; `None` if it is not a block mark.
     #[must_use]
     pub fn of_field(field: &[u8]) -> Option<Self> {
         Self::decode(field.strip_prefix(HEAD)?)
     }
 
-    /// The field's value: text, as tools print the fields that they do not know.
+    /// Encodes the field's value. It is text, because tools print unknown AUX fields.
     #[must_use]
     pub fn encode(&self) -> String {
         let Self {
@@ -58,7 +58,7 @@ impl BlockMark {
         format!("{start:016x} {length:016x} {keys:016x} {database:016x} {checksum:016x}")
     }
 
-    /// Reads a field's value; `None` if it is none of a mark.
+    /// Reads a field's value; `None` if it is not a block mark.
     #[must_use]
     pub fn decode(value: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(value).ok()?;

@@ -1,8 +1,8 @@
-//! `BlockScan`: the blocks of a file as their marks tell them, found without reading a record.
+//! `BlockScan`: finds and checksums the blocks of a file without parsing its records.
 //!
-//! Called by the server, to say where a snapshot is damaged, and by the tool that repairs it. Always
-//! holds: a mark counts only where it stands by its own account, which one within a value hardly does; every byte is summed once; no more than a
-//! read and some is in memory.
+//! The server uses it to locate damage in a snapshot, and the doctor to repair one. A mark is
+//! accepted only at the offset that it records, so a lookalike inside a value is unlikely to match.
+//! Each byte is checksummed once, and memory use is about one read buffer.
 
 use std::io::{self, Read};
 
@@ -11,23 +11,23 @@ use crate::crc64::crc64;
 
 const READ_BYTES: u64 = 256 * 1024;
 
-/// A mark, and what stands before it.
+/// A block mark and the bytes that precede it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MarkedBlock {
-    /// What the mark says.
+    /// The decoded mark.
     pub mark: BlockMark,
-    /// The first byte behind the mark before it.
+    /// The offset just after the previous mark, or 0.
     pub start: u64,
-    /// The first byte of the mark's field.
+    /// The offset of the mark's field.
     pub end: u64,
-    /// The first byte behind that field.
+    /// The offset just after the mark's field.
     pub behind: u64,
     /// The CRC-64 of the bytes from `start` to `end`.
     pub checksum: u64,
 }
 
 impl MarkedBlock {
-    /// Whether all bytes are as they were written.
+    /// Whether the block is intact.
     #[must_use]
     pub const fn is_whole(&self) -> bool {
         self.start == self.mark.start && self.checksum == self.mark.checksum
@@ -39,17 +39,17 @@ impl MarkedBlock {
 pub struct BlockScan<R> {
     stream: R,
     bytes: Vec<u8>,
-    /// `bytes` is summed up to here.
+    /// The length of the prefix of `bytes` that has been processed.
     summed: usize,
     /// Where `bytes` begins in the file.
     base: u64,
-    /// Where the block begins that is being summed.
+    /// The file offset of the current block.
     start: u64,
     checksum: u64,
 }
 
 impl<R: Read> BlockScan<R> {
-    /// Of a stream that stands at the file's first byte.
+    /// Creates a scanner. `stream` must be at the start of the file.
     pub const fn new(stream: R) -> Self {
         Self {
             stream,
@@ -61,10 +61,10 @@ impl<R: Read> BlockScan<R> {
         }
     }
 
-    /// The next mark; `None` once there are no more, and all has been read.
+    /// Returns the next block, or `None` at the end of the file.
     ///
     /// # Errors
-    /// What the stream says.
+    /// If reading the stream fails.
     pub fn next_block(&mut self) -> io::Result<Option<MarkedBlock>> {
         loop {
             if let Some((at, mark)) = self.next_mark() {
@@ -81,7 +81,7 @@ impl<R: Read> BlockScan<R> {
                     checksum: std::mem::take(&mut self.checksum),
                 }));
             }
-            // The end may be the beginning of a mark.
+            // Keep the buffer's tail, which may hold the start of a mark.
             let sure = self.bytes.len().saturating_sub(BlockMark::FIELD_BYTES);
             self.sum_up_to(sure);
             if !self.read_on()? {
@@ -91,7 +91,7 @@ impl<R: Read> BlockScan<R> {
         }
     }
 
-    /// What was summed last: behind the last mark, once there are no more, it is the rest of the file.
+    /// The byte range after the last mark, once `next_block` has returned `None`.
     #[must_use]
     pub fn rest(&self) -> std::ops::Range<u64> {
         self.start..self.position()
@@ -101,7 +101,7 @@ impl<R: Read> BlockScan<R> {
         self.place_of(self.summed)
     }
 
-    /// Where in the file a byte of `bytes` stands.
+    /// Converts an index in `bytes` to a file offset.
     fn place_of(&self, at: usize) -> u64 {
         let at = u64::try_from(at).unwrap_or(u64::MAX);
         self.base.saturating_add(at)
@@ -114,7 +114,7 @@ impl<R: Read> BlockScan<R> {
         }
     }
 
-    /// Lets go of what is summed, and reads more; false at the end.
+    /// Discards the processed bytes and reads more. Returns false at EOF.
     fn read_on(&mut self) -> io::Result<bool> {
         self.base = self.position();
         self.bytes.drain(..self.summed.min(self.bytes.len()));
@@ -123,7 +123,7 @@ impl<R: Read> BlockScan<R> {
         Ok(more.read_to_end(&mut self.bytes)? > 0)
     }
 
-    /// The next mark that states its own place rightly, and where in `bytes` it is.
+    /// Finds the next mark whose recorded offset is correct. Returns it with its index in `bytes`.
     fn next_mark(&self) -> Option<(usize, BlockMark)> {
         let fields = self.bytes.windows(BlockMark::FIELD_BYTES).enumerate();
         let mut fields = fields.skip(self.summed);

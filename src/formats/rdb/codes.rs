@@ -1,10 +1,10 @@
-//! The numbers of RDB files: opcodes, type codes and the markers of lengths and strings.
+//! RDB format constants: opcodes, type codes, and length and string encodings.
 //!
 //! Used by the reader and the writer, so that neither can drift from the other.
 
 /// The version that the writer states: the newest that stock Redis 7.0 loads.
 pub(crate) const VERSION_WRITTEN: u16 = 10;
-/// The version of payloads with what Redis has had since 7.4.
+/// The version of payloads that hold hash field TTLs (Redis 7.4).
 pub(crate) const VERSION_OF_FIELD_DEADLINES: u16 = 12;
 /// The version of payloads that hold a stream with the active times of its consumers.
 pub(crate) const VERSION_OF_ACTIVE_TIMES: u16 = 11;
@@ -56,7 +56,7 @@ pub(crate) mod type_code {
     pub(crate) const STREAM_2: u8 = 19;
     pub(crate) const SET_LISTPACK: u8 = 20;
     pub(crate) const STREAM_3: u8 = 21;
-    /// Redis: fields with deadlines, as a release candidate wrote them. Valkey: `HASH_2`.
+    /// Redis: a hash with field TTLs, in a release candidate's format. Valkey: `HASH_2`.
     pub(crate) const HASH_EXPIRING_22: u8 = 22;
     pub(crate) const HASH_LISTPACK_EXPIRING_RC: u8 = 23;
     pub(crate) const HASH_EXPIRING: u8 = 24;
@@ -82,7 +82,7 @@ pub(crate) mod length {
 }
 
 pub(crate) mod module_opcode {
-    //! What stands between the values that a module saved.
+    //! The type tags of the values in a module payload.
     pub(crate) const END: u64 = 0;
     pub(crate) const SIGNED: u64 = 1;
     pub(crate) const UNSIGNED: u64 = 2;
@@ -91,9 +91,9 @@ pub(crate) mod module_opcode {
     pub(crate) const STRING: u64 = 5;
 }
 
-/// How a quicklist node is held.
+/// A quicklist node that holds one plain element.
 pub(crate) const NODE_PLAIN: u64 = 1;
-/// How a quicklist node is held.
+/// A quicklist node that holds a listpack.
 pub(crate) const NODE_PACKED: u64 = 2;
 /// "Unknown" as a stream group's count of read entries.
 pub(crate) const ENTRIES_READ_UNKNOWN: u64 = u64::MAX;

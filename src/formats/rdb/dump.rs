@@ -1,8 +1,9 @@
 //! DUMP payloads: one value, a version and a checksum, as DUMP gives and RESTORE takes.
 //!
-//! Called by the engine's DUMP, RESTORE and COPY-like commands. Layout: type code, value, u16
-//! version, u64 checksum of all before. Written as version 10, or the first one that has the type code; read up to the newest known version,
-//! always checked in every respect, because any client can send one.
+//! Used by the engine's DUMP, RESTORE and COPY-like commands. Layout: type code, value, u16
+//! version, u64 checksum of the preceding bytes. Payloads are written as version 10, unless the
+//! type code needs a later one. All known versions are read, and always fully validated, because
+//! any client can send a payload.
 
 use std::io;
 
@@ -21,13 +22,13 @@ use super::value_writer::ValueWriter;
 use crate::crc64::crc64;
 use crate::error::FormatError;
 
-/// Why a payload is not taken.
+/// Why a payload was rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// Its trailer is not right: Redis answers this before it looks at the value.
+    /// The trailer is invalid. As in Redis, it is checked before the value.
     #[error("the payload's version or checksum are wrong")]
     VersionOrChecksum,
-    /// Its trailer is right, and its value is not one. Empty collections count here, as in Redis.
+    /// The trailer is valid but the value is malformed. As in Redis, so is an empty collection.
     #[error("the payload's value is bad")]
     BadData(#[source] Option<FormatError>),
 }
@@ -35,7 +36,7 @@ pub enum RestoreError {
 /// Checks `payload` and hands its value to `sink`, part by part.
 ///
 /// # Errors
-/// In either of the two ways that Redis tells apart. The sink may have got parts by then.
+/// If the trailer or the value is invalid. The sink may already have received some parts.
 pub fn restore(payload: &[u8], sink: &mut dyn ValueSink) -> Result<(), RestoreError> {
     let (body, dialect) = check_trailer(payload).ok_or(RestoreError::VersionOrChecksum)?;
     let bad_data = |error| RestoreError::BadData(Some(error));
@@ -62,7 +63,7 @@ pub fn payload_version(payload: &[u8]) -> Option<u16> {
     summed.last_chunk().copied().map(u16::from_le_bytes)
 }
 
-/// What stands before the trailer, if the trailer is right.
+/// Validates the trailer, and returns the body and its dialect.
 fn check_trailer(payload: &[u8]) -> Option<(&[u8], Dialect)> {
     let (summed, checksum) = payload.split_last_chunk()?;
     let (body, version) = summed.split_last_chunk()?;
@@ -75,10 +76,10 @@ fn check_trailer(payload: &[u8]) -> Option<(&[u8], Dialect)> {
     (crc64(0, summed) == u64::from_le_bytes(*checksum)).then_some((body, dialect))
 }
 
-/// Reads the texts of function libraries from what `FUNCTION DUMP` gave.
+/// Reads the source of each library in a `FUNCTION DUMP` payload.
 ///
 /// # Errors
-/// As [`restore`].
+/// Same as [`restore`].
 pub fn restore_functions(payload: &[u8]) -> Result<Vec<Vec<u8>>, RestoreError> {
     let (body, _) = check_trailer(payload).ok_or(RestoreError::VersionOrChecksum)?;
     let bad_data = |error| RestoreError::BadData(Some(error));
@@ -93,7 +94,7 @@ pub fn restore_functions(payload: &[u8]) -> Result<Vec<Vec<u8>>, RestoreError> {
     Ok(libraries)
 }
 
-/// The payload of `FUNCTION DUMP`: the texts of libraries.
+/// Builds a `FUNCTION DUMP` payload from library sources.
 #[must_use]
 pub fn dump_functions<'c>(
     libraries: impl IntoIterator<Item = &'c [u8]>,

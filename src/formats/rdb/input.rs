@@ -1,7 +1,7 @@
-//! A stream of bytes with a position and a running checksum, and the small items of RDB files.
+//! Buffered input with a position and a running checksum. Decodes RDB lengths and strings.
 //!
-//! Used by everything in `rdb` and `aof` that reads. Always holds: memory grows only with bytes that really
-//! came, never with a length that the stream claims; the checksum covers exactly what was consumed.
+//! Used by all readers in `rdb` and `aof`. Memory grows with the bytes actually read, not with a
+//! length that the input claims. The checksum covers exactly the consumed bytes.
 
 use std::io::{ErrorKind, Read, Seek, SeekFrom};
 
@@ -14,18 +14,18 @@ use crate::lzf;
 
 /// How much is read from the stream at once.
 const BUFFER_BYTES: usize = 64 * 1024;
-/// How much room is made for a string before any of it has come.
+/// The most bytes that are preallocated for a string before it is read.
 const TRUSTED_BYTES: usize = 1024 * 1024;
-/// How many elements a count may announce before any of them has come.
+/// The largest element count that is trusted when the stream's size is unknown.
 const TRUSTED_ELEMENTS: u64 = 1024;
 
-/// What is wrong with a string that servers refuse without looking at what it is for.
+/// Corruption reason: invalid LZF data. Servers reject it regardless of the value's type.
 pub const BAD_COMPRESSION: &str = "a compressed string that does not decompress";
-/// What is wrong with a packed block that servers refuse without looking into it.
+/// Corruption reason: a packed block's size is wrong. Servers reject it without deep validation.
 pub const BAD_SIZE: &str = "a packed block that is not as long as it says";
-/// What is wrong with a packed block that Redis 7.0 and newer servers refuse, as they convert it.
+/// Corruption reason: an invalid ziplist. Redis 7.0 and later reject it while converting it.
 pub const BAD_ZIPLIST: &str = "a bad ziplist";
-/// The same of what all servers since 4.0 convert.
+/// Corruption reason: an invalid zipmap. Redis 4.0 and later reject it while converting it.
 pub const BAD_ZIPMAP: &str = "a bad zipmap";
 
 /// A buffered stream that counts and checksums what is consumed.
@@ -39,13 +39,13 @@ pub(crate) struct Input<R> {
     /// `crc` covers the stream up to here in `buffer`.
     summed: usize,
     crc: u64,
-    /// Whether `crc` is kept: not where reading began or went on in the middle of the stream.
+    /// Whether `crc` is maintained. False after `resume` or `seek`.
     sums: bool,
     /// The stream's position of the buffer's first byte.
     base: u64,
     /// Size of the whole stream where the caller knows it.
     size: Option<u64>,
-    /// Room for a string that is of no use once it was handed over.
+    /// A reusable buffer for temporary strings.
     scratch: Vec<u8>,
 }
 
@@ -57,7 +57,7 @@ enum Length {
 
 impl<R: Read> Input<R> {
     pub(crate) fn new(reader: R, size: Option<u64>) -> Self {
-        // A small payload needs no large buffer; one byte more lets the end show in one read.
+        // Size the buffer to a small payload. The extra byte leaves space to detect EOF.
         let buffer_bytes = size
             .and_then(|size| usize::try_from(size).ok())
             .map_or(BUFFER_BYTES, |size| {
@@ -77,7 +77,7 @@ impl<R: Read> Input<R> {
         }
     }
 
-    /// As `new`, of a stream that stands at byte `at` already. There will be no checksum.
+    /// Like `new`, for a stream that is already at offset `at`. Disables the checksum.
     pub(crate) fn resume(reader: R, size: Option<u64>, at: u64) -> Self {
         let mut input = Self::new(reader, size);
         input.base = at;
@@ -90,12 +90,12 @@ impl<R: Read> Input<R> {
         self.sums
     }
 
-    /// Room that the last such string left, to spare an allocation for each of millions.
+    /// Takes the scratch buffer, which avoids one allocation per string.
     pub(crate) fn take_scratch(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.scratch)
     }
 
-    /// Gives the room back, unless it is large.
+    /// Keeps `scratch` for reuse, unless it is large.
     pub(crate) fn keep_scratch(&mut self, scratch: Vec<u8>) {
         if scratch.capacity() <= BUFFER_BYTES {
             self.scratch = scratch;
@@ -126,8 +126,8 @@ impl<R: Read> Input<R> {
         }
     }
 
-    /// How many of `count` announced elements, each of at least `element_bytes_min`, can be
-    /// believed before they have come.
+    /// Caps an untrusted element count for preallocation. Each element takes at least
+    /// `element_bytes_min` bytes of input.
     pub(crate) fn believable(&self, count: u64, element_bytes_min: u64) -> usize {
         let bound = match self.size {
             Some(size) => size
@@ -157,7 +157,7 @@ impl<R: Read> Input<R> {
         Ok(unread.get(..N).unwrap_or(unread))
     }
 
-    /// Reads more behind the unread bytes; false at the end of the stream.
+    /// Refills the buffer, keeping the unread bytes. Returns false at EOF.
     fn fill(&mut self) -> Result<bool, FormatError> {
         self.checksum();
         self.buffer.copy_within(self.from..self.to, 0);
@@ -196,7 +196,6 @@ impl<R: Read> Input<R> {
         }
     }
 
-    /// The next `N` bytes.
     #[inline]
     pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], FormatError> {
         loop {
@@ -209,13 +208,12 @@ impl<R: Read> Input<R> {
         }
     }
 
-    /// The next byte.
     #[inline]
     pub(crate) fn byte(&mut self) -> Result<u8, FormatError> {
         self.array().map(|[byte]| byte)
     }
 
-    /// The next `count` bytes, if all of them are in the buffer already: nearly always.
+    /// Fast path: consumes the next `count` bytes if they are all buffered.
     #[inline]
     fn buffered(&mut self, count: usize) -> Option<&[u8]> {
         let unread = self.buffer.get(self.from..self.to)?;
@@ -224,8 +222,8 @@ impl<R: Read> Input<R> {
         Some(taken)
     }
 
-    /// The next string, if it stands as it is and all of it is in the buffer already: nearly always. Its length is looked at and
-    /// the position moved once, which makes reading millions of short strings a quarter faster.
+    /// Fast path: consumes the next string if it is plain and fully buffered. Advancing the
+    /// position only once makes reading short strings about 25% faster.
     #[inline]
     fn buffered_string(&mut self) -> Option<&[u8]> {
         let unread = self.buffer.get(self.from..self.to)?;
@@ -269,7 +267,7 @@ impl<R: Read> Input<R> {
         Ok(())
     }
 
-    /// Passes over the next `count` bytes, which must be there.
+    /// Skips the next `count` bytes, which must be there.
     #[inline]
     pub(crate) fn skip(&mut self, count: u64) -> Result<(), FormatError> {
         let is_buffered = usize::try_from(count).is_ok_and(|count| self.buffered(count).is_some());
@@ -293,7 +291,7 @@ impl<R: Read> Input<R> {
         Ok(())
     }
 
-    /// Passes over a string, however its bytes are encoded, without looking at them.
+    /// Skips a string in any encoding, without decoding it.
     #[inline]
     pub(crate) fn skip_string(&mut self) -> Result<(), FormatError> {
         if self.buffered_string().is_some() {
@@ -342,7 +340,7 @@ impl<R: Read> Input<R> {
         }
     }
 
-    /// A length that is not in its first byte whole.
+    /// Decodes a multi-byte length or a special string encoding.
     fn longer_or_special(&mut self, first: u8) -> Result<Length, FormatError> {
         Ok(match first {
             0..=0x7f => {
@@ -356,7 +354,7 @@ impl<R: Read> Input<R> {
         })
     }
 
-    /// A string, in place of whatever `out` held.
+    /// Reads a string, overwriting `out`.
     #[inline]
     pub(crate) fn string(&mut self, out: &mut Vec<u8>) -> Result<(), FormatError> {
         out.clear();
@@ -370,7 +368,7 @@ impl<R: Read> Input<R> {
         }
     }
 
-    /// A string that stands as a number or compressed.
+    /// Reads an integer-encoded or LZF-compressed string.
     fn special_string(&mut self, encoding: u8, out: &mut Vec<u8>) -> Result<(), FormatError> {
         let value = match encoding {
             length::STRING_I8 => i64::from(i8::from_le_bytes(self.array()?)),
@@ -383,7 +381,7 @@ impl<R: Read> Input<R> {
         Ok(())
     }
 
-    /// A string that becomes a packed block: it gets the room that the block will want.
+    /// Reads a string that holds a packed block. Reserves its size class to avoid a reallocation.
     pub(crate) fn blob(&mut self) -> Result<Vec<u8>, FormatError> {
         let mut out = Vec::new();
         match self.length_or_special()? {
@@ -397,7 +395,7 @@ impl<R: Read> Input<R> {
         Ok(out)
     }
 
-    /// A string of its own.
+    /// Reads a string into a new vector.
     pub(crate) fn owned_string(&mut self) -> Result<Vec<u8>, FormatError> {
         let mut out = Vec::new();
         self.string(&mut out)?;
@@ -422,7 +420,7 @@ impl<R: Read> Input<R> {
 }
 
 impl<R: Read + Seek> Input<R> {
-    /// Goes on at byte `at`, without a checksum from now on. Cheap near the last position.
+    /// Seeks to offset `at` and disables the checksum. A seek within the buffer does no I/O.
     pub(crate) fn seek(&mut self, at: u64) -> Result<(), FormatError> {
         self.sums = false;
         let offset = at.checked_sub(self.base);

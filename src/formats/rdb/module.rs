@@ -1,7 +1,7 @@
-//! What modules saved: rows of opcodes and values that can be passed over without the module.
+//! Reads module payloads: sequences of tagged values that can be parsed without the module.
 //!
-//! Called for type code 7, module AUX fields and key metadata. Always holds: the copy that is
-//! handed over means the same as what stood in the file; strings in it are plain, lengths shortest.
+//! Used for type code 7, module AUX fields and key metadata. The returned copy is normalized:
+//! strings are plain, and lengths have their shortest encoding.
 
 use std::io::Read;
 
@@ -10,7 +10,7 @@ use super::input::Input;
 use super::output::{put_length, put_plain_string};
 use crate::error::FormatError;
 
-/// Reads up to and including the end mark, and gives a copy.
+/// Reads through the end marker, and returns a normalized copy.
 pub(super) fn read_values<R: Read>(input: &mut Input<R>) -> Result<Vec<u8>, FormatError> {
     let mut copy = Vec::new();
     let mut text = Vec::new();

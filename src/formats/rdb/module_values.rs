@@ -1,8 +1,8 @@
-//! What a module saves of one value, taken apart and put together: `Part::Module` carries it, and
-//! `ValueWriter::module` takes it. The engine calls this for the types that Redis has in modules.
+//! Encodes and decodes the module payloads of `Part::Module` and `ValueWriter::module`. The engine
+//! uses this for the types that Redis implements in modules.
 //!
-//! Always holds: what the writer makes, the reader takes in the same order; the reader gives nothing
-//! for a value of another kind than asked for, and ends at the end mark.
+//! Values must be read in the order in which they were written. The reader returns `None` if the
+//! next value has another type than requested, or is the end marker.
 
 use super::codes::module_opcode;
 use super::input::Input;
@@ -14,7 +14,7 @@ const VERSION_MAX: u16 = 1023;
 /// The id of a module's type: nine characters of six bits each, and ten bits of version.
 ///
 /// # Panics
-/// If a character is none of A-Z, a-z, 0-9, `-` and `_`: names are constants.
+/// If the name has a character other than A-Z, a-z, 0-9, `-` and `_`. Names should be constants.
 #[must_use]
 #[expect(
     clippy::indexing_slicing,
@@ -44,7 +44,7 @@ pub const fn module_id(name: [u8; 9], version: u16) -> u64 {
 /// The version in the id of a module's type, if the type has this name.
 ///
 /// # Panics
-/// As [`module_id`].
+/// Same as [`module_id`].
 #[must_use]
 pub const fn module_version(id: u64, name: [u8; 9]) -> Option<u16> {
     let [.., high, low] = (id ^ module_id(name, 0)).to_be_bytes();
@@ -56,30 +56,30 @@ pub const fn module_version(id: u64, name: [u8; 9]) -> Option<u16> {
     }
 }
 
-/// Puts the values that make up one module value into a row.
+/// Builds a module payload.
 #[derive(Debug, Default)]
 pub struct ModuleWriter(Vec<u8>);
 
 impl ModuleWriter {
-    /// A whole number that is not negative.
+    /// Appends an unsigned integer.
     pub fn unsigned(&mut self, value: u64) {
         put_length(&mut self.0, module_opcode::UNSIGNED);
         put_length(&mut self.0, value);
     }
 
-    /// A floating point number.
+    /// Appends a double.
     pub fn double(&mut self, value: f64) {
         put_length(&mut self.0, module_opcode::DOUBLE);
         self.0.extend(value.to_le_bytes());
     }
 
-    /// Any bytes.
+    /// Appends a byte string.
     pub fn string(&mut self, value: &[u8]) {
         put_length(&mut self.0, module_opcode::STRING);
         put_plain_string(&mut self.0, value);
     }
 
-    /// The row with its end mark.
+    /// Appends the end marker and returns the payload.
     #[must_use]
     pub fn finish(mut self) -> Vec<u8> {
         put_length(&mut self.0, module_opcode::END);
@@ -87,7 +87,7 @@ impl ModuleWriter {
     }
 }
 
-/// One value of a row whose layout is not known.
+/// One value of a payload whose layout is unknown.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Saved {
     Number(u64),
@@ -95,12 +95,12 @@ pub(super) enum Saved {
     Text(Vec<u8>),
 }
 
-/// Takes such a row apart.
+/// Reads the values of a module payload.
 #[derive(Debug)]
 pub struct ModuleReader<'a>(Input<&'a [u8]>);
 
 impl<'a> ModuleReader<'a> {
-    /// Reads what `Part::Module` carries.
+    /// Creates a reader for the payload of a `Part::Module`.
     #[must_use]
     pub fn new(payload: &'a [u8]) -> Self {
         Self(Input::new(payload, u64::try_from(payload.len()).ok()))
@@ -110,19 +110,19 @@ impl<'a> ModuleReader<'a> {
         (self.0.length().ok()? == code).then_some(())
     }
 
-    /// A whole number that is not negative.
+    /// Reads an unsigned integer.
     pub fn unsigned(&mut self) -> Option<u64> {
         self.expect(module_opcode::UNSIGNED)?;
         self.0.length().ok()
     }
 
-    /// A floating point number.
+    /// Reads a double.
     pub fn double(&mut self) -> Option<f64> {
         self.expect(module_opcode::DOUBLE)?;
         self.0.f64_le().ok()
     }
 
-    /// Any bytes.
+    /// Reads a byte string.
     pub fn string(&mut self) -> Option<Vec<u8>> {
         self.expect(module_opcode::STRING)?;
         self.0.owned_string().ok()
@@ -141,7 +141,7 @@ impl<'a> ModuleReader<'a> {
         }
     }
 
-    /// The end mark, with nothing behind it.
+    /// Reads the end marker, and checks that nothing follows it.
     pub fn finish(mut self) -> Option<()> {
         self.expect(module_opcode::END)?;
         self.0.at_end().ok()?.then_some(())
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_is_taken_apart_as_it_was_put_together() {
+    fn a_module_payload_round_trips() {
         let mut writer = ModuleWriter::default();
         writer.unsigned(u64::MAX);
         writer.double(-0.5);
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_is_its_characters_and_its_version() {
+    fn a_module_id_encodes_name_and_version() {
         assert_eq!(module_id(*b"AAAAAAAAB", 1), 1 << 10 | 1);
         assert_eq!(module_id(*b"_________", 1023), u64::MAX);
         let id = module_id(*b"MBbloom--", 4);

@@ -1,4 +1,4 @@
-//! The small items of RDB files, written, with a running checksum.
+//! Buffered output with a running checksum. Encodes RDB lengths and strings.
 //!
 //! Used by everything in `rdb` that writes. Lengths take their shortest form and strings the form
 //! that Redis would choose: an integer, LZF where it saves more than four bytes, else plain.
@@ -10,11 +10,11 @@ use crate::crc64::crc64;
 use crate::integer::parse_i64;
 use crate::lzf::Compressor;
 
-/// Bytes are handed on once there are this many.
+/// The buffer is written to the stream when it reaches this size.
 const BUFFER_BYTES: usize = 64 * 1024;
 /// The longest text that may be an integer of 32 bits.
 const INTEGER_TEXT_BYTES_MAX: usize = 11;
-/// Shorter strings are not worth a try at compression.
+/// Shorter strings are never compressed.
 const COMPRESSED_TEXT_BYTES_MIN: usize = 21;
 
 /// Whether long strings are compressed.
@@ -32,12 +32,13 @@ pub enum Compression {
 pub(crate) struct Output<W> {
     sink: W,
     buffer: Vec<u8>,
-    /// `buffer` is handed on at this size.
+    /// `buffer` is written to the sink when it reaches this size.
     buffer_bytes_max: usize,
     crc: u64,
-    /// The checksum of what was handed on since [`Output::cut_block`], where blocks are wanted.
+    /// The checksum of the bytes written to the sink since [`Output::cut_block`], if block
+    /// checksums are enabled.
     block_crc: Option<u64>,
-    /// How many bytes were handed on.
+    /// The number of bytes written to the sink.
     handed_on: u64,
     compressor: Option<Compressor>,
 }
@@ -64,7 +65,7 @@ impl<W: Write> Output<W> {
         self.handed_on.saturating_add(buffered)
     }
 
-    /// Hands everything on and gives the checksum of it.
+    /// Flushes the buffer, and returns the checksum of all output.
     pub(crate) fn flush(&mut self) -> io::Result<u64> {
         self.hand_on()?;
         self.sink.flush()?;
@@ -77,7 +78,7 @@ impl<W: Write> Output<W> {
         Ok(self.block_crc.replace(0).unwrap_or(0))
     }
 
-    /// From now on there are blocks, beginning with what was not handed on yet.
+    /// Enables block checksums. The first block includes the bytes that are still buffered.
     pub(crate) fn begin_blocks(&mut self) {
         self.block_crc = Some(0);
     }
@@ -109,7 +110,7 @@ impl<W: Write> Output<W> {
         self.after_item()
     }
 
-    /// Bytes as they are. Long ones are not copied once more.
+    /// Writes raw bytes. Large slices bypass the buffer.
     #[inline]
     pub(crate) fn bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
         if bytes.len() >= self.buffer_bytes_max {
@@ -135,13 +136,13 @@ impl<W: Write> Output<W> {
         self.bytes(&value.to_le_bytes())
     }
 
-    /// A string as it is, to be found by those who look for its bytes.
+    /// Writes a string verbatim, so that a byte scan can find it.
     pub(crate) fn plain_string(&mut self, text: &[u8]) -> io::Result<()> {
         put_size(&mut self.buffer, text.len());
         self.bytes(text)
     }
 
-    /// A string in the form that takes least.
+    /// Writes a string in its most compact encoding.
     #[inline]
     pub(crate) fn string(&mut self, text: &[u8]) -> io::Result<()> {
         if text.len() <= INTEGER_TEXT_BYTES_MAX && put_integer(&mut self.buffer, text) {
@@ -170,7 +171,6 @@ impl Output<io::Empty> {
         output
     }
 
-    /// What was written.
     pub(crate) fn into_bytes(self) -> Vec<u8> {
         self.buffer
     }

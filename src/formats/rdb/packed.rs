@@ -1,25 +1,25 @@
-//! What must hold of a listpack beyond its own form, for each type that is kept in one.
+//! Type-specific validation of listpacks that hold a hash, a set or a sorted set.
 //!
-//! Called before a packed part is handed over, so that the engine can take it as it is.
+//! It runs before a packed part reaches the sink, so the engine can store the listpack unchanged.
 
 use crate::integer::DecimalBuffer;
 use crate::listpack::{Element, Listpack};
 
-/// What a packed sorted set is.
+/// The order of a valid packed sorted set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ZsetOrder {
     /// Ascending by score, then member: as servers keep it.
     Ascending,
-    /// All pairs are good, but their order is not what servers keep.
+    /// The pairs are valid but not in ascending order.
     Other,
 }
 
-/// The last byte of a packed block, of either form.
+/// The end byte of a listpack or a ziplist.
 pub(super) const BLOCK_END: u8 = 0xff;
 
-/// Up to so many elements a filter is tried before they are sorted.
+/// Up to this many elements, the duplicate check tries a bitmap filter before sorting.
 const FILTERED_MAX: usize = 64;
-/// Bits of the filter; a power of two.
+/// The base-2 logarithm of the filter's size in bits.
 const FILTER_BITS_LOG: u32 = 12;
 
 /// Whether no two of `elements` are equal.
@@ -30,7 +30,7 @@ pub(super) fn all_differ<'a>(
     if count <= FILTERED_MAX && all_hashes_differ(elements.clone()) {
         return true;
     }
-    // Numbers and texts sort apart; a number that a foreign block holds as text counts as number.
+    // Normalize numbers that are stored as text, so that they equal their integer encoding.
     let mut keys: Vec<(Option<i64>, &[u8])> = Vec::with_capacity(count);
     for element in elements {
         keys.push(match (element, element.as_integer()) {
@@ -43,8 +43,8 @@ pub(super) fn all_differ<'a>(
     keys.array_windows().all(|[one, two]| one != two)
 }
 
-/// Whether a quick look shows that all differ: each sets a bit of its own. Loading a file asks this
-/// of every small hash, and sorting their fields took a third of the time.
+/// Whether each element hashes to a different bit, which proves that there are no duplicates.
+/// Loading checks every small hash, and sorting their fields would take a third of the load time.
 fn all_hashes_differ<'a>(elements: impl Iterator<Item = Element<'a>>) -> bool {
     let mut filter = [0u64; 1 << (FILTER_BITS_LOG - 6)];
     for element in elements {
@@ -70,7 +70,7 @@ fn all_hashes_differ<'a>(elements: impl Iterator<Item = Element<'a>>) -> bool {
     true
 }
 
-/// A number made of the first and last eight bytes of a text: equal texts, equal numbers.
+/// A cheap hash of the first and last eight bytes of `text`.
 fn both_ends(text: &[u8]) -> u64 {
     match (text.first_chunk(), text.last_chunk()) {
         (Some(first), Some(last)) => {
@@ -82,7 +82,7 @@ fn both_ends(text: &[u8]) -> u64 {
     }
 }
 
-/// Whether `list` is whole pairs with no first half twice.
+/// Whether `list` consists of complete pairs with unique keys.
 pub(super) fn is_map(list: &Listpack) -> bool {
     let count = list.len();
     count.is_multiple_of(2) && all_differ(list.iter().step_by(2), count / 2)
@@ -93,7 +93,7 @@ pub(super) fn is_set(list: &Listpack) -> bool {
     all_differ(list.iter(), list.len())
 }
 
-/// Checks a packed sorted set; `None` if it is none: half a pair, a member twice, no score.
+/// Validates a packed sorted set. `None` for an incomplete pair, a duplicate member or a bad score.
 pub(super) fn zset_order(list: &Listpack) -> Option<ZsetOrder> {
     if !is_map(list) {
         return None;
@@ -125,19 +125,19 @@ pub(super) fn pairs(list: &Listpack) -> impl Iterator<Item = (Element<'_>, Eleme
     std::iter::from_fn(move || Some((elements.next()?, elements.next()?)))
 }
 
-/// The score that an element states; `None` if it is no number.
+/// Parses a score. `None` if it is malformed or NaN.
 pub(super) fn score_of(element: Element<'_>) -> Option<f64> {
     match element {
         Element::Integer(value) => match i32::try_from(value) {
             Ok(small) => Some(f64::from(small)),
-            // The nearest double of a large integer is that of its text.
+            // Parsing the text rounds a large integer to the nearest double.
             Err(_) => parse_score(DecimalBuffer::new().format(value)),
         },
         Element::Text(text) => parse_score(text),
     }
 }
 
-/// A score written as text; `None` if it is no number.
+/// Parses a score. `None` if it is malformed or NaN.
 pub(super) fn parse_score(text: &[u8]) -> Option<f64> {
     let score: f64 = std::str::from_utf8(text).ok()?.parse().ok()?;
     (!score.is_nan()).then_some(score)
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn members_of_any_number_are_told_apart() {
+    fn duplicate_members_are_detected_at_any_set_size() {
         for count in [1usize, 2, 10, 60, 64, 65, 200] {
             let mut list = Listpack::new();
             for index in 0..count {
@@ -184,14 +184,14 @@ mod tests {
 
     #[test]
     fn a_number_kept_as_text_is_the_same_member() {
-        // The second "5" is written as text, which no writer does but a forger can.
+        // The second "5" is encoded as text, which happens only in crafted input.
         let bytes = [12, 0, 0, 0, 2, 0, 0x05, 1, 0x81, b'5', 2, 0xff];
         let list = Listpack::from_bytes_checked(&bytes).expect("well formed");
         assert!(!is_set(&list));
     }
 
     #[test]
-    fn sorted_sets_are_told_from_unsorted_and_from_none() {
+    fn zset_order_distinguishes_sorted_unsorted_and_invalid() {
         use ZsetOrder::{Ascending, Other};
         for (elements, want) in [
             (&["a", "1", "b", "1", "c", "1.5"][..], Some(Ascending)),

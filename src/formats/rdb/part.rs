@@ -1,12 +1,12 @@
-//! The pieces in which a value is handed from a reader to whoever builds it.
+//! The parts in which a reader delivers a value to a `ValueSink`.
 //!
 //! The engine implements `ValueSink`; the readers of files (`reader`) and payloads (`dump`) call
-//! it. A value comes as one packed block or as a row of small pieces, never as a whole large
-//! collection: so memory is bounded by the largest single block or string that the file holds.
+//! it. A value arrives as one packed block or as a sequence of small parts, never as a whole large
+//! collection, so memory is bounded by the largest single block or string that the file holds.
 //!
-//! Always holds, checked before a part is handed over: packed blocks are well formed, hold whole
-//! pairs, no member twice and only scores that are numbers; a stream's parts fit together. What
-//! only the receiver can see is its to refuse: a member that comes twice in single pieces.
+//! The reader validates each part first. Packed blocks are well formed, with complete pairs, unique
+//! members and numeric scores, and a stream's parts are consistent. The sink must reject duplicates
+//! among members that arrive one by one, because the reader does not track them.
 
 use crate::intset::Intset;
 use crate::listpack::Listpack;
@@ -20,18 +20,18 @@ pub struct StreamId {
     pub sequence: u64,
 }
 
-/// What a stream knows beside its entries.
+/// A stream's metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StreamMeta {
     /// How many entries there are that are not deleted.
     pub length: u64,
-    /// The last id ever given out.
+    /// The last generated id.
     pub last_id: StreamId,
     /// Absent in files before version 10; the receiver estimates, as Redis does.
     pub counters: Option<StreamCounters>,
 }
 
-/// What streams count since Redis 7.0.
+/// The stream counters that Redis 7.0 added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StreamCounters {
     /// The id of the first entry, 0-0 if there is none.
@@ -44,8 +44,8 @@ pub struct StreamCounters {
 
 /// One piece of a value.
 ///
-/// The first part tells the type. `count_hint` is never larger than what the file can still hold
-/// (or a small constant where that is unknown), so room may be reserved by it.
+/// The first part determines the type. `count_hint` is safe to preallocate: it is capped by the
+/// remaining file size, or by a small constant if the size is unknown.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Part<'a> {
     /// A whole string value.
@@ -56,10 +56,10 @@ pub enum Part<'a> {
     ListPacked(Listpack),
     /// A set whose members follow one by one.
     SetStart {
-        /// About how many.
+        /// The approximate count, for preallocation.
         count_hint: usize,
     },
-    /// The next member of a set; refuse it if it is already there.
+    /// The next member of a set. The sink must reject a duplicate.
     SetMember(&'a [u8]),
     /// A whole set of integers; at least one.
     SetIntset(Intset),
@@ -67,10 +67,10 @@ pub enum Part<'a> {
     SetPacked(Listpack),
     /// A hash whose fields follow one by one.
     HashStart {
-        /// About how many.
+        /// The approximate count, for preallocation.
         count_hint: usize,
     },
-    /// The next field of a hash; refuse it if it is already there.
+    /// The next field of a hash. The sink must reject a duplicate.
     HashField {
         /// Its name.
         field: &'a [u8],
@@ -83,10 +83,10 @@ pub enum Part<'a> {
     HashPacked(Listpack),
     /// A sorted set whose members follow one by one, in any order.
     ZsetStart {
-        /// About how many.
+        /// The approximate count, for preallocation.
         count_hint: usize,
     },
-    /// The next member of a sorted set; refuse it if it is already there.
+    /// The next member of a sorted set. The sink must reject a duplicate.
     ZsetMember {
         /// The member.
         member: &'a [u8],
@@ -95,14 +95,14 @@ pub enum Part<'a> {
     },
     /// A whole sorted set as member, score, … in ascending order; at least one pair, no member twice.
     ZsetPacked(Listpack),
-    /// The next node of a stream; ids rise from node to node and within.
+    /// The next node of a stream. Ids increase within and across nodes.
     StreamNode {
         /// The id that the entries' ids are relative to.
         master_id: StreamId,
         /// The entries, in the stream listpack form.
         entries: Listpack,
     },
-    /// After all nodes of a stream, exactly once.
+    /// A stream's metadata. Sent exactly once, after all nodes.
     StreamMeta(StreamMeta),
     /// A consumer group of a stream; its consumers and then its pending entries follow.
     StreamGroup {
@@ -122,41 +122,41 @@ pub enum Part<'a> {
         /// When it last read or claimed something; absent in files before version 11.
         active_ms: Option<i64>,
     },
-    /// The next pending entry of the last group, ids rising.
+    /// The next pending entry of the last group, in ascending id order.
     StreamPending {
-        /// Which entry.
+        /// The entry's id.
         id: StreamId,
         /// When it was delivered last, in Unix milliseconds.
         delivered_ms: i64,
         /// How often it was delivered.
         deliveries: u64,
-        /// Which of the group's consumers has it, counted from 0 in the order they came.
+        /// The zero-based index of the owner among the group's `StreamConsumer` parts.
         consumer: usize,
     },
-    /// After all groups of a stream, if it has any: by what it recognises repeated additions of its
-    /// producers, as in the file. `ProducerState::parse` decodes it.
+    /// A stream's encoded idempotent producer state, if it has any. Sent after all groups.
+    /// `ProducerState::parse` decodes it.
     StreamProducers(&'a [u8]),
     /// A whole value of a module, or an array (`ARRAY_ID`).
     Module {
         /// The module type's id: nine characters of six bits and ten bits of version.
         id: u64,
-        /// What the module saved, as opcodes and values with the end mark.
+        /// The module's tagged values, including the end marker.
         payload: &'a [u8],
     },
-    /// Something that the value had and that no part carries. For the log.
+    /// Describes data that the reader dropped, for logging.
     NotKept(&'static str),
 }
 
 /// A pending entry that XNACK has taken from its consumer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReleasedEntry {
-    /// Which entry.
+    /// The entry's id.
     pub id: StreamId,
     /// How often it was delivered.
     pub deliveries: u64,
 }
 
-/// A receiver's no to a part: reading stops with this reason.
+/// A sink's reason for rejecting a part. Reading stops with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refused(pub &'static str);
 
@@ -165,7 +165,7 @@ pub trait ValueSink {
     /// Takes the next part.
     ///
     /// # Errors
-    /// Ends the reading of this value; the receiver drops what it has of it.
+    /// If the sink rejects the part. Reading stops, and the sink must discard the partial value.
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused>;
 
     /// Offers the released entries of the last group, in the order of their release, after its

@@ -1,8 +1,8 @@
-//! `RdbReader`: an RDB file of any version as a row of records.
+//! `RdbReader`: reads an RDB file of any known version, record by record.
 //!
-//! Called by the server at start and on import, and by the offline tool. Bounded memory: one record
-//! or one part of a value at a time. Always holds: nothing is repaired; the checksum, where the file has
-//! one, is compared before `next_record` says that the file is over.
+//! Used by the server at startup and on import, and by the doctor. It holds one record or one part
+//! of a value in memory at a time, and repairs nothing. The checksum, if present, is verified
+//! before `next_record` reports the end of the file.
 
 use std::io::{Read, Seek};
 
@@ -18,7 +18,7 @@ use crate::error::FormatError;
 /// A record of an RDB file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// A named field of the file's own; unknown names are to be ignored.
+    /// An auxiliary field. Callers should ignore unknown names.
     Aux {
         /// Its name.
         name: Vec<u8>,
@@ -45,7 +45,7 @@ pub enum Record {
     },
     /// The source of a function library.
     Function(Vec<u8>),
-    /// What a module saved beside its keys.
+    /// A module's auxiliary data.
     ModuleAux {
         /// The module type's id.
         id: u64,
@@ -54,31 +54,31 @@ pub enum Record {
         /// As in `Part::Module`.
         payload: Vec<u8>,
     },
-    /// Something that no record carries. For the log.
+    /// Describes data that the reader dropped, for logging.
     NotKept(&'static str),
-    /// A key; its value is to be read next, or is passed over.
+    /// A key. Its value is skipped unless the caller reads it next.
     Key(KeyRecord),
 }
 
-/// A key and what stands beside its value.
+/// A key and its metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyRecord {
     /// Its name.
     pub key: Vec<u8>,
     /// When it expires, in Unix milliseconds.
     pub expires_at_ms: Option<i64>,
-    /// For how many seconds nobody had used it.
+    /// The LRU idle time, in seconds.
     pub idle_seconds: Option<u64>,
-    /// How often it is used, in the logarithmic counter of the LFU policies.
+    /// The logarithmic LFU counter.
     pub frequency: Option<u8>,
     /// The type code of its value.
     pub type_code: u8,
-    /// What modules keep beside the value since Redis 8.6, as in the file; mostly nothing.
+    /// Encoded per-key module metadata (Redis 8.6 and later). Usually empty.
     pub metadata: Vec<u8>,
 }
 
 impl KeyRecord {
-    /// Makes it that of no key. Its room stays.
+    /// Resets the record, keeping its allocations.
     fn clear(&mut self) {
         self.key.clear();
         self.metadata.clear();
@@ -89,34 +89,34 @@ impl KeyRecord {
     }
 }
 
-/// What `RdbReader::next_into` came to.
+/// The result of `RdbReader::next_into`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// A key; its value is to be read next, or is passed over.
+    /// A key. Its value is skipped unless the caller reads it next.
     Key,
     /// Anything else.
     Other(Record),
-    /// The end, its checksum found right.
+    /// The end of the file, with no checksum mismatch.
     End,
 }
 
-/// What is known of a file's bytes once its end was read.
+/// The result of the checksum verification at the end of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Checksum {
-    /// Equal to the trailer's.
+    /// The computed checksum matches the trailer.
     Verified,
     /// The writer had checksums switched off, or the version has none.
     Absent,
-    /// Reading began or went on in the middle of the file, so that there was nothing to compare.
+    /// No checksum was computed, because of a `resume` or `seek`.
     NotCompared,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Records,
-    /// A key's record was given out and its value was not read.
+    /// A key was returned, and its value has not been read yet.
     Value {
-        /// Its type code, and where that stands.
+        /// The value's type code. `at` is its file offset.
         code: u8,
         at: u64,
     },
@@ -133,8 +133,7 @@ pub struct RdbReader<R> {
 }
 
 impl<R: Read> RdbReader<R> {
-    /// Reads the header. `size` is how many bytes the stream has, where that is known: then counts
-    /// in the file can be believed up to it.
+    /// Reads the header. `size` is the stream's length in bytes, if known. It bounds count hints.
     ///
     /// # Errors
     /// If the stream does not begin as an RDB file of a known version.
@@ -142,7 +141,7 @@ impl<R: Read> RdbReader<R> {
         Self::from_input(Input::new(stream, size))
     }
 
-    /// As `new`, of a stream that was looked at but not consumed.
+    /// Like `new`, for input that has been peeked at but not consumed.
     pub(crate) fn from_input(mut input: Input<R>) -> Result<Self, FormatError> {
         let magic: [u8; 9] = input.array()?;
         let not_rdb = || FormatError::Magic {
@@ -171,8 +170,8 @@ impl<R: Read> RdbReader<R> {
         })
     }
 
-    /// Begins between two records of a file, at byte `at`, where the stream stands: after damage, or
-    /// where the header is lost. `version` and `dialect` are then the caller's to know.
+    /// Starts reading at a record boundary, after damage or a lost header. The stream must already
+    /// be at offset `at`. No header is read, so the caller supplies `version` and `dialect`.
     pub fn resume(stream: R, size: Option<u64>, at: u64, version: u32, dialect: Dialect) -> Self {
         Self {
             input: Input::resume(stream, size, at),
@@ -200,10 +199,11 @@ impl<R: Read> RdbReader<R> {
         self.input.position()
     }
 
-    /// The next record; `None` once, after the end mark, the checksum was found right.
+    /// Returns the next record, or `None` after the end marker and the checksum check.
     ///
     /// # Errors
-    /// At the first byte that is not as it must be. The reader is of no further use then.
+    /// On an I/O error, or at the first malformed or unsupported byte. Reading cannot continue from
+    /// that position.
     pub fn next_record(&mut self) -> Result<Option<Record>, FormatError> {
         let mut key = KeyRecord::default();
         Ok(match self.next_into(&mut key)? {
@@ -213,11 +213,10 @@ impl<R: Read> RdbReader<R> {
         })
     }
 
-    /// As `next_record`, for whoever looks at millions of keys and keeps none: a key's record comes in place of what `key` held,
-    /// and needs no room of its own.
+    /// Like `next_record`, but overwrites `key`, which avoids one allocation per key.
     ///
     /// # Errors
-    /// As `next_record`.
+    /// Same as `next_record`.
     pub fn next_into(&mut self, key: &mut KeyRecord) -> Result<Next, FormatError> {
         match self.state {
             State::Records => {}
@@ -261,7 +260,7 @@ impl<R: Read> RdbReader<R> {
                 _ => {
                     let at = self.input.position().saturating_sub(1);
                     let named = self.input.string(&mut key.key);
-                    // Nothing says that a name follows a type that is not known.
+                    // An unknown type may not be followed by a key name, so report the type.
                     named.map_err(|error| match error {
                         FormatError::Truncated { .. } | FormatError::Corrupt { .. }
                             if !type_code::is_known(code) =>
@@ -278,13 +277,13 @@ impl<R: Read> RdbReader<R> {
         }
     }
 
-    /// Reads the value of the key whose record came last.
+    /// Reads the value of the key that was just returned.
     ///
     /// # Errors
-    /// As `next_record`, and with the sink's refusal.
+    /// Same as `next_record`, or if the sink rejects a part.
     ///
     /// # Panics
-    /// If the last record was no key, or its value was read already.
+    /// If the last record was not a key, or its value was already read.
     pub fn read_value(&mut self, sink: &mut dyn ValueSink) -> Result<Content, FormatError> {
         let State::Value { code, at } = self.state else {
             panic!("read_value follows a key's record, once");
@@ -297,14 +296,14 @@ impl<R: Read> RdbReader<R> {
         Ok(content)
     }
 
-    /// Passes over the value of the key whose record came last: as `read_value`, but only lengths
-    /// are looked at, so that the end of a value is found although its content is damaged.
+    /// Skips the value of the key that was just returned. Only lengths are decoded, so this finds
+    /// the end of a value even if its content is damaged.
     ///
     /// # Errors
-    /// As `next_record`.
+    /// Same as `next_record`.
     ///
     /// # Panics
-    /// As `read_value`.
+    /// Same as `read_value`.
     pub fn pass_over_value(&mut self) -> Result<(), FormatError> {
         let State::Value { code, at } = self.state else {
             panic!("pass_over_value follows a key's record, once");
@@ -317,12 +316,12 @@ impl<R: Read> RdbReader<R> {
         Ok(())
     }
 
-    /// Reads what can be read of the value of the key whose record came last, if it is a collection
-    /// and damaged: elements that end before the stream's byte `until`, at most `bytes_max` bytes of
-    /// them. Where the next record begins is not known then; the caller seeks.
+    /// Recovers elements from the damaged collection of the key that was just returned: those that
+    /// end by offset `until`, up to `bytes_max` bytes in total. The start of the next record is
+    /// then unknown, so the caller must seek.
     ///
     /// # Panics
-    /// As `read_value`.
+    /// Same as `read_value`.
     pub fn salvage_value(&mut self, until: u64, bytes_max: usize) -> Option<Salvaged> {
         let State::Value { code, .. } = self.state else {
             panic!("salvage_value follows a key's record, once");
@@ -331,7 +330,7 @@ impl<R: Read> RdbReader<R> {
         salvage::value(&mut self.input, code, until, bytes_max)
     }
 
-    /// What the trailer said; `None` until `next_record` has said that the file is over.
+    /// The checksum result. `None` until `next_record` has reported the end of the file.
     #[must_use]
     pub fn checksum(&self) -> Option<Checksum> {
         match self.state {
@@ -340,7 +339,7 @@ impl<R: Read> RdbReader<R> {
         }
     }
 
-    /// The stream, behind the image: an append-only file goes on there.
+    /// Returns the input, so that an AOF reader can continue after the preamble.
     pub(crate) fn into_input(self) -> Input<R> {
         self.input
     }
@@ -415,11 +414,11 @@ impl<R: Read> RdbReader<R> {
 }
 
 impl<R: Read + Seek> RdbReader<R> {
-    /// Goes on at byte `at`, between two records, whatever came before. The checksum is not compared
-    /// from now on.
+    /// Seeks to the record boundary at offset `at`, even after an error. Disables checksum
+    /// verification.
     ///
     /// # Errors
-    /// If the stream cannot be moved.
+    /// If seeking the stream fails.
     pub fn seek(&mut self, at: u64) -> Result<(), FormatError> {
         self.state = State::Records;
         self.input.seek(at)
@@ -438,7 +437,7 @@ fn unknown_type(code: u8, at: u64) -> FormatError {
     }
 }
 
-/// Reads what modules of Redis 8.6 keep beside a key: a class and a row of values for each.
+/// Reads per-key module metadata (Redis 8.6): a count, then a class and a module payload for each.
 pub(super) fn read_key_metadata<R: Read>(input: &mut Input<R>) -> Result<Vec<u8>, FormatError> {
     let classes = input.length()?;
     let mut copy = Vec::new();
@@ -449,8 +448,8 @@ pub(super) fn read_key_metadata<R: Read>(input: &mut Input<R>) -> Result<Vec<u8>
     Ok(copy)
 }
 
-/// Name, engine, a mark whether there is a description, the description, code.
-/// A library of a release candidate of Redis 7.0: name and engine stand beside the code, not in its first line.
+/// Reads a function library of a Redis 7.0 release candidate: name, engine, a flag, the description
+/// if the flag is set, and code. Returns the code with name and engine in a shebang line.
 fn pre_release_function<R: Read>(input: &mut Input<R>) -> Result<Vec<u8>, FormatError> {
     let (name, engine) = (input.owned_string()?, input.owned_string()?);
     if input.length()? != 0 {

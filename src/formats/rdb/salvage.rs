@@ -1,8 +1,8 @@
-//! What is certain of a damaged value: the offline tool's reading, never a server's.
+//! Recovers elements from a damaged value. Only the doctor does this, never the server.
 //!
-//! Called through `RdbReader::salvage_value`. Always holds: an element that is given stands in the
-//! file as it is given, in its order, before the first damage that shows; fields that say again what the
-//! elements say (sizes, counts, links backwards) are not believed.
+//! Called through `RdbReader::salvage_value`. Elements are returned unchanged and in file order, up
+//! to the first detectable damage. The redundant fields of packed blocks (sizes, counts, back
+//! lengths) are ignored.
 
 use std::io::Read;
 
@@ -13,16 +13,16 @@ use super::ziplist;
 use crate::integer::DecimalBuffer;
 use crate::listpack::Listpack;
 
-/// What kind of value the elements make.
+/// The type of a salvaged collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SalvagedKind {
-    /// Elements in their order.
+    /// A list: elements in order.
     List,
-    /// Members.
+    /// A set: members.
     Set,
-    /// Field, value, ….
+    /// A hash: alternating fields and values.
     Hash,
-    /// Member, score as text, ….
+    /// A sorted set: alternating members and scores as text.
     Zset,
 }
 
@@ -31,18 +31,18 @@ pub enum SalvagedKind {
 pub enum Completeness {
     /// Every element is there: only redundant fields were damaged.
     Whole,
-    /// More elements followed, or may have.
+    /// Elements may be missing.
     Part,
 }
 
 /// What could be read of a damaged collection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Salvaged {
-    /// What it is.
+    /// The collection's type.
     pub kind: SalvagedKind,
-    /// Its elements; of hashes and sorted sets two by two.
+    /// The elements. Hashes and sorted sets have two per entry.
     pub elements: Vec<Vec<u8>>,
-    /// Whether that is all.
+    /// Whether all elements were recovered.
     pub completeness: Completeness,
 }
 
@@ -53,9 +53,8 @@ enum Form {
     Ziplist,
 }
 
-/// Reads what can be read of the value of type `code`; `None` if it is no collection, or of a type
-/// whose parts mean nothing alone. Elements count up to the stream's byte `until`; at most `bytes_max`
-/// bytes of them are kept.
+/// Recovers the elements of a value of type `code` that end by offset `until`, up to `bytes_max`
+/// bytes in total. `None` if the type is not a collection that can be recovered in part.
 pub(super) fn value<R: Read>(
     input: &mut Input<R>,
     code: u8,
@@ -113,24 +112,23 @@ pub(super) fn value<R: Read>(
     })
 }
 
-/// The elements so far.
 struct Kept {
     elements: Vec<Vec<u8>>,
     bytes_left: usize,
-    /// What ends behind this byte of the stream is not the value's.
+    /// Items that end after this offset are not part of the value.
     until: u64,
 }
 
 impl Kept {
     fn push(&mut self, element: Vec<u8>) -> Option<()> {
-        // An element costs its own room too, or a row of empty ones would cost nothing.
+        // Count the `Vec` itself, so that empty elements use up the budget too.
         let cost = element.len().saturating_add(size_of::<Vec<u8>>());
         self.bytes_left = self.bytes_left.checked_sub(cost)?;
         self.elements.push(element);
         Some(())
     }
 
-    /// A count, and so many items; `None` at the first that is damaged.
+    /// Reads a count and that many items. Returns `None` at the first damaged one.
     fn items<R: Read>(
         &mut self,
         input: &mut Input<R>,
@@ -174,7 +172,7 @@ impl Kept {
         }
     }
 
-    /// The entries of a packed block, one after the other, up to the first that cannot be one.
+    /// Reads the entries of a packed block, up to the first that does not decode.
     fn block<R: Read>(&mut self, input: &mut Input<R>, form: Form) -> Option<()> {
         let blob = input.owned_string().ok()?;
         let mut rest = match form {

@@ -1,21 +1,23 @@
-//! Time series as Redis's module saves them: the type `TSDB-TYPE`, versions 0 to 9. The engine and the
-//! doctor call this for what `Part::Module` carries, and for what `ValueWriter::module` takes.
+//! The RDB encoding of RedisTimeSeries: module type `TSDB-TYPE`, versions 0 to 9. The engine and
+//! the doctor use it to decode `Part::Module` and to encode payloads for `ValueWriter::module`.
 //!
-//! The facts are those of the module's public source (RedisTimeSeries: `src/rdb.c`, `compaction.c`, `chunk.c`,
-//! `compressed_chunk.c`), tried with its releases 1.0 to 8.6. `U` is a whole number, `D` a double, `S` a
-//! string, a number in brackets the version that brought a field:
+//! The layout follows the module's public source (RedisTimeSeries: `src/rdb.c`, `compaction.c`,
+//! `chunk.c`, `compressed_chunk.c`), and was tested with releases 1.0 to 8.6. `U` is an unsigned
+//! integer, `D` a double, `S` a string. A number in brackets is the version that added a field:
 //!
 //! ```text
-//! series  S key, U retention, U bytes of a chunk (samples of one, before [2]), [1] U 1 if not compressed,
-//!         [2] U last time, D last value, U samples, [3] U duplicate policy, [2] U 1 and S source or U 0,
-//!         [8] U ignored ms, D ignored difference, U labels, each S name, S value, U rules, each as below,
-//!         U chunks, each as in `chunk`; before [2]: U samples, each U time, D value
-//! rule    S destination, U duration, [6] U alignment, U aggregator, [1] U start of the bucket that is being
-//!         filled or 2^64-1, [9] U 1 if it has a sample that is a number, and what it remembers (`memory`)
+//! series  S key, U retention, U chunk size in bytes (in samples before [2]),
+//!         [1] U 1 if not compressed, [2] U last time, D last value, U samples,
+//!         [3] U duplicate policy, [2] U 1 and S source or U 0, [8] U ignored ms,
+//!         D ignored difference, U labels, each S name, S value, U rules, each as below, U chunks,
+//!         each as in `chunk`; before [2]: U samples, each U time, D value
+//! rule    S destination, U duration, [6] U alignment, U aggregator,
+//!         [1] U start of the bucket that is being filled or 2^64-1,
+//!         [9] U 1 if it has a sample that is a number, and the aggregator state (`memory`)
 //! ```
 //!
-//! Release 1.4.4 wrote version 2 without a source. Always holds: input is hostile; a series is read to its end
-//! or refused with the reason; the times of its samples rise.
+//! Release 1.4.4 wrote version 2 without the source key. Input is untrusted: a series is either
+//! read completely or rejected with a reason, and its timestamps must strictly increase.
 
 mod bits;
 mod chunk;
@@ -33,19 +35,19 @@ use super::part::Refused;
 /// The newest version that is read.
 pub(super) const VERSION_MAX: u16 = 9;
 
-/// Policies for a second sample at one time, by their number less one; 0 is that of the server.
+/// The duplicate policies. Their stored codes start at 1; 0 means the server's default.
 const DUPLICATES: [&str; 6] = ["block", "last", "first", "min", "max", "sum"];
 
-/// Aggregators, by their number less one.
+/// The aggregators. Their stored codes start at 1.
 const AGGREGATORS: [&str; 13] = [
     "min", "max", "sum", "avg", "count", "first", "last", "range", "std.p", "std.s", "var.p",
     "var.s", "twa",
 ];
 
-/// What is no such record, or only a part of one.
+/// The error for a truncated or malformed series.
 const BROKEN: Refused = Refused("a time series that is cut short or in another form than it says");
 
-/// A value at a time.
+/// A timestamp and its value.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct SeriesSample {
     /// Milliseconds since 1970.
@@ -54,53 +56,53 @@ pub struct SeriesSample {
     pub value: f64,
 }
 
-/// What there is of a series beside its samples.
+/// A series' settings, labels and compaction rules.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SeriesHead {
-    /// Samples older than this, counted from the latest, are let go; 0 for never.
+    /// The maximum age of a sample, relative to the latest one. 0 keeps all samples.
     pub retention_ms: u64,
-    /// How large a chunk of samples gets.
+    /// The chunk size in bytes.
     pub chunk_bytes: u64,
     /// Whether samples are compressed.
     pub is_compressed: bool,
-    /// The name of the policy for a second sample at one time; none where the server has one for all.
+    /// The name of the duplicate policy, or `None` for the server's default.
     pub duplicates: Option<&'static str>,
-    /// A sample that comes so soon after the last one …
+    /// The IGNORE time threshold. A sample within both thresholds of the last one is dropped.
     pub ignored_ms: u64,
-    /// … and differs from it by no more than this is passed over.
+    /// The IGNORE value threshold; see `ignored_ms`.
     pub ignored_difference: f64,
-    /// The key of the series that it is made of.
+    /// The source key, if this series is the destination of a compaction rule.
     pub source: Option<Vec<u8>>,
-    /// What it is found by: names and values.
+    /// Label names and values.
     pub labels: Vec<(Vec<u8>, Vec<u8>)>,
-    /// The rules by which other series are made of it.
+    /// The compaction rules that have this series as their source.
     pub rules: Vec<SeriesRule>,
 }
 
-/// A rule by which another series is made.
+/// A compaction rule, which downsamples a series into another.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SeriesRule {
-    /// The key of the series that is made.
+    /// The key of the destination series.
     pub destination: Vec<u8>,
     /// The name of the aggregator.
     pub aggregator: &'static str,
     /// How long a bucket is.
     pub duration_ms: u64,
-    /// A time at which a bucket begins.
+    /// The timestamp to which buckets are aligned.
     pub align_ms: u64,
-    /// Where the bucket begins that is being filled; none where no sample has come yet.
+    /// The start of the open bucket, or `None` before the first sample.
     pub bucket_ms: Option<u64>,
-    /// What is remembered of the samples in it.
+    /// The aggregator state of the open bucket.
     pub memory: SeriesMemory,
 }
 
-/// The name that stands for a number in a table that begins with 1.
+/// The name for a one-based code.
 fn name_of(table: &[&'static str], number: u64) -> Option<&'static str> {
     let index = usize::try_from(number.checked_sub(1)?).ok()?;
     table.get(index).copied()
 }
 
-/// The number that stands for a name in a table that begins with 1; 0 if it is not there.
+/// The one-based code for a name, or 0 if it is unknown.
 fn number_of(table: &[&'static str], name: &str) -> u64 {
     let mut numbers = (1..).zip(table);
     numbers

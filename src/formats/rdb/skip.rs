@@ -1,7 +1,7 @@
-//! Where a value ends, told by its lengths alone.
+//! Skips a value by decoding only its lengths.
 //!
-//! Called by `reader` for whoever wants keys only, and after damage within a value whose own lengths
-//! are whole. Always holds: consumes exactly what `value::read` consumes of a good value.
+//! Used when only keys are needed, and to get past a damaged value whose lengths are intact. For a
+//! valid value, it consumes exactly the same bytes as `value::read`.
 
 use std::io::Read;
 
@@ -11,7 +11,7 @@ use super::value::Dialect;
 use super::{array, module};
 use crate::error::FormatError;
 
-/// Passes over the value of type `code`.
+/// Skips a value of type `code`.
 pub(super) fn value<R: Read>(
     input: &mut Input<R>,
     dialect: Dialect,
@@ -70,7 +70,7 @@ pub(super) fn value<R: Read>(
     }
 }
 
-/// A count, and so many items.
+/// Reads a count, then calls `item` that many times.
 fn counted<R: Read>(
     input: &mut Input<R>,
     item: impl Fn(&mut Input<R>) -> Result<(), FormatError>,
@@ -115,7 +115,7 @@ fn lengths<R: Read>(input: &mut Input<R>, count: u32) -> Result<(), FormatError>
     Ok(())
 }
 
-/// A stream in the layout of this number.
+/// Skips a stream in layout 1 to 5.
 fn stream<R: Read>(input: &mut Input<R>, layout: u32) -> Result<(), FormatError> {
     counted(input, |input| strings(input, 2))?;
     // Length and last id; first id, last deleted id and entries added.

@@ -1,8 +1,8 @@
 //! Reading streams: nodes of entries, counters, consumer groups.
 //!
-//! Called by `value` for type codes 15, 19, 21, 26 and 27. Always holds of what is handed over: ids
-//! rise strictly, counts in nodes are those of their entries, the length handed over is their sum,
-//! and each pending entry belongs to exactly one consumer of its group, or is released.
+//! Called by `value` for type codes 15, 19, 21, 26 and 27. The sink can rely on these checks: ids
+//! strictly increase, each node's counts match its entries, the reported length is the number of
+//! live entries, and each pending entry has exactly one consumer in its group or is released.
 
 use std::collections::HashMap;
 use std::io::Read;
@@ -41,7 +41,7 @@ enum Released {
     Absent,
 }
 
-/// Marks of a stream entry.
+/// Stream entry flags.
 const ENTRY_DELETED: i64 = 1;
 const ENTRY_SAME_FIELDS: i64 = 2;
 
@@ -77,7 +77,7 @@ fn read_stream<R: Read>(
 ) -> Result<(), FormatError> {
     let length = read_nodes(input, receiver)?;
     if input.length()? != length {
-        // Release candidates of Redis 5 lost count while trimming, and no server checks it since.
+        // Redis 5 release candidates miscounted while trimming, so servers accept a wrong length.
         let part = Part::NotKept("a stream's stated length, which its entries contradict");
         receiver.part(input.position(), part)?;
     }
@@ -106,7 +106,7 @@ fn read_stream<R: Read>(
     Ok(())
 }
 
-/// Hands over all nodes; the number of their entries that are not deleted.
+/// Passes all nodes to the sink, and returns the number of live entries.
 fn read_nodes<R: Read>(
     input: &mut Input<R>,
     receiver: &mut Receiver<'_>,
@@ -129,7 +129,7 @@ fn read_nodes<R: Read>(
     Ok(length)
 }
 
-/// What a node's entries are.
+/// A summary of a node's entries.
 struct Node {
     length: u64,
     first_id: StreamId,
@@ -137,7 +137,7 @@ struct Node {
     in_order: bool,
 }
 
-/// Walks the entries of a node; `None` where they do not add up.
+/// Validates a node's entries. `None` if they are malformed or contradict its counts.
 fn check_node(entries: &Listpack, master_id: StreamId) -> Option<Node> {
     let mut elements = entries.iter();
     let count = next_count(&mut elements)?;
@@ -208,8 +208,7 @@ fn next_count(elements: &mut ListpackIter<'_>) -> Option<u64> {
     u64::try_from(next_integer(elements)?).ok()
 }
 
-/// Passes over `count` elements that must be there. Each step needs one, so a forged count ends
-/// with the block.
+/// Skips `count` elements, or fails. The listpack's size bounds the work for a forged count.
 fn skip(elements: &mut ListpackIter<'_>, count: u64) -> Option<()> {
     for _ in 0..count {
         elements.next()?;
@@ -315,7 +314,7 @@ fn read_released<R: Read>(
     receiver.part(input.position(), part)
 }
 
-/// Reads a list of ids, gives those pending entries to `consumer`, and shows them to `each`.
+/// Reads a list of ids, assigns those pending entries to `consumer`, and calls `each` on them.
 fn read_owned<R: Read>(
     input: &mut Input<R>,
     pending: &mut [Pending],
@@ -337,7 +336,7 @@ fn read_owned<R: Read>(
     Ok(())
 }
 
-/// A group's pending entries, ids rising.
+/// A group's pending entries, in ascending id order.
 fn read_pending<R: Read>(input: &mut Input<R>) -> Result<Vec<Pending>, FormatError> {
     let count = input.length()?;
     let mut pending = Vec::with_capacity(input.believable(count, 25));
@@ -356,8 +355,7 @@ fn read_pending<R: Read>(input: &mut Input<R>) -> Result<Vec<Pending>, FormatErr
     Ok(pending)
 }
 
-/// Reads what Redis 8.6 keeps to recognise a producer's repeated additions. Of a stream that knows
-/// nothing of producers, nothing is handed over.
+/// Reads the idempotent producer state of Redis 8.6. The default state is not passed to the sink.
 fn read_producers<R: Read>(
     input: &mut Input<R>,
     receiver: &mut Receiver<'_>,

@@ -1,7 +1,6 @@
-//! The order and the text of stream ids.
+//! Ordering and formatting of stream ids.
 //!
-//! `StreamId` itself stands with the parts that carry it. Always holds: ids are ordered by time, then
-//! by number.
+//! `StreamId` is defined in `part`. Ids are ordered by time, then by sequence number.
 
 use std::fmt;
 
@@ -61,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn neighbours_carry_over_and_end_at_the_ends() {
+    fn next_and_previous_carry_and_stop_at_the_bounds() {
         let id = |ms, sequence| StreamId { ms, sequence };
         for (one, two) in [
             (id(0, 0), id(0, 1)),

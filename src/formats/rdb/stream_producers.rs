@@ -1,5 +1,5 @@
-//! `ProducerState`: what a stream remembers of its idempotent producers, as RDB types 26 and 27 end
-//! with it and as `Part::StreamProducers` carries it.
+//! `ProducerState`: a stream's idempotent producer state, as encoded at the end of RDB types 26 and
+//! 27 and in `Part::StreamProducers`.
 
 use std::io::Read;
 
@@ -40,7 +40,7 @@ impl Default for ProducerState {
 }
 
 impl ProducerState {
-    /// Decodes it. `None` if the bytes are anything else.
+    /// Decodes the state. `None` if the bytes are malformed.
     #[must_use]
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let input = &mut Input::new(bytes, u64::try_from(bytes.len()).ok());
@@ -69,7 +69,7 @@ impl ProducerState {
         })
     }
 
-    /// Encodes it.
+    /// Encodes the state.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         let length = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);

@@ -1,9 +1,9 @@
 //! `StreamWriter`: one stream, written straight from the structures that hold it.
 //!
-//! Given out by `ValueWriter::stream`. The order of calls is the order in the file: each node, `meta`,
-//! then for each group `group`, its pending entries, `consumers`, and for each consumer
+//! Returned by `ValueWriter::stream`. The order of calls is the order in the file: each node,
+//! `meta`, then for each group `group`, its pending entries, `consumers`, and for each consumer
 //! `consumer` and the ids of its pending entries. The fourth layout also has `released` after each
-//! group, and `producers` at the end. Always holds, asserted: every announced count is met.
+//! group, and `producers` at the end. Assertions check the declared counts.
 
 use std::io::{self, Write};
 
@@ -47,20 +47,20 @@ impl<'w, W: Write> StreamWriter<'w, W> {
         })
     }
 
-    /// The next node: entries relative to its master id.
+    /// Writes the next node, whose entry ids are relative to `master_id`.
     ///
     /// # Errors
-    /// Here and in every method: what the underlying stream says.
+    /// If writing to the underlying stream fails.
     pub fn node(&mut self, master_id: StreamId, entries: &Listpack) -> io::Result<()> {
         count_down(&mut self.nodes_left, "stream nodes");
         self.output.string(&raw_id(master_id))?;
         self.output.string(entries.bytes())
     }
 
-    /// What the stream knows beside its entries, and how many groups follow.
+    /// Writes the stream's metadata and the number of groups.
     ///
     /// # Errors
-    /// As `node`.
+    /// Same as `node`.
     pub fn meta(
         &mut self,
         length: u64,
@@ -81,10 +81,10 @@ impl<'w, W: Write> StreamWriter<'w, W> {
         self.output.length(as_length(groups))
     }
 
-    /// The next group, and how many pending entries follow.
+    /// Starts a group with `pending` pending entries.
     ///
     /// # Errors
-    /// As `node`.
+    /// Same as `node`.
     pub fn group(
         &mut self,
         name: &[u8],
@@ -106,10 +106,10 @@ impl<'w, W: Write> StreamWriter<'w, W> {
         self.output.length(as_length(pending))
     }
 
-    /// The next pending entry of the group, ids rising.
+    /// Writes the group's next pending entry. Ids must increase.
     ///
     /// # Errors
-    /// As `node`.
+    /// Same as `node`.
     pub fn pending(&mut self, id: StreamId, delivered_ms: i64, deliveries: u64) -> io::Result<()> {
         count_down(&mut self.pending_left, "pending entries");
         self.output.bytes(&raw_id(id))?;
@@ -117,10 +117,10 @@ impl<'w, W: Write> StreamWriter<'w, W> {
         self.output.length(deliveries)
     }
 
-    /// How many consumers the group has.
+    /// Writes the group's consumer count.
     ///
     /// # Errors
-    /// As `node`.
+    /// Same as `node`.
     pub fn consumers(&mut self, consumers: usize) -> io::Result<()> {
         assert!(self.pending_left == 0, "pending entries are missing");
         assert!(self.consumers_left.is_none(), "consumers comes once");
@@ -128,18 +128,19 @@ impl<'w, W: Write> StreamWriter<'w, W> {
         self.output.length(as_length(consumers))
     }
 
-    /// The next consumer, and how many of the group's pending entries are its.
+    /// Starts a consumer that owns `owned` of the group's pending entries.
     ///
     /// # Errors
-    /// As `node`.
+    /// Same as `node`.
     pub fn consumer(&mut self, name: &[u8], seen_ms: i64, owned: usize) -> io::Result<()> {
         self.consumer_active(name, seen_ms, seen_ms, owned)
     }
 
-    /// As `consumer`, with when it last read or claimed something, for layouts that hold it.
+    /// Like `consumer`, with the time of its last successful read or claim. Layouts before the
+    /// third omit that time.
     ///
     /// # Errors
-    /// As `node`.
+    /// Same as `node`.
     pub fn consumer_active(
         &mut self,
         name: &[u8],
@@ -162,10 +163,10 @@ impl<'w, W: Write> StreamWriter<'w, W> {
         self.output.length(as_length(owned))
     }
 
-    /// The id of the next pending entry that is the consumer's.
+    /// Writes the id of the consumer's next pending entry.
     ///
     /// # Errors
-    /// As `node`.
+    /// Same as `node`.
     pub fn owned(&mut self, id: StreamId) -> io::Result<()> {
         count_down(&mut self.owned_left, "a consumer's entries");
         self.output.bytes(&raw_id(id))
@@ -175,7 +176,7 @@ impl<'w, W: Write> StreamWriter<'w, W> {
     /// fourth layout has them; in the others a consumer must own every pending entry.
     ///
     /// # Errors
-    /// As `node`.
+    /// Same as `node`.
     pub fn released(&mut self, ids: &[StreamId]) -> io::Result<()> {
         self.assert_group_whole();
         if self.layout < StreamLayout::Four {
@@ -187,11 +188,11 @@ impl<'w, W: Write> StreamWriter<'w, W> {
             .try_for_each(|&id| self.output.bytes(&raw_id(id)))
     }
 
-    /// Follows the last group: an encoded `ProducerState`, or none for the default. Only the fourth
-    /// layout has it, and needs it; the others leave it out.
+    /// Writes an encoded `ProducerState`, or the default one, after the last group. Required in the
+    /// fourth layout, and a no-op in the others.
     ///
     /// # Errors
-    /// As `node`.
+    /// Same as `node`.
     pub fn producers(&mut self, state: Option<&[u8]>) -> io::Result<()> {
         match state {
             _ if self.layout < StreamLayout::Four => Ok(()),
@@ -203,7 +204,7 @@ impl<'w, W: Write> StreamWriter<'w, W> {
     /// Ends the stream.
     ///
     /// # Panics
-    /// If it is not whole.
+    /// If the metadata or a declared item has not been written.
     pub fn finish(self) {
         self.assert_group_whole();
         assert!(self.groups_left == Some(0), "groups are missing");

@@ -1,5 +1,5 @@
-//! Tests of the whole of `rdb`: real files against what is known of them, round trips, damage, and
-//! a real redis-server as the judge of what the writer makes.
+//! Tests of `rdb`: sample files with known contents, round trips, corruption, and loading the
+//! writer's output into a real redis-server.
 
 mod hostile;
 mod model;

@@ -1,8 +1,8 @@
-//! Reading one value, by its type code, as a row of parts.
+//! Decodes one value into a sequence of parts, according to its type code.
 //!
-//! Called by `reader` for keys of a file and by `dump` for payloads. Always holds: a value of no
-//! elements is reported as empty and no part of it is handed over (streams excepted: they may be
-//! empty); see `part` for what is checked.
+//! Called by `reader` for files and by `dump` for payloads. An empty collection is reported as
+//! `Content::Empty` and yields no parts, except for streams, which may be empty. See `part` for
+//! what is validated.
 
 use std::io::Read;
 
@@ -21,13 +21,13 @@ use crate::listpack::{Element, Listpack, ListpackError};
 /// Whether a value has anything in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Content {
-    /// Its parts were handed over.
+    /// The sink received the value.
     Some,
-    /// A collection without elements, which no key can hold: nothing was handed over.
+    /// An empty collection, which no key can hold. The sink received no data.
     Empty,
 }
 
-/// Whose numbering of type codes and opcodes a file follows; they part at 22 and 243.
+/// The numbering of type codes and opcodes. Redis and Valkey differ at type 22 and opcode 243.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {
     /// Redis of any version, and Valkey before 9.
@@ -36,10 +36,11 @@ pub enum Dialect {
     Valkey,
 }
 
-/// What is passed over in zipmaps of unknown size: 254 says so for all servers, 255 only for some tools.
+/// The `Part::NotKept` for a zipmap count of 255. Some tools write it for "unknown", but servers
+/// accept only 254.
 pub const ZIPMAP_COUNT_255: &str = "a zipmap's count of 255, at which servers stop";
 
-/// The builder of the value, and the place where its refusals become errors.
+/// Wraps a sink, and converts its rejections into `FormatError`s.
 pub(super) struct Receiver<'a>(pub(super) &'a mut dyn ValueSink);
 
 impl Receiver<'_> {
@@ -246,7 +247,7 @@ fn read_zset<R: Read>(
     Ok(content(count))
 }
 
-/// A score as its length in one byte and text; three lengths are marks for special values.
+/// Reads a one-byte length and a score as text. Lengths 253 to 255 mean NaN, +inf and -inf.
 pub(super) fn read_text_score<R: Read>(input: &mut Input<R>) -> Result<f64, FormatError> {
     let length = input.byte()?;
     match length {
@@ -280,14 +281,14 @@ fn read_hash<R: Read>(
     Ok(content(count))
 }
 
-/// Where a field's deadline stands, and what it counts from.
+/// How a hash field's expiry time is encoded.
 #[derive(Clone, Copy)]
 enum Deadline {
-    /// Before the field, in Unix milliseconds; 0 is none.
+    /// Before the field, in Unix milliseconds; 0 means no TTL.
     Absolute,
-    /// Before the field, counted from one before this minimum; 0 is none.
+    /// Before the field, as `expiry - minimum + 1`; 0 means no TTL.
     Above(u64),
-    /// After the value, in Unix milliseconds; -1 is none.
+    /// After the value, in Unix milliseconds; -1 means no TTL.
     AfterValue,
 }
 
@@ -332,7 +333,7 @@ fn read_expiring_hash<R: Read>(
     Ok(content(count))
 }
 
-/// A listpack of field, value and deadline (0: none) over and over.
+/// Reads a listpack of field, value and expiry time triples. An expiry time of 0 means no TTL.
 fn read_packed_expiring_hash<R: Read>(
     input: &mut Input<R>,
     receiver: &mut Receiver<'_>,
@@ -434,7 +435,7 @@ fn read_zipmap<R: Read>(
     ziplist::zipmap_to_listpack(&blob).ok_or_else(|| input.corrupt(BAD_ZIPMAP))
 }
 
-/// Hands `list` over unless it is empty.
+/// Passes `list` to the sink unless it is empty.
 fn give_packed<R: Read>(
     input: &Input<R>,
     receiver: &mut Receiver<'_>,
@@ -448,8 +449,8 @@ fn give_packed<R: Read>(
     Ok(Content::Some)
 }
 
-/// Hands a packed sorted set over; member by member if its order is not the servers', so that the
-/// receiver may rely on the order of packed ones.
+/// Passes a packed sorted set to the sink. An unsorted one is passed member by member, so the sink
+/// can rely on `ZsetPacked` being sorted.
 fn give_zset<R: Read>(
     input: &Input<R>,
     receiver: &mut Receiver<'_>,

@@ -1,8 +1,8 @@
 //! `ValueWriter`: one value, written straight from the structures that hold it.
 //!
-//! Given out by `RdbWriter::key` and `DumpWriter::value`. One call says what the value is and how
-//! many pieces it has, then each piece is given, then `finish`. Always holds, asserted: exactly the
-//! announced number of pieces, of the announced kind; a file with another count could not be read.
+//! Returned by `RdbWriter::key` and `DumpWriter::value`. The first call declares the value's type
+//! and item count. Then write each item, and call `finish`. Assertions check the number and type of
+//! the items, because a mismatch would make the file unreadable.
 
 use std::io::{self, Write};
 
@@ -18,7 +18,7 @@ use crate::listpack::{Listpack, ListpackRef};
 /// What Valkey writes for a field that does not expire.
 const NO_DEADLINE: i64 = -1;
 
-/// What a value was announced to be.
+/// The declared type of the value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Nothing,
@@ -27,9 +27,9 @@ enum Kind {
     ListPlain,
     Set,
     Hash,
-    /// A hash with deadlines above one less than this.
+    /// A hash with field TTLs, stored relative to this minimum expiry time.
     ExpiringHash(u64),
-    /// The same with whole deadlines.
+    /// A hash with field TTLs, stored as absolute times.
     ExpiringHashOfValkey,
     Zset,
 }
@@ -39,7 +39,7 @@ enum Kind {
 #[must_use = "a value that is not finished leaves a file that cannot be read"]
 pub struct ValueWriter<'w, W> {
     output: &'w mut Output<W>,
-    /// Written behind the type code; a payload has none.
+    /// Written after the type code. `None` in a DUMP payload.
     key: Option<&'w [u8]>,
     kind: Kind,
     pieces_left: u64,
@@ -55,91 +55,92 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         }
     }
 
-    /// A whole string.
+    /// Writes a string value.
     ///
     /// # Errors
-    /// Here and in every method: what the underlying stream says.
+    /// If writing to the underlying stream fails.
     pub fn string(&mut self, value: &[u8]) -> io::Result<()> {
         self.start(code::STRING, Kind::Whole)?;
         self.output.string(value)
     }
 
-    /// A list of so many nodes; `packed_node` or `plain_node` for each.
+    /// Starts a quicklist. Call `packed_node` or `plain_node` for each node.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn list_nodes(&mut self, nodes: usize) -> io::Result<()> {
         self.start_counted(code::QUICKLIST, Kind::List, nodes)
     }
 
-    /// The next elements of a list.
+    /// Writes a list node that holds a listpack.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn packed_node(&mut self, elements: &Listpack) -> io::Result<()> {
         self.piece(Kind::List);
         self.output.length(NODE_PACKED)?;
         self.output.string(elements.bytes())
     }
 
-    /// The next element of a list, on its own because it is large.
+    /// Writes a list node that holds one large element.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn plain_node(&mut self, element: &[u8]) -> io::Result<()> {
         self.piece(Kind::List);
         self.output.length(NODE_PLAIN)?;
         self.output.string(element)
     }
 
-    /// A list of so many elements, as every version has it; `element` for each.
+    /// Starts a list in the plain encoding, which all versions read. Call `element` for each
+    /// element.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn list_elements(&mut self, elements: usize) -> io::Result<()> {
         self.start_counted(code::LIST, Kind::ListPlain, elements)
     }
 
-    /// The next element of a list that was begun by `list_elements`.
+    /// Writes the next element of a list that was begun by `list_elements`.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn element(&mut self, element: &[u8]) -> io::Result<()> {
         self.piece(Kind::ListPlain);
         self.output.string(element)
     }
 
-    /// A set of so many members; `member` for each.
+    /// Starts a set. Call `member` for each member.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn set_members(&mut self, members: usize) -> io::Result<()> {
         self.start_counted(code::SET, Kind::Set, members)
     }
 
-    /// The next member of a set.
+    /// Writes the next member of a set.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     #[inline]
     pub fn member(&mut self, member: &[u8]) -> io::Result<()> {
         self.piece(Kind::Set);
         self.output.string(member)
     }
 
-    /// A whole set of integers.
+    /// Writes a complete set of integers.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn intset(&mut self, set: &Intset) -> io::Result<()> {
         self.start(code::SET_INTSET, Kind::Whole)?;
         self.output.string(set.bytes())
     }
 
-    /// A whole packed set. Redis 7.0 knows no packed sets, so it is written member by member.
+    /// Writes a packed set member by member, because Redis 7.0 has no listpack sets.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn set_packed(&mut self, set: &Listpack) -> io::Result<()> {
         self.set_members(set.len())?;
         let mut buffer = DecimalBuffer::new();
@@ -149,18 +150,18 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         Ok(())
     }
 
-    /// A hash of so many fields; `pair` for each.
+    /// Starts a hash. Call `pair` for each field.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn hash_pairs(&mut self, pairs: usize) -> io::Result<()> {
         self.start_counted(code::HASH, Kind::Hash, pairs)
     }
 
-    /// The next field of a hash and its value.
+    /// Writes the next field of a hash and its value.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     #[inline]
     pub fn pair(&mut self, field: &[u8], value: &[u8]) -> io::Result<()> {
         self.piece(Kind::Hash);
@@ -168,32 +169,33 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         self.output.string(value)
     }
 
-    /// A hash of so many fields, some of which expire, the first one at `first_ms`; `expiring_pair`
-    /// for each. Redis reads this since 7.4: not for files, but for payloads of that version.
+    /// Starts a hash with field TTLs, whose earliest expiry time is `first_ms`. Call
+    /// `expiring_pair` for each field. This encoding needs Redis 7.4, so it must not be used in a
+    /// version 10 file.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn expiring_pairs(&mut self, pairs: usize, first_ms: i64) -> io::Result<()> {
         assert!(pairs > 0, "an empty collection is no value");
-        // Deadlines count from one less than the first, so that 0 can stand for none.
+        // Expiry times are stored relative to `first_ms - 1`, so that 0 can mean no TTL.
         let first_ms = u64::try_from(first_ms).unwrap_or(0);
         self.start(code::HASH_EXPIRING, Kind::ExpiringHash(first_ms))?;
         self.output.bytes(&first_ms.to_le_bytes())?;
         self.announce(pairs)
     }
 
-    /// The same as Valkey 9 has it.
+    /// Like `expiring_pairs`, in the encoding of Valkey 9.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn expiring_pairs_of_valkey(&mut self, pairs: usize) -> io::Result<()> {
         self.start_counted(code::HASH_EXPIRING_22, Kind::ExpiringHashOfValkey, pairs)
     }
 
-    /// The next field of such a hash, its value and its deadline.
+    /// Writes the next field, value and expiry time of a hash with field TTLs.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn expiring_pair(
         &mut self,
         field: &[u8],
@@ -217,28 +219,28 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         }
     }
 
-    /// A whole packed hash: field, value, ….
+    /// Writes a complete packed hash: field, value, ….
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn hash_packed(&mut self, hash: ListpackRef<'_>) -> io::Result<()> {
         self.start(code::HASH_LISTPACK, Kind::Whole)?;
         self.output.string(hash.bytes())
     }
 
-    /// A sorted set of so many members; `scored` for each, best from the highest score down: Redis
-    /// then loads it fastest.
+    /// Starts a sorted set. Call `scored` for each member, preferably in descending score order,
+    /// which Redis loads fastest.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn zset_pairs(&mut self, members: usize) -> io::Result<()> {
         self.start_counted(code::ZSET, Kind::Zset, members)
     }
 
-    /// The next member of a sorted set and its score.
+    /// Writes the next member of a sorted set and its score.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     #[inline]
     pub fn scored(&mut self, member: &[u8], score: f64) -> io::Result<()> {
         assert!(!score.is_nan(), "a score is a number");
@@ -247,19 +249,19 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         self.output.bytes(&score.to_le_bytes())
     }
 
-    /// A whole packed sorted set: member, score, … in ascending order.
+    /// Writes a complete packed sorted set: member, score, … in ascending order.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn zset_packed(&mut self, zset: ListpackRef<'_>) -> io::Result<()> {
         self.start(code::ZSET_LISTPACK, Kind::Whole)?;
         self.output.string(zset.bytes())
     }
 
-    /// A whole value of a module, or an array, as `Part::Module` gave it.
+    /// Writes a module value or an array, as received in `Part::Module`.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn module(&mut self, id: u64, payload: &[u8]) -> io::Result<()> {
         if id == ARRAY_ID {
             self.start(code::ARRAY, Kind::Whole)?;
@@ -270,18 +272,18 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         self.output.bytes(payload)
     }
 
-    /// A stream of so many nodes, through a writer of its own.
+    /// Starts a stream of `nodes` nodes, and returns its writer.
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn stream(self, nodes: usize) -> io::Result<StreamWriter<'w, W>> {
         self.stream_as(StreamLayout::Two, nodes)
     }
 
-    /// The same in the layout of other versions. The fourth is written as Redis 8.8 does (type 27).
+    /// Like `stream`, in the given layout. The fourth is written as type 27 (Redis 8.8).
     ///
     /// # Errors
-    /// As `string`.
+    /// Same as `string`.
     pub fn stream_as(
         mut self,
         layout: StreamLayout,
@@ -300,7 +302,7 @@ impl<'w, W: Write> ValueWriter<'w, W> {
     /// Ends the value.
     ///
     /// # Panics
-    /// If it is not whole.
+    /// If no value was written, or declared items are missing.
     pub fn finish(self) {
         assert!(self.kind != Kind::Nothing, "no value was written");
         assert!(
@@ -321,7 +323,7 @@ impl<'w, W: Write> ValueWriter<'w, W> {
     }
 
     fn start_counted(&mut self, code: u8, kind: Kind, pieces: usize) -> io::Result<()> {
-        // Servers refuse payloads of empty collections, and drop such keys of files.
+        // Servers reject empty collections in payloads, and drop them when loading files.
         assert!(pieces > 0, "an empty collection is no value");
         self.start(code, kind)?;
         self.announce(pieces)

@@ -1,10 +1,9 @@
 //! `RdbWriter`: an RDB file of version 10, which stock Redis 7.0 and everything newer loads; or of
 //! another version, for exports.
 //!
-//! Called by the server's snapshots and by exports. Streaming: what is written is handed on in
-//! blocks of 64 KiB and never kept. Always holds of `new`: only type codes that Redis 7.0 knows, if
-//! values are written by what `ValueWriter` does not say is for other versions. Making the
-//! file durable (sync, rename, sync of the directory) is the caller's.
+//! Used by snapshots and exports. Output is streamed through a 64 KiB buffer. A file from `new` has
+//! only type codes that Redis 7.0 knows, provided the caller avoids the `ValueWriter` methods for
+//! other versions. The caller makes the file durable (sync, rename, sync the directory).
 
 use std::io::{self, Write};
 
@@ -13,18 +12,18 @@ use super::codes::{VERSION_VALKEY, VERSION_WRITTEN, module_opcode, opcode};
 use super::output::{Compression, Output};
 use super::value_writer::ValueWriter;
 
-/// What stands beside a key's value.
+/// A key's expiry time and eviction metadata.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyAttributes {
     /// When it expires, in Unix milliseconds.
     pub expires_at_ms: Option<i64>,
-    /// For how many seconds nobody has used it; written under the LRU policies.
+    /// The idle time in seconds, written under the LRU policies.
     pub idle_seconds: Option<u64>,
-    /// How often it is used; written under the LFU policies.
+    /// The access frequency counter, written under the LFU policies.
     pub frequency: Option<u8>,
 }
 
-/// What a file's header says of it.
+/// The magic string and version in a file's header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FileVersion {
     /// `REDIS` and a version.
@@ -53,16 +52,16 @@ impl<W: Write> RdbWriter<W> {
     /// Writes the header.
     ///
     /// # Errors
-    /// Here and in every method: what the underlying stream says.
+    /// If writing to the underlying stream fails.
     pub fn new(stream: W, compression: Compression) -> io::Result<Self> {
         Self::for_version(stream, compression, FileVersion::Redis(VERSION_WRITTEN))
     }
 
-    /// As `new`, of a file that states another version. That its values are such that servers of
-    /// this version know them is the caller's to see to.
+    /// Like `new`, with another version in the header. The caller must write only encodings that
+    /// this version supports.
     ///
     /// # Errors
-    /// As `new`.
+    /// Same as `new`.
     pub fn for_version(
         stream: W,
         compression: Compression,
@@ -84,7 +83,7 @@ impl<W: Write> RdbWriter<W> {
     /// damage.
     ///
     /// # Errors
-    /// As `new`.
+    /// Same as `new`.
     pub fn with_block_marks(stream: W, compression: Compression) -> io::Result<Self> {
         let mut writer = Self::new(stream, compression)?;
         // The header is still in the buffer, so that the first block begins with the file.
@@ -100,7 +99,7 @@ impl<W: Write> RdbWriter<W> {
     /// Marks the end of a block if it is large enough. To be called between two keys of `database`.
     ///
     /// # Errors
-    /// As `new`.
+    /// Same as `new`.
     pub fn mark_block_if_due(&mut self, database: u64) -> io::Result<()> {
         let position = self.output.position();
         match &self.block {
@@ -114,7 +113,7 @@ impl<W: Write> RdbWriter<W> {
     /// Marks the end of a block, however small it is.
     ///
     /// # Errors
-    /// As `new`.
+    /// Same as `new`.
     pub fn mark_block(&mut self, database: u64) -> io::Result<()> {
         let Some(block) = &mut self.block else {
             return Ok(());
@@ -142,29 +141,29 @@ impl<W: Write> RdbWriter<W> {
         self.output.position()
     }
 
-    /// A named field of the file's own, which servers that do not know it ignore.
+    /// Writes an auxiliary field. Servers ignore fields that they do not know.
     ///
     /// # Errors
-    /// As `new`.
+    /// Same as `new`.
     pub fn aux(&mut self, name: &[u8], value: &[u8]) -> io::Result<()> {
         self.output.byte(opcode::AUX)?;
         self.output.string(name)?;
         self.output.string(value)
     }
 
-    /// The source of a function library.
+    /// Writes the source of a function library.
     ///
     /// # Errors
-    /// As `new`.
+    /// Same as `new`.
     pub fn function(&mut self, source: &[u8]) -> io::Result<()> {
         self.output.byte(opcode::FUNCTION)?;
         self.output.string(source)
     }
 
-    /// What a module saved beside its keys; `when` is 1 before the keys and 2 after them.
+    /// Writes a module's auxiliary data; `when` is 1 before the keys and 2 after them.
     ///
     /// # Errors
-    /// As `new`.
+    /// Same as `new`.
     #[deprecated(note = "Holdfast writes no module AUX records; this will be removed")]
     pub fn module_aux(&mut self, id: u64, when: u64, payload: &[u8]) -> io::Result<()> {
         self.output.byte(opcode::MODULE_AUX)?;
@@ -174,29 +173,29 @@ impl<W: Write> RdbWriter<W> {
         self.output.bytes(payload)
     }
 
-    /// The keys that follow belong to this database.
+    /// Selects the database for the keys that follow.
     ///
     /// # Errors
-    /// As `new`.
+    /// Same as `new`.
     pub fn select_db(&mut self, database: u64) -> io::Result<()> {
         self.output.byte(opcode::SELECT_DB)?;
         self.output.length(database)
     }
 
-    /// How many keys follow in this database, and how many of them expire.
+    /// Writes a size hint: the number of keys in this database, and of keys with a TTL.
     ///
     /// # Errors
-    /// As `new`.
+    /// Same as `new`.
     pub fn resize_db(&mut self, keys: u64, expiring: u64) -> io::Result<()> {
         self.output.byte(opcode::RESIZE_DB)?;
         self.output.length(keys)?;
         self.output.length(expiring)
     }
 
-    /// A key; its value goes through the writer that this gives.
+    /// Starts a key, and returns the writer for its value.
     ///
     /// # Errors
-    /// As `new`.
+    /// Same as `new`.
     pub fn key<'w>(
         &'w mut self,
         key: &'w [u8],
@@ -220,11 +219,10 @@ impl<W: Write> RdbWriter<W> {
         Ok(ValueWriter::new(&mut self.output, Some(key)))
     }
 
-    /// Writes the end mark and the checksum, hands everything on and gives the stream back. Nothing
-    /// is synced.
+    /// Writes the end marker and the checksum, flushes, and returns the stream. Does not sync.
     ///
     /// # Errors
-    /// As `new`.
+    /// Same as `new`.
     pub fn finish(mut self) -> io::Result<W> {
         self.output.byte(opcode::END)?;
         let checksum = self.output.flush()?;

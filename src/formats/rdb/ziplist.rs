@@ -1,7 +1,7 @@
 //! Ziplists and zipmaps: the packed lists of Redis before 7.0, read only.
 //!
-//! Called for values of old files; both become listpacks. Always holds: every redundant field is
-//! checked, because in a file without a checksum they are all that shows damage.
+//! Both are converted to listpacks. Every redundant field is validated, because nothing else
+//! reveals damage in a file without a checksum.
 
 use crate::integer::size_from_u32;
 use crate::listpack::{Element, LISTPACK_BYTES_MAX, Listpack};
@@ -45,13 +45,13 @@ pub(super) fn to_listpack(blob: &[u8]) -> Option<Listpack> {
     (rest.len() == 1 && stated_tail == tail && counted).then_some(list)
 }
 
-/// The first element of `rest` and what follows it, whatever it says of the entry before it.
+/// Splits the first element off `rest`, without validating its previous-entry length.
 pub(super) fn first_entry(rest: &[u8]) -> Option<(Element<'_>, &[u8])> {
     let (_, after) = previous_size(rest)?;
     decode(after)
 }
 
-/// The size of the entry before, as an entry states it.
+/// Decodes an entry's previous-entry length (`prevlen`).
 fn previous_size(rest: &[u8]) -> Option<(usize, &[u8])> {
     match rest.split_first()? {
         (&END, _) => None,
@@ -101,7 +101,7 @@ fn decode(rest: &[u8]) -> Option<(Element<'_>, &[u8])> {
             let (bytes, after) = after.split_first_chunk()?;
             integer(i64::from(i8::from_le_bytes(*bytes)), after)
         }
-        // The number itself, 0 to 12, stands in the low four bits, plus one.
+        // An immediate integer from 0 to 12. The low four bits hold its value plus one.
         0xf1..=0xfd => integer(i64::from((first & 0x0f).saturating_sub(1)), after),
         _ => None,
     }
@@ -141,7 +141,7 @@ fn zipmap_length(rest: &[u8]) -> Option<(usize, &[u8])> {
         (&WIDE, after) => {
             let (length, after) = after.split_first_chunk()?;
             let length = size_from_u32(u32::from_le_bytes(*length));
-            // The wide form of a short length is not what any server writes.
+            // Reject an overlong encoding, which no server writes.
             (length >= usize::from(WIDE)).then_some((length, after))
         }
         (&length, after) => Some((usize::from(length), after)),

@@ -1,5 +1,5 @@
-//! Reading takes memory only for what was really sent, whatever the input claims. In a test program of
-//! its own, because it counts every allocation of the process.
+//! Checks that forged lengths cause no large allocations. This is a separate test binary because it
+//! counts every allocation in the process.
 
 use std::alloc::System;
 
@@ -11,10 +11,10 @@ use holdfast_formats::rdb::{Part, RdbReader, Refused, restore};
 #[global_allocator]
 static MEMORY: Cap<System> = Cap::new(System, usize::MAX);
 
-/// What a reader may take for itself: its buffer, and the room made for a string before it comes.
+/// The allowance for a reader's buffer and string preallocation.
 const ALLOWED_BYTES: usize = 3 * 1024 * 1024;
 
-/// The most memory that `work` had at once, beyond what there was before.
+/// The peak memory use of `work` above the starting level, or 0 if it sets no new peak.
 fn peak_bytes(work: impl FnOnce()) -> usize {
     let before = MEMORY.allocated();
     let peak_before = MEMORY.max_allocated();
@@ -41,7 +41,7 @@ fn payload(body: &[u8]) -> Vec<u8> {
     payload
 }
 
-/// Values whose lengths and counts are lies.
+/// Values with forged lengths and counts.
 fn liars() -> Vec<Vec<u8>> {
     let lengths: [&[u8]; 3] = [
         &[0x80, 0xff, 0xff, 0xff, 0xff],
@@ -65,7 +65,7 @@ fn liars() -> Vec<Vec<u8>> {
 
 /// One test, so that nothing else allocates meanwhile.
 #[test]
-fn lies_about_lengths_take_no_memory() {
+fn forged_lengths_cause_no_large_allocations() {
     for body in liars() {
         let payload = payload(&body);
         let mut announced = 0usize;

@@ -1,7 +1,7 @@
-//! How long commands take to be read and replies and effects to be written: `cargo bench -p holdfast-resp`.
+//! Benchmarks of command parsing and of reply and effect encoding: `cargo bench -p holdfast-resp`.
 //!
-//! Each row is the best of several rounds, since a machine can only make code slower. The first
-//! argument chooses rows by a part of their name.
+//! Each row is the best of several rounds, because noise only adds time. The first argument filters
+//! rows by substring.
 
 use std::hint::black_box;
 use std::time::Instant;
@@ -54,7 +54,7 @@ fn main() {
     }
 }
 
-/// Passes run until they took long enough for the clock's steps not to matter.
+/// Repeats `run` for long enough that clock resolution does not matter.
 fn nanoseconds_per_command(run: fn()) -> f64 {
     let start = Instant::now();
     let mut passes = 0u32;
@@ -65,8 +65,8 @@ fn nanoseconds_per_command(run: fn()) -> f64 {
     start.elapsed().as_secs_f64() * 1e9 / (f64::from(passes) * COMMANDS_PER_PASS as f64)
 }
 
-/// A pass reads one buffer of commands as a connection with a deep pipeline does. The buffer is
-/// made once: making it would take as long as reading it.
+/// Parses one buffer of pipelined commands. The buffer is cached, because building it takes as long
+/// as parsing it.
 fn parse(command: &[&[u8]]) {
     thread_local! {
         static STREAM: std::cell::RefCell<(Vec<Vec<u8>>, BytesMut)> = std::cell::RefCell::default();

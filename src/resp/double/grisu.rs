@@ -84,7 +84,7 @@ pub(super) fn decimal(value: f64) -> Decimal {
 struct Power {
     significand: u64,
     decimal_exponent: i32,
-    /// How many bits of the scaled number are behind the point.
+    /// The number of fractional bits in the scaled number.
     fraction_bits: u32,
 }
 
@@ -95,7 +95,7 @@ impl Power {
         let mut index = (guess as i32 - POWER_FIRST) / POWER_STEP;
         loop {
             let decimal_exponent = POWER_FIRST + index * POWER_STEP;
-            // The factor is log2(10) with 19 bits behind the point.
+            // The factor is log2(10) in fixed point, with 19 fractional bits.
             let scaled = binary_exponent + ((decimal_exponent * 1_741_647) >> 19) + 1;
             if SCALED_EXPONENTS.contains(&scaled) {
                 let significand = POWERS.get(index as usize);
@@ -110,8 +110,8 @@ impl Power {
     }
 }
 
-/// Drops as many digits of `high` as leave it at most `width` smaller, then moves the last digit
-/// towards the value, which is `distance` below `high`.
+/// Drops trailing digits of `high` while the result stays within `width` of it. Then adjusts the
+/// last digit towards the true value, which is `distance` below `high`.
 fn cut(high: u64, mut width: u64, mut distance: u64, fraction_bits: u32) -> Decimal {
     let one = 1 << fraction_bits;
     let (whole, mut fraction) = (high / one, high % one);

@@ -7,11 +7,11 @@ use super::{Digits, DoubleText, Room, grisu, write_fixed};
 
 /// Whole numbers up to this magnitude are printed with all of their digits.
 const INTEGER_MAX: f64 = 4_611_686_018_427_387_904.0;
-/// A whole number may end in this many zeros that are not among its digits.
+/// An integer is padded with up to this many trailing zeros before an exponent is used.
 const ADDED_ZEROS_MAX: i32 = 7;
-/// A number with a fraction has no exponent if it has this few digits behind the point...
+/// A number with at most this many fractional digits is printed without an exponent.
 const FRACTION_DIGITS_MAX: i32 = 6;
-/// ... or if its first digit is this close to the point.
+/// A non-integer is also printed without an exponent if that would be at most this in magnitude.
 const PLAIN_EXPONENT_MAX: u32 = 3;
 
 impl DoubleText {
@@ -22,7 +22,7 @@ impl DoubleText {
             return self.format(value);
         }
         self.0.len = 0;
-        // The room is larger than any such text, so writing to it cannot fail.
+        // The buffer fits any double, and writing to it cannot fail.
         if value.trunc() == value && value.abs() <= INTEGER_MAX {
             let _ = write!(self.0, "{value:.0}");
         } else {
@@ -65,7 +65,7 @@ mod tests {
 
     /// Each text is what Redis 8.8 prints for the number that it denotes.
     #[test]
-    fn texts_are_those_of_redis_8() {
+    fn output_matches_redis_8() {
         let texts = "0 -0 1 -17 0.1 0.5 -2.25 0.30000000000000004 0.00001 1e-7 1.23456e-4 \
             1.23456789e-7 2.682209014892578e-6 13.361389338970184 100000000000000000 \
             4611686018427387904 5e+18 9223372036854776000 1e+21 123456789012345690000000 \
@@ -77,7 +77,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_double_comes_back(bits: u64, shift in 0..64) {
+        fn doubles_round_trip(bits: u64, shift in 0..64) {
             for value in [f64::from_bits(bits), f64::from_bits(bits >> shift), bits as f64 / 1e15] {
                 let text = text_of(value);
                 let read: f64 = text.parse().expect("it is a number");

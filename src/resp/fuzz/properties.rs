@@ -1,11 +1,11 @@
-//! What holds for any input. The fuzz targets search for a counter-example, guided by coverage;
-//! `tests/random_input.rs` tries a bounded number of inputs in each run of the tests.
+//! Properties that hold for any input. The fuzz targets search for a counter-example, guided by
+//! coverage; `tests/random_input.rs` tries a bounded number of inputs in each run of the tests.
 
 use bytes::BytesMut;
 use holdfast_resp::{CommandParser, Limits, Progress, ProtocolError, Stage};
 use holdfast_resp::{encode_command, read_command};
 
-/// What a connection makes of a stream: its commands, what is left, and how it ends.
+/// The parsed commands, the number of unconsumed bytes, and the error, if any.
 type Outcome = (Vec<Vec<Vec<u8>>>, usize, Option<ProtocolError>);
 
 /// The first byte of `input` chooses how the rest is cut into reads.
@@ -24,7 +24,7 @@ pub(crate) fn commands_do_not_depend_on_how_bytes_arrive(input: &[u8]) {
     let whole = feed(stream, stream.len().max(1), &limits);
     let pieces = feed(stream, usize::from(choice >> 1) + 1, &limits);
     assert_eq!(whole, pieces);
-    // Written anew in the strict form, the same commands are read by both readers.
+    // Re-encode the commands in the strict form, and run both parsers on them.
     let mut encoded = BytesMut::new();
     for command in &whole.0 {
         encode_command(command, &mut encoded);
@@ -40,7 +40,7 @@ pub(crate) fn commands_do_not_depend_on_how_bytes_arrive(input: &[u8]) {
     what_is_read_is_what_would_be_written(&encoded);
 }
 
-/// Whatever the reader of effects accepts, the writer gives byte for byte.
+/// Any input that `read_command` accepts must re-encode to the same bytes.
 pub(crate) fn what_is_read_is_what_would_be_written(input: &[u8]) {
     let mut rest = input;
     let mut arguments = Vec::new();
@@ -79,7 +79,7 @@ fn feed(stream: &[u8], piece_bytes: usize, limits: &Limits) -> Outcome {
     (commands, buffer.len(), None)
 }
 
-/// Where the short way finds a command, the long one finds the same.
+/// Calls `parse`, and asserts that the `parse_small` fast path agrees whenever it succeeds.
 fn parse_both_ways(
     parser: &mut CommandParser,
     input: &[u8],

@@ -1,4 +1,4 @@
-//! What is a command and what is not, and that it does not matter how bytes arrive.
+//! Parser tests: valid and malformed commands, limits, and independence from read boundaries.
 
 use super::*;
 use crate::{Protocol, Reply, encode_command};
@@ -10,7 +10,7 @@ const UNAUTHENTICATED: Limits = Limits {
     stage: Stage::Unauthenticated,
 };
 
-/// What a connection makes of a stream: its commands, and how it ends.
+/// The parsed commands, the number of unconsumed bytes, and the error, if any.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Outcome {
     commands: Vec<Vec<Vec<u8>>>,
@@ -70,7 +70,7 @@ fn error(stream: &[u8], limits: &Limits) -> Option<ProtocolError> {
 }
 
 #[test]
-fn arrays_and_lines_are_commands() {
+fn arrays_and_inline_commands_are_parsed() {
     assert_eq!(
         commands(b"*2\r\n$3\r\nGET\r\n$3\r\nkey\r\nPING\r\n*1\r\n$4\r\nPING\r\nECHO \"a b\"\n"),
         [
@@ -83,7 +83,7 @@ fn arrays_and_lines_are_commands() {
 }
 
 #[test]
-fn nothing_is_not_a_command() {
+fn empty_lines_and_empty_arrays_are_skipped() {
     assert_eq!(
         commands(b"\r\n*0\r\n*-1\r\n\n  \r\n*-5\r\nPING\r\n"),
         [words([b"PING"])]
@@ -91,7 +91,7 @@ fn nothing_is_not_a_command() {
 }
 
 #[test]
-fn the_bytes_after_an_argument_and_a_header_are_not_looked_at() {
+fn terminator_bytes_after_headers_and_arguments_are_not_checked() {
     assert_eq!(commands(b"*1\rX$4\rXPINGXX"), [words([b"PING"])]);
 }
 
@@ -170,7 +170,7 @@ fn malformed_input_gets_the_error_that_redis_gives() {
 }
 
 #[test]
-fn the_largest_allowed_lengths_are_waited_for() {
+fn lengths_at_the_limits_are_accepted() {
     for stream in [
         &b"*2147483647\r\n"[..],
         b"*1\r\n$536870912\r\n",
@@ -183,7 +183,7 @@ fn the_largest_allowed_lengths_are_waited_for() {
 }
 
 #[test]
-fn unauthenticated_clients_may_send_little() {
+fn unauthenticated_clients_have_tighter_limits() {
     for (stream, want) in [
         (&b"*10\r\n"[..], None),
         (b"*11\r\n", Some(ProtocolError::CountUnauthenticated)),
@@ -218,7 +218,7 @@ fn the_configured_bulk_limit_holds() {
 }
 
 #[test]
-fn the_error_reply_gives_the_byte_back_as_it_came() {
+fn the_error_reply_echoes_the_unexpected_byte() {
     for (got, want) in [
         (b'x', &b"-ERR Protocol error: expected '$', got 'x'\r\n"[..]),
         (b'\r', b"-ERR Protocol error: expected '$', got ' '\r\n"),
@@ -237,7 +237,7 @@ fn the_error_reply_gives_the_byte_back_as_it_came() {
 }
 
 #[test]
-fn a_large_argument_says_how_much_is_missing() {
+fn an_incomplete_argument_reports_the_missing_byte_count() {
     let mut parser = CommandParser::new();
     let mut buffer = b"*2\r\n$4\r\nECHO\r\n$100000\r\nabc".to_vec();
     let limits = Limits::default();
@@ -268,7 +268,7 @@ fn a_large_argument_says_how_much_is_missing() {
 }
 
 #[test]
-fn a_huge_command_does_not_keep_its_room() {
+fn reset_frees_the_capacity_of_a_huge_command() {
     let mut parser = CommandParser::new();
     let mut stream = BytesMut::new();
     encode_command(&vec![b"x"; 100_000], &mut stream);
@@ -280,7 +280,7 @@ fn a_huge_command_does_not_keep_its_room() {
     assert!(parser.places.capacity() <= KEPT_PLACES_COUNT_MAX);
 }
 
-/// Streams near the grammar: whole commands, and pieces of syntax in any order.
+/// Nearly valid streams: complete commands mixed with random syntax fragments.
 fn stream() -> impl Strategy<Value = Vec<u8>> {
     let argument = prop::collection::vec(any::<u8>(), 0..120);
     let command = prop::collection::vec(argument, 1..12).prop_map(|arguments| {
@@ -319,7 +319,7 @@ fn stream() -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #[test]
-    fn it_does_not_matter_how_bytes_arrive(stream in stream(), piece_bytes in 1usize..50) {
+    fn parsing_does_not_depend_on_read_boundaries(stream in stream(), piece_bytes in 1usize..50) {
         let limits = Limits::default();
         let whole = feed(&stream, usize::MAX, &limits);
         prop_assert_eq!(&feed(&stream, 1, &limits), &whole);
@@ -327,7 +327,7 @@ proptest! {
     }
 
     #[test]
-    fn encoded_commands_come_back(
+    fn encoded_commands_round_trip(
         sent in prop::collection::vec(
             prop::collection::vec(prop::collection::vec(any::<u8>(), 0..200), 1..20), 0..6)
     ) {
@@ -339,14 +339,14 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_survived(stream in prop::collection::vec(any::<u8>(), 0..400)) {
+    fn arbitrary_bytes_parse_consistently(stream in prop::collection::vec(any::<u8>(), 0..400)) {
         let whole = feed(&stream, usize::MAX, &UNAUTHENTICATED);
         prop_assert_eq!(feed(&stream, 1, &UNAUTHENTICATED), whole);
     }
 }
 
 #[test]
-fn the_short_way_gives_the_room_of_a_large_command_back() {
+fn the_fast_path_frees_the_capacity_of_an_earlier_large_command() {
     let (mut parser, limits) = (CommandParser::new(), Limits::default());
     let large = format!("*5000\r\n{}", "$1\r\nx\r\n".repeat(5000));
     parser.parse(large.as_bytes(), &limits).expect("a command");

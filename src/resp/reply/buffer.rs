@@ -1,7 +1,8 @@
-//! The bytes of replies: one allocation while they are few, and a chain of them beyond that. Only [`super::Reply`] calls it.
+//! The byte queue behind [`super::Reply`]: one allocation while it is small, then a chain of parts.
 //!
-//! What always holds: no part but the last is empty; and neither growth nor an insert moves more than about [`PART_BYTES`], so a
-//! large reply is copied once, from the keyspace to here, and its memory goes part by part as it is sent.
+//! Invariants: only the last part may be empty, and neither growth nor an insert moves more than
+//! about [`PART_BYTES`]. A large reply is therefore copied only once, from the keyspace, and is
+//! freed part by part as it is sent.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -11,9 +12,9 @@ use bytes::{Buf, BytesMut};
 
 use crate::decimal::{HEADER_BYTES_MAX, HeaderText, put_header};
 
-/// So many bytes are still moved to make room; and so much room a new part has, beyond what it is begun with.
+/// The most bytes that growth or an insert may move. Also the spare capacity of a new part.
 const PART_BYTES: usize = 128 * 1024;
-/// Fewer bytes than this are copied out of a part whose front is taken, so that they do not keep all of it allocated.
+/// `take_front` copies a remainder smaller than this, so that it does not pin a large allocation.
 const COPIED_REST_BYTES_MAX: usize = 16 * 1024;
 
 /// Bytes that are added at the end and taken from the front.
@@ -40,7 +41,8 @@ impl Buffer {
         self.last.capacity().saturating_sub(self.last.len())
     }
 
-    /// Lets so many more bytes stand in one part with those before, if that moves few.
+    /// Reserves contiguous space, but only while the buffer is one small part that is cheap to
+    /// move.
     #[inline]
     pub(super) fn reserve(&mut self, additional: usize) {
         if additional > self.room() && self.closed.is_empty() && self.last.len() <= PART_BYTES {
@@ -74,7 +76,7 @@ impl Buffer {
     fn put_bulk_beyond_room(&mut self, bytes: &[u8]) {
         let mut room = HeaderText::new();
         let header = room.format_len(b'$', bytes.len());
-        // One reservation for all three parts: each part's own check then finds room.
+        // Reserve once for the header, the data and the CRLF.
         self.reserve(bytes.len().saturating_add(header.len()).saturating_add(2));
         self.put(header);
         self.put(bytes);
@@ -93,7 +95,7 @@ impl Buffer {
         }
     }
 
-    /// Makes this the last part.
+    /// Closes the last part and continues in `part`.
     fn go_on_in(&mut self, part: BytesMut) {
         let closed = std::mem::replace(&mut self.last, part);
         if !closed.is_empty() {
@@ -102,7 +104,7 @@ impl Buffer {
         }
     }
 
-    /// Moves all of another one to the end; what is large is not copied.
+    /// Moves the contents of `other` to the end. Large contents are not copied.
     pub(super) fn append(&mut self, other: &mut Self) {
         if other.closed.is_empty() && other.last.len() <= PART_BYTES {
             self.put(&other.last);
@@ -114,7 +116,7 @@ impl Buffer {
         }
     }
 
-    /// Puts a few bytes before those from `start` on; at the end, if that is before `start`.
+    /// Inserts a few bytes at offset `start`, or at the end if `start` is beyond it.
     #[inline]
     pub(super) fn insert(&mut self, start: usize, bytes: &[u8]) {
         match start.checked_sub(self.closed_bytes) {
@@ -144,7 +146,7 @@ impl Buffer {
             .for_each(|part| self.go_on_in(part));
     }
 
-    /// Takes the last part out; the one before it is the last then.
+    /// Removes and returns the last part, and reopens the previous one.
     fn open_earlier_part(&mut self) -> BytesMut {
         let earlier = self.closed.pop_back().unwrap_or_default();
         self.closed_bytes = self.closed_bytes.saturating_sub(earlier.len());
@@ -180,7 +182,7 @@ impl Buffer {
         self.last.advance(count.min(self.last.len()));
     }
 
-    /// Takes up to `count` bytes of the first part out, with their memory.
+    /// Splits up to `count` bytes off the first part, without copying them.
     pub(super) fn take_front(&mut self, count: usize) -> BytesMut {
         let Some(first) = self.closed.front_mut() else {
             let taken = self.last.split_to(count.min(self.last.len()));
@@ -195,7 +197,7 @@ impl Buffer {
         taken
     }
 
-    /// A copy only if they are not all in the last part.
+    /// The bytes from offset `start` on. Copies them if they are not contiguous.
     pub(super) fn bytes_from(&self, start: usize) -> Cow<'_, [u8]> {
         if let Some(at) = start.checked_sub(self.closed_bytes) {
             return Cow::Borrowed(self.last.get(at..).unwrap_or_default());
@@ -209,7 +211,7 @@ impl Buffer {
         Cow::Owned(bytes)
     }
 
-    /// Makes one part of all.
+    /// Merges all parts into one.
     #[inline]
     pub(super) fn join(&mut self) {
         if !self.closed.is_empty() {
@@ -222,13 +224,13 @@ impl Buffer {
         }
     }
 
-    /// Gives its memory back if it is empty and has room for more than this.
+    /// Frees the buffer if it is empty and its capacity exceeds `kept_bytes_max`.
     #[inline]
     pub(super) fn shrink(&mut self, kept_bytes_max: usize) {
         if self.len() > 0 {
             return;
         }
-        // `capacity` does not count what was in front of the bytes that have left.
+        // `BytesMut::capacity` excludes the consumed prefix, so probe the size with `try_reclaim`.
         if self.closed.capacity() > 0 || self.last.try_reclaim(kept_bytes_max.saturating_add(1)) {
             *self = Self::default();
         }
@@ -255,7 +257,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_is_done_it_holds_what_a_vector_would(
+        fn operations_match_a_vec(
             steps in prop::collection::vec((0..10, prop_oneof![0..20_usize, 0..3 * PART_BYTES], 0..=16_usize), 1..40),
         ) {
             let (mut buffer, mut model) = (Buffer::default(), Vec::new());
@@ -305,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_large_stays_where_it_is_and_goes_as_it_is_sent() {
+    fn large_parts_are_not_moved_and_are_freed_as_they_are_sent() {
         let mut buffer = Buffer::default();
         let value = pattern(1 << 20, 0);
         buffer.put(&value);
@@ -320,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_buffer_goes_once_it_is_empty_and_a_small_one_stays() {
+    fn shrink_frees_a_large_empty_buffer_and_keeps_a_small_one() {
         for (bytes, stays) in [(100, true), (1 << 20, false)] {
             let mut buffer = Buffer::default();
             buffer.put(&pattern(bytes, 0));

@@ -9,7 +9,7 @@ fn written(protocol: Protocol, write: impl FnOnce(&mut Reply)) -> String {
 }
 
 #[test]
-fn each_element_has_its_bytes_in_both_protocols() {
+fn each_element_encodes_to_its_golden_bytes_in_both_protocols() {
     type Write = fn(&mut Reply);
     let cases: &[(Write, &str, &str)] = &[
         (Reply::ok, r"+OK\r\n", r"+OK\r\n"),
@@ -131,7 +131,7 @@ fn an_array_of_many_elements_equals_one_of_known_length() {
 }
 
 #[test]
-fn what_a_failing_handler_wrote_is_dropped() {
+fn truncate_drops_a_partial_reply() {
     let mut reply = Reply::new(Protocol::Resp2);
     reply.ok();
     let before = reply.len();
@@ -143,7 +143,7 @@ fn what_a_failing_handler_wrote_is_dropped() {
 }
 
 #[test]
-fn a_connection_takes_bytes_from_the_front() {
+fn advance_consumes_bytes_from_the_front() {
     let mut reply = Reply::new(Protocol::Resp2);
     reply.ok();
     reply.integer(7);

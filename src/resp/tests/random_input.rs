@@ -1,5 +1,5 @@
-//! The properties of the fuzz targets on their kept inputs and on a bounded number of random ones,
-//! on any compiler.
+//! Checks the fuzz properties on the saved corpus and on a bounded number of random inputs, on
+//! stable Rust.
 //!
 //! A failure prints the seed; `HOLDFAST_SEED` runs that seed again.
 
@@ -9,7 +9,7 @@ mod properties;
 use std::fs;
 use std::path::Path;
 
-/// Pieces of syntax, from which deeper states are reached than from random bytes.
+/// Syntax fragments, which reach deeper parser states than random bytes do.
 const PIECES: &[&[u8]] = &[
     b"*1\r\n",
     b"*2\r\n",

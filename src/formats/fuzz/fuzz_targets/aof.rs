@@ -1,4 +1,4 @@
-//! Any bytes as an append-only file and as a manifest: read to the end or refused, without a panic.
+//! Fuzzes the AOF reader and the manifest parser.
 #![no_main]
 
 #[allow(dead_code, reason = "each target asks for one of the properties")]

@@ -1,4 +1,4 @@
-//! Any bytes as a listpack, an intset and a compressed string; what is taken is then changed.
+//! Fuzzes the listpack, intset and LZF decoders, and modifies the collections that they accept.
 #![no_main]
 
 #[allow(dead_code, reason = "each target asks for one of the properties")]

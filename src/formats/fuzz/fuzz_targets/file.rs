@@ -1,5 +1,4 @@
-//! Any bytes as an RDB file: read to the end or refused, without a panic.
-//! The corpus may start from real files.
+//! Fuzzes the RDB reader. Real files can seed the corpus.
 #![no_main]
 
 #[allow(dead_code, reason = "each target asks for one of the properties")]

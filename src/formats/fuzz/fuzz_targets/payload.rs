@@ -1,4 +1,4 @@
-//! Any bytes as the value of a DUMP payload, with a right trailer: taken or refused, without a panic.
+//! Fuzzes `restore` with an arbitrary body and a valid trailer.
 #![no_main]
 
 #[allow(dead_code, reason = "each target asks for one of the properties")]

@@ -6,9 +6,9 @@
 pub(super) enum Node {
     /// A value whose whole text has been appended.
     Printed,
-    /// An array. So many values follow.
+    /// An array. This many values follow.
     Array(u64),
-    /// An object. So many pairs of a name and a value follow.
+    /// An object. This many pairs of a name and a value follow.
     Object(u64),
 }
 

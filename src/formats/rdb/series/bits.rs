@@ -1,10 +1,9 @@
-//! Rows of bits, written and read from the front; the first bit is the lowest of the first byte.
+//! Bit streams, least significant bit first.
 
-/// Bits that are written.
 #[derive(Debug, Default)]
 pub(super) struct BitWriter {
     bytes: Vec<u8>,
-    /// What fills no byte yet.
+    /// Pending bits that do not fill a byte yet.
     rest: u128,
     rest_bits: u32,
 }
@@ -30,7 +29,7 @@ impl BitWriter {
             .saturating_add(self.rest_bits.into())
     }
 
-    /// The bytes, the last one filled up with zeros.
+    /// Returns the bytes, padding the last one with zero bits.
     pub(super) fn finish(mut self) -> Vec<u8> {
         if self.rest_bits > 0 {
             self.bytes.extend(self.rest.to_le_bytes().first());
@@ -39,11 +38,10 @@ impl BitWriter {
     }
 }
 
-/// Bits that are read.
 #[derive(Debug)]
 pub(super) struct BitReader<'a> {
     bytes: &'a [u8],
-    /// The next bit.
+    /// The offset of the next bit.
     at: u64,
 }
 
@@ -57,7 +55,7 @@ impl<'a> BitReader<'a> {
         self.at
     }
 
-    /// The next `count` bits, at most 64, as a number, or none if so many are not left.
+    /// Reads `count` bits, at most 64. `None` if too few remain.
     pub(super) fn take(&mut self, count: u32) -> Option<u64> {
         let unread = self.bytes.get(usize::try_from(self.at / 8).ok()?..)?;
         let mut window = [0; 16];
@@ -93,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bits_come_back_in_any_widths() {
+    fn bits_round_trip_at_every_width() {
         let mut writer = BitWriter::default();
         let mut state = 88_172_645_463_325_252_u64;
         let mut pieces = Vec::new();

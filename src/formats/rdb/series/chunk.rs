@@ -1,12 +1,13 @@
 //! A chunk of samples, compressed or not (the module's `src/compressed_chunk.c` and `chunk.c`):
 //!
 //! ```text
-//! plain       U first time, U samples, U bytes, S u64le time and f64le value of each, then bytes without meaning
-//! compressed  U bytes, U samples, U bits in use, U bits of the first value, U first time, U last time, U last
-//!             distance, U bits of the last value, U zeros before and U behind the last window, S packed samples
+//! plain       U first time, U samples, U bytes, S u64le time and f64le value of each, then padding
+//! compressed  U bytes, U samples, U bits in use, U bits of the first value, U first time,
+//!             U last time, U last time delta, U bits of the last value,
+//!             U leading and U trailing zeros of the last window, S packed samples
 //! ```
 //!
-//! A series without samples has a chunk without samples.
+//! An empty series has one empty chunk.
 
 use super::super::module_values::{ModuleReader, ModuleWriter};
 use super::super::part::Refused;
@@ -14,17 +15,17 @@ use super::bits::{BitReader, BitWriter};
 use super::packed::State;
 use super::{BROKEN, SeriesSample};
 
-/// Packed samples are made of numbers of so many bytes, of which there is one at least.
+/// Compressed data is padded to whole words of this size, at least one.
 const WORD_BYTES: usize = 8;
-/// A chunk that is not compressed has room for one sample at least.
+/// The size of an uncompressed sample. An uncompressed chunk is at least this large.
 const SAMPLE_BYTES: usize = 16;
 
 const OTHERS: Refused = Refused("a time series with other samples in a chunk than it says");
 
-/// Takes a sample.
+/// A callback that receives each sample.
 pub(super) type Take<'t> = dyn FnMut(SeriesSample) -> Result<(), Refused> + 't;
 
-/// Hands over the samples of a chunk that is not compressed.
+/// Passes each sample of an uncompressed chunk to `take`.
 pub(super) fn read_plain(
     values: &mut ModuleReader<'_>,
     take: &mut Take<'_>,
@@ -49,7 +50,7 @@ fn plain_parts(values: &mut ModuleReader<'_>) -> Option<(u64, Vec<u8>)> {
     Some((count, values.string()?))
 }
 
-/// What a compressed chunk says of itself.
+/// A compressed chunk's header fields and data.
 struct Packed {
     count: u64,
     bits: u64,
@@ -81,7 +82,7 @@ impl Packed {
     }
 }
 
-/// Hands over the samples of a compressed chunk.
+/// Passes each sample of a compressed chunk to `take`.
 pub(super) fn read_packed(
     values: &mut ModuleReader<'_>,
     take: &mut Take<'_>,

@@ -1,47 +1,50 @@
-//! What a rule remembers of the samples in the bucket that is being filled. Each aggregator saves other
-//! numbers, and versions differ (the module's `src/compaction.c`):
+//! The aggregator state of a compaction rule's open bucket. The saved fields depend on the
+//! aggregator and the version (the module's `src/compaction.c`):
 //!
 //! ```text
-//! avg                 D sum, D samples, [4] U 1 if the sum has grown too large and is a mean
+//! avg                 D sum, D samples, [4] U 1 if the sum overflowed and now holds the mean
 //! min, max, range     D largest, D smallest, before [6] S of one byte
 //! std.p … var.s       D sum, D sum of squares, U samples
 //! first               D value, [3] U 1 if there is none yet
 //! sum, count, last    D value, in [3] to [6] U 1 if there is none yet
-//! twa [7]             D area, U last time, D last value, U begin and U end of the bucket, U begin and U end of
-//!                     the area, U 1 if no sample came before the bucket, U samples, U 0
-//! twa [6]             D, D, U, D, U, U, D, U, U, U 1 if no sample came before the bucket, U, U samples, D, D, U
+//! twa [7]             D area, U last time, D last value, U start and U end of the bucket,
+//!                     U start and U end of the area, U 1 if no sample came before the bucket,
+//!                     U samples, U 0
+//! twa [6]             D, D, U, D, U, U, D, U, U, U 1 if no sample came before the bucket, U,
+//!                     U samples, D, D, U
 //! ```
 
 use super::super::module_values::{ModuleReader, ModuleWriter};
 use super::SeriesSample;
 
-/// What is remembered. Only what the aggregator saves is read; the rest is as where no sample came.
+/// The state of an aggregator. Fields that it does not save keep their empty-bucket values, except
+/// for `count`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct SeriesMemory {
-    /// How many samples there are; none where that is not saved, or others before the bucket count, too.
+    /// The bucket's sample count. `None` if it is not saved, or includes samples before the bucket.
     pub count: Option<u64>,
-    /// Their sum.
+    /// The sum of the values.
     pub sum: f64,
     /// The sum of their squares.
     pub squares: f64,
-    /// The smallest.
+    /// The smallest value.
     pub min: f64,
-    /// The largest.
+    /// The largest value.
     pub max: f64,
-    /// The first one.
+    /// The first value.
     pub first: f64,
-    /// The last one.
+    /// The last sample.
     pub last: SeriesSample,
-    /// What the mean over time has besides.
+    /// The additional state of the time-weighted average (`twa`).
     pub line: SeriesLine,
 }
 
-/// The line through samples, as far as a mean over time has followed it.
+/// The state of a time-weighted average, which integrates the line through the samples.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct SeriesLine {
-    /// The area under it.
+    /// The area under the line so far.
     pub area: f64,
-    /// Where the area begins: at the bucket's begin, or at its first sample if none came before.
+    /// Where the area starts: at the bucket's start, or at its first sample if none precedes it.
     pub from_ms: u64,
     /// Where the bucket ends.
     pub bucket_end_ms: u64,
@@ -50,7 +53,7 @@ pub struct SeriesLine {
 }
 
 impl Default for SeriesMemory {
-    /// That of no sample.
+    /// The state of an empty bucket.
     fn default() -> Self {
         Self {
             count: Some(0),
@@ -146,7 +149,7 @@ impl SeriesMemory {
         Some(())
     }
 
-    /// Writes what versions 7 and 8 have.
+    /// Writes the state in the layout of versions 7 and 8.
     pub(super) fn write(&self, aggregator: &str, bucket_ms: u64, values: &mut ModuleWriter) {
         let count = self.count.unwrap_or(0);
         match aggregator {
@@ -187,7 +190,7 @@ impl SeriesMemory {
     }
 }
 
-/// A number of samples that stands as a double.
+/// Converts a sample count that is stored as a double.
 #[expect(
     clippy::as_conversions,
     reason = "counts are far below 2^53; what is no count becomes one that no series has"
@@ -196,7 +199,7 @@ fn whole(count: f64) -> Option<u64> {
     (count >= 0.0).then_some(count as u64)
 }
 
-/// The double that stands for a number of samples.
+/// Converts a sample count to a double.
 #[expect(clippy::as_conversions, reason = "counts are far below 2^53")]
 const fn real(count: u64) -> f64 {
     count as f64

@@ -1,33 +1,35 @@
-//! Compressed samples: times as the change of their distance, values as what differs from the one before,
-//! after Facebook's Gorilla (VLDB 2015), with the widths of Redis's module (its `src/gorilla.c`).
+//! Gorilla compression (Facebook, VLDB 2015): delta-of-delta timestamps and XORed values, with the
+//! bit widths of RedisTimeSeries (`src/gorilla.c`).
 //!
-//! A time is a row of ones that says how wide the change is, ended by a zero, and the change: none for no
-//! change, one to five ones for 5, 8, 11, 15 and 32 bits, six ones without a zero for 64. A value is `0` if it
-//! is that before; else `1`, and `0` if what differs is in the same window as last time, or `1`, five bits of
-//! leading zeros and six of the window's width less one; then the window. The first sample stands elsewhere.
+//! A timestamp is a unary width prefix, then the delta-of-delta. A single zero means no change. One
+//! to five ones and a zero select 5, 8, 11, 15 or 32 bits. Six ones select 64 bits.
+//!
+//! A value is `0` if it is unchanged. Otherwise it is `1`, a window selector, and the XOR's bits
+//! within that window. The selector is `0` for the previous window, or `1`, the number of leading
+//! zeros (5 bits) and the width minus one (6 bits). The first sample is in the chunk header.
 
 use super::SeriesSample;
 use super::bits::{BitReader, BitWriter};
 
-/// Widths of a change of distance, after one to five ones.
+/// The delta-of-delta widths for prefixes of one to five ones.
 const WIDTHS: [u32; 5] = [5, 8, 11, 15, 32];
 
-/// Bits that say how many leading zeros a window has, and how wide it is.
+/// The sizes of a window's leading-zeros and width fields.
 const LEADING_BITS: u32 = 5;
 const WIDTH_BITS: u32 = 6;
 const LEADING_MAX: u32 = 31;
 
-/// Where values differed last.
+/// The range of meaningful bits in the XOR of two consecutive values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Window {
-    /// Zeros before it.
+    /// The number of leading zeros.
     pub(super) leading: u32,
-    /// Zeros behind it.
+    /// The number of trailing zeros.
     pub(super) trailing: u32,
 }
 
 impl Window {
-    /// What the module has until there is one: nothing fits into it.
+    /// The module's initial window, which has zero width.
     const NONE: Self = Self {
         leading: 32,
         trailing: 32,
@@ -51,7 +53,7 @@ impl Window {
     }
 }
 
-/// What the next sample is relative to.
+/// The codec state: the previous sample, timestamp delta and XOR window.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct State {
     pub(super) last: SeriesSample,
@@ -68,7 +70,7 @@ impl State {
         }
     }
 
-    /// Writes a later sample.
+    /// Encodes a sample relative to the previous one.
     pub(super) fn write(&mut self, sample: SeriesSample, bits: &mut BitWriter) {
         let distance = sample.ms.wrapping_sub(self.last.ms).cast_signed();
         write_change(distance.wrapping_sub(self.distance), bits);
@@ -97,7 +99,7 @@ impl State {
         bits.push(shifted, self.window.width());
     }
 
-    /// Reads the next sample; none if there is no whole one, or none that is later.
+    /// Decodes the next sample. `None` if it is malformed or its timestamp does not increase.
     pub(super) fn read(&mut self, bits: &mut BitReader<'_>) -> Option<SeriesSample> {
         self.distance = self.distance.wrapping_add(read_change(bits)?);
         let ms = self.last.ms.wrapping_add_signed(self.distance);
@@ -152,7 +154,7 @@ fn read_change(bits: &mut BitReader<'_>) -> Option<i64> {
     Some(bits.take(64)?.cast_signed())
 }
 
-/// The number that the lowest bits are, the highest of which is the sign.
+/// Sign-extends the lowest `width` bits.
 const fn extended(bits: u64, width: u32) -> i64 {
     let unused = 64_u32.saturating_sub(width);
     bits.unbounded_shl(unused)
@@ -164,9 +166,9 @@ const fn extended(bits: u64, width: u32) -> i64 {
 mod tests {
     use super::*;
 
-    /// The last bit first.
+    /// The expected strings show the last written bit first.
     #[test]
-    fn changes_have_the_widths_of_the_module() {
+    fn delta_of_delta_widths_match_the_module() {
         for (change, want) in [
             (0, "0"),
             (5, "0010101"),

@@ -1,4 +1,4 @@
-//! Reading a series: first what there is beside the samples, then these, one by one.
+//! Reads a series: first its metadata, then its samples one by one.
 
 use super::super::module_values::ModuleReader;
 use super::super::part::Refused;
@@ -10,10 +10,10 @@ use super::{
 
 /// Bytes of a sample that is not compressed.
 const SAMPLE_BYTES: u64 = 16;
-/// Says that samples are not compressed.
+/// The option flag for uncompressed samples.
 const PLAIN: u64 = 1;
 
-/// Stands at the samples of a series.
+/// Reads the samples of a series whose metadata has been read.
 #[derive(Debug)]
 pub struct SeriesReader<'a> {
     values: ModuleReader<'a>,
@@ -21,7 +21,7 @@ pub struct SeriesReader<'a> {
     is_compressed: bool,
 }
 
-/// Whether version 2 says of what a series is made: release 1.4.4 did not yet.
+/// Whether the payload has the source key field. Release 1.4.4 wrote version 2 without it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Source {
     Said,
@@ -29,10 +29,10 @@ enum Source {
 }
 
 impl<'a> SeriesReader<'a> {
-    /// Reads what there is of a series beside its samples.
+    /// Reads a series' metadata, and returns it with a reader for the samples.
     ///
     /// # Errors
-    /// It is of a later version, damaged, or has a rule that is not known here.
+    /// If the version is too new, the payload is malformed, or a rule has an unknown aggregator.
     pub fn open(version: u16, payload: &'a [u8]) -> Result<(SeriesHead, Self), Refused> {
         if version > VERSION_MAX {
             return Err(Refused(
@@ -55,10 +55,10 @@ impl<'a> SeriesReader<'a> {
         }
     }
 
-    /// Hands over all samples; their times rise.
+    /// Passes each sample to `take`, in timestamp order.
     ///
     /// # Errors
-    /// They are not what the series says of them, or `take` refuses one.
+    /// If the samples are malformed or out of order, or `take` rejects one.
     pub fn for_each(
         mut self,
         mut take: impl FnMut(SeriesSample) -> Result<(), Refused>,
@@ -99,7 +99,7 @@ impl<'a> SeriesReader<'a> {
         Ok(head)
     }
 
-    /// A whole number that is there from a version on.
+    /// Reads an integer field that was added in `version`. Returns 0 for older payloads.
     fn since(&mut self, version: u16) -> Option<u64> {
         if self.version < version {
             return Some(0);

@@ -1,4 +1,4 @@
-//! Series as the module saves them: what is written is read again; what is damaged is refused.
+//! Tests of the time series encoding: round trips, corruption, and files from real servers.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -47,7 +47,7 @@ fn rule(aggregator: &'static str, memory: SeriesMemory) -> SeriesRule {
     }
 }
 
-/// A head with all there is, and rules that have seen a sample at 2010.
+/// Metadata with every field set, and rules that have seen a sample at timestamp 2010.
 fn full_head() -> SeriesHead {
     let nothing = SeriesMemory {
         count: None,
@@ -119,7 +119,7 @@ fn full_head() -> SeriesHead {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read_again(
+    fn series_round_trip(
         chunks in prop::collection::vec(
             prop::collection::vec((1_u64..1 << 40, any::<u64>(), any::<bool>()), 1..60), 0..5),
         is_compressed: bool,
@@ -145,7 +145,7 @@ proptest! {
 }
 
 #[test]
-fn the_oldest_version_that_holds_all_is_written() {
+fn the_oldest_sufficient_version_is_written() {
     let limits = full_head();
     let without = SeriesHead {
         ignored_ms: 0,
@@ -174,7 +174,8 @@ fn damaged_series_are_refused() {
         for at in 0..payload.len() {
             let mut changed = payload.clone();
             changed[at] ^= 0x41;
-            // Whatever it is now, its samples are in order, and no more than its bytes can hold.
+            // If the damage goes undetected, the samples must still be ordered and bounded in
+            // number.
             if let Ok((_, samples)) = read(id, &changed) {
                 assert!(samples.is_sorted_by(|one, next| one.ms < next.ms));
                 assert!(samples.len() <= payload.len() * 4);
@@ -214,7 +215,7 @@ fn saved_by_server(name: &str) -> BTreeMap<String, (u16, SeriesHead, Vec<SeriesS
     found
 }
 
-/// Steps between the samples of `packed`, one of each width.
+/// The timestamp deltas of the key `packed`, covering each encoded width.
 const STEPS: [u64; 11] = [5, 5, 20, 20, 300, 5000, 100_000, 10_000_000_000, 1, 1, 1];
 
 #[test]
@@ -274,7 +275,7 @@ fn rules_of_each_version_are_read() {
             assert_eq!(rule.destination, rule.aggregator.as_bytes());
             let align_ms = if version >= 6 { 7 } else { 0 };
             assert_eq!((rule.duration_ms, rule.align_ms), (1000, align_ms));
-            // Before version 2, nothing says of what a series is made.
+            // The source key was added in version 2.
             let source = &series[rule.aggregator].1.source;
             assert_eq!(source.as_deref(), (version >= 2).then_some(&b"source"[..]));
             let bucket_ms = if version == 0 { 0 } else { 2000 + align_ms };

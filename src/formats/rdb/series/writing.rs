@@ -1,22 +1,22 @@
-//! Writing a series in the oldest version that holds all of it: Redis Stack reads 7 since RedisTimeSeries
-//! 1.8, and 8, which has limits below which samples are ignored, since 1.12.
+//! Writes a series as version 7 (RedisTimeSeries 1.8 and later), or as version 8 (1.12 and later)
+//! if it has IGNORE thresholds. These are the oldest versions that lose nothing.
 
 use super::super::module_values::{ModuleWriter, module_id};
 use super::chunk;
 use super::{AGGREGATORS, DUPLICATES, SeriesHead, SeriesRule, SeriesSample, number_of};
 
-/// Say whether samples are compressed.
+/// The option flags for uncompressed and compressed samples.
 const PLAIN: u64 = 1;
 const COMPRESSED: u64 = 2;
 
-/// What stands before the samples.
+/// The totals that are written before the samples.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct SeriesTotals {
     /// How many samples there are.
     pub samples_count: u64,
-    /// The latest one.
+    /// The latest sample.
     pub last: Option<SeriesSample>,
-    /// In how many chunks they are written.
+    /// The number of chunks.
     pub chunks_count: u64,
 }
 
@@ -30,7 +30,7 @@ pub struct SeriesWriter {
 }
 
 impl SeriesWriter {
-    /// Writes all but the samples of the series at `key`. As many chunks follow as `totals` says.
+    /// Writes the metadata of the series at `key`. Then call `chunk` `totals.chunks_count` times.
     #[must_use]
     pub fn new(key: &[u8], head: &SeriesHead, totals: SeriesTotals) -> Self {
         let ignores = head.ignored_ms > 0 || head.ignored_difference > 0.0;
@@ -70,7 +70,7 @@ impl SeriesWriter {
         head.rules
             .iter()
             .for_each(|rule| write_rule(rule, &mut values));
-        // A series without samples has a chunk without samples, to which the module adds.
+        // An empty series needs one empty chunk for the module to append to.
         let chunks_count = totals.chunks_count.max(1);
         values.unsigned(chunks_count);
         Self {
@@ -81,7 +81,7 @@ impl SeriesWriter {
         }
     }
 
-    /// Writes a chunk; the times of samples rise.
+    /// Writes a chunk. Timestamps must strictly increase.
     pub fn chunk(&mut self, samples: impl Iterator<Item = SeriesSample>) {
         self.chunks_left = self.chunks_left.saturating_sub(1);
         if self.is_compressed {
@@ -91,7 +91,7 @@ impl SeriesWriter {
         }
     }
 
-    /// The module type's id, and what `ValueWriter::module` takes.
+    /// Returns the module id and payload for `ValueWriter::module`.
     #[must_use]
     pub fn finish(mut self) -> (u64, Vec<u8>) {
         if self.chunks_left > 0 {

@@ -1,4 +1,4 @@
-//! Damaged and forged input: it is refused, never a panic, never more memory than it deserves.
+//! Corrupt and crafted input must be rejected without a panic or an excessive allocation.
 
 use proptest::prelude::*;
 
@@ -8,7 +8,7 @@ use crate::rdb::{Part, RdbReader, Refused, RestoreError, restore};
 use crate::samples::{bundled_or_external, files};
 use crate::{FormatError, Listpack};
 
-/// A payload with a right trailer around any body.
+/// Appends a valid trailer to `body`.
 fn payload(body: &[u8], version: u16) -> Vec<u8> {
     let mut payload = body.to_vec();
     payload.extend(version.to_le_bytes());
@@ -21,7 +21,7 @@ fn refused_as_bad_data(body: &[u8]) -> bool {
     matches!(result, Err(RestoreError::BadData(_)))
 }
 
-/// A string of fewer than 64 bytes as it stands in a file.
+/// The RDB encoding of a string shorter than 64 bytes.
 fn string(text: &[u8]) -> Vec<u8> {
     let length = u8::try_from(text.len()).expect("short");
     assert!(length < 64);
@@ -103,7 +103,7 @@ fn values_that_break_their_types_rules_are_bad_data() {
 }
 
 #[test]
-fn trailers_are_looked_at_first() {
+fn unknown_versions_and_truncated_trailers_are_rejected() {
     let body = [0, 1, b'a'];
     assert!(restore(&payload(&body, 10), &mut Builder::default()).is_ok());
     for version in [0, 1, 9, 10, 11, 12, 13, 14, 80] {
@@ -143,7 +143,7 @@ fn an_unsorted_packed_zset_comes_member_by_member() {
 }
 
 #[test]
-fn hints_never_pass_what_the_file_can_hold() {
+fn count_hints_are_capped_by_the_input_size() {
     let body = [2, 0x80, 0xff, 0xff, 0xff, 0xff, 1, b'a'];
     let mut hint = None;
     let mut sink = |part: Part<'_>| {
@@ -170,7 +170,7 @@ fn a_refusal_names_its_reason() {
 }
 
 #[test]
-fn headers_are_told_apart() {
+fn each_kind_of_bad_header_has_its_own_error() {
     let error = |bytes: &[u8]| {
         RdbReader::new(bytes, None)
             .map(drop)
@@ -200,7 +200,7 @@ fn headers_are_told_apart() {
 }
 
 #[test]
-fn every_cut_of_a_file_is_noticed() {
+fn truncation_is_detected_at_every_offset() {
     let small = |bytes: &Vec<u8>| bytes.len() < 1500;
     let mut checked = 0;
     for file in files(&[bundled_or_external("gen", "fixtures")], ".rdb") {
@@ -222,7 +222,7 @@ fn every_cut_of_a_file_is_noticed() {
 
 #[test]
 fn damage_in_samples_never_panics() {
-    // A generator of our own keeps the run the same every time.
+    // A fixed-seed generator keeps the test deterministic.
     let mut state = 0x9e37_79b9_7f4a_7c15u64;
     let mut random = |below: usize| {
         state = state
@@ -250,7 +250,7 @@ fn damage_in_samples_never_panics() {
     }
 }
 
-/// Reads with a sink that takes everything: damage may make keys or members come twice.
+/// Reads with a sink that accepts everything, because damage may duplicate keys or members.
 fn read_file_leniently(bytes: &[u8]) -> Result<(), FormatError> {
     let mut reader = RdbReader::new(bytes, None)?;
     while reader.next_record()?.is_some() {}
@@ -259,7 +259,7 @@ fn read_file_leniently(bytes: &[u8]) -> Result<(), FormatError> {
 
 proptest! {
     #[test]
-    fn any_payload_is_taken_or_refused(code in 0u8..30, body in proptest::collection::vec(any::<u8>(), 0..80)) {
+    fn any_payload_has_bounded_hints(code in 0u8..30, body in proptest::collection::vec(any::<u8>(), 0..80)) {
         let body = [&[code][..], &body].concat();
         for version in [10, 80] {
             let mut bytes = 0usize;

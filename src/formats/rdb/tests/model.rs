@@ -223,7 +223,6 @@ pub(crate) struct Keyspace {
     pub(crate) modules: usize,
 }
 
-/// Reads a whole file.
 pub(crate) fn read_file(bytes: &[u8], size_known: bool) -> Result<Keyspace, FormatError> {
     let size = size_known.then(|| u64::try_from(bytes.len()).expect("fits"));
     let mut reader = RdbReader::new(bytes, size)?;
@@ -251,7 +250,7 @@ pub(crate) fn read_file(bytes: &[u8], size_known: bool) -> Result<Keyspace, Form
                     frequency: key.frequency,
                 };
                 let keys = keyspace.databases.entry(database).or_default();
-                // Some samples were put together by hand and name a key twice: the last one counts.
+                // Some crafted samples have duplicate keys. The last one wins.
                 keys.insert(key.key, Entry { attributes, value });
             }
         }
@@ -267,7 +266,6 @@ pub(crate) enum Packing {
     Plain,
 }
 
-/// Writes a whole file.
 pub(crate) fn write_file(keyspace: &Keyspace, packing: Packing, how: Compression) -> Vec<u8> {
     let mut writer = RdbWriter::new(Vec::new(), how).expect("memory");
     for (name, value) in &keyspace.aux {
@@ -400,7 +398,7 @@ fn write_stream<W: Write>(writer: ValueWriter<'_, W>, stream: &Stream) {
         writer.node(*master_id, entries).expect("memory");
     }
     let meta = stream.meta.expect("every stream has it");
-    // What a file before version 10 does not say is recomputed; the model takes what is simplest.
+    // Files before version 10 have no counters, so use simple defaults.
     let counters = meta.counters.unwrap_or(StreamCounters {
         first_id: StreamId::default(),
         max_deleted_id: StreamId::default(),

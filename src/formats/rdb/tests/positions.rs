@@ -1,5 +1,4 @@
-//! Reading that begins in the middle, ends of values told by lengths alone, and what is certain of
-//! damaged values.
+//! Tests of seeking, skipping values, and salvaging damaged values.
 
 use std::io::Cursor;
 
@@ -25,7 +24,7 @@ fn starts(bytes: &[u8]) -> Vec<u64> {
     starts
 }
 
-/// The same by lengths alone, in another order, by seeking.
+/// Seeks to each of `starts` in reverse order and skips one record. Returns the end offsets.
 fn starts_again(bytes: &[u8], starts: &[u64]) -> Vec<u64> {
     let whole = RdbReader::new(bytes, None).expect("a good file");
     let (version, dialect) = (whole.version(), whole.dialect());
@@ -59,7 +58,7 @@ fn put_hash(writer: &mut RdbWriter<Vec<u8>>, key: &str, hash: &Listpack) {
 }
 
 #[test]
-fn lengths_alone_find_the_end_of_every_value_of_every_version() {
+fn skipping_finds_the_end_of_every_value_in_every_version() {
     let mut checked = 0;
     for file in files(&["gen"], ".rdb") {
         let bytes = std::fs::read(&file).expect("a sample");
@@ -85,7 +84,7 @@ fn lengths_alone_find_the_end_of_every_value_of_every_version() {
 }
 
 #[test]
-fn redundant_fields_of_a_packed_block_are_not_needed() {
+fn salvage_ignores_redundant_fields_of_a_packed_block() {
     let mut hash = Listpack::new();
     for text in ["field", "value", "number", "12345"] {
         hash.push_back(text.as_bytes());
@@ -95,7 +94,7 @@ fn redundant_fields_of_a_packed_block_are_not_needed() {
         .windows(hash.bytes().len())
         .position(|window| window == hash.bytes())
         .expect("not compressed");
-    // Total size, count, the first entry's back length: then the length of its text.
+    // Damage the total size, the count, the first back length, and the first string's length.
     for (offset, want) in [(0, 4), (4, 4), (12, 4), (6, 0)] {
         let mut bad = file.clone();
         bad[at + offset] ^= 0x3f;
@@ -113,7 +112,7 @@ fn redundant_fields_of_a_packed_block_are_not_needed() {
 }
 
 #[test]
-fn elements_before_the_damage_are_given_and_no_more_than_asked_for() {
+fn salvage_returns_the_elements_before_the_damage_within_its_limits() {
     let file = file_of(|writer| {
         let key = writer.key(b"s", KeyAttributes::default());
         let mut value = key.expect("memory");

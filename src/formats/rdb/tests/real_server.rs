@@ -1,4 +1,4 @@
-//! A real redis-server as the judge: it loads what the writer makes, and takes and gives payloads.
+//! Tests against a real redis-server: it loads our files and exchanges DUMP payloads with us.
 //!
 //! Built only with the feature `real-server`. Fails without `redis-server` and `redis-check-rdb` 7.0 or newer.
 
@@ -133,7 +133,7 @@ fn redis_loads_what_the_writer_makes() {
             assert!(report.contains("Checksum OK"), "{report}");
 
             let mut server = Server::start(folder.path());
-            // What the server saves of it is what was meant.
+            // The server must save the same data that we wrote.
             assert_eq!(server.command(&[b"SAVE"]), b"+OK");
             server.stop();
             let saved = std::fs::read(&file).expect("a file");
@@ -152,7 +152,7 @@ fn redis_loads_what_the_writer_makes() {
 }
 
 #[test]
-fn payloads_go_both_ways() {
+fn payloads_round_trip_through_redis() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut keyspace = sample(redis_7_sample());
     drop_what_version_10_lacks(&mut keyspace);
@@ -161,7 +161,7 @@ fn payloads_go_both_ways() {
         if let Value::Stream(stream) = &entry.value
             && stream.meta.is_some_and(|meta| meta.counters.is_none())
         {
-            // The counters of the model are gone, and Redis checks them.
+            // The model dropped the stream's counters, which Redis validates.
             continue;
         }
         for packing in [Packing::Packed, Packing::Plain] {

@@ -1,4 +1,4 @@
-//! Whatever is written is read again as the same value, in files and in payloads.
+//! Round-trip tests of RDB files and DUMP payloads.
 
 use std::collections::BTreeMap;
 
@@ -84,14 +84,14 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn files_come_back(keyspace in keyspace(), packing in packing(), how in compression()) {
+    fn files_round_trip(keyspace in keyspace(), packing in packing(), how in compression()) {
         let bytes = write_file(&keyspace, packing, how);
         let again = read_file(&bytes, how == Compression::None).expect("our own file");
         prop_assert_eq!(again, keyspace);
     }
 
     #[test]
-    fn payloads_come_back(value in value(), packing in packing()) {
+    fn payloads_round_trip(value in value(), packing in packing()) {
         let payload = dump(&value, packing);
         prop_assert_eq!(restored(&payload).expect("our own payload"), Some(value));
     }
@@ -106,14 +106,14 @@ proptest! {
 }
 
 #[test]
-fn payloads_are_those_of_redis() {
+fn a_payload_matches_the_dump_of_redis() {
     // What redis-server 7.0.15 answers to DUMP.
     let ten = dump(&Value::String(b"10".to_vec()), Packing::Packed);
     assert_eq!(ten, b"\x00\xc0\x0a\x0a\x00\x6e\x9f\x57\x45\x0e\xae\x63\xbb");
 }
 
 #[test]
-fn strings_of_many_megabytes_stream_through() {
+fn multi_megabyte_strings_round_trip() {
     let long: Bytes = (0u32..3_000_000).flat_map(u32::to_le_bytes).collect();
     let entry = Entry {
         attributes: KeyAttributes::default(),

@@ -1,4 +1,4 @@
-//! Files of real servers, of every version, against what those servers answered.
+//! Compares files from real servers of every version with those servers' recorded replies.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -32,7 +32,7 @@ fn truth_of(file: &Path) -> Option<Json> {
     let name = file.to_str().expect("sample names are text");
     let stem = name.strip_suffix(".rdb").unwrap_or(name);
     for start in [name, stem] {
-        // Where there are both, the packed one is whole.
+        // If both files exist, the gzipped one is complete.
         let packed = format!("{start}.truth.json.gz");
         if Path::new(&packed).exists() {
             let output = Command::new("gzip").arg("-dc").arg(&packed).output();
@@ -105,7 +105,7 @@ fn entry_json(entry: &Entry) -> Json {
     json
 }
 
-/// Zero has two signs in binary files and one in the answers of servers.
+/// Normalizes negative zero, which files store but the recorded replies do not show.
 fn score_json(score: f64) -> Json {
     json!((score + 0.0).to_string())
 }
@@ -194,7 +194,7 @@ fn stream_entries(stream: &Stream) -> Vec<Json> {
     entries
 }
 
-/// Differences that are none: the form of scores, the order of names, what an old file lacks.
+/// Removes irrelevant differences: score formatting, name order, and fields that old files lack.
 fn normalise(truth: &Json, ours: &Json) -> Json {
     let mut truth = truth.clone();
     let Some(object) = truth.as_object_mut() else {
@@ -216,7 +216,7 @@ fn normalise(truth: &Json, ours: &Json) -> Json {
             object.remove("value");
         }
         Some("stream") => {
-            // A few old files state another length than they have entries.
+            // In a few old files, the stored length differs from the number of entries.
             object["length"] = json!(object["value"].as_array().map(Vec::len));
             for group in object["groups"].as_array_mut().expect("groups") {
                 let group = group.as_object_mut().expect("a group");
@@ -298,7 +298,7 @@ fn differences(keyspace: &Keyspace, truth: &Json) -> Vec<String> {
 }
 
 #[test]
-fn files_of_every_version_hold_what_their_servers_said() {
+fn files_of_every_version_match_their_recorded_contents() {
     let mut problems = Vec::new();
     let mut checked = 0;
     for &part in bundled_or_external(&["gen"][..], &["fixtures", "gen", "corrupt"]) {
@@ -339,7 +339,7 @@ fn files_of_every_version_hold_what_their_servers_said() {
 }
 
 #[test]
-fn what_was_read_is_written_and_read_again() {
+fn sample_files_round_trip() {
     for file in files(&["gen"], ".rdb") {
         let bytes = std::fs::read(&file).expect("a sample");
         let mut keyspace = read_file(&bytes, false).expect("a good sample");
@@ -353,7 +353,7 @@ fn what_was_read_is_written_and_read_again() {
     }
 }
 
-/// Deadlines of hash fields, and counters that old files do not have.
+/// Removes data that does not round-trip, such as hash field TTLs and stream counters.
 pub(super) fn drop_what_version_10_lacks(keyspace: &mut Keyspace) {
     keyspace.not_kept.clear();
     keyspace.modules = 0;

@@ -56,7 +56,7 @@ fn a_released_entry_stays_pending_under_the_empty_name() {
 }
 
 #[test]
-fn new_values_can_be_passed_over_and_every_cut_is_noticed() {
+fn new_types_can_be_skipped_and_truncation_is_detected() {
     for payload in [ARRAY, RING, RELEASED] {
         let file = file(&record(payload));
         let mut reader = RdbReader::new(&file[..], None).expect("a header");

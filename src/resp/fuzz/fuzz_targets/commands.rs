@@ -1,4 +1,4 @@
-//! Any bytes from a client: see `properties::commands_do_not_depend_on_how_bytes_arrive`.
+//! Fuzzes the command parser: see `properties::commands_do_not_depend_on_how_bytes_arrive`.
 
 #![no_main]
 

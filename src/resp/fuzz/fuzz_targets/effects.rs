@@ -1,4 +1,4 @@
-//! Any bytes from a log: see `properties::what_is_read_is_what_would_be_written`.
+//! Fuzzes the effect decoder: see `properties::what_is_read_is_what_would_be_written`.
 
 #![no_main]
 
