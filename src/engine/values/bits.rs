@@ -1,7 +1,7 @@
 //! Strings as arrays of bits. Bit 0 is the highest bit of the first byte, as in Redis.
 //!
-//! Called by the bitmap commands. Always holds: bits past the end of a string read as zero, and
-//! nothing here makes a string longer; whoever writes has made room before.
+//! Used by the bitmap commands. Bits past the end of a string read as zero. Nothing here grows a
+//! string: the caller must do that before writing.
 
 mod overflow;
 
@@ -14,10 +14,10 @@ pub fn get(bytes: &[u8], position: u64) -> bool {
     byte_at(bytes, position >> 3) & mask_of(position) != 0
 }
 
-/// Sets the bit at a position inside the string; returns what it was.
+/// Sets the bit at a position inside the string. Returns its old value.
 ///
 /// # Panics
-/// If the position lies behind the end.
+/// If the position is past the end.
 pub fn set(bytes: &mut [u8], position: u64, bit: bool) -> bool {
     let byte = usize::try_from(position >> 3)
         .ok()
@@ -70,8 +70,7 @@ pub fn count_between(bytes: &[u8], bits: &RangeInclusive<u64>) -> u64 {
             .sum::<u64>()
 }
 
-/// The bytes that hold a range of bits, and of the first and the last of them the bits that are not
-/// in the range.
+/// The bytes that contain a bit range, and the bits of the first and last byte that are outside it.
 fn cover<'a>(bytes: &'a [u8], bits: &RangeInclusive<u64>) -> (&'a [u8], [u8; 2]) {
     let (first, last) = (*bits.start(), *bits.end());
     if first > last {
@@ -95,7 +94,7 @@ pub fn position(bytes: &[u8], bits: &RangeInclusive<u64>, bit: bool) -> Option<u
     let (mut at, last) = (*bits.start(), *bits.end());
     while at <= last {
         let byte = byte_at(bytes, at >> 3);
-        // What is looked for becomes a set bit; those before the range are cleared.
+        // Invert the byte when searching for 0, and clear the bits before the range.
         let wanted = if bit { byte } else { !byte } & (0xff >> (at & 7));
         if wanted != 0 {
             let found = (at & !7) + u64::from(wanted.leading_zeros());
@@ -106,7 +105,7 @@ pub fn position(bytes: &[u8], bits: &RangeInclusive<u64>, bit: bool) -> Option<u
     None
 }
 
-/// Passes over whole words without a bit of this value, from the first bit of a byte on.
+/// Skips 64-bit words that do not contain `bit`. `from` must be byte-aligned.
 fn skip_words(bytes: &[u8], from: u64, bit: bool) -> u64 {
     let barren = if bit { 0 } else { u64::MAX };
     let start = usize::try_from(from >> 3).unwrap_or(usize::MAX);
@@ -118,17 +117,17 @@ fn skip_words(bytes: &[u8], from: u64, bit: bool) -> u64 {
     from + words as u64 * 64
 }
 
-/// A number of some width inside a string (`i16`, `u7`).
+/// An integer type of BITFIELD, such as `i16` or `u7`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Field {
-    /// It has a sign, in two's complement.
+    /// Whether it is signed (two's complement).
     pub is_signed: bool,
     /// Its width: at most 64, and 63 without a sign, so that any value is an `i64`.
     pub bits: u32,
 }
 
 impl Field {
-    /// The number at a position of bits, highest bit first.
+    /// Reads the field at a bit offset, most significant bit first.
     pub fn get(self, bytes: &[u8], position: u64) -> i64 {
         let raw = self.window(bytes, position) << (position & 7);
         let top = u64::try_from(raw >> 64).expect("the window is 72 bits at the top");
@@ -140,7 +139,7 @@ impl Field {
         }
     }
 
-    /// Writes the low bits of a number at a position of bits.
+    /// Writes the low bits of `value` at a bit offset.
     ///
     /// # Panics
     /// If the field does not lie inside the string.
@@ -151,7 +150,7 @@ impl Field {
         }
     }
 
-    /// The nine bytes that hold any field at this position, at the top of a number.
+    /// The nine bytes that cover any field at this offset, in the high bits of the result.
     fn window(self, bytes: &[u8], position: u64) -> u128 {
         let first = position >> 3;
         (0..9).fold(0, |window, at| {
@@ -167,7 +166,6 @@ mod tests {
 
     const TEXT: &[u8] = b"\x00\xff\x0f\xf0\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01\xff\xff";
 
-    /// Bit by bit, the slow way.
     fn bits(bytes: &[u8]) -> Vec<bool> {
         (0..bytes.len() as u64 * 8)
             .map(|at| get(bytes, at))
@@ -175,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_are_counted_and_searched_as_bit_by_bit() {
+    fn range_count_and_search_match_a_bitwise_scan() {
         let all = bits(TEXT);
         for start in 0..all.len() {
             for end in start..all.len() {

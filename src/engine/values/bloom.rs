@@ -1,8 +1,7 @@
-//! Bloom filters that grow: a row of filters, each larger and stricter than the one before, so that
-//! all together keep the rate that was asked for.
+//! Scalable Bloom filters: a chain of sub-filters with growing capacity and falling error rate.
 //!
-//! What always holds: an item that was added is found; the sum of the filters' rates is at most the
-//! configured one; records and dumps are those of Redis's Bloom filters (`saved`).
+//! There are no false negatives, and the sub-filters' error rates add up to at most the configured
+//! rate. Records and dumps use the formats of `RedisBloom` (see `saved`).
 
 mod filter;
 mod saved;
@@ -11,15 +10,15 @@ use crate::value::{Collection, Value, ValueRef, own_allocations};
 use filter::{Filter, ItemHash};
 pub use filter::{Hashing, Shape};
 
-/// Each further filter has this share of the rate of the one before.
+/// The ratio of a sub-filter's error rate to that of its predecessor.
 const TIGHTENING: f64 = 0.5;
 
 /// What a filter does when it is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Growth {
-    /// It gets another filter of so many times the size.
+    /// It adds a sub-filter with this multiple of the last one's capacity.
     Times(u32),
-    /// It takes no more.
+    /// It rejects new items.
     Never,
 }
 
@@ -31,12 +30,12 @@ pub struct BloomFilter {
     hashing: Hashing,
 }
 
-/// What became of an item that was to be added.
+/// The result of adding an item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Added {
-    /// It was not there.
+    /// The item was added.
     New,
-    /// It was there, or something that looks the same.
+    /// The item was already present, or is a false positive.
     Known,
     /// There is no room for it, and the filter does not grow.
     Full,
@@ -45,7 +44,7 @@ pub enum Added {
 }
 
 impl BloomFilter {
-    /// A filter for so many items at this rate; none if that is too large.
+    /// Creates an empty filter. `None` if the parameters are invalid or it would be too large.
     pub fn new(capacity: u64, error_rate: f64, growth: Growth) -> Option<Self> {
         let rate = match growth {
             Growth::Times(_) => error_rate * TIGHTENING,
@@ -59,7 +58,7 @@ impl BloomFilter {
         })
     }
 
-    /// Whether the item may be in it; if not, then it is not.
+    /// Whether the item may be present. There are no false negatives.
     pub fn contains(&self, item: &[u8]) -> bool {
         self.has_hash(ItemHash::new(item, self.hashing))
     }
@@ -110,19 +109,19 @@ impl BloomFilter {
             .fold(0, |sum, filter| sum.saturating_add(filter.len()))
     }
 
-    /// For how many items there is room before it grows.
+    /// The total capacity of the sub-filters.
     pub fn capacity(&self) -> u64 {
         self.filters
             .iter()
             .fold(0, |sum, it| sum.saturating_add(it.shape().capacity))
     }
 
-    /// How many filters it consists of.
+    /// The number of sub-filters.
     pub const fn filters_count(&self) -> usize {
         self.filters.len()
     }
 
-    /// The bytes that Redis says of such a filter.
+    /// The size that Redis reports for such a filter.
     pub fn stated_bytes(&self) -> u64 {
         const HEAD_BYTES: u64 = 32;
         const FILTER_BYTES: u64 = 64;
@@ -133,13 +132,13 @@ impl BloomFilter {
                 .sum::<u64>()
     }
 
-    /// The bits of all filters, piece by piece, each filter's with its facts and its number of items.
+    /// The parameters, item count and bit array pages of each sub-filter.
     pub fn parts(&self) -> impl Iterator<Item = (&Shape, u64, impl Iterator<Item = &[u8]>)> {
         let filters = self.filters.iter();
         filters.map(|filter| (filter.shape(), filter.len(), filter.pages()))
     }
 
-    /// The bytes of its allocations.
+    /// The heap size in bytes.
     pub fn allocated_bytes(&self) -> usize {
         let filters = self
             .filters
@@ -149,7 +148,7 @@ impl BloomFilter {
         size_of::<Self>() + self.filters.capacity() * size_of::<Filter>() + filters
     }
 
-    /// How many allocations freeing it takes.
+    /// The number of allocations, as a measure of the cost of freeing it.
     pub fn weight(&self) -> usize {
         self.filters.iter().map(Filter::weight).sum()
     }
@@ -172,7 +171,7 @@ impl Collection for BloomFilter {
         Value::Bloom(Box::new(self))
     }
 
-    /// A filter stays, whatever is in it.
+    /// An empty filter keeps its key.
     fn has_no_elements(_: &Self) -> bool {
         false
     }

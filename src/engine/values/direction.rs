@@ -1,6 +1,6 @@
-//! Which way a walk through an ordered value goes.
+//! The direction of iteration over an ordered value.
 
-/// Which way a walk goes.
+/// The direction of iteration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Direction {
     /// From the first element, or the lowest score, up.

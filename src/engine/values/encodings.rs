@@ -1,6 +1,6 @@
-//! When a collection leaves its compact encoding: the thresholds of the configuration, and the
-//! seed of the tables that large collections become. Contents and effects never depend
-//! on any of these, nor do replies, but for those to approximate trims of streams.
+//! The thresholds at which collections leave their compact encodings, and the seed of their hash
+//! tables. Contents and effects never depend on these. Nor do replies, except for approximate
+//! stream trims.
 
 use crate::hashing::HashSeed;
 
@@ -23,7 +23,8 @@ pub struct Encodings {
     pub hll_sparse_max_bytes: usize,
     /// `list-max-listpack-size`: elements of a node, or -1 to -5 for 4 to 64 KiB.
     pub list_max_listpack_size: i64,
-    /// Elements longer than this stand alone (`DEBUG QUICKLIST-PACKED-THRESHOLD`), in bytes.
+    /// `DEBUG QUICKLIST-PACKED-THRESHOLD`: an element of at least this many bytes gets a plain
+    /// node.
     pub list_packed_threshold: usize,
     /// `stream-node-max-bytes`: bytes of a node; 0 for no limit.
     pub stream_node_max_bytes: usize,

@@ -1,12 +1,12 @@
-//! Places on Earth as scores of a sorted set, and what lies within a shape.
+//! Encodes coordinates as sorted set scores, and searches them by shape.
 //!
-//! Called by the geo commands. A score is a cell of a grid of 2^26 by 2^26, its number made of the
-//! bits of its latitude and longitude in turns: what is close has close scores nearly always. All
-//! formulas and the order of their operations are those of Redis, so that distances, and which
-//! members lie on the edge of a shape, come out the same to the last bit.
+//! Used by the geo commands. A score identifies a cell of a 2^26 by 2^26 grid by its interleaved
+//! latitude and longitude bits, so nearby places usually have close scores. The formulas and their
+//! order of operations match Redis, so distances and results on the edge of a shape are
+//! bit-identical.
 //!
-//! Files: `cell` the grid, and cells beside each other · `sphere` distances · `shape` circles and
-//! boxes, and the cells that cover them · `polygon` polygons.
+//! Files: `cell` has the grid and neighbouring cells, `sphere` distances, `shape` circles, boxes
+//! and their covering cells, and `polygon` polygons.
 
 mod cell;
 mod polygon;
@@ -19,9 +19,9 @@ pub(crate) use shape::Region;
 pub use shape::{Area, Shape};
 pub use sphere::distance_m;
 
-/// The largest latitude, and with a minus the smallest: that of a square map.
+/// The maximum absolute latitude, which is that of the Web Mercator projection.
 pub const LATITUDE_MAX: f64 = 85.051_128_78;
-/// The largest longitude, and with a minus the smallest.
+/// The maximum absolute longitude.
 pub const LONGITUDE_MAX: f64 = 180.0;
 
 /// A place, in degrees.
@@ -34,7 +34,7 @@ pub struct Place {
 }
 
 impl Place {
-    /// The place, if it is on the map.
+    /// Creates a place. `None` if a coordinate is out of range.
     pub fn new(longitude: f64, latitude: f64) -> Option<Self> {
         let is_on_map = longitude.abs() <= LONGITUDE_MAX && latitude.abs() <= LATITUDE_MAX;
         is_on_map.then_some(Self {
@@ -48,7 +48,7 @@ impl Place {
         Cell::of(self, STEPS_MAX, LATITUDE_MAX).first_score()
     }
 
-    /// The middle of the cell that a score stands for. Any score stands for some cell.
+    /// The centre of the cell that a score encodes. Every score decodes to some cell.
     pub fn of_score(score: f64) -> Self {
         let cell = Cell {
             bits: bits_of(score),
@@ -63,8 +63,8 @@ impl Place {
         }
     }
 
-    /// The place in the usual geohash alphabet and grid, whose latitudes reach the poles: eleven
-    /// letters, the last of which is always 0 as there are bits for ten.
+    /// The standard geohash, whose latitudes span ±90°. The last of its eleven characters is always
+    /// 0, because 52 bits fill only ten.
     pub fn geohash(self) -> [u8; 11] {
         const ALPHABET: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
         let bits = Cell::of(self, STEPS_MAX, 90.0).bits;
@@ -77,8 +77,8 @@ impl Place {
     }
 }
 
-/// A score as a whole number of 64 bits. What a sorted set holds beside places need not make sense,
-/// but the same as in Redis: this is what the conversion does on the machines that it runs on.
+/// Converts a score to `u64`. A sorted set may hold scores that are not geohashes, so this
+/// reproduces the result of Redis's C cast for out-of-range values too.
 fn bits_of(score: f64) -> u64 {
     const HALF: f64 = 9_223_372_036_854_775_808.0;
     let truncated = |number: f64| {

@@ -1,7 +1,7 @@
-//! Hashes: fields with their values (`plain`), and the deadlines of those that expire (`deadlines`).
+//! Hashes: fields and values (`plain`), and field expiry times, or deadlines (`deadlines`).
 //!
-//! What always holds: only a field that is there has a deadline; a hash none of whose fields ever had
-//! one takes no more memory than if there were no deadlines at all.
+//! Only an existing field can have a deadline. A hash that never had one uses no memory for field
+//! expiry.
 
 mod deadlines;
 mod plain;
@@ -31,16 +31,16 @@ enum Inner {
 struct Expiring {
     plain: PlainHash,
     deadlines: Deadlines,
-    /// The deadline under which the keyspace knows the hash.
+    /// The deadline under which the keyspace's expiry index lists the hash.
     noted_ms: Option<i64>,
 }
 
-/// What became of a field that was set.
+/// The result of setting a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SetField {
     /// It is new.
     Added,
-    /// It had another value, or the same.
+    /// It already existed, possibly with the same value.
     Replaced,
 }
 
@@ -56,12 +56,13 @@ impl HashValue {
         Self(Inner::Plain(PlainHash::new()))
     }
 
-    /// A hash from a listpack of distinct fields and their values, in a table if that is due.
+    /// Creates a hash from a listpack of distinct fields and their values. Converts it to a table
+    /// if there are too many.
     pub fn from_listpack(block: Listpack, encodings: &Encodings) -> Self {
         Self(Inner::Plain(PlainHash::from_listpack(block, encodings)))
     }
 
-    /// A look at it.
+    /// A borrowed view.
     #[inline]
     pub fn as_ref(&self) -> HashRef<'_> {
         let (plain, beside) = match &self.0 {
@@ -88,7 +89,7 @@ impl HashValue {
         }
     }
 
-    /// Sets a field, which has no deadline then.
+    /// Sets a field and clears its TTL.
     pub fn set(&mut self, name: &[u8], value: &[u8], encodings: &Encodings) -> SetField {
         if let Some(expiring) = self.expiring_mut() {
             expiring.deadlines.remove(name);
@@ -96,12 +97,12 @@ impl HashValue {
         self.set_value(name, value, encodings)
     }
 
-    /// Sets a field, which keeps its deadline.
+    /// Sets a field and keeps its TTL.
     pub fn set_value(&mut self, name: &[u8], value: &[u8], encodings: &Encodings) -> SetField {
         self.plain_mut().set(name, value, encodings)
     }
 
-    /// Removes a field; says whether it was there.
+    /// Removes a field. Returns whether it existed.
     pub fn remove(&mut self, name: &[u8]) -> bool {
         if let Some(expiring) = self.expiring_mut() {
             expiring.deadlines.remove(name);
@@ -109,7 +110,7 @@ impl HashValue {
         self.plain_mut().remove(name)
     }
 
-    /// Sets or removes the deadline of a field; says whether the field is there.
+    /// Sets or removes the deadline of a field. Returns whether the field is there.
     pub fn set_deadline(&mut self, name: &[u8], at_ms: Option<i64>, seed: HashSeed) -> bool {
         if !self.as_ref().contains(name) {
             return false;
@@ -125,7 +126,7 @@ impl HashValue {
         true
     }
 
-    /// Lets all fields live on.
+    /// Removes the TTLs of all fields.
     pub fn forget_deadlines(&mut self) {
         if let Inner::Expiring(expiring) = &mut self.0 {
             let plain = std::mem::replace(&mut expiring.plain, PlainHash::new());
@@ -160,7 +161,7 @@ impl HashValue {
         due
     }
 
-    /// Lets the keyspace remember under which deadline it knows the hash.
+    /// Records the deadline under which the expiry index lists the hash.
     pub fn set_noted_ms(&mut self, noted_ms: Option<i64>) {
         if let Some(expiring) = self.expiring_mut() {
             expiring.noted_ms = noted_ms;
@@ -182,7 +183,7 @@ impl HashValue {
 impl Compact for HashValue {
     const KIND: CompactKind = CompactKind::Hash;
 
-    /// Nothing of a hash any of whose fields has, or had, a deadline.
+    /// `None` if any field has, or had, a deadline.
     fn as_mere_block(&self) -> Option<ListpackRef<'_>> {
         match &self.0 {
             Inner::Plain(plain) => plain.view().as_listpack(),
@@ -195,7 +196,7 @@ impl Compact for HashValue {
     }
 }
 
-/// A look at a hash, wherever it is kept: small ones share an allocation with their key.
+/// A borrowed view of a hash. A small hash may share an allocation with its key.
 #[derive(Clone, Copy, Debug)]
 pub struct HashRef<'a> {
     plain: PlainRef<'a>,
@@ -203,7 +204,7 @@ pub struct HashRef<'a> {
 }
 
 impl<'a> HashRef<'a> {
-    /// A look at fields and values in a block, none of which has a deadline.
+    /// A view of a listpack of fields and values without TTLs.
     #[inline]
     pub(crate) const fn of_listpack(block: ListpackRef<'a>) -> Self {
         Self {
@@ -212,7 +213,7 @@ impl<'a> HashRef<'a> {
         }
     }
 
-    /// The packed form of fields and values, while it is in use.
+    /// The listpack, if the hash uses that encoding.
     pub const fn as_listpack(self) -> Option<ListpackRef<'a>> {
         self.plain.as_listpack()
     }
@@ -225,7 +226,7 @@ impl<'a> HashRef<'a> {
         })
     }
 
-    /// A copy that is only looked at: deadlines of large hashes are shared, their order is left out.
+    /// A read-only copy. It shares the deadline table and omits the index by time.
     pub fn to_captured(self) -> HashValue {
         let plain = self.plain.to_plain();
         HashValue(match self.beside {
@@ -258,13 +259,13 @@ impl<'a> HashRef<'a> {
         self.plain.contains(name)
     }
 
-    /// All fields with their values: in order of insertion while packed, in no order after that.
+    /// All fields and values: in insertion order for a listpack, otherwise unordered.
     pub fn iter(self) -> impl Iterator<Item = (Element<'a>, Element<'a>)> {
         self.plain.iter()
     }
 
-    /// Visits about `count` fields from a position on; `None` once all have been visited. A packed
-    /// hash is visited as a whole.
+    /// Visits about `count` fields from a cursor; `None` once all have been visited. A packed hash
+    /// is visited as a whole.
     pub fn scan(
         self,
         from: u64,
@@ -274,12 +275,12 @@ impl<'a> HashRef<'a> {
         self.plain.scan(from, count, visit)
     }
 
-    /// One field at random, each with the same chance.
+    /// A uniformly random field.
     pub fn random(self, random: &mut dyn FnMut() -> u64) -> Option<(Element<'a>, Element<'a>)> {
         self.plain.random(random)
     }
 
-    /// The name that `OBJECT ENCODING` answers.
+    /// The name that `OBJECT ENCODING` reports.
     pub fn encoding_name(self) -> &'static str {
         match self.beside {
             Some(_) if self.as_listpack().is_some() => "listpackex",
@@ -287,7 +288,7 @@ impl<'a> HashRef<'a> {
         }
     }
 
-    /// The bytes of its allocations.
+    /// The heap size in bytes.
     pub fn allocated_bytes(self) -> usize {
         let beside = self.beside.map_or(0, |expiring| {
             size_of::<Expiring>() + expiring.deadlines.allocated_bytes()
@@ -295,7 +296,7 @@ impl<'a> HashRef<'a> {
         self.plain.allocated_bytes() + beside
     }
 
-    /// How many allocations freeing it takes.
+    /// The number of allocations, as a measure of the cost of freeing it.
     pub fn weight(self) -> usize {
         let deadlines_count = self.beside.map_or(0, |it| it.deadlines.len());
         self.plain.weight() + deadlines_count
@@ -323,7 +324,7 @@ impl<'a> HashRef<'a> {
         self.beside?.deadlines.get(name)
     }
 
-    /// The same of a field that came out of the hash.
+    /// Like `deadline`, for a field name given as an `Element`.
     pub fn deadline_of(self, name: Element<'_>) -> Option<i64> {
         self.deadline(name.to_bytes(&mut DecimalBuffer::new()))
     }
@@ -338,7 +339,7 @@ impl<'a> HashRef<'a> {
         self.beside?.deadlines.first()
     }
 
-    /// Whether the time of more than `count` fields has come.
+    /// Whether more than `count` fields have expired at `now_ms`.
     pub(crate) fn has_more_due_than(self, count: usize, now_ms: i64) -> bool {
         self.beside
             .is_some_and(|beside| beside.deadlines.are_more_due_than(count, now_ms))
@@ -355,7 +356,7 @@ impl<'a> HashRef<'a> {
         self.final_deadline().is_some_and(|at_ms| at_ms <= now_ms)
     }
 
-    /// The deadline under which the keyspace knows the hash: none of its fields expires earlier.
+    /// The deadline under which the expiry index lists the hash. No field expires earlier.
     pub fn noted_ms(self) -> Option<i64> {
         self.beside?.noted_ms
     }
@@ -368,7 +369,7 @@ mod tests {
     use crate::values::string::StringValue;
 
     #[test]
-    fn a_hash_without_deadlines_is_not_larger_than_before() {
+    fn a_hash_without_field_ttls_has_no_memory_overhead() {
         // A key holds a `Value`, which is as large as its largest type: a hash adds nothing to it.
         assert_eq!(size_of::<Value>(), size_of::<StringValue>());
         let encodings = Encodings::default();
@@ -386,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_set_or_removed_loses_its_deadline() {
+    fn setting_or_removing_a_field_clears_its_ttl() {
         let encodings = Encodings::default();
         let mut hash = HashValue::new();
         for name in [b"a", b"b", b"c"] {

@@ -1,13 +1,12 @@
-//! HyperLogLog: about how many different elements were added, kept in a string whose bytes are
-//! those of Redis, so that clients may read it with GET and put it back with SET.
+//! HyperLogLog cardinality estimation. The value is a string in Redis's format, so clients can copy
+//! it with GET and SET.
 //!
-//! Called by the HyperLogLog commands. The string is a header of [`HEADER_BYTES`] (`HYLL`, the
-//! encoding, three bytes of nothing, the count that was estimated last) and 16,384 registers, as
-//! runs while that is short, then with six bits each. Always holds: what comes from a string is
-//! hostile; a string that is not what it says is reported, never believed.
+//! The string has a header of [`HEADER_BYTES`] (`HYLL`, the encoding, three unused bytes, the
+//! cached cardinality) and 16,384 registers. They are run-length encoded while that is short, then
+//! take six bits each. The string is untrusted, and corruption is reported as an error.
 //!
-//! Files: `registers` all registers as numbers, and the estimate · `sparse` the runs ·
-//! `dense` six bits each · `murmur` the hash.
+//! Files: `registers` has the unpacked registers and the estimator, `sparse` and `dense` the
+//! encodings, and `murmur` the hash function.
 //!
 //! Source: the specification of the format and Ertl's estimator, as Redis 7.0 documents them.
 
@@ -19,7 +18,7 @@ mod sparse;
 pub use registers::{Registers, estimate_of};
 pub use sparse::{Run, runs};
 
-/// Bytes in front of the registers.
+/// The size of the header.
 pub const HEADER_BYTES: usize = 16;
 
 /// How many registers there are.
@@ -31,9 +30,9 @@ const INDEX_BITS: u32 = 14;
 const RANK_MAX: usize = 64 - INDEX_BITS as usize + 1;
 const MAGIC: &[u8] = b"HYLL";
 const ENCODING_AT: usize = 4;
-/// Where the last count stands, little endian.
+/// The position of the cached cardinality, which is little-endian.
 const COUNT: std::ops::Range<usize> = 8..16;
-/// The bit of the count's last byte that says that registers have changed since.
+/// The flag in the last byte of the cached cardinality that marks it as stale.
 const STALE: u8 = 0x80;
 
 /// How the registers are kept.
@@ -41,15 +40,15 @@ const STALE: u8 = 0x80;
 pub enum Encoding {
     /// Six bits each.
     Dense,
-    /// As runs.
+    /// Run-length encoded.
     Sparse,
 }
 
-/// The runs of a string do not make 16,384 registers.
+/// The string does not decode to exactly 16,384 registers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Corrupt;
 
-/// The bytes of one to which nothing was added.
+/// An empty HyperLogLog.
 pub fn empty() -> Vec<u8> {
     // With room for the first few elements.
     let mut bytes = Vec::with_capacity(2 * HEADER_BYTES);
@@ -72,31 +71,31 @@ pub fn encoding(bytes: &[u8]) -> Option<Encoding> {
     }
 }
 
-/// Adds an element; says whether a register changed. Runs that would take more than
-/// `sparse_bytes_max` bytes with the header become dense.
+/// Adds an element, and returns whether a register changed. Converts a sparse string to dense if it
+/// would exceed `sparse_bytes_max`, header included.
 ///
 /// # Errors
 /// The runs are corrupt; nothing was changed.
 ///
 /// # Panics
-/// If [`encoding`] knows none.
+/// If [`encoding`] returns `None`.
 pub fn add(bytes: &mut Vec<u8>, element: &[u8], sparse_bytes_max: usize) -> Result<bool, Corrupt> {
     let hash = murmur::hash(element);
     let index = hash & (REGISTERS_COUNT as u64 - 1);
-    // The bit behind the last ends the count of zeros.
+    // A sentinel bit bounds the count of trailing zeros.
     let rank = (hash >> INDEX_BITS | 1 << (64 - INDEX_BITS)).trailing_zeros() + 1;
     let index = usize::try_from(index).expect("an index has 14 bits");
     let rank = u8::try_from(rank).expect("a rank is at most 51");
     raise(bytes, index, rank, sparse_bytes_max)
 }
 
-/// Raises a register to a rank; says whether it was lower.
+/// Raises a register to a rank. Returns whether it was lower.
 ///
 /// # Errors
 /// The runs are corrupt; nothing was changed.
 ///
 /// # Panics
-/// If [`encoding`] knows none.
+/// If [`encoding`] returns `None`.
 pub fn raise(
     bytes: &mut Vec<u8>,
     index: usize,
@@ -119,13 +118,13 @@ pub fn raise(
     }
 }
 
-/// Gives a string all registers, each of which is at least as high as its own.
+/// Stores `registers` in the string. None of them may be lower than the stored register.
 ///
 /// # Errors
 /// The runs are corrupt; some registers may have been raised.
 ///
 /// # Panics
-/// If [`encoding`] knows none.
+/// If [`encoding`] returns `None`.
 pub fn raise_all(
     bytes: &mut Vec<u8>,
     registers: &Registers,
@@ -144,13 +143,13 @@ pub fn raise_all(
     Ok(())
 }
 
-/// Makes runs dense; says whether they were runs.
+/// Converts the string to the dense encoding. Returns whether it was sparse.
 ///
 /// # Errors
 /// The runs are corrupt; nothing was changed.
 ///
 /// # Panics
-/// If [`encoding`] knows none.
+/// If [`encoding`] returns `None`.
 pub fn make_dense(bytes: &mut Vec<u8>) -> Result<bool, Corrupt> {
     if known_encoding(bytes) == Encoding::Dense {
         return Ok(false);
@@ -167,19 +166,19 @@ fn known_encoding(bytes: &[u8]) -> Encoding {
     encoding(bytes).expect("the caller has asked for the encoding")
 }
 
-/// The count of the last estimate, unless registers have changed since.
+/// The cached cardinality, unless it is stale.
 pub fn last_count(bytes: &[u8]) -> Option<u64> {
     let count = bytes.get(COUNT)?;
     let is_stale = count.last()? & STALE != 0;
     (!is_stale).then(|| u64::from_le_bytes(count.try_into().expect("the range has eight bytes")))
 }
 
-/// Where the last count stands in the string, and its bytes there.
+/// The offset and the bytes to write in order to cache a cardinality.
 pub fn count_bytes(count: u64) -> (usize, [u8; 8]) {
     (COUNT.start, count.to_le_bytes())
 }
 
-/// Marks the count of the last estimate as no longer true.
+/// Marks the cached cardinality as stale.
 ///
 /// # Panics
 /// If there is no header.

@@ -1,12 +1,12 @@
-//! `ListValue`: a list of byte strings, which clients know as `quicklist` whatever its size.
+//! `ListValue`: a list of byte strings. Its `encoding_name` is `quicklist` at any size.
 //!
-//! Called by the list commands, and by all that store, load or digest values. A short list is one
-//! listpack; a longer one is a `Spine` of nodes, each a listpack of at most
-//! `list-max-listpack-size` or, for an element from the packed threshold on, that element alone.
-//! Nodes are not compressed (`list-compress-depth` has no effect). Always holds: what a list holds
-//! does not depend on how it is cut into nodes.
+//! A short list is one listpack. A longer one is a `Spine` of nodes. Each node is a listpack within
+//! `list-max-listpack-size`, or a single element of at least the packed threshold. Nodes are not
+//! compressed (`list-compress-depth` has no effect). The contents of a list never depend on its
+//! node boundaries.
 //!
-//! Files: `limits` how much a node may hold; `node` one node; `spine` many; `iter` walks.
+//! Files: `limits` has the node size limits, `node` one node, `spine` the sequence of nodes, and
+//! `iter` the iterator.
 
 mod iter;
 mod limits;
@@ -46,9 +46,9 @@ pub enum Side {
 /// Which of an element's occurrences to look for.
 #[derive(Clone, Copy, Debug)]
 pub struct Search {
-    /// From which end on.
+    /// The search direction.
     pub direction: Direction,
-    /// Occurrences to pass over.
+    /// The number of matches to skip.
     pub skipped_count: usize,
     /// Occurrences to find at most.
     pub found_max: usize,
@@ -56,7 +56,7 @@ pub struct Search {
     pub compared_max: usize,
 }
 
-/// A node's content as files hold it.
+/// A node as stored in RDB files.
 #[derive(Clone, Copy, Debug)]
 pub enum NodeBytes<'a> {
     /// A listpack of several elements.
@@ -65,7 +65,7 @@ pub enum NodeBytes<'a> {
     Plain(&'a [u8]),
 }
 
-/// Byte strings in an order that clients choose.
+/// A list of byte strings.
 #[derive(Clone)]
 pub struct ListValue {
     form: Form,
@@ -73,13 +73,13 @@ pub struct ListValue {
 
 #[derive(Clone)]
 enum Form {
-    /// All elements in one block, which stays so small that its own header states their count.
+    /// A single listpack, small enough for its header to hold the element count.
     Block(Listpack),
     Spine(Box<Spine>),
 }
 
-/// Above this size a block that was loaded is not kept as the whole list: its count may be more than
-/// its header can state, and would be walked for.
+/// A loaded listpack above this size is split up. Its element count may not fit its header, and
+/// would then take a full scan to find.
 const BLOCK_BYTES_MAX: usize = 64 << 10;
 
 impl ListValue {
@@ -121,7 +121,7 @@ impl ListValue {
         self.spine_mut().push(end, text, &limits);
     }
 
-    /// Takes out the element at an end.
+    /// Removes the element at an end.
     pub fn pop(&mut self, end: End, encodings: &Encodings) -> Option<Vec<u8>> {
         let index = match end {
             End::Front => 0,
@@ -149,7 +149,7 @@ impl ListValue {
         }
     }
 
-    /// Puts another element at `index`; whether there was one.
+    /// Replaces the element at `index`. Returns whether it existed.
     pub fn set(&mut self, index: usize, text: &[u8], encodings: &Encodings) -> bool {
         let limits = Limits::new(encodings);
         if let Form::Block(block) = &mut self.form
@@ -162,7 +162,7 @@ impl ListValue {
         replaced
     }
 
-    /// Adds an element so that it stands at `index`; at the back if the list is shorter.
+    /// Inserts an element at `index`, or appends it if the list is shorter.
     pub fn insert(&mut self, index: usize, text: &[u8], encodings: &Encodings) {
         let limits = Limits::new(encodings);
         match &mut self.form {
@@ -173,7 +173,7 @@ impl ListValue {
         }
     }
 
-    /// Adds an element beside the first one that equals `pivot`; whether there was one.
+    /// Inserts an element next to the first one equal to `pivot`. Returns whether that exists.
     pub fn insert_beside(
         &mut self,
         pivot: &[u8],
@@ -193,8 +193,8 @@ impl ListValue {
         true
     }
 
-    /// Takes out up to `max` elements equal to `text`, the first ones that a walk in this direction
-    /// meets; says how many.
+    /// Removes the first `max` elements equal to `text`, in `direction`. Returns the number
+    /// removed.
     pub fn remove_equal(
         &mut self,
         text: &[u8],
@@ -213,7 +213,7 @@ impl ListValue {
         }
     }
 
-    /// Takes out the elements of a range of indexes; those past the end are left out.
+    /// Removes a range of elements. Indexes past the end are ignored.
     pub fn remove_range(&mut self, range: Range<usize>, encodings: &Encodings) {
         self.cut(range, encodings, &mut Spine::default());
     }
@@ -232,8 +232,8 @@ impl ListValue {
         }
     }
 
-    /// Keeps only the elements of a range of indexes. Where many go, most of them come back, in no
-    /// order, to be freed elsewhere.
+    /// Keeps only a range of elements. If many are removed, returns most of them, unordered, for
+    /// lazy freeing.
     pub fn trim(&mut self, range: Range<usize>, encodings: &Encodings) -> Option<Self> {
         let (range, mut gone) = (self.clamp(range), Spine::default());
         self.cut(range.end..self.len(), encodings, &mut gone);
@@ -243,8 +243,8 @@ impl ListValue {
         })
     }
 
-    /// Walks over the elements of a range of indexes; those past the end are left out. `Backward`
-    /// begins at the last of them.
+    /// Iterates over a range of elements, ignoring indexes past the end. `Backward` starts at the
+    /// last of them.
     #[must_use]
     pub fn range(&self, range: Range<usize>, direction: Direction) -> Iter<'_> {
         let range = self.clamp(range);
@@ -285,7 +285,7 @@ impl ListValue {
             .collect()
     }
 
-    /// The name that OBJECT ENCODING gives.
+    /// The name that `OBJECT ENCODING` reports.
     #[must_use]
     pub fn encoding_name(&self) -> &'static str {
         "quicklist"
@@ -296,7 +296,7 @@ impl ListValue {
         matches!(self.form, Form::Block(_))
     }
 
-    /// The nodes as files hold them, in order. An empty list has none.
+    /// The nodes as stored in RDB files, in order. An empty list has none.
     pub fn nodes(&self) -> impl Iterator<Item = NodeBytes<'_>> {
         let (block, spine) = match &self.form {
             Form::Block(block) => ((!block.is_empty()).then_some(block), None),
@@ -312,8 +312,7 @@ impl ListValue {
         block.into_iter().map(NodeBytes::Packed).chain(of_spine)
     }
 
-    /// How many nodes there are, which is also about how many allocations freeing the list visits:
-    /// what decides whether another thread does.
+    /// The number of nodes, which approximates the number of allocations. Decides on lazy freeing.
     #[must_use]
     pub fn weight(&self) -> usize {
         match &self.form {
@@ -322,8 +321,8 @@ impl ListValue {
         }
     }
 
-    /// Adds a loaded listpack's elements at the back, as a node of their own. One that is far above
-    /// the limits is taken apart, so that no later change has to move all of it.
+    /// Appends a loaded listpack as one node. An oversized one is split up, so that later changes
+    /// need not move all of it.
     pub fn push_listpack(&mut self, block: Listpack, encodings: &Encodings) {
         if block.is_empty() {
             return;
@@ -340,7 +339,7 @@ impl ListValue {
         }
     }
 
-    /// Bytes asked of the allocator, beyond the value itself.
+    /// The heap size in bytes.
     #[must_use]
     pub fn allocated_bytes(&self) -> usize {
         match &self.form {
@@ -349,7 +348,7 @@ impl ListValue {
         }
     }
 
-    /// The list's nodes; a list that was one block becomes a spine with that block.
+    /// Returns the spine, converting a single listpack to one first.
     fn spine_mut(&mut self) -> &mut Spine {
         if let Form::Block(block) = &mut self.form {
             let mut spine = Spine::default();
@@ -365,7 +364,7 @@ impl ListValue {
         }
     }
 
-    /// Turns a spine back into one block once that is far from growing out of it again.
+    /// Converts a spine back to a single listpack once it is well below the node limits.
     fn make_small(&mut self, limits: &Limits) {
         let Form::Spine(spine) = &mut self.form else {
             return;
@@ -400,7 +399,7 @@ impl std::fmt::Debug for ListValue {
     }
 }
 
-/// Compares elements with `text`, whose number is read once.
+/// A predicate for equality with `text`, which is parsed as an integer only once.
 fn equals(text: &[u8]) -> impl FnMut(Element<'_>) -> bool {
     let number = parse_i64(text);
     move |element| match element {

@@ -1,5 +1,5 @@
-//! Sets: an ordered array of integers while they are few and all integers, a table of members
-//! after that (Redis 7.0 knows no listpack sets).
+//! Sets: an intset while the members are few and all integers, otherwise a hash table. As in Redis
+//! 7.0, there is no listpack encoding.
 
 use holdfast_formats::{DecimalBuffer, Element, Intset, parse_i64};
 
@@ -26,7 +26,7 @@ struct Members {
     seed: HashSeed,
     /// Bytes of the members' own allocations.
     bytes: usize,
-    /// The most members that it has had, and the longest one.
+    /// The high-water marks of member count and member length.
     peak_count: u32,
     peak_member_bytes: u32,
 }
@@ -106,7 +106,7 @@ impl SetValue {
         set
     }
 
-    /// The array of integers, while it is in use.
+    /// The intset, if the set uses that encoding.
     pub const fn as_intset(&self) -> Option<&Intset> {
         match &self.0 {
             Inner::Integers(integers) => Some(integers),
@@ -137,7 +137,7 @@ impl SetValue {
         }
     }
 
-    /// Adds a member; says whether it is new.
+    /// Adds a member. Returns whether it is new.
     pub fn add(&mut self, member: &[u8], encodings: &Encodings) -> bool {
         if let Inner::Integers(integers) = &mut self.0 {
             if let Some(integer) = parse_i64(member) {
@@ -164,7 +164,7 @@ impl SetValue {
         self.0 = Inner::Table(Box::new(members));
     }
 
-    /// Removes a member; says whether it was there.
+    /// Removes a member. Returns whether it existed.
     pub fn remove(&mut self, member: &[u8]) -> bool {
         match &mut self.0 {
             Inner::Integers(integers) => {
@@ -187,8 +187,8 @@ impl SetValue {
             .chain(texts.map(|member| Element::Text(member.bytes())))
     }
 
-    /// Visits about `count` members from a position on; `None` once all have been visited. An
-    /// array of integers is visited as a whole.
+    /// Visits about `count` members from a cursor; `None` once all have been visited. An array of
+    /// integers is visited as a whole.
     pub fn scan(&self, from: u64, count: usize, visit: &mut dyn FnMut(Element<'_>)) -> Option<u64> {
         match &self.0 {
             Inner::Integers(integers) => {
@@ -207,7 +207,7 @@ impl SetValue {
         }
     }
 
-    /// One member at random, each with the same chance.
+    /// A uniformly random member.
     pub fn random(&self, random: &mut dyn FnMut() -> u64) -> Option<Element<'_>> {
         match &self.0 {
             Inner::Integers(integers) => {
@@ -221,7 +221,7 @@ impl SetValue {
         }
     }
 
-    /// The name that `OBJECT ENCODING` answers.
+    /// The name that `OBJECT ENCODING` reports.
     pub const fn encoding_name(&self) -> &'static str {
         match &self.0 {
             Inner::Integers(_) => "intset",
@@ -229,8 +229,8 @@ impl SetValue {
         }
     }
 
-    /// Whether clients are to take it for a listpack: in Redis 8.8 it would be one, since it has never
-    /// outgrown the limits.
+    /// Whether to report the encoding as `listpack`. Redis 8.8 uses one for a set that has never
+    /// exceeded the limits.
     pub(crate) fn counts_as_listpack(&self, options: &Options) -> bool {
         options.compatibility.is_eight()
             && matches!(&self.0, Inner::Table(members)
@@ -238,7 +238,7 @@ impl SetValue {
                     && members.peak_member_bytes as usize <= options.set_max_listpack_value)
     }
 
-    /// The bytes of its allocations.
+    /// The heap size in bytes.
     pub fn allocated_bytes(&self) -> usize {
         match &self.0 {
             Inner::Integers(integers) => integers.allocated_bytes(),
@@ -248,7 +248,7 @@ impl SetValue {
         }
     }
 
-    /// How many allocations freeing it takes.
+    /// The number of allocations, as a measure of the cost of freeing it.
     pub fn weight(&self) -> usize {
         match &self.0 {
             Inner::Integers(_) => 1,

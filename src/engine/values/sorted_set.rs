@@ -1,12 +1,11 @@
 //! `SortedSet`: members with scores, ordered by score, then by the members' bytes.
 //!
-//! Called by the sorted-set commands, and by all that store, load or digest values. Small sets are
-//! one listpack; big ones, which clients know as `skiplist`, are an order-statistics tree with a
-//! hash index. Always holds: no score is NaN or -0.0; a set that became big stays big; every answer
-//! is the same in both encodings.
+//! A small set is one listpack. A large one, reported as `skiplist`, is an order-statistics tree
+//! with a hash index. No score is NaN or -0.0, a large set never converts back, and both encodings
+//! give the same results.
 //!
-//! Files: `pairs` the small encoding; `indexed` the big one, made of `elements`, `tree` and a hash
-//! table; `range` ranges and boundaries; `iter` walks.
+//! Files: `pairs` is the small encoding. `indexed` is the large one, built from `elements`, `tree`
+//! and a hash table. `range` has ranges and boundaries, and `iter` the iterator.
 //!
 //! Every range is first turned into ranks (`ranks_by_score`, `ranks_by_lex`: one or two searches),
 //! so that counting, walking with offset and limit, and removing are the same for all of them.
@@ -68,12 +67,12 @@ impl SortedSet {
         }
     }
 
-    /// Takes over a listpack of member, score pairs that a file or a payload held. `None` if it is
-    /// not a sorted set: an odd count, a score that is none, a member twice, pairs out of order.
+    /// Loads a listpack of member and score pairs. `None` if it has an odd count, an invalid score,
+    /// a duplicate member or pairs out of order.
     #[must_use]
     pub fn from_listpack(block: Listpack, encodings: &Encodings) -> Option<Self> {
         let pairs = Pairs::from_block(block)?;
-        // Members that are longer than new ones may be stay packed, as in Redis.
+        // As in Redis, members over the length threshold do not convert a loaded set.
         let fits = pairs.view().len() <= encodings.zset_max_listpack_entries;
         let mut set = Self {
             form: Form::Pairs(pairs),
@@ -120,7 +119,7 @@ impl SortedSet {
         })
     }
 
-    /// A look at it.
+    /// A borrowed view.
     #[inline]
     #[must_use]
     pub fn as_ref(&self) -> SortedSetRef<'_> {
@@ -144,7 +143,7 @@ impl SortedSet {
             if let Some(inserted) = pairs.update(member, score) {
                 return inserted;
             }
-            // A block's own limit is far above any sensible threshold, but thresholds are a client's.
+            // The configured thresholds may exceed the maximum listpack size.
             let fits = pairs.view().len() < encodings.zset_max_listpack_entries
                 && member.len() <= encodings.zset_max_listpack_value
                 && pairs
@@ -163,7 +162,7 @@ impl SortedSet {
         }
     }
 
-    /// Takes a member out and returns its score.
+    /// Removes a member and returns its score.
     pub fn remove(&mut self, member: &[u8]) -> Option<f64> {
         match &mut self.form {
             Form::Pairs(pairs) => pairs.remove(member),
@@ -171,9 +170,8 @@ impl SortedSet {
         }
     }
 
-    /// Takes out the elements of these ranks of the ascending order; `each` sees them, in that
-    /// order, before they go. Costs one search per 60 elements or so beside their own removal, and
-    /// can be done in pieces.
+    /// Removes a range of ascending ranks, calling `each` on every element in order first. Costs
+    /// about one search per 60 elements on top of the removals, and can be done incrementally.
     pub fn remove_ranks(&mut self, ranks: Range<usize>, each: impl FnMut(&[u8], f64)) -> usize {
         let ranks = self.as_ref().clamp(ranks);
         let count = ranks.len();
@@ -184,8 +182,9 @@ impl SortedSet {
         count
     }
 
-    /// What [`Self::remove_ranks`] would leave, as a new set in the same encoding, if that is the quicker way: at least twice as
-    /// many go as stay. This set may then be freed elsewhere.
+    /// Builds the set that [`Self::remove_ranks`] would leave, in the same encoding, if that is
+    /// faster: at least twice as many elements are removed as kept. This set can then be freed
+    /// lazily.
     #[must_use]
     pub fn small_rest(&self, ranks: Range<usize>) -> Option<Self> {
         let Form::Indexed(set) = &self.form else {
@@ -198,8 +197,7 @@ impl SortedSet {
         })
     }
 
-    /// Takes out up to `count` elements from the end where a walk in this direction begins, in the
-    /// order of that walk.
+    /// Removes and returns the first `count` elements in `direction`, or all if there are fewer.
     pub fn pop(&mut self, count: usize, direction: Direction) -> Vec<(Vec<u8>, f64)> {
         let len = self.as_ref().len();
         let count = count.min(len);

@@ -1,13 +1,11 @@
 //! `StreamValue`: entries with rising ids, and the consumer groups that read them.
 //!
-//! Called by the stream commands, and by all that store, load or digest values. Always holds: the
-//! last id is at or above that of every entry, and nothing ever lowers it below one; what a stream
-//! holds does not depend on how it is cut into nodes. A stream stays when its last entry goes.
+//! The last id is never below the id of an entry. The contents of a stream do not depend on its
+//! node boundaries. An empty stream keeps its key.
 //!
-//! Files: `node` some entries in one block; `id_map` sorted maps that clones share; `entries` all of
-//! the entries; `trim` what goes from the front;
-//! `group` consumers and what they have not acknowledged; `progress` how far a group has come;
-//! `idempotence` repeated additions; `builder` streams from files.
+//! Files: `node` is one listpack of entries, and `entries` holds all nodes. `id_map` is a
+//! copy-on-write sorted map. `trim` has the trim options, `group` consumers and pending entries,
+//! and `progress` read counters and lag. `idempotence` deduplicates XADD. `builder` loads streams.
 
 mod builder;
 mod entries;
@@ -38,10 +36,10 @@ use crate::values::encodings::Encodings;
 use entries::Entries;
 use pending_cursor::PendingCursor;
 
-/// What an ordered map takes for each group beside what the group holds, roughly.
+/// The approximate map overhead of a group, excluding its own allocations.
 const BYTES_PER_GROUP: usize = 2 * size_of::<Group>();
 
-/// Entries in the order of their ids. One pointer, so that other values need not grow for it.
+/// A stream. It is boxed so that it does not enlarge `Value`.
 #[derive(Clone, Default)]
 pub struct StreamValue(Box<Stream>);
 
@@ -83,7 +81,7 @@ impl StreamValue {
         self.len() == 0
     }
 
-    /// The last id that was given out, of an entry that may be gone.
+    /// The last id assigned. Its entry may have been removed.
     #[must_use]
     pub fn last_id(&self) -> StreamId {
         self.0.last_id
@@ -135,7 +133,7 @@ impl StreamValue {
         self.0.entries.range(from, to, direction)
     }
 
-    /// The id that an entry gets which is added now; none if the last one was given out.
+    /// The generated id of an entry added at `now_ms`. `None` if the ids are exhausted.
     #[must_use]
     pub fn next_id(last: StreamId, now_ms: i64) -> Option<StreamId> {
         let ms = u64::try_from(now_ms).unwrap_or(0);
@@ -146,23 +144,23 @@ impl StreamValue {
         }
     }
 
-    /// Whether an entry of these fields is not too large to be stored.
+    /// Whether an entry with these fields fits in a listpack.
     #[must_use]
     pub fn can_hold(fields: &[&[u8]]) -> bool {
-        /// What an element takes beside its text, and what an entry takes beside its elements.
+        /// Upper bounds of the encoding overhead per element and per entry.
         const BESIDE_ELEMENT: usize = 10;
         const BESIDE_ENTRY: usize = 256;
-        // The first entry of a node says its fields twice over: as the node's and by its values.
+        // A node's first entry stores its field names in the header, and its values after it.
         let texts: usize = fields.iter().map(|text| text.len() + BESIDE_ELEMENT).sum();
         texts.saturating_add(BESIDE_ENTRY) <= LISTPACK_BYTES_MAX
     }
 
     // ---- changing ------------------------------------------------------------------------------
 
-    /// Adds an entry: fields and values in turn.
+    /// Appends an entry. `fields` alternates names and values.
     ///
     /// # Panics
-    /// If the id is not above the last one: callers have refused that.
+    /// If the id is not above the last one. Callers check that first.
     pub fn append(&mut self, id: StreamId, fields: &[&[u8]], encodings: &Encodings) {
         let stream = &mut *self.0;
         assert!(id > stream.last_id, "{id} after {}", stream.last_id);
@@ -179,7 +177,7 @@ impl StreamValue {
         }
     }
 
-    /// Takes back the last change, which was one [`Self::append`] at `end`.
+    /// Undoes the last change, which was one [`Self::append`] at `end`.
     pub(crate) fn undo_append(&mut self, end: End) {
         let stream = &mut *self.0;
         assert!(stream.last_id > end.last_id, "nothing was appended");
@@ -187,7 +185,7 @@ impl StreamValue {
         (stream.last_id, stream.entries_added) = (end.last_id, end.entries_added);
     }
 
-    /// Deletes an entry; whether it was there.
+    /// Deletes an entry. Returns whether it existed.
     pub fn remove(&mut self, id: StreamId) -> bool {
         let removed = self.0.entries.remove(id);
         if removed {
@@ -196,7 +194,7 @@ impl StreamValue {
         removed
     }
 
-    /// Takes entries from the front; says how many.
+    /// Removes entries from the front. Returns their number.
     pub fn trim(&mut self, trim: &Trim) -> u64 {
         self.0.entries.trim(trim)
     }
@@ -216,13 +214,14 @@ impl StreamValue {
             .to_trim(trim, last, |id| !pending.contains(id))
     }
 
-    /// Takes an entry out as a trim does, so that the largest deleted id stays; whether it was there.
+    /// Removes an entry as a trim does, leaving `max_deleted_id` unchanged. Returns whether it
+    /// existed.
     pub(crate) fn trim_entry(&mut self, id: StreamId) -> bool {
         self.0.entries.remove(id)
     }
 
-    /// Sets what the stream remembers of entries that are gone. The caller has checked that the last
-    /// id is not below an entry's.
+    /// Sets the last id and the counters, as XSETID does. The caller has checked that `last_id` is
+    /// not below the id of an entry.
     pub fn set_ids(&mut self, last_id: StreamId, added: Option<u64>, max_deleted: StreamId) {
         self.0.last_id = last_id;
         self.0.entries_added = added.unwrap_or(self.0.entries_added);
@@ -247,22 +246,22 @@ impl StreamValue {
         self.0.groups.get(name)
     }
 
-    /// A group, to be changed.
+    /// Mutable access to a group.
     pub fn group_mut(&mut self, name: &[u8]) -> Option<&mut Group> {
         self.0.groups.get_mut(name)
     }
 
-    /// Puts a group in place of one of the same name, if there is one.
+    /// Adds a group, replacing any of the same name.
     pub fn put_group(&mut self, name: &[u8], group: Group) {
         self.0.groups.insert(name.into(), group);
     }
 
-    /// Takes a group out.
+    /// Removes a group.
     pub fn remove_group(&mut self, name: &[u8]) -> Option<Group> {
         self.0.groups.remove(name)
     }
 
-    /// The groups by name, to be changed.
+    /// Mutable access to the groups, in name order.
     pub(crate) fn groups_mut(&mut self) -> impl Iterator<Item = (&[u8], &mut Group)> {
         let groups = self.0.groups.iter_mut();
         groups.map(|(name, group)| (name.as_ref(), group))
@@ -274,7 +273,7 @@ impl StreamValue {
             .any(|(_, group)| group.last_id < id || group.pending(id).is_some())
     }
 
-    /// A group has read these entries, which follow its last one: moves its counters on.
+    /// Advances a group's last id and read counter over the entries that it has just read.
     pub fn advance(&mut self, name: &[u8], ids: &[StreamId]) {
         for &id in ids {
             let Some(group) = self.group(name).filter(|group| id > group.last_id) else {
@@ -290,12 +289,12 @@ impl StreamValue {
 
     // ---- state of newer servers ------------------------------------------------------------------
 
-    /// What it remembers of producers, if it ever had one or a setting.
+    /// The idempotence state, if the stream ever had a producer or an idempotence setting.
     pub(crate) fn idempotence(&self) -> Option<&Idempotence> {
         self.0.idempotence.as_deref()
     }
 
-    /// The same, to be changed.
+    /// Mutable access to the idempotence state, which is created on demand.
     pub(crate) fn idempotence_mut(&mut self) -> &mut Idempotence {
         Arc::make_mut(self.0.idempotence.get_or_insert_default())
     }
@@ -328,7 +327,7 @@ impl StreamValue {
 
     // ---- storing -------------------------------------------------------------------------------
 
-    /// The nodes as files hold them, by master id.
+    /// The nodes as stored in RDB files, by master id.
     pub fn nodes(&self) -> impl Iterator<Item = (StreamId, &Listpack)> {
         self.0.entries.blocks()
     }
@@ -339,13 +338,13 @@ impl StreamValue {
         self.0.entries.nodes_count()
     }
 
-    /// The name that OBJECT ENCODING gives.
+    /// The name that `OBJECT ENCODING` reports.
     #[must_use]
     pub fn encoding_name(&self) -> &'static str {
         "stream"
     }
 
-    /// Bytes asked of the allocator, beyond the value itself; of maps only roughly.
+    /// The heap size in bytes. The size of maps is estimated.
     #[must_use]
     pub fn allocated_bytes(&self) -> usize {
         let groups = self.groups();
@@ -356,7 +355,7 @@ impl StreamValue {
         size_of::<Stream>() + self.0.entries.allocated_bytes() + of_groups + of_producers
     }
 
-    /// About how many allocations freeing it visits: what decides whether another thread does.
+    /// The approximate number of allocations, which decides on lazy freeing.
     #[must_use]
     pub fn weight(&self) -> usize {
         let of_groups: usize = self

@@ -17,7 +17,7 @@ pub enum StringValue {
     Edited(Vec<u8>),
 }
 
-/// A look at a string in the keyspace.
+/// A borrowed view of a string in the keyspace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StringRef<'a> {
     /// The canonical text of this number.
@@ -28,17 +28,17 @@ pub enum StringRef<'a> {
     Edited(&'a [u8]),
 }
 
-/// Room for the text of any integer, so that looking at a string's bytes never allocates.
+/// A buffer for formatting an integer, so that reading a string's bytes never allocates.
 #[derive(Debug, Default)]
 pub struct IntegerText(holdfast_formats::DecimalBuffer);
 
 impl StringValue {
-    /// What `SET` makes of these bytes: an integer where they are the canonical text of one.
+    /// Encodes bytes as `SET` does: as an integer if they are one in canonical form.
     pub fn from_bytes(bytes: &[u8]) -> Self {
         StringRef::from_bytes(bytes).to_value()
     }
 
-    /// A look at it.
+    /// A borrowed view.
     pub fn as_ref(&self) -> StringRef<'_> {
         match self {
             Self::Integer(integer) => StringRef::Integer(*integer),
@@ -49,7 +49,7 @@ impl StringValue {
 }
 
 impl<'a> StringRef<'a> {
-    /// What `SET` makes of these bytes: an integer where they are the canonical text of one.
+    /// Encodes bytes as `SET` does: as an integer if they are one in canonical form.
     pub fn from_bytes(bytes: &'a [u8]) -> Self {
         match number::parse_i64(bytes) {
             Some(integer) => Self::Integer(integer),
@@ -57,7 +57,7 @@ impl<'a> StringRef<'a> {
         }
     }
 
-    /// Its bytes; `text` is where those of an integer are put.
+    /// The bytes. An integer is formatted into `text`.
     pub fn bytes<'b>(self, text: &'b mut IntegerText) -> &'b [u8]
     where
         'a: 'b,
@@ -81,7 +81,7 @@ impl<'a> StringRef<'a> {
         self.len() == 0
     }
 
-    /// The number that it is the text of.
+    /// Parses the string as an integer.
     pub fn as_integer(self) -> Option<i64> {
         match self {
             Self::Integer(integer) => Some(integer),
@@ -89,7 +89,7 @@ impl<'a> StringRef<'a> {
         }
     }
 
-    /// The name that `OBJECT ENCODING` answers.
+    /// The name that `OBJECT ENCODING` reports.
     pub fn encoding_name(self) -> &'static str {
         match self {
             Self::Integer(_) => "int",
@@ -98,7 +98,7 @@ impl<'a> StringRef<'a> {
         }
     }
 
-    /// The bytes of its allocations beside the entry's own.
+    /// The allocated bytes, excluding the keyspace entry itself.
     pub fn allocated_bytes(self) -> usize {
         match self {
             Self::Integer(_) => 0,

@@ -1,8 +1,7 @@
-//! Time series: samples in order of time, in chunks, with the rules by which other series are made of
-//! them.
+//! Time series: chunks of samples in timestamp order, and compaction rules.
 //!
-//! What always holds: times of samples are distinct; `last` is the latest sample and `len` the number of all;
-//! where chunks are cut follows from the commands alone, so it is the same on every node.
+//! Timestamps are unique, `last` is the latest sample, and `len` counts all stored samples. Chunk
+//! boundaries depend only on the commands, so they are the same on every node.
 
 mod aggregation;
 mod bits;
@@ -39,11 +38,11 @@ pub type Label = (Box<[u8]>, Box<[u8]>);
 /// A time series.
 #[derive(Clone, Debug, Default)]
 pub struct TimeSeries {
-    /// How it was made, and what was altered since.
+    /// The options from TS.CREATE and TS.ALTER.
     pub settings: Settings,
-    /// What it is found by.
+    /// The labels that queries filter on.
     pub labels: Vec<Label>,
-    /// The series that it is made of by a rule.
+    /// The key of the series that is compacted into this one.
     pub source: Option<Box<[u8]>>,
     rules: Vec<Rule>,
     chunks: VecDeque<Arc<Chunk>>,
@@ -113,7 +112,7 @@ impl TimeSeries {
             .take_while(move |sample| sample.ms <= to)
     }
 
-    /// The same, the latest first.
+    /// Like `range`, latest first.
     pub fn range_backwards(&self, from: u64, to: u64) -> impl Iterator<Item = Sample> {
         let end = self.chunks.partition_point(|chunk| chunk.first().ms <= to);
         let chunks = self.chunks.iter().take(end).rev();
@@ -138,7 +137,7 @@ impl TimeSeries {
         self.range(ms, u64::MAX).next()
     }
 
-    /// The value of a label, found in any case of its name.
+    /// The value of a label. The name is case-insensitive.
     pub fn label(&self, name: &[u8]) -> Option<&[u8]> {
         let mut labels = self.labels.iter();
         labels
@@ -146,7 +145,7 @@ impl TimeSeries {
             .map(|(_, value)| &value[..])
     }
 
-    /// The bytes of its allocations. Chunks that are shared count in full.
+    /// The heap size in bytes. Chunks that are shared count in full.
     pub fn allocated_bytes(&self) -> usize {
         const ARC_BYTES: usize = 2 * size_of::<usize>();
         let chunks = self.chunks.iter();
@@ -160,7 +159,7 @@ impl TimeSeries {
         size_of::<Self>() + slots + chunks + labels + rules
     }
 
-    /// How many allocations freeing it takes.
+    /// The number of allocations, as a measure of the cost of freeing it.
     pub fn weight(&self) -> usize {
         1 + self.chunks.len() + self.labels.len() * 2
     }
@@ -184,7 +183,7 @@ impl Collection for TimeSeries {
         Value::TimeSeries(Box::new(self))
     }
 
-    /// A series stays, whatever is in it.
+    /// An empty series keeps its key.
     fn has_no_elements(_: &Self) -> bool {
         false
     }

@@ -39,7 +39,7 @@ struct Teller {
     transfer: Transfer,
     /// The connection of the current attempt, and how many replies it still expects.
     attempt: Option<(Console, usize)>,
-    /// The node that a MOVED has named.
+    /// The target of the last MOVED.
     redirect: Option<u64>,
     next_attempt_ms: u64,
 }
@@ -103,7 +103,7 @@ impl Bank {
     /// Reads the tellers' replies.
     ///
     /// # Errors
-    /// A reply that no server may give.
+    /// The server sent an invalid reply.
     pub(crate) fn receive(&mut self, now_ms: u64, trace: &mut Trace) -> Result<(), String> {
         for index in (0..self.tellers.len()).rev() {
             if let Some(outcome) = self.tellers[index].receive(now_ms)? {
@@ -115,7 +115,7 @@ impl Bank {
         Ok(())
     }
 
-    /// Says what is wrong with the transfers, once all have ended.
+    /// Returns the violations among the transfers. All must have ended.
     pub(crate) fn audit(&self, oracle: &Oracle) -> Vec<String> {
         audit::check(&self.ended, oracle)
     }

@@ -1,22 +1,22 @@
-//! Chance that can be repeated: everything that a simulation chooses comes from here.
+//! The seeded source of all random choices in a simulation.
 
 /// A small generator; equal seeds give equal numbers.
 #[derive(Clone, Debug)]
 pub struct Chance(u64);
 
 impl Chance {
-    /// The generator of this seed.
+    /// Creates a generator from a seed.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// Another generator, whose numbers do not depend on how often this one is asked later.
+    /// Derives a generator that is unaffected by later draws from this one.
     pub fn fork(&mut self) -> Self {
         Self(self.number())
     }
 
-    /// Any number.
+    /// A random `u64`.
     pub fn number(&mut self) -> u64 {
         // A step of splitmix64, published by Steele, Lea and Flood.
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -36,18 +36,18 @@ impl Chance {
         first + self.below(last.saturating_sub(first) + 1)
     }
 
-    /// True in so many of a hundred cases.
+    /// True with the given probability.
     pub fn percent(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
 
-    /// One of these; `None` if there is none.
+    /// A random element, or `None` if the slice is empty.
     pub fn one_of<T: Copy>(&mut self, all: &[T]) -> Option<T> {
         let index = usize::try_from(self.below(all.len() as u64)).unwrap_or(0);
         all.get(index).copied()
     }
 
-    /// Puts these into another order.
+    /// Shuffles the slice.
     pub fn shuffle<T>(&mut self, all: &mut [T]) {
         for last in (1..all.len()).rev() {
             let other = usize::try_from(self.below(last as u64 + 1)).unwrap_or(0);

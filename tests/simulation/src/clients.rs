@@ -28,7 +28,7 @@ pub(crate) use workload::{RECORD_TTL_MS, TAGS};
 
 /// How long a client waits for a reply: longer than a command waits for a leader and then blocks.
 pub(crate) const PATIENCE_MS: u64 = 5000;
-/// How often a client that may move does so without a reason, per hundred requests.
+/// The probability per request that a roaming client switches nodes unprompted.
 const MOVES_PERCENT: u64 = 3;
 /// How long a client waits before it follows a MOVED, at most.
 const REDIRECT_PAUSE_MS: u64 = 10;
@@ -77,7 +77,7 @@ pub struct Client {
     pause_ms: (u64, u64),
     /// Whether it sends its next request to another node.
     should_move: bool,
-    /// The node that the last MOVED has named, until the client has gone there.
+    /// The target of the last MOVED, until the client follows it.
     redirect: Option<u64>,
     workload: Workload,
     chance: Chance,
@@ -129,7 +129,7 @@ impl Client {
         self.habit
     }
 
-    /// Whether it waits for nothing.
+    /// Whether it has no request pending or to retry.
     #[must_use]
     pub fn rests(&self) -> bool {
         self.pending.is_empty() && self.retry.is_none()
@@ -141,12 +141,12 @@ impl Client {
         self.pending.is_empty() && now_ms >= self.next_ms
     }
 
-    /// It sends nothing before this time.
+    /// Pauses the client until this time.
     pub fn rest_until(&mut self, until_ms: u64) {
         self.next_ms = self.next_ms.max(until_ms);
     }
 
-    /// From now on it sends its requests with these pauses.
+    /// Sets the range of pauses between requests.
     pub fn set_pace(&mut self, pause_ms: (u64, u64)) {
         (self.next_ms, self.pause_ms) = (0, pause_ms);
     }
@@ -263,7 +263,7 @@ impl Client {
     /// Reads its replies into the history. Returns the operations that have been answered.
     ///
     /// # Errors
-    /// A reply that no server may give.
+    /// The server sent an invalid reply.
     pub fn receive(
         &mut self,
         now_ms: u64,

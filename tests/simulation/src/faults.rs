@@ -1,24 +1,24 @@
-//! What goes wrong, and when: chosen by chance, several at once, for a while each.
+//! The kinds of faults. They are chosen at random, last for a while, and may overlap.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::chance::Chance;
 use crate::network::{Link, Network};
 
-/// A kind of fault, as it is counted.
+/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// Two groups of nodes that cannot reach each other.
     Partition,
-    /// One node reaches some others, and hears nothing of them; or the other way round.
+    /// A partition that blocks only one direction.
     OneWay,
     /// Two nodes that cannot reach each other, while a third reaches both.
     PairCut,
-    /// Pieces are lost.
+    /// Packet loss.
     Loss,
-    /// Everything takes long.
+    /// High network latency.
     Delay,
-    /// Connections overtake each other.
+    /// Jitter that reorders traffic across connections.
     Reorder,
     /// Connections break.
     Reset,
@@ -28,7 +28,7 @@ pub enum Kind {
     PowerLoss,
     /// All machines lose power at once.
     Blackout,
-    /// A process is stopped, and goes on later.
+    /// A process is suspended and later resumed.
     Pause,
     /// Clocks of different speed.
     Skew,
@@ -36,13 +36,13 @@ pub enum Kind {
     SlowDisk,
     /// A sync fails.
     DiskError,
-    /// A snapshot is taken, and the log purged behind an older one.
+    /// A snapshot is taken, and the log is purged up to an older one.
     Snapshot,
-    /// A node joins, votes or leaves.
+    /// A node is added, promoted or removed.
     Membership,
-    /// Leadership is handed over.
+    /// A leadership transfer.
     Transfer,
-    /// A disk is lost for good, and its node begins anew.
+    /// A node loses its disk and restarts with an empty one.
     LostDisk,
 }
 
@@ -68,30 +68,30 @@ pub const ALL: &[Kind] = &[
     Kind::LostDisk,
 ];
 
-/// A fault that goes on.
+/// A fault in progress.
 #[derive(Clone, Debug)]
 pub struct Active {
-    /// Of which kind.
+    /// The kind of fault.
     pub kind: Kind,
-    /// Until when.
+    /// When it ends.
     pub until_ms: u64,
-    /// Whom it concerns, if that is one node.
+    /// The affected node, for a single-node fault.
     pub node: Option<u64>,
-    /// What it makes of links.
+    /// The affected links and their state.
     pub links: Vec<((u64, u64), Link)>,
 }
 
-/// What has happened how often: kinds, and pairs of them at once.
+/// How often each kind of fault occurred, and each pair of kinds overlapped.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Kinds.
+    /// Occurrences by kind.
     pub kinds: BTreeMap<Kind, u64>,
-    /// Pairs, the smaller one first.
+    /// Overlaps by pair of kinds, the smaller one first.
     pub pairs: BTreeMap<(Kind, Kind), u64>,
 }
 
 impl Counts {
-    /// Notes one that begins while others go on.
+    /// Counts a fault that starts while `others` are active.
     pub fn note(&mut self, kind: Kind, others: impl IntoIterator<Item = Kind>) {
         *self.kinds.entry(kind).or_default() += 1;
         let others: BTreeSet<Kind> = others.into_iter().collect();
@@ -103,7 +103,7 @@ impl Counts {
         }
     }
 
-    /// Adds those of another run.
+    /// Adds the counts of another run.
     pub fn add(&mut self, other: &Self) {
         for (kind, count) in &other.kinds {
             *self.kinds.entry(*kind).or_default() += count;
@@ -114,7 +114,8 @@ impl Counts {
     }
 }
 
-/// The kinds that one run has: mostly all of them, sometimes a few, which then come together more often.
+/// Chooses the fault kinds of a run. Half of the runs get all kinds. The others get a few, which
+/// then overlap more often.
 pub fn choose_kinds(chance: &mut Chance) -> Vec<Kind> {
     let mut kinds = ALL.to_vec();
     if chance.percent(50) {
@@ -135,7 +136,7 @@ pub fn links_of(kind: Kind, nodes: &[u64], chance: &mut Chance) -> Vec<((u64, u6
     links_between(kind, nodes, [few, rest], chance)
 }
 
-/// The same, for a fault that divides the nodes into these sides if it divides them.
+/// Like `links_of`, with given sides for a fault that partitions the nodes.
 pub(crate) fn links_between(
     kind: Kind,
     nodes: &[u64],
@@ -203,7 +204,7 @@ fn pairs<'a>(some: &'a [u64], others: &'a [u64]) -> impl Iterator<Item = (u64, u
         .flat_map(move |one| others.iter().map(move |other| (*one, *other)))
 }
 
-/// Nothing gets through between these two.
+/// Cuts both directions between two nodes.
 #[must_use]
 pub fn cut_between(one: u64, other: u64) -> Vec<((u64, u64), Link)> {
     let cut = Link {
@@ -213,7 +214,7 @@ pub fn cut_between(one: u64, other: u64) -> Vec<((u64, u64), Link)> {
     vec![((one, other), cut), ((other, one), cut)]
 }
 
-/// Makes the network what the faults that go on make of it.
+/// Sets each link to the combined result of the active faults.
 pub fn apply_links(network: &Network, nodes: &[u64], active: &[Active]) {
     for (from, to) in pairs(nodes, nodes) {
         let mut link = Link::default();

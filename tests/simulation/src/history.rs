@@ -1,10 +1,13 @@
-//! What the clients did and were told, and whether all of it can have happened one after the other (I1, I7, I8).
+//! The history of client operations, and its checker. The history must be linearizable, no
+//! acknowledged write may be lost, and no refused write may take effect. See "Gapless commit",
+//! "Leader lease" and "Unknown outcomes" in `docs/internals/invariants.md`.
 //!
-//! The order of the writes is known: it is the log's. So each command has a span of positions in the log at which it can have
-//! taken effect: a write its own, a read those between which the key held what it saw. All commands of all keys are
-//! linearizable together if positions can be chosen within the spans such that whoever ended before another began has no
-//! later one. Choosing the least that is possible, in the order of the ends, finds such a choice if there is one. The commands
-//! of one client must also keep their order, even if they were sent together.
+//! The log gives the order of writes. Each command therefore has spans of log positions at which it
+//! can be linearized: a write at its own position, and a read wherever the key held the value read.
+//! The history of all keys is linearizable if positions can be chosen so that a command that ended
+//! before another began never has the later position. Greedily choosing the earliest position, in
+//! order of completion, finds such an assignment if one exists. The commands of one client must
+//! also keep their order, even within a pipeline.
 
 mod jobs;
 
@@ -16,14 +19,14 @@ use crate::oracle::{Oracle, Position};
 /// What a command does.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Act {
-    /// Sets one or several keys to a value that nothing else has.
+    /// Sets one or several keys to a unique value.
     Write {
         /// The keys.
         keys: Vec<Vec<u8>>,
         /// The value.
         value: Vec<u8>,
     },
-    /// Adds a token that nothing else has to the end of a value.
+    /// Appends a unique token to a value.
     Append {
         /// The key.
         key: Vec<u8>,
@@ -45,7 +48,7 @@ pub enum Act {
         /// The keys.
         keys: Vec<Vec<u8>>,
     },
-    /// Adds a job that nothing else has to the end of a queue.
+    /// Appends a unique job to a queue.
     Push {
         /// The queue.
         key: Vec<u8>,
@@ -79,11 +82,11 @@ pub enum Answer {
 /// One command.
 #[derive(Clone)]
 pub struct Operation {
-    /// Who asked for it.
+    /// The client that sent it.
     pub client: usize,
-    /// Which node was asked.
+    /// The node that it was sent to.
     pub node: u64,
-    /// What for.
+    /// The command.
     pub act: Act,
     /// The number of the first operation of its transaction, if it is in one.
     pub transaction: Option<usize>,
@@ -93,7 +96,7 @@ pub struct Operation {
     pub began_ms: u64,
     /// When it was answered.
     pub ended_ms: u64,
-    /// What came back; `Unknown` until then.
+    /// The reply, or `Unknown` until it arrives.
     pub answer: Answer,
 }
 
@@ -145,10 +148,10 @@ impl fmt::Debug for Operation {
     }
 }
 
-/// From the first position to before the second one; without an end if that has not come.
+/// A half-open range of log positions. The end is `None` if it is unbounded.
 type Span = (Position, Option<Position>);
 
-/// Says what is wrong with these commands.
+/// Checks a history against the log, and returns the violations.
 #[must_use]
 pub fn check(operations: &[Operation], oracle: &Oracle) -> Vec<String> {
     let mut wrong = Vec::new();
@@ -183,7 +186,7 @@ fn name_of(act: &Act) -> Option<&Vec<u8>> {
     }
 }
 
-/// What was refused never happens.
+/// A refused write must not be in the log.
 fn check_refused(operation: &Operation, oracle: &Oracle, wrong: &mut Vec<String>) {
     if let Some(name) = name_of(&operation.act)
         && let Some(at) = oracle.made(name).first()
@@ -211,7 +214,7 @@ fn has_effect(operation: &Operation) -> bool {
     }
 }
 
-/// Spans of an answered command, of which one must do.
+/// The candidate spans in which an answered command can be linearized.
 fn spans(operation: &Operation, oracle: &Oracle) -> Vec<Span> {
     let exactly = |at: Position| (at, Some((at.0, at.1 + 1)));
     if let Some(name) = name_of(&operation.act) {
@@ -232,7 +235,7 @@ fn spans(operation: &Operation, oracle: &Oracle) -> Vec<Span> {
             let same = versions.filter(|version| version.value == value);
             same.map(|version| exactly(version.from)).collect()
         }
-        // One that removed something is one of those that did; one that did not is a read of nothing.
+        // A DEL that returned 0 is a read of a missing key. Any other matches a logged removal.
         (Act::Remove { key }, Answer::Number(0)) => spans_of(key, &None, oracle),
         (Act::Remove { key }, _) => {
             let versions = oracle.versions(key).iter();
@@ -251,7 +254,7 @@ fn spans(operation: &Operation, oracle: &Oracle) -> Vec<Span> {
     }
 }
 
-/// Where a key held this value.
+/// The spans in which a key held this value.
 fn spans_of(key: &[u8], value: &Option<Vec<u8>>, oracle: &Oracle) -> Vec<Span> {
     let versions = oracle.versions(key);
     let mut spans = Vec::new();
@@ -267,7 +270,7 @@ fn spans_of(key: &[u8], value: &Option<Vec<u8>>, oracle: &Oracle) -> Vec<Span> {
 }
 
 fn check_order(ended: &[&Operation], oracle: &Oracle, wrong: &mut Vec<String>) {
-    // The time of an end, and the latest position that anything which had ended by then has.
+    // Each completion time, with the highest position of any operation completed by then.
     let mut latest: Vec<(u64, Position)> = Vec::new();
     // The position of each client's last command.
     let mut own: BTreeMap<usize, Position> = BTreeMap::new();
@@ -280,7 +283,7 @@ fn check_order(ended: &[&Operation], oracle: &Oracle, wrong: &mut Vec<String>) {
         let own = own.entry(operation.client).or_default();
         let floor = floor.max(*own);
         let spans = spans(operation, oracle);
-        // What stands at a position has seen the effect there, so it cannot precede that write.
+        // An operation at `floor` has seen the effect there, so a later write must be past it.
         let fits = |(from, end): &&Span| match has_effect(operation) {
             true => *from > floor,
             false => end.is_none_or(|end| end > floor),
@@ -324,7 +327,7 @@ fn check_transactions(operations: &[Operation], oracle: &Oracle, wrong: &mut Vec
     }
 }
 
-/// Counters end between what was acknowledged and what may have been done.
+/// A counter must include all acknowledged increments, and at most the unknown ones besides.
 fn check_counts(operations: &[Operation], oracle: &Oracle, wrong: &mut Vec<String>) {
     let mut bounds: BTreeMap<&Vec<u8>, (u64, u64)> = BTreeMap::new();
     let mut results = BTreeSet::new();

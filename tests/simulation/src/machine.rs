@@ -1,8 +1,8 @@
-//! One node and the machine that it runs on: a process that can be killed, a disk that can lose what was not synced, a clock
-//! that may be slow or fast.
+//! A simulated machine with one node. Its process can be killed, its disk can lose unsynced data,
+//! and its clock can drift.
 //!
-//! The process is a runtime of its own, whose clock stands still but for [`Machine::run`], and in it the node's own tasks.
-//! What always holds: whatever the node does happens inside of a call of the world's, on its thread.
+//! The process runs the node's real tasks on its own runtime, whose clock advances only in
+//! [`Machine::run`]. The node runs only inside calls from the world, on the world's thread.
 
 use std::error::Error;
 use std::path::PathBuf;
@@ -29,26 +29,26 @@ const EPOCH_MS: i64 = 1_700_000_000_000;
 /// An idle log is sealed after this.
 const SEAL_AFTER_MS: u64 = 30;
 
-/// What a node is set to.
+/// The node options that vary between runs.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// Entries that the log keeps in memory, in bytes.
     pub tail_bytes_max: usize,
-    /// How long the log waits for laggards.
+    /// How much log is retained for lagging followers.
     pub lagging_log_bytes_max: u64,
-    /// Committed payloads that wait for the core.
+    /// The limit on committed payloads queued for the core.
     pub events_bytes_max: usize,
 }
 
-/// What a machine's log promised before it went down.
+/// The durable log state, which must survive a crash.
 #[derive(Clone, Copy, Debug, Default)]
 struct Durable {
     promise: Promise,
-    /// Entries were dropped again since: what is found may be shorter.
+    /// The log may have been truncated since, so recovery may find it shorter.
     is_cut: bool,
 }
 
-/// A process that runs.
+/// A running process.
 struct Process {
     node: Node,
     /// Clients that have connected, and that the node has not accepted yet.
@@ -56,9 +56,9 @@ struct Process {
     events: Events,
     raft: Raft,
     log: Log,
-    /// The world's clock and its own, when it began or its clock's rate last changed.
+    /// The world time and local time at startup, or at the last change of clock rate.
     anchor_ms: (u64, u64),
-    /// How far its own clock is.
+    /// The local time.
     clock_ms: u64,
     began: Instant,
     saved_index: Option<u64>,
@@ -69,19 +69,19 @@ struct Log {
     stepper: Stepper,
     wal: Wal,
     sync_due_ms: Option<u64>,
-    /// What the log promises once the frame that was written is synced.
+    /// The state that becomes durable when the written frame is synced.
     written: Option<Durable>,
     idle_since_ms: u64,
     has_failed: Arc<AtomicBool>,
 }
 
-/// See the module.
+/// A node with its process, disk and clock.
 pub struct Machine {
     /// Its number, which also tells its group and its node's id.
     pub id: u64,
-    /// A thousandth of a world's millisecond per tick of its clock.
+    /// World milliseconds per 1,000 local milliseconds. Above 1,000 the clock is slow.
     pub rate_permille: u64,
-    /// In so many of a hundred ticks its core is too busy to learn what Raft says.
+    /// The percentage of ticks in which the core is too busy to apply Raft events.
     pub lag_percent: u64,
     /// Until when its process is stopped.
     pub paused_until_ms: u64,
@@ -94,24 +94,24 @@ pub struct Machine {
     dir: tempfile::TempDir,
     disk: SimulatedDisk,
     dir_id: [u8; 16],
-    /// It has its first disk: with another one it is started to rejoin.
+    /// Whether it may bootstrap a cluster. After losing its first disk it must rejoin instead.
     may_form: bool,
     durable: Durable,
     chance: Chance,
     process: Option<Process>,
 }
 
-/// What a node said, for the world to judge.
+/// Receives a node's events for checking.
 pub trait Witness {
-    /// Raft says this to the core, which has not taken it in.
+    /// Raft has emitted an event, which the core has not applied yet.
     fn sees(&mut self, node: u64, event: &Event);
-    /// The core has taken in what there was.
+    /// The node has finished its work for this tick.
     fn rests(&mut self, node: u64, core: &Node);
     /// A snapshot that ends with this entry was published.
     fn published(&mut self, node: u64, index: u64);
-    /// The log did not keep what it had promised.
+    /// The recovered log lacks a synced vote or entry.
     fn broken_promise(&mut self, node: u64, what: String);
-    /// The node cannot go on.
+    /// The node has exited or failed to start.
     fn ended(&mut self, node: u64, why: String);
 }
 
@@ -165,13 +165,13 @@ impl Machine {
             .expect("the real disk has room for a file")
     }
 
-    /// Whether its process is there, stopped or not.
+    /// Whether its process exists, even if paused.
     #[must_use]
     pub const fn is_up(&self) -> bool {
         self.process.is_some()
     }
 
-    /// Names the disk that it has now.
+    /// The id of its current data directory.
     #[must_use]
     pub const fn dir_id(&self) -> [u8; 16] {
         self.dir_id
@@ -189,19 +189,19 @@ impl Machine {
         self.process.as_ref()?.node.applied_index()
     }
 
-    /// The core, if the process is there.
+    /// The core, if the node is up.
     #[must_use]
     pub fn core(&self) -> Option<&Node> {
         self.process.as_ref().map(|process| &process.node)
     }
 
-    /// Its handle, if the process is there.
+    /// The Raft handle, if the node is up.
     #[must_use]
     pub fn raft(&self) -> Option<&Raft> {
         self.process.as_ref().map(|process| &process.raft)
     }
 
-    /// Whether it believes that it leads, and nobody else can.
+    /// Whether it is the leader and holds a lease.
     #[must_use]
     pub fn may_serve(&self) -> bool {
         self.core().is_some_and(Node::may_serve)
@@ -301,7 +301,7 @@ impl Machine {
         options.lagging_log_bytes_max = self.settings.lagging_log_bytes_max;
     }
 
-    /// Ends its process at once. With the machine, what was not synced is lost, all of it or by chance.
+    /// Kills the process. A power loss also drops all unsynced data, or a random part of it.
     pub fn crash(&mut self, parting: Parting) {
         let Some(process) = self.process.take() else {
             return;
@@ -323,7 +323,7 @@ impl Machine {
         }
     }
 
-    /// Of snapshots that were being received, a part was not synced.
+    /// Truncates incoming snapshot files at random, to model the loss of unsynced data.
     fn lose_received(&mut self) {
         let Ok(entries) = std::fs::read_dir(self.dir.path()) else {
             return;
@@ -344,7 +344,7 @@ impl Machine {
         }
     }
 
-    /// Its clock runs at another rate from now on.
+    /// Changes the clock rate.
     pub fn set_rate(&mut self, now_ms: u64, rate_permille: u64) {
         if let Some(process) = &mut self.process {
             process.anchor_ms = (now_ms, process.clock_at(now_ms, self.rate_permille));
@@ -352,12 +352,12 @@ impl Machine {
         self.rate_permille = rate_permille;
     }
 
-    /// The sync that comes next fails.
+    /// Makes the next sync fail.
     pub fn fail_sync(&self) {
         self.disk.fail_sync_after(0);
     }
 
-    /// Whether its disk has failed: the process must go.
+    /// Whether its disk has failed, in which case the process must be stopped.
     #[must_use]
     pub fn disk_has_failed(&self) -> bool {
         self.process
@@ -379,7 +379,7 @@ impl Machine {
         let passed = Duration::from_millis(clock_ms.saturating_sub(process.clock_ms));
         process.clock_ms = process.clock_ms.max(clock_ms);
         if was_paused {
-            // The clock has gone on, and nothing that should have happened has.
+            // Jump the clock: time passed during the pause, but no timer fired.
             process.node.run(tokio::time::advance(passed));
         }
         let until = process.began + Duration::from_millis(process.clock_ms);
@@ -412,7 +412,7 @@ impl Machine {
         }
         log.idle_since_ms = now_ms;
         log.stepper.write();
-        // What the log says in memory is what the frame says, if all that was queued is in it.
+        // The in-memory state matches the frame only if the frame holds everything queued.
         let is_behind = log.stepper.is_behind();
         let promise = raft_node::promise_of(&log.wal).unwrap_or_default();
         log.written = Some(Durable {
@@ -431,7 +431,7 @@ impl Machine {
         }
     }
 
-    /// Opens a client's connection, if the process is there.
+    /// Opens a client connection, if the node is up.
     pub fn connect(&mut self) -> Option<Stream> {
         let process = self.process.as_mut()?;
         let (client, server) = self.network.connect_client(self.id);
@@ -494,7 +494,7 @@ impl Process {
     }
 }
 
-/// A directory for snapshots, in memory where there is such a thing.
+/// A temporary directory for snapshots, in `/dev/shm` if available.
 fn directory() -> tempfile::TempDir {
     let in_memory = std::path::Path::new("/dev/shm");
     let made = if in_memory.is_dir() {

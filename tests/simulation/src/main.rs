@@ -1,4 +1,4 @@
-//! `simulate`: runs many seeds, prints those that show a fault, and what was done to the nodes.
+//! `simulate`: runs many seeds, and prints the failing ones and the fault statistics.
 
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -53,7 +53,7 @@ struct Arguments {
     first: bool,
 }
 
-/// More pairs that never came together are a matter of too few seeds.
+/// The limit for listing fault pairs that never overlapped. More only means too few seeds.
 const PAIRS_TOLD_MAX: usize = 20;
 
 #[derive(Debug, Default)]
@@ -155,7 +155,7 @@ impl Total {
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     if !arguments.loud {
-        // A violation says what a panic said.
+        // Panic messages are reported as violations.
         std::panic::set_hook(Box::new(|_| {}));
     }
     if let Some(level) = arguments.logs {
@@ -231,7 +231,7 @@ fn run_seeds(arguments: &Arguments) -> ExitCode {
     };
     std::thread::scope(|scope| {
         for _ in 0..arguments.threads.max(1) {
-            // Each run may go deep: openraft's futures are large without optimisation.
+            // Runs need a large stack, because openraft's futures are large without optimisation.
             let started = std::thread::Builder::new()
                 .stack_size(16 << 20)
                 .spawn_scoped(scope, work);
@@ -274,7 +274,7 @@ impl Arguments {
     }
 }
 
-/// What a name on the command line stands for.
+/// Resolves a name from the command line. Exits if it is unknown.
 fn named<T>(name: Option<&str>, find: impl Fn(&str) -> Option<T>) -> Option<T> {
     let name = name?;
     let found = find(name);

@@ -1,4 +1,4 @@
-//! Who joins, votes and leaves: the commands of an operator, given to whoever leads.
+//! A simulated operator, who sends membership changes to the leader.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,32 +10,32 @@ use crate::hosts::{group_of, host_of, member_of};
 use crate::machine::Machine;
 use crate::network::address_of;
 
-/// A change that is not done in this time is given up, for another one to be tried.
+/// The timeout after which a change is abandoned, so that another can be tried.
 const PATIENCE_MS: u64 = 8000;
-/// Fewer voters are never left over.
+/// Removals never leave fewer voters than this.
 const VOTERS_MIN: usize = 3;
 
 type Outcome = Arc<Mutex<Option<Result<(), ChangeError>>>>;
 
-/// Gives one command at a time.
+/// Runs one membership change at a time.
 #[derive(Debug, Default)]
 pub(crate) struct Operator {
     underway: Option<(u64, Change, Outcome)>,
 }
 
-/// What an operator wants.
+/// The kind of change to request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wish {
-    /// What was begun is to be ended: whoever is there votes.
+    /// Finish earlier changes: replace lost disks and promote learners.
     Complete,
-    /// Something is to change.
+    /// Make a random membership change.
     Change,
-    /// Another node is to lead.
+    /// Transfer leadership.
     Transfer,
 }
 
 impl Operator {
-    /// The command whose outcome has come, and that; or that it was given up.
+    /// The current change and its result, once it has finished or timed out.
     pub(crate) fn outcome(&mut self, now_ms: u64) -> Option<(Change, String)> {
         let (began_ms, change, outcome) = self.underway.as_ref()?;
         let outcome = outcome
@@ -58,7 +58,7 @@ impl Operator {
         self.underway.is_some()
     }
 
-    /// Gives a command to a leader; returns it.
+    /// Chooses a change, submits it to the leader, and returns it.
     pub(crate) fn command(
         &mut self,
         now_ms: u64,
@@ -83,7 +83,7 @@ impl Operator {
     }
 }
 
-/// `dirs` are the nodes that run, and the directories that they have now.
+/// `dirs` maps each running node to its current directory id.
 fn choose(
     leader_host: u64,
     members: &Membership,

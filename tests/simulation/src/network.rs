@@ -1,9 +1,9 @@
-//! The network between the nodes: connections as TCP makes them, over links that delay, lose, and are cut in one or both
-//! directions.
+//! The simulated network: TCP-like connections over links that can delay or lose packets, or be cut
+//! in either direction.
 //!
-//! Bytes of one connection keep their order; those of different connections overtake each other. What is lost is sent again
-//! later, as TCP does it; what a cut holds back arrives when the cut is over, or never, if an end gave up before. What always
-//! holds: between nodes, nothing arrives before the tick after the one in which it was sent.
+//! Bytes are ordered within a connection, but not across connections. Lost packets are
+//! retransmitted. Packets on a cut link arrive when it heals, unless an endpoint has given up.
+//! Between nodes, nothing arrives in the tick in which it was sent.
 
 mod stream;
 
@@ -17,19 +17,19 @@ pub use stream::{SimulatedAccept, SimulatedDial, Stream};
 
 /// The host of all clients. Its links have no delay and are never cut.
 pub const CLIENTS: u64 = 0;
-/// Bytes that are on their way in one direction of a connection, at most.
+/// The limit on bytes in flight in one direction of a connection.
 const WINDOW_BYTES: usize = 256 << 10;
-/// When what was lost is sent again.
+/// The initial retransmission timeout.
 const RETRANSMIT_MS: u64 = 200;
-/// Not on its way, as the link is cut.
+/// The arrival time of a packet on a cut link.
 const HELD_BACK: u64 = u64::MAX;
 
-/// How one direction between two nodes is now.
+/// The state of a one-way link between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// The shortest and the longest way, in milliseconds.
+    /// The minimum and maximum latency.
     pub delay_ms: (u64, u64),
-    /// How many of a hundred pieces are lost.
+    /// The packet loss rate.
     pub loss_percent: u64,
     /// Nothing gets through.
     pub is_cut: bool,
@@ -47,12 +47,12 @@ impl Default for Link {
 
 #[derive(Debug)]
 enum Piece {
-    /// Asks for a connection.
+    /// A connection request (SYN).
     Call,
-    /// Grants it.
+    /// Accepts the connection (SYN-ACK).
     Answer,
     Bytes(Vec<u8>),
-    /// Nothing follows.
+    /// The end of the stream (FIN).
     End,
     /// The connection is broken.
     Reset,
@@ -63,7 +63,7 @@ enum Piece {
 struct Pipe {
     flying: VecDeque<(u64, Piece)>,
     flying_bytes: usize,
-    /// How much later than over the link itself pieces arrive.
+    /// Latency in addition to that of the link.
     extra_ms: u64,
     arrived: VecDeque<u8>,
     has_ended: bool,
@@ -71,28 +71,28 @@ struct Pipe {
     writer: Option<Waker>,
 }
 
-/// How an end of a connection is.
+/// The state of an endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum End {
-    /// The answer is awaited.
+    /// Connecting, and waiting for `Piece::Answer`.
     Calling,
-    /// The call has not arrived.
+    /// `Piece::Call` has not arrived yet.
     Uncalled,
     Open,
     /// It was reset, or refused.
     Broken,
-    /// The task that had it has dropped it.
+    /// Closed by its owner.
     Dropped,
-    /// Its node has lost power.
+    /// Its node has crashed.
     Vanished,
 }
 
-/// Between two nodes; the first one called.
+/// A connection that the first node opened to the second.
 #[derive(Debug)]
 struct Connection {
     nodes: [u64; 2],
     ends: [End; 2],
-    /// What the end of this number sends.
+    /// Indexed by the sending endpoint.
     pipes: [Pipe; 2],
 }
 
@@ -126,16 +126,16 @@ pub struct Sent {
     pub messages_count: u64,
 }
 
-/// The network. Clones are the same.
+/// A shared handle to the network.
 #[derive(Clone, Debug)]
 pub struct Network(Arc<Mutex<State>>);
 
-/// How a node goes.
+/// How a node crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Parting {
-    /// Its process ends: the other ends are told.
+    /// The process is killed, and its peers get a connection reset.
     Process,
-    /// Its machine is off: nobody is told.
+    /// The machine loses power, and its peers are not notified.
     Machine,
 }
 
@@ -151,7 +151,7 @@ pub(crate) fn node_of(address: &str) -> Option<u64> {
 }
 
 impl Network {
-    /// A network that is well.
+    /// Creates a network without faults.
     #[must_use]
     pub fn new(chance: Chance) -> Self {
         Self(Arc::new(Mutex::new(State {
@@ -208,7 +208,7 @@ impl Network {
         self.lock().recorded.take().unwrap_or_default()
     }
 
-    /// Makes all links well.
+    /// Clears the faults of all links.
     pub fn heal(&self) {
         let pairs: Vec<_> = self.lock().links.keys().copied().collect();
         for (from, to) in pairs {
@@ -216,7 +216,7 @@ impl Network {
         }
     }
 
-    /// Breaks the connections between two nodes; what was on its way is lost.
+    /// Resets the connections between two nodes, and drops the data in flight.
     pub fn reset(&self, one: u64, other: u64) {
         let mut state = self.lock();
         for connection in state.connections.values_mut() {
@@ -235,7 +235,7 @@ impl Network {
         }
     }
 
-    /// A node has gone. Its tasks are to be dropped behind this.
+    /// Disconnects a crashed node. Call this before dropping its tasks.
     pub fn part(&self, node: u64, parting: Parting) {
         let mut state = self.lock();
         let listener = state.listeners.entry(node).or_default();
@@ -263,12 +263,12 @@ impl Network {
         drop(waiting);
     }
 
-    /// A node takes connections from now on.
+    /// Lets a node accept connections.
     pub fn listen(&self, node: u64) {
         self.lock().listeners.entry(node).or_default().is_up = true;
     }
 
-    /// Lets everything arrive that is due by `now_ms`.
+    /// Delivers all packets that are due by `now_ms`.
     pub fn advance(&self, now_ms: u64) {
         let mut state = self.lock();
         state.now_ms = now_ms;
@@ -327,7 +327,7 @@ impl Network {
                 }
             }
             (Piece::Bytes(_) | Piece::End, End::Dropped) => state.send(id, end, Piece::Reset),
-            // A machine that is on again knows nothing of the connection; one that is off says nothing.
+            // A restarted machine resets the unknown connection. One that is off stays silent.
             (Piece::Bytes(_) | Piece::End, End::Vanished) if state.is_up(node) => {
                 state.send(id, end, Piece::Reset);
             }
@@ -335,7 +335,7 @@ impl Network {
         }
     }
 
-    /// How the node `from` makes connections.
+    /// The dialer of node `from`.
     #[must_use]
     pub fn dial_of(&self, from: u64) -> SimulatedDial {
         SimulatedDial {
@@ -364,7 +364,7 @@ impl Connection {
         }
     }
 
-    /// Whether nobody can use an end of it any more.
+    /// Whether both endpoints are unusable.
     fn is_over(&self) -> bool {
         !self
             .ends
@@ -393,7 +393,7 @@ impl State {
         listener.is_some_and(|listener| listener.is_up)
     }
 
-    /// When a piece that is sent now arrives.
+    /// The arrival time of a packet sent now.
     fn due(&mut self, from: u64, to: u64) -> u64 {
         if from == CLIENTS || to == CLIENTS {
             return self.now_ms;
@@ -451,7 +451,7 @@ impl State {
         Some(piece)
     }
 
-    /// A cut is over: what it held back is on its way.
+    /// Schedules the packets that were held while the link was cut.
     fn let_through(&mut self, from: u64, to: u64) {
         let ids: Vec<u64> = self.connections.keys().copied().collect();
         for id in ids {

@@ -22,7 +22,7 @@ use log::{Effect, Log};
 pub use ownership::MoveCounts;
 pub(crate) use ownership::Ownership;
 
-/// See the module.
+/// The model of the committed logs and data against which nodes are checked.
 #[derive(Debug, Default)]
 pub struct Oracle {
     /// The time of the events that it sees.
@@ -35,7 +35,7 @@ pub struct Oracle {
     pub(crate) ownership: Ownership,
     /// How many digests were compared with one that another node had made.
     pub compared_count: u64,
-    /// How many batches did not count.
+    /// The number of stale batches.
     pub void_count: u64,
     /// How many broken trunks were resolved from the log.
     pub end_marks_count: u64,
@@ -43,12 +43,12 @@ pub struct Oracle {
 }
 
 impl Oracle {
-    /// Something is not as it must be.
+    /// Records a violation.
     pub fn violated(&mut self, what: String) {
         self.violations.push(what);
     }
 
-    /// All that is not as it must be.
+    /// The violations found so far.
     #[must_use]
     pub fn violations(&self) -> &[String] {
         &self.violations
@@ -65,18 +65,18 @@ impl Oracle {
         (self.logs.get(&group)?.entries_count() as u64).checked_sub(1)
     }
 
-    /// A node has begun anew.
+    /// Records that a node has restarted.
     pub fn restarted(&mut self, node: u64) {
         self.log_of(node).restarted(node);
     }
 
-    /// Where this key's versions are, oldest first; before the first it has no value.
+    /// A key's versions, oldest first. The key does not exist before the first.
     #[must_use]
     pub fn versions(&self, key: &[u8]) -> &[Version] {
         self.data.versions(key)
     }
 
-    /// Every string that was ever written.
+    /// Every string key that was ever written.
     pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
         self.data.keys()
     }
@@ -87,13 +87,13 @@ impl Oracle {
         &self.data.taken_jobs
     }
 
-    /// Where a value that only one command writes is in the log.
+    /// The log positions at which a unique value was written.
     #[must_use]
     pub fn made(&self, value: &[u8]) -> &[Position] {
         self.data.made(value)
     }
 
-    /// A node's Raft says this.
+    /// Records and checks a node's Raft event.
     pub fn sees(&mut self, node: u64, event: &Event) {
         let entry = self.entries_count as u64;
         let log = self.log_of(node);
@@ -108,14 +108,15 @@ impl Oracle {
         }
     }
 
-    /// I2, I5, I6: whoever has the same entries has the same data.
+    /// Checks that nodes at the same log index have the same data. See "Deterministic effects" and
+    /// "Logical digest" in `docs/internals/invariants.md`.
     pub fn digest(&mut self, node: u64, index: u64, digest: String) {
         self.log_of(node).digest(node, index, digest);
         self.take_news(node);
     }
 
-    /// S3: a node that has all of its shard's log holds the keys of its slots in database 0, the
-    /// staged ones in database 1, and no others.
+    /// Checks rule S3 of `ownership`: an up-to-date node holds exactly the keys of its slots in
+    /// database 0, and the staged keys in database 1.
     pub(crate) fn key_counts(&mut self, node: u64, index: u64, counts: [usize; 2]) {
         let group = group_of(node);
         // The digests compare the other nodes with the first.

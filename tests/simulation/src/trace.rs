@@ -1,6 +1,7 @@
-//! What happened, in order: a checksum of all of it, and its end in words.
+//! The event trace of a run: a checksum of all lines, and the text of the last ones.
 //!
-//! Two runs of one seed must have the same checksum. It covers no time, address or number that the real machine made.
+//! Two runs of one seed must have the same checksum, so lines must not contain times, addresses or
+//! other values from the real machine.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -8,7 +9,7 @@ use std::fmt;
 /// Lines that are kept for a report.
 const LINES_KEPT: usize = 400;
 
-/// See the module.
+/// The event trace of a run.
 #[derive(Debug, Default)]
 pub struct Trace {
     checksum: crc32fast::Hasher,
@@ -18,7 +19,7 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// An empty trace; a loud one is printed as it grows.
+    /// Creates an empty trace. With `is_loud`, each line is also printed.
     #[must_use]
     pub fn new(is_loud: bool) -> Self {
         Self {

@@ -1,5 +1,5 @@
-//! One run: a cluster, its clients and all that goes wrong for a minute, then a time without faults in which everything must
-//! come together, and the verdict.
+//! One run: a minute of client traffic under faults, a fault-free period in which the cluster must
+//! converge, and the final checks.
 
 mod calm;
 mod disturbing;
@@ -35,36 +35,38 @@ use shards::Resharding;
 pub use staged::Scenario;
 pub use topology::{TopologyTraffic, measure_topology};
 
-/// For how long faults come.
+/// The duration of fault injection.
 const FAULTS_MS: u64 = 60_000;
-/// How long everything may take to come together once they have ended.
+/// The time allowed for convergence after the faults end.
 const CALM_MS: u64 = 40_000;
-/// Nodes that form the cluster.
+/// The number of nodes that bootstrap a group.
 const FOUNDERS_COUNT: u64 = 3;
-/// Faults at once.
+/// No random fault starts while this many are active.
 const ACTIVE_COUNT_MAX: usize = 4;
 
-/// What is to be run.
+/// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Run {
-    /// Everything else comes from it.
+    /// The seed of all random choices.
     pub seed: u64,
-    /// What the nodes do wrongly.
+    /// A deliberate bug to enable in the nodes.
     pub mutant: Option<Mutant>,
-    /// The only kind of fault, always at its worst, and clients in a hurry: for what all kinds together seldom bring about.
+    /// Injects only this kind of fault, in its worst form and with faster clients. This reaches
+    /// states that are rare in mixed runs.
     pub only: Option<Kind>,
-    /// Instead of faults by chance, these in a fixed order, with the decisive moment so many milliseconds late.
+    /// A scripted scenario to run instead of random faults, and the delay of its critical step in
+    /// milliseconds.
     pub staged: Option<(Scenario, u64)>,
     /// Whether the trace is printed.
     pub is_loud: bool,
 }
 
-/// What came of it.
+/// The result of a run.
 #[derive(Clone, Debug)]
 pub struct Report {
     /// Its seed.
     pub seed: u64,
-    /// What must not be. Empty for a run that is well.
+    /// The violations found. Empty if the run passed.
     pub violations: Vec<String>,
     /// Checksum and length of the trace.
     pub trace: (u32, u64),
@@ -78,7 +80,7 @@ pub struct Report {
     pub unknown_count: usize,
     /// How often the digests of two nodes were compared.
     pub compared_count: u64,
-    /// Batches that did not count.
+    /// The number of stale batches.
     pub void_count: u64,
     /// How many broken trunks were resolved from the log.
     pub end_marks_count: u64,
@@ -88,9 +90,9 @@ pub struct Report {
     pub leaders_count: usize,
     /// How many snapshots were sent to a node and installed.
     pub installs_count: u64,
-    /// What went wrong.
+    /// The faults injected.
     pub counts: Counts,
-    /// How many reads nodes answered that followed.
+    /// The number of reads that followers answered.
     pub followers_reads_count: u64,
     /// For how long the cluster was simulated.
     pub simulated_ms: u64,
@@ -119,7 +121,7 @@ pub fn run_sharded(run: Run, groups_count: usize) -> (Report, MoveCounts) {
     in_world(run, groups_count, spares_count_max, World::run)
 }
 
-/// Makes a world, and reports what `act` has done in it.
+/// Creates a world, runs `act` in it, and returns the report.
 fn in_world(
     run: Run,
     groups_count: usize,
@@ -139,7 +141,7 @@ fn in_world(
         world.observer.oracle.violated(what);
     }
     let report = (world.report(), world.observer.oracle.ownership.counts);
-    // What is left of the nodes is not asked: after a panic their ends may panic, too.
+    // After a panic, the nodes' destructors may panic too. Ignore that.
     let dropped = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| drop(world)));
     drop(dropped);
     mutants::choose_for_this_thread(None);
@@ -168,17 +170,17 @@ struct World {
     fault_pause_ms: u64,
     next_member_ms: u64,
     has_skew: bool,
-    /// What is to follow soon on what happened.
+    /// The scheduled follow-up faults, with their times.
     sequels: Vec<(u64, Sequel)>,
     chance: Chance,
 }
 
-/// What makes a fault worse: chance alone would seldom put these together within the time of a lease.
+/// A follow-up to a fault. Random choice would rarely combine the two within one lease.
 #[derive(Clone, Copy, Debug)]
 enum Sequel {
-    /// The node whose disk is slow loses power, and is back at once: what it had not synced is gone.
+    /// The node with the slow disk loses power and its unsynced data, and restarts at once.
     PowerLoss { node: u64 },
-    /// The node that both sides of a cut reach begins anew, and then reaches only one of them.
+    /// The node that reaches both sides of a cut restarts, and then reaches only one side.
     Turncoat { node: u64, cut_from: u64 },
     /// The node takes another snapshot: only the second lets it purge what a new or absent node lacks.
     Save { node: u64 },
@@ -317,7 +319,7 @@ impl World {
         self.observer.oracle.violations().is_empty()
     }
 
-    /// Time goes on by one tick.
+    /// Advances the simulation by one tick.
     fn tick(&mut self) {
         self.now_ms += self.tick_ms;
         self.observer.now_ms = self.now_ms;
@@ -335,7 +337,8 @@ impl World {
         self.receive();
     }
 
-    /// Nodes whose disk has failed end, and begin again. Others may not end.
+    /// Stops nodes whose disk has failed, and schedules their restart. Any other exit is a
+    /// violation.
     fn bury(&mut self) {
         for (node, why) in std::mem::take(&mut self.observer.endings) {
             let Some(machine) = self.machines.get_mut(&node) else {

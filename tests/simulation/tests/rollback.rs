@@ -77,7 +77,7 @@ fn assert_convicted(mutant: Mutant, holds: impl Fn() -> bool) {
 }
 
 #[test]
-fn no_reply_waits_forever_after_a_rollback_and_an_empty_batch_is_convicted() {
+fn no_reply_waits_forever_after_a_rollback_and_an_empty_batch_is_detected() {
     for level in [FormatLevel::ONE, FormatLevel::NEWEST] {
         assert_convicted(Mutant::RollbackLeavesBatchEmpty, || {
             let mut group = Group::at_level(level);
@@ -92,7 +92,7 @@ fn no_reply_waits_forever_after_a_rollback_and_an_empty_batch_is_convicted() {
 }
 
 #[test]
-fn a_move_sends_no_effect_that_was_rolled_back_and_a_tap_that_keeps_it_is_convicted() {
+fn a_move_sends_no_effect_that_was_rolled_back_and_a_tap_that_keeps_it_is_detected() {
     assert_convicted(Mutant::RollbackKeepsTap, || {
         let mut group = Group::at_level(FormatLevel::NEWEST);
         group.run("SET brief 1 PX 10");
@@ -123,7 +123,7 @@ fn a_move_outlasts_a_rollback_that_its_tap_has_not_seen() {
 }
 
 #[test]
-fn what_a_failed_block_found_expired_is_gone_on_followers_and_its_revival_is_convicted() {
+fn expiry_survives_a_rollback_and_a_revived_key_is_detected() {
     for (writes, read) in [
         (["SET a 1", "PEXPIRE a 10"], "GET a"),
         (["HSET a f 1", "HPEXPIRE a 10 FIELDS 1 f"], "HGET a f"),

@@ -6,7 +6,7 @@
 use holdfast_simulation::{Report, Run, Scenario, run};
 use holdfast_wal::mutants::Mutant;
 
-/// Runs these, some at a time.
+/// Executes the runs, two at a time.
 fn run_all(runs: &[Run]) -> Vec<Report> {
     let one = |it: Run| {
         let named = std::thread::Builder::new().stack_size(32 << 20);
@@ -32,7 +32,7 @@ fn of_seed(seed: u64, mutant: Option<Mutant>) -> Run {
 }
 
 #[test]
-fn nothing_that_was_promised_is_broken() {
+fn random_faults_violate_no_invariant() {
     let runs = [101, 102, 103, 104].map(|seed| of_seed(seed, None));
     for report in run_all(&runs) {
         let (seed, end) = (report.seed, report.last_lines.join("\n"));
@@ -49,7 +49,7 @@ fn nothing_that_was_promised_is_broken() {
 }
 
 #[test]
-fn a_node_starts_whose_snapshot_was_on_disk_before_the_cut_of_its_log() {
+fn a_node_restarts_with_a_snapshot_saved_before_its_log_was_cut() {
     let reports = run_all(&[of_seed(300_663, None)]);
     assert_eq!(violations(&reports), Vec::<&String>::new());
 }
@@ -71,12 +71,12 @@ fn has_violations(reports: &[Report]) -> bool {
     reports.iter().any(|report| !report.violations.is_empty())
 }
 
-/// Runs these, some at a time, until one shows what is asked for.
+/// Executes the runs, two at a time, until their reports satisfy `what`.
 fn any_shows(runs: &[Run], what: impl Fn(&[Report]) -> bool) -> bool {
     runs.chunks(2).any(|some| what(&run_all(some)))
 }
 
-/// Whether one of twelve seeds shows that the nodes do something wrong.
+/// Whether any of twelve seeds detects the mutant.
 fn is_convicted(mutant: Mutant) -> bool {
     let seeds = 200..212;
     let runs: Vec<Run> = seeds.map(|seed| of_seed(seed, Some(mutant))).collect();
@@ -85,20 +85,20 @@ fn is_convicted(mutant: Mutant) -> bool {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
-fn a_leader_that_goes_on_in_its_old_term_is_convicted() {
+fn a_leader_that_goes_on_in_its_old_term_is_detected() {
     assert!(is_convicted(Mutant::LeaderRestored));
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
-fn replies_before_the_commit_are_convicted() {
+fn replies_before_the_commit_are_detected() {
     assert!(is_convicted(Mutant::AcknowledgedEarly));
 }
 
-/// A scenario at several moments.
+/// The runs of a scenario with a range of delays.
 fn staged(scenario: Scenario, mutant: Option<Mutant>) -> Vec<Run> {
     let step_ms = match scenario {
-        // With busy clients every moment is decisive, and a run costs more.
+        // With busy clients any timing hits the critical case, and a run costs more.
         Scenario::LeaderKilled | Scenario::LeaderLosesPower | Scenario::ConnectionsBreak => 125,
         _ => 20,
     };
@@ -122,7 +122,7 @@ fn has_stale_read(reports: &[Report]) -> bool {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
-fn a_batch_behind_a_gap_counts_nowhere_and_a_node_that_counts_it_is_convicted() {
+fn a_batch_after_a_gap_is_stale_and_applying_it_is_detected() {
     let sound = run_all(&staged(Scenario::GapInAnEpoch, None));
     assert_eq!(violations(&sound), Vec::<&String>::new());
     let void_count: u64 = sound.iter().map(|report| report.void_count).sum();
@@ -131,7 +131,7 @@ fn a_batch_behind_a_gap_counts_nowhere_and_a_node_that_counts_it_is_convicted() 
     assert!(any_shows(&wrong, has_violations));
 }
 
-/// The sound nodes pass the scenario at each moment, and the mutant does not.
+/// Asserts that correct nodes pass the scenario at every delay, and that the mutant is detected.
 fn assert_convicted(scenario: Scenario, mutant: Mutant, by: fn(&[Report]) -> bool) {
     let sound = run_all(&staged(scenario, None));
     assert_eq!(violations(&sound), Vec::<&String>::new());
@@ -141,7 +141,7 @@ fn assert_convicted(scenario: Scenario, mutant: Mutant, by: fn(&[Report]) -> boo
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
-fn a_vote_right_after_a_restart_makes_reads_stale_and_is_convicted() {
+fn a_vote_right_after_a_restart_makes_reads_stale_and_is_detected() {
     assert_convicted(
         Scenario::LeaseAfterRestart,
         Mutant::VotesAtOnce,
@@ -161,7 +161,7 @@ fn a_leader_that_gave_its_leadership_away_answers_no_reads() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
-fn a_leader_that_wakes_up_answers_no_reads_and_one_without_a_lease_is_convicted() {
+fn a_leader_that_wakes_up_answers_no_reads_and_one_without_a_lease_is_detected() {
     assert_convicted(
         Scenario::ReadsAfterPause,
         Mutant::ReadsWithoutLease,
@@ -177,7 +177,7 @@ fn has_double(reports: &[Report]) -> bool {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
-fn clients_of_followers_survive_a_kill_of_the_leader_and_a_late_receipt_is_convicted() {
+fn clients_of_followers_survive_a_kill_of_the_leader_and_a_late_receipt_is_detected() {
     assert_convicted(
         Scenario::LeaderKilled,
         Mutant::ReceiptInNextBatch,
@@ -194,13 +194,13 @@ fn clients_of_followers_survive_a_leader_that_loses_power() {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
-fn clients_survive_a_broken_trunk_and_a_retry_without_the_end_mark_is_convicted() {
+fn clients_survive_a_broken_trunk_and_a_retry_without_the_end_mark_is_detected() {
     assert_convicted(Scenario::ConnectionsBreak, Mutant::NoEndMark, has_double);
 }
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
-fn a_trunk_executes_nothing_in_a_later_term_and_one_that_does_is_convicted() {
+fn a_trunk_executes_nothing_in_a_later_term_and_one_that_does_is_detected() {
     assert_convicted(
         Scenario::LeaderReturns,
         Mutant::TrunkOutlivesTerm,

@@ -25,7 +25,7 @@ fn simulate(seed: u64, hazard: Option<Hazard>, mutant: Option<Mutant>) -> (Repor
     on_large_stack(move || run_sharded(run, GROUPS_COUNT))
 }
 
-/// Runs sound nodes, which must break no rule and move some keys.
+/// Runs without a mutant, and asserts that keys moved and there was no violation.
 fn passes(seed: u64, hazard: Option<Hazard>) -> (Report, MoveCounts) {
     let (report, moves) = simulate(seed, hazard, None);
     let end = report.last_lines.join("\n");
@@ -70,7 +70,7 @@ fn a_move_ends_when_the_leader_of_its_target_dies_at_any_step() {
     assert!(moves.dropped_count > 0, "{moves:?}");
 }
 
-/// Sound nodes pass the hazard, and the mutant breaks the rule that it has removed.
+/// Asserts that correct nodes pass the scenario, and that the mutant causes `violation`.
 fn assert_convicted(hazard: Hazard, mutant: Mutant, violation: &str) {
     passes(0, Some(hazard));
     let mut seen = Vec::new();
@@ -84,7 +84,7 @@ fn assert_convicted(hazard: Hazard, mutant: Mutant, violation: &str) {
 }
 
 #[test]
-fn a_source_that_does_not_pause_writes_is_convicted() {
+fn a_source_that_does_not_pause_writes_is_detected() {
     assert_convicted(
         Hazard::WritesDuringMove,
         Mutant::MoveWithoutFreeze,
@@ -93,7 +93,7 @@ fn a_source_that_does_not_pause_writes_is_convicted() {
 }
 
 #[test]
-fn a_target_that_accepts_an_old_offer_is_convicted() {
+fn a_target_that_accepts_an_old_offer_is_detected() {
     assert_convicted(
         Hazard::OfferRepeated,
         Mutant::OfferEpochUnchecked,
@@ -102,7 +102,7 @@ fn a_target_that_accepts_an_old_offer_is_convicted() {
 }
 
 #[test]
-fn a_target_that_confirms_uncommitted_keys_is_convicted() {
+fn a_target_that_confirms_uncommitted_keys_is_detected() {
     assert_convicted(
         Hazard::TargetLosesQuorum,
         Mutant::CheckBeforeCommit,
@@ -111,7 +111,7 @@ fn a_target_that_confirms_uncommitted_keys_is_convicted() {
 }
 
 #[test]
-fn a_source_that_announces_an_uncommitted_give_is_convicted() {
+fn a_source_that_announces_an_uncommitted_give_is_detected() {
     assert_convicted(
         Hazard::SourceLosesQuorum,
         Mutant::GiveBeforeCommit,
@@ -120,7 +120,7 @@ fn a_source_that_announces_an_uncommitted_give_is_convicted() {
 }
 
 #[test]
-fn a_source_that_answers_aborted_during_its_give_is_convicted() {
+fn a_source_that_answers_aborted_during_its_give_is_detected() {
     assert_convicted(
         Hazard::GiveCommitsLate,
         Mutant::AbortedDuringGive,
@@ -129,7 +129,7 @@ fn a_source_that_answers_aborted_during_its_give_is_convicted() {
 }
 
 #[test]
-fn a_target_that_drops_the_keys_after_a_timeout_is_convicted() {
+fn a_target_that_drops_the_keys_after_a_timeout_is_detected() {
     assert_convicted(
         Hazard::ShardsCutOff,
         Mutant::DropOnTimeout,

@@ -1,26 +1,25 @@
-//! What becomes of a number that does not fit into its field. Called by BITFIELD.
+//! Overflow handling for BITFIELD.
 
 use super::Field;
 
-/// What is done with a number that does not fit.
+/// How to handle a number that does not fit its field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Overflow {
     /// Its low bits are kept.
     Wrap,
-    /// The nearest number that fits takes its place.
+    /// It is clamped to the field's range.
     Saturate,
     /// Nothing is written.
     Fail,
 }
 
 impl Field {
-    /// What is to be written when the field is set; nothing where that fails.
+    /// The value that SET stores. `None` on overflow with `Overflow::Fail`.
     pub fn assigned(self, value: i64, overflow: Overflow) -> Option<i64> {
         self.sum(value, 0, overflow)
     }
 
-    /// What is to be written when something is added to the field's number; nothing where that
-    /// fails.
+    /// The value that INCRBY stores. `None` on overflow with `Overflow::Fail`.
     pub fn increased(self, current: i64, increment: i64, overflow: Overflow) -> Option<i64> {
         self.sum(current, increment, overflow)
     }
@@ -37,10 +36,10 @@ impl Field {
         }
     }
 
-    /// The limit beyond which a sum lies.
+    /// The minimum or maximum of the field, if the sum exceeds it.
     fn exceeded(self, value: i64, increment: i64) -> Option<i64> {
         if !self.is_signed {
-            // A negative number that is assigned counts as a huge one.
+            // A negative value is reinterpreted as a large unsigned one.
             let value = i128::from(value.cast_unsigned());
             let sum = value + i128::from(increment);
             let max = (1_i128 << self.bits) - 1;
@@ -52,8 +51,8 @@ impl Field {
         }
         let max = i64::MAX >> (64 - self.bits);
         let min = -max - 1;
-        // Redis computes the distance to the upper limit in 64 bits. For a number that is close
-        // to the lowest one this wraps, and the number is taken for one that is too large.
+        // Redis computes the distance to the maximum in 64 bits. That wraps for a value near
+        // `i64::MIN`, which Redis then treats as too large.
         let is_misjudged = self.bits < 64 && increment > max.wrapping_sub(value);
         let sum = i128::from(value) + i128::from(increment);
         if sum > i128::from(max) || is_misjudged {
@@ -127,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lowest_number_of_all_saturates_at_the_wrong_end_as_in_redis() {
+    fn i64_min_saturates_to_the_maximum_as_in_redis() {
         assert_eq!(signed(8).assigned(i64::MIN, Saturate), Some(127));
         assert_eq!(signed(8).assigned(i64::MIN + 1000, Saturate), Some(-128));
     }

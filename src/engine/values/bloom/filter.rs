@@ -1,12 +1,12 @@
 //! One Bloom filter: an array of bits, some of which each item sets.
 //!
-//! What always holds: the arithmetic is that of Redis's Bloom filters (64-bit `MurmurHash2` twice, bits
-//! not rounded to a power of two), so that its dumps are ours; the bits stand in pages that clones
-//! share until one of them is changed.
+//! The arithmetic matches `RedisBloom` (double hashing with 64-bit `MurmurHash2`, bit count not
+//! rounded to a power of two), so dumps are interchangeable. The bits are stored in copy-on-write
+//! pages.
 
 use std::sync::Arc;
 
-/// Bits of the largest filter: 512 MiB, as the longest string.
+/// The maximum bit count: 512 MiB, like the longest string.
 pub(super) const BITS_MAX: u64 = 1 << 32;
 const PAGE_BYTES: usize = 64 << 10;
 const PAGE_BITS: u64 = PAGE_BYTES as u64 * 8;
@@ -16,13 +16,13 @@ const LN_2_SQUARED: f64 = 0.480_453_013_918_201;
 /// How items are hashed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hashing {
-    /// To 32 bits, as in filters that were made by the first releases of Redis's module, up to 1.1.0.
+    /// 32-bit hashes, used by filters from `RedisBloom` up to 1.1.0.
     Bits32,
-    /// To 64 bits.
+    /// 64-bit hashes.
     Bits64,
 }
 
-/// What an item's bits follow from.
+/// The two hashes from which an item's bit positions are derived.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ItemHash {
     first: u64,
@@ -30,7 +30,6 @@ pub(super) struct ItemHash {
 }
 
 impl ItemHash {
-    /// The hash of an item.
     pub(super) fn new(item: &[u8], hashing: Hashing) -> Self {
         match hashing {
             Hashing::Bits32 => {
@@ -71,7 +70,7 @@ fn murmur(bytes: &[u8], seed: u64) -> u64 {
     hash ^ hash >> SHIFT
 }
 
-/// `MurmurHash2`: his, too.
+/// `MurmurHash2`, also by Austin Appleby.
 fn murmur_32(bytes: &[u8], seed: u32) -> u32 {
     const MULTIPLIER: u32 = 0x5bd1_e995;
     let mut hash = seed ^ bytes.len() as u32;
@@ -90,12 +89,12 @@ fn murmur_32(bytes: &[u8], seed: u32) -> u32 {
     hash ^ hash >> 15
 }
 
-/// The facts of a filter, without its bits.
+/// The parameters of a sub-filter.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Shape {
-    /// For how many items it is made.
+    /// The number of items that it is sized for.
     pub capacity: u64,
-    /// Its rate of false positives once it holds as many.
+    /// The false positive rate at full capacity.
     pub error_rate: f64,
     /// How many bits each item sets.
     pub hashes: u64,
@@ -106,7 +105,7 @@ pub struct Shape {
 }
 
 impl Shape {
-    /// The shape for so many items at this rate; none if that is no filter, or too large a one.
+    /// Sizes a filter. `None` if the arguments are invalid or it would be too large.
     pub fn new(capacity: u64, error_rate: f64) -> Option<Self> {
         if capacity == 0 || !(error_rate > 0.0 && error_rate < 1.0) {
             return None;
@@ -125,7 +124,7 @@ impl Shape {
         })
     }
 
-    /// Whether a filter that was written somewhere can have it.
+    /// Whether loaded parameters are consistent and within limits.
     pub fn is_sound(&self) -> bool {
         let is_rate = self.error_rate > 0.0 && self.error_rate < 1.0;
         is_rate
@@ -143,12 +142,11 @@ impl Shape {
     }
 }
 
-/// How many bits an item sets, where there are so many bits for each.
+/// The optimal number of hash functions.
 fn hashes(bits_per_item: f64) -> u64 {
     (std::f64::consts::LN_2 * bits_per_item).ceil() as u64
 }
 
-/// A filter.
 #[derive(Clone, Debug)]
 pub(super) struct Filter {
     shape: Shape,
@@ -158,7 +156,6 @@ pub(super) struct Filter {
 }
 
 impl Filter {
-    /// An empty one.
     pub(super) fn new(shape: Shape) -> Self {
         let bytes = usize::try_from(shape.bytes()).expect("shapes are bounded");
         // Every page is allocated now, as it is after a restart, so that `maxmemory` counts it.
@@ -174,7 +171,7 @@ impl Filter {
         }
     }
 
-    /// One with `len` items whose bits are these; none if they do not fit the shape.
+    /// Restores a filter with `len` items. `None` if `shape` is invalid or does not match `bits`.
     pub(super) fn from_bits(shape: Shape, len: u64, bits: &[u8]) -> Option<Self> {
         let fits = shape.is_sound() && bits.len() as u64 == shape.bytes();
         fits.then(|| Self {
@@ -184,7 +181,6 @@ impl Filter {
         })
     }
 
-    /// Its facts.
     pub(super) const fn shape(&self) -> &Shape {
         &self.shape
     }
@@ -194,7 +190,7 @@ impl Filter {
         self.len
     }
 
-    /// Sets how many items were added, where a dump says so before it brings the bits.
+    /// Sets the item count from a dump header, which arrives before the bits.
     pub(super) const fn set_len(&mut self, len: u64) {
         self.len = len;
     }
@@ -209,13 +205,13 @@ impl Filter {
         })
     }
 
-    /// Whether it may hold the item; if not, then it does not.
+    /// Whether the item may be present. There are no false negatives.
     pub(super) fn contains(&self, hash: ItemHash) -> bool {
         self.bits_of(hash)
             .all(|(page, byte, mask)| self.pages[page][byte] & mask != 0)
     }
 
-    /// Adds an item; says whether that changed anything.
+    /// Adds an item. Returns whether that changed anything.
     pub(super) fn add(&mut self, hash: ItemHash) -> bool {
         let mut is_new = false;
         for (page, byte, mask) in self.bits_of(hash) {
@@ -228,12 +224,12 @@ impl Filter {
         is_new
     }
 
-    /// The bits, piece by piece.
+    /// The pages of the bit array, in order.
     pub(super) fn pages(&self) -> impl Iterator<Item = &[u8]> {
         self.pages.iter().map(|page| &page[..])
     }
 
-    /// Up to `len_max` bytes of the bits from a position on.
+    /// Reads up to `len_max` bytes of the bit array at a byte offset.
     pub(super) fn read(&self, from: u64, len_max: usize) -> Vec<u8> {
         let left = usize::try_from(self.shape.bytes().saturating_sub(from)).unwrap_or(usize::MAX);
         let mut bytes = Vec::with_capacity(left.min(len_max));
@@ -252,7 +248,7 @@ impl Filter {
         bytes
     }
 
-    /// Puts bytes of the bits at a position; says whether they fit.
+    /// Overwrites the bit array at a byte offset. Returns whether the bytes fit.
     pub(super) fn write(&mut self, from: u64, bytes: &[u8]) -> bool {
         let end = from.checked_add(bytes.len() as u64);
         if end.is_none_or(|end| end > self.shape.bytes()) {
@@ -269,13 +265,13 @@ impl Filter {
         true
     }
 
-    /// The bytes of its allocations. Pages that are shared count in full.
+    /// The heap size in bytes. Pages that are shared count in full.
     pub(super) fn allocated_bytes(&self) -> usize {
         let pages: usize = self.pages.iter().map(|page| page.len()).sum();
         pages + self.pages.capacity() * size_of::<Arc<[u8]>>()
     }
 
-    /// How many allocations freeing it takes.
+    /// The number of allocations, as a measure of the cost of freeing it.
     pub(super) fn weight(&self) -> usize {
         self.pages.len()
     }
@@ -297,8 +293,8 @@ mod tests {
     }
 
     #[test]
-    fn hashes_are_those_of_the_algorithms_author() {
-        // As the module's own copy of the reference implementation gives them.
+    fn murmur_matches_the_reference_implementation() {
+        // The expected values come from the reference implementation bundled with `RedisBloom`.
         for (text, want) in [
             (&b""[..], 0x1ab1_1ea5_a7b2_c56e_u64),
             (&b"a"[..], 0x4292_cee2_27b9_150a_u64),

@@ -1,18 +1,18 @@
-//! Bloom filters as bytes: the record of Redis's module in RDB files, and the pieces of BF.SCANDUMP.
+//! Serialization of Bloom filters: the `RedisBloom` RDB record, and BF.SCANDUMP chunks.
 //!
-//! What always holds: input is hostile; no filter is made from a header that does not agree with
-//! itself.
+//! Input is untrusted. An inconsistent header is rejected.
 
 use holdfast_formats::rdb::{ModuleReader, ModuleWriter, module_id};
 
 use super::filter::{Filter, Shape};
 use super::{BloomFilter, Growth, Hashing};
 
-/// The version of records that is written: that of `RedisBloom` since 2.2. Before, 1.1.1 wrote 3 and 1.0.0 wrote 1.
+/// The record version to write, as in `RedisBloom` since 2.2. Release 1.1.1 wrote 3, and 1.0.0
+/// wrote 1.
 const VERSION: u16 = 4;
-/// Options are there since this version.
+/// The first record version with an options field.
 const VERSION_OPTIONS: u16 = 2;
-/// Before there was a growth, each filter got the next one of twice its size.
+/// The expansion factor of records that do not store one.
 const EARLY_GROWTH: u64 = 2;
 
 /// Bits are not rounded up to a power of two.
@@ -22,10 +22,10 @@ const HASH_64: u32 = 4;
 /// The filter does not grow.
 const NO_SCALING: u32 = 8;
 
-/// Most filters in a row: each is at least as large as the one before.
+/// The maximum number of sub-filters in a dump. Each is at least as large as its predecessor.
 const FILTERS_MAX: u64 = 1024;
 
-/// Bytes of a dump's head, and of each filter in it.
+/// The size of a dump's fixed header, and of each sub-filter description after it.
 const HEAD_BYTES: usize = 20;
 const FILTER_BYTES: usize = 53;
 
@@ -70,7 +70,7 @@ impl BloomFilter {
         })
     }
 
-    /// What the module saves.
+    /// Encodes the filter as a `RedisBloom` RDB record.
     pub fn to_record(&self) -> Vec<u8> {
         let mut writer = ModuleWriter::default();
         writer.unsigned(self.items_count());
@@ -84,7 +84,7 @@ impl BloomFilter {
             writer.unsigned(shape.hashes);
             writer.double(shape.bits_per_item);
             writer.unsigned(shape.bits);
-            // The logarithm of the bits, where they are rounded.
+            // The log2 of the bit count, or 0 if that is not rounded to a power of two.
             writer.unsigned(0);
             writer.string(&filter.read(0, usize::MAX));
             writer.unsigned(filter.len());
@@ -92,7 +92,7 @@ impl BloomFilter {
         writer.finish()
     }
 
-    /// The filter that a version of the module saved, if it is one.
+    /// Decodes a `RedisBloom` RDB record. `None` if it is invalid or the version is unknown.
     pub fn from_record(version: u16, record: &[u8]) -> Option<Self> {
         if !(1..=VERSION).contains(&version) {
             return None;
@@ -126,7 +126,7 @@ impl BloomFilter {
         (filter.items_count() == len).then_some(filter)
     }
 
-    /// The first piece of a dump: all but the bits.
+    /// The first chunk of a dump: everything except the bit arrays.
     pub fn dump_head(&self) -> Vec<u8> {
         let mut head = Vec::with_capacity(HEAD_BYTES + FILTER_BYTES * self.filters.len());
         head.extend(self.items_count().to_le_bytes());
@@ -155,7 +155,7 @@ impl BloomFilter {
         head
     }
 
-    /// A filter without bits from the first piece of a dump, if it is one.
+    /// Creates a zeroed filter from the first chunk of a dump. `None` if the chunk is invalid.
     pub fn from_dump_head(head: &[u8]) -> Option<Self> {
         let (start, mut rest) = head.split_first_chunk::<HEAD_BYTES>()?;
         let mut start = Bytes(start);
@@ -181,7 +181,7 @@ impl BloomFilter {
         (rest.is_empty() && filter.items_count() == len).then_some(filter)
     }
 
-    /// Which filter a position in all bits is in, and where in that.
+    /// Maps a byte offset in the concatenated bit arrays to a sub-filter and an offset in it.
     fn place(&self, mut position: u64) -> Option<(usize, u64)> {
         for (number, filter) in self.filters.iter().enumerate() {
             if position < filter.shape().bytes() {
@@ -192,13 +192,13 @@ impl BloomFilter {
         None
     }
 
-    /// Up to `len_max` bytes of the bits from a position on; none at the end.
+    /// Reads up to `len_max` bytes of the bit arrays at a byte offset. `None` at the end.
     pub fn dump_bits(&self, position: u64, len_max: usize) -> Option<Vec<u8>> {
         let (number, from) = self.place(position)?;
         Some(self.filters.get(number)?.read(from, len_max))
     }
 
-    /// Puts bytes of the bits at a position; says whether they fit into one filter.
+    /// Overwrites the bit arrays at a byte offset. Returns whether the bytes fit one sub-filter.
     pub fn load_bits(&mut self, position: u64, bytes: &[u8]) -> bool {
         let place = self.place(position);
         place.is_some_and(|(number, from)| self.filters[number].write(from, bytes))
@@ -226,8 +226,8 @@ fn read_filter(bytes: &[u8]) -> Option<(Shape, u64)> {
     is_sound.then_some((shape, len))
 }
 
-/// How many bits a filter uses: where they are rounded, as before `RedisBloom` 2.2, it is their logarithm that
-/// counts, and their number may be missing.
+/// The effective bit count. Filters from before `RedisBloom` 2.2 round it to a power of two. Their
+/// stored logarithm takes precedence, and the count may be missing.
 fn bits_in_use(bits: u64, logarithm: u64) -> Option<u64> {
     match u32::try_from(logarithm).ok()? {
         0 => Some(bits),
@@ -235,7 +235,7 @@ fn bits_in_use(bits: u64, logarithm: u64) -> Option<u64> {
     }
 }
 
-/// Numbers from the front of some bytes.
+/// A reader of little-endian integers.
 struct Bytes<'a>(&'a [u8]);
 
 impl Bytes<'_> {

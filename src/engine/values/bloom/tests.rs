@@ -1,4 +1,4 @@
-//! Bloom filters as a whole: what they promise, and the way to bytes and back.
+//! Tests of Bloom filter error rates, growth and serialization.
 
 use holdfast_formats::rdb::{Part, RdbReader, Record, module_version};
 
@@ -19,7 +19,7 @@ fn filled(capacity: u64, rate: f64, growth: Growth, items: u32) -> BloomFilter {
 }
 
 #[test]
-fn no_item_is_missed_and_few_that_are_absent_are_found() {
+fn no_false_negatives_and_false_positives_within_the_error_rate() {
     const ABSENT: u32 = 1_000_000;
     for (rate, capacity, growth, items) in [
         (0.01, 100, Growth::Times(2), 20_000),
@@ -47,7 +47,7 @@ fn a_filter_grows_or_is_full() {
 }
 
 #[test]
-fn a_dump_and_a_record_come_back() {
+fn dumps_and_records_round_trip() {
     for filter in [
         filled(10, 0.01, Growth::Times(3), 500),
         filled(500, 0.2, Growth::Never, 300),
@@ -67,7 +67,7 @@ fn a_dump_and_a_record_come_back() {
 }
 
 #[test]
-fn bytes_that_do_not_agree_with_themselves_are_no_filter() {
+fn truncated_or_oversized_filters_are_rejected() {
     let filter = filled(10, 0.01, Growth::Times(2), 30);
     let (head, record) = (filter.dump_head(), filter.to_record());
     for cut in 0..head.len() {
@@ -79,15 +79,15 @@ fn bytes_that_do_not_agree_with_themselves_are_no_filter() {
             "{cut}"
         );
     }
-    // A filter of all the memory there is.
+    // A header that claims a 1 PiB filter.
     let mut large = head.clone();
     large[20..28].copy_from_slice(&(1_u64 << 50).to_le_bytes());
     large[28..36].copy_from_slice(&(1_u64 << 53).to_le_bytes());
     assert!(BloomFilter::from_dump_head(&large).is_none());
 }
 
-/// The filter at the key `filter` in a file that Redis 7.0 wrote with a release of the module: it was made for
-/// 20 items and got the numbers from 0 to 99.
+/// Loads the key `filter` from an RDB file written by Redis 7.0 with `RedisBloom`. The filter was
+/// created with capacity 20, and holds the numbers 0 to 99.
 fn saved_by_server(file: &[u8]) -> (u16, BloomFilter) {
     let mut reader = RdbReader::new(file, None).expect("an RDB file");
     let mut found = None;
@@ -109,9 +109,9 @@ fn saved_by_server(file: &[u8]) -> (u16, BloomFilter) {
     found.expect("the key is there")
 }
 
-/// The servers answered to BF.EXISTS for the absent numbers from 100 to 2999 what stands here.
+/// The expected false positives are those servers' BF.EXISTS replies for 100 to 2999.
 #[test]
-fn filters_of_each_version_answer_as_in_their_server() {
+fn loaded_filters_match_redisbloom_for_each_record_version() {
     const FILES: [&[u8]; 3] = [
         include_bytes!("../../../formats/fuzz/seeds/bloom-1.rdb"),
         include_bytes!("../../../formats/fuzz/seeds/bloom-3.rdb"),

@@ -1,20 +1,20 @@
-//! Cells of the grid: with each step, a cell is cut into four.
+//! Cells of the geohash grid. Each step of precision divides a cell into four.
 
 use super::{LATITUDE_MAX, LONGITUDE_MAX, Place};
 
-/// Steps of the finest grid, which scores are of.
+/// The precision of scores, in bits per axis.
 pub const STEPS_MAX: u32 = 26;
 
-/// The bits of a cell's number that are its longitude's; the others are its latitude's.
+/// The longitude bits of a geohash. The other bits hold the latitude.
 const LONGITUDE_BITS: u64 = 0xaaaa_aaaa_aaaa_aaaa;
 const LATITUDE_BITS: u64 = !LONGITUDE_BITS;
 
 /// A cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cell {
-    /// Its number: bits of latitude and longitude in turns, the lowest one of the latitude.
+    /// Interleaved latitude and longitude bits. The lowest bit belongs to the latitude.
     pub bits: u64,
-    /// How fine its grid is.
+    /// The precision, in bits per axis.
     pub steps: u32,
 }
 
@@ -52,7 +52,7 @@ impl Cell {
         self.aligned() as f64
     }
 
-    /// The lowest score behind those of the places in it.
+    /// The exclusive upper bound of the scores in the cell.
     pub fn end_score(self) -> f64 {
         let next = Self {
             bits: self.bits + 1,
@@ -65,8 +65,7 @@ impl Cell {
         self.bits << (2 * (STEPS_MAX - self.steps))
     }
 
-    /// The cell so many columns to the east and rows to the north, one at most, around the edge of
-    /// the map if need be.
+    /// The neighbouring cell at an offset of -1, 0 or 1 on each axis. Wraps around the map.
     pub fn beside(self, east: i8, north: i8) -> Self {
         Self {
             bits: self.moved(LONGITUDE_BITS, east) | self.moved(LATITUDE_BITS, north),
@@ -74,13 +73,13 @@ impl Cell {
         }
     }
 
-    /// The bits of an axis as a number of their own, one more or less. Those between them are set
-    /// or cleared so that a carry or a borrow runs through.
+    /// Increments or decrements one axis. The other axis's bits are filled so that a carry or
+    /// borrow propagates through them.
     fn moved(self, axis: u64, by: i8) -> u64 {
         let unused = 64 - 2 * self.steps;
         let (own, others) = (self.bits & axis, !axis >> unused);
         let moved = match by {
-            // The easternmost longitude of all lies in a column behind the last one. It stays.
+            // Not masked: longitude 180 encodes as one column past the last, which is kept.
             0 => return own,
             1.. => own.wrapping_add(others + 1),
             _ => (own | others).wrapping_sub(others + 1),

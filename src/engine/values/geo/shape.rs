@@ -4,7 +4,7 @@ use super::cell::{Cell, STEPS_MAX};
 use super::sphere::{degrees_along, degrees_of, distance_m};
 use super::{LATITUDE_MAX, Place};
 
-/// Half of the map's width at the equator, in metres, as a square map has it.
+/// Half the width of the Mercator map at the equator, in metres.
 const MAP_M: f64 = 20_037_726.37;
 
 /// A part of the map that can be searched.
@@ -15,12 +15,12 @@ pub(crate) trait Region {
     fn distance_within(&self, place: Place) -> Option<f64>;
 }
 
-/// What is searched around a place; metres.
+/// The shape of a search, in metres.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Shape {
     /// A circle.
     Circle {
-        /// From the place to its edge.
+        /// The radius.
         radius_m: f64,
     },
     /// A box whose sides run north and east.
@@ -29,7 +29,7 @@ pub enum Shape {
         width_m: f64,
         /// From south to north.
         height_m: f64,
-        /// From the place to a corner.
+        /// The distance from the centre to a corner.
         corner_m: f64,
     },
 }
@@ -37,13 +37,13 @@ pub enum Shape {
 /// A shape on the map.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Area {
-    /// Its middle.
+    /// The centre.
     pub centre: Place,
-    /// What it is.
+    /// The shape and its size.
     pub shape: Shape,
 }
 
-/// Edges in degrees.
+/// A bounding box, in degrees.
 #[derive(Clone, Copy)]
 pub(super) struct Bounds {
     pub(super) west: f64,
@@ -53,7 +53,7 @@ pub(super) struct Bounds {
 }
 
 impl Area {
-    /// How far from its middle a place is, in metres, if it lies within.
+    /// The distance of a place from the centre in metres, if it is inside the area.
     pub fn distance_within(&self, place: Place) -> Option<f64> {
         match self.shape {
             Shape::Circle { radius_m } => {
@@ -78,8 +78,7 @@ impl Area {
         }
     }
 
-    /// The cells that cover it, in the order in which they are searched: the one in the middle and
-    /// those around it that are needed.
+    /// The covering cells in search order: the centre cell, then the neighbours that are needed.
     pub fn cells(&self) -> Vec<Cell> {
         let reach_m = match self.shape {
             Shape::Circle { radius_m } => radius_m,
@@ -100,7 +99,7 @@ impl Area {
             latitude,
         } = self.centre;
         let rows = degrees_of(half_height_m);
-        // A degree of longitude is shortest on the side of the pole.
+        // A degree of longitude is shortest on the side nearer to the pole.
         let columns = if latitude < 0.0 {
             degrees_along(half_width_m, latitude - rows)
         } else {
@@ -149,9 +148,8 @@ pub(super) fn covering(centre: Place, bounds: Bounds, reach_m: f64) -> Vec<Cell>
             continue;
         }
         let cell = middle.beside(east, north);
-        // Two directions may lead to the same cell around the edge of the map. Redis passes over
-        // it only directly after the other one, which is where it always comes, and counts the
-        // middle as no cell before.
+        // Two directions may wrap around to the same cell. Such duplicates are consecutive. As in
+        // Redis, compare only with the previous cell, and never with the centre cell.
         if cells.len() == 1 || cells.last() != Some(&cell) {
             cells.push(cell);
         }
@@ -159,7 +157,7 @@ pub(super) fn covering(centre: Place, bounds: Bounds, reach_m: f64) -> Vec<Cell>
     cells
 }
 
-/// How fine the grid may be for nine cells to cover a shape.
+/// Estimates the highest precision at which nine cells cover a shape.
 fn steps_for(centre: Place, mut reach_m: f64) -> u32 {
     if reach_m == 0.0 {
         return STEPS_MAX;
@@ -169,14 +167,14 @@ fn steps_for(centre: Place, mut reach_m: f64) -> u32 {
         reach_m *= 2.0;
         steps += 1;
     }
-    // Two less, so that the shape is covered mostly; less again where meridians are close.
+    // Two steps coarser covers most shapes. Go coarser still near the poles, where cells narrow.
     steps -= 2;
     let latitude = centre.latitude.abs();
     steps -= i32::from(latitude > 66.0) + i32::from(latitude > 80.0);
     u32::try_from(steps.max(1)).map_or(STEPS_MAX, |steps| steps.min(STEPS_MAX))
 }
 
-/// Whether the cells around one reach the edges in all four directions.
+/// Whether the neighbours of `middle` reach the bounding box on all four sides.
 fn reaches(middle: Cell, bounds: Bounds) -> bool {
     let north = middle.beside(0, 1).latitudes().1;
     let south = middle.beside(0, -1).latitudes().0;
@@ -187,7 +185,7 @@ fn reaches(middle: Cell, bounds: Bounds) -> bool {
     !falls_short
 }
 
-/// Whether the cell in the middle reaches farther than the shape on this side.
+/// Whether a neighbour can be skipped, because `middle` extends past the shape on its side.
 fn is_needless(middle: Cell, bounds: Bounds, east: i8, north: i8) -> bool {
     let (west_edge, east_edge) = middle.longitudes();
     let (south_edge, north_edge) = middle.latitudes();

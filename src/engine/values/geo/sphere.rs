@@ -1,8 +1,7 @@
-//! Distances on a ball the size of Earth.
+//! Distances on a spherical Earth.
 
 use super::Place;
 
-/// The radius of the ball, in metres.
 const EARTH_RADIUS_M: f64 = 6_372_797.560_856;
 const RADIANS_PER_DEGREE: f64 = std::f64::consts::PI / 180.0;
 
@@ -10,12 +9,12 @@ pub(super) fn radians(degrees: f64) -> f64 {
     degrees * RADIANS_PER_DEGREE
 }
 
-/// The angle in degrees that a way of so many metres covers at the centre of Earth.
+/// The central angle, in degrees, of a great-circle arc of this length.
 pub(super) fn degrees_of(metres: f64) -> f64 {
     metres / EARTH_RADIUS_M / RADIANS_PER_DEGREE
 }
 
-/// The same at a latitude, along its circle.
+/// The degrees of longitude that this distance spans at a latitude.
 pub(super) fn degrees_along(metres: f64, latitude: f64) -> f64 {
     metres / EARTH_RADIUS_M / radians(latitude).cos() / RADIANS_PER_DEGREE
 }

@@ -1,4 +1,4 @@
-//! Places, their scores, and which cells a shape is looked for in.
+//! Tests of geohash scores and covering cells.
 
 use super::*;
 
@@ -21,7 +21,7 @@ impl Random {
 }
 
 #[test]
-fn scores_stand_for_places_nearby() {
+fn scores_decode_to_within_a_metre_of_the_place() {
     assert_eq!(place(13.361389, 38.115556).score(), 3_479_099_956_230_698.0);
     assert_eq!(Place::new(180.1, 0.0), None);
     assert_eq!(Place::new(0.0, -85.1), None);
@@ -35,7 +35,7 @@ fn scores_stand_for_places_nearby() {
 }
 
 #[test]
-fn geohashes_are_those_of_the_usual_grid() {
+fn geohash_strings_use_the_standard_grid() {
     for (longitude, latitude, want) in [
         (13.361389, 38.115556, "sqc8b49rny0"),
         (15.087269, 37.502669, "sqdtr74hyu0"),
@@ -68,7 +68,7 @@ fn cells_cover_their_shape() {
         let cells = area.cells();
         assert!((1..=9).contains(&cells.len()), "{} cells", cells.len());
         for _ in 0..20 {
-            // Degrees are shorter near the poles; what lies outside is passed over.
+            // Degrees are shorter near the poles. Places outside the shape are skipped.
             let degrees = reach_m / 100_000.0;
             let longitude = centre.longitude + random.share() * degrees;
             let latitude = centre.latitude + random.share() * degrees;

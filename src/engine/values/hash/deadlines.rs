@@ -1,7 +1,7 @@
-//! When the fields of one hash expire: a table from field to deadline, and all deadlines in order.
+//! The expiry times (deadlines) of a hash's fields, indexed by field and by time.
 //!
-//! What always holds: `by_time` has exactly the deadlines of `by_field`, each with the hash of its
-//! field; so a field costs its name, 12 bytes beside it, a table slot and 16 bytes of order.
+//! `by_time` holds exactly the deadlines of `by_field`, each with the hash of its field name. A
+//! field costs its name, a 12-byte header, a table slot and 16 bytes in `by_time`.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use crate::hashing::HashSeed;
 use crate::packed::Packed;
 use crate::table::SharedTable;
 
-/// A field's name behind its deadline.
+/// A deadline followed by the field name.
 type Deadline = Packed<i64>;
 
 /// The deadlines of a hash's fields.
@@ -48,12 +48,12 @@ impl Deadlines {
             .map(|field| (field.bytes(), *field.header()))
     }
 
-    /// The earliest of all.
+    /// The earliest deadline.
     pub(super) fn first(&self) -> Option<i64> {
         self.by_time.first().map(|&(at_ms, _)| at_ms)
     }
 
-    /// Whether more than `count` are due. It looks at no more than that many.
+    /// Whether more than `count` fields have expired. Takes time linear in `count`.
     pub(super) fn are_more_due_than(&self, count: usize, now_ms: i64) -> bool {
         let mut due = self.by_time.range(..=(now_ms, u64::MAX));
         self.len() > count && due.nth(count).is_some()
@@ -64,11 +64,11 @@ impl Deadlines {
         if self.by_time.len() == self.len() {
             return self.by_time.range(..=(now_ms, u64::MAX)).count();
         }
-        // Two fields share a position in the order, or this is a copy without the order.
+        // Two fields share a `by_time` entry, or this is a copy without `by_time`.
         self.iter().filter(|&(_, at_ms)| at_ms <= now_ms).count()
     }
 
-    /// The latest of all.
+    /// The latest deadline.
     pub(super) fn last(&self) -> Option<i64> {
         self.by_time.last().map(|&(at_ms, _)| at_ms)
     }
@@ -88,7 +88,7 @@ impl Deadlines {
         self.take(hash, |field| field.bytes() == name);
     }
 
-    /// Takes out the name of a field whose time has come, the earliest first.
+    /// Removes the earliest deadline if it has passed, and returns the field name.
     pub(super) fn take_due(&mut self, now_ms: i64) -> Option<Box<[u8]>> {
         let &(at_ms, hash) = self.by_time.first()?;
         if at_ms > now_ms {
@@ -108,7 +108,7 @@ impl Deadlines {
             .by_field
             .remove(hash, is_it, |field| seed.hash(field.bytes()))?;
         self.bytes -= field.allocated_bytes();
-        // Two fields with one hash and one deadline share their place in the order.
+        // Fields with the same hash and deadline share one `by_time` entry.
         let at_ms = *field.header();
         let is_shared = self
             .by_field
@@ -127,7 +127,7 @@ impl Deadlines {
         self.by_field.allocated_bytes() + self.bytes + order
     }
 
-    /// A copy without the order, and with the table shared.
+    /// A copy that shares `by_field` and omits `by_time`.
     pub(super) fn to_captured(&self) -> Self {
         Self {
             by_field: self.by_field.clone(),

@@ -9,7 +9,7 @@ use crate::packed::Packed;
 use crate::table::SharedTable;
 use crate::values::encodings::Encodings;
 
-/// A hash, but for the deadlines of its fields.
+/// The fields and values of a hash, without TTLs.
 #[derive(Clone, Debug)]
 pub(super) struct PlainHash(Inner);
 
@@ -88,18 +88,17 @@ impl Fields {
 }
 
 impl PlainHash {
-    /// A hash without fields.
     pub(super) fn new() -> Self {
         Self(Inner::Listpack(Listpack::new()))
     }
 
-    /// A hash from a listpack that was one.
+    /// Wraps a listpack that came from a hash, without checks.
     pub(super) const fn of_own_block(block: Listpack) -> Self {
         Self(Inner::Listpack(block))
     }
 
-    /// A hash from a listpack of distinct fields and their values, in a table if there are too many. Values that
-    /// are longer than new ones may be stay packed, as in Redis.
+    /// Creates a hash from a listpack of distinct fields and their values. Converts it to a table
+    /// if there are too many. As in Redis, values over the length threshold do not convert it.
     pub(super) fn from_listpack(block: Listpack, encodings: &Encodings) -> Self {
         let fits = block.len() / 2 <= encodings.hash_max_listpack_entries;
         let mut hash = Self(Inner::Listpack(block));
@@ -109,7 +108,6 @@ impl PlainHash {
         hash
     }
 
-    /// A look at it.
     #[inline]
     pub(super) fn view(&self) -> PlainRef<'_> {
         match &self.0 {
@@ -118,7 +116,6 @@ impl PlainHash {
         }
     }
 
-    /// Sets a field.
     pub(super) fn set(&mut self, name: &[u8], value: &[u8], encodings: &Encodings) -> SetField {
         self.convert_if_due(name, value, encodings);
         match &mut self.0 {
@@ -130,7 +127,7 @@ impl PlainHash {
                     block.append_pair(name, value);
                     SetField::Added
                 };
-                // Nothing may have been added: the threshold is lowered at run time, too.
+                // Check after a replacement too: the threshold can be lowered at run time.
                 if block.len() / 2 > encodings.hash_max_listpack_entries {
                     self.convert(encodings.seed);
                 }
@@ -162,7 +159,7 @@ impl PlainHash {
         self.0 = Inner::Table(Box::new(fields));
     }
 
-    /// Removes a field; says whether it was there.
+    /// Removes a field. Returns whether it existed.
     pub(super) fn remove(&mut self, name: &[u8]) -> bool {
         match &mut self.0 {
             Inner::Listpack(block) => {
@@ -184,7 +181,7 @@ impl PlainHash {
     }
 }
 
-/// A look at a hash, but for the deadlines of its fields.
+/// A borrowed view of a `PlainHash`.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum PlainRef<'a> {
     Listpack(ListpackRef<'a>),
@@ -192,7 +189,7 @@ pub(super) enum PlainRef<'a> {
 }
 
 impl<'a> PlainRef<'a> {
-    /// The packed form, while it is in use.
+    /// The listpack, if the hash uses that encoding.
     pub(super) const fn as_listpack(self) -> Option<ListpackRef<'a>> {
         match self {
             Self::Listpack(block) => Some(block),
@@ -208,7 +205,6 @@ impl<'a> PlainRef<'a> {
         })
     }
 
-    /// Number of fields.
     pub(super) fn len(self) -> usize {
         match self {
             Self::Listpack(block) => block.len() / 2,
@@ -216,7 +212,6 @@ impl<'a> PlainRef<'a> {
         }
     }
 
-    /// The value of a field.
     pub(super) fn get(self, name: &[u8]) -> Option<Element<'a>> {
         match self {
             Self::Listpack(block) => block.element(value_position(block, name)?),
@@ -224,7 +219,6 @@ impl<'a> PlainRef<'a> {
         }
     }
 
-    /// Whether there is such a field.
     pub(super) fn contains(self, name: &[u8]) -> bool {
         match self {
             Self::Listpack(block) => block.find(name, 1).is_some(),
@@ -232,7 +226,7 @@ impl<'a> PlainRef<'a> {
         }
     }
 
-    /// All fields with their values: in order of insertion while packed, in no order after that.
+    /// All fields and values: in insertion order for a listpack, otherwise unordered.
     pub(super) fn iter(self) -> impl Iterator<Item = (Element<'a>, Element<'a>)> {
         let (block, fields) = match self {
             Self::Listpack(block) => (Some(block), None),
@@ -246,8 +240,8 @@ impl<'a> PlainRef<'a> {
         block.into_iter().flat_map(pairs).chain(in_table)
     }
 
-    /// Visits about `count` fields from a position on; `None` once all have been visited. A packed
-    /// hash is visited as a whole.
+    /// Visits about `count` fields from a cursor; `None` once all have been visited. A packed hash
+    /// is visited as a whole.
     pub(super) fn scan(
         self,
         from: u64,
@@ -270,7 +264,7 @@ impl<'a> PlainRef<'a> {
         }
     }
 
-    /// One field at random, each with the same chance.
+    /// A uniformly random field.
     pub(super) fn random(
         self,
         random: &mut dyn FnMut() -> u64,
@@ -290,7 +284,7 @@ impl<'a> PlainRef<'a> {
         }
     }
 
-    /// The name that `OBJECT ENCODING` answers.
+    /// The name that `OBJECT ENCODING` reports.
     pub(super) const fn encoding_name(self) -> &'static str {
         match self {
             Self::Listpack(_) => "listpack",
@@ -298,7 +292,7 @@ impl<'a> PlainRef<'a> {
         }
     }
 
-    /// The bytes of a table and its fields; those of a listpack.
+    /// The size of the listpack, or of the table and its fields.
     pub(super) fn allocated_bytes(self) -> usize {
         match self {
             Self::Listpack(block) => block.bytes_len(),
@@ -308,7 +302,7 @@ impl<'a> PlainRef<'a> {
         }
     }
 
-    /// How many allocations freeing it takes.
+    /// The number of allocations, as a measure of the cost of freeing it.
     pub(super) fn weight(self) -> usize {
         match self {
             Self::Listpack(_) => 1,

@@ -16,7 +16,7 @@ fn get(dense: &[u8], index: usize) -> u8 {
     u8::try_from(value).expect("six bits")
 }
 
-/// Raises a register; says whether it was lower.
+/// Raises a register. Returns whether it was lower.
 pub(super) fn raise(dense: &mut [u8], index: usize, rank: u8) -> bool {
     let is_higher = rank > get(dense, index);
     if is_higher {
@@ -36,7 +36,7 @@ fn set(dense: &mut [u8], index: usize, value: u8) {
     }
 }
 
-/// The byte in which a register begins, and how many bits of it come before.
+/// The byte offset and bit shift of a register.
 const fn place(index: usize) -> (usize, usize) {
     (index * REGISTER_BITS / 8, index * REGISTER_BITS % 8)
 }
@@ -45,7 +45,7 @@ fn pair(dense: &[u8], at: usize) -> u16 {
     u16::from_le_bytes([dense[at], dense.get(at + 1).copied().unwrap_or(0)])
 }
 
-/// Every register, in order: four of them are three bytes.
+/// All registers in order, in groups of four (three bytes).
 pub(super) fn groups(dense: &[u8]) -> impl Iterator<Item = [u8; 4]> {
     dense.chunks_exact(3).map(|bytes| {
         let [one, two, three] = <[u8; 3]>::try_from(bytes).expect("a chunk has three bytes");

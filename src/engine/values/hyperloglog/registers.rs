@@ -1,12 +1,12 @@
-//! All registers as plain numbers: what several strings come to together, and the estimate.
+//! Unpacked registers for merging, and the cardinality estimator.
 
 use super::{
     Corrupt, Encoding, HEADER_BYTES, RANK_MAX, REGISTERS_COUNT, Run, dense, encoding, runs,
 };
 
-/// A register holds six bits; what a damaged string has above the largest rank does not count.
+/// A register has six bits. Values above the maximum rank, from a corrupt string, are ignored.
 const HISTOGRAM_LEN: usize = 64;
-/// The constant of the estimator for endlessly many registers: 1 / (2 ln 2).
+/// The estimator's constant in the limit of infinitely many registers: 1 / (2 ln 2).
 const ALPHA: f64 = 0.721_347_520_444_481_7;
 
 /// All registers.
@@ -25,10 +25,10 @@ impl Registers {
         &*self.0
     }
 
-    /// Takes the higher of each of its own registers and of each in a string.
+    /// Merges in the registers of a string, keeping the maximum of each.
     ///
     /// # Errors
-    /// The runs are corrupt, or there are no registers at all.
+    /// The runs are corrupt, or the string is not a HyperLogLog.
     pub fn merge(&mut self, bytes: &[u8]) -> Result<(), Corrupt> {
         let (known, body) = parts(bytes)?;
         if known == Encoding::Dense {
@@ -51,7 +51,7 @@ impl Registers {
         whole(at)
     }
 
-    /// About how many different elements were added.
+    /// The estimated cardinality.
     pub fn estimate(&self) -> u64 {
         let mut histogram = [0; HISTOGRAM_LEN];
         for &value in self.all() {
@@ -74,10 +74,10 @@ const fn whole(registers_count: usize) -> Result<(), Corrupt> {
     }
 }
 
-/// About how many different elements were added to one string.
+/// The estimated cardinality of one string.
 ///
 /// # Errors
-/// The runs are corrupt, or there are no registers at all.
+/// The runs are corrupt, or the string is not a HyperLogLog.
 pub fn estimate_of(bytes: &[u8]) -> Result<u64, Corrupt> {
     let (known, body) = parts(bytes)?;
     let mut histogram = [0; HISTOGRAM_LEN];
@@ -115,7 +115,7 @@ fn estimate(histogram: &[usize; HISTOGRAM_LEN]) -> u64 {
     (ALPHA * all * all / sum).round() as u64
 }
 
-/// The share of the registers that are not at the largest rank.
+/// Ertl's tau function. `share` is the fraction of registers below the maximum rank.
 fn tau(share: f64) -> f64 {
     if share == 0.0 || share == 1.0 {
         return 0.0;
@@ -132,7 +132,7 @@ fn tau(share: f64) -> f64 {
     }
 }
 
-/// The share of the registers that are zero.
+/// Ertl's sigma function. `share` is the fraction of registers that are zero.
 fn sigma(share: f64) -> f64 {
     if share == 1.0 {
         return f64::INFINITY;

@@ -1,8 +1,8 @@
 //! Registers as runs of one or two bytes. How runs are split and joined is part of the format: the
 //! same elements in the same order give the same bytes as in Redis.
 //!
-//! `00zzzzzz` is up to 64 zeros, `01zzzzzz zzzzzzzz` up to 16,384, `1vvvvvll` up to four times a
-//! value up to 32; all numbers are kept less one.
+//! `00zzzzzz` encodes up to 64 zeros, `01zzzzzz zzzzzzzz` up to 16,384, and `1vvvvvll` up to four
+//! registers with a value up to 32. Lengths and values are stored minus one.
 
 use std::ops::Range;
 
@@ -13,15 +13,15 @@ use super::{Corrupt, HEADER_BYTES, REGISTERS_COUNT};
 const SHORT_ZEROS_MAX: usize = 64;
 const VALUE_MAX: u8 = 32;
 const VALUES_MAX: usize = 4;
-/// After a change, this many runs from the one before it on are looked at, and joined.
+/// How many runs are checked for merging after a change, starting with the preceding run.
 const JOIN_RUNS_MAX: usize = 5;
 
-/// Registers that follow each other and are equal.
+/// Consecutive registers with the same value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Run {
     /// Zeros.
     Zeros {
-        /// How many.
+        /// The number of registers.
         len: usize,
         /// How many bytes the run takes.
         bytes_len: usize,
@@ -30,7 +30,7 @@ pub enum Run {
     Value {
         /// The value.
         value: u8,
-        /// How many times.
+        /// The number of registers.
         len: usize,
     },
 }
@@ -66,7 +66,7 @@ impl Run {
         }
     }
 
-    /// Never: a run covers at least one register.
+    /// Always false: a run covers at least one register.
     pub const fn is_empty(self) -> bool {
         self.len() == 0
     }
@@ -105,14 +105,14 @@ fn value_run(value: u8, len: usize) -> u8 {
     0x80 | (value - 1) << 2 | len
 }
 
-/// What became of a register.
+/// The result of raising a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Raised {
-    /// It was as high already.
+    /// It already had at least this rank.
     No,
     /// It is higher now.
     Yes,
-    /// Nothing was done: the value, or the bytes, would be too many for runs.
+    /// Unchanged: the rank or the resulting size is too large for the sparse encoding.
     TooLong,
 }
 
@@ -160,11 +160,10 @@ pub(super) fn raise(
     Ok(Raised::Yes)
 }
 
-/// Puts a few bytes in the place of others.
 fn replace(bytes: &mut Vec<u8>, place: Range<usize>, parts: &[u8]) {
     let (old_len, parts_end) = (bytes.len(), place.start + parts.len());
     let new_len = old_len - place.len() + parts.len();
-    // Room at the end first, or the bytes behind move there too late.
+    // Grow first, so that the tail has space to move into.
     bytes.resize(old_len.max(new_len), 0);
     bytes.copy_within(place.end..old_len, parts_end);
     bytes[place.start..parts_end].copy_from_slice(parts);
@@ -191,7 +190,7 @@ fn find(bytes: &[u8], index: usize) -> Option<Found> {
     }
 }
 
-/// Two runs of zeros with a value between them are the most.
+/// The worst case is a value between two 2-byte runs of zeros.
 type Parts = SmallVec<[u8; 5]>;
 
 /// The bytes that take the place of a run in which the register at `offset` is raised.
@@ -213,7 +212,7 @@ fn split(run: Run, offset: usize, rank: u8) -> Parts {
     parts
 }
 
-/// Joins neighbours of equal value, for a few runs from a place on.
+/// Merges adjacent runs of equal value, checking a few runs from offset `from`.
 fn join(bytes: &mut Vec<u8>, from: usize) {
     let mut at = from;
     for _ in 0..JOIN_RUNS_MAX {

@@ -1,4 +1,4 @@
-//! The bytes of HyperLogLogs, which are Redis's, and what becomes of bytes that are not.
+//! Tests of HyperLogLog accuracy, byte compatibility with Redis, and corrupt input.
 
 use super::*;
 
@@ -26,7 +26,7 @@ fn registers(bytes: &[u8]) -> Registers {
 }
 
 #[test]
-fn bytes_are_those_of_redis() {
+fn the_sparse_encoding_matches_redis() {
     assert_eq!(hex(&empty()), "48594c4c0100000000000000000000007fff");
     // From redis-server 7.0.15: PFADD h a b c d e f g, then GET h.
     assert_eq!(
@@ -119,7 +119,7 @@ fn estimates_are_within_the_margin_of_error() {
 }
 
 #[test]
-fn what_is_none_is_not_taken_for_one() {
+fn an_invalid_header_or_length_is_rejected() {
     let dense = {
         let mut bytes = empty();
         make_dense(&mut bytes).expect("it is sound");
@@ -156,7 +156,7 @@ fn runs_that_do_not_cover_all_registers_are_corrupt() {
 }
 
 #[test]
-fn no_bytes_make_it_panic() {
+fn random_sparse_bytes_never_panic() {
     let mut state = 1_u64;
     let mut random = move || {
         state = state.wrapping_mul(6_364_136_223_846_793_005) + 1;
@@ -168,7 +168,7 @@ fn no_bytes_make_it_panic() {
         bytes.truncate(HEADER_BYTES);
         bytes.extend((0..len).map(|_| random().to_le_bytes()[0]));
         let element = random().to_le_bytes();
-        // What the outcome is depends on the bytes; it is one of the two.
+        // Either result is fine, as long as there is no panic.
         let added = add(&mut bytes, &element, 3000);
         assert!(matches!(added, Ok(_) | Err(Corrupt)));
         let estimate = estimate_of(&bytes);
@@ -191,6 +191,6 @@ fn estimates_are_off_by_no_more_than_the_standard_error() {
         (estimate / f64::from(ELEMENTS) - 1.0).powi(2)
     };
     let mean = (0..RUNS).map(squared_error).sum::<f64>() / f64::from(RUNS);
-    // 1.04 / sqrt(16,384) is 0.81 %; this many runs tell it to within a tenth.
+    // 1.04 / sqrt(16,384) is 0.81 %. This many runs measure it to within a tenth of its value.
     assert!(mean.sqrt() < 0.009, "{:.3} %", mean.sqrt() * 100.0);
 }

@@ -1,7 +1,7 @@
-//! Walks over a list's elements, in both directions.
+//! Iteration over a list in either direction.
 //!
-//! Made by `ListValue::range`. Always holds: a walk costs one search at its start and a step from
-//! node to node; it never looks at an element outside its range.
+//! Created by `ListValue::range`. It searches once for the start, then steps from node to node. It
+//! never reads an element outside its range.
 
 use holdfast_formats::{Element, ListpackIter};
 
@@ -15,7 +15,7 @@ pub struct Iter<'a> {
     left: usize,
     direction: Direction,
     node: NodeIter<'a>,
-    /// The list and the node that `node` walks over, if the list has several.
+    /// The spine and the position of the current node, unless the list is a single listpack.
     spine: Option<(&'a Spine, Place)>,
 }
 

@@ -1,8 +1,7 @@
 //! `Limits`: how much one node of a list may hold.
 //!
-//! Made from the encodings' thresholds at each change, because CONFIG SET may move them; nodes that
-//! are there already keep what they hold. Always holds: nothing that `accepts` lets in passes a
-//! listpack's own limit.
+//! Derived from the encoding thresholds on every change, because CONFIG SET may alter them.
+//! Existing nodes are not resized. `accepts` never lets a node exceed the maximum listpack size.
 
 use holdfast_formats::LISTPACK_BYTES_MAX;
 
@@ -10,12 +9,12 @@ use crate::values::encodings::Encodings;
 
 /// What `list-max-listpack-size` -1 to -5 mean.
 const NODE_BYTES_MAX: [usize; 5] = [4 << 10, 8 << 10, 16 << 10, 32 << 10, 64 << 10];
-/// A limit by count still keeps nodes below this, or large elements would make large nodes.
+/// The size limit of a node when the configured limit is an element count.
 const COUNTED_NODE_BYTES_MAX: usize = 8 << 10;
 /// Redis caps the limit by count here.
 const NODE_COUNT_MAX: usize = 1 << 15;
-/// Room that one element's own lengths may need. Redis estimates the same, so nodes break at the
-/// same elements.
+/// The estimated encoding overhead of an element. It matches Redis, so nodes split at the same
+/// elements.
 const ENTRY_OVERHEAD_BYTES: usize = 8;
 
 #[derive(Clone, Copy, Debug)]
@@ -48,8 +47,8 @@ impl Limits {
         text_bytes >= self.plain_from_bytes
     }
 
-    /// Whether a packed node of this count and size takes in one more element. An empty one takes
-    /// in whatever is not plain.
+    /// Whether a packed node of this count and size can take another element. An empty node accepts
+    /// any element below the plain threshold.
     #[inline]
     pub(super) fn accepts(&self, count: usize, bytes: usize, text_bytes: usize) -> bool {
         !self.is_plain(text_bytes)

@@ -1,7 +1,7 @@
-//! `Node`: one piece of a long list, a listpack of elements or a single large one; and the
-//! operations on a listpack that short lists, which are one listpack, share with it.
+//! `Node`: a part of a long list, either a listpack or one large element. The listpack helpers here
+//! also serve short lists.
 //!
-//! Called by `ListValue` and `Spine`. Always holds: a node's count is the number of its elements.
+//! Used by `ListValue` and `Spine`. A node's cached count always equals its number of elements.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use holdfast_formats::{Element, Listpack, ListpackIter};
 use super::limits::Limits;
 use crate::values::direction::Direction;
 
-/// What sharing a block takes beside the block: two counts and the block's head.
+/// The overhead of an `Arc<Listpack>`: two reference counts and the struct.
 const SHARED_BLOCK_BYTES: usize = 2 * size_of::<usize>() + size_of::<Listpack>();
 
 #[derive(Clone)]
@@ -74,7 +74,7 @@ impl Node {
         }
     }
 
-    /// Adds an element that the node accepts, so that it stands at `at`.
+    /// Inserts an element at `at`. The caller has checked `accepts`.
     pub(super) fn insert(&mut self, at: usize, text: &[u8]) {
         match self {
             Self::Packed { count, block } => {
@@ -85,7 +85,7 @@ impl Node {
         }
     }
 
-    /// Puts another element at `at`, if the node may hold it there.
+    /// Replaces the element at `at` if the limits allow it. Returns whether it did.
     pub(super) fn replace(&mut self, at: usize, text: &[u8], limits: &Limits) -> bool {
         match self {
             Self::Packed { block, .. } => replace(Arc::make_mut(block), at, text, limits),
@@ -96,7 +96,7 @@ impl Node {
         }
     }
 
-    /// Takes out up to `max` elements from `at` on, and says how many.
+    /// Removes up to `max` elements from `at` on, and says how many.
     pub(super) fn remove(&mut self, at: usize, max: usize) -> usize {
         match self {
             Self::Packed { count, block } => {
@@ -115,7 +115,8 @@ impl Node {
         }
     }
 
-    /// Takes out up to `max` elements equal to `text`, nearest to where the walk begins.
+    /// Removes the first `max` elements equal to `text`, in `direction`. Returns the number
+    /// removed.
     pub(super) fn remove_equal(&mut self, text: &[u8], max: usize, direction: Direction) -> usize {
         match self {
             Self::Packed { count, block } => {
@@ -128,7 +129,7 @@ impl Node {
         }
     }
 
-    /// Gives away the elements from `at` on.
+    /// Moves the elements from `at` onwards into a new node.
     pub(super) fn split_off(&mut self, at: usize) -> Self {
         match self {
             Self::Packed { count, block } => {
@@ -174,7 +175,7 @@ impl Node {
         }
     }
 
-    /// Walks from the element at `at` to this node's end in the walk's direction.
+    /// Iterates in `direction`, starting with the element at `at`.
     pub(super) fn iter_from(&self, at: usize, direction: Direction) -> NodeIter<'_> {
         match self {
             Self::Packed { count, block } => {
@@ -193,7 +194,7 @@ impl Node {
     }
 }
 
-/// A walk over one node.
+/// An iterator over one node.
 #[derive(Clone)]
 pub(super) enum NodeIter<'a> {
     Packed(ListpackIter<'a>),
@@ -211,12 +212,11 @@ impl<'a> NodeIter<'a> {
     }
 }
 
-/// An index as listpacks count; a list is never so long that this loses anything.
+/// Converts to a listpack index. No list is long enough to saturate it.
 pub(super) fn signed(at: usize) -> i64 {
     i64::try_from(at).unwrap_or(i64::MAX)
 }
 
-/// Adds an element so that it stands at `at`.
 pub(super) fn insert(block: &mut Listpack, at: usize, text: &[u8]) {
     match block.seek(signed(at)) {
         Some(position) => block.insert_before(position, text),
@@ -224,13 +224,13 @@ pub(super) fn insert(block: &mut Listpack, at: usize, text: &[u8]) {
     };
 }
 
-/// Puts another element at `at`, if the block may hold it there.
+/// Replaces the element at `at` if the limits allow it. Returns whether it did.
 pub(super) fn replace(block: &mut Listpack, at: usize, text: &[u8], limits: &Limits) -> bool {
     let Some(position) = block.seek(signed(at)) else {
         return false;
     };
     let old = block.element(position).map_or(0, Element::bytes_len);
-    // One element more and the old one less; alone in its block it may be of any packed size.
+    // The count is unchanged, so check only the size. A sole element may have any packed size.
     let rest = block.bytes_len().saturating_sub(old);
     let others = block.len() - 1;
     if !limits.accepts(others.min(1), rest, text.len()) {
@@ -276,7 +276,7 @@ pub(super) fn remove_equal(
     removed
 }
 
-/// Walks from the element at `at` of a block of `count` to its end in the walk's direction.
+/// Iterates over a block of `count` elements in `direction`, starting at `at`.
 pub(super) fn iter_from(
     block: &Listpack,
     count: usize,

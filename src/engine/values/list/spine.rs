@@ -1,8 +1,8 @@
-//! `Spine`: the nodes of a long list, in order, in groups that know how many elements they hold.
+//! `Spine`: the nodes of a long list, in groups with cached element counts.
 //!
-//! Called by `ListValue`. An index is found by walking the groups' counts from the nearer end, then
-//! one group's nodes: with a million elements that is some hundred groups and nodes, all in a few
-//! kilobytes. Always holds: no node and no group is empty; all counts are true after every change.
+//! An index lookup scans the group counts from the nearer end, then the nodes of one group. For a
+//! million elements that is a few hundred groups and nodes, in a few kilobytes. No node or group is
+//! empty, and all counts are up to date after every change.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -15,7 +15,7 @@ use super::limits::Limits;
 use super::node::Node;
 use crate::values::direction::Direction;
 
-/// Nodes of one group: inserting one moves at most this many handles of 24 bytes.
+/// The maximum number of nodes in a group. An insertion moves at most this many 24-byte handles.
 const GROUP_NODES_MAX: usize = 128;
 
 #[derive(Clone, Default)]
@@ -49,7 +49,7 @@ impl Spine {
         self.nodes_count
     }
 
-    /// Bytes asked of the allocator.
+    /// The heap size in bytes.
     pub(super) fn allocated_bytes(&self) -> usize {
         let handles: usize = self.groups.iter().map(|group| group.nodes.capacity()).sum();
         size_of::<Self>()
@@ -66,7 +66,7 @@ impl Spine {
         self.groups.get(place.group)?.nodes.get(place.node)
     }
 
-    /// The node before or after one, in the direction of a walk.
+    /// The next node in `direction`.
     pub(super) fn beyond(&self, place: Place, direction: Direction) -> Option<Place> {
         let Place { group, node } = place;
         match direction {
@@ -126,8 +126,8 @@ impl Spine {
         }
     }
 
-    /// Takes out the element at an end. Nodes are not joined here: a list used as a queue empties
-    /// its last one soon.
+    /// Removes the element at an end. Nodes are not joined here: a list used as a queue empties its
+    /// last one soon.
     pub(super) fn pop(&mut self, end: End) {
         if self.len > 0 {
             self.edit(self.end_place(end), |node| match end {
@@ -146,7 +146,7 @@ impl Spine {
         self.insert_node(place, node);
     }
 
-    /// Adds an element so that it stands at `index`, which is at most the length.
+    /// Inserts an element at `index`, which is at most the length.
     pub(super) fn insert(&mut self, index: usize, text: &[u8], limits: &Limits) {
         let Some((place, offset)) = self.find(index) else {
             return self.push(End::Back, text, limits);
@@ -166,7 +166,7 @@ impl Spine {
                 },
                 right,
             );
-            // Now `index` is the first of the right part, so this does not come here again.
+            // `index` now starts the right node, so the recursive call does not split again.
             self.insert(index, text, limits);
             return self.join_around(index, limits);
         }
@@ -180,7 +180,7 @@ impl Spine {
         }
     }
 
-    /// Puts another element at `index`; whether there was one.
+    /// Replaces the element at `index`. Returns whether it existed.
     pub(super) fn replace(&mut self, index: usize, text: &[u8], limits: &Limits) -> bool {
         let Some((place, offset)) = self.find(index) else {
             return false;
@@ -192,8 +192,7 @@ impl Spine {
         true
     }
 
-    /// Takes out the elements of a range, which lies within the list.
-    /// Groups that go as a whole are added to `gone`.
+    /// Removes a range, which must be within the list. Whole groups are moved to `gone`.
     pub(super) fn remove(&mut self, range: Range<usize>, limits: &Limits, gone: &mut Self) {
         let mut left = range.len();
         while left > 0 {
@@ -211,7 +210,8 @@ impl Spine {
         self.join_around(range.start, limits);
     }
 
-    /// Takes out up to `max` elements equal to `text`, nearest to where the walk begins.
+    /// Removes the first `max` elements equal to `text`, in `direction`. Returns the number
+    /// removed.
     pub(super) fn remove_equal(
         &mut self,
         text: &[u8],
@@ -220,7 +220,6 @@ impl Spine {
         limits: &Limits,
     ) -> usize {
         let mut removed = 0;
-        // How many elements of the list the walk has not seen.
         let mut unseen = self.len;
         while unseen > 0 && removed < max {
             let index = match direction {
@@ -236,14 +235,15 @@ impl Spine {
             });
             removed += now;
             if now > 0 && direction == Direction::Forward {
-                // Only backwards: what is ahead has not been seen.
+                // Merge only with earlier nodes, because the later ones have not been searched yet.
                 self.join_before(self.len - unseen, limits);
             }
         }
         removed
     }
 
-    /// The one small node that is left, or an empty one if none is; the spine is then of no use.
+    /// Takes the listpack of a sole small node, or an empty one if there is no node. The spine must
+    /// be discarded if this returns `Some`.
     pub(super) fn take_small(&mut self, limits: &Limits) -> Option<Listpack> {
         if self.nodes_count > 1 {
             return None;
@@ -263,7 +263,7 @@ impl Spine {
         }
     }
 
-    /// Changes a node and keeps all counts true; a node left without elements goes.
+    /// Changes a node and updates all counts. Removes the node if it becomes empty.
     fn edit<R>(&mut self, place: Place, change: impl FnOnce(&mut Node) -> R) -> R {
         let group = &mut self.groups[place.group];
         let node = &mut group.nodes[place.node];
@@ -294,7 +294,7 @@ impl Spine {
         }
     }
 
-    /// Adds a node so that it stands at `place`, which may be one past the end of its group.
+    /// Inserts a node at `place`, which may be one past the end of its group.
     fn insert_node(&mut self, place: Place, node: Node) {
         let Place {
             group: at,
@@ -311,7 +311,7 @@ impl Spine {
             return self.groups[at].insert(within, node);
         }
         match self.groups.get_mut(at) {
-            // At its ends a full group stays whole: lists that grow at an end get full groups.
+            // Split only for an insertion in the middle, so that pushes produce full groups.
             Some(group) if within > 0 && within < group.nodes.len() => {
                 let right = group.split_off(GROUP_NODES_MAX / 2);
                 match within.checked_sub(GROUP_NODES_MAX / 2) {
@@ -382,7 +382,7 @@ impl Spine {
         }
     }
 
-    /// Joins small nodes about `index`, after elements were taken out or a node was split there.
+    /// Merges small nodes around `index` after a removal or a split.
     fn join_around(&mut self, index: usize, limits: &Limits) {
         self.join_before(index, limits);
         if let Some((place, _)) = self.find(index)
@@ -410,12 +410,13 @@ impl Spine {
             return;
         }
         let moved = two.clone();
-        // The left one first: removing a node may move others, and both are counted for a moment.
+        // Edit the left node first, because a removal may move other nodes. The elements are
+        // briefly counted twice.
         self.edit(left, |node| node.join(&moved));
         self.remove_node(right);
     }
 
-    /// Panics unless everything that this file promises holds.
+    /// Asserts the invariants of this module.
     #[cfg(test)]
     pub(super) fn check(&self) {
         for group in &self.groups {
@@ -462,8 +463,8 @@ impl Group {
     }
 }
 
-/// Finds the one of several pieces that holds `index`, from the nearer end; and the index at which
-/// that piece starts.
+/// Finds the part that contains `index`, scanning from the nearer end. Returns its position and the
+/// index of its first element.
 fn nearest(
     lens: impl DoubleEndedIterator<Item = usize> + ExactSizeIterator,
     total: usize,

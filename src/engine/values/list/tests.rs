@@ -1,4 +1,4 @@
-//! The list against a plain `Vec`, with limits that change on the way.
+//! Model tests of the list against a `Vec`, with limits that change during the test.
 
 use proptest::prelude::*;
 
@@ -101,7 +101,7 @@ fn matching(model: &[Vec<u8>], text: &[u8], direction: Direction) -> Vec<usize> 
     at
 }
 
-/// What files do: the nodes' bytes out, and in again.
+/// Round-trips the nodes through their bytes, as saving and loading does.
 fn reload(list: &ListValue, encodings: &Encodings) -> ListValue {
     let mut loaded = ListValue::new();
     for node in list.nodes() {
@@ -194,7 +194,7 @@ fn remove(step: Step, list: &mut ListValue, model: &mut Vec<Vec<u8>>, encodings:
             model.drain(range.start.min(len)..range.end.min(len));
         }
         Step::Trim(from, to) => {
-            // Mostly keep much, so that lists stay long enough to be of interest.
+            // Trim only a little, so that lists stay long.
             let range = usize::from(from) % 10..len.saturating_sub(usize::from(to) % 10);
             let range = range.start.min(range.end)..range.end;
             list.trim(range.clone(), encodings);
@@ -247,7 +247,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
     #[test]
-    fn it_does_what_a_vec_does(
+    fn a_list_matches_the_vec_model(
         steps in prop::collection::vec(step(), 1..150),
         limits in limits(),
     ) {
@@ -261,7 +261,7 @@ proptest! {
     }
 }
 
-/// A cheap sequence of numbers that repeats from its seed.
+/// A seeded pseudo-random generator.
 fn numbers(mut state: u64) -> impl FnMut() -> usize {
     move || {
         state = state
@@ -311,7 +311,7 @@ fn a_long_list_of_many_groups_changes_in_its_middle() {
 }
 
 #[test]
-fn nodes_break_where_the_limits_say() {
+fn node_counts_match_redis_for_each_limit() {
     // The counts are those of redis-server 7.0.15 (DEBUG OBJECT, ql_nodes).
     for (limits, element_bytes, count, nodes) in [
         ((-2, 1 << 30), 100, 1_000, 13),

@@ -1,8 +1,8 @@
-//! `Elements`: where the big encoding keeps scores and members, each under a 32-bit id.
+//! `Elements`: the slab that stores a large set's scores and members under 32-bit ids.
 //!
-//! The tree and the hash index hold ids only. Always holds: an id names the same element from
-//! `insert` until `remove` or `move_last_into_hole`; freed ids are linked both ways, so that any of
-//! them can be taken out when the end of the store is given back.
+//! The tree and the hash index hold only ids. An id is stable from `insert` until `remove` or
+//! `move_last_into_hole`. The free list is doubly linked, so any slot can be unlinked when the slab
+//! shrinks.
 
 use std::sync::Arc;
 
@@ -12,11 +12,11 @@ use crate::packed::Packed;
 /// no insertion into a huge set has to move all of it.
 const CHUNK_SLOTS: usize = 1 << CHUNK_BITS;
 const CHUNK_BITS: u32 = 8;
-/// So many free slots are never worth moving an element for.
+/// Up to this many free slots never trigger compaction.
 const FREE_KEPT: usize = 32;
-/// Free slots that one removal gives back at most: half a million may stand before the last element.
+/// The most free slots that one removal releases. Half a million may precede the last element.
 const TRIMMED_MAX: usize = 4 * CHUNK_SLOTS;
-/// Ends the chain of free slots.
+/// Terminates the free list.
 const NONE: u32 = u32::MAX;
 
 #[derive(Clone)]
@@ -28,8 +28,7 @@ enum Slot {
 /// The elements of one set, in no order.
 #[derive(Clone)]
 pub(super) struct Elements {
-    /// All but the last are full-sized; only the last grows. Clones share them until one is
-    /// changed, which copies that one.
+    /// Copy-on-write chunks. All but the last are full-sized.
     chunks: Vec<Arc<Vec<Slot>>>,
     free_first: u32,
     free_count: usize,
@@ -37,7 +36,7 @@ pub(super) struct Elements {
 }
 
 impl Elements {
-    /// An empty store with room for `count` elements, as far as one chunk goes.
+    /// An empty slab with capacity for `count` elements, up to one chunk.
     pub(super) fn with_capacity(count: usize) -> Self {
         let slots = class_capacity(count).min(CHUNK_SLOTS);
         Self {
@@ -48,7 +47,7 @@ impl Elements {
         }
     }
 
-    /// Keeps an element and says under which id.
+    /// Stores an element and returns its id.
     pub(super) fn insert(&mut self, score: f64, member: &[u8]) -> u32 {
         let member = Packed::new((), &[member]);
         self.member_bytes += member.allocated_bytes();
@@ -78,7 +77,7 @@ impl Elements {
         id
     }
 
-    /// Forgets an element. Its id may be given out again.
+    /// Removes an element. Its id may be reused.
     pub(super) fn remove(&mut self, id: u32) {
         let next = self.free_first;
         let free = Slot::Free {
@@ -116,7 +115,7 @@ impl Elements {
         }
     }
 
-    /// Changes a score; where the element stands in the order is the caller's business.
+    /// Changes a score. The caller must keep the tree in order.
     pub(super) fn set_score(&mut self, id: u32, new: f64) {
         match self.slot_mut(id) {
             Slot::Used { score, .. } => *score = new,
@@ -124,19 +123,19 @@ impl Elements {
         }
     }
 
-    /// The element with the highest id, if more than half of the slots are free so that it should
-    /// move into one of them: a set that has shrunk gives its memory back step by step.
+    /// The last element, if over half of the slots are free and it should move into one. This lets
+    /// a set that has shrunk release its memory incrementally.
     pub(super) fn worth_moving(&self) -> Option<u32> {
         let slots = self.slots();
         if self.free_count <= (slots / 2).max(FREE_KEPT) {
             return None;
         }
         let last = u32::try_from(slots.checked_sub(1)?).ok()?;
-        // Else `trim_end` has more to do first.
+        // If the last slot is free, `trim_end` must catch up first.
         matches!(self.slot(last), Slot::Used { .. }).then_some(last)
     }
 
-    /// Moves the element `last`, as `worth_moving` named it, into a free slot; its new id.
+    /// Moves `last`, as returned by `worth_moving`, into a free slot. Returns its new id.
     pub(super) fn move_last_into_hole(&mut self, last: u32) -> u32 {
         let hole = self.free_first;
         assert!(
@@ -165,7 +164,7 @@ impl Elements {
         })
     }
 
-    /// Bytes asked of the allocator, members included.
+    /// The heap size in bytes, members included.
     pub(super) fn allocated_bytes(&self) -> usize {
         let slots: usize = self.chunks.iter().map(|chunk| chunk.capacity()).sum();
         slots * size_of::<Slot>()
@@ -174,7 +173,7 @@ impl Elements {
             + self.member_bytes
     }
 
-    /// Gives back free slots at the end, up to [`TRIMMED_MAX`].
+    /// Releases free slots at the end, up to [`TRIMMED_MAX`].
     fn trim_end(&mut self) {
         let free_count_min = self.free_count.saturating_sub(TRIMMED_MAX);
         while let Some(chunk) = self.chunks.last() {
@@ -199,7 +198,7 @@ impl Elements {
         }
     }
 
-    /// Takes a free slot out of the chain; its content is then of no meaning.
+    /// Removes a slot from the free list, leaving its links stale.
     fn unlink(&mut self, id: u32) {
         let (&mut previous, &mut next) = self.links(id);
         if previous == NONE {
@@ -245,8 +244,8 @@ impl Elements {
     }
 }
 
-/// The smallest capacity of at least `count` slots that fills an allocator's size class: those are
-/// four to a doubling, so asking for less would give the same memory.
+/// Rounds `count` up to fill an allocator size class. There are four classes per doubling, and a
+/// smaller request would use the same memory.
 fn class_capacity(count: usize) -> usize {
     if count <= 8 {
         return 8;

@@ -1,8 +1,7 @@
-//! `Indexed`: the big encoding, which clients know as `skiplist`.
+//! `Indexed`: the encoding of large sorted sets, reported as `skiplist`.
 //!
-//! Called by `SortedSet` only. `Elements` keeps scores and members, `Tree` their order, a hash table
-//! finds a member's id. Always holds: the three name the same elements; each change ends with all of
-//! them in step.
+//! `Elements` stores scores and members, `Tree` orders them, and a hash table maps members to ids.
+//! All three hold the same elements after every change.
 
 use std::ops::Range;
 
@@ -16,7 +15,7 @@ use crate::hashing::HashSeed;
 use crate::table::Table;
 use crate::values::direction::Direction;
 
-/// Elements taken out of the tree at once, so that a long removal needs no long list of ids.
+/// The most elements removed from the tree at once, which bounds the buffer of ids.
 const RUN_MAX: usize = 64;
 
 #[derive(Clone)]
@@ -28,12 +27,12 @@ pub(super) struct Indexed {
 }
 
 impl Indexed {
-    /// Takes over elements that come in order; `None` if a member comes twice.
+    /// Builds a set from sorted elements. `None` if a member is duplicated.
     pub(super) fn from_sorted<M: AsRef<[u8]>>(
         pairs: impl ExactSizeIterator<Item = (M, f64)>,
         seed: HashSeed,
     ) -> Option<Self> {
-        // Whoever outgrew the small encoding is about to add one more.
+        // A conversion from the listpack is usually followed by an insertion.
         let mut elements = Elements::with_capacity(pairs.len() + 1);
         let ids: Vec<u32> = pairs
             .map(|(member, score)| elements.insert(score, member.as_ref()))
@@ -90,7 +89,7 @@ impl Indexed {
         Inserted::Updated
     }
 
-    /// Takes a member out and returns its score.
+    /// Removes a member and returns its score.
     pub(super) fn remove(&mut self, member: &[u8]) -> Option<f64> {
         let id = self.find(member)?;
         let score = self.elements.score(id);
@@ -103,12 +102,12 @@ impl Indexed {
         self.find(member).map(|id| self.rank_of(id))
     }
 
-    /// How many elements stand before `boundary`.
+    /// How many elements precede `boundary`.
     pub(super) fn rank(&self, boundary: Boundary<'_>) -> usize {
         self.tree.rank(&self.elements, boundary)
     }
 
-    /// The leaf that holds the element of this rank, and how far into it.
+    /// The leaf that holds this rank, and the offset in it.
     pub(super) fn leaf_at(&self, rank: usize) -> (&[u32], usize) {
         self.tree.leaf_at(rank)
     }
@@ -118,11 +117,11 @@ impl Indexed {
         (member.bytes(), score)
     }
 
-    /// Takes out the elements of these ranks, in order; `each` sees them before they go.
+    /// Removes a range of ranks, calling `each` on every element in order first.
     pub(super) fn remove_ranks(&mut self, ranks: Range<usize>, mut each: impl FnMut(&[u8], f64)) {
         let mut left = ranks.len();
         if left == self.len() {
-            // Nothing stays: freeing all at once costs far less than keeping three parts in step.
+            // Dropping everything is much cheaper than updating three structures per element.
             for (member, score) in Iter::of_indexed(self, ranks, Direction::Forward) {
                 each(member.to_bytes(&mut DecimalBuffer::new()), score);
             }
@@ -192,7 +191,7 @@ impl Indexed {
             + self.index.allocated_bytes()
     }
 
-    /// About how many allocations freeing this visits.
+    /// The approximate number of allocations.
     pub(super) fn weight(&self) -> usize {
         self.tree.len() + self.tree.leaves_estimate()
     }
@@ -209,8 +208,8 @@ impl Indexed {
         self.index_insert(id);
     }
 
-    /// Whether the element of this rank could have another score without passing a neighbour.
-    /// Only asked inside one leaf: the tree notes the first score of each.
+    /// Whether the element keeps its rank with the new score. Both neighbours must be in the same
+    /// leaf, because the tree caches the first score of each leaf.
     fn stays_in_place(&self, rank: usize, id: u32, score: f64) -> bool {
         let (ids, at) = self.tree.leaf_at(rank);
         let (Some(before), Some(after)) = (at.checked_sub(1), at.checked_add(1)) else {

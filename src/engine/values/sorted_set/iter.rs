@@ -1,7 +1,7 @@
-//! Walks over a sorted set's elements by rank, in both directions and both encodings.
+//! Iteration over a sorted set by rank, in either direction and encoding.
 //!
-//! Made by `SortedSetRef::range`. Always holds: a walk costs one search at its start and, in the big
-//! encoding, one more per leaf; it never looks at an element outside its ranks.
+//! Created by `SortedSetRef::range`. It searches once for the start and, in the large encoding,
+//! once per leaf. It never reads an element outside its range.
 
 use std::ops::Range;
 
@@ -11,8 +11,7 @@ use super::indexed::Indexed;
 use super::pairs::{PairsRef, next_pair, read_score};
 use crate::values::direction::Direction;
 
-/// The elements of some ranks, with their scores. Ranks stay those of the ascending order; only the
-/// way through them changes with the direction.
+/// An iterator over members and scores. Ranks count in ascending order in both directions.
 #[derive(Clone)]
 pub struct Iter<'a> {
     left: usize,
@@ -25,7 +24,7 @@ enum Source<'a> {
     Pairs(ListpackIter<'a>),
     Indexed {
         set: &'a Indexed,
-        /// Ids of the leaf that the walk is in.
+        /// The ids of the current leaf.
         leaf: &'a [u32],
         /// Where in the leaf the next element is; at or past its length when the leaf is done.
         at: usize,
@@ -99,7 +98,7 @@ impl<'a> Iterator for Iter<'a> {
                     (*leaf, *at) = set.leaf_at(*rank);
                 }
                 let (member, score) = set.element(*leaf.get(*at)?);
-                // One before the first wraps to past the last: the leaf is done either way.
+                // Stepping back from 0 wraps past the end, which also marks the leaf as done.
                 let step = match direction {
                     Direction::Forward => 1,
                     Direction::Backward => usize::MAX,

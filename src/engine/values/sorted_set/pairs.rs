@@ -1,8 +1,8 @@
 //! `Pairs`: the small encoding, one listpack of member, score, member, score, in order.
 //!
-//! Called by `SortedSet` only; everything is a walk. Always holds: an even number of elements, every
-//! score reads as a number that is not NaN, pairs ascend by score, then member. Redis keeps the same
-//! bytes, so DUMP payloads and RDB files take the block as it is.
+//! Operations are linear scans. The element count is even, every score parses and is not NaN, and
+//! pairs ascend by score, then member. The layout matches Redis, so DUMP payloads and RDB files
+//! store the listpack unchanged.
 
 use std::io::Write;
 use std::ops::Range;
@@ -12,7 +12,7 @@ use holdfast_formats::{DecimalBuffer, Element, Listpack, ListpackRef, Position};
 use super::Inserted;
 use super::range::Boundary;
 
-/// No score's text is longer.
+/// The maximum length of a formatted score.
 pub(super) const SCORE_BYTES_MAX: usize = 32;
 
 #[derive(Clone)]
@@ -27,7 +27,7 @@ impl Pairs {
         }
     }
 
-    /// Takes over a block that others wrote; `None` unless everything that this file promises holds.
+    /// Validates an untrusted listpack. `None` if it breaks an invariant of this module.
     pub(super) fn from_block(block: Listpack) -> Option<Self> {
         let mut identities = Vec::with_capacity(block.len() / 2);
         let mut previous: Option<(Element<'_>, f64)> = None;
@@ -49,7 +49,7 @@ impl Pairs {
         unique.then_some(Self { block })
     }
 
-    /// Takes over a block that a `Pairs` has had.
+    /// Wraps a listpack that came from a `Pairs`, without checks.
     pub(super) const fn of_own_block(block: Listpack) -> Self {
         Self { block }
     }
@@ -91,7 +91,7 @@ impl Pairs {
         score
     }
 
-    /// Takes out the pairs of these ranks; `each` sees them before they go.
+    /// Removes a range of ranks, calling `each` on every element in order first.
     pub(super) fn remove_ranks(&mut self, ranks: Range<usize>, mut each: impl FnMut(&[u8], f64)) {
         let mut elements = self.block.iter().skip(ranks.start * 2);
         for _ in ranks.clone() {
@@ -105,14 +105,14 @@ impl Pairs {
     }
 }
 
-/// A look at the small encoding, wherever its block is kept.
+/// A borrowed view of the listpack encoding.
 #[derive(Clone, Copy)]
 pub(super) struct PairsRef<'a> {
     block: ListpackRef<'a>,
 }
 
 impl<'a> PairsRef<'a> {
-    /// A look at a block that a `Pairs` has had.
+    /// A view of a listpack that came from a sorted set. It is not checked.
     #[inline]
     pub(super) const fn of_own_block(block: ListpackRef<'a>) -> Self {
         Self { block }
@@ -139,12 +139,12 @@ impl<'a> PairsRef<'a> {
             .map(|at| at / 2)
     }
 
-    /// How many elements stand before `boundary`.
+    /// How many elements precede `boundary`.
     pub(super) fn rank(self, boundary: Boundary<'_>) -> usize {
         self.position(boundary).0
     }
 
-    /// The rank of the first element that is not before `boundary`, and where it stands.
+    /// The rank and position of the first element that is not before `boundary`.
     fn position(self, boundary: Boundary<'_>) -> (usize, Option<Position>) {
         let mut elements = self.block.iter();
         let mut positions = self.block.positions();
@@ -174,7 +174,7 @@ pub(super) fn append(block: &mut Listpack, member: &[u8], score: f64) {
     block.append_pair(member, ScoreText::new(score).bytes());
 }
 
-/// The next member and score of a walk from the front.
+/// Reads the next member and score from a forward iterator.
 #[inline]
 pub(super) fn next_pair<'a>(
     elements: &mut impl Iterator<Item = Element<'a>>,
@@ -192,13 +192,13 @@ pub(super) fn read_score(element: Element<'_>) -> Option<f64> {
         Element::Integer(value) => Some(value as f64),
         Element::Text(text) => {
             let score: f64 = std::str::from_utf8(text).ok()?.parse().ok()?;
-            // Others may have written -0.0; see `SortedSet::insert`.
+            // A loaded listpack may contain -0.0; see `SortedSet::insert`.
             (!score.is_nan()).then_some(score + 0.0)
         }
     }
 }
 
-/// What makes members equal; the order is of no meaning.
+/// A normalized member for finding duplicates. Its ordering is arbitrary.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Identity<'a> {
     Number(i64),
@@ -215,7 +215,7 @@ impl<'a> Identity<'a> {
     }
 }
 
-/// Whether the second pair may stand right after the first.
+/// Whether the first pair sorts strictly before the second.
 fn ascends(member: Element<'_>, score: f64, next_member: Element<'_>, next_score: f64) -> bool {
     score < next_score
         || (score == next_score

@@ -1,10 +1,8 @@
-//! Ranges over a sorted set: by score, by member, and the boundaries between elements that both
-//! become.
+//! Score and lexicographic ranges over a sorted set.
 //!
-//! Commands make `ScoreRange` and `LexRange` from their arguments; both encodings answer them
-//! through `Boundary`. Always holds: whether an element stands before a boundary depends on that
-//! element and the boundary alone, and is monotone in the order of the set, so that a binary search
-//! and a walk give the same answer.
+//! Commands build a `ScoreRange` or `LexRange`, and both encodings resolve it through `Boundary`.
+//! Whether an element precedes a boundary depends only on those two, and is monotone in set order.
+//! Binary search and linear scan therefore agree.
 
 use std::cmp::Ordering;
 
@@ -25,7 +23,7 @@ impl ScoreBound {
     }
 }
 
-/// A range of scores. It may be empty or upside down, which selects nothing.
+/// A range of scores. An empty or inverted range selects nothing.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ScoreRange {
     /// The lower end.
@@ -98,11 +96,11 @@ impl LexBound<'_> {
     }
 }
 
-/// A range of members, which means something only where all scores are equal, or where the order
-/// by score is the order of the members, too.
+/// A lexicographic range. It is meaningful only if score order agrees with member order, as when
+/// all scores are equal.
 ///
-/// Where it is not, Redis leaves the answer open. Here the ends are found by halving the ranks, so
-/// that every encoding and every node gives the same answer.
+/// Otherwise Redis leaves the result unspecified. Here the ends are found by binary search on
+/// ranks, so that all encodings and nodes agree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LexRange<'a> {
     /// The lower end.
@@ -139,16 +137,16 @@ pub(super) enum Boundary<'a> {
     BeforeScore(f64),
     /// After the last element of at most this score.
     AfterScore(f64),
-    /// Before this element, or where it would stand.
+    /// Before this element, or its insertion point.
     Before(f64, &'a [u8]),
-    /// After this element, or where it would stand.
+    /// After this element, or its insertion point.
     After(f64, &'a [u8]),
     /// After every element.
     End,
 }
 
 impl Boundary<'_> {
-    /// Whether an element stands before this boundary. `member` is only read where scores are equal.
+    /// Whether an element precedes this boundary. `member` is only read where scores are equal.
     #[inline(always)]
     pub(super) fn is_after<'m>(self, score: f64, member: impl FnOnce() -> &'m [u8]) -> bool {
         match self {

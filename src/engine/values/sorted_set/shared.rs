@@ -1,7 +1,7 @@
-//! What a snapshot takes of a big sorted set: its elements, without the structures that order and
-//! find them, so that taking it costs one count for each chunk of some hundred elements.
+//! A snapshot of a large sorted set's elements, without the tree and the hash index. Taking it
+//! increments one reference count per chunk of 256 slots.
 //!
-//! Always holds: it stays as it was, whatever becomes of the set.
+//! Later changes to the set do not affect it.
 
 use super::elements::Elements;
 use super::view::{SortedSetRef, View};
@@ -31,7 +31,7 @@ impl SharedElements {
         self.elements.iter()
     }
 
-    /// Members with their scores, the highest first, as RDB files hold them.
+    /// Members with their scores, the highest first, as stored in RDB files.
     #[must_use]
     pub fn descending(&self) -> Vec<(&[u8], f64)> {
         let mut sorted: Vec<_> = self.iter().collect();

@@ -1,5 +1,4 @@
-//! The sorted set against a plain sorted `Vec`, in both encodings and across the change from one
-//! to the other.
+//! Model tests of the sorted set against a sorted `Vec`, in both encodings and across conversion.
 
 use std::cmp::Ordering;
 
@@ -9,7 +8,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::hashing::HashSeed;
 
-/// The same set, done the slow way.
+/// The reference model.
 #[derive(Clone, Default, Debug)]
 struct Model(Vec<(Vec<u8>, f64)>);
 
@@ -206,7 +205,7 @@ fn run(step: Step, set: &mut SortedSet, model: &mut Model, encodings: &Encodings
             let removed =
                 set.remove_ranks(ranks, |member, score| seen.push((member.to_vec(), score)));
             assert_eq!((removed, seen), (want.len(), want));
-            // What follows compares the other way to the same end with the model, every second time.
+            // Half of the time, continue with the result of `small_rest` to check it too.
             if let Some(rest) = rest.filter(|_| from % 2 == 0) {
                 *set = rest;
             }
@@ -243,7 +242,7 @@ fn look(step: Step, set: &SortedSet, model: &Model) {
                 min: lex_bound(&one, kinds),
                 max: lex_bound(&two, kinds >> 2),
             };
-            // Where the members are in no order, the answer is left open.
+            // The result is unspecified if the members are not in lexicographic order.
             if !model.0.is_sorted_by(|one, other| one.0 <= other.0) {
                 assert!(set.as_ref().ranks_by_lex(&range).end <= len, "{range:?}");
                 return;
@@ -279,7 +278,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
     #[test]
-    fn it_does_what_the_model_does(
+    fn a_sorted_set_matches_the_model(
         steps in prop::collection::vec(step(), 1..120),
         entries in prop_oneof![Just(0usize), Just(4), Just(128), Just(100_000)],
         value in prop_oneof![Just(3usize), Just(64)],
@@ -326,7 +325,7 @@ proptest! {
     }
 
     #[test]
-    fn foreign_blocks_are_refused_or_whole(
+    fn an_untrusted_listpack_is_rejected_or_loads_completely(
         texts in prop::collection::vec(prop_oneof![member(), Just(b"1.5".to_vec())], 0..12),
     ) {
         let mut block = Listpack::new();
@@ -344,7 +343,7 @@ proptest! {
     }
 }
 
-/// A cheap sequence of numbers that repeats from its seed.
+/// A seeded pseudo-random generator.
 fn numbers(mut state: u64) -> impl FnMut() -> u64 {
     move || {
         state = state
@@ -398,7 +397,7 @@ fn a_big_set_grows_and_shrinks_through_several_levels() {
 }
 
 #[test]
-fn the_room_of_many_that_are_gone_is_given_back_in_steps() {
+fn memory_is_released_incrementally_after_a_large_removal() {
     let (mut set, encodings) = (SortedSet::new(), encodings(0, 0));
     for number in 0..20_000 {
         set.insert(number.to_string().as_bytes(), number.into(), &encodings);
@@ -438,7 +437,7 @@ fn filling_in_order_leaves_full_nodes() {
 }
 
 #[test]
-fn a_scan_meets_every_element() {
+fn a_scan_visits_every_element() {
     let encodings = encodings(16, 64);
     let mut set = SortedSet::new();
     for count in [0, 10, 1_000] {
@@ -461,7 +460,7 @@ fn a_scan_meets_every_element() {
 }
 
 #[test]
-fn it_is_two_words_wide_and_can_be_freed_elsewhere() {
+fn a_sorted_set_is_send_takes_16_bytes_and_rejects_nan() {
     fn can_be_sent<T: Send>(_: &T) {}
     can_be_sent(&SortedSet::new());
     assert_eq!(size_of::<SortedSet>(), 16);

@@ -1,9 +1,8 @@
-//! `Tree`: the order of a big sorted set, as a B+tree of element ids that counts what is below it.
+//! `Tree`: an order-statistics B+tree of the element ids of a large sorted set.
 //!
-//! Called by `Indexed` only. Ranks, ranges and searches all cost one descent. Always holds: every
-//! leaf stands at the same depth; a node states how many elements it holds and which is its first;
-//! only the root may be empty. Nodes are boxed one by one, so that no change moves more than one
-//! node's content.
+//! Ranks, ranges and searches each cost one descent. All leaves have the same depth, each child
+//! records its element count and first element, and only the root may be empty. Nodes are allocated
+//! separately, so no change moves more than one node's contents.
 
 mod node;
 
@@ -25,7 +24,7 @@ impl Tree {
         let mut rest = ids;
         let mut level: Vec<Node> = Vec::with_capacity(leaves);
         for left in (1..=leaves).rev() {
-            // Even shares, so that no leaf is left with a handful.
+            // Distribute the ids evenly, so that no leaf is nearly empty.
             let (head, tail) = rest.split_at(rest.len().div_ceil(left));
             level.push(Node::Leaf(Leaf::from_ids(head)));
             rest = tail;
@@ -58,7 +57,7 @@ impl Tree {
         self.len += 1;
     }
 
-    /// How many elements stand before `boundary`.
+    /// How many elements precede `boundary`.
     pub(super) fn rank(&self, elements: &Elements, boundary: Boundary<'_>) -> usize {
         let mut node = &self.root;
         let mut rank = 0;
@@ -77,7 +76,8 @@ impl Tree {
         }
     }
 
-    /// The leaf that holds the element of this rank, and how far into it; empty past the end.
+    /// The leaf that holds this rank, and the offset in it. Past the end, the offset is out of
+    /// bounds.
     pub(super) fn leaf_at(&self, mut rank: usize) -> (&[u32], usize) {
         let mut node = &self.root;
         loop {
@@ -99,8 +99,8 @@ impl Tree {
         ids.get(at).copied()
     }
 
-    /// Takes out up to `max` elements from `rank` on, no further than one leaf reaches, and appends
-    /// them to `taken`. All of them must still be among `elements`.
+    /// Removes up to `max` ids starting at `rank`, within one leaf, and appends them to `taken`.
+    /// They must still exist in `elements`.
     pub(super) fn remove_run(
         &mut self,
         elements: &Elements,
@@ -121,22 +121,21 @@ impl Tree {
         }
     }
 
-    /// Puts another id in the place of this rank, or notes a changed score there.
+    /// Replaces the id at `rank`, and refreshes the cached scores above it.
     pub(super) fn set(&mut self, elements: &Elements, rank: usize, id: u32) {
         self.root.set(elements, rank, id);
     }
 
-    /// Bytes asked of the allocator.
+    /// The heap size in bytes.
     pub(super) fn allocated_bytes(&self) -> usize {
         self.root.allocated_bytes()
     }
 
-    /// How many leaves there are, about.
     pub(super) fn leaves_estimate(&self) -> usize {
         self.len / (LEAF_MAX / 2) + 1
     }
 
-    /// Panics unless everything that this file promises holds.
+    /// Asserts the invariants of this module.
     #[cfg(test)]
     pub(super) fn check(&self, elements: &Elements) {
         assert_eq!(self.root.check(elements), self.len);

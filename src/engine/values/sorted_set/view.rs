@@ -1,4 +1,4 @@
-//! A look at a sorted set, wherever it is kept: small ones share an allocation with their key.
+//! A borrowed view of a sorted set. A small set may share an allocation with its key.
 
 use std::ops::Range;
 
@@ -10,7 +10,7 @@ use super::range;
 use super::{Form, Iter, LexRange, ScoreRange, SortedSet};
 use crate::values::direction::Direction;
 
-/// A sorted set that is only read.
+/// A read-only view of a sorted set.
 #[derive(Clone, Copy)]
 pub struct SortedSetRef<'a>(pub(super) View<'a>);
 
@@ -21,7 +21,7 @@ pub(super) enum View<'a> {
 }
 
 impl<'a> SortedSetRef<'a> {
-    /// A look at the block that a small set has had.
+    /// A view of a listpack that came from a sorted set. It is not checked.
     #[inline]
     pub(crate) const fn of_listpack(block: ListpackRef<'a>) -> Self {
         Self(View::Pairs(PairsRef::of_own_block(block)))
@@ -62,8 +62,7 @@ impl<'a> SortedSetRef<'a> {
         self.len() == 0
     }
 
-    /// How many elements stand before a member, seen from the end where a walk in this direction
-    /// begins.
+    /// The rank of a member, counted in `direction`.
     #[must_use]
     pub fn rank(self, member: &[u8], direction: Direction) -> Option<usize> {
         let rank = match self.0 {
@@ -99,8 +98,8 @@ impl<'a> SortedSetRef<'a> {
         start..end.max(start)
     }
 
-    /// Walks over the elements of these ranks of the ascending order; ranks past the end are left
-    /// out. `Backward` begins at the last of them.
+    /// Iterates over a range of ascending ranks, ignoring those past the end. `Backward` starts at
+    /// the last of them.
     #[must_use]
     pub fn range(self, ranks: Range<usize>, direction: Direction) -> Iter<'a> {
         let ranks = self.clamp(ranks);
@@ -123,9 +122,9 @@ impl<'a> SortedSetRef<'a> {
             .next()
     }
 
-    /// Visits about `count` elements from a position on, 0 at first, and returns where to go on;
-    /// `None` at the end. Elements that are there all the time are visited at least once. A small
-    /// set is visited at once, in order; a big one in the order of hashes, see `Table::scan`.
+    /// Visits about `count` elements from a cursor, initially 0. Returns the next cursor, or `None`
+    /// at the end. Elements present throughout are visited at least once. A small set is visited in
+    /// one call, in order; a large one in hash order (see `Table::scan`).
     pub fn scan(
         self,
         from: u64,
@@ -143,7 +142,7 @@ impl<'a> SortedSetRef<'a> {
         }
     }
 
-    /// The name that OBJECT ENCODING gives.
+    /// The name that `OBJECT ENCODING` reports.
     #[must_use]
     pub fn encoding_name(self) -> &'static str {
         match self.0 {
@@ -152,7 +151,7 @@ impl<'a> SortedSetRef<'a> {
         }
     }
 
-    /// The block of the small encoding, which files and payloads hold as it is.
+    /// The listpack, if the set uses that encoding. RDB files and DUMP payloads store it unchanged.
     #[must_use]
     pub fn as_listpack(self) -> Option<ListpackRef<'a>> {
         match self.0 {
@@ -161,7 +160,7 @@ impl<'a> SortedSetRef<'a> {
         }
     }
 
-    /// Bytes asked of the allocator, beyond the value itself.
+    /// The heap size in bytes.
     #[must_use]
     pub fn allocated_bytes(self) -> usize {
         match self.0 {
@@ -170,7 +169,7 @@ impl<'a> SortedSetRef<'a> {
         }
     }
 
-    /// About how many allocations freeing the set visits: what decides whether another thread does.
+    /// The approximate number of allocations, which decides on lazy freeing.
     #[must_use]
     pub fn weight(self) -> usize {
         match self.0 {
@@ -179,7 +178,7 @@ impl<'a> SortedSetRef<'a> {
         }
     }
 
-    /// The first rank whose member `is_past`, found by halving: as if the members were in order.
+    /// Binary search for the first rank whose member `is_past`, as if the members were sorted.
     fn first_rank(self, is_past: impl Fn(&[u8]) -> bool) -> usize {
         let (mut from, mut to) = (0, self.len());
         let mut text = DecimalBuffer::new();
@@ -201,7 +200,7 @@ impl<'a> SortedSetRef<'a> {
             View::Indexed(set) => set.rank(boundary),
         };
         let start = rank(from);
-        // A range that is upside down selects nothing.
+        // An inverted range selects nothing.
         start..rank(to).max(start)
     }
 

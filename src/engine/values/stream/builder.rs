@@ -1,7 +1,7 @@
-//! `StreamBuilder`: a stream from the pieces in which files hold it.
+//! `StreamBuilder`: assembles a stream from the parts of an RDB value.
 //!
-//! Called by `saved`. The pieces come in the order of the file: nodes, the stream's own facts, then
-//! each group with its consumers and their pending entries.
+//! Used by `saved`. Parts arrive in file order: nodes, metadata, then each group with its consumers
+//! and pending entries.
 
 use holdfast_formats::Listpack;
 use holdfast_formats::rdb::{ReleasedEntry, StreamId, StreamMeta};
@@ -14,19 +14,19 @@ use super::{Idempotence, StreamValue};
 pub struct StreamBuilder {
     stream: StreamValue,
     has_facts: bool,
-    /// Whether the file tells how much groups have read: it does since version 10.
+    /// Whether the file stores the groups' read counters, as it does since RDB version 10.
     has_counters: bool,
     /// The group being read, with its consumers in the order in which they came.
     group: Option<(Box<[u8]>, Group, Vec<ConsumerId>)>,
 }
 
 impl StreamBuilder {
-    /// The next node; whether it is one.
+    /// Adds the next node. Returns whether it is valid.
     pub fn add_node(&mut self, master: StreamId, block: Listpack) -> bool {
         self.stream.0.entries.push_block(master, block)
     }
 
-    /// What the stream knows beside its entries; whether that agrees with them.
+    /// Sets the metadata. Returns whether it is consistent with the entries.
     pub fn set_facts(&mut self, meta: &StreamMeta) -> bool {
         self.has_facts = true;
         self.has_counters = meta.counters.is_some();
@@ -39,7 +39,7 @@ impl StreamBuilder {
         last <= meta.last_id
     }
 
-    /// The next group; whether its name is new.
+    /// Starts the next group. Returns whether its name is new.
     pub fn begin_group(
         &mut self,
         name: &[u8],
@@ -87,7 +87,7 @@ impl StreamBuilder {
         }
     }
 
-    /// What the stream remembers of its producers; whether that is valid.
+    /// Loads the idempotence state. Returns whether it is valid.
     pub(crate) fn set_producers(&mut self, bytes: &[u8]) -> bool {
         let parsed = Idempotence::parse(bytes);
         parsed
@@ -124,7 +124,7 @@ impl StreamBuilder {
         }
     }
 
-    /// The stream, if all that makes one has come.
+    /// Returns the stream, or `None` if its metadata is missing.
     #[must_use]
     pub fn finish(mut self) -> Option<StreamValue> {
         self.end_group();

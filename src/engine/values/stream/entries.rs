@@ -1,7 +1,7 @@
 //! `Entries`: the entries of a stream, in nodes that a map keeps by their master ids.
 //!
-//! Called by `StreamValue`. Always holds: ids rise from node to node, each node has a living entry,
-//! the length is the number of living entries, and the tally of bytes is that of the nodes.
+//! Ids increase across nodes, and every node has a live entry. `length` counts the live entries,
+//! and `blocks_bytes` sums the sizes of the listpacks.
 
 use holdfast_formats::rdb::StreamId;
 use holdfast_formats::{LISTPACK_BYTES_MAX, Listpack};
@@ -12,7 +12,7 @@ use super::trim::{Bound, Trim};
 use crate::values::direction::Direction;
 use crate::values::encodings::Encodings;
 
-/// What a node takes beside its block: the counters by which it is shared, and the block's handle.
+/// The overhead of an `Arc<Listpack>`: two reference counts and the struct.
 const BYTES_PER_NODE: usize = 2 * size_of::<usize>() + size_of::<Listpack>();
 
 /// The entries of a stream.
@@ -41,7 +41,7 @@ impl Entries {
         self.blocks_bytes
     }
 
-    /// The nodes as files hold them.
+    /// The nodes as stored in RDB files.
     pub(super) fn blocks(&self) -> impl Iterator<Item = (StreamId, &Listpack)> {
         let nodes = self.nodes.range(StreamId::MIN, StreamId::MAX);
         nodes.map(|(id, node)| (id, node.block()))
@@ -64,7 +64,7 @@ impl Entries {
         self.insert(id, Node::holding(fields));
     }
 
-    /// Takes back the last change, which was a [`Self::push`].
+    /// Undoes the last change, which was a [`Self::push`].
     pub(super) fn pop(&mut self) {
         let (master, node) = self.nodes.last().expect("an entry was pushed");
         self.length -= 1;
@@ -78,13 +78,13 @@ impl Entries {
         }
     }
 
-    /// Adds a loaded node, whose ids are above all others; whether it is one.
+    /// Appends a loaded node, whose ids are above all others. Returns whether it is valid.
     pub(super) fn push_block(&mut self, master: StreamId, block: Listpack) -> bool {
         let Some(node) = Node::from_block(block) else {
             return false;
         };
         let living = node.living();
-        // Foreign files may keep nodes in which nothing lives any more.
+        // Files from other servers may contain nodes without live entries.
         if living > 0 {
             self.length += living;
             self.insert(master, node);
@@ -140,7 +140,7 @@ impl Entries {
         self.range(StreamId::MIN, StreamId::MAX, direction).next()
     }
 
-    /// Deletes an entry; whether it was there.
+    /// Deletes an entry. Returns whether it existed.
     pub(super) fn remove(&mut self, id: StreamId) -> bool {
         let found = self.nodes.at_or_before(id).map(|(master, _)| master);
         let Some(master) = found.filter(|_| self.get(id).is_some()) else {
@@ -162,7 +162,7 @@ impl Entries {
         true
     }
 
-    /// Deletes entries from the front; says how many.
+    /// Removes entries from the front. Returns their number.
     pub(super) fn trim(&mut self, trim: &Trim) -> u64 {
         let mut removed = 0;
         while let Some((master, node)) = self.nodes.first() {
@@ -193,8 +193,8 @@ impl Entries {
         removed
     }
 
-    /// The entries that a trim takes if it decides on each by itself, as Redis does with DELREF and
-    /// ACKED: even an approximate one goes into the last node. None after `last` may go.
+    /// Selects the entries to trim one by one, as Redis does for DELREF and ACKED. Even an
+    /// approximate trim may then remove part of a node. Entries after `last` are kept.
     pub(super) fn to_trim(
         &self,
         trim: &Trim,
@@ -238,7 +238,7 @@ impl Entries {
         let (living, after) = (node.living(), node.block().allocated_bytes());
         self.length -= removed;
         self.blocks_bytes = self.blocks_bytes - before + after;
-        // What follows the bound in the node may be marked already.
+        // The entries after the bound may already have been deleted.
         if living == 0 {
             self.drop_node(master);
         }
@@ -255,8 +255,8 @@ impl Entries {
     }
 }
 
-/// Whether an entry goes into the last node. What counts is what Redis counts, so that approximate
-/// trims find the same nodes.
+/// Whether an entry fits in the last node. The rule matches Redis, so that approximate trims see
+/// the same node boundaries.
 fn accepts(node: &Node, text_bytes: usize, fields: &[&[u8]], encodings: &Encodings) -> bool {
     let bytes_max = match encodings.stream_node_max_bytes {
         0 => LISTPACK_BYTES_MAX,

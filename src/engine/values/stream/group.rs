@@ -1,8 +1,7 @@
 //! `Group`: a consumer group, its consumers, and the entries that they have not acknowledged.
 //!
-//! Called by `StreamValue` and the commands on groups. Always holds: each pending entry belongs to
-//! one consumer of the group, or to nobody after XNACK, and that owner's list has it; consumers are
-//! listed by name.
+//! Each pending entry belongs to one consumer of the group, or to `NOBODY` after XNACK, and is in
+//! that owner's list. Consumers are listed in name order.
 
 use holdfast_formats::rdb::StreamId;
 
@@ -12,7 +11,7 @@ use super::id_map::IdMap;
 /// numbers, so a follower could not reproduce a larger one.
 pub(crate) const COUNTER_MAX: u64 = i64::MAX.unsigned_abs();
 
-/// A consumer of one group. It is of no use to another group, or once the consumer is gone.
+/// Identifies a consumer. Valid only within its group, and until the consumer is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConsumerId(u32);
 
@@ -29,8 +28,8 @@ pub(crate) const NEVER_ACTIVE: i64 = -1;
 pub struct Consumer {
     /// Its name.
     pub name: Box<[u8]>,
-    /// When it was last heard of, in milliseconds since 1970. This node's own knowledge: neither
-    /// effects nor digests know of it.
+    /// When it was last seen, in Unix milliseconds. Local to this node, and not part of effects or
+    /// digests.
     pub seen_ms: i64,
     /// When it was last given an entry. Effects and snapshots carry it from format level 3 on, and
     /// before that it is not recorded. Like `seen_ms`, it is not in digests.
@@ -58,7 +57,7 @@ impl Consumer {
         self.active_ms.unwrap_or(self.seen_ms)
     }
 
-    /// The entries that it has not acknowledged, from an id on.
+    /// The entries that it has not acknowledged, starting at an id.
     pub fn pending_from(&self, from: StreamId) -> impl Iterator<Item = StreamId> + '_ {
         let pending = self.pending.range(from, StreamId::MAX);
         pending.map(|(id, ())| id)
@@ -78,7 +77,7 @@ pub struct Pending {
     pub delivered_ms: i64,
     /// How often it was delivered.
     pub deliveries: u64,
-    /// To whom.
+    /// The consumer that owns it.
     pub consumer: ConsumerId,
 }
 
@@ -89,7 +88,7 @@ impl Pending {
     }
 }
 
-/// A pending entry with the number of its assignment, which orders those of the same time.
+/// A pending entry with an assignment number, which breaks ties between delivery times.
 #[derive(Clone, Copy, Debug)]
 struct Assigned {
     pending: Pending,
@@ -118,15 +117,15 @@ pub struct Group {
     assignments_count: u64,
     /// The pending ids by rank. Only groups that XREADGROUP CLAIM has read on this node pay for it.
     claim_order: Option<IdMap<StreamId>>,
-    /// Exists from the first release on.
+    /// The owner of released entries, created by the first XNACK.
     nobody: Option<Box<Consumer>>,
-    /// By their ids; a place without a consumer may be used again.
+    /// Indexed by `ConsumerId`. Vacant positions are reused.
     consumers: Vec<Option<Consumer>>,
     by_name: Vec<ConsumerId>,
 }
 
 impl Group {
-    /// A group that has delivered all up to an id.
+    /// Creates a group whose last delivered id is `last_id`.
     #[must_use]
     pub const fn new(last_id: StreamId, entries_read: Option<u64>) -> Self {
         Self {
@@ -182,7 +181,7 @@ impl Group {
         self.by_name.get(at).copied()
     }
 
-    /// Adds a consumer of a name that none has.
+    /// Adds a consumer. Its name must be unused.
     pub fn add_consumer(&mut self, name: &[u8], seen_ms: i64) -> ConsumerId {
         let consumer = Consumer::new(name, seen_ms);
         let free = self.consumers.iter().position(Option::is_none);
@@ -198,7 +197,7 @@ impl Group {
         id
     }
 
-    /// The consumer was heard of.
+    /// Updates a consumer's seen time.
     pub fn see(&mut self, id: ConsumerId, seen_ms: i64) {
         self.consumer_mut(id).seen_ms = seen_ms;
     }
@@ -216,7 +215,7 @@ impl Group {
         }
     }
 
-    /// Removes a consumer with its pending entries; says how many those were.
+    /// Removes a consumer with its pending entries. Returns the number removed.
     pub fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
         let place = self.place_of(name).ok()?;
         let id = self.by_name.remove(place);
@@ -234,7 +233,7 @@ impl Group {
 
     // ---- pending entries -----------------------------------------------------------------------
 
-    /// The pending entries from an id on.
+    /// The pending entries starting at an id.
     pub fn pending_from(
         &self,
         from: StreamId,
@@ -249,7 +248,7 @@ impl Group {
         self.pending.len()
     }
 
-    /// What is known of a pending entry.
+    /// The delivery state of a pending entry.
     #[must_use]
     pub fn pending(&self, id: StreamId) -> Option<Pending> {
         self.pending.get(id).map(|entry| entry.pending)
@@ -275,7 +274,7 @@ impl Group {
         self.consumer_mut(pending.consumer).pending.insert(id, ());
     }
 
-    /// An entry is pending no more; whether it was.
+    /// Acknowledges an entry. Returns whether it was pending.
     pub fn acknowledge(&mut self, id: StreamId) -> bool {
         let Some(pending) = self.remove_pending(id) else {
             return false;
@@ -379,7 +378,7 @@ impl Group {
         ids.filter_map(|(_, &id)| Some((id, self.pending(id)?)))
     }
 
-    /// Bytes of its allocations, roughly.
+    /// The heap size in bytes, roughly.
     pub(super) fn allocated_bytes(&self) -> usize {
         let of_consumer = size_of::<Option<Consumer>>() + size_of::<ConsumerId>();
         let consumers = self.consumers().chain(self.nobody.as_deref());

@@ -1,14 +1,14 @@
-//! `IdMap`: a map from stream ids, sorted, in chunks that clones share until one of them changes one.
+//! `IdMap`: a sorted map keyed by stream id, stored in copy-on-write chunks.
 //!
-//! Nodes, pending entries and the lists of consumers live in it. A snapshot clones a stream while
-//! commands go on: that costs a count for each chunk, and each chunk that is changed meanwhile is
-//! copied once. Always holds: ids rise within chunks and from chunk to chunk, and no chunk is empty.
+//! It holds nodes, and the pending entries of groups and consumers. Cloning it for a snapshot
+//! increments one reference count per chunk, and a chunk changed meanwhile is copied once. Ids
+//! increase within and across chunks, and no chunk is empty.
 
 use std::sync::Arc;
 
 use holdfast_formats::rdb::StreamId;
 
-/// Elements of a chunk, at most: copying one is as cheap as a command.
+/// The capacity of a chunk. Copying one costs about as much as a command.
 const CHUNK_MAX: usize = 256;
 
 type Chunk<V> = Arc<Vec<(StreamId, V)>>;
@@ -38,9 +38,9 @@ impl<V> IdMap<V> {
         self.len
     }
 
-    /// Bytes of its allocations.
+    /// The heap size in bytes.
     pub(super) fn allocated_bytes(&self) -> usize {
-        // Chunks are full but for some at the ends and where much was removed.
+        // Assumes full chunks, which holds except at the ends and after many removals.
         self.len * size_of::<(StreamId, V)>()
             + self.chunks.capacity() * size_of::<Chunk<V>>()
             + self.chunks.len() * size_of::<(usize, usize, Vec<V>)>()
@@ -49,7 +49,7 @@ impl<V> IdMap<V> {
     /// Which chunk an id belongs into.
     fn chunk_of(&self, id: StreamId) -> usize {
         let begins_before = |chunk: &Chunk<V>| chunk.first().is_some_and(|(first, _)| *first <= id);
-        // Most of what is added comes last.
+        // Most insertions are appends.
         match self.chunks.last() {
             Some(last) if begins_before(last) => self.chunks.len() - 1,
             _ => self.chunks.partition_point(begins_before).saturating_sub(1),
@@ -114,7 +114,7 @@ impl<V: Clone> IdMap<V> {
         chunk.get_mut(slot).map(|(_, value)| value)
     }
 
-    /// Puts a value; what was there comes back.
+    /// Inserts a value and returns the previous one.
     pub(super) fn insert(&mut self, id: StreamId, value: V) -> Option<V> {
         let (mut at, slot) = self.place_of(id);
         let mut slot = match slot {
@@ -136,7 +136,7 @@ impl<V: Clone> IdMap<V> {
         None
     }
 
-    /// Makes a place in a chunk that is full, or the first chunk.
+    /// Makes space when the chunk is full or the map is empty. Returns the new insertion point.
     fn make_room(&mut self, at: usize, slot: usize) -> (usize, usize) {
         let is_last = at + 1 >= self.chunks.len();
         let Some(full) = self
@@ -144,7 +144,7 @@ impl<V: Clone> IdMap<V> {
             .get_mut(at)
             .filter(|_| !is_last || slot < CHUNK_MAX)
         else {
-            // What comes behind everything begins a chunk: those before it stay full.
+            // An append starts a new chunk, so that earlier chunks stay full.
             self.chunks.push(Arc::default());
             return (self.chunks.len() - 1, 0);
         };
@@ -210,7 +210,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_does_what_a_map_of_the_standard_library_does(
+        fn an_id_map_matches_a_btree_map(
             steps in prop::collection::vec((0u8..10, 0u16..2000, 1u16..400), 1..40),
         ) {
             let (mut map, mut model) = (IdMap::new(), BTreeMap::new());

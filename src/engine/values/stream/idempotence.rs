@@ -10,13 +10,13 @@ use std::sync::Arc;
 
 use holdfast_formats::rdb::{ProducerState, StreamId};
 
-/// What an id and a producer take beside their texts, roughly.
+/// The approximate overhead of an id and of a producer, excluding their names.
 const BYTES_PER_ID: usize = 112;
 const BYTES_PER_PRODUCER: usize = 640;
 
 type Name = Arc<[u8]>;
 
-/// For how long and in what number a stream remembers idempotent ids.
+/// The limits on the age and number of idempotent ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Window {
     /// `IDMP-DURATION`.
@@ -31,7 +31,7 @@ impl Window {
 }
 
 impl Default for Window {
-    /// What RDB files and effects imply. It is part of their formats.
+    /// The default that RDB files and effects assume. It is part of their formats.
     fn default() -> Self {
         let state = ProducerState::default();
         Self {
@@ -45,7 +45,7 @@ impl Default for Window {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Idempotence {
     window: Window,
-    /// Each has an id. Clones share a producer until one of them changes it.
+    /// Copy-on-write. Every producer has at least one id.
     producers: BTreeMap<Name, Arc<Producer>>,
     /// The producers by the time of their oldest id.
     by_age: BTreeSet<(u64, Name)>,
@@ -68,7 +68,7 @@ impl Idempotence {
         self.window
     }
 
-    /// Changes the window. Another one than before starts without ids.
+    /// Sets the window. A change discards all ids.
     pub(crate) fn set_window(&mut self, window: Window) {
         if window != self.window {
             *self = Self {
@@ -123,7 +123,7 @@ impl Idempotence {
         (producers_count, ids_count)
     }
 
-    /// Makes an id the producer's newest. At the limit its oldest one goes.
+    /// Records an id as the producer's newest, and drops its oldest if over the limit.
     pub(crate) fn record(&mut self, producer: &[u8], id: &[u8], entry: StreamId) {
         let ids_max = self.window.ids_max;
         self.edit(producer, |producer| {
@@ -179,7 +179,7 @@ impl Idempotence {
         size_of::<Self>() + self.bytes
     }
 
-    /// The form that files hold.
+    /// Converts to the stored form.
     pub(crate) fn to_state(&self) -> ProducerState {
         let producers = self.producers.iter().map(|(name, producer)| {
             let ids = producer
@@ -197,7 +197,7 @@ impl Idempotence {
         }
     }
 
-    /// Decodes the form that files hold. `None` if commands could not have produced it.
+    /// Decodes the stored form. `None` if commands could not have produced it.
     pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
         let state = ProducerState::parse(bytes).filter(|state| {
             Window::DURATIONS.contains(&state.duration_seconds)

@@ -1,12 +1,11 @@
-//! `Node`: some successive entries of a stream in one listpack, laid out as Redis does and as RDB
-//! files hold it.
+//! `Node`: some successive entries of a stream in one listpack, laid out as Redis does and as
+//! stored in RDB files.
 //!
-//! Called by `Entries`, which keeps nodes by their master id. The block begins with the number of
-//! entries that live, of those marked as deleted, and the fields of the first entry, which entries
-//! with the same fields do not repeat; then each entry with its distance from the master id, and at
-//! its end the number of its elements, for walks backwards. Always holds: both counts are those of
-//! the entries, whose ids rise; an entry is only marked when it is deleted, and a node without a
-//! living one is dropped by its owner.
+//! `Entries` keys nodes by master id. The listpack starts with the counts of live and deleted
+//! entries, and the first entry's field names, which entries with the same fields omit. Each entry
+//! stores its id as a delta from the master id, and ends with its element count for backward
+//! iteration. The counts always match the entries, and ids increase. Deletion only sets a flag.
+//! `Entries` drops a node that has no live entry.
 
 use std::sync::Arc;
 
@@ -15,11 +14,11 @@ use holdfast_formats::{Element, Listpack, ListpackIter, Position};
 
 use crate::values::direction::Direction;
 
-/// Marks of an entry.
+/// Entry flags.
 const DELETED: i64 = 1;
 const SAME_FIELDS: i64 = 1 << 1;
 
-/// What a block is made of beside the entries' own texts, at most: for the check of its size.
+/// An upper bound on an entry's metadata elements, for the size check.
 const ELEMENTS_BESIDE: usize = 16;
 
 /// A field and its value.
@@ -52,10 +51,10 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// A walk over the fields of an entry.
+/// An iterator over the fields of an entry.
 #[derive(Clone, Debug)]
 struct Fields<'a> {
-    /// The fields of the node's first entry, where this one has the same.
+    /// The field names in the node header, if this entry uses them.
     shared: Option<ListpackIter<'a>>,
     own: ListpackIter<'a>,
     left: usize,
@@ -74,7 +73,7 @@ impl<'a> Iterator for Fields<'a> {
     }
 }
 
-/// An entry where it stands, deleted or not.
+/// A live or deleted entry with its position.
 #[derive(Clone, Debug)]
 struct Placed<'a> {
     at: Position,
@@ -95,14 +94,14 @@ pub(super) struct Node {
     block: Arc<Listpack>,
 }
 
-/// What the block says before its entries.
+/// The node header (the master entry, in Redis).
 #[derive(Clone)]
 struct Header<'a> {
     living: u64,
     deleted: u64,
     fields_count: usize,
     fields: ListpackIter<'a>,
-    /// From the first entry on.
+    /// Positioned at the first entry.
     entries: ListpackIter<'a>,
 }
 
@@ -124,7 +123,7 @@ impl Node {
         node
     }
 
-    /// A node that was loaded and checked; `None` if it is not laid out as one.
+    /// Wraps a listpack that the RDB reader has checked. `None` if its header is malformed.
     pub(super) fn from_block(block: Listpack) -> Option<Self> {
         let node = Self {
             block: Arc::new(block),
@@ -133,18 +132,18 @@ impl Node {
         Some(node)
     }
 
-    /// The block, as files hold it.
+    /// The block, as stored in RDB files.
     pub(super) fn block(&self) -> &Listpack {
         &self.block
     }
 
-    /// Whether an entry with these fields may go in without passing the block's own limit.
+    /// Whether an entry with these fields fits within the maximum listpack size.
     pub(super) fn has_room_for(&self, text_bytes: usize, fields: &[&[u8]]) -> bool {
         self.block
             .has_room_for(text_bytes, fields.len().saturating_add(ELEMENTS_BESIDE))
     }
 
-    /// How many entries live.
+    /// The number of live entries.
     pub(super) fn living(&self) -> u64 {
         self.header().living
     }
@@ -185,7 +184,7 @@ impl Node {
         self.set_counts(living + 1, None);
     }
 
-    /// Takes the last entry out of the block. It lives, and is not the only one.
+    /// Removes the last entry from the listpack. It must be live, and not the only one.
     pub(super) fn pop(&mut self) {
         let header = self.header();
         let (at, living) = (self.before(None, &header), header.living);
@@ -213,7 +212,7 @@ impl Node {
         }
     }
 
-    /// Marks an entry as deleted; whether it lived.
+    /// Marks an entry as deleted. Returns whether it was live.
     pub(super) fn remove(&mut self, master: StreamId, id: StreamId) -> bool {
         let found = self
             .walk(master, Direction::Forward)
@@ -227,8 +226,8 @@ impl Node {
         true
     }
 
-    /// Marks the first living entries as deleted, up to `count` of them and only those with an id
-    /// below `end`; says how many.
+    /// Marks the first live entries as deleted, up to `count` of them and only those with an id
+    /// below `end`. Returns the number removed.
     pub(super) fn remove_first(&mut self, master: StreamId, count: u64, end: StreamId) -> u64 {
         let count = usize::try_from(count).unwrap_or(usize::MAX);
         let marked: Vec<(Position, i64)> = self
@@ -243,7 +242,7 @@ impl Node {
     }
 
     fn mark(&mut self, entries: &[(Position, i64)]) {
-        // Flags are single bytes with the mark and without it: positions stay what they are.
+        // The flags take one byte with or without `DELETED`, so positions stay valid.
         let block = Arc::make_mut(&mut self.block);
         for &(at, flags) in entries {
             block.replace_integer(at, flags | DELETED);
@@ -260,7 +259,7 @@ impl Node {
         last.expect("a node holds an entry").entry.id
     }
 
-    /// The living entries with an id from `from` to `to`.
+    /// The live entries with an id from `from` to `to`.
     pub(super) fn range(
         &self,
         master: StreamId,
@@ -293,7 +292,7 @@ impl Node {
         }
     }
 
-    /// Where the entry before the one at `at` begins, or the last one.
+    /// The start of the entry before `at`, or of the last entry if `at` is `None`.
     fn before(&self, at: Option<Position>, header: &Header<'_>) -> Option<Position> {
         let count_at = match at {
             Some(at) if Some(at) == header.entries.position() => return None,
@@ -332,7 +331,7 @@ impl Node {
 
 const WELL_FORMED: &str = "a node is well formed: this file laid it out, or a reader checked it";
 
-/// A walk over all entries of a node.
+/// An iterator over all entries of a node, including deleted ones.
 #[derive(Clone)]
 struct Walk<'a> {
     node: &'a Node,
@@ -369,7 +368,7 @@ impl<'a> Iterator for Walk<'a> {
         self.next = match self.direction {
             Direction::Forward => {
                 let texts = if shared.is_some() { left } else { left * 2 };
-                // The last one passed over is the number of the entry's elements.
+                // Also skips the entry's trailing element count.
                 elements.nth(texts);
                 elements.position()
             }
@@ -379,7 +378,7 @@ impl<'a> Iterator for Walk<'a> {
     }
 }
 
-/// What stands before the fields of an entry.
+/// Appends an entry's flags and id delta.
 fn push_head(block: &mut Listpack, flags: i64, master: StreamId, id: StreamId) {
     let distance = |id: u64, master: u64| id.wrapping_sub(master).cast_signed();
     block.push_back_integer(flags);

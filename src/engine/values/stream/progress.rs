@@ -55,7 +55,7 @@ impl StreamValue {
 
     /// The group's counter after it has read `id`, its next entry.
     pub(super) fn entries_read_after(&self, group: &Group, id: StreamId) -> Option<u64> {
-        // Counting on is right only if no entry after the last delivered one was trimmed or deleted.
+        // Incrementing is correct only if no entry after the last delivered one was removed.
         let skips_none = group.last_id >= self.first_id() && !self.has_deleted_from(group.last_id);
         let read = match group.entries_read.filter(|_| skips_none) {
             Some(read) => Some(read.saturating_add(1)),

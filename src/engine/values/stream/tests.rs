@@ -1,5 +1,4 @@
-//! Streams against a plain `Vec` of entries, with nodes so small that there are many; groups
-//! against plain maps.
+//! Model tests of streams against a `Vec`, with many small nodes, and of groups against maps.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +13,7 @@ use crate::value::{Value, ValueRef};
 
 type Fields = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// The same entries, kept the slow way.
+/// The reference model.
 #[derive(Clone, Default, Debug)]
 struct Model(Vec<(StreamId, Fields)>);
 
@@ -31,7 +30,7 @@ impl Model {
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// So far after the last id, with these fields.
+    /// The id's offset from the last id (milliseconds, sequence), and the fields.
     Append(u64, u64, Fields),
     Remove(StreamId),
     TrimTo(u64, bool),
@@ -164,7 +163,7 @@ fn check(stream: &StreamValue, model: &Model) {
     assert_eq!(stream.0.entries.blocks_bytes(), blocks);
 }
 
-/// The stream, written and read back: the reader checks each node on the way.
+/// Round-trips the stream through DUMP and RESTORE, which validates each node.
 fn written_and_read(stream: &StreamValue) -> Value {
     let mut writer = DumpWriter::new(Compression::None);
     saved::write_value(ValueRef::Stream(stream), writer.value()).expect("memory takes every write");
@@ -252,7 +251,7 @@ fn an_approximate_trim_stops_at_its_limit() {
         only_whole_nodes: true,
         removed_max: Some(11),
     };
-    // Nodes hold four entries: a third one would pass eleven.
+    // Nodes hold four entries, so removing a third node would exceed the limit of eleven.
     assert_eq!(stream.trim(&trim), 8);
     trim.removed_max = None;
     assert_eq!(stream.trim(&trim), 20);
@@ -260,7 +259,7 @@ fn an_approximate_trim_stops_at_its_limit() {
 }
 
 #[test]
-fn a_stream_without_entries_keeps_what_it_remembers() {
+fn an_empty_stream_round_trips_its_ids_and_groups() {
     let mut stream = StreamValue::new();
     let id = StreamId { ms: 7, sequence: 1 };
     append(&mut stream, id, &vec![(b"f".to_vec(), b"v".to_vec())]);
@@ -290,7 +289,7 @@ fn a_stream_without_entries_keeps_what_it_remembers() {
 }
 
 #[test]
-fn what_cannot_be_known_of_a_groups_progress_is_not_guessed() {
+fn entries_read_and_lag_are_none_when_they_cannot_be_derived() {
     let id = |ms| StreamId { ms, sequence: 0 };
     let mut stream = StreamValue::new();
     assert_eq!(stream.entries_read_at(id(1)), Some(0));
@@ -323,7 +322,7 @@ fn what_cannot_be_known_of_a_groups_progress_is_not_guessed() {
 }
 
 #[test]
-fn a_file_without_counters_gets_what_can_be_told_from_its_entries() {
+fn counters_missing_from_a_file_are_derived_from_the_entries() {
     use holdfast_formats::rdb::StreamMeta;
 
     let id = |ms| StreamId { ms, sequence: 0 };

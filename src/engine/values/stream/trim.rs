@@ -1,11 +1,11 @@
-//! `Trim`: what is to be taken from the front of a stream.
+//! `Trim`: the options for trimming a stream.
 
 use holdfast_formats::rdb::StreamId;
 
-/// What stays.
+/// The entries to keep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bound {
-    /// The last so many entries.
+    /// This many of the newest entries.
     Length(u64),
     /// The entries from this id on.
     Id(StreamId),
@@ -14,10 +14,10 @@ pub enum Bound {
 /// How a stream is trimmed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Trim {
-    /// What stays.
+    /// The entries to keep.
     pub bound: Bound,
-    /// A node of which some must stay, stays whole: cheap, and not exact.
+    /// Whether to remove only whole nodes, which is cheap but approximate.
     pub only_whole_nodes: bool,
-    /// How many entries go at most, if that is limited; counted by nodes.
+    /// The maximum number of entries to remove, checked per node.
     pub removed_max: Option<u64>,
 }

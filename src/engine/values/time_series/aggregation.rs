@@ -1,8 +1,8 @@
-//! What becomes of the samples of a bucket: sums, means, extremes and the rest.
+//! Aggregation of samples into time buckets.
 
 use super::Sample;
 
-/// A way to make one value of several.
+/// An aggregation function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Aggregator {
     /// The mean.
@@ -13,7 +13,7 @@ pub enum Aggregator {
     Min,
     /// The largest.
     Max,
-    /// The difference of both.
+    /// The maximum minus the minimum.
     Range,
     /// How many there are.
     Count,
@@ -29,12 +29,11 @@ pub enum Aggregator {
     VarP,
     /// The variance of the sample.
     VarS,
-    /// The mean over time, with straight lines between samples.
+    /// The time-weighted average, with linear interpolation between samples.
     Twa,
 }
 
 impl Aggregator {
-    /// All of them, with their names.
     const NAMES: [(Self, &'static str, &'static str); 13] = [
         (Self::Avg, "avg", "AVG"),
         (Self::Sum, "sum", "SUM"),
@@ -51,7 +50,7 @@ impl Aggregator {
         (Self::Twa, "twa", "TWA"),
     ];
 
-    /// The one with this name, in any case.
+    /// Parses a name, ignoring case.
     pub fn parse(name: &[u8]) -> Option<Self> {
         let mut all = Self::NAMES.into_iter();
         all.find(|(_, known, _)| name.eq_ignore_ascii_case(known.as_bytes()))
@@ -74,12 +73,12 @@ impl Aggregator {
         self.names().1
     }
 
-    /// Whether it can reduce the values of several series at one time.
+    /// Whether it can combine the values of several series at one timestamp (REDUCE).
     pub fn can_reduce(self) -> bool {
         !matches!(self, Self::First | Self::Last | Self::Twa)
     }
 
-    /// What it makes of values in their order; nothing of none.
+    /// Aggregates values given in time order. `None` if there are none.
     pub fn of(self, values: impl Iterator<Item = f64>) -> Option<f64> {
         let mut sums = Sums::default();
         values.for_each(|value| sums.add(value));
@@ -87,13 +86,13 @@ impl Aggregator {
     }
 }
 
-/// What is remembered of the values so far.
+/// Running totals.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sums {
     count: u64,
     sum: f64,
     squares: f64,
-    /// The mean, kept beside the sum for when that grows beyond all numbers.
+    /// The running mean, used if the sum overflows.
     mean: f64,
     min: f64,
     max: f64,
@@ -151,21 +150,21 @@ impl Sums {
     }
 }
 
-/// A stretch of time: from `start` on, up to before `end`.
+/// The half-open time interval `start..end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bucket {
-    /// The first millisecond; that of a bucket that began before time did is 0.
+    /// The first millisecond, clamped to 0.
     pub start: u64,
-    /// The millisecond behind it.
+    /// The exclusive end, in milliseconds.
     pub end: u64,
 }
 
-/// How time is cut into buckets.
+/// The duration and alignment of buckets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Buckets {
-    /// How long each is; not 0.
+    /// The bucket duration. Never 0.
     pub duration_ms: u64,
-    /// A time at which one begins.
+    /// A timestamp at which a bucket starts.
     pub align_ms: u64,
 }
 
@@ -182,8 +181,8 @@ impl Buckets {
     }
 }
 
-/// The mean over the time of a bucket of straight lines between its samples, from the last one
-/// `before` it and to the first one `after` it where there are such.
+/// The time-weighted average of a bucket, by linear interpolation. `before` and `after` are the
+/// nearest samples outside it, if any, and extend the interpolation to its edges.
 pub fn time_weighted(
     bucket: Bucket,
     samples: &[Sample],
@@ -217,7 +216,7 @@ pub fn time_weighted(
     area / width as f64
 }
 
-/// The point at a time on the line through two samples.
+/// Interpolates linearly between two samples.
 fn at(from: Sample, to: Sample, ms: u64) -> Sample {
     let span = (to.ms - from.ms).max(1) as f64;
     let into = ms.saturating_sub(from.ms) as f64;

@@ -1,10 +1,9 @@
-//! Rows of bits, written and read from the front.
+//! Sequential bit streams, most significant bit first.
 
-/// Bits that are written.
 #[derive(Clone, Debug, Default)]
 pub(super) struct BitWriter {
     bytes: Vec<u8>,
-    /// How many bits of the last byte are used; 8 where it is full, and where there is none.
+    /// The number of bits used in the last byte, or 8 if there is no byte.
     used: u8,
 }
 
@@ -47,7 +46,6 @@ impl BitWriter {
     }
 }
 
-/// Bits that are read.
 #[derive(Clone, Debug)]
 pub(super) struct BitReader<'a> {
     bytes: &'a [u8],
@@ -60,7 +58,7 @@ impl<'a> BitReader<'a> {
         Self { bytes, at: 0 }
     }
 
-    /// The next `count` bits as a number, or none if so many are not left.
+    /// Reads `count` bits. `None` if fewer remain.
     pub(super) fn take(&mut self, count: u8) -> Option<u64> {
         let mut number = 0;
         let mut left = usize::from(count);
@@ -86,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bits_come_back_in_any_widths() {
+    fn bits_round_trip_at_any_width() {
         let mut writer = BitWriter::new();
         let mut state = 88_172_645_463_325_252_u64;
         let mut pieces = Vec::new();

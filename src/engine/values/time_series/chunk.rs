@@ -1,6 +1,6 @@
 //! A run of samples, compressed or not.
 //!
-//! What always holds: a chunk has at least one sample, and their times rise.
+//! A chunk has at least one sample, and its timestamps strictly increase.
 
 use super::compressed::Compressed;
 use super::{Packing, Sample};
@@ -10,7 +10,7 @@ use super::{Packing, Sample};
 pub(super) enum Chunk {
     /// Sixteen bytes each.
     Plain(Vec<Sample>),
-    /// In few bits.
+    /// Gorilla-compressed.
     Compressed(Compressed),
 }
 
@@ -22,7 +22,7 @@ impl Chunk {
         }
     }
 
-    /// A chunk of these samples; none if there are none.
+    /// A chunk of these samples. `None` if there are none.
     pub(super) fn of(samples: &[Sample], packing: Packing) -> Option<Self> {
         let (&first, others) = samples.split_first()?;
         let mut chunk = Self::new(first, packing);
@@ -68,7 +68,7 @@ impl Chunk {
         }
     }
 
-    /// Gives back what room there is for more.
+    /// Releases spare capacity.
     pub(super) fn shrink(&mut self) {
         match self {
             Self::Plain(samples) => samples.shrink_to_fit(),

@@ -1,17 +1,17 @@
-//! Samples in few bits: times as the change of their distance, values as what differs from the one
-//! before (the scheme of Facebook's Gorilla, VLDB 2015).
+//! Gorilla compression (Facebook, VLDB 2015): timestamps as delta-of-delta, and values as the XOR
+//! with their predecessor.
 //!
-//! What always holds: times rise; whatever was pushed is read back, bit for bit. A window of bits that
-//! differ is used again or replaced by a new one, whichever takes fewer bits.
+//! Timestamps strictly increase, and the encoding is lossless. The window of significant XOR bits
+//! is reused or replaced, whichever takes fewer bits.
 
 use super::Sample;
 use super::bits::{BitReader, BitWriter};
 
-/// The widths of a change of distance, each after its mark; one that fits none takes all 64 bits.
+/// The delta-of-delta encodings: prefix, prefix length and width. A larger value takes 64 bits.
 const WIDTHS: [(u64, u8, u8); 3] = [(0b10, 2, 7), (0b110, 3, 12), (0b1110, 4, 20)];
 const WIDE_MARK: (u64, u8) = (0b1111, 4);
 
-/// Bits that say how many leading zeros a new window has, and how many bits.
+/// The widths of a new window's two fields: its leading zero count and its length.
 const LEADING_BITS: u8 = 5;
 const LENGTH_BITS: u8 = 6;
 const LEADING_MAX: u8 = (1 << LEADING_BITS) - 1;
@@ -24,11 +24,11 @@ struct State {
     window: Window,
 }
 
-/// Where values differed last.
+/// The range of significant bits in the XOR of two values.
 #[derive(Clone, Copy, Debug, Default)]
 struct Window {
     leading: u8,
-    /// 0 until there is one.
+    /// 0 before the first window.
     len: u8,
 }
 
@@ -79,7 +79,8 @@ impl Compressed {
         }
     }
 
-    /// From what [`Self::bits`] gave; none if those are not so many samples whose times rise.
+    /// Decodes the output of [`Self::bits`]. `None` unless it holds `len` samples with increasing
+    /// timestamps.
     pub(super) fn from_bits(first: Sample, len: u32, bits: &[u8]) -> Option<Self> {
         // Each sample takes two bits at least.
         if len == 0 || usize::try_from(len).ok()? - 1 > bits.len().saturating_mul(4) {
@@ -181,7 +182,7 @@ impl Compressed {
     }
 }
 
-/// Reads the samples behind the first one.
+/// Decodes the samples after the first.
 #[derive(Clone, Debug)]
 struct Reader<'a> {
     state: State,
@@ -196,7 +197,7 @@ impl Reader<'_> {
         for (_, _, width) in WIDTHS {
             if !self.bits.flag()? {
                 let bits = self.bits.take(width)?;
-                // The highest of the bits is the sign.
+                // Sign-extend.
                 return Some((bits << (64 - width)).cast_signed() >> (64 - width));
             }
         }

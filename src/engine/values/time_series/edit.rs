@@ -5,18 +5,18 @@ use std::sync::Arc;
 use super::chunk::Chunk;
 use super::{DuplicatePolicy, Sample, TimeSeries};
 
-/// A chunk that was changed in its middle is cut in two when it is larger than a chunk by this.
+/// A rewritten chunk is split in two if it exceeds the chunk size by this ratio.
 const SPLIT_NUMERATOR: usize = 6;
 const SPLIT_DENOMINATOR: usize = 5;
 
-/// What became of a sample.
+/// The result of adding a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Upserted {
     /// It is the latest now.
     Appended,
-    /// It was put between others, or took the place of one.
+    /// It was inserted out of order, or combined with a sample at the same timestamp.
     Inside,
-    /// There is one at its time, and it does not take its place.
+    /// The duplicate policy rejected it.
     Refused,
 }
 
@@ -25,7 +25,7 @@ impl TimeSeries {
         usize::try_from(self.settings.chunk_bytes).unwrap_or(usize::MAX)
     }
 
-    /// Adds a sample wherever it belongs.
+    /// Inserts or updates a sample.
     pub fn upsert(&mut self, sample: Sample, duplicates: DuplicatePolicy) -> Upserted {
         if self.last.is_none_or(|last| sample.ms > last.ms) {
             self.append(sample);
@@ -55,7 +55,7 @@ impl TimeSeries {
         self.let_go();
     }
 
-    /// Drops the chunks all of whose samples are too old, and which no rule needs any more.
+    /// Drops the chunks that are entirely past the retention and that no rule still needs.
     pub fn let_go(&mut self) {
         let needed = self.rules.iter().filter_map(super::Rule::current_start);
         let bound = needed.fold(self.retained_from(), u64::min);
@@ -93,7 +93,7 @@ impl TimeSeries {
         true
     }
 
-    /// Puts samples in the place of those of a chunk, as one chunk or two, or as none.
+    /// Replaces a chunk with zero, one or two chunks that hold `samples`.
     fn replace_chunk(&mut self, number: usize, samples: &[Sample]) {
         let packing = self.settings.packing;
         let Some(chunk) = Chunk::of(samples, packing) else {
@@ -129,7 +129,8 @@ impl TimeSeries {
                 .iter()
                 .filter(|sample| !(from..=to).contains(&sample.ms))
                 .collect();
-            // Whoever removes nothing leaves no effect, so the chunks have to stay as they are cut.
+            // A deletion that matches nothing logs no effect, so it must not split a chunk: chunk
+            // boundaries would then differ between nodes.
             if kept.len() as u64 == before {
                 number += 1;
                 continue;

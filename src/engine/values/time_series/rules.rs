@@ -1,31 +1,31 @@
-//! Rules: how one series is made of another.
+//! Compaction rules, which downsample one series into another.
 //!
-//! What always holds: a rule knows only which bucket is being filled; the value of a bucket is computed
-//! from the samples themselves when it is full, so that samples which come late or are removed count.
+//! A rule tracks only which bucket is open. A bucket's value is computed from the stored samples
+//! when it closes, so late and deleted samples are accounted for.
 
 use super::{Aggregator, Bucket, Buckets, Sample, TimeSeries, time_weighted};
 
-/// A rule.
+/// A compaction rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rule {
-    /// The series that is made.
+    /// The key of the destination series.
     pub destination: Box<[u8]>,
-    /// How the samples of a bucket become one.
+    /// The aggregation applied to each bucket.
     pub aggregator: Aggregator,
-    /// How time is cut.
+    /// The duration and alignment of buckets.
     pub buckets: Buckets,
-    /// The first sample since the rule was made, and the time of the latest that it has seen.
+    /// The timestamps of the first and the latest sample since the rule was created.
     pub(super) seen: Option<(u64, u64)>,
 }
 
-/// What is to happen to a series that is made by a rule.
+/// An update for the destination series of a rule.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Compacted {
-    /// The series.
+    /// The key of the destination series.
     pub destination: Box<[u8]>,
     /// The bucket's time.
     pub ms: u64,
-    /// Its value; none if no sample is left in it.
+    /// Its value. `None` if no sample is left in it.
     pub value: Option<f64>,
 }
 
@@ -55,12 +55,12 @@ impl Rule {
 }
 
 impl TimeSeries {
-    /// The rules by which other series are made of it.
+    /// The compaction rules that have this series as their source.
     pub fn rules(&self) -> &[Rule] {
         &self.rules
     }
 
-    /// Whether it has a rule that makes a series.
+    /// Whether it has a rule with this destination.
     pub fn makes(&self, destination: &[u8]) -> bool {
         let mut rules = self.rules.iter();
         rules.any(|rule| *rule.destination == *destination)
@@ -71,14 +71,14 @@ impl TimeSeries {
         self.rules.push(rule);
     }
 
-    /// Removes the rule for a series; says whether there was one.
+    /// Removes the rule for a series. Returns whether there was one.
     pub fn remove_rule(&mut self, destination: &[u8]) -> bool {
         let before = self.rules.len();
         self.rules.retain(|rule| *rule.destination != *destination);
         self.rules.len() < before
     }
 
-    /// Lets a rule follow the series that it makes to another name.
+    /// Updates the rules after their destination key was renamed.
     pub fn rename_destination(&mut self, from: &[u8], to: &[u8]) {
         for rule in &mut self.rules {
             if *rule.destination == *from {
@@ -87,13 +87,13 @@ impl TimeSeries {
         }
     }
 
-    /// Forgets what other series it is tied to: it is a copy.
+    /// Removes the rules and the source link, which a copy must not inherit.
     pub fn untie(&mut self) {
         self.rules.clear();
         self.source = None;
     }
 
-    /// The value of the samples of a bucket from `from` on; none if there are none.
+    /// The value of the samples of a bucket from `from` on. `None` if there are none.
     fn aggregate(&self, aggregator: Aggregator, bucket: Bucket, from: u64) -> Option<f64> {
         let samples = self.range(bucket.start.max(from), bucket.end - 1);
         if aggregator != Aggregator::Twa {
@@ -106,7 +106,7 @@ impl TimeSeries {
         Some(time_weighted(bucket, &samples, before, after))
     }
 
-    /// Lets the rules see the sample that was just appended; returns the buckets that are full.
+    /// Advances the rules to a newly appended sample. Returns the buckets that it closes.
     pub fn compact_appended(&mut self, sample: Sample) -> Vec<Compacted> {
         let mut rules = std::mem::take(&mut self.rules);
         let mut full = Vec::new();
@@ -132,8 +132,9 @@ impl TimeSeries {
         full
     }
 
-    /// What becomes of the full buckets of these times, which rise, after samples at them have changed. Of a
-    /// bucket that is being filled all samples count from now on, as in the module.
+    /// Recomputes the closed buckets after samples changed at `times`, which must be ascending. As
+    /// in `RedisTimeSeries`, a change in the open bucket makes all of its samples count, even those
+    /// from before the rule.
     pub fn compact_changed(&mut self, times: &[u64]) -> Vec<Compacted> {
         for rule in &mut self.rules {
             if let Some(current) = rule.current()
@@ -160,7 +161,7 @@ impl TimeSeries {
         changed
     }
 
-    /// The bucket of a rule that is not full yet, as a sample.
+    /// The current aggregate of a rule's open bucket.
     pub fn unfinished(&self, destination: &[u8]) -> Option<Sample> {
         let mut rules = self.rules.iter();
         let rule = rules.find(|rule| *rule.destination == *destination)?;

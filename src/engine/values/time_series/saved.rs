@@ -1,8 +1,9 @@
-//! Time series as bytes: a record of our own under the name of Redis's module, with a version that the
-//! module does not have, so that it refuses what it could not read. Snapshots hold it, as all nodes must cut
-//! chunks in the same places, and rules go on from what they have seen; `stock` is for other servers.
+//! Holdfast's own RDB record for time series. It uses the type name of `RedisTimeSeries` with a
+//! version unknown to that module, which therefore rejects it. Snapshots use this record because
+//! all nodes need the same chunk boundaries and rule state. `stock` has the format for other
+//! servers.
 //!
-//! What always holds: input is hostile; chunks come back as they were cut.
+//! Input is untrusted. Loading preserves chunk boundaries.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use super::chunk::Chunk;
 use super::compressed::Compressed;
 use super::{Aggregator, Buckets, DuplicatePolicy, Packing, Rule, Sample, Settings, TimeSeries};
 
-/// The two ways in which a chunk is held.
+/// The chunk encodings.
 const PLAIN: u64 = 0;
 const COMPRESSED: u64 = 1;
 
@@ -21,7 +22,7 @@ impl TimeSeries {
     /// The module type's id, with a version of our own.
     pub const MODULE_ID: u64 = module_id(*b"TSDB-TYPE", 1000);
 
-    /// The record of the series.
+    /// Encodes the series as Holdfast's own record.
     pub fn to_record(&self) -> Vec<u8> {
         let mut writer = ModuleWriter::default();
         write_settings(&mut writer, &self.settings);
@@ -50,8 +51,8 @@ impl TimeSeries {
         writer.finish()
     }
 
-    /// The series that a record of a module's type holds, in our form or in that of Redis's module; none if
-    /// the type is another one.
+    /// Decodes a module record in the Holdfast or `RedisTimeSeries` format. `None` if it has
+    /// another module type.
     ///
     /// # Errors
     /// The record is damaged, or of a version that is not known.
@@ -67,7 +68,7 @@ impl TimeSeries {
             .transpose()
     }
 
-    /// The series of a record, if it is one.
+    /// Decodes Holdfast's own record. `None` if it is invalid.
     pub fn from_record(record: &[u8]) -> Option<Self> {
         let mut reader = ModuleReader::new(record);
         let mut series = Self::new(read_settings(&mut reader)?, Vec::new());

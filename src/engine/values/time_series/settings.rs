@@ -1,24 +1,23 @@
-//! How a series keeps its samples.
+//! The options of a time series.
 
-/// What becomes of a sample at a time at which there is one.
+/// How to handle a sample whose timestamp already exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DuplicatePolicy {
     /// It is refused.
     Block,
     /// The first one stays.
     First,
-    /// The last one takes its place.
+    /// The new value replaces the old one.
     Last,
     /// The smaller one stays.
     Min,
     /// The larger one stays.
     Max,
-    /// Their sum takes their place.
+    /// The values are added.
     Sum,
 }
 
 impl DuplicatePolicy {
-    /// All of them, with their names.
     const NAMES: [(Self, &'static str); 6] = [
         (Self::Block, "block"),
         (Self::First, "first"),
@@ -28,7 +27,7 @@ impl DuplicatePolicy {
         (Self::Sum, "sum"),
     ];
 
-    /// The one with this name, in any case.
+    /// Parses a name, ignoring case.
     pub fn parse(name: &[u8]) -> Option<Self> {
         let mut all = Self::NAMES.into_iter();
         all.find(|(_, known)| name.eq_ignore_ascii_case(known.as_bytes()))
@@ -42,7 +41,7 @@ impl DuplicatePolicy {
             .map_or("", |(_, name)| name)
     }
 
-    /// What two values at one time become; nothing if the new one is refused.
+    /// Combines two values with the same timestamp. `None` if the new one is rejected.
     pub fn combine(self, old: f64, new: f64) -> Option<f64> {
         let is_comparing = matches!(self, Self::Min | Self::Max | Self::Sum);
         if is_comparing && (old.is_nan() || new.is_nan()) {
@@ -59,35 +58,36 @@ impl DuplicatePolicy {
     }
 }
 
-/// How samples are held.
+/// The encoding of a chunk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Packing {
     /// Sixteen bytes each.
     Plain,
-    /// In few bits.
+    /// Gorilla-compressed.
     #[default]
     Compressed,
 }
 
-/// How a series keeps its samples.
+/// The options of a time series.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Settings {
-    /// Samples older than this, counted from the latest, are let go; 0 for never.
+    /// The maximum age of a sample, relative to the latest one. 0 means unlimited.
     pub retention_ms: u64,
     /// Bytes of a chunk.
     pub chunk_bytes: u32,
     /// How new chunks hold their samples.
     pub packing: Packing,
-    /// What becomes of a second sample at one time.
+    /// How to handle a sample whose timestamp already exists.
     pub duplicates: DuplicatePolicy,
-    /// A sample that comes so soon after the last one …
+    /// The maximum time difference of IGNORE.
     pub ignored_ms: u64,
-    /// … and differs from it by no more than this is passed over, where the last one wins.
+    /// The maximum value difference of IGNORE. With the `Last` policy, a sample within both limits
+    /// of the latest one is ignored.
     pub ignored_difference: f64,
 }
 
 impl Settings {
-    /// Bytes of a chunk where nothing is said.
+    /// The default chunk size.
     pub const CHUNK_BYTES: u32 = 4096;
     /// The smallest and the largest chunk.
     pub const CHUNK_BYTES_RANGE: std::ops::RangeInclusive<i64> = 48..=1_048_576;

@@ -1,8 +1,8 @@
-//! Time series in the form of Redis's module, both ways: what is taken over from Redis Stack, and what is
-//! given to it. `formats` knows the form.
+//! Conversion to and from the `RedisTimeSeries` record, for import and export. The `formats` crate
+//! encodes it.
 //!
-//! What always holds: samples, labels, settings and ties come over as they are; where chunks are cut follows
-//! from the samples, and what a rule remembers of a bucket is computed from them.
+//! Samples, labels, settings and compaction links are preserved. Chunk boundaries and the state of
+//! open buckets are recomputed from the samples.
 
 use holdfast_formats::rdb::{
     Refused, SeriesHead, SeriesLine, SeriesMemory, SeriesReader, SeriesRule, SeriesSample,
@@ -13,11 +13,11 @@ use super::{
     Aggregator, Bucket, Buckets, DuplicatePolicy, Packing, Rule, Sample, Settings, TimeSeries,
 };
 
-/// Chunks are so many bytes, or a multiple of it.
+/// Chunk sizes are multiples of this.
 const CHUNK_STEP_BYTES: u32 = 8;
 
 impl TimeSeries {
-    /// The series that a version of the module saved.
+    /// Decodes a `RedisTimeSeries` record.
     ///
     /// # Errors
     /// See [`SeriesReader`].
@@ -35,7 +35,7 @@ impl TimeSeries {
             .collect();
         series.source = head.source.map(Into::into);
         series.rules = head.rules.iter().map(|rule| series.rule_of(rule)).collect();
-        // Only now: rules may need samples that are older.
+        // Apply the retention last, because rules may need older samples.
         series.settings.retention_ms = retention_ms;
         series.let_go();
         Ok(series)
@@ -57,8 +57,8 @@ impl TimeSeries {
         made
     }
 
-    /// The earliest time that counts for a rule which has seen the last `count` samples of a bucket, or, as far
-    /// as it is known, all that there ever were.
+    /// The earliest timestamp to aggregate for a rule that has seen the last `count` samples of a
+    /// bucket. 0 if it has seen all of them, or `count` is unknown.
     fn first_seen(&self, bucket: Bucket, count: Option<u64>) -> u64 {
         let Some(count) = count.and_then(|count| usize::try_from(count).ok()) else {
             return 0;
@@ -69,7 +69,7 @@ impl TimeSeries {
             .map_or(0, |sample| sample.ms.saturating_add(1))
     }
 
-    /// The series at `key` as the module saves it: its type's id, and the record.
+    /// Encodes the series for `RedisTimeSeries`. Returns the module type id and the record.
     pub fn to_stock(&self, key: &[u8]) -> (u64, Vec<u8>) {
         let totals = SeriesTotals {
             samples_count: self.len,
@@ -121,7 +121,7 @@ impl TimeSeries {
         }
     }
 
-    /// What the module would remember of a bucket's samples from `from` on.
+    /// The module's aggregation state for a bucket's samples, starting at `from`.
     fn memory_of(&self, bucket: Bucket, from: u64) -> SeriesMemory {
         let samples: Vec<Sample> = self.range(bucket.start.max(from), bucket.end - 1).collect();
         let (Some(first), Some(last)) = (samples.first(), samples.last()) else {
@@ -153,7 +153,7 @@ const fn stock_sample(Sample { ms, value }: Sample) -> SeriesSample {
     SeriesSample { ms, value }
 }
 
-/// The settings but for the retention. Early releases allowed chunks of any size.
+/// Converts all settings except the retention. Early releases allowed any chunk size.
 fn settings_of(head: &SeriesHead) -> Settings {
     let (min, max) = Settings::CHUNK_BYTES_RANGE.into_inner();
     let bytes = i64::try_from(head.chunk_bytes)
@@ -234,9 +234,9 @@ mod tests {
     }
 
     proptest! {
-        /// Whoever saw all samples goes on from the copy as from the original.
+        /// A rule that has seen all samples compacts the copy exactly like the original.
         #[test]
-        fn a_series_comes_back_with_all_that_belongs_to_it(
+        fn a_series_and_its_rules_round_trip_through_the_module_format(
             steps in prop::collection::vec((1_u64..700, -1000_i32..1000), 0..200),
             is_plain: bool,
         ) {
@@ -274,9 +274,9 @@ mod tests {
         assert_eq!(copy.samples_count(), made.samples_count());
     }
 
-    /// As Redis does: only samples that came behind the rule count.
+    /// As in Redis, only samples added after the rule count.
     #[test]
-    fn a_rule_that_began_inside_a_bucket_goes_on_from_there() {
+    fn a_rule_created_mid_bucket_keeps_its_start_after_a_round_trip() {
         let mut made = series(Packing::Compressed, 0);
         let rules = std::mem::take(&mut made.rules);
         for ms in 2100..2110 {

@@ -1,4 +1,4 @@
-//! Time series as a whole: memory, edits against a plain map, the way to bytes and back.
+//! Tests of time series: memory use, edits against a model, and serialization.
 
 use std::collections::BTreeMap;
 
@@ -91,7 +91,7 @@ proptest! {
 }
 
 #[test]
-fn what_is_older_than_the_retention_goes_chunk_by_chunk() {
+fn retention_drops_whole_chunks() {
     let mut series = series(Packing::Plain, 160);
     series.settings.retention_ms = 100;
     for ms in 0..1000 {
@@ -105,7 +105,7 @@ fn what_is_older_than_the_retention_goes_chunk_by_chunk() {
 }
 
 #[test]
-fn bytes_that_do_not_agree_with_themselves_are_no_series() {
+fn truncated_records_are_rejected_and_corrupt_ones_do_not_panic() {
     for packing in [Packing::Plain, Packing::Compressed] {
         let mut series = series(packing, 64);
         for ms in 1..30 {
@@ -127,7 +127,7 @@ fn bytes_that_do_not_agree_with_themselves_are_no_series() {
         for at in 0..record.len() {
             let mut changed = record.clone();
             changed[at] ^= 0x41;
-            // Whatever it is now, it does no harm.
+            // A corrupt record that still parses must be safe to read.
             if let Some(series) = TimeSeries::from_record(&changed) {
                 assert!(series.range(0, u64::MAX).count() < 1000);
             }
@@ -136,7 +136,7 @@ fn bytes_that_do_not_agree_with_themselves_are_no_series() {
 }
 
 #[test]
-fn buckets_and_means_over_time() {
+fn buckets_align_and_time_weighted_averages_interpolate() {
     let buckets = Buckets {
         duration_ms: 10,
         align_ms: 3,
@@ -154,9 +154,10 @@ fn buckets_and_means_over_time() {
     assert!(mean(&[], Some(before), None).is_nan());
 }
 
-/// Nothing of it is logged, and later the oldest chunks go as a whole: replicas would keep other samples.
+/// Such a removal is not logged. Retention drops whole chunks, so different boundaries would leave
+/// followers with different samples.
 #[test]
-fn a_removal_that_finds_nothing_leaves_the_chunks_as_they_are_cut() {
+fn an_empty_removal_keeps_the_chunk_boundaries() {
     let mut made = series(Packing::Compressed, 48);
     for number in 0..200_u64 {
         let sample = Sample {

@@ -26,7 +26,7 @@ pub(super) struct Transfer {
     has_wrong_type: bool,
 }
 
-/// What a teller has learned.
+/// The outcome of a transfer as the teller saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     /// With the new balances of the payer and the payee.

@@ -46,7 +46,7 @@ impl Console {
         }
     }
 
-    /// The next reply, once it has come. One that will not come is the error UNKNOWN.
+    /// The next reply, if it has arrived. A timeout or a closed connection yields an UNKNOWN error.
     ///
     /// # Errors
     /// The reply is malformed.

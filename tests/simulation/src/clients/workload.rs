@@ -1,4 +1,4 @@
-//! What clients ask for, and the commands that ask for it.
+//! Generates client requests and encodes them as commands.
 //!
 //! Every value, token and job is unique, so that the log shows how often its write was applied.
 
@@ -37,7 +37,7 @@ const EXACT_COUNTER: u64 = 2;
 /// The TTL of a ONCE record, which is longer than any run.
 pub(crate) const RECORD_TTL_MS: &str = "600000";
 
-/// What has one outcome: a command, or a transaction.
+/// A command or transaction with a single outcome.
 #[derive(Clone, Debug)]
 pub enum Request {
     /// One command.
@@ -255,7 +255,7 @@ impl Workload {
         }
     }
 
-    /// A name that nothing else has.
+    /// A name that is unique within the run.
     fn name(&mut self) -> String {
         self.names_count += 1;
         format!("{}.{}", self.client, self.names_count)

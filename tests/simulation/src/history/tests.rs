@@ -1,4 +1,4 @@
-//! Histories that are right and wrong: a checker that takes everything shows nothing.
+//! Tests that the checker accepts valid histories and rejects invalid ones.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use holdfast_raft::{Entry, EntryKind, Event};
@@ -67,7 +67,7 @@ fn count(times: (u64, u64), answer: Answer) -> Operation {
 const TWO_WRITES: &[&[&[&str]]] = &[&[&["SET", "a", "1"]], &[&["SET", "a", "2"]]];
 
 #[test]
-fn what_overlaps_may_have_happened_in_either_order() {
+fn concurrent_operations_may_linearize_in_either_order() {
     let oracle = oracle(TWO_WRITES);
     let history = [
         write("1", (0, 9), Answer::Ok),
@@ -80,7 +80,7 @@ fn what_overlaps_may_have_happened_in_either_order() {
 }
 
 #[test]
-fn a_read_of_what_was_replaced_before_it_began_is_found() {
+fn a_stale_read_is_detected() {
     let oracle = oracle(TWO_WRITES);
     let history = [
         write("1", (0, 1), Answer::Ok),
@@ -92,7 +92,7 @@ fn a_read_of_what_was_replaced_before_it_began_is_found() {
 }
 
 #[test]
-fn a_read_that_goes_back_behind_another_read_is_found() {
+fn a_non_monotonic_read_is_detected() {
     let oracle = oracle(TWO_WRITES);
     let history = [
         write("1", (0, 1), Answer::Ok),
@@ -130,7 +130,7 @@ fn a_refused_write_that_happened_and_one_that_happened_twice_are_found() {
 }
 
 #[test]
-fn counters_count_what_was_acknowledged_and_at_most_what_was_tried() {
+fn a_counter_is_bounded_by_acknowledged_and_unknown_increments() {
     let log = oracle(&[&[&["INCR", "n"]], &[&["INCR", "n"]]]);
     let acknowledged = count((0, 1), Answer::Number(1));
     let unknown = count((2, 3), Answer::Unknown);
@@ -203,7 +203,7 @@ fn a_job_is_delivered_once_and_is_lost_only_with_an_unknown_outcome() {
 }
 
 #[test]
-fn another_log_other_data_and_a_leader_without_its_blank_entry_are_found() {
+fn diverging_logs_or_digests_and_a_missing_blank_entry_are_detected() {
     let mut log = oracle(TWO_WRITES);
     assert_eq!(log.made(b"2"), [(1, 1)]);
     let other = Entry {

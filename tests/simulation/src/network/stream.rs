@@ -22,7 +22,7 @@ pub struct Stream {
 }
 
 impl Stream {
-    /// This end, as the server takes it from a listener.
+    /// Converts to a socket for the server to accept.
     #[must_use]
     pub fn into_socket(self) -> holdfast_net::Stream {
         holdfast_net::Stream::Virtual(Arc::new(self))
@@ -41,7 +41,7 @@ impl Stream {
         matches!(has_ended, Ok(false))
     }
 
-    /// Sends bytes, whatever the window. A broken connection drops them.
+    /// Sends bytes, ignoring the window. A broken connection drops them.
     pub fn send(&self, bytes: &[u8]) {
         if !self.is_closed() {
             let piece = Piece::Bytes(bytes.to_vec());
@@ -49,7 +49,7 @@ impl Stream {
         }
     }
 
-    /// Calls `act` with what the end `sender` sends, unless this end is broken.
+    /// Calls `act` with the outgoing pipe of endpoint `sender`. Fails unless this endpoint is open.
     fn with_pipe<T>(&self, sender: usize, act: impl FnOnce(&mut Pipe) -> T) -> io::Result<T> {
         let mut state = self.network.lock();
         match state.connections.get_mut(&self.id) {
@@ -60,7 +60,7 @@ impl Stream {
         }
     }
 
-    /// Takes up to `count_max` of the bytes that have arrived. None means the end of the stream.
+    /// Takes up to `count_max` received bytes. An empty result means EOF.
     fn take(&self, count_max: usize) -> io::Result<Vec<u8>> {
         self.with_pipe(1 - self.end, |pipe| {
             if !pipe.is_readable() {
@@ -82,7 +82,7 @@ impl Pipe {
     }
 }
 
-/// Ready if `is_ready`; otherwise `waker` is to wake the task.
+/// Returns `Ready` if `is_ready`, and otherwise registers the task's waker.
 fn poll_for(is_ready: bool, waker: &mut Option<Waker>, context: &Context<'_>) -> Poll<()> {
     if is_ready {
         return Poll::Ready(());
@@ -224,12 +224,12 @@ impl Stream {
     }
 }
 
-/// Takes connections to one node.
+/// Accepts connections to one node.
 #[derive(Clone, Debug)]
 pub struct SimulatedAccept {
-    /// Over which network.
+    /// The network.
     pub network: Network,
-    /// Which node.
+    /// The listening node.
     pub node: u64,
 }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use holdfast_formats::Element;
 use holdfast_formats::rdb::{self, Part, Refused, ValueSink};
 
-/// A value, and the positions at which it came and went.
+/// A value of a key, and the position at which it was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
     /// The effect that made it.
@@ -14,8 +14,9 @@ pub struct Version {
     pub value: Option<Vec<u8>>,
 }
 
-/// Where an effect stands: its entry's number among the committed entries of all groups, and its
-/// number in the entry. With one group, the former is the index. 0, 0 is before all of them.
+/// The position of an effect: its entry's number among the committed entries of all groups, and its
+/// number within the entry. With one group, the former is the log index. (0, 0) precedes all
+/// effects.
 pub type Position = (u64, u32);
 
 /// A job that has left its queue.
@@ -37,7 +38,7 @@ pub(super) type Contents<'a> = BTreeMap<&'a [u8], Vec<&'a [u8]>>;
 pub(super) struct Data {
     /// Per key, oldest first.
     versions: BTreeMap<Vec<u8>, Vec<Version>>,
-    /// Where each value that a client made up came into being.
+    /// The positions at which each unique value was written.
     made: BTreeMap<Vec<u8>, Vec<Position>>,
     /// The jobs in each queue. A version of a queue holds its first job.
     queues: BTreeMap<Vec<u8>, VecDeque<Vec<u8>>>,
@@ -51,7 +52,7 @@ impl Data {
         self.versions.get(key).map_or(&[], Vec::as_slice)
     }
 
-    /// Every string that was ever written.
+    /// Every string key that was ever written.
     pub(super) fn keys(&self) -> impl Iterator<Item = &[u8]> {
         let keys = self.versions.keys().map(Vec::as_slice);
         keys.filter(|key| !self.queues.contains_key(*key))
@@ -84,7 +85,7 @@ impl Data {
         self.versions.entry(key.to_vec()).or_default().push(version);
     }
 
-    /// The few effects that the clients of a simulation have.
+    /// Applies an effect. Supports only those that the simulated workload produces.
     pub(super) fn apply(
         &mut self,
         at: Position,

@@ -1,4 +1,4 @@
-//! Checks the Raft log of one group, and finds the effects that count.
+//! Checks the Raft log of one group, and extracts the effects of valid batches.
 //!
 //! It records each committed entry as the first node to apply it reported it, and computes
 //! independently which batches take effect. It shares only the batch header parser with the server.
@@ -11,7 +11,7 @@ use holdfast_raft::{EntryKind, Event};
 
 use crate::hosts::member_of;
 
-/// An entry, as all nodes must know it.
+/// A committed entry, which must be the same on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Known {
     term: u64,
@@ -32,17 +32,17 @@ pub(super) struct Log {
     last_valid: (u64, u32, u64),
     parts: Option<(Batch, Vec<u8>)>,
     digests: BTreeMap<u64, (String, u64)>,
-    /// Who led in a term.
+    /// The leader of each term.
     leaders: BTreeMap<u64, u64>,
-    /// Per node: the index that it learns next, if that is known.
+    /// Per node: the next index that it must apply, if known.
     next: BTreeMap<u64, Option<u64>>,
-    /// Per node: the last entry it learned, if that was its own blank.
+    /// Per node: the term of its last applied entry, if that was its own blank entry.
     own_blank: BTreeMap<u64, u64>,
-    /// What has been found since the oracle last took it.
+    /// The results that the oracle has not collected yet.
     pub(super) news: News,
 }
 
-/// What events and digests have shown.
+/// The results of checking events and digests.
 #[derive(Debug, Default)]
 pub(super) struct News {
     /// The effects of a newly committed batch.
@@ -66,7 +66,7 @@ impl Log {
         self.own_blank.remove(&node);
     }
 
-    /// A node's Raft says this.
+    /// Records and checks a node's Raft event.
     pub(super) fn sees(&mut self, node: u64, event: &Event) {
         match event {
             Event::Committed(entry) => {
@@ -106,7 +106,7 @@ impl Log {
         self.log.get(index).map(|known| known.term)
     }
 
-    /// Each node learns every entry, once, in order.
+    /// Checks that a node applies every entry once, in order.
     fn check_order(&mut self, node: u64, index: u64) {
         let next = self.next.entry(node).or_default();
         let expected = *next;
@@ -118,7 +118,7 @@ impl Log {
         }
     }
 
-    /// I3: at most one leader in a term, and none before its own blank entry.
+    /// Checks that a term has at most one leader, which starts only after its own blank entry.
     fn begins_to_lead(&mut self, node: u64, term: u64) {
         let leader = *self.leaders.entry(term).or_insert(node);
         if leader != node {
@@ -131,7 +131,7 @@ impl Log {
         }
     }
 
-    /// All nodes learn the same log.
+    /// Records a committed entry, and checks that all nodes agree on it.
     fn learn(&mut self, node: u64, index: u64, entry: Known) {
         let at = usize::try_from(index).unwrap_or(usize::MAX);
         match self.log.get(at) {
@@ -159,7 +159,8 @@ impl Log {
         }
     }
 
-    /// I4: what counts of the log is one unbroken chain.
+    /// Accepts a batch only on top of the last valid one. See "Batch chain" in
+    /// `docs/internals/invariants.md`.
     fn judge(&mut self, index: u64, payload: &Bytes) {
         let Some(batch) = batch_of(payload) else {
             return self.violated(format!("entry {index} is no batch"));
@@ -201,7 +202,8 @@ impl Log {
         }
     }
 
-    /// I2, I5, I6: whoever has the same entries has the same data.
+    /// Checks that nodes at the same log index have the same data. See "Deterministic effects" and
+    /// "Logical digest" in `docs/internals/invariants.md`.
     pub(super) fn digest(&mut self, node: u64, index: u64, digest: String) {
         match self.digests.get(&index) {
             None => {
@@ -229,7 +231,7 @@ fn words_of(kind: &EntryKind) -> String {
     }
 }
 
-/// The words of a command at the front, and what follows it.
+/// Parses one RESP command. Returns its arguments and the remaining input.
 fn words_at(bytes: &[u8]) -> Option<(Vec<Vec<u8>>, &[u8])> {
     let (count, mut rest) = number_at(bytes, b'*')?;
     let mut words = Vec::new();
@@ -241,7 +243,7 @@ fn words_at(bytes: &[u8]) -> Option<(Vec<Vec<u8>>, &[u8])> {
     Some((words, rest))
 }
 
-/// A line with a mark and a number.
+/// Parses a RESP length line with the type byte `mark`.
 fn number_at(bytes: &[u8], mark: u8) -> Option<(usize, &[u8])> {
     let rest = bytes.strip_prefix(&[mark])?;
     let end = rest.windows(2).position(|pair| pair == b"\r\n")?;

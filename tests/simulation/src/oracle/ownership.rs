@@ -16,7 +16,7 @@ use crate::hosts::Group;
 
 const SLOTS_COUNT: usize = LAST_SLOT as usize + 1;
 
-/// What the logs say about moves.
+/// Statistics of the logged slot moves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MoveCounts {
     /// Moves that ended with TAKE.
@@ -48,7 +48,7 @@ struct Move {
     epoch: u64,
 }
 
-/// What one group's log says.
+/// A shard's state according to its log.
 #[derive(Debug)]
 struct Shard {
     id: u32,
@@ -63,7 +63,7 @@ struct Shard {
     staged: Data,
 }
 
-/// See the module.
+/// The model of slot ownership.
 #[derive(Debug, Default)]
 pub(crate) struct Ownership {
     /// Empty before INIT.
@@ -120,7 +120,7 @@ impl Ownership {
         Some([owned.len(), staged.len()])
     }
 
-    /// A group has logged an effect on database 0.
+    /// Checks that a group owns the keys of an effect on database 0.
     pub(super) fn check_write(&self, group: Group, words: &[&[u8]]) -> Result<(), String> {
         let is_foreign = |key: &&[u8]| self.owner_of(hash_slot(key)) != Some(group);
         match keys_of(words).into_iter().find(is_foreign) {
@@ -132,7 +132,7 @@ impl Ownership {
         }
     }
 
-    /// A group has logged an effect on database 1.
+    /// Checks and applies an effect on database 1, where a move stages its keys.
     pub(super) fn stage(
         &mut self,
         group: Group,
@@ -150,7 +150,7 @@ impl Ownership {
         shard.staged.apply(at, 0, words)
     }
 
-    /// A group has logged its whole map.
+    /// Checks a slot map that a group has logged.
     pub(super) fn claim(&mut self, group: Group, text: &[u8]) -> Result<(), String> {
         let map = SlotMap::parse(text).ok_or_else(|| malformed(text))?;
         if self.tokens.is_empty() {
@@ -187,7 +187,7 @@ impl Ownership {
         }
     }
 
-    /// A group has logged a step of a move.
+    /// Checks and applies a logged step of a move.
     pub(super) fn step(
         &mut self,
         group: Group,
@@ -288,7 +288,7 @@ impl Ownership {
 }
 
 impl Shard {
-    /// A map may repeat or lag behind the truth. It may neither gain nor lose a slot.
+    /// A logged map may be out of date, but must not change which slots this shard owns.
     fn check_claim(
         &mut self,
         group: Group,

@@ -1,4 +1,4 @@
-//! The end of a run: all faults stop, and everything must come together.
+//! The end of a run: all faults stop, and the cluster must converge.
 
 use holdfast_engine::hashing::hash_slot;
 
@@ -50,8 +50,8 @@ impl World {
         }
     }
 
-    /// Reads every key at its leader, once all clients are done; and writes once more before that,
-    /// to both ends of every range of slots. Returns the number of the first operation.
+    /// Once all clients are idle, writes to both ends of every slot range, then reads every key at
+    /// its leader. Returns the number of the first operation.
     fn begin_last_reads(&mut self) -> Option<usize> {
         let leaders = self.groups().map(|group| self.leader_of(group));
         let leaders: Vec<u64> = leaders.collect::<Option<_>>()?;
@@ -87,7 +87,7 @@ impl World {
         self.machines.values().filter(is_member)
     }
 
-    /// Whether all members have all that is committed.
+    /// Whether every member has applied all committed entries.
     pub(super) fn are_together(&self) -> bool {
         self.members_here().all(|machine| {
             let last = self.observer.oracle.last_index(group_of(machine.id));

@@ -1,4 +1,4 @@
-//! Faults begin, follow on each other and end.
+//! Starts and ends random faults and their follow-ups.
 
 use super::*;
 
@@ -50,7 +50,7 @@ impl World {
         }
     }
 
-    /// A fault begins.
+    /// Records a new active fault, and applies its link changes.
     pub(super) fn add(
         &mut self,
         kind: Kind,
@@ -118,7 +118,7 @@ impl World {
             .collect()
     }
 
-    /// The leader rather than another node, in half of the cases.
+    /// Chooses the leader half of the time, and otherwise any running node.
     pub(super) fn victim(&mut self) -> Option<u64> {
         let up = self.up();
         let group = self.some_group();
@@ -130,7 +130,7 @@ impl World {
         }
     }
 
-    /// Begins a fault of this kind, if there is anything to go wrong.
+    /// Starts a fault of this kind, if it is possible now.
     pub(super) fn begin(&mut self, kind: Kind) {
         let lasts_ms = match self.chance.below(4) {
             0 => self.chance.between(1, 300),
@@ -191,7 +191,7 @@ impl World {
         faults::links_between(kind, &nodes, [&inside, &outside], &mut self.chance)
     }
 
-    /// Makes of a fault the beginning of something that is known to be dangerous.
+    /// Extends a fault into a sequence that is known to be dangerous.
     pub(super) fn make_worse(&mut self, fault: &mut Active) {
         let group = self.some_group();
         let Some(leader) = self.leader_of(group) else {
@@ -224,7 +224,7 @@ impl World {
                 }
             }
             (Kind::Partition, None) => {
-                // Cut off for about as long as openraft takes its lease to hold, while nothing is under way.
+                // Isolate the leader for about the length of openraft's lease, with idle clients.
                 let others = self.nodes().into_iter().filter(|id| *id != leader);
                 fault.links = others
                     .flat_map(|other| faults::cut_between(leader, other))
@@ -280,8 +280,8 @@ impl World {
         true
     }
 
-    /// A disk may be lost while all others are there, those of learners too, as one may be about to vote: two lost disks of
-    /// three are more than any cluster survives.
+    /// Wipes a disk, but only if all members still have theirs: no cluster survives losing two of
+    /// three. Learners count too, because one may be about to become a voter.
     pub(super) fn lose_disk(&mut self, node: u64, fault: &mut Active) -> bool {
         let group = group_of(node);
         let members = self.observer.members(group);

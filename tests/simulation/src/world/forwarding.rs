@@ -21,7 +21,7 @@ const DELAY_STEP_MS: u64 = 300;
 const TRANSFER_MS: u64 = 1000;
 
 impl World {
-    /// The leader goes while all clients are busy.
+    /// The leader crashes while all clients are busy.
     pub(super) fn leader_dies(&mut self, leader: u64, parting: Parting, late_ms: u64) {
         self.set_pace(BUSY_PAUSE_MS);
         self.pass_busy(WARM_UP_MS + late_ms);

@@ -3,7 +3,7 @@
 use super::*;
 
 impl World {
-    /// Replaces lost disks, promotes learners and renews nodes that have left.
+    /// Replaces lost disks, promotes learners and wipes removed nodes.
     pub(super) fn complete_members(&mut self) {
         for group in self.groups() {
             if let Some((change, outcome)) = self.operators[group].outcome(self.now_ms) {
@@ -52,7 +52,7 @@ impl World {
         true
     }
 
-    /// Who has left for good gets an empty disk, so that it can join again.
+    /// Restarts removed nodes with an empty disk, so that they can join again.
     fn renew_the_removed(&mut self, group: Group) {
         if self.observer.members(group).voters.len() != 1 {
             return;
@@ -65,7 +65,7 @@ impl World {
         for node in out.map(|machine| machine.id).collect::<Vec<u64>>() {
             self.note(format_args!("n{node} has left, and gets an empty disk"));
             self.stop(node, Parting::Process);
-            // As an operator starts a new node: with those who are there now. Founders who have left are not to be listed.
+            // List the current members, as an operator would. Removed founders must not be listed.
             let mut list = members.clone();
             list.push(node);
             if let Some(machine) = self.machines.get_mut(&node) {

@@ -13,7 +13,7 @@ pub(super) const GROUPS_COUNT: usize = 2;
 const MOVED: [&[u8]; 2] = [b"{c}", b"{a}"];
 /// Syncs that make every uncommitted step last for several ticks.
 const SYNC_MS: (u64, u64) = (6, 12);
-/// Syncs during which the target asks the source more than once, and which end before its lease.
+/// Syncs slow enough for the target to ask the source repeatedly, but shorter than the lease.
 const SLOW_SYNC_MS: (u64, u64) = (300, 300);
 /// The pauses of clients until the fault, and from then on.
 const BUSY_PAUSE_MS: (u64, u64) = (2, 30);
@@ -27,14 +27,14 @@ const ELECTION_MS: u64 = 2000;
 /// Longer than a link takes to give up on all nodes of a shard.
 const OUTAGE_MS: u64 = 5500;
 
-/// What happens to a move.
+/// The fault that is injected into a slot move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hazard {
     /// The source's leader dies, in one move for each step.
     SourceDies,
     /// The target's leader dies, in one move for each step.
     TargetDies,
-    /// Nothing but writes to the slots.
+    /// No fault, only concurrent writes to the slots.
     WritesDuringMove,
     /// The offer arrives again after the target has taken the slots.
     OfferRepeated,
@@ -198,10 +198,11 @@ impl World {
         self.add(kind, u64::MAX, Some(node), Vec::new());
     }
 
-    /// A leader reaches only the other shard, until its own has elected another one.
+    /// Isolates a leader from its own group for long enough that another is elected. It can still
+    /// reach the other shard.
     fn outvote(&mut self, leader: u64) {
         self.isolate(leader);
-        // What it has just sent to its followers is lost, too.
+        // Also drop the messages in flight to its followers.
         for follower in self.observer.member_hosts(group_of(leader)) {
             self.network.reset(leader, follower);
         }

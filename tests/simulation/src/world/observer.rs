@@ -1,19 +1,19 @@
-//! What is learned from all nodes while they run.
+//! Collects the events of all nodes during a run.
 
 use super::*;
 
-/// Sees all that the nodes say.
+/// Passes node events to the oracle and the trace.
 pub(super) struct Observer {
     pub(super) now_ms: u64,
     pub(super) oracle: Oracle,
     pub(super) trace: Trace,
-    /// Nodes that cannot go on, and why.
+    /// The nodes that have exited, with the reasons.
     pub(super) endings: Vec<(u64, String)>,
     /// Per group: the newest membership that is committed, and its index.
     members: Vec<(Membership, u64)>,
     /// A key of each slot that the digests cover.
     keys: &'static [&'static [u8]],
-    /// Where each node was when its digest was last taken.
+    /// Each node's applied index at its last digest.
     pub(super) rested: BTreeMap<u64, u64>,
     pub(super) leaders: BTreeSet<(Group, u64)>,
     pub(super) installs_count: u64,

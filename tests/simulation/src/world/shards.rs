@@ -6,14 +6,14 @@ use holdfast_engine::slots::LAST_SLOT;
 use super::*;
 use crate::clients::{Console, Reply, TAGS};
 
-/// For how long faults come. Several groups cost more per second than one.
+/// The duration of fault injection. It is shorter because several groups cost more to simulate.
 const SHARDED_FAULTS_MS: u64 = 20_000;
 /// How long the operator waits for a reply, and for a command to succeed without faults.
 pub(super) const ORDER_MS: u64 = 10_000;
 /// The pause before a command is repeated.
 const REPEAT_MS: u64 = 50;
 
-/// What the operator is doing, and has done.
+/// The state of the resharding operator.
 #[derive(Debug, Default)]
 pub(super) struct Resharding {
     underway: Option<(Order, Console)>,
@@ -57,7 +57,7 @@ impl World {
         }
     }
 
-    /// Gives a command to a group's leader until it succeeds.
+    /// Sends a command to a group's leader, retrying until it succeeds.
     pub(super) fn order(&mut self, group: Group, command: &str) {
         let until_ms = self.now_ms + ORDER_MS;
         while self.is_well() {
@@ -97,7 +97,7 @@ impl World {
         }
     }
 
-    /// Faults come by chance, while slots move and shards come and go.
+    /// Injects random faults while slots move and shards are added and removed.
     pub(super) fn disturb_shards(&mut self) {
         self.deploy(1, "");
         let until_ms = self.now_ms + SHARDED_FAULTS_MS;
@@ -125,7 +125,7 @@ impl World {
         }
     }
 
-    /// Gives some command to some node, if it is time for one. Any error is a valid reply.
+    /// Sends a random SHARD command to a random member when one is due. Any error is a valid reply.
     fn reshard(&mut self) {
         if !self.is_operator_free() {
             return;

@@ -1,32 +1,36 @@
-//! Faults in a fixed order, for what chance brings about too seldom. What is decisive is a moment, so a scenario is run at
-//! several of them.
+//! Scripted fault sequences for cases that random faults rarely reach. They depend on timing, so
+//! each scenario is run with several delays.
 
 use super::*;
 
-/// When a leader that was cut off has no lease any more, by openraft's clock too, and others have not elected a new one yet.
+/// The time after which an isolated leader's lease has expired, in openraft too, but no new leader
+/// has been elected yet.
 const LEASE_OVER_MS: u64 = 650;
-/// How long a node goes on campaigning that hears no leader, before the third node begins anew.
+/// How long the node that is cut off from the leader campaigns before the third node restarts.
 const CAMPAIGN_MS: u64 = 1200;
-/// For how long the founders listen before they form a cluster.
+/// How long the founders wait before they bootstrap the cluster.
 const FORMATION_MS: u64 = 1400;
-/// Earlier moments cut a leadership transfer off after a fixed time. Later ones cut it off when the successor campaigns: that
-/// lasts a tick or two, which fixed times can miss.
+/// With a delay below this, a leadership transfer is cut off after a fixed time. Otherwise it is
+/// cut off when the successor campaigns, which lasts only a tick or two and is easy to miss.
 const TIMED_MOMENTS_MS: u64 = 260;
-/// Whatever is still under way has come to its end.
+/// Long enough for all work in progress to finish.
 const REST_MS: u64 = 1500;
 
-/// A hazard for a leader that executes first.
+/// A scripted fault sequence that endangers a leader which executes before it commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scenario {
-    /// A leader whose lease is over proposes a batch, which is refused; a late answer gives it a lease again, and it proposes
-    /// the next one before its core has heard of the refusal. The second batch rests on one that is not in the log.
+    /// A leader with an expired lease proposes a batch, which is rejected. A late reply renews the
+    /// lease, and the leader proposes the next batch before its core sees the rejection. That batch
+    /// depends on one that is not in the log.
     GapInAnEpoch,
-    /// A node begins anew that has just promised its leader not to vote, while another one campaigns, and the leader answers
-    /// reads on the strength of that promise.
+    /// A follower restarts right after promising not to vote, while another node campaigns. The
+    /// leader still serves reads under the lease that rests on that promise.
     LeaseAfterRestart,
-    /// Leadership is handed over by a leader that then hears nobody: another node is elected while it holds a lease.
+    /// A leader starts a leadership transfer and is then isolated. Another node is elected before
+    /// the old lease would have expired.
     ReadsAfterHandOver,
-    /// A leader stands still until another one has written, and is asked before it hears anybody.
+    /// A leader is paused until a new leader has written. It then gets a read before hearing from
+    /// any peer.
     ReadsAfterPause,
     /// The leader is killed while clients of all nodes are busy.
     LeaderKilled,
@@ -72,7 +76,7 @@ impl Scenario {
 }
 
 impl World {
-    /// Nothing is left to chance: clocks run evenly, cores are never late, clients wait to be told.
+    /// Turns off clock drift, core lag and unscripted client traffic.
     pub(super) fn quieten(&mut self) {
         self.tick_ms = 2;
         for machine in self.machines.values_mut() {
@@ -84,7 +88,7 @@ impl World {
         }
     }
 
-    /// Runs a scenario whose decisive moment comes `late_ms` later than the earliest.
+    /// Runs a scenario with its critical step delayed by `late_ms`.
     pub(super) fn stage(&mut self, scenario: Scenario, late_ms: u64) {
         if let Scenario::Moves(hazard) = scenario {
             return self.stage_moves(hazard, late_ms);
@@ -119,7 +123,8 @@ impl World {
         let heals_ms = self.now_ms + LEASE_OVER_MS + self.tick_ms;
         self.add(Kind::Partition, heals_ms, None, cuts.collect());
         self.pass(LEASE_OVER_MS / 2);
-        // No batch: those would be in flight, and their number is bounded.
+        // Use a membership change, because a batch would count against the limit on batches in
+        // flight.
         self.change(leader, Change::Remove { id });
         self.lag(leader, 100);
         self.pass(heals_ms - self.tick_ms - self.now_ms);
@@ -169,7 +174,7 @@ impl World {
         self.heal();
     }
 
-    /// Waits until a node campaigns, and drops what it has on its way to the leader.
+    /// Waits until a node campaigns, and drops its messages in flight to the leader.
     fn lose_first_vote_request(&mut self, candidate: u64, leader: u64) {
         let term = |world: &Self| {
             let raft = world.machines.get(&candidate).and_then(Machine::raft);
@@ -215,7 +220,7 @@ impl World {
         while self.now_ms < until_ms && !self.rests(1) {
             self.tick();
         }
-        // What ends in the tick in which another begins counts as at once.
+        // Wait a tick, or the checker would treat the write and the read as concurrent.
         self.tick();
         let keys = vec![b"register0".to_vec()];
         self.tell(2, old, vec![Request::Plain(Act::Read { keys })]);
@@ -239,7 +244,7 @@ impl World {
         self.end_faults(&ended);
     }
 
-    /// The node's core is too busy to hear what Raft says, in so many of a hundred ticks.
+    /// Makes the node's core defer Raft events in this percentage of ticks.
     fn lag(&mut self, node: u64, percent: u64) {
         if let Some(machine) = self.machines.get_mut(&node) {
             machine.lag_percent = percent;

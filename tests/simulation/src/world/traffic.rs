@@ -1,4 +1,4 @@
-//! Makes the clients, and lets them send and receive.
+//! Creates the clients, and drives their requests and replies.
 
 use super::*;
 
@@ -36,7 +36,7 @@ fn usable_nodes(machines: &BTreeMap<u64, Machine>, observer: &Observer) -> Vec<u
 }
 
 impl World {
-    /// Lets the chosen clients and the bank send, if it is their time.
+    /// Sends the due requests of the chosen clients and the bank.
     pub(super) fn send(&mut self, is_chosen: impl Fn(&Client) -> bool) {
         if self.bank.is_due(self.now_ms) {
             let mut nodes = usable_nodes(&self.machines, &self.observer);
@@ -65,13 +65,13 @@ impl World {
         }
     }
 
-    /// A client goes to a node and sends these requests there.
+    /// Connects a client to a node and sends these requests.
     pub(super) fn tell(&mut self, client: usize, node: u64, requests: Vec<Request>) {
         self.clients[client].go_to(node);
         self.ask(client, requests);
     }
 
-    /// A client sends these requests over the connection that it has.
+    /// Sends these requests over a client's current connection.
     pub(super) fn ask(&mut self, client: usize, requests: Vec<Request>) {
         let client = &mut self.clients[client];
         if let Some(machine) = self.machines.get_mut(&client.node()) {
@@ -102,7 +102,7 @@ impl World {
         }
     }
 
-    /// The clients of a node that has gone notice that at once.
+    /// Disconnects the clients of a crashed node at once.
     pub(super) fn disconnect_clients(&mut self, node: u64) {
         let clients = self.clients.iter_mut();
         for client in clients.filter(|client| client.node() == node) {

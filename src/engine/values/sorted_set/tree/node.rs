@@ -7,14 +7,14 @@
 use super::super::elements::Elements;
 use super::super::range::Boundary;
 
-/// Ids of one leaf: with the length it fills 256 bytes.
+/// The capacity of a leaf, chosen so that ids and length fill 256 bytes.
 pub(super) const LEAF_MAX: usize = 63;
 /// A leaf is searched in steps of this many ids, then one by one within a step.
 const STEP: usize = 8;
-/// Children of one inner node.
+/// The capacity of an inner node.
 const CHILDREN_MAX: usize = 48;
-/// A node below a quarter takes from a neighbour or joins it. Far below the half that a split
-/// leaves, so that a set whose length swings does not split and join all the time.
+/// A node under a quarter full borrows from a neighbour or merges with it. That is well below the
+/// half left by a split, so a fluctuating set does not keep splitting and merging.
 const LEAF_MIN: usize = LEAF_MAX / 4;
 const CHILDREN_MIN: usize = CHILDREN_MAX / 4;
 
@@ -29,7 +29,7 @@ pub(super) struct Child {
     /// Score of the first element, so that a descent does not have to look it up.
     score: f64,
     first: u32,
-    /// Elements below.
+    /// The number of elements in the subtree.
     pub(super) count: u32,
     pub(super) node: Node,
 }
@@ -60,10 +60,10 @@ impl Leaf {
         self.len = u32::try_from(len).expect("a leaf holds at most 63 ids");
     }
 
-    /// How many of the leaf's elements stand before `boundary`.
+    /// How many of the leaf's elements precede `boundary`.
     ///
-    /// Not a binary search: each of its probes would wait for the one before, and in a big set most
-    /// miss the caches. Here the probes of a round are independent of each other, and two rounds do.
+    /// The probes of a binary search depend on each other, and most miss the cache in a large set.
+    /// This uses two rounds of independent probes instead.
     #[inline]
     pub(super) fn rank(&self, elements: &Elements, boundary: Boundary<'_>) -> usize {
         let stands_before = |id: &&u32| {
@@ -81,7 +81,7 @@ impl Leaf {
         steps * STEP + rest.iter().take(STEP - 1).filter(stands_before).count()
     }
 
-    /// Adds an id at `at`; a full leaf gives its right part away.
+    /// Inserts an id at `at`. A full leaf splits and returns its right part.
     fn insert(&mut self, at: usize, id: u32) -> Option<Box<Self>> {
         let len = self.len as usize;
         if len < LEAF_MAX {
@@ -111,7 +111,7 @@ impl Leaf {
         end - at
     }
 
-    /// Joins `right` to this leaf, or evens the two out; whether `right` is now empty.
+    /// Merges `right` into this leaf, or rebalances the two. Returns whether `right` is now empty.
     fn join(&mut self, right: &mut Self) -> bool {
         let mut both = Vec::with_capacity(2 * LEAF_MAX);
         both.extend_from_slice(self.ids());
@@ -143,7 +143,7 @@ impl Child {
         child
     }
 
-    /// States the first element anew. Every change below a child ends with this.
+    /// Updates the cached first element. Must follow every change in the subtree.
     fn refresh(&mut self, elements: &Elements) {
         let first = match &self.node {
             Node::Leaf(leaf) => leaf.ids().first(),
@@ -171,8 +171,8 @@ impl Child {
 }
 
 impl Node {
-    /// Adds an id before `boundary`, which is the element's own place. If the node was full, what
-    /// is right of the split comes back.
+    /// Inserts an id at `boundary`, its sort position. A full node splits and returns its right
+    /// part.
     pub(super) fn insert(
         &mut self,
         elements: &Elements,
@@ -198,7 +198,7 @@ impl Node {
         }
     }
 
-    /// See `Tree::remove_run`; says how many were taken.
+    /// See `Tree::remove_run`. Returns the number removed.
     pub(super) fn remove_run(
         &mut self,
         elements: &Elements,
@@ -276,7 +276,7 @@ impl Node {
     }
 }
 
-/// The child in which `boundary` lies: the last whose first element stands before it.
+/// The child in which `boundary` lies: the last whose first element precedes it.
 #[inline]
 pub(super) fn child_before(
     children: &[Child],
@@ -288,8 +288,8 @@ pub(super) fn child_before(
         .saturating_sub(1)
 }
 
-/// The child that holds the element of this rank, and how many elements stand before that child.
-/// Past the end it is the last child.
+/// The child that holds the element of this rank, and how many elements precede that child. Past
+/// the end it is the last child.
 #[inline]
 pub(super) fn child_at(children: &[Child], rank: usize) -> (usize, usize) {
     let mut before = 0;
@@ -322,7 +322,7 @@ pub(super) fn parents(level: Vec<Node>, elements: &Elements) -> Vec<Node> {
     nodes
 }
 
-/// Adds a child at `at`; a full node gives its right part away.
+/// Inserts a child at `at`. A full node splits and returns its right part.
 fn insert_child(children: &mut Vec<Child>, at: usize, child: Child) -> Option<Vec<Child>> {
     if children.len() < CHILDREN_MAX {
         children.insert(at, child);
@@ -344,8 +344,8 @@ fn insert_child(children: &mut Vec<Child>, at: usize, child: Child) -> Option<Ve
     Some(right)
 }
 
-/// How many of `max` items stay left when a full node splits because of an insertion at `at`.
-/// At either end nearly all stay together: sets filled in order get full nodes.
+/// How many of `max` items stay on the left when an insertion at `at` splits a node. Splits at
+/// either end are uneven, so that sorted insertions produce full nodes.
 fn keep_of_split(max: usize, at: usize, front: usize) -> usize {
     if at == max {
         max
@@ -356,7 +356,7 @@ fn keep_of_split(max: usize, at: usize, front: usize) -> usize {
     }
 }
 
-/// Mends an underfull child at `at` with its left neighbour, or its right one.
+/// Merges or rebalances an underfull child with its left neighbour, or else its right one.
 fn join_neighbours(children: &mut Vec<Child>, at: usize, elements: &Elements) {
     let left_at = at.saturating_sub(1);
     let Some([left, right, ..]) = children.get_mut(left_at..) else {
