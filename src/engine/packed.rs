@@ -42,6 +42,7 @@ pub(crate) fn prefetch<T>(address: *const T) {
 }
 
 /// A header and bytes in one allocation. One pointer wide, also as an `Option`.
+#[repr(transparent)]
 pub struct Packed<H> {
     start: NonNull<u8>,
     owns: PhantomData<H>,

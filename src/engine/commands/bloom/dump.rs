@@ -60,7 +60,7 @@ fn scandump(
         reply.bulk(&filter.dump_head());
         return Ok(());
     }
-    let from = u64::try_from(iterator - 1).ok();
+    let from = u64::try_from(iterator.saturating_sub(1)).ok();
     match from.and_then(|from| filter.dump_bits(from, PIECE_BYTES_MAX)) {
         Some(piece) => {
             reply.integer(iterator + i64::try_from(piece.len()).unwrap_or(0));
@@ -88,7 +88,7 @@ fn loadchunk(
     } else {
         let filter = context.get_mut::<BloomFilter>(key)?;
         let filter = filter.ok_or(CommandError::BloomNotFound)?;
-        let position = u64::try_from(iterator - 1).ok();
+        let position = u64::try_from(iterator.saturating_sub(1)).ok();
         let position = position.and_then(|end| end.checked_sub(piece.len() as u64));
         let is_put = position.is_some_and(|position| filter.load_bits(position, piece));
         if !is_put {
