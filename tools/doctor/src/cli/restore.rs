@@ -353,9 +353,7 @@ impl Report<'_> {
         if arguments.json {
             warnings.for_each(|warning| note(&warning));
             return print(
-                &(serde_json::to_string_pretty(self).expect("a report has no odd keys")
-                    + "
-"),
+                &(serde_json::to_string_pretty(self).expect("a report has no odd keys") + "\n"),
             );
         }
         let mut text = self.moment.to_text() + &self.state.to_text();
@@ -368,11 +366,7 @@ impl Report<'_> {
                 shown_path(path)
             );
         }
-        text.extend(warnings.map(|warning| {
-            warning
-                + "
-"
-        }));
+        text.extend(warnings.map(|warning| warning + "\n"));
         print(&text)?;
         if self.into.is_none() && arguments.output.is_none() {
             note("nothing was written; --into or --output restores this state");
