@@ -50,7 +50,7 @@ impl Translator<'_> {
         }
         match (self.verb, words.len()) {
             (b"del" | b"forget" | b"clear" | b"arrpop", 2) | (b"strappend", 3) => {
-                words.insert(2, b".")
+                words.insert(2, b".");
             }
             (b"clear", _) => words.truncate(3),
             (b"arrpop", 4..) if parse_i64(words[3]).is_none() => words.truncate(3),

@@ -160,12 +160,8 @@ fn label_queries_fail_once_another_shard_owns_slots() {
 
 #[test]
 fn every_kind_of_value_moves_with_its_ttls_and_survives_a_restart() {
-    let mut hosts = two_shards(&[
-        "--databases",
-        "1",
-        "--holdfast-series-queries-per-shard",
-        "yes",
-    ]);
+    let per_shard = "--holdfast-series-queries-per-shard";
+    let mut hosts = two_shards(&["--databases", "1", per_shard, "yes"]);
     let once = "ONCE {a}record 1000000 INCR {a}counter";
     let writes = [
         "SET b stays",
@@ -211,13 +207,8 @@ fn every_kind_of_value_moves_with_its_ttls_and_survives_a_restart() {
         &mut source,
         &[("KEYS *", "[b]"), ("TS.QUERYINDEX kind=raw", "[]")],
     );
-    assert_eq!(
-        (
-            source.info("shard_moves_done"),
-            source.info("shard_moved_keys")
-        ),
-        (1, 12)
-    );
+    assert_eq!(source.info("shard_moves_done"), 1);
+    assert_eq!(source.info("shard_moved_keys"), 12);
     let sent_bytes = source.info("total_net_cluster_slot_export_bytes");
     let received = "total_net_cluster_slot_import_bytes";
     assert!((1..=hosts[1].client().info(received)).contains(&sent_bytes));

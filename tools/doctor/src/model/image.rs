@@ -7,11 +7,11 @@ use std::path::Path;
 
 use holdfast_engine::saved::{FIELD_DEADLINES, STREAM_STATE};
 use holdfast_formats::FormatError;
-use holdfast_formats::rdb::{Content, ModuleAux, RdbReader, Record};
+use holdfast_formats::rdb::{Content, KeyRecord, ModuleAux, RdbReader, Record};
 
 use super::aux_fields::{AuxField, PendingFieldTtls, give_stream_state};
 use super::item::{Item, Sink};
-use super::value::{Key, ValueBuilder};
+use super::value::{Key, Value, ValueBuilder};
 use crate::base::error::DoctorError;
 use crate::base::report::printable;
 
@@ -94,18 +94,7 @@ pub(crate) fn read_image_and_fields<R: std::io::Read>(
                         value.as_mut(),
                     ))
                     .map_err(|what| ImageError::Format(FormatError::Corrupt { at, what }))?;
-                match (content, value) {
-                    (Content::Some, Some(value)) => Item::Key(Key {
-                        database,
-                        name: record.key,
-                        expires_at_ms: record.expires_at_ms,
-                        idle_seconds: record.idle_seconds,
-                        frequency: record.frequency,
-                        metadata: record.metadata,
-                        value,
-                    }),
-                    _ => Item::Note(format!("key {} is empty", printable(&record.key))),
-                }
+                item_of(database, record, content, value)
             }
             Some(Record::Function(source)) => Item::Function(source),
             Some(Record::ModuleAux { id, payload, .. }) => match ModuleAux::of(id, &payload) {
@@ -136,6 +125,21 @@ pub(crate) fn read_image_and_fields<R: std::io::Read>(
             }
         };
         sink(item).map_err(ImageError::Doctor)?;
+    }
+}
+
+fn item_of(database: u64, record: KeyRecord, content: Content, value: Option<Value>) -> Item {
+    match (content, value) {
+        (Content::Some, Some(value)) => Item::Key(Key {
+            database,
+            name: record.key,
+            expires_at_ms: record.expires_at_ms,
+            idle_seconds: record.idle_seconds,
+            frequency: record.frequency,
+            metadata: record.metadata,
+            value,
+        }),
+        _ => Item::Note(format!("key {} is empty", printable(&record.key))),
     }
 }
 
