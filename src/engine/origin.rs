@@ -7,19 +7,25 @@
 //! | `module` | the versions of the JSON modules, and how they differ |
 //! | `json` | finds the meaning on which all possible versions agree |
 //! | `edits` | what one version does to a document |
+//! | `lenient` | other logged commands that would fail here |
 //! | `search` | the commands of the search modules |
 
 mod edits;
 mod json;
+mod lenient;
 mod module;
 mod search;
 
 pub use module::JsonModule;
 
-use crate::keyspace::{DatabaseIndex, Keyspace};
+use crate::keyspace::{DatabaseIndex, Entry, Keyspace};
 use crate::level::FormatLevel;
 use crate::newer::{self, Omitted, Translation};
 use module::Server;
+
+const SAMPLE_TIME: Omitted = Omitted::Detail("the time of a sample, which the source did not log");
+/// The last release series of Redis that can log a script in place of its effects.
+const LAST_TO_LOG_SCRIPTS: Server = Server::Redis(60200);
 
 /// What is known about the server that logged some commands. By default, nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -76,29 +82,61 @@ impl Origin {
         words: &[&[u8]],
     ) -> Result<Option<Translation>, Doubt> {
         let name = words.first().copied().unwrap_or_default();
-        if self.server == Server::Holdfast || !name.contains(&b'.') {
+        let may_differ = name.contains(&b'.') || name.eq_ignore_ascii_case(b"lrem");
+        if self.server == Server::Holdfast || !may_differ {
             return Ok(newer::translate(keyspace, database, words));
         }
         let name = name.to_ascii_lowercase();
         let (commands, omitted) = if let Some(verb) = name.strip_prefix(b"json.")
             && keyspace.format_level() >= FormatLevel::THREE
         {
-            let known = self.json.or(keyspace.options.source_json);
-            let modules = known.map_or_else(|| self.server.json_modules(), |it| vec![it]);
+            let modules = self.json_modules(keyspace);
             let Some(lines) = json::translate(keyspace, database, &modules, verb, words)? else {
                 return Ok(None);
             };
             (lines, None)
         } else if let Some(verb) = search::verb(&name) {
             (Vec::new(), Some(search::omitted(verb, words)?))
-        } else if lacks_timestamp(&name, words) {
-            let what = "the time of a sample, which the source did not log";
-            (vec![owned(words)], Some(Omitted::Detail(what)))
+        } else if let Some((line, omitted)) = adapted(keyspace, database, &name, words) {
+            (vec![line], omitted)
         } else {
             return Ok(newer::translate(keyspace, database, words));
         };
         let commands = commands.into_iter().map(|it| (database, it)).collect();
         Ok(Some(Translation { commands, omitted }))
+    }
+
+    /// Whether a command that a logged script calls does here what it did at the source. It cannot
+    /// be translated, because the script may depend on its reply.
+    #[must_use]
+    pub fn agrees_in_script(
+        mut self,
+        keyspace: &Keyspace,
+        database: DatabaseIndex,
+        words: &[&[u8]],
+    ) -> bool {
+        if self.server == Server::Unknown {
+            self.server = LAST_TO_LOG_SCRIPTS;
+        }
+        let name = words
+            .first()
+            .copied()
+            .unwrap_or_default()
+            .to_ascii_lowercase();
+        name.strip_prefix(b"json.").is_none_or(|verb| {
+            json::agrees(
+                keyspace,
+                database,
+                &self.json_modules(keyspace),
+                verb,
+                words,
+            )
+        })
+    }
+
+    fn json_modules(self, keyspace: &Keyspace) -> Vec<JsonModule> {
+        let known = self.json.or(keyspace.options.source_json);
+        known.map_or_else(|| self.server.json_modules(), |it| vec![it])
     }
 }
 
@@ -108,18 +146,27 @@ pub fn is_search_command(name: &[u8]) -> bool {
     search::verb(&name.to_ascii_lowercase()).is_some_and(|verb| !verb.starts_with(b"sug"))
 }
 
-/// RedisTimeSeries logs some commands without the time that it chose.
-fn lacks_timestamp(name: &[u8], words: &[&[u8]]) -> bool {
-    let mut rest = words.iter().skip(2);
-    match name {
-        b"ts.add" => rest.next().is_some_and(|time| *time == b"*"),
-        b"ts.madd" => rest.step_by(3).any(|time| *time == b"*"),
-        b"ts.incrby" | b"ts.decrby" => rest
-            .skip_while(|word| !word.eq_ignore_ascii_case(b"timestamp"))
-            .nth(1)
-            .is_none_or(|time| *time == b"*"),
-        _ => false,
-    }
+/// The replacement for a command with this lower-case name, and what it leaves out.
+fn adapted(
+    keyspace: &Keyspace,
+    database: DatabaseIndex,
+    name: &[u8],
+    words: &[&[u8]],
+) -> Option<(Line, Option<Omitted>)> {
+    let key = keyspace.key(words.get(1)?);
+    let value = keyspace.stored(database, key).map(Entry::value);
+    let mut times = words.iter().skip(2).step_by(3);
+    Some(match name {
+        b"lrem" => (lenient::lrem(words)?, None),
+        b"bf.add" => (lenient::bloom_add(value, words)?, None),
+        b"ts.add" if *times.next()? == b"*" => (owned(words), Some(SAMPLE_TIME)),
+        b"ts.madd" if times.any(|time| *time == b"*") => (owned(words), Some(SAMPLE_TIME)),
+        b"ts.incrby" | b"ts.decrby" => (
+            lenient::increment(value, keyspace.now_ms(), words)?,
+            Some(SAMPLE_TIME),
+        ),
+        _ => return None,
+    })
 }
 
 /// A command's name and arguments.

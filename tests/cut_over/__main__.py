@@ -76,6 +76,17 @@ class CutOver(unittest.TestCase):
         moved = url(self.redis, path="/0"), url(self.holdfast, path="/9")
         self.assertEqual(self.diff(*moved, "--pattern", "key3", status=0), {"equal": 1})
 
+    def test_the_order_of_json_members_is_ignored_and_that_of_elements_is_not(self):
+        (first, old), (second, new) = self.start(OPTIONS.server), self.start(OPTIONS.server)
+        for key, one, other in (
+            ("members", '{"a":[{"x":1,"y":2}],"b":3}', '{"b":3,"a":[{"y":2,"x":1}]}'),
+            ("elements", "[1,2]", "[2,1]"),
+            ("values", '{"a":1,"b":2}', '{"b":1,"a":2}'),
+        ):
+            old("JSON.SET", key, "$", one)
+            new("JSON.SET", key, "$", other)
+        self.assertEqual(self.diff(url(first), url(second), status=1), {"equal": 1, "different": ["0 elements", "0 values"]})
+
     def test_a_key_in_transit_is_read_again(self):
         old, new = self.start_both()
         old("SET", "late", 2)

@@ -33,6 +33,34 @@ pub(super) fn translate(
     Ok(lines.or_else(|| (words != given).then(|| vec![owned(&words)])))
 }
 
+/// Whether all `modules` do with `given` what this engine does, whether or not they would log it.
+pub(super) fn agrees(
+    keyspace: &Keyspace,
+    database: DatabaseIndex,
+    modules: &[JsonModule],
+    verb: &[u8],
+    given: &[&[u8]],
+) -> bool {
+    let translator = Translator {
+        keyspace,
+        database,
+        modules,
+        verb,
+    };
+    let words = translator.without_ignored_input(given);
+    let has_default_path = words.len() > given.len();
+    if words != given && !has_default_path {
+        return false;
+    }
+    if verb == b"mset" {
+        return translator.mset(&words) == Ok(None);
+    }
+    translator.prepare(&words).is_none_or(|write| {
+        let native = write.edits(JsonModule::NATIVE);
+        modules.iter().all(|&module| write.edits(module) == native)
+    })
+}
+
 struct Translator<'a> {
     keyspace: &'a Keyspace,
     database: DatabaseIndex,
@@ -45,7 +73,12 @@ impl Translator<'_> {
     /// version does not matter: one that refuses such a command does not log it.
     fn without_ignored_input<'w>(&self, words: &[&'w [u8]]) -> Vec<&'w [u8]> {
         let mut words = words.to_vec();
-        if self.verb == b"arrpop" && words.len() > 3 && words[2].eq_ignore_ascii_case(b"format") {
+        // Before an index, `format` is the name of a member.
+        if self.verb == b"arrpop"
+            && words.len() > 3
+            && words[2].eq_ignore_ascii_case(b"format")
+            && parse_i64(words[3]).is_none()
+        {
             words.drain(2..4);
         }
         match (self.verb, words.len()) {
@@ -53,6 +86,7 @@ impl Translator<'_> {
                 words.insert(2, b".");
             }
             (b"clear", _) => words.truncate(3),
+            (b"arrpop", 4) if words[2] == b"format" => words[2] = b".format",
             (b"arrpop", 4..) if parse_i64(words[3]).is_none() => words.truncate(3),
             _ => {}
         }

@@ -7,9 +7,11 @@ use std::time::Instant;
 
 use holdfast_config::{Config, ExportOptions};
 use holdfast_engine::digest::Digest;
+use holdfast_engine::origin::Origin;
 use holdfast_engine::{Args, CommandError};
 use tokio::sync::mpsc::UnboundedReceiver;
 
+use crate::client::session::SessionId;
 use crate::platform::mailbox::Mailbox;
 use crate::storage::export::Exported;
 
@@ -46,7 +48,18 @@ pub struct Jobs {
     pub items_count: u64,
     /// The keys of other shards that it has skipped.
     pub(crate) foreign_count: Arc<AtomicU64>,
+    /// The last script that the running import has started.
+    pub(crate) script: Option<LoggedScript>,
     requests: Mailbox<Job>,
+}
+
+/// A script call from an append-only file.
+#[derive(Debug)]
+pub(crate) struct LoggedScript {
+    pub(crate) session: SessionId,
+    pub(crate) origin: Origin,
+    /// The command at which it was stopped, because that may have had another result at the source.
+    pub(crate) stopped_at: Option<&'static str>,
 }
 
 impl Jobs {

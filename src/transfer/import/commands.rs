@@ -36,6 +36,11 @@ impl Replayer {
         }
     }
 
+    /// What the RDB data has said about the source so far.
+    pub(super) fn origin(&self) -> Origin {
+        self.origin.get().copied().unwrap_or_default()
+    }
+
     /// Runs a command as a server has logged it.
     pub(super) fn replay(
         &mut self,
@@ -45,7 +50,7 @@ impl Replayer {
         command: &[&[u8]],
     ) -> Result<(), ImportError> {
         let translation = translated(
-            self.origin.get().copied().unwrap_or_default(),
+            self.origin(),
             engine.keyspace,
             database,
             command,

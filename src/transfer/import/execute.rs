@@ -60,7 +60,12 @@ pub(super) async fn read_and_execute(
     let mut replayer = Replayer::new(&settings, sandbox_limits(&shared.borrow().config));
     let (sender, receiver) = mpsc::channel(BATCHES_WAITING_MAX);
     let reader = tokio::task::spawn_blocking(move || source::read(&settings, &sender));
+    shared.borrow_mut().transfers.jobs_mut().script = None;
     let tally = execute_all(shared, receiver, present, &mut replayer).await?;
+    while shared.borrow().execution.scripts().is_busy() {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    scripts::check_last(&shared.borrow())?;
     let mut counts = reader.await.unwrap_or(Err(SourceError::Died))?;
     counts.skipped += replayer.omissions.skipped;
     verify_totals(&counts, tally.keys, tally.digest)?;
@@ -131,6 +136,7 @@ fn execute_item(
     replayer: &mut Replayer,
     tally: &mut Tally,
 ) -> Result<(), ImportError> {
+    scripts::check_last(core)?;
     if eviction::make_room(core) == eviction::Headroom::Lacking {
         return Err(ImportError::Memory);
     }
@@ -142,7 +148,7 @@ fn execute_item(
         } => {
             let command: Vec<&[u8]> = arguments.iter().map(Vec::as_slice).collect();
             if scripts::is_call(&command) {
-                scripts::run(core, DatabaseIndex(*database), &command)?;
+                scripts::run(core, replayer.origin(), DatabaseIndex(*database), &command)?;
             } else {
                 let (mut engine, table) = core.shard.engine_with_replay_table();
                 replayer.replay(&mut engine, table, DatabaseIndex(*database), &command)?;

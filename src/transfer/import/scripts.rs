@@ -7,16 +7,19 @@ use std::rc::Rc;
 
 use holdfast_engine::Caller;
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::origin::{Doubt, Origin};
 use holdfast_net::Stream;
 use tokio::net::UnixStream;
 use tracing::warn;
 
 use super::ImportError;
+use super::modules::Unsupported;
 use crate::client::acl::users::User;
 use crate::client::registry::Found;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::call;
+use crate::node::transfers::jobs::LoggedScript;
 
 /// Whether a command runs a script or a function.
 pub(super) fn is_call(command: &[&[u8]]) -> bool {
@@ -39,9 +42,10 @@ pub(super) fn internal_session(core: &mut Core) -> Result<Session, ImportError> 
 /// is executed until it ends.
 ///
 /// # Errors
-/// The script was never loaded, or the session cannot be created.
+/// The script was never loaded or was stopped, or the session cannot be created.
 pub(super) fn run(
     core: &mut Core,
+    origin: Origin,
     database: DatabaseIndex,
     command: &[&[u8]],
 ) -> Result<(), ImportError> {
@@ -53,7 +57,13 @@ pub(super) fn run(
     };
     let mut session = internal_session(core)?;
     session.database = database;
+    core.transfers.jobs_mut().script = Some(LoggedScript {
+        session: session.id,
+        origin,
+        stopped_at: None,
+    });
     call::call(core, &mut session, found, command, Caller::default());
+    check_last(core)?;
     let reply = session.out.reply.joined();
     if reply.starts_with(b"-NOSCRIPT") {
         let sha = String::from_utf8_lossy(command.get(1).copied().unwrap_or_default());
@@ -64,4 +74,16 @@ pub(super) fn run(
         warn!(%error, "an imported script failed; it may also have failed originally");
     }
     Ok(())
+}
+
+/// Fails if the last script was stopped at a command whose meaning is in doubt.
+pub(super) fn check_last(core: &Core) -> Result<(), ImportError> {
+    let script = core.transfers.jobs().script.as_ref();
+    let Some(name) = script.and_then(|script| script.stopped_at) else {
+        return Ok(());
+    };
+    Err(ImportError::Unsupported {
+        name: name.to_uppercase(),
+        source: Unsupported::command(Doubt::Unreproducible("this command in a script")),
+    })
 }

@@ -1,8 +1,10 @@
 //! Replayed commands keep the meaning that they had at their source, and search data is never
 //! dropped silently.
 
+use std::fs;
 use std::io::Write as _;
 use std::net::TcpListener;
+use std::path::Path;
 
 use holdfast_formats::rdb::{ModuleWriter, module_id};
 
@@ -40,6 +42,7 @@ redis-ver=7.4.1 | 1 | SET k $ [2]x | [2]
 2.8.3 | {} | SET k $["a\"b"] 1 | error: escaped
 2.8.3 | {"a":[1]} | ARRPOP k $[?(@[0])] | {"a":[1]}
 8.4.0 | [100] | NUMMULTBY k $[0] 100 | error: packed array
+valkey | {"format":[1,2]} | ARRPOP k format 0 | {"format":[2]}
 valkey | 1 | SET k $ 2 | 2 without TTL
 valkey | 1 | MSET k $ {} k $.a 1 | {"a":1} without TTL
 valkey | [true,"a",2] | CLEAR k $[*] | [false,"",0]
@@ -151,6 +154,85 @@ fn a_replica_uses_the_version_that_its_primary_names_and_logs_the_result() {
     expect(
         &mut host.start(&[]),
         &[("JSON.GET k", "[3]"), ("JSON.GET emptied", "[]")],
+    );
+}
+
+#[test]
+fn the_next_leader_has_the_translated_result() {
+    let mut hosts = Host::cluster("true", &["--holdfast-files-dir", "files"]);
+    let mut client = hosts[0].client();
+    let dir = client.ask("CONFIG GET dir");
+    let files = Path::new(&dir[dir.find('/').expect("a path")..dir.len() - 1]).join("files");
+    let lines = commands(&["JSON.SET k $ [1]", "JSON.DEL k $[0]"]);
+    fs::create_dir_all(&files).expect("created");
+    fs::write(files.join("in"), lines).expect("written");
+    let choose = "CONFIG SET holdfast-import-json-module 2.8.3";
+    eventually("the option", || hosts[1].client().ask(choose) == "OK");
+    let info = transfer(&mut client, "HOLDFAST IMPORT in");
+    assert!(info.contains("import_last_status:ok"), "{info}");
+    hosts[0].kill();
+    eventually("a failover", || hosts[1].client().ask("JSON.GET k") == "[]");
+}
+
+#[test]
+fn a_logged_script_fails_the_import_only_if_a_json_command_differs() {
+    let (host, mut client) = start();
+    expect(&mut client, &[("CONFIG SET busy-reply-threshold 1", "OK")]);
+    let delete = "EVAL redis.pcall('JSON.DEL','k','$[0]') 0";
+    let slow = delete.replace("redis", "for\tn=1,1e6\tdo\tend;redis");
+    for (document, script, want) in [
+        ("[1,2]", delete, "import_last_status:ok"),
+        ("[]", delete, "import_last_status:ok"),
+        ("[1]", delete, "this command in a script"),
+        ("[1]", &slow, "this command in a script"),
+    ] {
+        let lines = commands(&[&format!("JSON.SET k $ {document}"), script]);
+        let info = import(&host, &mut client, &lines);
+        assert!(info.contains(want), "{document} {script}: {info}");
+    }
+}
+
+#[test]
+fn commands_that_a_client_would_be_refused_are_replayed() {
+    let (host, mut client) = start();
+    expect(
+        &mut client,
+        &[("CONFIG SET holdfast-compatibility 8", "OK")],
+    );
+    let lines = commands(&[
+        "RPUSH list a b a",
+        "LREM list -9223372036854775808 a",
+        "BF.RESERVE full 0.0001 1 NONSCALING",
+        "BF.ADD full a",
+        "BF.ADD full b",
+    ]);
+    let info = import(&host, &mut client, &lines);
+    assert!(info.contains("import_last_status:ok"), "{info}");
+    expect(
+        &mut client,
+        &[("LRANGE list 0 -1", "[b]"), ("BF.CARD full", "1")],
+    );
+}
+
+#[test]
+fn an_increment_without_a_timestamp_is_never_before_the_last_sample() {
+    let (host, mut client) = start();
+    let lines = commands(&[
+        "TS.INCRBY plain 1 LABELS a b",
+        "TS.INCRBY star 1 TIMESTAMP *",
+        "TS.ADD ahead 9000000000000 5",
+        "TS.DECRBY ahead 1",
+    ]);
+    let info = import(&host, &mut client, &lines);
+    assert!(info.contains("import_last_status:ok"), "{info}");
+    host.await_log("the time of a sample");
+    expect(
+        &mut client,
+        &[
+            ("TS.DEL plain 1000000000000 8000000000000", "1"),
+            ("TS.DEL star 1000000000000 8000000000000", "1"),
+            ("EVAL \"return redis.call('TS.GET', 'ahead')[2]\" 0", "4"),
+        ],
     );
 }
 

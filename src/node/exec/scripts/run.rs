@@ -38,6 +38,7 @@ const GROWN_TOO_MUCH: &str =
     "ERR the commands of this script allocate more memory than holdfast-script-growth-max allows";
 const DISK_FILLED: &str =
     "ERR the disk is nearly full: the log has no room for more writes of this script";
+const OTHER_MEANING: &str = "ERR this command may have had another result at the import's source";
 /// Arguments that fit on the stack.
 const ARGUMENTS_INLINE: usize = 16;
 
@@ -366,6 +367,18 @@ impl Running {
         };
         if self.disk == DiskGuard::Tentative && self.check_size(core, command, arguments).is_err() {
             self.release_savepoint(core);
+        }
+        if let Some(logged) = &mut core.transfers.jobs_mut().script
+            && logged.session == self.caller
+            && !logged.origin.agrees_in_script(
+                core.shard.keyspace(),
+                self.session.database,
+                arguments,
+            )
+        {
+            logged.stopped_at = Some(command.full_name);
+            vm.abort(OTHER_MEANING);
+            return Err(OTHER_MEANING.into());
         }
         let mut checked = self.check_command(core, vm, command, arguments);
         if checked.is_ok() && sharding::is_on(core) {

@@ -156,3 +156,35 @@ fn the_search_module_counts_as_a_loss_only_if_it_has_an_index() {
     let (status, said) = run(folder.path(), "convert one --to json --output b");
     assert!(status == 1 && said.contains("people"), "{said}");
 }
+
+#[test]
+fn commands_keep_their_meaning_when_keys_spill_to_disk() {
+    let value = "v".repeat(1 << 20);
+    let large: Vec<String> = (0..24).map(|it| format!("SET big{it} {value}")).collect();
+    let large = commands(&large.iter().map(String::as_str).collect::<Vec<_>>());
+    let file = [
+        image("REDIS0010", b"\xfa\x09redis-ver\x057.4.1"),
+        commands(&["JSON.SET doc $ [1]"]),
+        large.clone(),
+        commands(&["JSON.DEL doc $[0]"]),
+    ];
+    let want = [commands(&["JSON.SET doc $ []"]), large].concat();
+    let folder = folder_of(&[("in", &file.concat()), ("want", &want)]);
+    for line in [
+        "convert in --to rdb14 --output out --memory 16M",
+        "diff out want",
+    ] {
+        let (status, said) = run(folder.path(), line);
+        assert_eq!(status, 0, "{line}: {said}");
+    }
+}
+
+#[test]
+fn a_script_is_reported_if_its_json_command_differs_at_the_source() {
+    for (set, want) in [("JSON.SET doc $ [1,2]", 0), ("JSON.SET doc $ [1]", 1)] {
+        let lines = commands(&[set, "EVAL redis.pcall('JSON.DEL','doc','$[0]') 0"]);
+        let folder = folder_of(&[("in", &lines)]);
+        let (status, said) = run(folder.path(), "convert in --to json --output out");
+        assert_eq!(status, want, "{set}: {said}");
+    }
+}

@@ -300,6 +300,13 @@ impl Replay {
                 reply.extend_from_slice(b"+OK\r\n");
                 return self.select(words.get(1).copied().unwrap_or_default());
             }
+            let selected = DatabaseIndex(self.database);
+            if !self
+                .origin
+                .agrees_in_script(&self.keyspace, selected, words)
+            {
+                return Ran::NotExecuted;
+            }
             let ran = self.run(words);
             reply.extend_from_slice(self.reply.joined());
             ran

@@ -9,7 +9,7 @@ use super::nodes::{Nodes, Request, is_about_key};
 use super::server::Reply;
 use crate::base::clock::now_ms;
 use crate::encode::time_series::series_of;
-use crate::model::{Key, Value, ValueBuilder, digest};
+use crate::model::{Key, Value, ValueBuilder, digest, document};
 
 /// What the server has under a name.
 pub(crate) enum Live {
@@ -143,7 +143,7 @@ pub(crate) enum Fingerprint {
 impl Fingerprint {
     pub(crate) fn of(key: &Key) -> Self {
         let Some(mut series) = series_of(&key.value) else {
-            return Self::Other(digest(&without_read_state(key.clone())));
+            return Self::Other(digest(&normalized(key.clone())));
         };
         series.untie();
         Self::Series(of_value(ValueRef::TimeSeries(&series)), key.expires_at_ms)
@@ -151,8 +151,12 @@ impl Fingerprint {
 }
 
 /// Clears what reads change, and servers do not always replicate: the cached count of a
-/// HyperLogLog, and the delivery counts of a stream.
-fn without_read_state(mut key: Key) -> Key {
+/// HyperLogLog, and the delivery counts of a stream. Sorts the members of JSON objects, which
+/// RedisJSON reorders when it deletes one.
+fn normalized(mut key: Key) -> Key {
+    if let Some(sorted) = document::with_sorted_members(&key.value) {
+        key.value = sorted;
+    }
     match &mut key.value {
         Value::String(bytes) => {
             if let [b'H', b'Y', b'L', b'L', 0 | 1, 0, 0, 0, rest @ ..] = bytes.as_mut_slice()
