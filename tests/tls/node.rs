@@ -117,14 +117,15 @@ impl Node {
         }
     }
 
+    /// PING would not do: a new member answers it before it has a leader, and then loads.
     fn await_service(&self) {
         eventually("the node serves", || {
-            let mut answer = [0; 5];
+            let mut answer = [0; 1];
             let asked = TcpStream::connect(("127.0.0.1", self.port)).and_then(|mut stream| {
-                stream.write_all(b"PING\r\n")?;
+                stream.write_all(b"DBSIZE\r\n")?;
                 stream.read_exact(&mut answer)
             });
-            asked.is_ok() && answer == *b"+PONG"
+            asked.is_ok() && answer == *b":"
         });
     }
 
