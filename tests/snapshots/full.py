@@ -89,6 +89,7 @@ def full(flavour, dice):
         expect(digest(server), before, "the data after a kill")
     _too_large(flavour)
     _every_request(flavour)
+    _flush_of_a_slot(flavour)
     _scripts(flavour)
     _expiry(flavour)
     _little_data(flavour, dice)
@@ -167,6 +168,20 @@ def _every_request(flavour: Flavour) -> None:
         expect(link.pfcount("visitors"), 1, "a read that usually stores its result")
         expect(link.pipeline().llen("list").execute(), [60], "a transaction that only reads")
         expect(digest(server), before, "the data after the reads")
+
+
+def _flush_of_a_slot(flavour: Flavour) -> None:
+    """CLUSTER FLUSHSLOT logs the name of every key, so it is refused if they do not fit."""
+    options = ("--cluster-enabled", "yes", "--wal-segment-bytes", "1mb", "--holdfast-history-seconds", "0")
+    with _small_disk() as place, Server(flavour, extra=options, directory=place / "data") as server:
+        link = client(server)
+        for number in range(200):
+            link.set(b"{a}%d" % number + bytes(100_000), 1)
+        flush = ("CLUSTER", "FLUSHSLOT", link.execute_command("CLUSTER", "KEYSLOT", "a"))
+        _until("a write", lambda: not _is_misconf(link, "SET", "other", 1))
+        _fill(place)
+        expect(_is_misconf(link, *flush), True, "a refusal of a large FLUSHSLOT")
+        expect(link.dbsize(), 201, "the keys after the refusal")
 
 
 def _scripts(flavour: Flavour) -> None:

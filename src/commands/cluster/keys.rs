@@ -11,9 +11,13 @@ use super::slot_map;
 use crate::client::session::Session;
 use crate::client::stats::Cost;
 use crate::node::core::Core;
+use crate::node::log_space;
 use crate::shard::replication::Phase;
 
 const DATABASE: DatabaseIndex = DatabaseIndex(0);
+
+/// What RESP adds to an argument: its length and two line ends.
+const FRAMING_BYTES_MAX: usize = 16;
 
 /// How many slots ORDERBY returns without a LIMIT, as in Redis.
 const DEFAULT_LIMIT: usize = 16;
@@ -71,7 +75,20 @@ pub(super) fn flush(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
+    slot_map(core)?;
+    // It cannot be rolled back, so its effects must be known to fit.
+    if let Some(slot) = args.all().get(2).and_then(|word| slots::parse_slot(word)) {
+        let bytes = deletion_bytes(core.shard.keyspace(), slot);
+        log_space::check_room(core, bytes).map_err(log_space::error)?;
+    }
     run_in_engine(core, session, args, slots::FLUSHSLOT)
+}
+
+/// The size in the log of deleting all keys of a slot.
+fn deletion_bytes(keyspace: &Keyspace, slot: u16) -> usize {
+    let databases = (0..keyspace.served_databases_count()).map(DatabaseIndex);
+    let entries = databases.flat_map(|database| keyspace.iter_slot(database, slot));
+    entries.map(|it| it.key().len() + FRAMING_BYTES_MAX).sum()
 }
 
 /// Runs an engine handler if cluster mode is on.
