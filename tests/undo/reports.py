@@ -25,6 +25,12 @@ class Reports(Case):
         replaced = reasons(self.predicted("--before-flush", "--replace"))
         self.assertEqual(replaced, {first["key"]: "replaced", "ttl": "replaced"})
 
+    def test_a_key_that_is_overwritten_without_being_read_is_named(self):
+        client = self.start()
+        run_lines(client, "ACL SETUSER blind on nopass ~* +restore", "SET a 100", "FLUSHALL", "INCR a")
+        self.assertEqual(reasons(self.predicted("--before-flush", "--replace", "--user", "blind")), {"a": "written-unread"})
+        self.assertEqual(client.get("a"), b"100")
+
     def test_a_long_list_goes_to_a_file(self):
         client, names = self.start(), [f"acct:{number:04}" for number in range(1500)]
         client.pipeline().mset(dict.fromkeys(names, 100)).flushall().mset(dict.fromkeys(names, 5)).execute()

@@ -24,6 +24,8 @@ pub(crate) enum Reason {
     /// With the error of reading it.
     KeptUnread(String),
     Replaced,
+    /// With the error of asking whether it existed.
+    WrittenUnread(String),
     /// With the server's error.
     Refused(String),
     ChangedMeanwhile,
@@ -42,6 +44,9 @@ impl fmt::Display for Reason {
             Self::KeptDiffers => write!(f, "kept, and differs from the restored value"),
             Self::KeptUnread(error) => write!(f, "kept, and may differ ({error})"),
             Self::Replaced => write!(f, "replaced, which undoes all of its later changes"),
+            Self::WrittenUnread(error) => {
+                write!(f, "written, perhaps over a newer value ({error})")
+            }
             Self::Refused(error) => write!(f, "{error}"),
             Self::ChangedMeanwhile => write!(
                 f,

@@ -283,6 +283,9 @@ impl<'p> Restorer<'p> {
             error.filter(|it| !(self.plan.is_dry_run && it.starts_with(INVALID_PAYLOAD)))
         else {
             match (on_existing, live) {
+                (OnExisting::Replace, Live::Unknown(error)) => {
+                    self.note(key, Reason::WrittenUnread(error.clone()));
+                }
                 (_, Live::Absent | Live::Unknown(_)) => self.tally.restored += 1,
                 (OnExisting::Expect(_), _) => self.tally.replaced += 1,
                 (_, Live::Present(live)) if is_same(key, &live.key) => self.tally.replaced += 1,

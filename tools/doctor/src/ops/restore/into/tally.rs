@@ -63,6 +63,7 @@ impl Tally {
                 self.kept += 1;
                 self.differing += 1;
             }
+            Reason::WrittenUnread(_) => self.restored += 1,
             Reason::Replaced => self.replaced += 1,
             Reason::Refused(error) => {
                 self.refused += 1;
