@@ -27,7 +27,7 @@ pub mod allocator {
 }
 
 pub mod blocked {
-    pub use crate::shard::blocked::BlockedKeys;
+    pub use crate::raft_group::blocked::BlockedKeys;
 }
 
 pub mod client_memory {
@@ -36,21 +36,21 @@ pub mod client_memory {
 
 pub mod clock {
     pub use crate::platform::clock::wall_ms;
-    pub use crate::shard::clock::LeaderClock;
+    pub use crate::raft_group::clock::LeaderClock;
 }
 
 pub mod cluster {
-    pub use crate::shard::cluster::check_payload;
+    pub use crate::raft_group::peer_options::check_payload;
 }
 
 pub mod connection {
-    pub use crate::node::clients::connection::Connection;
+    pub use crate::node::connection::Connection;
 }
 
 pub mod core {
     pub use crate::node::core::{Core, Shared};
     pub use crate::node::process::Shutdown;
-    pub use crate::shard::consistency::ConsistencyCheck as Compared;
+    pub use crate::raft_group::consistency::ConsistencyCheck as Compared;
 }
 
 pub mod dispatch {
@@ -65,7 +65,9 @@ pub mod export {
 }
 
 pub mod hand_over {
-    pub use crate::shard::leadership::{LeadershipTransfer as HandOver, TransferStage as Stage};
+    pub use crate::raft_group::leadership::{
+        LeadershipTransfer as HandOver, TransferStage as Stage,
+    };
 }
 
 pub mod identity {
@@ -74,10 +76,10 @@ pub mod identity {
 }
 
 pub mod import {
-    pub use crate::node::transfers::jobs::{Counts, ImportOptions as Wish, Imported, Present};
-    pub use crate::transfer::import::modules::Unsupported;
-    pub use crate::transfer::import::source::{Item, SourceError};
-    pub use crate::transfer::import::{ImportError, is_unfinished};
+    pub use crate::migration::import::modules::Unsupported;
+    pub use crate::migration::import::source::{Item, SourceError};
+    pub use crate::migration::import::{ImportError, is_unfinished};
+    pub use crate::node::jobs::queue::{Counts, ImportOptions as Wish, Imported, Present};
 }
 
 pub mod latency {
@@ -89,16 +91,12 @@ pub mod latency {
 }
 
 pub mod loading {
-    pub use crate::shard::loading::{Fraction as Share, Loading};
+    pub use crate::raft_group::loading::{Fraction as Share, Loading};
 }
 
 pub mod logging {
     pub use crate::platform::logging::{flush, set_up};
     pub use holdfast_config::LevelControl;
-}
-
-pub mod migration {
-    pub use crate::node::transfers::migrations::Migrations;
 }
 
 pub mod outgoing {
@@ -126,7 +124,7 @@ pub mod registry {
 }
 
 pub mod replication {
-    pub use crate::shard::replication::{
+    pub use crate::raft_group::replication::{
         BatchReadError, Change, Phase, Replication, ReplicationError,
     };
     pub use holdfast_config::ReplicationLimits as Limits;
@@ -152,14 +150,18 @@ pub mod sessions {
     pub use crate::client::sessions::{IdHasher, Sessions};
 }
 
+pub mod shard {
+    pub use crate::raft_group::{peer_options as cluster, *};
+}
+
 #[cfg(feature = "simulation")]
 pub mod simulation {
+    pub use crate::raft_group::peer_options::check_payload;
     pub use crate::server::simulation::{Batch, Node, batch_of};
-    pub use crate::shard::cluster::check_payload;
 }
 
 pub mod snapshot {
-    pub use crate::shard::snapshots::Snapshots;
+    pub use crate::raft_group::snapshots::Snapshots;
     pub use crate::storage::snapshot::{InstallError, read, write};
 
     pub mod files {
@@ -183,7 +185,7 @@ pub mod snapshot {
     }
 
     pub mod saving {
-        pub use crate::shard::snapshots::{Purpose, SaveStats as SaveFacts, Snapshots};
+        pub use crate::raft_group::snapshots::{Purpose, SaveStats as SaveFacts, Snapshots};
     }
 
     pub mod writing {
@@ -195,16 +197,20 @@ pub mod stats {
     pub use crate::client::stats::{Slowlog, SlowlogEntry, Stats};
 }
 
+pub mod transfer {
+    pub use crate::migration::{export, import, migrate as migration, requests as jobs};
+}
+
 pub mod transfers {
-    pub use crate::node::transfers::jobs::{Job as Errand, Jobs as Transfers};
+    pub use crate::node::jobs::queue::{Job as Errand, Jobs as Transfers};
 }
 
 pub mod waiting {
-    pub use crate::shard::sync_waits::SyncWaits;
+    pub use crate::raft_group::sync_waits::SyncWaits;
 }
 
 pub mod watch {
-    pub use crate::shard::watch::Watches;
+    pub use crate::raft_group::watch::Watches;
 }
 
 /// The names that public methods had in release 0.1.0. Each one calls the current method.
@@ -216,8 +222,8 @@ mod methods {
 
     use crate::client::output_limits::exceeds_output_limit;
     use crate::client::session::Session;
-    use crate::shard::clock::LeaderClock;
-    use crate::shard::replication::{Change, Replication, ReplicationError};
+    use crate::raft_group::clock::LeaderClock;
+    use crate::raft_group::replication::{Change, Replication, ReplicationError};
 
     impl LimitedSession for Session {
         fn exceeds(&mut self, limits: &OutputLimits) -> bool {

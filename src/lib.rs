@@ -8,9 +8,9 @@
 //! | [`platform`] | process services: allocator, clock, logging, latency |
 //! | [`storage`] | the data directory and snapshot files |
 //! | [`client`] | sessions, reply queues, the command table, ACL rules |
-//! | [`shard`] | one Raft group and its keyspace |
+//! | [`raft_group`] | one Raft group and its keyspace |
 //! | [`node`] | admits, forwards and executes commands; background tasks |
-//! | [`transfer`] | import, export, REPLICAOF and MIGRATE |
+//! | [`migration`] | import, export, REPLICAOF and MIGRATE |
 //! | [`commands`] | the handlers of the server's own commands, and INFO |
 //! | [`server`] | startup, listeners, cron and shutdown |
 //!
@@ -20,12 +20,12 @@
 
 pub mod client;
 pub mod commands;
+pub mod migration;
 pub mod node;
 pub mod platform;
+pub mod raft_group;
 pub mod server;
-pub mod shard;
 pub mod storage;
-pub mod transfer;
 
 #[doc(hidden)]
 mod compat;

@@ -1,4 +1,4 @@
-//! The state of clients whose commands a follower forwards to the leader. `node::forward` decides
+//! The state of clients whose commands a follower forwards to the leader. `node::routing` decides
 //! which commands those are.
 //!
 //! - `trunks`, `trunk`: the multiplexed connections between a follower and its leader.

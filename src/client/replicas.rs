@@ -1,5 +1,5 @@
 //! The state of Redis replicas: servers that follow this node with SYNC or PSYNC. They do not
-//! vote, and no acknowledgement waits for them. `node::clients::replicas` feeds them.
+//! vote, and no acknowledgement waits for them. `node::push::replicas` feeds them.
 //!
 //! A replica gets the next snapshot and then every effect after that snapshot's batch. The stream
 //! goes through the session's reply queue, so nothing reaches a replica before it is committed.

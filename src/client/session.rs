@@ -1,4 +1,4 @@
-//! The state of one client connection. `node::clients::connection` has the task that serves it.
+//! The state of one client connection. `node::connection` has the task that serves it.
 
 mod parts;
 

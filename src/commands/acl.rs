@@ -19,8 +19,8 @@ use crate::client::acl::permissions::{Permissions, merge_selectors};
 use crate::client::acl::rule::is_one_word;
 use crate::client::acl::{DEFAULT_USER, configured};
 use crate::client::session::Session;
-use crate::node::clients::acl;
 use crate::node::core::Core;
+use crate::node::users;
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[ACL];
@@ -141,9 +141,9 @@ fn set_user(
             })?;
     }
     let rules = permissions.text();
-    acl::check_format_level(core, &rules)?;
-    acl::record_user(core, name, &rules)?;
-    acl::refresh_users(core, Some(session));
+    users::check_format_level(core, &rules)?;
+    users::record_user(core, name, &rules)?;
+    users::refresh_users(core, Some(session));
     session.out.reply.ok();
     Ok(())
 }
@@ -159,12 +159,12 @@ fn delete_users(
     }
     let mut count = 0;
     for name in names {
-        if core.shard.keyspace().users.rules(name).is_some() {
-            acl::record_removal(core, name)?;
+        if core.group.keyspace().users.rules(name).is_some() {
+            users::record_removal(core, name)?;
             count += 1;
         }
     }
-    acl::refresh_users(core, Some(session));
+    users::refresh_users(core, Some(session));
     session.out.reply.integer(count);
     Ok(())
 }
@@ -183,10 +183,10 @@ fn load(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     )
     .map_err(|problems| CommandError::AclFile(problems.into()))?;
     for definition in &definitions {
-        acl::check_format_level(core, &definition.rules)?;
+        users::check_format_level(core, &definition.rules)?;
     }
-    acl::replace_all(core, &definitions, &configured::digest_of_file(&text))?;
-    acl::refresh_users(core, Some(session));
+    users::replace_all(core, &definitions, &configured::digest_of_file(&text))?;
+    users::refresh_users(core, Some(session));
     session.out.reply.ok();
     Ok(())
 }
@@ -204,7 +204,7 @@ fn save(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     })?;
     // Otherwise the next start would treat the file as edited and undo the changes made since this
     // save.
-    acl::record_config_digest(core, &configured::digest_of_file(&text))?;
+    users::record_config_digest(core, &configured::digest_of_file(&text))?;
     session.out.reply.ok();
     Ok(())
 }

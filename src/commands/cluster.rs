@@ -23,8 +23,8 @@ use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::sharding;
-use crate::shard::leadership::{self, TransferRequest};
-use crate::shard::replication::Phase;
+use crate::raft_group::leadership::{self, TransferRequest};
+use crate::raft_group::replication::Phase;
 
 /// The commands of this module.
 pub(super) const COMMANDS: &[Command<ServerHandler>] = &[ASKING, CLUSTER, CLUSTERSCAN];
@@ -414,10 +414,10 @@ fn failover(
     // FORCE is for a master that is down, and then the voters elect a new one by themselves.
     args.accept("FORCE");
     args.finish()?;
-    if core.shard.phase() != Phase::Leading {
+    if core.group.phase() != Phase::Leading {
         return Err(CommandError::FailoverOnReplica);
     }
-    let raft = core.shard.raft();
+    let raft = core.group.raft();
     let mut others = raft
         .membership()
         .nodes
@@ -428,14 +428,14 @@ fn failover(
     if !raft.status().voters.contains(&to) {
         return Err(ClusterError::FailoverLearner.into());
     }
-    if core.shard.leadership().is_transferring() {
+    if core.group.leadership().is_transferring() {
         return Err(CommandError::FailoverInProgress);
     }
     let request = TransferRequest {
         to: Some(to),
         ..TransferRequest::default()
     };
-    leadership::request_transfer(&mut core.shard, request);
+    leadership::request_transfer(&mut core.group, request);
     session.out.reply.ok();
     Ok(())
 }

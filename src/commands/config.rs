@@ -185,11 +185,11 @@ fn reset_statistics(
 ) -> Result<(), CommandError> {
     core.process.stats_mut().reset();
     core.clients.users_mut().log.counts = Default::default();
-    core.shard.snapshots_mut().facts.longest_step = std::time::Duration::ZERO;
+    core.group.snapshots_mut().facts.longest_step = std::time::Duration::ZERO;
     core.clients.io_threads().reset_stats();
     core.process.lazy_free_mut().reset();
-    core.shard.keyspace_mut().stats = Default::default();
-    core.shard.keyspace().observed.reset_lookups();
+    core.group.keyspace_mut().stats = Default::default();
+    core.group.keyspace().observed.reset_lookups();
     for command in core.execution.registry().iter() {
         for command in std::iter::once(command).chain(&command.subcommands) {
             command.calls.reset();

@@ -14,10 +14,11 @@ use crate::client::acl::DEFAULT_USER;
 use crate::client::forwarding::upstream;
 use crate::client::session::{Closing, Reads, ReplyMode, Session, SessionId};
 use crate::commands::server::unsupported::{module_names, write_modules};
-use crate::node::clients::{acl, tracking};
 use crate::node::core::Core;
+use crate::node::push::tracking;
+use crate::node::users;
 use crate::node::{sharding, topology};
-use crate::shard::watch;
+use crate::raft_group::watch;
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[PING, ECHO, SELECT, QUIT, RESET, AUTH, HELLO];
@@ -163,7 +164,7 @@ fn echo(_core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
 }
 
 fn select(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    session.database = core.shard.keyspace().database_named(args.next()?)?;
+    session.database = core.group.keyspace().database_named(args.next()?)?;
     session.out.reply.ok();
     Ok(())
 }
@@ -183,7 +184,7 @@ fn reset(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
     session.subscriptions = Default::default();
     // Closing the upstream connection also discards the forwarded session on the leader.
     session.upstream = None;
-    watch::clear(&mut core.shard, session);
+    watch::clear(&mut core.group, session);
     core.clients.remove_monitor(session.id);
     tracking::end_tracking(core, session);
     session.is_monitor = false;
@@ -272,7 +273,7 @@ fn authenticate(
     }
     let Credentials { user, password } = credentials;
     let Some(found) = core.clients.users().authenticate(user, password) else {
-        acl::log_auth_failure(core, session, user, command);
+        users::log_auth_failure(core, session, user, command);
         return Err(CommandError::WrongPassword);
     };
     let user = Rc::clone(found);

@@ -62,7 +62,7 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
             reply.ok();
         }
         (b"quicklist-packed-threshold", [size]) => {
-            core.shard.keyspace_mut().encodings.list_packed_threshold = packed_threshold(size)?;
+            core.group.keyspace_mut().encodings.list_packed_threshold = packed_threshold(size)?;
             reply.ok();
         }
         (b"sleep", [seconds]) => {
@@ -94,13 +94,13 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         (b"populate", options @ ([_] | [_, _] | [_, _, _])) => {
             data::populate(core, session, options)?;
         }
-        (b"digest-value", keys) => inspect::digest_values(core.shard.keyspace(), session, keys),
-        (b"object", [key, ..]) => inspect::object(core.shard.keyspace(), session, key)?,
-        (b"listpack", [key]) => inspect::listpack(core.shard.keyspace(), session, key)?,
+        (b"digest-value", keys) => inspect::digest_values(core.group.keyspace(), session, keys),
+        (b"object", [key, ..]) => inspect::object(core.group.keyspace(), session, key)?,
+        (b"listpack", [key]) => inspect::listpack(core.group.keyspace(), session, key)?,
         (b"htstats", [database, ..]) => {
-            inspect::database_stats(core.shard.keyspace(), session, database)?;
+            inspect::database_stats(core.group.keyspace(), session, database)?;
         }
-        (b"htstats-key", [key, ..]) => inspect::value_stats(core.shard.keyspace(), session, key)?,
+        (b"htstats-key", [key, ..]) => inspect::value_stats(core.group.keyspace(), session, key)?,
         // REPLYBUFFER, SET-SKIP-CHECKSUM-VALIDATION and CHANGE-REPL-ID are accepted but do nothing:
         // Holdfast does not have the features that they control.
         (b"replybuffer", [what, value]) => reply_buffer(session, what, value)?,

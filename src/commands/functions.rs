@@ -200,7 +200,7 @@ fn call(
     access: Access,
 ) -> Result<(), CommandError> {
     let wanted = args.next()?;
-    let need = core.shard.keyspace().dirty.need_of_libraries();
+    let need = core.group.keyspace().dirty.need_of_libraries();
     session.need = need;
     sync_libraries(core)?;
     let Some((key, info)) = core.execution.scripts().libraries.function(wanted) else {
@@ -246,7 +246,7 @@ pub(super) fn sync_caches(core: &mut Core) {
     if !core.execution.scripts().is_busy() {
         core.execution
             .scripts_mut()
-            .sync_version(core.shard.keyspace().scripts.scripts_version());
+            .sync_version(core.group.keyspace().scripts.scripts_version());
         // If the VM cannot start, INFO reports no functions and FCALL reports the error.
         drop(sync_libraries(core));
     }
@@ -270,7 +270,7 @@ fn load(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     let header = Header::read_library(&code).map_err(CommandError::Header)?;
     let name = header.name.unwrap_or_default();
     sync_libraries(core)?;
-    let is_there = core.shard.keyspace().scripts.library(&name).is_some();
+    let is_there = core.group.keyspace().scripts.library(&name).is_some();
     if is_there && !replaces {
         return Err(CommandError::LibraryExists(text(&name)));
     }
@@ -287,33 +287,33 @@ fn load(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
         let libraries = &mut core.execution.scripts_mut().libraries;
         libraries.load(&name, &code, vm).map_err(run::error)
     })?;
-    internal::record(&mut core.shard, &[b"FUNCTION", b"LOAD", b"REPLACE", &code])?;
+    internal::record(&mut core.group, &[b"FUNCTION", b"LOAD", b"REPLACE", &code])?;
     core.execution
         .scripts_mut()
         .libraries
-        .mark_synced(&core.shard.keyspace().scripts);
-    session.need = core.shard.keyspace().dirty.need_of_libraries();
+        .mark_synced(&core.group.keyspace().scripts);
+    session.need = core.group.keyspace().dirty.need_of_libraries();
     session.out.reply.bulk(&name);
     Ok(())
 }
 
 fn delete(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let name = args.next()?;
-    session.need = core.shard.keyspace().dirty.need_of_libraries();
+    session.need = core.group.keyspace().dirty.need_of_libraries();
     sync_libraries(core)?;
-    if core.shard.keyspace().scripts.library(name).is_none() {
+    if core.group.keyspace().scripts.library(name).is_none() {
         return Err(CommandError::NoLibrary);
     }
     with_vm(core, |core, vm| {
         core.execution.scripts_mut().libraries.remove(name, vm);
         Ok(())
     })?;
-    internal::record(&mut core.shard, &[b"FUNCTION", b"DELETE", name])?;
+    internal::record(&mut core.group, &[b"FUNCTION", b"DELETE", name])?;
     core.execution
         .scripts_mut()
         .libraries
-        .mark_synced(&core.shard.keyspace().scripts);
-    session.need = core.shard.keyspace().dirty.need_of_libraries();
+        .mark_synced(&core.group.keyspace().scripts);
+    session.need = core.group.keyspace().dirty.need_of_libraries();
     session.out.reply.ok();
     Ok(())
 }
@@ -325,20 +325,20 @@ fn flush(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     if !args.is_done() && !args.accept("ASYNC") && !args.accept("SYNC") {
         return Err(CommandError::FunctionFlushMode);
     }
-    internal::record(&mut core.shard, &[b"FUNCTION", b"FLUSH"])?;
+    internal::record(&mut core.group, &[b"FUNCTION", b"FLUSH"])?;
     core.execution.scripts_mut().forget_functions();
     core.execution
         .scripts_mut()
         .libraries
-        .mark_synced(&core.shard.keyspace().scripts);
-    session.need = core.shard.keyspace().dirty.need_of_libraries();
+        .mark_synced(&core.group.keyspace().scripts);
+    session.need = core.group.keyspace().dirty.need_of_libraries();
     session.out.reply.ok();
     Ok(())
 }
 
 fn dump(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
-    session.need = core.shard.keyspace().dirty.need_of_libraries();
-    let libraries = core.shard.keyspace().scripts.libraries();
+    session.need = core.group.keyspace().dirty.need_of_libraries();
+    let libraries = core.group.keyspace().scripts.libraries();
     let payload = dump_functions(libraries.map(|library| &*library.code), Compression::Lzf);
     session.out.reply.bulk(&payload);
     Ok(())
@@ -365,7 +365,7 @@ fn list(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
             return Err(CommandError::FunctionListArgument(text(args.next()?)));
         }
     }
-    session.need = core.shard.keyspace().dirty.need_of_libraries();
+    session.need = core.group.keyspace().dirty.need_of_libraries();
     sync_libraries(core)?;
     let fits = |name: &[u8]| {
         let name = name.to_ascii_lowercase();
@@ -411,7 +411,7 @@ fn list(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
 
 fn stats(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     if !core.execution.scripts().is_busy() {
-        session.need = core.shard.keyspace().dirty.need_of_libraries();
+        session.need = core.group.keyspace().dirty.need_of_libraries();
         sync_libraries(core)?;
     }
     let reply = &mut session.out.reply;

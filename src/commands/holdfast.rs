@@ -10,9 +10,9 @@ use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
+use crate::node::jobs::queue::{ImportOptions, Job, Present, resolve_path};
 use crate::node::sharding::plans::import::start_here;
-use crate::node::transfers::jobs::{ImportOptions, Job, Present, resolve_path};
-use crate::shard::purges;
+use crate::raft_group::purges;
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[HOLDFAST];
@@ -95,8 +95,8 @@ fn export(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     };
     args.finish()?;
     if !core
-        .transfers
-        .jobs_mut()
+        .jobs
+        .queue_mut()
         .begin(Job::Export(ExportOptions { path, target }))
     {
         return Err(CommandError::TransferUnderway);
@@ -122,7 +122,7 @@ fn history(
     if !args.accept("PURGE") {
         return Err(CommandError::Syntax);
     }
-    purges::request(&mut core.shard, session.id);
+    purges::request(&mut core.group, session.id);
     blocking::block_for_work(core, session, args.all());
     Ok(())
 }

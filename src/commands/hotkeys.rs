@@ -123,7 +123,7 @@ fn get(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(
         reply.null();
         return Ok(());
     };
-    core.shard.keyspace().observe_all(); // The names reveal writes.
+    core.group.keyspace().observe_all(); // The names reveal writes.
     let (plan, totals) = (&hot_keys.plan, totals(hot_keys));
     let by_cpu = plan
         .metrics

@@ -41,7 +41,7 @@ const INFO: Command<ServerHandler> = Command::<ServerHandler>::new("info", Group
 fn info(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let names = args.take_rest();
     if sections::shows_keyspace(names) {
-        core.shard.keyspace().observe_all();
+        core.group.keyspace().observe_all();
     }
     super::functions::sync_caches(core);
     core.execution.scripts_mut().collect_garbage();

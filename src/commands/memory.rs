@@ -111,9 +111,9 @@ fn usage(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
             return Err(CommandError::Syntax);
         }
     }
-    let key = core.shard.keyspace().key(key);
+    let key = core.group.keyspace().key(key);
     let reply = &mut session.out.reply;
-    match core.shard.keyspace().peek(session.database, key) {
+    match core.group.keyspace().peek(session.database, key) {
         Some(entry) => reply.integer(signed(entry.allocated_bytes())),
         None => reply.null(),
     }
@@ -132,7 +132,7 @@ struct Usage {
 
 impl Usage {
     fn of(core: &Core) -> Self {
-        let databases = 0..core.shard.keyspace().served_databases_count();
+        let databases = 0..core.group.keyspace().served_databases_count();
         let used = allocator::used_bytes();
         Self {
             used,
@@ -146,7 +146,7 @@ impl Usage {
                 .map(|session| session.out.len())
                 .sum(),
             keys: databases
-                .map(|number| core.shard.keyspace().len(DatabaseIndex(number)))
+                .map(|number| core.group.keyspace().len(DatabaseIndex(number)))
                 .sum(),
         }
     }
@@ -166,11 +166,11 @@ fn ratio(part: usize, whole: usize) -> f64 {
 }
 
 fn stats(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    core.shard.keyspace().observe_all(); // The reply includes key counts.
+    core.group.keyspace().observe_all(); // The reply includes key counts.
     let usage = Usage::of(core);
-    let databases: Vec<_> = (0..core.shard.keyspace().served_databases_count())
+    let databases: Vec<_> = (0..core.group.keyspace().served_databases_count())
         .map(DatabaseIndex)
-        .filter(|&database| core.shard.keyspace().len(database) > 0)
+        .filter(|&database| core.group.keyspace().len(database) > 0)
         .collect();
     session.out.reply.map_of(|reply| {
         let mut fields = Fields { reply, count: 0 };
@@ -183,14 +183,14 @@ fn stats(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         fields.bytes("clients.normal.shared", 0);
         fields.bytes("clients.normal.unshared", usage.clients);
         fields.bytes("cluster.links", 0);
-        fields.bytes("aof.buffer", core.shard.replication().uncommitted_bytes());
+        fields.bytes("aof.buffer", core.group.replication().uncommitted_bytes());
         fields.bytes("lua.caches", 0);
         fields.bytes("functions.caches", 0);
         let vms =
             [Kind::Eval, Kind::Function].map(|kind| core.execution.scripts().used_bytes(kind));
         fields.bytes("script.VMs", vms.iter().sum());
         for database in databases {
-            fields.database(core.shard.keyspace(), database);
+            fields.database(core.group.keyspace(), database);
         }
         write_totals(&mut fields, &usage);
         fields.count

@@ -1,5 +1,5 @@
 //! The MIGRATE command: sends keys to another server, and deletes them here once the target has
-//! acknowledged them. This module parses the options, and [`crate::transfer::migration`] does the
+//! acknowledged them. This module parses the options, and [`crate::migration::migrate`] does the
 //! transfer.
 
 use std::ops::Range;
@@ -16,7 +16,7 @@ use super::ServerHandler;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::{blocking, internal};
-use crate::node::transfers::migrations::{Existing, Login, MigrationRequest, Originals, Target};
+use crate::node::jobs::migrating_keys::{Existing, Login, MigrationRequest, Originals, Target};
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[MIGRATE];
@@ -159,7 +159,7 @@ fn migrate(
     };
     touch_keys(core, session.database, names)?;
     // Nothing is sent until all writes executed so far have committed.
-    session.need = core.shard.keyspace().dirty.need_of_all();
+    session.need = core.group.keyspace().dirty.need_of_all();
     let target = Target {
         host: String::from_utf8_lossy(host).into_owned(),
         port: number(port),
@@ -178,8 +178,8 @@ fn migrate(
         return Err(CommandError::MigrateInside);
     }
     let count_max = core.config.transfers.migrations_count_max;
-    core.transfers.migrations_mut().begin(
-        &mut core.shard.keyspace_mut().interest,
+    core.jobs.migrations_mut().begin(
+        &mut core.group.keyspace_mut().interest,
         names,
         order,
         count_max,

@@ -35,7 +35,7 @@ fn queued(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     if session.is_script {
         return Err(CommandError::OnceMisplaced);
     }
-    crate::node::clients::monitor::show(core, session, args.all());
+    crate::node::push::monitor::show(core, session, args.all());
     session.out.reply.ok();
     Ok(())
 }

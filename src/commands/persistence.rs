@@ -9,8 +9,8 @@ use super::ServerHandler;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
-use crate::shard::snapshots::cancel::{self, Cancelled};
-use crate::shard::snapshots::{self, AfterSave, Purpose};
+use crate::raft_group::snapshots::cancel::{self, Cancelled};
+use crate::raft_group::snapshots::{self, AfterSave, Purpose};
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SAVE, BGSAVE, BGREWRITEAOF, LASTSAVE];
@@ -79,7 +79,7 @@ const LASTSAVE: Command<ServerHandler> = command("lastsave", lastsave)
     );
 
 fn save(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    if core.shard.snapshots().underway_for() == Some(Purpose::Save) {
+    if core.group.snapshots().underway_for() == Some(Purpose::Save) {
         return Err(CommandError::SaveInProgress);
     }
     block_for_save(core, session, args, AfterSave::Answer(session.id));
@@ -93,7 +93,7 @@ pub(super) fn block_for_save(
     args: &Args<'_>,
     after: AfterSave,
 ) {
-    snapshots::request_then(&mut core.shard, after);
+    snapshots::request_then(&mut core.group, after);
     // The session waits for no key. The end of the snapshot unblocks it.
     blocking::block_for_work(core, session, args.all());
 }
@@ -101,7 +101,7 @@ pub(super) fn block_for_save(
 fn bgsave(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     if args.accept("CANCEL") {
         args.finish()?;
-        let answer = match cancel::cancel(&mut core.shard)? {
+        let answer = match cancel::cancel(&mut core.group)? {
             Cancelled::Started => "Background saving cancelled",
             // Outside a transaction, BGSAVE has answered that it started.
             Cancelled::Requested if session.may_block => "Background saving cancelled",
@@ -112,7 +112,7 @@ fn bgsave(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     }
     let may_wait = args.accept("SCHEDULE");
     args.finish()?;
-    let answer = match core.shard.snapshots().underway_for() {
+    let answer = match core.group.snapshots().underway_for() {
         // Inside a transaction, the snapshot starts after EXEC.
         None if !session.may_block => "Background saving scheduled",
         None => "Background saving started",
@@ -120,7 +120,7 @@ fn bgsave(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
         Some(Purpose::Rewrite) if may_wait => "Background saving scheduled",
         Some(Purpose::Rewrite) => return Err(CommandError::SaveDuringRewrite),
     };
-    cancel::request_cancellable(&mut core.shard);
+    cancel::request_cancellable(&mut core.group);
     session.out.reply.simple(answer);
     Ok(())
 }
@@ -130,12 +130,12 @@ fn bgrewriteaof(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let answer = match core.shard.snapshots().underway_for() {
+    let answer = match core.group.snapshots().underway_for() {
         None if session.may_block => "Background append only file rewriting started",
         None | Some(Purpose::Save) => "Background append only file rewriting scheduled",
         Some(Purpose::Rewrite) => return Err(CommandError::RewriteInProgress),
     };
-    snapshots::request(&mut core.shard, Purpose::Rewrite);
+    snapshots::request(&mut core.group, Purpose::Rewrite);
     session.out.reply.simple(answer);
     Ok(())
 }
@@ -148,6 +148,6 @@ fn lastsave(
     session
         .out
         .reply
-        .integer(core.shard.snapshots().facts.last_save_seconds);
+        .integer(core.group.snapshots().facts.last_save_seconds);
     Ok(())
 }

@@ -10,8 +10,8 @@ use indexmap::IndexSet;
 use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::pubsub::{ChannelKind, PubSub};
 use crate::client::session::Session;
-use crate::node::clients::publish;
 use crate::node::core::Core;
+use crate::node::push::publish;
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[

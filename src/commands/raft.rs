@@ -18,9 +18,9 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::{admission, blocking};
 use crate::node::probes;
-use crate::shard::leadership::{self, TransferRequest};
-use crate::shard::replication::Phase;
-use crate::shard::{cluster, format_level};
+use crate::raft_group::leadership::{self, TransferRequest};
+use crate::raft_group::replication::Phase;
+use crate::raft_group::{format_level, peer_options};
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[RAFT];
@@ -194,7 +194,7 @@ fn id(args: &mut Args<'_>) -> Result<u64, CommandError> {
 fn id_and_address(core: &Core, args: &mut Args<'_>) -> Result<(u64, String), CommandError> {
     let id = id(args)?;
     let word = format!("{id}={}", String::from_utf8_lossy(args.next()?));
-    let offset = cluster::peer_port_offset(&core.config, core.shard.raft().id());
+    let offset = peer_options::peer_port_offset(&core.config, core.group.raft().id());
     let listed = parse_listed(&word, offset).map_err(|error| CommandError::Raft(error.into()))?;
     Ok((id, listed.peer_address))
 }
@@ -245,12 +245,12 @@ fn remove(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
 /// Starts a change that removes node `id`. If that is this node, it transfers leadership first and
 /// the new leader makes the change, so that no client's command is interrupted.
 fn begin_removal(core: &mut Core, session: &mut Session, args: &Args<'_>, id: u64, change: Change) {
-    if id != core.shard.raft().id() || core.shard.replication().successors().is_empty() {
+    if id != core.group.raft().id() || core.group.replication().successors().is_empty() {
         return begin(core, session, args, change);
     }
     wait(core, session, args);
     leadership::request_transfer(
-        &mut core.shard,
+        &mut core.group,
         TransferRequest {
             requester: Some(session.id),
             moves_requester: true,
@@ -267,7 +267,7 @@ fn transfer(
     let to = id(args)?;
     wait(core, session, args);
     leadership::request_transfer(
-        &mut core.shard,
+        &mut core.group,
         TransferRequest {
             to: Some(to),
             requester: Some(session.id),
@@ -284,27 +284,27 @@ fn upgrade(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let failed = |text: String| CommandError::Raft(text.into());
-    if core.shard.phase() != Phase::Leading {
+    if core.group.phase() != Phase::Leading {
         return Err(failed(older_nodes(core)));
     }
     if core.config.cluster.is_empty() {
-        let stored = core.shard.format_levels().upgrade_alone();
+        let stored = core.group.format_levels().upgrade_alone();
         stored.map_err(|error| failed(format!("cannot store the format level: {error}")))?;
-    } else if core.shard.keyspace().format_level() < FormatLevel::NEWEST {
+    } else if core.group.keyspace().format_level() < FormatLevel::NEWEST {
         begin(core, session, args, Change::Upgrade);
         return Ok(());
     }
     wait(core, session, args);
-    core.shard.leadership().report(Some(session.id), Ok(()));
+    core.group.leadership().report(Some(session.id), Ok(()));
     Ok(())
 }
 
 /// A follower's refusal of RAFT UPGRADE, from what the members announced to it.
 fn older_nodes(core: &Core) -> String {
     let newest = FormatLevel::NEWEST;
-    let members = core.shard.raft().membership().nodes.into_keys();
+    let members = core.group.raft().membership().nodes.into_keys();
     let older = members.filter_map(|id| {
-        let level = format_level::supported_by(&core.shard, id).filter(|level| *level < newest)?;
+        let level = format_level::supported_by(&core.group, id).filter(|level| *level < newest)?;
         Some(format!("node {id} supports only level {level}"))
     });
     let older = older.collect::<Vec<_>>().join(", ");
@@ -318,8 +318,8 @@ fn wait(core: &mut Core, session: &mut Session, args: &Args<'_>) {
 
 fn begin(core: &mut Core, session: &mut Session, args: &Args<'_>, change: Change) {
     wait(core, session, args);
-    let report = core.shard.leadership().reporter(session.id);
-    core.shard.raft().change(change, report);
+    let report = core.group.leadership().reporter(session.id);
+    core.group.raft().change(change, report);
 }
 
 fn status(
@@ -327,12 +327,12 @@ fn status(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let raft = core.shard.raft();
+    let raft = core.group.raft();
     let (status, membership) = (raft.status(), raft.membership());
     let index =
         |index: Option<u64>| index.map_or(-1, |index| i64::try_from(index).unwrap_or(i64::MAX));
     let number = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-    let phase = phase_name(core.shard.phase());
+    let phase = phase_name(core.group.phase());
     let reply = &mut session.out.reply;
     let leader = probes::shown_leader(core, &status);
     let members = probes::members(core, &status);
@@ -377,19 +377,19 @@ fn status(
         reply.bulk(down_for.map_or("up", |_| "down").as_bytes());
         reply.bulk(b"down-seconds");
         reply.integer(down_for.map_or(0, |time| number(time.as_secs())));
-        let supported = format_level::supported_by(&core.shard, *id);
+        let supported = format_level::supported_by(&core.group, *id);
         reply.bulk(b"level");
         reply.integer(supported.map_or(-1, |level| level.0.into()));
     }
     reply.bulk(b"level");
-    reply.integer(core.shard.keyspace().format_level().0.into());
+    reply.integer(core.group.keyspace().format_level().0.into());
     Ok(())
 }
 
 /// RAFT INDEX, which a follower sends before a linearizable read. Dispatch checks the leader lease
 /// after this handler has run.
 fn index(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    let end = core.shard.replication().acknowledged_end();
+    let end = core.group.replication().acknowledged_end();
     session
         .out
         .reply

@@ -10,9 +10,9 @@ use holdfast_formats::rdb::{Compression, RdbWriter};
 use super::ServerHandler;
 use crate::client::replicas::{SyncCommand, options};
 use crate::client::session::{Closing, Session};
+use crate::migration::import::primary;
 use crate::node::core::Core;
-use crate::shard::snapshots::{self, Purpose};
-use crate::transfer::import::primary;
+use crate::raft_group::snapshots::{self, Purpose};
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SYNC, PSYNC, REPLCONF, REPLICAOF, SLAVEOF];
@@ -128,14 +128,14 @@ fn attach(
     core.clients
         .replicas_mut()
         .attach(session, handshake, format);
-    snapshots::request(&mut core.shard, Purpose::Save);
+    snapshots::request(&mut core.group, Purpose::Save);
     Ok(())
 }
 
 fn sync(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     match session.replica {
         Some(_) => {}
-        None if session.syncs_functions_only => send_functions(core.shard.keyspace(), session),
+        None if session.syncs_functions_only => send_functions(core.group.keyspace(), session),
         None => attach(core, session, SyncCommand::Sync)?,
     }
     Ok(())
@@ -202,12 +202,11 @@ fn replicaof(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let address = parse_primary(args.next()?, args.next()?)?;
-    if address != core.config.redis_replication.primary || core.transfers.primary().error.is_some()
-    {
+    if address != core.config.redis_replication.primary || core.jobs.primary().error.is_some() {
         primary::set_primary(core, address)?;
         // After OK the operator may shut the primary down, so everything received from it must be
         // durable first.
-        session.need = core.shard.keyspace().dirty.need_of_all();
+        session.need = core.group.keyspace().dirty.need_of_all();
     } else if address.is_some() {
         session
             .out

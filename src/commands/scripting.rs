@@ -262,7 +262,7 @@ fn evaluate(
     let sha = ScriptSha::of(body);
     core.execution
         .scripts_mut()
-        .sync_version(core.shard.keyspace().scripts.scripts_version());
+        .sync_version(core.group.keyspace().scripts.scripts_version());
     let mut vm = take(core)?;
     let flags = match core.execution.scripts().flags(&sha) {
         Some(flags) => flags,
@@ -275,7 +275,7 @@ fn evaluate(
                     return Err(error);
                 }
             };
-            if core.shard.keyspace().scripts.script(&sha).is_none() {
+            if core.group.keyspace().scripts.script(&sha).is_none() {
                 let scripts = core.execution.scripts_mut();
                 let evicted_count = scripts.note_evaluated(&mut vm, sha, body);
                 core.process.stats_mut().activity.evicted_scripts += evicted_count;
@@ -307,8 +307,8 @@ fn evaluate_known(
     let keys = read_keys_count(args)?;
     core.execution
         .scripts_mut()
-        .sync_version(core.shard.keyspace().scripts.scripts_version());
-    session.need = core.shard.keyspace().dirty.need_of_scripts();
+        .sync_version(core.group.keyspace().scripts.scripts_version());
+    session.need = core.group.keyspace().dirty.need_of_scripts();
     let (flags, vm) = match core.execution.scripts().flags(&sha) {
         Some(flags) => (flags, take(core)?),
         None => compile_loaded(core, sha)?,
@@ -329,7 +329,7 @@ fn evaluate_known(
 
 /// Compiles a stored script.
 fn compile_loaded(core: &mut Core, sha: ScriptSha) -> Result<(ScriptFlags, Box<Vm>), CommandError> {
-    let loaded = core.shard.keyspace().scripts.script(&sha);
+    let loaded = core.group.keyspace().scripts.script(&sha);
     let body = Arc::clone(loaded.ok_or(CommandError::NoScript)?);
     let mut vm = take(core)?;
     match compile(core, &mut vm, sha, &body) {
@@ -345,7 +345,7 @@ fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
     let limits = sandbox_limits(&core.config);
     core.execution
         .scripts_mut()
-        .take(Kind::Eval, limits, Dialect::of(core.shard.keyspace()))
+        .take(Kind::Eval, limits, Dialect::of(core.group.keyspace()))
         .map_err(run::error)
 }
 
@@ -376,7 +376,7 @@ fn start(
     args: &mut Args<'_>,
     called: Called,
 ) -> Result<(), CommandError> {
-    let need = core.shard.keyspace().dirty.need_of_scripts();
+    let need = core.group.keyspace().dirty.need_of_scripts();
     run::start(
         core,
         session,
@@ -401,7 +401,7 @@ fn load(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     let sha = ScriptSha::of(body);
     core.execution
         .scripts_mut()
-        .sync_version(core.shard.keyspace().scripts.scripts_version());
+        .sync_version(core.group.keyspace().scripts.scripts_version());
     if core.execution.scripts().flags(&sha).is_none() {
         let mut vm = take(core)?;
         let compiled = compile(core, &mut vm, sha, body);
@@ -409,8 +409,8 @@ fn load(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
         compiled?;
     }
     core.execution.scripts_mut().note_loaded(&sha);
-    internal::record(&mut core.shard, &[b"SCRIPT", b"LOAD", body])?;
-    session.need = core.shard.keyspace().dirty.need_of_scripts();
+    internal::record(&mut core.group, &[b"SCRIPT", b"LOAD", body])?;
+    session.need = core.group.keyspace().dirty.need_of_scripts();
     session.out.reply.bulk(sha.as_str().as_bytes());
     Ok(())
 }
@@ -418,14 +418,14 @@ fn load(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
 fn exists(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     core.execution
         .scripts_mut()
-        .sync_version(core.shard.keyspace().scripts.scripts_version());
-    session.need = core.shard.keyspace().dirty.need_of_scripts();
+        .sync_version(core.group.keyspace().scripts.scripts_version());
+    session.need = core.group.keyspace().dirty.need_of_scripts();
     let names = args.take_rest();
     session.out.reply.array(names.len());
     for name in names {
         let is_known = ScriptSha::read(name).is_some_and(|sha| {
             core.execution.scripts().flags(&sha).is_some()
-                || core.shard.keyspace().scripts.script(&sha).is_some()
+                || core.group.keyspace().scripts.script(&sha).is_some()
         });
         session.out.reply.integer(i64::from(is_known));
     }
@@ -434,7 +434,7 @@ fn exists(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
 
 fn show(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let sha = ScriptSha::read(args.next()?).ok_or(CommandError::NoScriptToShow)?;
-    let keyspace = core.shard.keyspace();
+    let keyspace = core.group.keyspace();
     let scripts = core.execution.scripts_mut();
     scripts.sync_version(keyspace.scripts.scripts_version());
     session.need = keyspace.dirty.need_of_scripts();
@@ -452,9 +452,9 @@ fn flush(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     if !is_known || !args.is_done() {
         return Err(CommandError::ScriptFlushMode);
     }
-    internal::record(&mut core.shard, &[b"SCRIPT", b"FLUSH"])?;
+    internal::record(&mut core.group, &[b"SCRIPT", b"FLUSH"])?;
     core.execution.scripts_mut().forget_compiled();
-    session.need = core.shard.keyspace().dirty.need_of_scripts();
+    session.need = core.group.keyspace().dirty.need_of_scripts();
     session.out.reply.ok();
     Ok(())
 }

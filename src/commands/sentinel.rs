@@ -16,12 +16,12 @@ use tracing::warn;
 
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help_to};
 use crate::client::session::Session;
-use crate::node::clients::sentinel::{self, events};
 use crate::node::core::Core;
+use crate::node::push::sentinel::{self, events};
 use crate::node::topology;
-use crate::shard::cluster::healthy_voters;
-use crate::shard::leadership::{self, TransferRequest};
-use crate::shard::replication::Phase;
+use crate::raft_group::leadership::{self, TransferRequest};
+use crate::raft_group::peer_options::healthy_voters;
+use crate::raft_group::replication::Phase;
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[SENTINEL];
@@ -221,7 +221,7 @@ fn answer(
             nodes::master(core, asker, reply);
         }
         b"is-master-down-by-addr" => nodes::is_master_down(core, asker, args, reply)?,
-        b"myid" => reply.bulk(sentinel::run_id(core.shard.raft().id()).as_bytes()),
+        b"myid" => reply.bulk(sentinel::run_id(core.group.raft().id()).as_bytes()),
         b"reset" => reply.integer(i64::from(reset(core, args.next()?))),
         b"monitor" if check_name(core, args.next()?).is_ok() => {
             return Err(CommandError::DuplicateMaster);
@@ -257,15 +257,15 @@ fn check_name(core: &Core, name: &[u8]) -> Result<(), CommandError> {
 
 /// Starts a leadership transfer. A follower gets here only if it knows no leader.
 fn failover(core: &mut Core, reply: &mut Reply) -> Result<(), CommandError> {
-    if core.shard.leadership().is_transferring() {
+    if core.group.leadership().is_transferring() {
         return Err(CommandError::SentinelFailoverInProgress);
     }
-    let raft = core.shard.raft();
+    let raft = core.group.raft();
     let has_successor = healthy_voters(raft, &raft.status()).next().is_some();
-    if core.shard.phase() != Phase::Leading || !has_successor {
+    if core.group.phase() != Phase::Leading || !has_successor {
         return Err(CommandError::NoGoodReplica);
     }
-    leadership::request_transfer(&mut core.shard, TransferRequest::default());
+    leadership::request_transfer(&mut core.group, TransferRequest::default());
     reply.ok();
     Ok(())
 }

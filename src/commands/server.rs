@@ -22,12 +22,12 @@ use super::{ANYTIME, ServerHandler};
 use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
 use crate::node::exec::blocking;
+use crate::node::jobs::primary_link::LinkState;
 use crate::node::tasks::snapshot;
 use crate::node::topology;
-use crate::node::transfers::primary::LinkState;
 use crate::platform::clock;
-use crate::shard::snapshots::AfterSave;
-use crate::shard::sync_waits;
+use crate::raft_group::snapshots::AfterSave;
+use crate::raft_group::sync_waits;
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[
@@ -183,10 +183,10 @@ fn wait(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     let timeout_ms = read_timeout_ms(core, args)?;
     let nodes = usize::try_from(nodes).unwrap_or(0);
     if nodes == 0 || !session.may_block {
-        core.shard.keyspace().observe_all();
+        core.group.keyspace().observe_all();
         let count = sync_waits::synced_count(
-            core.shard.replication(),
-            core.shard.replication().applied_index(),
+            core.group.replication(),
+            core.group.replication().applied_index(),
         );
         let count = i64::try_from(count).unwrap_or(i64::MAX);
         session.out.reply.integer(count);
@@ -199,9 +199,9 @@ fn wait(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
         timeout_ms: None,
         on_timeout: OnTimeout::Zero,
     };
-    blocking::block(&mut core.shard, session, block, args.all());
+    blocking::block(&mut core.group, session, block, args.all());
     sync_waits::add(
-        &mut core.shard,
+        &mut core.group,
         session.id,
         nodes,
         deadline.filter(|_| timeout_ms > 0),
@@ -214,7 +214,7 @@ fn read_timeout_ms(core: &Core, args: &mut Args<'_>) -> Result<u64, CommandError
     let timeout_ms = number::parse_i64(args.next()?).ok_or(CommandError::TimeoutNotAnInteger)?;
     let timeout_ms = u64::try_from(timeout_ms).map_err(|_| CommandError::NegativeTimeout)?;
     let end_ms = core
-        .shard
+        .group
         .keyspace()
         .now_ms()
         .checked_add_unsigned(timeout_ms);
@@ -263,7 +263,7 @@ fn shutdown(
         return Err(CommandError::Syntax);
     }
     if abort {
-        if !core.shard.snapshots().delays_shutdown() {
+        if !core.group.snapshots().delays_shutdown() {
             return Err(CommandError::NoShutdown);
         }
         snapshot::abort_shutdown(core);

@@ -110,8 +110,8 @@ const HELP: Command<ServerHandler> = command("help", help)
 
 fn init(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     check_may_log(core)?;
-    let logged = core.shard.keyspace().slots.clone();
-    let map = logged.unwrap_or_else(|| sharding::first_map(&core.shard));
+    let logged = core.group.keyspace().slots.clone();
+    let map = logged.unwrap_or_else(|| sharding::first_map(&core.group));
     log(core, session, map);
     Ok(())
 }
@@ -123,7 +123,7 @@ fn mode(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
         .into_owned();
     check_may_log(core)?;
     if (map.mode, mode) == (SlotMode::Open, SlotMode::Strict) {
-        check_data_fits(core.shard.keyspace())?;
+        check_data_fits(core.group.keyspace())?;
     }
     if mode == SlotMode::Open && (!sharding::is_alone(&map) || sharding::is_retired(&map)) {
         return Err(ClusterError::ManyShards.into());
@@ -141,7 +141,7 @@ fn check_may_log(core: &mut Core) -> Result<(), ClusterError> {
     if core.is_receiving_data() {
         return Err(ClusterError::ImportRunning);
     }
-    if core.shard.keyspace().format_level() < FormatLevel::TWO {
+    if core.group.keyspace().format_level() < FormatLevel::TWO {
         return Err(ClusterError::FormatLevel(FormatLevel::TWO));
     }
     Ok(())
@@ -174,9 +174,9 @@ fn check_data_fits(keyspace: &Keyspace) -> Result<(), ClusterError> {
 }
 
 fn log(core: &mut Core, session: &mut Session, map: SlotMap) {
-    sharding::log(&mut core.shard, map);
+    sharding::log(&mut core.group, map);
     // Also without a change: another client may have made it, in a batch that is not committed.
-    core.shard.keyspace().observe_all();
+    core.group.keyspace().observe_all();
     session.out.reply.ok();
 }
 

@@ -177,7 +177,7 @@ fn get(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
         usize::try_from(count).unwrap_or(usize::MAX)
     };
     let which = read_type(args)?;
-    core.shard.keyspace().observe_all(); // Entries reveal written values.
+    core.group.keyspace().observe_all(); // Entries reveal written values.
     let entries = &which(core.process.stats_mut()).entries;
     session.out.reply.array(entries.len().min(count));
     for entry in entries.iter().take(count) {

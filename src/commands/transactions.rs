@@ -10,7 +10,7 @@ use crate::client::session::{Session, Transaction};
 use crate::node::core::Core;
 use crate::node::exec::once::{self, Lookup};
 use crate::node::exec::transaction;
-use crate::shard::watch;
+use crate::raft_group::watch;
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[MULTI, EXEC, DISCARD, WATCH, UNWATCH];
@@ -100,7 +100,7 @@ fn discard(
         .transaction
         .take()
         .ok_or(CommandError::DiscardWithoutMulti)?;
-    watch::clear(&mut core.shard, session);
+    watch::clear(&mut core.group, session);
     session.out.reply.ok();
     Ok(())
 }
@@ -110,7 +110,7 @@ fn watch(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         return Err(CommandError::WatchInsideMulti);
     }
     for key in args.take_rest() {
-        watch::add(&mut core.shard, session, key);
+        watch::add(&mut core.group, session, key);
     }
     session.out.reply.ok();
     Ok(())
@@ -121,7 +121,7 @@ fn unwatch(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    watch::clear(&mut core.shard, session);
+    watch::clear(&mut core.group, session);
     session.out.reply.ok();
     Ok(())
 }
@@ -132,7 +132,7 @@ fn exec(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         .take()
         .ok_or(CommandError::ExecWithoutMulti)?;
     let watch_failed = transaction::is_watch_violated(core, session);
-    watch::clear(&mut core.shard, session);
+    watch::clear(&mut core.group, session);
     if transaction.is_broken {
         return Err(CommandError::ExecAborted);
     }
@@ -144,7 +144,7 @@ fn exec(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     };
     if watch_failed {
         // The failure reveals a write that may not be committed yet, so the reply must wait.
-        session.need = core.shard.keyspace().dirty.need_of_all();
+        session.need = core.group.keyspace().dirty.need_of_all();
         session.out.reply.null_array();
         return Ok(());
     }

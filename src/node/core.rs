@@ -14,13 +14,13 @@ use crate::client::Clients;
 use crate::client::acl::users::Users;
 use crate::client::session::Session;
 use crate::node::execution::Execution;
+use crate::node::jobs::RunningJobs;
+use crate::node::jobs::primary_link::LinkState;
 use crate::node::process::Process;
 use crate::node::sharding::Sharding;
-use crate::node::transfers::Transfers;
-use crate::node::transfers::primary::LinkState;
 use crate::platform::latency::Event;
-use crate::shard::Shard;
-use crate::shard::replication::Phase;
+use crate::raft_group::RaftGroup;
+use crate::raft_group::replication::Phase;
 
 /// The core as the tasks of the command thread share it. No borrow is held across an `await`.
 pub type Shared = Rc<RefCell<Core>>;
@@ -30,7 +30,7 @@ pub type Shared = Rc<RefCell<Core>>;
 pub struct Core {
     pub(crate) config: Config,
     /// The data and its replicated log.
-    pub(crate) shard: Shard,
+    pub(crate) group: RaftGroup,
     /// Connections, users, subscriptions and everything that they wait for.
     pub(crate) clients: Clients,
     /// The command table and the command that is running.
@@ -38,7 +38,7 @@ pub struct Core {
     /// Statistics, memory and the life cycle of the process.
     pub(crate) process: Process,
     /// Imports, exports, REPLICAOF and MIGRATE.
-    pub(crate) transfers: Transfers,
+    pub(crate) jobs: RunningJobs,
     /// The links to other shards, and what is known about them.
     pub(crate) sharding: Sharding,
 }
@@ -50,15 +50,15 @@ impl Core {
     }
 
     /// A node that has applied no log entry yet.
-    pub(crate) fn new(config: Config, shard: Shard, execution: Execution) -> Self {
+    pub(crate) fn new(config: Config, group: RaftGroup, execution: Execution) -> Self {
         Self {
             clients: Clients::new(Users::new(execution.registry(), &config)),
-            transfers: Transfers::default(),
+            jobs: RunningJobs::default(),
             sharding: Sharding::default(),
             // Last, because it measures the memory of an empty node.
             process: Process::start(&config),
             config,
-            shard,
+            group,
             execution,
         }
     }
@@ -66,7 +66,7 @@ impl Core {
     /// Advances the time that commands see. As in Redis, it stands still while a script runs.
     pub(crate) fn tick(&mut self) {
         if !self.execution.scripts().is_busy() {
-            self.shard.update_time();
+            self.group.update_time();
         }
     }
 
@@ -78,13 +78,13 @@ impl Core {
     /// Whether commands arrive from an import or from a primary. Nothing expires meanwhile,
     /// because a later command may extend the TTL of a key that looks overdue.
     pub(crate) const fn is_receiving_data(&self) -> bool {
-        self.transfers.is_import_running() || self.has_primary()
+        self.jobs.is_import_running() || self.has_primary()
     }
 
     /// Whether reads are refused because the link to the primary is down.
     pub(crate) fn hides_stale_data(&self) -> bool {
         self.has_primary()
-            && self.transfers.primary().link != LinkState::Up
+            && self.jobs.primary().link != LinkState::Up
             && !self.config.redis_replication.serves_stale_data
     }
 
@@ -93,17 +93,17 @@ impl Core {
     pub(crate) fn is_quiesced(&self) -> bool {
         self.execution.scripts().is_busy()
             || self.clients.pause().is_active()
-            || self.shard.leadership().holds_commands()
+            || self.group.leadership().holds_commands()
             || self.process.is_draining()
     }
 
     /// Whether this node may log writes that no client asked for, such as expiry.
     pub(crate) fn may_write_in_background(&self) -> bool {
-        let replication = self.shard.replication();
+        let replication = self.group.replication();
         replication.may_serve()
             && !replication.is_full()
             && !replication.is_reserve_spent()
-            && !self.transfers.is_loading_import()
+            && !self.jobs.is_loading_import()
             && !self.is_receiving_data()
             && !self.is_quiesced()
     }
@@ -113,7 +113,7 @@ impl Core {
     /// instead of ending with an unknown outcome.
     pub(crate) fn is_closed_to(&self, session: &Session) -> bool {
         self.process.is_draining()
-            && (!session.is_forwarded() || self.shard.phase() == Phase::Leading)
+            && (!session.is_forwarded() || self.group.phase() == Phase::Leading)
     }
 
     /// Records the duration of an event for the LATENCY commands.

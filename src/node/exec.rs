@@ -1,6 +1,6 @@
 //! The path of a command. `dispatch` names the steps, in this order:
 //!
-//! 1. `admission` checks the command, and `backpressure` makes it wait if necessary.
+//! 1. `admission` checks the command, and `pause` and `backpressure` make it wait if necessary.
 //! 2. `call` runs its handler. `transaction`, `scripts`, `once` and `blocking` call it too.
 //!    `costs` charges the call to COMMANDLOG, HOTKEYS and the slot statistics.
 //!    `atomic` rolls a failed transaction or script back, and `assertion` evaluates ASSERT.
@@ -21,6 +21,7 @@ pub mod dispatch;
 pub(crate) mod inspect;
 pub mod internal;
 pub(crate) mod once;
+pub(crate) mod pause;
 pub mod scripts;
 mod tentative;
 pub(crate) mod transaction;

@@ -10,7 +10,7 @@ use holdfast_engine::error::ClusterError;
 
 use crate::node::core::Core;
 use crate::platform::clock;
-use crate::shard::replication::{Phase, write_refusal};
+use crate::raft_group::replication::{Phase, write_refusal};
 
 /// The error when one request is larger than the space that is left.
 pub(crate) const NO_ROOM: &str =
@@ -44,7 +44,7 @@ pub(crate) fn measure(core: &mut Core) -> Option<u64> {
     let is_full = check_can_grow(core).is_err();
     let is_small = room_bytes.is_some_and(|bytes| bytes < core.config.tight_disk_bytes);
     let wait = core.config.full_disk_wait;
-    let can_save = core.shard.snapshots().facts.last_succeeded;
+    let can_save = core.group.snapshots().facts.last_succeeded;
     let space = &mut core.process.topology_mut().log_space;
     space.is_tight = is_small || is_full;
     space.full_since = is_full.then(|| space.full_since.unwrap_or_else(clock::now));
@@ -55,9 +55,9 @@ pub(crate) fn measure(core: &mut Core) -> Option<u64> {
 
 fn room_bytes(core: &Core) -> Option<u64> {
     // The default history gives way to the log.
-    let history = core.shard.snapshots().history();
+    let history = core.group.snapshots().history();
     let history = history.filter(|_| core.config.log_archive.dir.is_none());
-    let room_bytes = core.shard.raft().log_room_bytes()?;
+    let room_bytes = core.group.raft().log_room_bytes()?;
     Some(room_bytes.saturating_add(history.map_or(0, |it| it.status().bytes)))
 }
 
@@ -73,7 +73,7 @@ pub(crate) fn holds_writes(core: &Core) -> bool {
     is_tight(core)
         && check_not_full(core).is_ok()
         && (check_can_grow(core).is_err()
-            || core.shard.replication().uncommitted_bytes() > BACKLOG_BYTES_MAX)
+            || core.group.replication().uncommitted_bytes() > BACKLOG_BYTES_MAX)
 }
 
 /// Checks that a request of this size can be logged, for a handler that decides itself to log.
@@ -105,7 +105,7 @@ pub(crate) fn check_not_full(core: &Core) -> Result<(), &'static str> {
 /// Checks that they can grow now.
 #[inline]
 pub(crate) fn check_can_grow(core: &Core) -> Result<(), &'static str> {
-    let replication = core.shard.replication();
+    let replication = core.group.replication();
     match replication.log_shortage() {
         Some(shortage) => Err(write_refusal(shortage)),
         None if replication.is_quorum_out_of_space() => Err(OTHER_DISKS_FULL),
@@ -138,11 +138,11 @@ pub(crate) fn unchecked_bytes(core: &Core) -> usize {
 }
 
 fn admitted_bytes(core: &Core) -> usize {
-    core.shard.replication().uncommitted_bytes() + core.process.topology().log_space.queued_bytes
+    core.group.replication().uncommitted_bytes() + core.process.topology().log_space.queued_bytes
 }
 
 /// Whether the admitted writes and `bytes` more fit. Asks the file system.
 pub(crate) fn has_room(core: &Core, bytes: usize) -> bool {
     let needed_bytes = (admitted_bytes(core) as u64 + RESERVE_BYTES).saturating_add(bytes as u64);
-    core.shard.phase() != Phase::Leading || room_bytes(core).is_none_or(|room| room >= needed_bytes)
+    core.group.phase() != Phase::Leading || room_bytes(core).is_none_or(|room| room >= needed_bytes)
 }

@@ -3,10 +3,12 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `core`, `execution`, `process`, `transfers` | the state |
+//! | `core`, `execution`, `process`, `jobs` | the state |
 //! | `exec` | the path of a command: start at `exec::dispatch` |
-//! | `clients` | connections, and everything that is pushed to them |
-//! | `forward` | routes a follower's commands to the leader |
+//! | `connection` | reads and writes a client's socket, and closes it at a limit |
+//! | `push` | pub/sub, MONITOR, invalidations and the feed of Redis replicas |
+//! | `users` | keeps the ACL users in step with the log |
+//! | `routing` | decides whether a command runs here or on the leader, and sends it there |
 //! | `tasks` | group commit, Raft events, snapshots, expiry, eviction, leadership transfer |
 //! | `source` | a cluster's initial import and REPLICAOF, as replicated state |
 //! | `sharding` | cluster mode: the slots, strict mode, and the nodes as cluster clients see them |
@@ -17,21 +19,29 @@
 //!
 //! These modules call each other, because EXEC, scripts and unblocked commands re-enter execution.
 
-pub mod clients;
+pub mod connection;
 pub mod core;
 pub mod exec;
 pub(crate) mod execution;
-pub mod forward;
+pub mod jobs;
 pub(crate) mod journal;
 pub(crate) mod listeners;
 pub(crate) mod log_space;
 pub(crate) mod monitoring;
 pub(crate) mod probes;
 pub(crate) mod process;
+pub(crate) mod push;
 pub(crate) mod reconfigure;
+pub mod routing;
 pub(crate) mod settings;
 pub(crate) mod sharding;
 pub(crate) mod source;
 pub mod tasks;
 pub(crate) mod topology;
-pub mod transfers;
+pub(crate) mod users;
+
+#[doc(hidden)]
+mod compat;
+
+#[doc(hidden)]
+pub use compat::*;

@@ -12,13 +12,13 @@ use holdfast_config::Config;
 use holdfast_raft::{ProbeAnswer, SentinelPorts, Status};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
-use crate::node::clients::sentinel::events;
 use crate::node::core::{Core, Shared};
+use crate::node::push::sentinel::events;
 use crate::node::sharding;
 use crate::node::sharding::members::{self, Description};
-use crate::shard::cluster::is_responsive;
-use crate::shard::loading;
-use crate::shard::replication::Phase;
+use crate::raft_group::loading;
+use crate::raft_group::peer_options::is_responsive;
+use crate::raft_group::replication::Phase;
 use reports::Reports;
 
 /// How often results are collected, and how often a member that is down is probed.
@@ -62,7 +62,7 @@ impl Probes {
     /// Whether a member is down. The leader's heartbeats take precedence over probes.
     pub(crate) fn is_down(&self, core: &Core, status: &Status, id: u64) -> bool {
         match status.peers.iter().find(|peer| peer.id == id) {
-            Some(peer) if peer.silence.is_some() => !is_responsive(core.shard.raft(), peer),
+            Some(peer) if peer.silence.is_some() => !is_responsive(core.group.raft(), peer),
             _ => self
                 .members
                 .get(&id)
@@ -114,7 +114,7 @@ impl Member {
 /// The task that probes the members, and announces changes to Sentinel clients.
 pub(crate) async fn run(shared: Shared) {
     let ports = announced_ports(&shared.borrow().config);
-    shared.borrow().shard.raft().announce_sentinel_ports(ports);
+    shared.borrow().group.raft().announce_sentinel_ports(ports);
     loop {
         describe(&shared.borrow());
         tokio::time::sleep(TICK).await;
@@ -123,7 +123,7 @@ pub(crate) async fn run(shared: Shared) {
             core.process.topology_mut().last_leader = Some(leader);
         }
         probe_members(&mut core);
-        let status = core.shard.raft().status();
+        let status = core.group.raft().status();
         check_quorum(&mut core, &status);
         report(&mut core, &status);
         events::announce_changes(&mut core, &status);
@@ -163,8 +163,8 @@ pub(crate) fn shown_leader(core: &Core, status: &Status) -> Option<u64> {
 /// the last leader that it knew, which may be gone.
 pub(crate) fn confirmed_leader(core: &Core, began: Instant) -> Option<u64> {
     // The silence is counted in whole milliseconds.
-    let silence = core.shard.raft().leader_silence() + Duration::from_millis(2);
-    let is_confirmed = core.shard.phase() == Phase::Leading || silence < began.elapsed();
+    let silence = core.group.raft().leader_silence() + Duration::from_millis(2);
+    let is_confirmed = core.group.phase() == Phase::Leading || silence < began.elapsed();
     members::leader_id(core).filter(|_| is_confirmed)
 }
 
@@ -193,7 +193,7 @@ fn report(core: &mut Core, status: &Status) {
 /// Updates what this node answers to probes.
 fn describe(core: &Core) {
     // Until it is a member, a node does not know the address that the cluster has for it.
-    let raft = core.shard.raft();
+    let raft = core.group.raft();
     if raft.membership().nodes.contains_key(&raft.id()) {
         let peers = raft.status().peers;
         let mut description = Description::own(core);
@@ -216,9 +216,9 @@ fn announced_ports(config: &Config) -> SentinelPorts {
 }
 
 fn probe_members(core: &mut Core) {
-    let raft = core.shard.raft();
+    let raft = core.group.raft();
     let nodes = raft.membership().nodes;
-    let leader = core.shard.replication().live_leader().map(|(id, _)| *id);
+    let leader = core.group.replication().live_leader().map(|(id, _)| *id);
     let options = &core.config.sentinel;
     let has_ports = options.port != 0 || options.tls_port != 0 || core.config.http.port != 0;
     let needs_answer =
@@ -256,13 +256,13 @@ fn check_quorum(core: &mut Core, status: &Status) {
 /// ordinary election is shorter.
 pub(crate) fn lacks_quorum(core: &Core) -> bool {
     let wait = core.config.forwarding.leader_wait;
-    match core.shard.phase() {
+    match core.group.phase() {
         Phase::Leading => false,
-        Phase::Loading => loading::awaits_quorum(&core.shard, &core.config),
+        Phase::Loading => loading::awaits_quorum(&core.group, &core.config),
         // A leader that has lost its quorum may still send heartbeats to this node.
         Phase::Following | Phase::Frozen => {
             let minority_since = core.process.topology().probes.minority_since;
-            core.shard.has_lacked_leader_for(wait)
+            core.group.has_lacked_leader_for(wait)
                 || minority_since.is_some_and(|since| since.elapsed() >= wait)
         }
     }

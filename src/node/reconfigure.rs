@@ -5,9 +5,10 @@ use holdfast_config::Config;
 use holdfast_engine::Keyspace;
 use holdfast_engine::values::encodings::Encodings;
 
-use crate::node::clients::{acl, memory_limit};
+use crate::node::connection::memory_limit;
 use crate::node::core::Core;
-use crate::shard::group_commit;
+use crate::node::users;
+use crate::raft_group::group_commit;
 
 /// Applies the current configuration to all parts.
 pub(crate) fn apply(core: &mut Core) {
@@ -15,14 +16,14 @@ pub(crate) fn apply(core: &mut Core) {
     core.execution
         .registry()
         .set_compatibility(config.engine.compatibility);
-    apply_to_keyspace(config, core.shard.keyspace_mut());
-    group_commit::allow_busy_poll(&mut core.shard, config.busy_poll);
-    if let Some(history) = core.shard.snapshots().history() {
+    apply_to_keyspace(config, core.group.keyspace_mut());
+    group_commit::allow_busy_poll(&mut core.group, config.busy_poll);
+    if let Some(history) = core.group.snapshots().history() {
         history.set_limits(config.history);
     }
     core.process.stats_mut().configure(config);
     config.logging.level_control.set(config.logging.level);
-    acl::refresh_users(core, None);
+    users::refresh_users(core, None);
     memory_limit::count_sessions(core);
 }
 

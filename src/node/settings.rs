@@ -18,14 +18,14 @@ use holdfast_engine::options::Compatibility;
 use holdfast_engine::settings::{self, Change, Values};
 use tracing::{info, warn};
 
-use crate::node::clients::tracking;
 use crate::node::core::Core;
 use crate::node::exec::completion;
+use crate::node::push::tracking;
 use crate::node::reconfigure;
 use crate::node::sharding::members;
 use crate::node::tasks::eviction;
 use crate::platform::clock;
-use crate::shard::replication::Phase;
+use crate::raft_group::replication::Phase;
 
 /// How long a difference lasts before it is logged. A new leader announces its values sooner.
 const REPORT_DELAY: Duration = Duration::from_secs(2);
@@ -62,12 +62,12 @@ impl Settings {
 
 /// Whether CONFIG SET replicates options, given a quorum.
 pub(crate) fn are_replicated(core: &Core) -> bool {
-    !core.config.cluster.is_empty() && core.shard.keyspace().format_level() >= FormatLevel::TWO
+    !core.config.cluster.is_empty() && core.group.keyspace().format_level() >= FormatLevel::TWO
 }
 
 /// The options whose values differ from the leader's.
 pub(crate) fn differing(core: &Core) -> &[&'static str] {
-    if are_replicated(core) && core.shard.phase() != Phase::Leading {
+    if are_replicated(core) && core.group.phase() != Phase::Leading {
         &core.process.settings().differing
     } else {
         &[]
@@ -83,12 +83,12 @@ pub(crate) fn sync(core: &mut Core) {
 }
 
 fn follow_log(core: &mut Core) {
-    let replay = match core.shard.phase() {
+    let replay = match core.group.phase() {
         Phase::Leading => Replay::Done,
-        _ if core.shard.replication().has_replayed_log() => Replay::Done,
+        _ if core.group.replication().has_replayed_log() => Replay::Done,
         _ => core.process.settings().replay,
     };
-    let (store, own) = (&core.shard.keyspace().settings, core.process.settings_mut());
+    let (store, own) = (&core.group.keyspace().settings, core.process.settings_mut());
     if own.replay != replay || own.layers.store() != store {
         own.replay = replay;
         own.layers.follow(store, replay);
@@ -116,7 +116,7 @@ fn refresh(core: &mut Core, maxmemory_before: usize) {
 
 /// On the leader, logs a change and applies it.
 fn log(core: &mut Core, change: Change) {
-    let engine = core.shard.engine();
+    let engine = core.group.engine();
     settings::log(engine.keyspace, engine.effects, change);
     sync(core);
 }
@@ -151,14 +151,14 @@ pub(crate) fn forget_primary_login(core: &mut Core) {
 }
 
 fn is_replicated(core: &Core, name: &str) -> bool {
-    let setting = core.shard.keyspace().settings.get(name.as_bytes());
+    let setting = core.group.keyspace().settings.get(name.as_bytes());
     setting.is_some_and(|setting| setting.value.is_some())
 }
 
 /// On the leader, logs its own values unless the log has them. Returns whether it did.
 fn announce(core: &mut Core) -> bool {
     let values = &core.process.settings().leader_values;
-    let is_due = values != core.shard.keyspace().settings.leader_values();
+    let is_due = values != core.group.keyspace().settings.leader_values();
     if is_due {
         let change = Change::Leader(values.clone());
         log(core, change);
@@ -169,7 +169,7 @@ fn announce(core: &mut Core) -> bool {
 /// Announces the leader's values, or reports a follower's differences. Called on each cron tick.
 pub(crate) fn compare_with_leader(core: &mut Core) {
     // The keyspace is empty while a snapshot is being installed.
-    if core.shard.phase() == Phase::Loading {
+    if core.group.phase() == Phase::Loading {
         return;
     }
     sync(core);

@@ -39,7 +39,7 @@ use crate::client::acl::level::compared_form;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
 use crate::node::source;
-use crate::shard::Shard;
+use crate::raft_group::RaftGroup;
 pub(crate) use members::redirect;
 
 /// The state of cluster mode that is not replicated.
@@ -91,12 +91,12 @@ pub(crate) fn start_leading(core: &mut Core) {
 /// Whether cluster mode is on.
 #[inline]
 pub(crate) const fn is_on(core: &Core) -> bool {
-    core.shard.keyspace().slots.is_some() | core.config.sharding.is_enabled
+    core.group.keyspace().slots.is_some() | core.config.sharding.is_enabled
 }
 
 /// Whether the rules of Redis Cluster are enforced.
 pub(crate) fn is_strict(core: &Core) -> bool {
-    let map = core.shard.keyspace().slots.as_ref();
+    let map = core.group.keyspace().slots.as_ref();
     map.is_some_and(|map| map.mode == SlotMode::Strict)
 }
 
@@ -108,20 +108,20 @@ pub(crate) const fn server_mode(core: &Core) -> &'static str {
 /// The state, if cluster mode is on. With `cluster-enabled`, a node acts on the first state before
 /// that is logged, so that the option also works at format level 1 and on a replica.
 pub(crate) fn slot_map(core: &Core) -> Option<Cow<'_, SlotMap>> {
-    match &core.shard.keyspace().slots {
+    match &core.group.keyspace().slots {
         Some(map) => Some(Cow::Borrowed(map)),
-        None => is_on(core).then(|| Cow::Owned(first_map(&core.shard))),
+        None => is_on(core).then(|| Cow::Owned(first_map(&core.group))),
     }
 }
 
 /// The state with which this group starts a deployment.
-pub(crate) fn first_map(shard: &Shard) -> SlotMap {
-    SlotMap::first(group_id(shard))
+pub(crate) fn first_map(group: &RaftGroup) -> SlotMap {
+    SlotMap::first(group_id(group))
 }
 
 /// The cluster id of this Raft group.
-pub(crate) fn group_id(shard: &Shard) -> u128 {
-    u128::from_be_bytes(shard.replication().owner().name())
+pub(crate) fn group_id(group: &RaftGroup) -> u128 {
+    u128::from_be_bytes(group.replication().owner().name())
 }
 
 /// The other shards that have joined and have not retired, in ascending order.
@@ -152,14 +152,14 @@ pub(crate) fn is_fenced(core: &Core) -> bool {
 /// The digest of the users and the function libraries, which should be the same on all shards.
 pub(crate) fn definitions_digest(core: &Core) -> u64 {
     let users = compared_users(core);
-    let libraries = core.shard.keyspace().scripts.libraries();
+    let libraries = core.group.keyspace().scripts.libraries();
     let libraries = libraries.map(|library| &*library.code);
     digest(users.iter().map(Vec::as_slice).chain(libraries))
 }
 
 /// The name and then the rules of each user.
 fn compared_users(core: &Core) -> Vec<Vec<u8>> {
-    let (users, registry) = (&core.shard.keyspace().users, core.execution.registry());
+    let (users, registry) = (&core.group.keyspace().users, core.execution.registry());
     users
         .iter()
         .flat_map(|(name, rules)| [name.to_vec(), compared_form(registry, rules)])
@@ -182,38 +182,38 @@ pub(crate) fn shard_id(map: &SlotMap) -> String {
 }
 
 /// On the leader, logs a state unless it is the current one.
-pub(crate) fn log(shard: &mut Shard, map: SlotMap) {
-    if shard.keyspace().slots.as_ref() != Some(&map) {
+pub(crate) fn log(group: &mut RaftGroup, map: SlotMap) {
+    if group.keyspace().slots.as_ref() != Some(&map) {
         info!(
-            shard = map.shard,
+            group = map.shard,
             mode = map.mode.name(),
             "logging the state of cluster mode"
         );
-        let engine = shard.engine();
+        let engine = group.engine();
         slots::log(engine.keyspace, engine.effects, map);
     }
 }
 
 /// Whether a background task may log a state now.
 pub(crate) fn may_log(core: &Core) -> bool {
-    core.may_write_in_background() && !core.shard.replication().is_log_full()
+    core.may_write_in_background() && !core.group.replication().is_log_full()
 }
 
 /// Like [`log`], for a background task.
 pub(crate) fn log_and_propagate(core: &mut Core, map: SlotMap) {
-    log(&mut core.shard, map);
+    log(&mut core.group, map);
     completion::propagate(core);
 }
 
 /// Logs the state that `cluster-enabled` asks for, as soon as this node may. Called by the cron task.
 pub(crate) fn log_if_due(core: &mut Core) {
-    let keyspace = core.shard.keyspace();
+    let keyspace = core.group.keyspace();
     if core.config.sharding.is_enabled
         && keyspace.slots.is_none()
         && keyspace.format_level() >= FormatLevel::TWO
         && may_log(core)
     {
-        let map = first_map(&core.shard);
+        let map = first_map(&core.group);
         log_and_propagate(core, map);
     }
 }

@@ -1,5 +1,5 @@
 //! Keeps a cluster member in step with the replicated [`Source`]: whether the data may be served,
-//! and which primary the leader replicates. `transfer::import` moves the data.
+//! and which primary the leader replicates. `migration::import` moves the data.
 //!
 //! A single node logs none of this. It uses marker files and its own configuration. See "Initial
 //! import" in `docs/internals/invariants.md`.
@@ -12,15 +12,15 @@ use holdfast_engine::source::{self, Contents, Link, Source};
 use holdfast_net::Address;
 use tracing::{error, info, warn};
 
-use crate::node::clients::acl;
 use crate::node::core::Core;
 use crate::node::exec::{blocking, completion};
 use crate::node::settings;
+use crate::node::users;
 use crate::platform::clock;
-use crate::shard::leadership::{self, TransferRequest};
-use crate::shard::replication::Phase;
-use crate::shard::snapshots::{self, Purpose};
-use crate::shard::{Shard, format_level};
+use crate::raft_group::leadership::{self, TransferRequest};
+use crate::raft_group::replication::Phase;
+use crate::raft_group::snapshots::{self, Purpose};
+use crate::raft_group::{RaftGroup, format_level};
 
 /// How often the leader logs a new replication offset, for INFO on the followers.
 const OFFSET_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,28 +42,28 @@ pub(crate) struct SourceTracker {
 /// Sets the `replicaof` option of a member aside: from now on the log names the primary.
 pub(crate) fn start(core: &mut Core) {
     if !core.config.cluster.is_empty() {
-        core.transfers.source_mut().configured = core.config.redis_replication.primary.clone();
+        core.jobs.source_mut().configured = core.config.redis_replication.primary.clone();
         core.config.set_primary(None);
-        core.transfers.set_loading_import(is_partial(&core.shard));
+        core.jobs.set_loading_import(is_partial(&core.group));
     }
 }
 
 /// Whether the cluster waits for its initial import, as far as this node knows.
-pub(crate) fn awaits_import(shard: &Shard) -> bool {
-    match &shard.keyspace().source {
+pub(crate) fn awaits_import(group: &RaftGroup) -> bool {
+    match &group.keyspace().source {
         Some(source) => *source == Source::AWAITED,
-        None => format_level::precedes_initial_import(shard),
+        None => format_level::precedes_initial_import(group),
     }
 }
 
 /// What the keyspace holds.
-pub(crate) fn contents(shard: &Shard) -> Contents {
-    let source = shard.keyspace().source.as_ref();
+pub(crate) fn contents(group: &RaftGroup) -> Contents {
+    let source = group.keyspace().source.as_ref();
     source.map_or(Contents::Own, |source| source.contents)
 }
 
-fn is_partial(shard: &Shard) -> bool {
-    contents(shard) == Contents::Partial || awaits_import(shard)
+fn is_partial(group: &RaftGroup) -> bool {
+    contents(group) == Contents::Partial || awaits_import(group)
 }
 
 /// Whether a full sync would delete anything.
@@ -74,13 +74,13 @@ pub(crate) fn holds_data(keyspace: &Keyspace) -> bool {
 /// Acts on a change of the users, the replicated state or this node's role.
 pub(crate) fn sync(core: &mut Core) {
     // Imported users apply before the data is served.
-    acl::sync_users(core);
+    users::sync_users(core);
     if core.config.cluster.is_empty() {
         return;
     }
-    core.transfers.set_loading_import(is_partial(&core.shard));
-    let (source, term) = (&core.shard.keyspace().source, core.shard.leading_term());
-    let tracker = core.transfers.source_mut();
+    core.jobs.set_loading_import(is_partial(&core.group));
+    let (source, term) = (&core.group.keyspace().source, core.group.leading_term());
+    let tracker = core.jobs.source_mut();
     if (&tracker.applied, tracker.leading_term) == (source, term) {
         return;
     }
@@ -95,22 +95,22 @@ pub(crate) fn sync(core: &mut Core) {
         use_primary(core, address);
     }
     if let (None, Some(link)) = (term, new.link) {
-        let primary = core.transfers.primary_mut();
+        let primary = core.jobs.primary_mut();
         (primary.link, primary.offset, primary.error) = (link.state, link.offset, link.error);
         primary.heard_at = Some(clock::now());
     }
     if old.contents == Contents::Partial && new.contents != Contents::Partial {
         // A snapshot spares the next start from replaying the whole import.
-        snapshots::request(&mut core.shard, Purpose::Save);
+        snapshots::request(&mut core.group, Purpose::Save);
     }
 }
 
 /// Ends this node's link to a primary. If the node leads, it opens one to `address`.
 pub(crate) fn use_primary(core: &mut Core, address: Option<Address>) {
     core.config.set_primary(address);
-    core.transfers.primary_mut().restart();
-    if core.shard.phase() == Phase::Leading {
-        core.shard.keyspace_mut().hides_only =
+    core.jobs.primary_mut().restart();
+    if core.group.phase() == Phase::Leading {
+        core.group.keyspace_mut().hides_only =
             core.is_receiving_data() || core.clients.pause().is_active();
     }
 }
@@ -128,16 +128,16 @@ pub(crate) fn unblock_clients(core: &mut Core) {
 
 /// On the leader, logs a new state and acts on it.
 pub(crate) fn log(core: &mut Core, source: Source) {
-    let engine = core.shard.engine();
+    let engine = core.group.engine();
     source::log(engine.keyspace, engine.effects, source);
-    core.transfers.source_mut().logged_at = Some(clock::now());
+    core.jobs.source_mut().logged_at = Some(clock::now());
     sync(core);
     completion::propagate(core);
 }
 
 /// On the leader, logs what the keyspace holds from now on.
 pub(crate) fn log_contents(core: &mut Core, contents: Contents) {
-    let source = core.shard.keyspace().source.clone().unwrap_or_default();
+    let source = core.group.keyspace().source.clone().unwrap_or_default();
     log(core, Source { contents, ..source });
 }
 
@@ -157,8 +157,8 @@ pub(crate) fn log_primary(core: &mut Core, address: Address, contents: Contents)
 
 /// The leader's duties. Called when a node starts to lead, and on each cron tick.
 pub(crate) fn lead(core: &mut Core) {
-    let replication = core.shard.replication();
-    if core.shard.phase() != Phase::Leading
+    let replication = core.group.replication();
+    if core.group.phase() != Phase::Leading
         || core.is_quiesced()
         || replication.is_full()
         || replication.is_log_full()
@@ -168,16 +168,16 @@ pub(crate) fn lead(core: &mut Core) {
     if core.config.cluster.is_empty() {
         return continue_alone(core);
     }
-    if format_level::precedes_initial_import(&core.shard) {
-        format_level::log_if_due(&mut core.shard);
+    if format_level::precedes_initial_import(&core.group) {
+        format_level::log_if_due(&mut core.group);
         sync(core);
     }
-    if core.shard.keyspace().format_level() >= FormatLevel::TWO {
+    if core.group.keyspace().format_level() >= FormatLevel::TWO {
         apply_option(core);
         if core.has_primary() {
             settings::share_primary_login(core);
             report_link(core);
-        } else if awaits_import(&core.shard) && !core.shard.initial_import().has_source() {
+        } else if awaits_import(&core.group) && !core.group.initial_import().has_source() {
             transfer_to_importer(core);
         }
     }
@@ -187,17 +187,17 @@ pub(crate) fn lead(core: &mut Core) {
 /// Ends the state that a single node has from its time as a member. Its clients may write, so no
 /// later cluster may take the data for a copy.
 fn continue_alone(core: &mut Core) {
-    match contents(&core.shard) {
+    match contents(&core.group) {
         Contents::Partial => {
             error!(
                 "this directory has only a part of its cluster's import or full sync; start with `cluster` to finish it, \
                  or empty the directory"
             );
-            core.transfers.set_loading_import(true);
+            core.jobs.set_loading_import(true);
             core.process.request_shutdown(1, "the data is incomplete");
         }
         _ if core
-            .shard
+            .group
             .keyspace()
             .source
             .as_ref()
@@ -212,26 +212,26 @@ fn continue_alone(core: &mut Core) {
 
 /// Starts the copy that `replicaof` asks for, if the cluster still waits for its first data.
 fn apply_option(core: &mut Core) {
-    let Some(address) = core.transfers.source_mut().configured.clone() else {
+    let Some(address) = core.jobs.source_mut().configured.clone() else {
         return;
     };
-    if awaits_import(&core.shard) {
+    if awaits_import(&core.group) {
         log_primary(core, address, Contents::Partial);
     } else if !core.has_primary() {
         warn!(
             "`replicaof` is ignored because this cluster is not new; remove it, or run REPLICAOF"
         );
-        core.transfers.source_mut().configured = None;
+        core.jobs.source_mut().configured = None;
     }
 }
 
 /// Logs the state of the link if the followers have another one.
 fn report_link(core: &mut Core) {
-    let logged_at = core.transfers.source_mut().logged_at;
-    let Some(source) = &core.shard.keyspace().source else {
+    let logged_at = core.jobs.source_mut().logged_at;
+    let Some(source) = &core.group.keyspace().source else {
         return;
     };
-    let (Some(logged), primary) = (&source.link, core.transfers.primary()) else {
+    let (Some(logged), primary) = (&source.link, core.jobs.primary()) else {
         return;
     };
     let is_offset_due = logged.offset != primary.offset
@@ -250,20 +250,20 @@ fn report_link(core: &mut Core) {
 
 /// Only the leader can write, so leadership goes to a node that has the source.
 fn transfer_to_importer(core: &mut Core) {
-    let searched_at = &mut core.transfers.source_mut().searched_at;
+    let searched_at = &mut core.jobs.source_mut().searched_at;
     if searched_at.is_some_and(|at| clock::elapsed(at) < SEARCH_INTERVAL) {
         return;
     }
     let was_searched = searched_at.replace(clock::now()).is_some();
-    let mut voters = core.shard.replication().successors().into_iter();
-    let to = voters.find(|id| core.shard.initial_import().peer_has_source(*id));
+    let mut voters = core.group.replication().successors().into_iter();
+    let to = voters.find(|id| core.group.initial_import().peer_has_source(*id));
     if to.is_some() {
         info!(to, "transferring leadership to a node that can import");
         let request = TransferRequest {
             to,
             ..TransferRequest::default()
         };
-        leadership::request_transfer(&mut core.shard, request);
+        leadership::request_transfer(&mut core.group, request);
     } else if was_searched {
         warn!(
             "this cluster serves nothing until its import has finished: start any of its nodes with --import, \

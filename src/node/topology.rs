@@ -11,15 +11,15 @@ use holdfast_net::{Address, Port, Stream};
 use crate::client::refusal::READ_ONLY;
 use crate::client::replicas::options::listening_address;
 use crate::client::session::Session;
-use crate::node::clients::sentinel::events::Events;
 use crate::node::core::Core;
+use crate::node::jobs::primary_link::LinkState;
 use crate::node::journal::Journal;
 use crate::node::log_space::{self, LogSpace};
 use crate::node::probes::Probes;
-use crate::node::transfers::primary::LinkState;
+use crate::node::push::sentinel::events::Events;
 use crate::platform::clock;
-use crate::shard::cluster;
-use crate::shard::replication::Phase;
+use crate::raft_group::peer_options;
+use crate::raft_group::replication::Phase;
 
 /// A follower that has answered within this time is online.
 const ONLINE_WITHIN: Duration = Duration::from_secs(2);
@@ -79,9 +79,9 @@ pub(crate) fn port_kind_of(config: &Config, stream: &Stream) -> Port {
 /// its Redis replicas.
 pub(crate) fn replication_offset(core: &Core) -> u64 {
     if core.has_primary() {
-        core.transfers.primary().offset
-    } else if core.shard.has_other_members() {
-        offset_of(core.shard.replication().applied_index())
+        core.jobs.primary().offset
+    } else if core.group.has_other_members() {
+        offset_of(core.group.replication().applied_index())
     } else {
         core.clients.replicas().offset()
     }
@@ -89,7 +89,7 @@ pub(crate) fn replication_offset(core: &Core) -> u64 {
 
 /// Whether this node is shown as a replica.
 pub(crate) fn is_shown_as_replica(core: &Core) -> bool {
-    match core.shard.phase() {
+    match core.group.phase() {
         _ if core.has_primary() => true,
         Phase::Leading => false,
         Phase::Following => true,
@@ -103,24 +103,24 @@ pub(crate) fn is_shown_as_replica(core: &Core) -> bool {
 pub(crate) fn shown_primary(core: &Core, kind: Port) -> (Address, LinkState, Duration) {
     if let Some(address) = &core.config.redis_replication.primary {
         let heard_at = core
-            .transfers
+            .jobs
             .primary()
             .heard_at
             .unwrap_or(core.process.stats().since);
         // A follower shows what its leader has reported.
         let is_known = core.config.cluster.is_empty() || leader_address(core, kind).is_some();
         let link = match is_known {
-            true => core.transfers.primary().link,
+            true => core.jobs.primary().link,
             false => LinkState::Down,
         };
         return (address.clone(), link, clock::elapsed(heard_at));
     }
-    let silence = core.shard.raft().leader_silence();
+    let silence = core.group.raft().leader_silence();
     match leader_address(core, kind) {
         Some(address) => (address, LinkState::Up, silence),
         // A former leader last heard from another one before its own term.
         None => {
-            let leaderless = core.shard.replication().leaderless_for();
+            let leaderless = core.group.replication().leaderless_for();
             (Address::default(), LinkState::Down, leaderless)
         }
     }
@@ -128,18 +128,18 @@ pub(crate) fn shown_primary(core: &Core, kind: Port) -> (Address, LinkState, Dur
 
 /// The client address of the leader, which may be this node.
 pub(crate) fn leader_address(core: &Core, kind: Port) -> Option<Address> {
-    if core.shard.phase() == Phase::Leading {
+    if core.group.phase() == Phase::Leading {
         return Some(own_address(core, kind));
     }
-    let (_, node) = core.shard.replication().live_leader()?;
+    let (_, node) = core.group.replication().live_leader()?;
     // A leader that this node's membership does not list has no address.
     (!node.client_address.is_empty()).then(|| Address::parse(&node.client_address, kind))
 }
 
 /// The client address of this node.
 pub(crate) fn own_address(core: &Core, kind: Port) -> Address {
-    let raft = core.shard.raft();
-    match cluster::addressed_members(&core.config, raft).get(&raft.id()) {
+    let raft = core.group.raft();
+    match peer_options::addressed_members(&core.config, raft).get(&raft.id()) {
         Some(node) if !node.client_address.is_empty() => Address::parse(&node.client_address, kind),
         _ => configured_address(&core.config, kind),
     }
@@ -165,7 +165,7 @@ fn configured_address(config: &Config, kind: Port) -> Address {
 
 /// The ids and client addresses of the other members.
 pub(crate) fn other_members(core: &Core, kind: Port) -> Vec<(u64, Address)> {
-    let raft = core.shard.raft();
+    let raft = core.group.raft();
     let nodes = raft.membership().nodes;
     nodes
         .iter()
@@ -232,7 +232,7 @@ pub(crate) fn good_replicas(core: &Core) -> Option<usize> {
 /// Checks that clients may write. The error is the text of the reply.
 pub(crate) fn check_writable(core: &mut Core) -> Result<(), &'static str> {
     // A follower leaves this to the leader, which may have run REPLICAOF NO ONE already.
-    let decides = || core.config.cluster.is_empty() || core.shard.phase() == Phase::Leading;
+    let decides = || core.config.cluster.is_empty() || core.group.phase() == Phase::Leading;
     if core.has_primary() && decides() {
         Err(READ_ONLY)
     } else if lacks_replicas(core) {
@@ -244,7 +244,7 @@ pub(crate) fn check_writable(core: &mut Core) -> Result<(), &'static str> {
 
 /// Whether this is a leader with fewer good replicas than `min-replicas-to-write`.
 fn lacks_replicas(core: &mut Core) -> bool {
-    if core.config.min_replicas.count == 0 || core.shard.phase() != Phase::Leading {
+    if core.config.min_replicas.count == 0 || core.group.phase() != Phase::Leading {
         return false;
     }
     let now = core.execution.command_began();
@@ -259,14 +259,14 @@ fn lacks_replicas(core: &mut Core) -> bool {
 }
 
 fn followers(core: &Core, kind: Port) -> Vec<Replica> {
-    if core.shard.phase() != Phase::Leading {
+    if core.group.phase() != Phase::Leading {
         return Vec::new();
     }
     let addresses = other_members(core, kind);
-    let status = core.shard.raft().status();
+    let status = core.group.raft().status();
     let followers = addresses.into_iter().filter_map(|(id, address)| {
         let peer = status.peers.iter().find(|peer| peer.id == id)?;
-        let online_within = core.shard.raft().scale_timeout(ONLINE_WITHIN);
+        let online_within = core.group.raft().scale_timeout(ONLINE_WITHIN);
         let silence = peer.silence.filter(|silence| *silence < online_within)?;
         Some(Replica {
             address,

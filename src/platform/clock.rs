@@ -1,4 +1,4 @@
-//! The monotonic clock and the system clock. Commands see the leader clock of `shard::clock`
+//! The monotonic clock and the system clock. Commands see the leader clock of `raft_group::clock`
 //! instead.
 //!
 //! The command thread reads time here or from tokio, never from the standard library, so that the

@@ -7,7 +7,7 @@ use holdfast_config::Config;
 use tracing::{Level, event};
 
 use crate::platform::version::TEST_BUILD_WARNING;
-use crate::shard::cluster;
+use crate::raft_group::peer_options;
 use crate::storage::identity::{DEFAULT_NODE_ID, Identity};
 
 /// No `loglevel` hides the line of a test build.
@@ -19,7 +19,7 @@ const LEVEL: Level = match TEST_BUILD_WARNING {
 /// Logs the build, node id, addresses and data directory. Disabled listeners are left out.
 pub fn log(config: &Config) {
     let node_id = node_id(config);
-    let peer_port = node_id.and_then(|id| cluster::peer_port_of(config, id));
+    let peer_port = node_id.and_then(|id| peer_options::peer_port_of(config, id));
     let dir = std::path::absolute(&config.dir).unwrap_or_else(|_| config.dir.clone());
     let unix_socket = config.unix_socket.as_deref();
     event!(

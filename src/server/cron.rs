@@ -2,17 +2,19 @@
 
 use std::time::{Duration, Instant};
 
-use crate::node::clients::{idle, pause, replicas, tracking};
+use crate::node::connection::idle;
 use crate::node::core::{Core, Shared};
+use crate::node::exec::pause;
 use crate::node::exec::{blocking, completion};
-use crate::node::forward::retry;
-use crate::node::forward::trunk::resolve;
+use crate::node::push::{replicas, tracking};
+use crate::node::routing::retry;
+use crate::node::routing::trunk::resolve;
 use crate::node::tasks::{events, eviction, expiry, history, snapshot};
 use crate::node::{log_space, settings, sharding, source};
 use crate::platform::allocator::Trimmer;
 use crate::platform::clock;
-use crate::shard::replication::Phase;
-use crate::shard::{consistency, leadership, loading};
+use crate::raft_group::replication::Phase;
+use crate::raft_group::{consistency, leadership, loading};
 
 /// Runs until the process exits or replication fails.
 pub(super) async fn run(shared: Shared) {
@@ -34,17 +36,17 @@ pub(super) async fn run(shared: Shared) {
 }
 
 fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
-    core.shard.clock_mut().resync_if_confirmed();
+    core.group.clock_mut().resync_if_confirmed();
     core.tick();
     core.process.stats_mut().sample_rates();
     core.process.sample_memory_peak();
-    core.shard.replication_mut().propose_again();
+    core.group.replication_mut().propose_again();
     completion::release_committed(core);
     resolve::advance(core);
-    if matches!(core.shard.phase(), Phase::Following | Phase::Frozen) {
+    if matches!(core.group.phase(), Phase::Following | Phase::Frozen) {
         retry::wake_waiting(core);
     }
-    loading::report(&mut core.shard, &core.config);
+    loading::report(&mut core.group, &core.config);
     snapshot::plan(core);
     history::plan(core);
     if core.process.debug().cron_is_paused || core.execution.scripts().is_busy() {
@@ -57,7 +59,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     if core.clients.pause().is_overdue() {
         pause::end(core);
     }
-    leadership::transfer_if_disk_is_bad(&mut core.shard, core.config.laggards.leader_sync_max);
+    leadership::transfer_if_disk_is_bad(&mut core.group, core.config.laggards.leader_sync_max);
     snapshot::shut_down_if_isolated(core);
     expiry::expire_due(core);
     wake_timed_waiters(core);
@@ -69,17 +71,17 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     core.clients.wake_pending();
     if core.may_write_in_background()
         && !core.config.cluster.is_empty()
-        && consistency::log_digest_if_due(&mut core.shard)
+        && consistency::log_digest_if_due(&mut core.group)
     {
         completion::propagate(core);
     }
 }
 
 fn record_clock(core: &mut Core) {
-    if core.shard.replication().may_serve()
+    if core.group.replication().may_serve()
         && !core.is_quiesced()
-        && !core.transfers.is_loading_import()
-        && crate::shard::clock::log_record_if_due(&mut core.shard)
+        && !core.jobs.is_loading_import()
+        && crate::raft_group::clock::log_record_if_due(&mut core.group)
     {
         completion::propagate(core);
     }
@@ -88,7 +90,7 @@ fn record_clock(core: &mut Core) {
 fn record_longest_fsync(core: &mut Core) {
     // Building Raft's status has a cost, so skip it while the latency monitor is off.
     if core.config.latency_threshold_ms > 0 {
-        let longest = core.shard.raft().status().wal.sync_max;
+        let longest = core.group.raft().status().wal.sync_max;
         let micros = u64::try_from(longest.as_micros()).unwrap_or(u64::MAX);
         core.process
             .latency_mut()
@@ -100,7 +102,7 @@ fn record_longest_fsync(core: &mut Core) {
 /// wait while a slot move has frozen writes.
 fn wake_timed_waiters(core: &mut Core) {
     if core.may_write_in_background() && !sharding::moves::is_frozen(core) {
-        let keyspace = core.shard.keyspace_mut();
+        let keyspace = core.group.keyspace_mut();
         let now_ms = keyspace.now_ms();
         keyspace.interest.wake_due(now_ms);
         blocking::serve_touched_keys(core);

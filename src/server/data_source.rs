@@ -6,9 +6,9 @@ use holdfast_engine::level::FormatLevel;
 use holdfast_raft::{InitialImport, SourceKind};
 
 use super::ServerError;
+use crate::migration::import::{self, backup};
 use crate::storage::identity::{self, Identity};
 use crate::storage::marker::Marker;
-use crate::transfer::import::{self, backup};
 
 /// Refuses what a member cannot do. Runs before anything in the directory changes.
 pub(super) fn check_member(config: &Config) -> Result<(), ServerError> {

@@ -13,7 +13,7 @@ use holdfast_raft::{FormatLevels, InitialImport, PeerOptions};
 use tracing::warn;
 
 use super::{ServerError, data_source, rejoin};
-use crate::shard::cluster::{self, Transport};
+use crate::raft_group::peer_options::{self, Transport};
 use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::identity::{self, Identity, IdentityError};
 use crate::storage::marker::Marker;
@@ -72,7 +72,7 @@ impl Claim {
             identity.leave_cluster();
         }
         let initial_import = data_source::initial_import(config);
-        let peers = cluster::peers(
+        let peers = peer_options::peers(
             config,
             &identity,
             &format_levels,

@@ -19,7 +19,7 @@ use super::ServerError;
 use super::admission::{self, AcceptFailures};
 use crate::client::session::{Closing, Session};
 use crate::client::sessions::TOO_MANY_CLIENTS;
-use crate::node::clients::connection::Connection;
+use crate::node::connection::Connection;
 use crate::node::core::{Core, Shared};
 use crate::node::listeners::{Listener, Listeners, Listening};
 

@@ -46,15 +46,15 @@ use tokio::sync::mpsc::unbounded_channel;
 use tracing::info;
 
 use crate::client::io_threads::IoThreads;
+use crate::migration::import::primary;
 use crate::node::core::Shared;
 use crate::node::listeners::listen;
 use crate::node::monitoring;
 use crate::node::process::Shutdown;
 use crate::node::tasks::load::StartupLoad;
 use crate::platform::systemd::{Stage, Systemd};
-use crate::shard::cluster;
+use crate::raft_group::peer_options;
 use crate::storage::snapshot::files;
-use crate::transfer::import::primary;
 use directory::Claim;
 use listeners::{accept, accept_tcp, listen_unix};
 use permissions::Umasks;
@@ -85,7 +85,7 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
         config.tls.credentials.replace(loaded);
     }
     let umasks = Umasks::install(config.file_mode);
-    let claim = Claim::acquire(&mut config, cluster::open_peer_port)?;
+    let claim = Claim::acquire(&mut config, peer_options::open_peer_port)?;
     // Before the log is opened, which can take longer than a liveness probe waits.
     let http = monitoring::start(&config)?;
     let (identity, peers) = (&claim.identity, &claim.peers);
@@ -144,7 +144,7 @@ fn run_from(
         .map_err(ServerError::Runtime)?;
     let mut core = startup::build_core(config, claim, &raft, keyspace)?;
     startup::open_history(&mut core, identity.log_id, &start_point);
-    core.shard.snapshots_mut().facts.last_error = start_point.fallback_reason;
+    core.group.snapshots_mut().facts.last_error = start_point.fallback_reason;
     core.clients.set_io_threads(Rc::clone(&io_threads));
     core.process.set_http(http);
     monitoring::configure(&core);
@@ -203,7 +203,7 @@ async fn serve(
         })
     });
     let shutdown = shutdown::wait_for_request(shared).await;
-    let failure = shared.borrow_mut().shard.loading_mut().failure.take();
+    let failure = shared.borrow_mut().group.loading_mut().failure.take();
     if let Some(source) = failure {
         return Err(ServerError::of_snapshot(path.unwrap_or_default(), source));
     }

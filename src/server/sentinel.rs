@@ -24,11 +24,12 @@ use crate::client::refusal::Refusal;
 use crate::client::session::Session;
 use crate::client::sessions::TOO_MANY_CLIENTS;
 use crate::commands::sentinel::endpoint::{Next, SentinelClient};
-use crate::node::clients::connection::Connection;
-use crate::node::clients::sentinel::{events::Event, master_name};
+use crate::node::connection::Connection;
 use crate::node::core::Shared;
 use crate::node::exec::dispatch::is_http;
 use crate::node::listeners::{Listener, listen_at};
+use crate::node::push::sentinel::events::Event;
+use crate::node::push::sentinel::master_name;
 use crate::node::topology;
 
 /// The least free capacity for one read from the socket.

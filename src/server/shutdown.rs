@@ -19,8 +19,8 @@ use crate::client::session::{Closing, Session};
 use crate::node::core::{Core, Shared};
 use crate::node::process::Shutdown;
 use crate::node::tasks::{admin, commit, snapshot};
-use crate::shard::replication::Phase;
-use crate::shard::snapshots::{self, AfterSave, Purpose};
+use crate::raft_group::replication::Phase;
+use crate::raft_group::snapshots::{self, AfterSave, Purpose};
 
 /// How long shutdown waits for pending replies.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -81,7 +81,7 @@ pub(super) async fn wait_for_request(shared: &Shared) -> Shutdown {
 /// Shuts down gracefully. Returns when the process may exit. `unix_acceptor` is the task that
 /// accepts on the Unix socket.
 pub(super) async fn run(shared: &Shared, unix_acceptor: Option<JoinHandle<()>>) {
-    let was_leader = shared.borrow().shard.phase() == Phase::Leading;
+    let was_leader = shared.borrow().group.phase() == Phase::Leading;
     admin::transfer_before_exit(shared).await;
     let stop_accepting = |core: &mut Core| {
         if let Some(listening) = core.process.listening_mut() {
@@ -113,12 +113,12 @@ async fn save_at_exit(shared: &Shared) {
         if !may_save_at_exit(&core) {
             return;
         }
-        snapshots::request(&mut core.shard, Purpose::Save);
+        snapshots::request(&mut core.group, Purpose::Save);
     }
     loop {
         {
             let core = shared.borrow();
-            if !core.shard.snapshots().is_busy() || !may_save_at_exit(&core) {
+            if !core.group.snapshots().is_busy() || !may_save_at_exit(&core) {
                 return;
             }
         }
@@ -151,13 +151,13 @@ async fn drain(shared: &Shared, deadline: Instant) {
             };
             if core.execution.scripts().is_busy() {
                 // Drop the unfinished script's effects, so that none of them reaches the log.
-                core.shard.replication_mut().discard_effects();
+                core.group.replication_mut().discard_effects();
             }
             commit::seal(&mut core);
             // A former leader has told its clients that the outcome is unknown, and may never learn
             // it.
-            let is_leading = core.shard.phase() == Phase::Leading;
-            let is_busy = is_leading && core.shard.replication().uncommitted_bytes() > 0
+            let is_leading = core.group.phase() == Phase::Leading;
+            let is_busy = is_leading && core.group.replication().uncommitted_bytes() > 0
                 || !core.execution.scripts().is_busy()
                     && core.clients.sessions().iter().any(is_waiting)
                 || is_sending && core.clients.trunks().has_output();
@@ -218,7 +218,7 @@ fn on_signal(core: &mut Core, name: &str, policy: fn(&Config) -> LastSnapshot) {
         core.process.skip_grace();
     }
     if core.process.shutdown().is_some()
-        || core.shard.snapshots().delays_shutdown()
+        || core.group.snapshots().delays_shutdown()
         || core.execution.scripts().is_busy()
     {
         if snapshot != LastSnapshot::None {
@@ -231,7 +231,7 @@ fn on_signal(core: &mut Core, name: &str, policy: fn(&Config) -> LastSnapshot) {
             .request_clean_shutdown(LastSnapshot::None, name);
     } else if snapshot::must_precede_shutdown(core, snapshot) {
         info!("{name}: taking a snapshot before exiting; a second signal skips it");
-        snapshots::request_then(&mut core.shard, AfterSave::Shutdown(None));
+        snapshots::request_then(&mut core.group, AfterSave::Shutdown(None));
     } else {
         core.process.request_clean_shutdown(snapshot, name);
     }
@@ -240,6 +240,6 @@ fn on_signal(core: &mut Core, name: &str, policy: fn(&Config) -> LastSnapshot) {
 /// A busy script may hold its batch open forever, and no snapshot can start until it is sealed.
 fn may_save_at_exit(core: &Core) -> bool {
     core.process.saves_at_exit()
-        && core.shard.replication().can_save()
+        && core.group.replication().can_save()
         && !core.execution.scripts().is_busy()
 }

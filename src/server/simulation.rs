@@ -34,9 +34,9 @@ use super::{listeners, tasks};
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::{link, moves};
 use crate::platform::simulation::WallClock;
-use crate::shard::leadership::{self, TransferRequest};
-use crate::shard::replication::Phase;
-use crate::shard::snapshots::{self, Purpose};
+use crate::raft_group::leadership::{self, TransferRequest};
+use crate::raft_group::replication::Phase;
+use crate::raft_group::snapshots::{self, Purpose};
 use crate::storage::identity::{Identity, IdentityError};
 use crate::storage::snapshot::files;
 
@@ -193,7 +193,7 @@ impl Node {
 
     /// Requests a snapshot, as BGSAVE does.
     pub fn request_save(&self) {
-        self.with_core(|core| snapshots::request(&mut core.shard, Purpose::Save));
+        self.with_core(|core| snapshots::request(&mut core.group, Purpose::Save));
     }
 
     /// Starts a leadership transfer, as FAILOVER does.
@@ -202,7 +202,7 @@ impl Node {
             to: Some(to),
             ..TransferRequest::default()
         };
-        self.with_core(|core| leadership::request_transfer(&mut core.shard, request));
+        self.with_core(|core| leadership::request_transfer(&mut core.group, request));
     }
 
     /// Sends `SHARD PEER` with these arguments to another shard, and ignores the reply.
@@ -218,7 +218,7 @@ impl Node {
     /// The state of cluster mode, if one is logged.
     #[must_use]
     pub fn slot_map(&self) -> Option<SlotMap> {
-        self.shared.borrow().shard.keyspace().slots.clone()
+        self.shared.borrow().group.keyspace().slots.clone()
     }
 
     /// The stage of the slot move that this node takes part in, as in `INFO cluster`.
@@ -230,33 +230,33 @@ impl Node {
     /// The number of keys in databases 0 and 1.
     #[must_use]
     pub fn key_counts(&self) -> [usize; 2] {
-        let shard = &self.shared.borrow().shard;
-        [0, 1].map(|index| shard.keyspace().len(DatabaseIndex(index)))
+        let group = &self.shared.borrow().group;
+        [0, 1].map(|index| group.keyspace().len(DatabaseIndex(index)))
     }
 
     /// This node's role in the group.
     #[must_use]
     pub fn phase(&self) -> Phase {
-        self.shared.borrow().shard.phase()
+        self.shared.borrow().group.phase()
     }
 
     /// Whether this node is the leader and holds a valid lease.
     #[must_use]
     pub fn may_serve(&self) -> bool {
-        self.with_core(|core| core.shard.replication().may_serve())
+        self.with_core(|core| core.group.replication().may_serve())
     }
 
     /// The index of the last applied entry.
     #[must_use]
     pub fn applied_index(&self) -> Option<u64> {
-        self.shared.borrow().shard.replication().applied_index()
+        self.shared.borrow().group.replication().applied_index()
     }
 
     /// The index of the last snapshot that this process has published.
     #[must_use]
     pub fn saved_index(&self) -> Option<u64> {
         let core = self.shared.borrow();
-        let published = core.shard.snapshots().facts.last_published.as_ref();
+        let published = core.group.snapshots().facts.last_published.as_ref();
         published.map(|published| published.generation.index)
     }
 
@@ -271,11 +271,11 @@ impl Node {
     /// keyspace holds only committed data.
     #[must_use]
     pub fn committed_digest(&self, keys: &[&[u8]]) -> Option<String> {
-        let shard = &self.shared.borrow().shard;
-        if shard.replication().uncommitted_bytes() > 0 || shard.phase() == Phase::Loading {
+        let group = &self.shared.borrow().group;
+        if group.replication().uncommitted_bytes() > 0 || group.phase() == Phase::Loading {
             return None;
         }
-        let keyspace = shard.keyspace();
+        let keyspace = group.keyspace();
         let slots: BTreeSet<u16> = keys.iter().map(|key| hash_slot(key)).collect();
         let [owned, staged] = [0, 1].map(|index| {
             let of_slot = |slot: &u16| digest::of_slot(keyspace, DatabaseIndex(index), *slot);

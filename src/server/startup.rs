@@ -15,8 +15,8 @@ use crate::node::core::Core;
 use crate::node::execution::Execution;
 use crate::node::tasks::load::StartupLoad;
 use crate::node::{reconfigure, source};
-use crate::shard::Shard;
-use crate::shard::replication::Replication;
+use crate::raft_group::RaftGroup;
+use crate::raft_group::replication::Replication;
 use crate::storage::history::{self, History, records};
 use crate::storage::identity::Identity;
 use crate::storage::marker::Marker;
@@ -117,18 +117,18 @@ pub(super) fn build_core(
         config.dir.clone(),
         identity.owner(),
     );
-    let shard = Shard::new(keyspace, replication);
-    let mut core = Core::new(config.clone(), shard, Execution::new(commands::FAMILIES));
+    let group = RaftGroup::new(keyspace, replication);
+    let mut core = Core::new(config.clone(), group, Execution::new(commands::FAMILIES));
     if let Some(peers) = peers {
         core.clients
             .sessions_mut()
             .use_id_range_of(identity.node_id);
-        core.shard.clock_mut().set_peer_clocks(peers.clocks.clone());
+        core.group.clock_mut().set_peer_clocks(peers.clocks.clone());
     }
-    core.shard.set_format_levels(claim.format_levels.clone());
-    core.shard.set_initial_import(claim.initial_import.clone());
+    core.group.set_format_levels(claim.format_levels.clone());
+    core.group.set_initial_import(claim.initial_import.clone());
     source::start(&mut core);
-    core.shard
+    core.group
         .snapshots_mut()
         .set_log_bytes_at_start(raft.wal().filled_bytes());
     core.clients.users_mut().is_loading = Marker::USERS.is_set(&config.dir);
@@ -141,13 +141,13 @@ pub(super) fn build_core(
 
 /// Gives the node the history of its log.
 pub(super) fn open_history(core: &mut Core, log_id: [u8; 16], start_point: &StartPoint) {
-    let Some(control) = core.shard.raft().wal().archive() else {
+    let Some(control) = core.group.raft().wal().archive() else {
         return;
     };
     let start_index = start_point.generation.as_ref().map(|it| it.index);
     let history = History::open(&core.config, log_id, &control, start_index);
-    core.shard.snapshots_mut().set_history(history);
-    core.shard.purges_mut().completed_ms = records::last_purge_ms(&core.config.dir);
+    core.group.snapshots_mut().set_history(history);
+    core.group.purges_mut().completed_ms = records::last_purge_ms(&core.config.dir);
 }
 
 /// Makes the empty keyspace, and begins to read its snapshot if there is one.

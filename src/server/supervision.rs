@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use crate::node::core::{Core, Shared};
 use crate::node::probes;
 use crate::platform::systemd::{Stage, Systemd};
-use crate::shard::loading;
-use crate::shard::replication::Phase;
+use crate::raft_group::loading;
+use crate::raft_group::replication::Phase;
 
 /// How often the state is checked.
 const TICK: Duration = Duration::from_millis(50);
@@ -40,7 +40,7 @@ pub(super) fn report_stopping(shared: Shared, systemd: Rc<Systemd>) {
         loop {
             tokio::time::sleep(TICK).await;
             let core = shared.borrow();
-            let is_saving = core.process.is_draining() && core.shard.snapshots().is_busy();
+            let is_saving = core.process.is_draining() && core.group.snapshots().is_busy();
             match (std::mem::replace(&mut was_saving, is_saving), is_saving) {
                 (false, true) => systemd.report(Stage::Saving, "Saving a snapshot"),
                 (true, false) => systemd.report(Stage::Stopping, "Stopping"),
@@ -52,29 +52,27 @@ pub(super) fn report_stopping(shared: Shared, systemd: Rc<Systemd>) {
 
 /// The stage and the status line. `stage` is the one reported last: a start finishes only once.
 fn state(core: &Core, stage: Stage, began: Instant) -> (Stage, String) {
-    let shard = &core.shard;
-    let snapshot = shard.loading().snapshot_read();
+    let group = &core.group;
+    let snapshot = group.loading().snapshot_read();
     let is_single_node = core.config.cluster.is_empty();
     let ready = |status: &str| (Stage::Ready, status.to_owned());
-    let leader_wait = shard.raft().scale_timeout(LEADER_WAIT);
+    let leader_wait = group.raft().scale_timeout(LEADER_WAIT);
     let is_waiting = !is_single_node
-        && !shard.replication().is_about_to_lead()
-        && shard.has_lacked_leader_for(leader_wait);
-    match shard.phase() {
+        && !group.replication().is_about_to_lead()
+        && group.has_lacked_leader_for(leader_wait);
+    match group.phase() {
         Phase::Loading if !snapshot.is_complete() => {
             let percent = snapshot.percent() as u64;
             (stage, format!("Loading the snapshot: {percent}%"))
         }
         Phase::Loading if is_waiting => ready("Waiting for a quorum"),
         Phase::Loading => {
-            let percent = loading::log_replayed(shard).percent() as u64;
+            let percent = loading::log_replayed(group).percent() as u64;
             (stage, format!("Replaying the log: {percent}%"))
         }
-        _ if core.transfers.is_loading_import() && is_single_node => {
-            (stage, "Importing".to_owned())
-        }
+        _ if core.jobs.is_loading_import() && is_single_node => (stage, "Importing".to_owned()),
         // The import may be waiting for another node.
-        _ if core.transfers.is_loading_import() => ready("Waiting for the import"),
+        _ if core.jobs.is_loading_import() => ready("Waiting for the import"),
         _ if is_single_node => ready("Ready to accept commands"),
         Phase::Leading => ready("Ready to accept commands, as the leader"),
         Phase::Following | Phase::Frozen => match probes::confirmed_leader(core, began) {

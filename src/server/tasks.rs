@@ -8,14 +8,14 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::{JoinHandle, LocalSet};
 
 use super::{cron, timed};
-use crate::node::clients::survey;
+use crate::migration::import::{self, primary};
+use crate::migration::{export, migrate, requests};
+use crate::node::connection::survey;
 use crate::node::core::Shared;
 use crate::node::exec::scripts::suspended;
 use crate::node::tasks::load::StartupLoad;
 use crate::node::tasks::{admin, commit, events, eviction, expiry, history, snapshot, wait};
-use crate::node::{forward, sharding};
-use crate::transfer::import::{self, primary};
-use crate::transfer::{export, jobs, migration};
+use crate::node::{routing, sharding};
 
 /// Spawns the tasks that serve other nodes, or wait for them.
 pub(super) fn spawn_cluster_tasks(
@@ -25,8 +25,8 @@ pub(super) fn spawn_cluster_tasks(
 ) {
     local.spawn_local(admin::run_transfers(Rc::clone(shared)));
     local.spawn_local(admin::run_answers(Rc::clone(shared)));
-    local.spawn_local(forward::accept::run(Rc::clone(shared), forwarded));
-    local.spawn_local(forward::trunk::follower::run(Rc::clone(shared)));
+    local.spawn_local(routing::accept::run(Rc::clone(shared), forwarded));
+    local.spawn_local(routing::trunk::follower::run(Rc::clone(shared)));
     local.spawn_local(survey::run_completions(Rc::clone(shared)));
     local.spawn_local(wait::run(Rc::clone(shared)));
     sharding::spawn_tasks(local, shared);
@@ -47,7 +47,7 @@ pub(super) fn spawn_node_tasks(
     timed::spawn(shared, eviction::run);
     let is_single_node = config.cluster.is_empty();
     if is_single_node && (config.once.import.is_some() || import::is_unfinished(&config.dir)) {
-        shared.borrow_mut().transfers.set_loading_import(true);
+        shared.borrow_mut().jobs.set_loading_import(true);
     }
     if let Some(path) = config.once.import.clone() {
         match is_single_node {
@@ -59,8 +59,8 @@ pub(super) fn spawn_node_tasks(
         tokio::task::spawn_local(export::run_and_exit(Rc::clone(shared), options));
     }
     timed::spawn(shared, primary::run);
-    timed::spawn(shared, jobs::run);
-    timed::spawn(shared, migration::run);
+    timed::spawn(shared, requests::run);
+    timed::spawn(shared, migrate::run);
     timed::spawn(shared, snapshot::run_capture);
     timed::spawn(shared, snapshot::run_results);
     timed::spawn(shared, suspended::run);

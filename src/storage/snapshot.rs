@@ -1,5 +1,5 @@
 //! Snapshot files. A snapshot is the keyspace at one log index as an RDB file, and lets the log be
-//! purged up to that index. `shard::snapshots` decides when to take one.
+//! purged up to that index. `raft_group::snapshots` decides when to take one.
 //!
 //! A file gets its final name only after everything in it is committed, synced and read back. The
 //! log is purged only up to the oldest retained snapshot. Two are retained, unless the

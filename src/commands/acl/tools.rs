@@ -123,7 +123,7 @@ fn dry_run(
     let mut lines = std::iter::once((command, words))
         .chain(wrapped)
         .chain(asserted);
-    let scope = DatabaseScope::new(core.shard.keyspace(), session.database);
+    let scope = DatabaseScope::new(core.group.keyspace(), session.database);
     let denial = lines.find_map(|(command, words)| {
         let denied = user.check(command, words, scope).err()?;
         Some(denied.dry_run_text(core.compatibility(), name, command, words))

@@ -229,7 +229,7 @@ fn read_idle(value: &[u8]) -> Result<u64, AdminError> {
 fn read_database(core: &Core, sense: Sense, value: &[u8]) -> Result<u32, AdminError> {
     let filter = sense.pick("DB", "NOT-DB");
     let index = number::parse_i64(value).ok_or(AdminError::FilterNotAnInteger(filter))?;
-    let last = core.shard.keyspace().databases_count().saturating_sub(1);
+    let last = core.group.keyspace().databases_count().saturating_sub(1);
     let index = u32::try_from(index).ok().filter(|&index| index <= last);
     index.ok_or(AdminError::FilterDatabase { filter, last })
 }
@@ -267,7 +267,7 @@ fn read_type(name: &[u8]) -> Result<ClientType, CommandError> {
 fn read_node(core: &Core, value: &[u8]) -> Result<Option<u64>, CommandError> {
     match value.to_ascii_lowercase().as_slice() {
         b"all" => Ok(None),
-        b"local" => Ok(Some(core.shard.raft().id())),
+        b"local" => Ok(Some(core.group.raft().id())),
         _ => {
             let id = number::parse_i64(value).and_then(|id| u64::try_from(id).ok());
             id.map(Some).ok_or(CommandError::Syntax)

@@ -49,7 +49,7 @@ fn kill(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     let mut filters = Filters::read(core, Action::Kill, args)?;
     // A filter such as `TYPE normal` is how one node is drained, so it stays on that node.
     if !filters.filter.names_clients() && !filters.names_node {
-        filters.filter.node = Some(core.shard.raft().id());
+        filters.filter.node = Some(core.group.raft().id());
     }
     let request = (&survey_of(filters.filter), filters.includes_caller);
     survey::run(core, session, args, request, |reply, found| {

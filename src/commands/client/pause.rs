@@ -11,8 +11,8 @@ use super::command;
 use crate::client::pause::PauseScope;
 use crate::client::session::Session;
 use crate::commands::ServerHandler;
-use crate::node::clients::pause;
 use crate::node::core::Core;
+use crate::node::exec::pause;
 use crate::platform::clock;
 
 pub(super) const PAUSE: Command<ServerHandler> = command("pause", pause)
@@ -61,7 +61,7 @@ fn pause(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     };
     // As in Redis, the end of the pause must be representable as a Unix time in milliseconds.
     let is_possible = core
-        .shard
+        .group
         .keyspace()
         .now_ms()
         .checked_add_unsigned(ms)
@@ -72,7 +72,7 @@ fn pause(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         .pause_mut()
         .start(scope, until.ok_or(CommandError::TimeoutOutOfRange)?);
     // Lazy expiry is a write, so during the pause reads only hide expired keys.
-    core.shard.keyspace_mut().hides_only = true;
+    core.group.keyspace_mut().hides_only = true;
     session.out.reply.ok();
     Ok(())
 }

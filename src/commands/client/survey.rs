@@ -5,7 +5,7 @@ use holdfast_resp::Reply;
 
 use crate::client::forwarding::survey::{Completion, Found, Survey, one_per_client};
 use crate::client::session::Session;
-use crate::node::clients::survey;
+use crate::node::connection::survey;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
 
@@ -18,7 +18,7 @@ pub(super) fn run(
     (survey, includes_caller): (&Survey, bool),
     write: fn(&mut Reply, &[Found]) -> Result<(), CommandError>,
 ) -> Result<(), CommandError> {
-    let own_id = core.shard.raft().id();
+    let own_id = core.group.raft().id();
     let mut found = survey::run_here(core, survey);
     let includes_caller = includes_caller && survey.filter.matches(own_id, session);
     found.extend(includes_caller.then(|| survey::found(survey.action, session)));

@@ -12,8 +12,8 @@ use crate::client::describe::redirection;
 use crate::client::session::{Session, SessionId};
 use crate::client::tracking::options::{Choice, Mode, TrackingOptions};
 use crate::commands::ServerHandler;
-use crate::node::clients::tracking;
 use crate::node::core::Core;
+use crate::node::push::tracking;
 
 pub(super) const TRACKING: Command<ServerHandler> = command("tracking", tracking)
     .arity(AtLeast(3))

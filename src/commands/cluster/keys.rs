@@ -12,7 +12,7 @@ use crate::client::session::Session;
 use crate::client::stats::Cost;
 use crate::node::core::Core;
 use crate::node::log_space;
-use crate::shard::replication::Phase;
+use crate::raft_group::replication::Phase;
 
 const DATABASE: DatabaseIndex = DatabaseIndex(0);
 
@@ -78,7 +78,7 @@ pub(super) fn flush(
     slot_map(core)?;
     // It cannot be rolled back, so its effects must be known to fit.
     if let Some(slot) = args.all().get(2).and_then(|word| slots::parse_slot(word)) {
-        let bytes = deletion_bytes(core.shard.keyspace(), slot);
+        let bytes = deletion_bytes(core.group.keyspace(), slot);
         log_space::check_room(core, bytes).map_err(log_space::error)?;
     }
     run_in_engine(core, session, args, slots::FLUSHSLOT)
@@ -99,7 +99,7 @@ fn run_in_engine(
     handler: Handler,
 ) -> Result<(), CommandError> {
     slot_map(core)?;
-    let outcome = core.shard.engine().execute(
+    let outcome = core.group.engine().execute(
         handler,
         args.all(),
         args.all().len() - args.remaining(),
@@ -116,7 +116,7 @@ type Metric<'a> = (&'static str, Box<dyn Fn(u16) -> i64 + 'a>);
 
 /// `key-count`, and the metrics that `cluster-slot-stats-enabled` names.
 fn metrics(core: &Core) -> Vec<Metric<'_>> {
-    let keyspace = core.shard.keyspace();
+    let keyspace = core.group.keyspace();
     let mut metrics: Vec<Metric<'_>> = Vec::new();
     metrics.push((
         "key-count",
@@ -219,8 +219,8 @@ fn ordered_slots(
 /// The keyspace, for a reply that depends on all of it.
 fn observe(core: &Core) -> Result<&Keyspace, CommandError> {
     slot_map(core)?;
-    let keyspace = core.shard.keyspace();
-    if core.shard.phase() == Phase::Leading {
+    let keyspace = core.group.keyspace();
+    if core.group.phase() == Phase::Leading {
         keyspace.observe_all();
     }
     Ok(keyspace)

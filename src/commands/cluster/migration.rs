@@ -94,7 +94,7 @@ pub(in crate::commands) fn next_slot(args: &mut Args<'_>) -> Result<u16, Cluster
 
 /// The map, for a reply that depends on it.
 fn observed_map(core: &Core) -> Result<SlotMap, CommandError> {
-    core.shard.keyspace().observe_all();
+    core.group.keyspace().observe_all();
     Ok(slot_map(core)?.into_owned())
 }
 
@@ -253,7 +253,7 @@ fn shard_of_node(shards: &BTreeMap<u32, Members>, name: &[u8]) -> Result<u32, Cl
 
 fn list(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     let names = leader_names(core, session, &observed_map(core)?);
-    let now_ms = core.shard.keyspace().now_ms();
+    let now_ms = core.group.keyspace().now_ms();
     reply_from_reports(core, session, move |map, reports| {
         let jobs = jobs(map, reports).into_iter();
         Answer::Array(
@@ -275,7 +275,7 @@ fn cancel(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<()
 fn cancel_here(core: &mut Core, wanted: impl Fn(&Plan) -> bool) -> Result<bool, ClusterError> {
     crate::node::topology::check_writable(core).map_err(ClusterError::NotWritable)?;
     let is_cancelled = plans::cancel(core, wanted);
-    core.shard.keyspace().observe_all();
+    core.group.keyspace().observe_all();
     Ok(is_cancelled)
 }
 

@@ -41,7 +41,7 @@ pub(super) fn info(
     let served_count: usize = served.map(|it| usize::from(it.last - it.first) + 1).sum();
     let failed_count = slots_count - served_count;
     let owners: BTreeSet<_> = map.ranges().iter().map(|range| range.owner).collect();
-    let term = core.shard.raft().status().term;
+    let term = core.group.raft().status().term;
     let text = format!(
         "cluster_state:{state}\r\ncluster_slots_assigned:{slots_count}\r\ncluster_slots_ok:{served_count}\r\n\
          cluster_slots_pfail:0\r\ncluster_slots_fail:{failed_count}\r\ncluster_known_nodes:{}\r\n\

@@ -18,8 +18,8 @@ const EXPIRED_MAX: usize = usize::MAX;
 
 /// DEBUG DIGEST.
 pub(super) fn digest(core: &mut Core, session: &mut Session) {
-    core.shard.keyspace().observe_all();
-    let digest = digest::of_keyspace(core.shard.keyspace());
+    core.group.keyspace().observe_all();
+    let digest = digest::of_keyspace(core.group.keyspace());
     session.out.reply.simple(digest.to_string());
 }
 
@@ -42,7 +42,7 @@ pub(super) fn reload(
     }
     // Without a flush, every saved key collides with itself unless MERGE is given.
     let is_empty =
-        core.shard.keyspace().is_empty() && core.shard.keyspace().scripts.libraries().len() == 0;
+        core.group.keyspace().is_empty() && core.group.keyspace().scripts.libraries().len() == 0;
     if options.no_flush && !options.merge && !is_empty {
         return Err(CommandError::ReloadFailed("the keys already exist".into()));
     }
@@ -50,9 +50,9 @@ pub(super) fn reload(
     // Uncommitted data must not reach a file either. If there is any, keep the previous file.
     if !core.config.dump_file.is_empty()
         && core
-            .shard
+            .group
             .replication()
-            .is_all_committed(core.shard.keyspace())
+            .is_all_committed(core.group.keyspace())
     {
         image::keep(&core.config.dir, &core.config.dump_file, &image).map_err(failed)?;
     }
@@ -83,15 +83,15 @@ pub(super) fn load_aof(core: &mut Core, session: &mut Session) -> Result<(), Com
 /// Serializes all data to an RDB image, loads it back, and returns the image.
 fn round_trip(core: &mut Core) -> Result<Vec<u8>, CommandError> {
     // Loading would silently drop expired keys, so remove them first as logged effects.
-    let Engine { keyspace, effects } = core.shard.engine();
+    let Engine { keyspace, effects } = core.group.engine();
     keyspace.expire_due(effects, EXPIRED_MAX);
     let compression = compression(&core.config);
-    image::round_trip(core.shard.keyspace_mut(), compression).map_err(failed)
+    image::round_trip(core.group.keyspace_mut(), compression).map_err(failed)
 }
 
 /// Replies OK once all executed writes have committed.
 fn reply_after_commit(core: &mut Core, session: &mut Session) {
-    session.need = core.shard.keyspace().dirty.need_of_all();
+    session.need = core.group.keyspace().dirty.need_of_all();
     session.out.reply.ok();
 }
 
@@ -105,7 +105,7 @@ const fn compression(config: &Config) -> Compression {
 
 fn load_file(core: &mut Core, session: &mut Session, options: Options) -> Result<(), CommandError> {
     let path = core.config.dir.join(&core.config.dump_file);
-    let replacement = image::open(core.shard.keyspace(), &path).map_err(failed)?;
+    let replacement = image::open(core.group.keyspace(), &path).map_err(failed)?;
     let present = if options.no_flush {
         Present::Merged
     } else {
@@ -143,7 +143,7 @@ pub(super) fn populate(
             Some(size.ok_or(CommandError::NotPositive)?)
         }
     };
-    if size.is_some_and(|size| size > core.shard.keyspace().string_bytes_max) {
+    if size.is_some_and(|size| size > core.group.keyspace().string_bytes_max) {
         return Err(CommandError::StringTooLong);
     }
     let key_bytes = POPULATE_EFFECT_BYTES + prefix.len() as u64 + size.unwrap_or(0);
@@ -154,7 +154,7 @@ pub(super) fn populate(
     for number in 0..count {
         put(core, session.database, prefix, number, size)?;
     }
-    session.need = core.shard.keyspace().dirty.need_of_all();
+    session.need = core.group.keyspace().dirty.need_of_all();
     session.out.reply.ok();
     Ok(())
 }

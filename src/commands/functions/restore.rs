@@ -52,9 +52,9 @@ pub(super) fn restore(
         RestoreError::VersionOrChecksum => CommandError::DumpTrailer,
         RestoreError::BadData(_) => CommandError::FunctionPayload,
     })?;
-    session.need = core.shard.keyspace().dirty.need_of_libraries();
+    session.need = core.group.keyspace().dirty.need_of_libraries();
     let mut vm = new_vm(Kind::Function, sandbox_limits(&core.config)).map_err(run::error)?;
-    vm.set_dialect(Dialect::of(core.shard.keyspace()));
+    vm.set_dialect(Dialect::of(core.group.keyspace()));
     let mut libraries = FunctionRegistry::default();
     if let Err(error) = load_together(core, &arriving, policy, &mut libraries, &mut vm) {
         vm.quit();
@@ -64,16 +64,16 @@ pub(super) fn restore(
     core.execution.scripts_mut().put_back(Kind::Function, vm);
     core.execution.scripts_mut().libraries = libraries;
     if policy == Policy::Flush {
-        internal::record(&mut core.shard, &[b"FUNCTION", b"FLUSH"])?;
+        internal::record(&mut core.group, &[b"FUNCTION", b"FLUSH"])?;
     }
     for code in &arriving {
-        internal::record(&mut core.shard, &[b"FUNCTION", b"LOAD", b"REPLACE", code])?;
+        internal::record(&mut core.group, &[b"FUNCTION", b"LOAD", b"REPLACE", code])?;
     }
     core.execution
         .scripts_mut()
         .libraries
-        .mark_synced(&core.shard.keyspace().scripts);
-    session.need = core.shard.keyspace().dirty.need_of_libraries();
+        .mark_synced(&core.group.keyspace().scripts);
+    session.need = core.group.keyspace().dirty.need_of_libraries();
     session.out.reply.ok();
     Ok(())
 }
@@ -96,7 +96,7 @@ fn load_together(
             return Err(CommandError::LibraryExists(text(name)));
         }
     }
-    for kept in core.shard.keyspace().scripts.libraries() {
+    for kept in core.group.keyspace().scripts.libraries() {
         let arrives = names.contains(&kept.name.to_ascii_lowercase());
         if arrives && policy == Policy::Append {
             return Err(CommandError::RestoredLibraryExists(text(&kept.name)));

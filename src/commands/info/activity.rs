@@ -10,34 +10,34 @@ use crate::client::session::Session;
 use crate::client::stats::Activity;
 use crate::client::stats::command_log::SlowCalls;
 use crate::node::core::Core;
-use crate::node::transfers::jobs::Jobs;
+use crate::node::jobs::queue::Jobs;
 use crate::platform::process_info;
-use crate::shard::Shard;
-use crate::shard::loading;
-use crate::shard::replication::Phase;
-use crate::shard::snapshots::{self, Purpose};
+use crate::raft_group::RaftGroup;
+use crate::raft_group::loading;
+use crate::raft_group::replication::Phase;
+use crate::raft_group::snapshots::{self, Purpose};
 use crate::storage::export::losses::Losses;
 
 /// `# Persistence`. Every write is synced to the Raft log, so the AOF fields exist only for tools
 /// that poll them.
 pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
-    let is_loading = core.shard.phase() == Phase::Loading || core.transfers.is_loading_import();
+    let is_loading = core.group.phase() == Phase::Loading || core.jobs.is_loading_import();
     let aof_enabled = core.config.settings.text("appendonly") == Some(b"yes");
     text.line("loading", u8::from(is_loading));
     no_fork(text);
-    let (processed, total) = core.shard.snapshots().progress();
+    let (processed, total) = core.group.snapshots().progress();
     text.line("current_save_keys_processed", processed);
     text.line("current_save_keys_total", total);
-    let saves = &core.shard.snapshots().facts;
+    let saves = &core.group.snapshots().facts;
     let changes = core
-        .shard
+        .group
         .keyspace()
         .changes_count
         .saturating_sub(saves.changes_saved);
     let status = if saves.last_succeeded { "ok" } else { "err" };
     let seconds = |took: Option<Duration>| took.map_or(-1, |took| i128::from(took.as_secs()));
     text.line("rdb_changes_since_last_save", changes);
-    let underway = core.shard.snapshots().underway_for();
+    let underway = core.group.snapshots().underway_for();
     text.line(
         "rdb_bgsave_in_progress",
         u8::from(underway == Some(Purpose::Save)),
@@ -57,7 +57,7 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     );
     text.line("rdb_last_cow_size", 0);
     text.line("rdb_last_load_keys_expired", 0);
-    let loaded = &core.shard.loading().progress.keys_count;
+    let loaded = &core.group.loading().progress.keys_count;
     text.line(
         "rdb_last_load_keys_loaded",
         loaded.load(std::sync::atomic::Ordering::Relaxed),
@@ -86,10 +86,10 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     text.line("module_fork_in_progress", 0);
     text.line("module_fork_last_cow_size", 0);
     if aof_enabled {
-        log_as_aof(&core.shard, text);
+        log_as_aof(&core.group, text);
     }
-    snapshots(&core.shard, text);
-    transfers(core.transfers.jobs(), text);
+    snapshots(&core.group, text);
+    transfers(core.jobs.queue(), text);
     if is_loading {
         loading(core, text);
     }
@@ -105,27 +105,27 @@ fn no_fork(text: &mut Text) {
 }
 
 /// Reports the latest snapshot as the AOF base, and the Raft log after it as the rest of the AOF.
-fn log_as_aof(shard: &Shard, text: &mut Text) {
-    let saves = &shard.snapshots().facts;
+fn log_as_aof(group: &RaftGroup, text: &mut Text) {
+    let saves = &group.snapshots().facts;
     let base = saves.last_published.as_ref().map_or(0, |last| last.bytes);
     let is_scheduled = saves.scheduled == Some(Purpose::Rewrite);
-    text.line("aof_current_size", base + log_bytes_since_snapshot(shard));
+    text.line("aof_current_size", base + log_bytes_since_snapshot(group));
     text.line("aof_base_size", base);
     text.line("aof_pending_rewrite", u8::from(is_scheduled));
-    text.line("aof_buffer_length", shard.replication().uncommitted_bytes());
+    text.line("aof_buffer_length", group.replication().uncommitted_bytes());
     text.line("aof_pending_bio_fsync", 0);
     text.line("aof_delayed_fsync", 0);
 }
 
-fn log_bytes_since_snapshot(shard: &Shard) -> u64 {
-    let saved = shard.snapshots().facts.log_bytes_saved;
-    snapshots::log_written_bytes(shard).saturating_sub(saved)
+fn log_bytes_since_snapshot(group: &RaftGroup) -> u64 {
+    let saved = group.snapshots().facts.log_bytes_saved;
+    snapshots::log_written_bytes(group).saturating_sub(saved)
 }
 
 /// Holdfast's own fields on snapshots and the Raft log.
-fn snapshots(shard: &Shard, text: &mut Text) {
-    let saves = &shard.snapshots().facts;
-    let log = shard.raft().status();
+fn snapshots(group: &RaftGroup, text: &mut Text) {
+    let saves = &group.snapshots().facts;
+    let log = group.raft().status();
     let index = |index: Option<u64>| index.map_or(-1, i128::from);
     let error = saves.last_error.as_deref().unwrap_or_default();
     text.line("snapshot_last_index", index(log.snapshot_index));
@@ -152,7 +152,7 @@ fn snapshots(shard: &Shard, text: &mut Text) {
         "snapshot_beyond_stock_redis",
         losses.map_or_else(String::new, Losses::in_one_line),
     );
-    text.line("snapshot_failures", shard.snapshots().failures_count());
+    text.line("snapshot_failures", group.snapshots().failures_count());
     text.line("snapshot_last_error", error.replace(['\r', '\n'], " "));
     text.line(
         "snapshot_longest_step_cpu_usec",
@@ -161,8 +161,8 @@ fn snapshots(shard: &Shard, text: &mut Text) {
     text.line("log_purged_index", index(log.purged_index));
     text.line("log_last_index", index(log.last_log_index));
     text.line("log_disk_bytes", log.wal.disk_bytes);
-    text.line("log_bytes_since_snapshot", log_bytes_since_snapshot(shard));
-    super::history::write(shard, text);
+    text.line("log_bytes_since_snapshot", log_bytes_since_snapshot(group));
+    super::history::write(group, text);
     let Some(archive) = log.wal.archive else {
         return;
     };
@@ -225,12 +225,12 @@ fn imported(jobs: &Jobs, text: &mut Text) {
 }
 
 fn loading(core: &Core, text: &mut Text) {
-    let shard = &core.shard;
+    let group = &core.group;
     let (snapshot, replay) = (
-        shard.loading().snapshot_read(),
-        loading::log_replayed(shard),
+        group.loading().snapshot_read(),
+        loading::log_replayed(group),
     );
-    text.line("loading_start_time", shard.loading().start_seconds);
+    text.line("loading_start_time", group.loading().start_seconds);
     text.line("loading_total_bytes", snapshot.total);
     text.line("loading_rdb_used_mem", 0);
     text.line("loading_loaded_bytes", snapshot.done);
@@ -238,9 +238,9 @@ fn loading(core: &Core, text: &mut Text) {
         "loading_loaded_perc",
         format_args!("{:.2}", snapshot.percent()),
     );
-    let eta_seconds = match loading::awaits_quorum(shard, &core.config) {
+    let eta_seconds = match loading::awaits_quorum(group, &core.config) {
         true => -1,
-        false => i128::from(loading::eta_seconds(shard)),
+        false => i128::from(loading::eta_seconds(group)),
     };
     text.line("loading_eta_seconds", eta_seconds);
     text.line("loading_log_entries", replay.done);
@@ -266,7 +266,7 @@ fn network(core: &Core, text: &mut Text) {
 /// `# Stats`.
 pub(super) fn stats(core: &Core, session: &Session, text: &mut Text) {
     let stats = core.process.stats();
-    let (hits, misses) = core.shard.keyspace().observed.lookups();
+    let (hits, misses) = core.group.keyspace().observed.lookups();
     let counts = LeaderCounts::shown_to(core, session);
     text.line("total_connections_received", stats.connections);
     text.line("total_commands_processed", stats.commands);

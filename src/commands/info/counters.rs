@@ -7,7 +7,7 @@ use super::sections::Text;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::shard::replication::Phase;
+use crate::raft_group::replication::Phase;
 
 /// `# Commandstats`: one line per command that has been called.
 pub(super) fn commands(core: &Core, _: &Session, text: &mut Text) {
@@ -81,8 +81,8 @@ pub(super) fn errors(core: &Core, _: &Session, text: &mut Text) {
 /// `# Keyspace`: the non-empty databases. The section is empty while the node is stepping down,
 /// because its last writes may never commit.
 pub(super) fn keyspace(core: &Core, _: &Session, text: &mut Text) {
-    let keyspace = core.shard.keyspace();
-    if core.shard.phase() == Phase::Frozen {
+    let keyspace = core.group.keyspace();
+    if core.group.phase() == Phase::Frozen {
         return;
     }
     for number in 0..keyspace.served_databases_count() {

@@ -2,13 +2,13 @@
 //! and -1 stands for none.
 
 use super::sections::Text;
-use crate::shard::{Shard, purges};
+use crate::raft_group::{RaftGroup, purges};
 
-pub(super) fn write(shard: &Shard, text: &mut Text) {
-    let status = shard.snapshots().history_status();
-    let (replication, purges) = (shard.replication(), shard.purges());
+pub(super) fn write(group: &RaftGroup, text: &mut Text) {
+    let status = group.snapshots().history_status();
+    let (replication, purges) = (group.replication(), group.purges());
     let index = |index: Option<u64>| index.map_or(-1, i128::from);
-    let wall_ms = |log_ms| shard.keyspace().clock_records.wall_ms_at(log_ms);
+    let wall_ms = |log_ms| group.keyspace().clock_records.wall_ms_at(log_ms);
     let latest = status.earliest.and(replication.applied_index());
     text.line("history_state", status.state.name());
     for (name, moment) in [
@@ -41,7 +41,7 @@ pub(super) fn write(shard: &Shard, text: &mut Text) {
     text.line("history_bytes_per_second", forecast.bytes_per_second);
     text.line("history_needed_bytes", forecast.needed_bytes);
     text.line("history_available_bytes", forecast.available_bytes);
-    let is_purging = purges.is_running || purges::is_pending(shard);
+    let is_purging = purges.is_running || purges::is_pending(group);
     text.line("history_purge_in_progress", u8::from(is_purging));
     let last_purge_ms = Some(purges.completed_ms).filter(|&it| it > 0);
     text.line("history_last_purge_time_ms", last_purge_ms.unwrap_or(-1));

@@ -40,8 +40,8 @@ impl LeaderCounts {
 
     /// Returns this node's own counters.
     pub(crate) fn of(core: &Core) -> Self {
-        let (keys, tracking) = (core.shard.keyspace().stats, core.clients.tracking());
-        let (activity, blocked) = (core.process.stats().activity, core.shard.blocked());
+        let (keys, tracking) = (core.group.keyspace().stats, core.clients.tracking());
+        let (activity, blocked) = (core.process.stats().activity, core.group.blocked());
         Self {
             expired_keys: keys.expired,
             expired_subkeys: keys.expired_fields,
@@ -49,7 +49,7 @@ impl LeaderCounts {
             expired_subkeys_active: activity.expired_fields,
             evicted_keys: keys.evicted,
             evicted_scripts: activity.evicted_scripts,
-            total_watched_keys: core.shard.watches().keys_count(),
+            total_watched_keys: core.group.watches().keys_count(),
             total_blocking_keys: blocked.keys_count(),
             total_blocking_keys_on_nokey: blocked.keys_waking_on_removal_count(),
             tracking_clients: tracking.sessions_count(),

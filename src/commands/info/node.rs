@@ -56,7 +56,7 @@ pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
     text.line("configured_hz", config.hz);
     text.line(
         "lru_clock",
-        (core.shard.keyspace().now_ms() / 1000) & 0xff_ffff,
+        (core.group.keyspace().now_ms() / 1000) & 0xff_ffff,
     );
     let program = std::env::current_exe().unwrap_or_default();
     text.line("executable", program.display());
@@ -120,7 +120,7 @@ pub(super) fn clients(core: &Core, session: &Session, text: &mut Text) {
     text.line("client_recent_max_input_buffer", input);
     text.line("client_recent_max_output_buffer", output);
     let at_leader = all().filter(|one| one.upstream.as_ref().is_some_and(|one| one.is_blocked()));
-    let blocked = core.shard.blocked().sessions_count()
+    let blocked = core.group.blocked().sessions_count()
         + core.clients.pause().waiting_count()
         + at_leader.count();
     text.line("blocked_clients", blocked);
@@ -151,7 +151,7 @@ fn pause(core: &Core, text: &mut Text) {
     let (reason, actions, left) = match pause.remaining() {
         Some((PauseScope::All, left)) => ("client_pause", "all", left),
         Some((PauseScope::Writes, left)) => ("client_pause", "write", left),
-        None if core.shard.leadership().is_transferring() => {
+        None if core.group.leadership().is_transferring() => {
             ("failover_in_progress", "write", Duration::ZERO)
         }
         None if pause.is_only_for_backup() => ("backup_in_progress", "write", Duration::ZERO),
@@ -174,7 +174,7 @@ fn all_sessions<'c>(
 pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
     // Read this before the used memory, as eviction does, so that subtracting one from the other
     // never overstates usage.
-    let uncounted = crate::node::tasks::eviction::uncounted_bytes(&core.shard);
+    let uncounted = crate::node::tasks::eviction::uncounted_bytes(&core.group);
     let (used, peak) = (allocator::used_bytes(), allocator::peak_bytes());
     let resident = process_info::resident_bytes();
     let buffers: usize = all_sessions(&core.clients, session)
@@ -232,7 +232,7 @@ pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
     text.line("mem_cluster_links", 0);
     text.line(
         "mem_aof_buffer",
-        core.shard.replication().uncommitted_bytes(),
+        core.group.replication().uncommitted_bytes(),
     );
     allocation(core, text);
 }
@@ -250,7 +250,7 @@ fn allocation(core: &Core, text: &mut Text) {
 
 /// The memory use of scripts and functions.
 fn scripts(core: &Core, text: &mut Text) {
-    let store = &core.shard.keyspace().scripts;
+    let store = &core.group.keyspace().scripts;
     let (eval, functions) = (
         core.execution.scripts().used_bytes(Kind::Eval),
         core.execution.scripts().used_bytes(Kind::Function),

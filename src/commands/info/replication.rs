@@ -7,12 +7,12 @@ use holdfast_raft::{NodeState, Status};
 use super::sections::Text;
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::jobs::primary_link::LinkState;
 use crate::node::probes;
 use crate::node::settings;
 use crate::node::topology;
-use crate::node::transfers::primary::LinkState;
-use crate::shard::format_level;
-use crate::shard::replication::Phase;
+use crate::raft_group::format_level;
+use crate::raft_group::replication::Phase;
 
 /// `# Replication`: the leader is shown as a master, and the followers as its replicas.
 pub(super) fn replication(core: &Core, session: &Session, text: &mut Text) {
@@ -25,7 +25,7 @@ pub(super) fn replication(core: &Core, session: &Session, text: &mut Text) {
     replicas(core, port_kind, text);
     text.line(
         "master_failover_state",
-        core.shard.leadership().failover_state(),
+        core.group.leadership().failover_state(),
     );
     text.line("master_replid", core.process.run_id());
     text.line("master_replid2", "0".repeat(40));
@@ -56,7 +56,7 @@ fn leader(core: &Core, port_kind: Port, text: &mut Text) {
     if status == "down" {
         text.line("master_link_down_since_seconds", silence.as_secs());
     }
-    if let Some(error) = &core.transfers.primary().error {
+    if let Some(error) = &core.jobs.primary().error {
         text.line("master_link_error", error.replace(char::is_control, " "));
     }
     text.line("slave_priority", 100);
@@ -106,7 +106,7 @@ fn raft_role(core: &Core, status: &Status, text: &mut Text) {
     text.line("raft_node_id", status.id);
     text.line("raft_state", format!("{:?}", status.state).to_lowercase());
     text.line("raft_role", format!("{role:?}").to_lowercase());
-    text.line("raft_phase", phase_name(core.shard.phase()));
+    text.line("raft_phase", phase_name(core.group.phase()));
     text.line("raft_term", status.term);
     text.line("raft_leader", leader.map_or(-1, i128::from));
     text.line("raft_quorum", u8::from(has_quorum));
@@ -114,7 +114,7 @@ fn raft_role(core: &Core, status: &Status, text: &mut Text) {
 
 /// `# Raft`: this node's Raft state and write-ahead log statistics.
 pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
-    let raft = core.shard.raft();
+    let raft = core.group.raft();
     let status = raft.status();
     let index = |index: Option<u64>| index.map_or(-1, i128::from);
     let ids = |ids: &[u64]| {
@@ -126,7 +126,7 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
         .remaining()
         .map_or(-1, |left| i128::try_from(left.as_millis()).unwrap_or(-1));
     raft_role(core, &status, text);
-    if let Some(port) = crate::shard::cluster::peer_port_of(&core.config, status.id) {
+    if let Some(port) = crate::raft_group::peer_options::peer_port_of(&core.config, status.id) {
         text.line("raft_peer_port", port);
     }
     text.line("raft_last_log_index", index(status.last_log_index));
@@ -141,12 +141,12 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
     let members = probes::members(core, &status).into_iter();
     let down: Vec<u64> = members.filter(|it| it.is_down).map(|it| it.id).collect();
     text.line("raft_members_down", ids(&down));
-    text.line("raft_format_level", core.shard.keyspace().format_level());
+    text.line("raft_format_level", core.group.keyspace().format_level());
     text.line("raft_format_level_max", FormatLevel::NEWEST);
-    text.line("raft_batches_committed", core.shard.committed());
+    text.line("raft_batches_committed", core.group.committed());
     text.line(
         "raft_uncommitted_bytes",
-        core.shard.replication().uncommitted_bytes(),
+        core.group.replication().uncommitted_bytes(),
     );
     let layers = &core.process.settings().layers;
     text.line("config_replicated", layers.replicated().join(","));
@@ -159,7 +159,7 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
         let silence_ms = peer.silence.map_or(-1, |silence| {
             i128::try_from(silence.as_millis()).unwrap_or(-1)
         });
-        let level = format_level::supported_by(&core.shard, peer.id);
+        let level = format_level::supported_by(&core.group, peer.id);
         let level = level.map_or(-1, |level| i64::from(level.0));
         text.line(
             &format!("raft_peer{}", peer.id),

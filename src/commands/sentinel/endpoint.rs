@@ -19,8 +19,9 @@ use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::SessionId;
 use crate::commands::connection::{HelloOptions, checked_name, write_greeting};
-use crate::node::clients::sentinel::{self, events::Event};
 use crate::node::core::Core;
+use crate::node::push::sentinel::events::Event;
+use crate::node::push::sentinel::{self};
 
 /// The commands of a Sentinel port, apart from the subcommands of SENTINEL.
 const SERVED: [&str; 16] = [

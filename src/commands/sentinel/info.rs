@@ -3,8 +3,8 @@
 use holdfast_net::Address;
 
 use super::{Asker, nodes};
-use crate::node::clients::sentinel;
 use crate::node::core::Core;
+use crate::node::push::sentinel;
 use crate::node::topology;
 
 /// The text of the named sections, or of all if `names` is empty.

@@ -6,10 +6,10 @@ use holdfast_net::Address;
 use holdfast_resp::Reply;
 
 use super::Asker;
-use crate::node::clients::sentinel::{self, run_id};
 use crate::node::core::Core;
+use crate::node::push::sentinel::{self, run_id};
 use crate::node::topology;
-use crate::shard::replication::Phase;
+use crate::raft_group::replication::Phase;
 
 /// The name-value pairs that describe a node.
 type Fields = Vec<(&'static str, String)>;
@@ -33,7 +33,7 @@ pub(super) fn master_address(core: &Core, asker: Asker, name: &[u8], reply: &mut
 
 /// Describes the leader. Without a leader, describes the last known one, flagged as down.
 pub(super) fn master(core: &Core, asker: Asker, reply: &mut Reply) {
-    let status = core.shard.raft().status();
+    let status = core.group.raft().status();
     let flags = match topology::leader_address(core, asker.port_kind) {
         Some(_) => "master",
         None => "master,s_down,o_down",
@@ -56,7 +56,7 @@ pub(super) fn master(core: &Core, asker: Asker, reply: &mut Reply) {
 }
 
 pub(super) fn replicas(core: &Core, asker: Asker, reply: &mut Reply) {
-    let status = core.shard.raft().status();
+    let status = core.group.raft().status();
     let leader = topology::leader_address(core, asker.port_kind);
     let has_leader = leader.is_some();
     let leader = leader.unwrap_or_default();
@@ -90,7 +90,7 @@ pub(super) fn replicas(core: &Core, asker: Asker, reply: &mut Reply) {
 }
 
 pub(super) fn sentinels(core: &Core, asker: Asker, reply: &mut Reply) {
-    let status = core.shard.raft().status();
+    let status = core.group.raft().status();
     let others = other_sentinels(core, asker);
     reply.array(others.len());
     for (id, address) in others {
@@ -125,11 +125,11 @@ pub(super) fn check_quorum(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     topology::leader_address(core, asker.port_kind).ok_or(CommandError::NoQuorum)?;
-    let status = core.shard.raft().status();
+    let status = core.group.raft().status();
     let is_up = |id: &&u64| !core.process.topology().probes.is_down(core, &status, **id);
     // A leader without a quorum stops serving, but its remaining followers may still hear it.
     let is_minority = status.voters.iter().filter(is_up).count() <= status.voters.len() / 2;
-    if is_minority && core.shard.phase() != Phase::Leading {
+    if is_minority && core.group.phase() != Phase::Leading {
         return Err(CommandError::NoQuorum);
     }
     let members = status.voters.iter().chain(&status.learners);
@@ -159,7 +159,7 @@ pub(super) fn is_master_down(
 }
 
 fn node_fields(core: &Core, name: String, id: u64, address: &Address, flags: &str) -> Fields {
-    let down_after = core.shard.raft().leader_timeout();
+    let down_after = core.group.raft().leader_timeout();
     vec![
         ("name", name),
         ("ip", address.host.clone()),

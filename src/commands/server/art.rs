@@ -26,7 +26,7 @@ fn lolwut(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     if args.accept("VERSION") {
         args.next_i64()?;
     }
-    let mut text = rope(core.shard.keyspace().random());
+    let mut text = rope(core.group.keyspace().random());
     text.push_str(&format!(
         "\nHoldfast {}. Redis ver. {}\n",
         env!("CARGO_PKG_VERSION"),

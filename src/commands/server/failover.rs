@@ -13,8 +13,8 @@ use crate::client::session::{Reads, Session};
 use crate::commands::ServerHandler;
 use crate::node::core::Core;
 use crate::node::topology;
-use crate::shard::leadership::{self, TransferRequest, TransferStage};
-use crate::shard::replication::Phase;
+use crate::raft_group::leadership::{self, TransferRequest, TransferStage};
+use crate::raft_group::replication::Phase;
 
 pub(super) const READONLY: Command<ServerHandler> =
     Command::<ServerHandler>::new("readonly", Group::Cluster, readonly)
@@ -139,7 +139,7 @@ fn failover(
 ) -> Result<(), CommandError> {
     let options = read(args)?;
     if options.aborts {
-        let leadership = core.shard.leadership_mut();
+        let leadership = core.group.leadership_mut();
         if leadership.stage().ok_or(CommandError::NoFailover)? == TransferStage::Told {
             return Err(CommandError::FailoverUnderWay);
         }
@@ -147,10 +147,10 @@ fn failover(
         session.out.reply.ok();
         return Ok(());
     }
-    if core.shard.leadership().is_transferring() {
+    if core.group.leadership().is_transferring() {
         return Err(CommandError::FailoverInProgress);
     }
-    if core.shard.phase() != Phase::Leading {
+    if core.group.phase() != Phase::Leading {
         return Err(CommandError::FailoverOnReplica);
     }
     if options.is_forced && (options.target.is_none() || options.timeout.is_none()) {
@@ -165,14 +165,14 @@ fn failover(
         Some(target) => {
             let found = members.iter().find(|(_, address)| address == target);
             let (id, _) = found.ok_or(CommandError::FailoverTarget)?;
-            if !core.shard.raft().status().voters.contains(id) {
+            if !core.group.raft().status().voters.contains(id) {
                 return Err(CommandError::FailoverLearner);
             }
             Some(*id)
         }
     };
     leadership::request_transfer(
-        &mut core.shard,
+        &mut core.group,
         TransferRequest {
             to,
             timeout: options.timeout,

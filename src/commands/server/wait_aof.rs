@@ -13,7 +13,7 @@ use crate::commands::ServerHandler;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
 use crate::platform::clock;
-use crate::shard::sync_waits;
+use crate::raft_group::sync_waits;
 
 pub(super) const WAITAOF: Command<ServerHandler> =
     Command::<ServerHandler>::new("waitaof", Group::Generic, wait_aof)
@@ -45,10 +45,10 @@ fn wait_aof(
     let others = u64::try_from(others).map_err(|_| CommandError::NotPositive)?;
     let timeout_ms = super::read_timeout_ms(core, args)?;
     if others == 0 || !session.may_block {
-        core.shard.keyspace().observe_all();
+        core.group.keyspace().observe_all();
         let count = sync_waits::synced_count(
-            core.shard.replication(),
-            core.shard.replication().applied_index(),
+            core.group.replication(),
+            core.group.replication().applied_index(),
         );
         session.out.reply.array(2);
         session.out.reply.integer(1);
@@ -65,10 +65,10 @@ fn wait_aof(
         timeout_ms: None,
         on_timeout: OnTimeout::OneAndZero,
     };
-    blocking::block(&mut core.shard, session, block, args.all());
+    blocking::block(&mut core.group, session, block, args.all());
     let others = usize::try_from(others).unwrap_or(usize::MAX);
     sync_waits::add(
-        &mut core.shard,
+        &mut core.group,
         session.id,
         others,
         deadline.filter(|_| timeout_ms > 0),

@@ -31,7 +31,7 @@ use crate::node::sharding::link::{self, Answer, LinkError};
 use crate::node::sharding::peers::{self, maps};
 use crate::node::sharding::{self, background};
 use crate::platform::{clock, simulation};
-use crate::shard::cluster;
+use crate::raft_group::peer_options;
 
 pub(super) const ADD: Command<ServerHandler> = command("add", add)
     .arity(AtLeast(3))
@@ -73,7 +73,7 @@ fn add(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
         [words @ .., last] if last.eq_ignore_ascii_case(b"norebalance") => (words, false),
         words => (words, true),
     };
-    let offset = cluster::peer_port_offset(&core.config, core.shard.raft().id());
+    let offset = peer_options::peer_port_offset(&core.config, core.group.raft().id());
     let targets = words.iter().map(|word| Target::parse(word, offset));
     let targets = targets.collect::<Result<Vec<_>, _>>()?;
     if targets.is_empty() {
@@ -99,10 +99,10 @@ fn prepared_map(core: &mut Core) -> Result<SlotMap, ClusterError> {
         return Err(ClusterError::NoPeerPort);
     }
     check_may_log(core)?;
-    let keyspace = core.shard.keyspace();
+    let keyspace = core.group.keyspace();
     keyspace.observe_all();
     let logged = keyspace.slots.clone();
-    let mut map = logged.unwrap_or_else(|| sharding::first_map(&core.shard));
+    let mut map = logged.unwrap_or_else(|| sharding::first_map(&core.group));
     if map.mode == SlotMode::Open && keyspace.keys_count() > 0 {
         return Err(match sharding::is_on(core) {
             true => ClusterError::AddNeeds("SHARD MODE STRICT"),
@@ -179,11 +179,11 @@ async fn inspect(shared: &Shared, deployment: u128, target: &Target) -> Result<I
     }
     let (record, level) = record_and_level(&answer).ok_or(MALFORMED)?;
     let ShardRecord { group, nodes, .. } = ShardRecord::parse(&record).ok_or(MALFORMED)?;
-    if group == sharding::group_id(&shared.borrow().shard) {
+    if group == sharding::group_id(&shared.borrow().group) {
         return Err("it is a node of this group".to_owned());
     }
     // The group gets this shard's users and libraries, which may need this shard's level.
-    let needed = shared.borrow().shard.keyspace().format_level();
+    let needed = shared.borrow().group.keyspace().format_level();
     if level < needed {
         return Err(format!(
             "it is at format level {level}, and this shard is at {needed}; upgrade its nodes, then run RAFT UPGRADE there"
@@ -202,7 +202,7 @@ async fn check_passwords(shared: &Shared, nodes: &[ShardNode]) -> Result<(), Str
         let core = shared.borrow();
         let user = core.clients.users().default_user();
         // The group gets a default user that is in the log, but no option.
-        !user.is_passwordless() && core.shard.keyspace().users.rules(&user.name).is_none()
+        !user.is_passwordless() && core.group.keyspace().users.rules(&user.name).is_none()
     };
     for node in nodes {
         if relies_on_option && link::lacks_password(shared, &node.peer_address).await {
@@ -229,7 +229,7 @@ async fn ask_group(shared: &Shared, address: &str, words: &[&[u8]]) -> Result<An
 /// Retires the id that a refused request was about. No slot can have moved to it, because no other
 /// shard is live, and this one has not seen it join.
 fn release(core: &mut Core, request: &[&[u8]], address: &str) {
-    let map = core.shard.keyspace().slots.clone();
+    let map = core.group.keyspace().slots.clone();
     let Some(mut map) = map.filter(|_| sharding::may_log(core)) else {
         return;
     };
@@ -272,7 +272,7 @@ async fn admit(shared: &Shared, peer_address: &str, record: &str) -> Result<i64,
     let shard = u32::try_from(*id).map_err(|_| LinkError::Unknown(MALFORMED.to_owned()))?;
     maps::merge_answer(shared, map)?;
 
-    let definitions = join::definitions(shared.borrow().shard.keyspace());
+    let definitions = join::definitions(shared.borrow().group.keyspace());
     let map = maps::committed_map(shared).await?;
     let map = map.common_part(shard).to_string();
     let mut arguments: Vec<&[u8]> = vec![b"JOIN", map.as_bytes()];

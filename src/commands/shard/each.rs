@@ -13,11 +13,11 @@ use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered};
 use crate::client::session::{OwnedCommand, Session};
 use crate::commands::ServerHandler;
-use crate::node::clients::acl;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{admission, call};
 use crate::node::sharding::link::{self, Answer};
 use crate::node::sharding::{self, background};
+use crate::node::users;
 
 pub(super) const EACH: Command<ServerHandler> = command("each", each)
     .arity(AtLeast(4))
@@ -86,8 +86,8 @@ fn admit(
     if !command.spec.arity.accepts(line.len()) {
         return Err(Refusal::Arity(command.full_name));
     }
-    if let Err(denied) = acl::check(core, session, command, line) {
-        acl::log_denial(core, session, command, line, denied);
+    if let Err(denied) = users::check(core, session, command, line) {
+        users::log_denial(core, session, command, line, denied);
         let text = denied.text(core.compatibility(), &session.user.name, command);
         return Err(Refusal::Denied(text));
     }

@@ -14,11 +14,12 @@ use tracing::info;
 use super::check_may_log;
 use super::peer::reply_with_map;
 use crate::client::session::Session;
-use crate::node::clients::acl;
 use crate::node::core::Core;
 use crate::node::exec::internal;
 use crate::node::sharding::moves::clients;
-use crate::node::sharding::{self, peers::maps};
+use crate::node::sharding::peers::maps;
+use crate::node::sharding::{self};
+use crate::node::users;
 
 /// `INSPECT deployment [WITHLEVEL]`: replies with this group's id if it is a shard of that
 /// deployment. If it could join, replies with its record, or with that and its format level.
@@ -32,7 +33,7 @@ pub(super) fn inspect(
         map.deployment.to_string().as_bytes() == deployment
             && map.shards.live().any(|(id, _)| id == map.shard)
     };
-    if let Some(map) = core.shard.keyspace().slots.as_ref().filter(is_member) {
+    if let Some(map) = core.group.keyspace().slots.as_ref().filter(is_member) {
         session.out.reply.integer(map.shard.into());
         return Ok(());
     }
@@ -42,7 +43,7 @@ pub(super) fn inspect(
     if args.next().is_ok_and(|word| word == b"WITHLEVEL") {
         reply.array(2);
         reply.bulk(record.as_bytes());
-        reply.integer(core.shard.keyspace().format_level().0.into());
+        reply.integer(core.group.keyspace().format_level().0.into());
     } else {
         reply.bulk(record.as_bytes());
     }
@@ -51,7 +52,7 @@ pub(super) fn inspect(
 
 fn check_may_join(core: &mut Core) -> Result<(), ClusterError> {
     check_may_log(core)?;
-    let keyspace = core.shard.keyspace();
+    let keyspace = core.group.keyspace();
     let is_bound = |map: &SlotMap| !sharding::is_retired(map) && !sharding::is_alone(map);
     if let Some(map) = keyspace.slots.as_ref().filter(|map| is_bound(map)) {
         let error = ClusterError::OtherDeployment;
@@ -98,7 +99,7 @@ pub(super) fn enroll(
     let record = text.and_then(ShardRecord::parse);
     let record = record.ok_or(CommandError::Syntax)?;
     check_may_log(core)?;
-    let map = core.shard.keyspace().slots.clone();
+    let map = core.group.keyspace().slots.clone();
     let mut map = map.ok_or(ClusterError::NoShard)?;
     if sharding::is_fenced(core) {
         return Err(ClusterError::Fenced.into());
@@ -113,7 +114,7 @@ pub(super) fn enroll(
     let id = known.unwrap_or(highest.unwrap_or(map.shard) + 1);
     if known.is_none() {
         map.shards.put(id, record);
-        sharding::log(&mut core.shard, map);
+        sharding::log(&mut core.group, map);
     }
     session.out.reply.array(2);
     session.out.reply.integer(id.into());
@@ -131,7 +132,7 @@ pub(super) fn join(
     let (definitions, []) = args.take_rest().as_chunks::<3>() else {
         return Err(CommandError::Syntax);
     };
-    let current = core.shard.keyspace().slots.as_ref();
+    let current = core.group.keyspace().slots.as_ref();
     let current = current.filter(|current| current.deployment == map.deployment);
     match current.map(|current| current.shard.cmp(&map.shard)) {
         Some(Ordering::Equal) => return reply_with_map(core, session),
@@ -149,7 +150,7 @@ pub(super) fn join(
     map.shards.put(map.shard, record);
     replace_definitions(core, definitions)?;
     info!(shard = map.shard, "this group joins a deployment");
-    sharding::log(&mut core.shard, map);
+    sharding::log(&mut core.group, map);
     core.sharding.is_fenced = false;
     clients::on_give(core, 0..=LAST_SLOT);
     clients::on_done(core);
@@ -175,21 +176,21 @@ pub(super) fn definitions(keyspace: &Keyspace) -> Vec<Vec<u8>> {
 }
 
 fn replace_definitions(core: &mut Core, definitions: &[[&[u8]; 3]]) -> Result<(), CommandError> {
-    let users = core.shard.keyspace().users.iter();
+    let users = core.group.keyspace().users.iter();
     let former: Vec<Box<[u8]>> = users.map(|(name, _)| name.into()).collect();
     for name in former {
-        acl::record_removal(core, &name)?;
+        users::record_removal(core, &name)?;
     }
-    internal::record(&mut core.shard, &[b"FUNCTION", b"FLUSH"])?;
+    internal::record(&mut core.group, &[b"FUNCTION", b"FLUSH"])?;
     for &[kind, name, text] in definitions {
-        let shard = &mut core.shard;
+        let group = &mut core.group;
         match kind {
-            b"user" => acl::record_user(core, name, text)?,
-            b"library" => _ = internal::record(shard, &[b"FUNCTION", b"LOAD", b"REPLACE", text])?,
-            b"script" => _ = internal::record(shard, &[b"SCRIPT", b"LOAD", text])?,
+            b"user" => users::record_user(core, name, text)?,
+            b"library" => _ = internal::record(group, &[b"FUNCTION", b"LOAD", b"REPLACE", text])?,
+            b"script" => _ = internal::record(group, &[b"SCRIPT", b"LOAD", text])?,
             _ => return Err(CommandError::Syntax),
         }
     }
-    acl::refresh_users(core, None);
+    users::refresh_users(core, None);
     Ok(())
 }

@@ -69,7 +69,7 @@ pub(super) fn offer(core: &mut Core, session: &mut Session, args: &mut Args<'_>)
     };
     target::accept(core, offer)?;
     core.tick();
-    let (keyspace, reply) = (core.shard.keyspace(), &mut session.out.reply);
+    let (keyspace, reply) = (core.group.keyspace(), &mut session.out.reply);
     if args.next().is_ok_and(|word| word == b"WITHLEVEL") {
         reply.array(2);
         reply.integer(keyspace.now_ms());

@@ -9,8 +9,8 @@ use holdfast_engine::{Args, CommandError};
 use super::{CHANGE, command, join, moves};
 use crate::client::session::Session;
 use crate::commands::ServerHandler;
-use crate::node::clients::push;
 use crate::node::core::Core;
+use crate::node::push;
 use crate::node::sharding::link::accept;
 use crate::node::sharding::link::wire::Destination;
 use crate::node::sharding::peers::maps;
@@ -62,7 +62,7 @@ fn peer(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     let result = handler(core, session, args);
     // Nothing uncommitted may reach another shard, not even in an error.
     if !moves::replies_early(verb) {
-        core.shard.keyspace().observe_all();
+        core.group.keyspace().observe_all();
     }
     result
 }
@@ -80,7 +80,7 @@ fn exchange(
 }
 
 pub(super) fn reply_with_map(core: &Core, session: &mut Session) -> Result<(), CommandError> {
-    let map = core.shard.keyspace().slots.as_ref();
+    let map = core.group.keyspace().slots.as_ref();
     let text = map.ok_or(ClusterError::NoShard)?.to_string();
     session.out.reply.bulk(text.as_bytes());
     Ok(())

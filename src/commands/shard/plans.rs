@@ -12,10 +12,10 @@ use crate::client::session::Session;
 use crate::commands::ServerHandler;
 use crate::commands::cluster::migration::next_slot;
 use crate::node::core::Core;
+use crate::node::jobs::queue::{Present, resolve_path};
 use crate::node::sharding::link::{Answer, LinkError};
 use crate::node::sharding::plans::{self, backup, import, refusal};
 use crate::node::sharding::{self, background};
-use crate::node::transfers::jobs::{Present, resolve_path};
 
 pub(super) const MOVE: Command<ServerHandler> = command("move", move_slots)
     .arity(Exactly(5))
@@ -96,7 +96,7 @@ pub(super) const IMPORT: Command<ServerHandler> = command("import", import_all)
 
 /// The map, for a reply that depends on it.
 fn observed_map(core: &Core) -> Result<SlotMap, ClusterError> {
-    core.shard.keyspace().observe_all();
+    core.group.keyspace().observe_all();
     let map = sharding::slot_map(core).ok_or(ClusterError::NoShard)?;
     Ok(map.into_owned())
 }
@@ -113,7 +113,7 @@ fn next_shard(args: &mut Args<'_>, shards: &[u32]) -> Result<u32, CommandError> 
 pub(in crate::commands) fn start(core: &mut Core, plan: Plan) -> Result<(), ClusterError> {
     check_may_log(core)?;
     let started = plans::start(core, plan);
-    core.shard.keyspace().observe_all();
+    core.group.keyspace().observe_all();
     started
 }
 

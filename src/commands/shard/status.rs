@@ -11,7 +11,7 @@ use crate::node::sharding::link::Answer;
 use crate::node::sharding::plans::report::{self, Report, Reports, Scope};
 use crate::node::sharding::plans::{self, fields, number, text};
 use crate::node::sharding::{self, background};
-use crate::shard::replication::Phase;
+use crate::raft_group::replication::Phase;
 
 pub(super) fn status(
     core: &mut Core,
@@ -28,8 +28,8 @@ pub(in crate::commands) fn reply_from_reports(
     session: &mut Session,
     render: impl FnOnce(&SlotMap, &Reports) -> Answer + 'static,
 ) -> Result<(), CommandError> {
-    if core.shard.phase() == Phase::Leading {
-        core.shard.keyspace().observe_all();
+    if core.group.phase() == Phase::Leading {
+        core.group.keyspace().observe_all();
     }
     let map = sharding::slot_map(core).ok_or(ClusterError::NoShard)?;
     let shards = plans::all_shards(&map);

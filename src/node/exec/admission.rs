@@ -9,12 +9,12 @@ use super::{inspect, once};
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{NO_COMMAND, Reads, Requirements, Session};
-use crate::node::clients::acl;
 use crate::node::core::Core;
 use crate::node::tasks::eviction::{self, Headroom};
+use crate::node::users;
 use crate::node::{log_space, probes, source, topology};
-use crate::shard::loading;
-use crate::shard::replication::Phase;
+use crate::raft_group::loading;
+use crate::raft_group::replication::Phase;
 
 /// Looks a command up and checks it.
 ///
@@ -87,7 +87,7 @@ fn check(
         check_node_state(core, session, command)?;
     }
     check_log_space(core, session, command, arguments)?;
-    if core.shard.phase() != Phase::Leading {
+    if core.group.phase() != Phase::Leading {
         check_phase(core, command)?;
         check_staleness(core, session, command)?;
     }
@@ -112,10 +112,10 @@ fn check_permissions(
     if command.has(Flags::PROTECTED) && !core.config.debug_command.allows(&session.stream) {
         return Err(Refusal::protected(command.spec.name));
     }
-    if let Err(denied) = acl::check(core, session, command, arguments)
+    if let Err(denied) = users::check(core, session, command, arguments)
         && !(session.is_forwarded() && command.has(Flags::SENT_BY_FOLLOWER))
     {
-        acl::log_denial(core, session, command, arguments, denied);
+        users::log_denial(core, session, command, arguments, denied);
         let text = denied.text(core.compatibility(), &session.user.name, command);
         return Err(Refusal::Denied(text));
     }
@@ -146,7 +146,7 @@ pub(crate) fn check_node_state(
     if needs.fresh_data && core.hides_stale_data() {
         return Err(Refusal::PrimaryDown);
     }
-    if core.transfers.is_loading_import() && must_await_import(core, command, needs) {
+    if core.jobs.is_loading_import() && must_await_import(core, command, needs) {
         return Err(Refusal::Loading);
     }
     // Refusing a forwarded SELECT would run the commands behind it on the wrong database.
@@ -197,7 +197,7 @@ fn check_other_logged(
     else {
         return Ok(());
     };
-    let scripts = &core.shard.keyspace().scripts;
+    let scripts = &core.group.keyspace().scripts;
     let is_logged = |command: &Registered, arguments: &[&[u8]]| match arguments {
         [_, _, body] if command.full_name == "script|load" => {
             scripts.script(&ScriptSha::of(body)).is_none()
@@ -229,7 +229,7 @@ fn must_await_import(core: &Core, command: &Registered, needs: Requirements) -> 
         // An import would overwrite these changes. A full sync would not, and its primary may be
         // gone for good.
         "replicaof" | "slaveof" | "acl|setuser" | "acl|deluser" | "acl|load" => {
-            source::awaits_import(&core.shard)
+            source::awaits_import(&core.group)
         }
         _ => needs.whole_data,
     }
@@ -237,10 +237,10 @@ fn must_await_import(core: &Core, command: &Registered, needs: Requirements) -> 
 
 /// Checks that the node's role lets it serve or forward the command.
 fn check_phase(core: &Core, command: &Registered) -> Result<(), Refusal> {
-    match core.shard.phase() {
+    match core.group.phase() {
         Phase::Leading | Phase::Following | Phase::Frozen => Ok(()),
         Phase::Loading if command.has(Flags::LOADING) => Ok(()),
-        Phase::Loading if !loading::awaits_quorum(&core.shard, &core.config) => {
+        Phase::Loading if !loading::awaits_quorum(&core.group, &core.config) => {
             Err(Refusal::Loading)
         }
         Phase::Loading if command.has(Flags::LOCAL.with(Flags::FAST)) => Ok(()),

@@ -14,8 +14,8 @@ use crate::client::keys;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry, Run};
 use crate::client::session::Session;
-use crate::node::clients::acl;
 use crate::node::core::Core;
+use crate::node::users;
 
 /// The position of the command's name in an ASSERT line.
 pub(crate) const COMMAND_AT: usize = 2;
@@ -62,8 +62,8 @@ pub(super) fn admit(core: &mut Core, session: &Session, line: &[&[u8]]) -> Resul
     let Assertion {
         command, arguments, ..
     } = Assertion::parse(&registry, line)?;
-    acl::check(core, session, command, &arguments).map_err(|denied| {
-        acl::log_denial(core, session, command, &arguments, denied);
+    users::check(core, session, command, &arguments).map_err(|denied| {
+        users::log_denial(core, session, command, &arguments, denied);
         Refusal::Denied(denied.text(core.compatibility(), &session.user.name, command))
     })
 }
@@ -81,12 +81,12 @@ pub(crate) fn execute(
     // It was checked when it was queued.
     let assertion = Assertion::parse(&registry, line).map_err(|_| CommandError::Syntax)?;
     let mut reply = Reply::new(Protocol::Resp2);
-    reply.set_bytes_max(core.shard.keyspace().output_bytes_max);
+    reply.set_bytes_max(core.group.keyspace().output_bytes_max);
     let caller = Caller {
         no_touch: session.no_touch,
         ..Caller::default()
     };
-    let outcome = core.shard.engine().execute(
+    let outcome = core.group.engine().execute(
         assertion.handler,
         &assertion.arguments,
         1,

@@ -9,10 +9,10 @@ use holdfast_engine::error::AtomicError;
 use super::once;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
-use crate::node::clients::publish::{self, Publication};
 use crate::node::core::Core;
-use crate::shard::replication::Phase;
-use crate::shard::savepoint::Savepoint;
+use crate::node::push::publish::{self, Publication};
+use crate::raft_group::replication::Phase;
+use crate::raft_group::savepoint::Savepoint;
 
 /// What a block covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +55,7 @@ pub(crate) fn begin(core: &mut Core, scope: Scope) {
     }
     // These are not part of the block.
     publish::notifications(core);
-    let savepoint = Savepoint::new(core.shard.engine());
+    let savepoint = Savepoint::new(core.group.engine());
     *core.execution.block_mut() = Some(Block {
         scope,
         savepoint,
@@ -69,7 +69,7 @@ pub(crate) fn commit(core: &mut Core, scope: Scope) {
     let Some(block) = take(core, scope) else {
         return;
     };
-    block.savepoint.release(core.shard.keyspace_mut());
+    block.savepoint.release(core.group.keyspace_mut());
     for publication in block.publications {
         publish::send(core, publication);
     }
@@ -80,12 +80,12 @@ pub(crate) fn roll_back(core: &mut Core, scope: Scope) {
     let Some(block) = take(core, scope) else {
         return;
     };
-    if core.shard.phase() != Phase::Leading {
+    if core.group.phase() != Phase::Leading {
         // A node that steps down during a script drops the whole batch and rebuilds the keyspace.
         // It may have applied the next leader's entries since, which must not be undone.
-        return block.savepoint.release(core.shard.keyspace_mut());
+        return block.savepoint.release(core.group.keyspace_mut());
     }
-    block.savepoint.roll_back(core.shard.engine());
+    block.savepoint.roll_back(core.group.engine());
     // Keys may have expired again.
     publish::notifications(core);
 }

@@ -7,10 +7,10 @@ use super::{dispatch, inspect};
 use crate::client::keys;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
-use crate::node::clients::pause;
 use crate::node::core::Core;
-use crate::node::forward::settings;
+use crate::node::exec::pause;
 use crate::node::log_space;
+use crate::node::routing::settings;
 use crate::node::tasks::eviction::Headroom;
 use crate::node::tasks::expiry;
 
@@ -44,8 +44,8 @@ pub(super) fn holds_before_execution(
 ) -> bool {
     // A command that cannot run twice must not start without the lease.
     if needs_leader(core, session, command, arguments)
-        && !dispatch::is_repeatable(&core.shard, command)
-        && core.shard.replication().awaits_lease()
+        && !dispatch::is_repeatable(&core.group, command)
+        && core.group.replication().awaits_lease()
     {
         core.clients.park(session.id);
         return true;
@@ -65,7 +65,7 @@ fn migration_holds(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> bool {
-    let migrations = core.transfers.migrations();
+    let migrations = core.jobs.migrations();
     if migrations.is_idle() {
         return false;
     }
@@ -84,7 +84,7 @@ fn migration_holds(
         may_change,
     );
     if is_held {
-        core.transfers.migrations_mut().add_waiting(session.id);
+        core.jobs.migrations_mut().add_waiting(session.id);
     }
     is_held
 }
@@ -97,7 +97,7 @@ fn lacks_capacity(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> bool {
-    let leadership = core.shard.leadership();
+    let leadership = core.group.leadership();
     if leadership.holds_commands() && needs_leader(core, session, command, arguments) {
         return true;
     }
@@ -116,7 +116,7 @@ fn lacks_capacity(
         return true;
     }
     // As in Redis, writes wait during the whole of a FAILOVER.
-    let holds_writes = core.shard.replication().is_full() || leadership.is_transferring();
+    let holds_writes = core.group.replication().is_full() || leadership.is_transferring();
     holds_writes
         && (command.has(Flags::RUNS_TRANSACTION)
             || session.transaction.is_none() && inspect::may_write(core, command, arguments))

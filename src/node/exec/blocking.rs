@@ -24,12 +24,12 @@ use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered};
 use crate::client::replicas::Grouping;
 use crate::client::session::{Blocked, BlockedCall, OwnedCommand, Session, SessionId};
-use crate::node::clients::acl;
 use crate::node::core::Core;
+use crate::node::users;
 use crate::platform::clock;
-use crate::shard::blocked::{DatabaseKey, Lane};
-use crate::shard::replication::Phase;
-use crate::shard::{Shard, watch};
+use crate::raft_group::blocked::{DatabaseKey, Lane};
+use crate::raft_group::replication::Phase;
+use crate::raft_group::{RaftGroup, watch};
 pub(crate) use failover::{take_for_retry, waiting_for_data};
 
 /// How often a timed-out command rechecks the leader lease.
@@ -44,25 +44,30 @@ pub(crate) fn block_for_work(core: &mut Core, session: &mut Session, arguments: 
         timeout_ms: None,
         on_timeout: OnTimeout::Null,
     };
-    block(&mut core.shard, session, nothing, arguments);
+    block(&mut core.group, session, nothing, arguments);
     if let Some(blocked) = &mut session.blocked {
         blocked.is_work = true;
     }
 }
 
 /// Blocks a session on the keys of `block`.
-pub(crate) fn block(shard: &mut Shard, session: &mut Session, block: Block, arguments: &[&[u8]]) {
+pub(crate) fn block(
+    group: &mut RaftGroup,
+    session: &mut Session,
+    block: Block,
+    arguments: &[&[u8]],
+) {
     if session.blocked.is_some() {
         return; // A retry found nothing. The session keeps its place and its timeout.
     }
     for key in &block.keys {
-        shard
+        group
             .keyspace_mut()
             .interest
             .register(session.database, key);
     }
     let lane = Lane::of(arguments);
-    shard
+    group
         .blocked_mut()
         .add(session.id, session.database, &block.keys, lane);
     let sent: OwnedCommand = arguments.iter().map(|&argument| argument.into()).collect();
@@ -88,14 +93,14 @@ pub(crate) fn block(shard: &mut Shard, session: &mut Session, block: Block, argu
 pub(crate) fn serve_touched_keys(core: &mut Core) {
     // Advance the clock: a key that expired during the command must not be served.
     core.tick();
-    while core.shard.keyspace().interest.any_touched() {
-        for (touched, touch) in core.shard.keyspace_mut().interest.take_touched() {
+    while core.group.keyspace().interest.any_touched() {
+        for (touched, touch) in core.group.keyspace_mut().interest.take_touched() {
             if touch != Touch::Wake {
-                watch::on_touch(&mut core.shard, &touched, touch);
-                core.transfers.migrations_mut().touch(&touched);
+                watch::on_touch(&mut core.group, &touched, touch);
+                core.jobs.migrations_mut().touch(&touched);
             }
             // After a step-down, the writes of a suspended script are about to be dropped.
-            if core.shard.phase() == Phase::Leading {
+            if core.group.phase() == Phase::Leading {
                 serve_waiting(core, &touched);
             }
         }
@@ -107,17 +112,17 @@ pub(crate) fn serve_touched_keys(core: &mut Core) {
 /// serve.
 fn serve_waiting(core: &mut Core, touched: &DatabaseKey) {
     let (database, name) = touched;
-    let key = core.shard.keyspace().key(name);
-    let mut heads: BinaryHeap<_> = core.shard.blocked().heads(touched).map(Reverse).collect();
+    let key = core.group.keyspace().key(name);
+    let mut heads: BinaryHeap<_> = core.group.blocked().heads(touched).map(Reverse).collect();
     while let Some(Reverse(waiter)) = heads.pop() {
-        let exists = core.shard.keyspace().stored(*database, key).is_some();
+        let exists = core.group.keyspace().stored(*database, key).is_some();
         if !exists && !waiter.lane.wakes_on_removal() {
             continue;
         }
         if retry(core, waiter.id, name) == Retried::FoundNothing && waiter.lane.is_competing() {
             continue;
         }
-        heads.extend(core.shard.blocked().behind(touched, waiter).map(Reverse));
+        heads.extend(core.group.blocked().behind(touched, waiter).map(Reverse));
     }
 }
 
@@ -158,14 +163,14 @@ fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: 
     let mut lines = std::iter::once((command, arguments.as_slice())).chain(wrapped);
     // A blocked session cannot select another database, so its own is that of the command.
     let denial =
-        lines.find_map(|line| Some((line, acl::check(core, session, line.0, line.1).err()?)));
+        lines.find_map(|line| Some((line, users::check(core, session, line.0, line.1).err()?)));
     if let Some(((refused, line), denied)) = denial {
         let waiting = wrapped.map_or(command, |(inner, _)| inner);
-        if !is_key_ready(core.shard.keyspace(), waiting, blocked.database, key) {
+        if !is_key_ready(core.group.keyspace(), waiting, blocked.database, key) {
             session.blocked = Some(blocked);
             return Retried::Skipped;
         }
-        acl::log_denial(core, session, refused, line, denied);
+        users::log_denial(core, session, refused, line, denied);
         session.count_rejected(command);
         let text = denied.text(core.compatibility(), &session.user.name, refused);
         refuse_blocked(core, session, &blocked, &Refusal::Denied(text));
@@ -199,7 +204,7 @@ fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: 
         return Retried::FoundNothing;
     }
     session.blocked = None;
-    stop_waiting(&mut core.shard, session.id, &blocked);
+    stop_waiting(&mut core.group, session.id, &blocked);
     let error = executed.error.map(|error| error.to_string());
     record_blocked_call(
         core,
@@ -234,13 +239,13 @@ fn is_key_ready(
 
 /// Ends a wait with a refusal instead of running the command.
 fn refuse_blocked(core: &mut Core, session: &mut Session, blocked: &Blocked, refusal: &Refusal) {
-    stop_waiting(&mut core.shard, session.id, blocked);
+    stop_waiting(&mut core.group, session.id, blocked);
     session.blocked_call = BlockedCall::default();
     let reply_start = session.out.reply.len();
     dispatch::write_refusal(core, session, refusal);
     session.apply_reply_mode(reply_start);
     // The reply reveals the write that ended the wait.
-    completion::end_command(core, session, core.shard.keyspace().dirty.need_of_all());
+    completion::end_command(core, session, core.group.keyspace().dirty.need_of_all());
     session.wake();
 }
 
@@ -281,11 +286,11 @@ fn record_blocked_call(
 }
 
 /// Removes a session from the wait queues of its keys.
-fn stop_waiting(shard: &mut Shard, id: SessionId, blocked: &Blocked) {
+fn stop_waiting(group: &mut RaftGroup, id: SessionId, blocked: &Blocked) {
     for key in &blocked.keys {
-        shard.keyspace_mut().interest.release(blocked.database, key);
+        group.keyspace_mut().interest.release(blocked.database, key);
     }
-    shard
+    group
         .blocked_mut()
         .remove(id, blocked.database, &blocked.keys);
 }
@@ -295,20 +300,20 @@ pub(crate) fn time_out(core: &mut Core, session: &mut Session) {
     let Some(mut blocked) = session.blocked.take() else {
         return;
     };
-    if core.shard.replication().awaits_lease() {
+    if core.group.replication().awaits_lease() {
         // Another node may be the leader and have an element. Wait until the lease is renewed or
         // lost.
         blocked.deadline = Some(clock::now() + LEASE_CHECK_INTERVAL);
         session.blocked = Some(blocked);
         return;
     }
-    stop_waiting(&mut core.shard, session.id, &blocked);
+    stop_waiting(&mut core.group, session.id, &blocked);
     let reply_start = session.out.reply.len();
     blocked.on_timeout.write(&mut session.out.reply);
     let reply_bytes = session.out.reply.len() - reply_start;
     record_blocked_call(core, session, &blocked, None, reply_bytes);
     // A timeout asserts that the keys stayed empty, so it depends on every executed write.
-    let required_seq = core.shard.keyspace().dirty.need_of_all();
+    let required_seq = core.group.keyspace().dirty.need_of_all();
     let required_seq = dispatch::refuse_if_stale(core, session, reply_start, required_seq);
     session.apply_reply_mode(reply_start);
     completion::end_command(core, session, required_seq);
@@ -346,7 +351,7 @@ fn unblock(
         return;
     };
     if let Some(blocked) = session.blocked.take() {
-        stop_waiting(&mut core.shard, id, &blocked);
+        stop_waiting(&mut core.group, id, &blocked);
         let reply_start = session.out.reply.len();
         write(&mut session.out.reply);
         let reply_bytes = session.out.reply.len() - reply_start;
@@ -371,7 +376,7 @@ pub(crate) fn unblock_as_timed_out(core: &mut Core, id: SessionId) {
 /// Removes a session from the wait queues without a reply.
 pub(crate) fn forget_blocked(core: &mut Core, session: &mut Session) {
     if let Some(blocked) = session.blocked.take() {
-        stop_waiting(&mut core.shard, session.id, &blocked);
+        stop_waiting(&mut core.group, session.id, &blocked);
         session.blocked_call = BlockedCall::default();
     }
 }

@@ -10,9 +10,9 @@ use crate::client::forwarding::report::CallFlags;
 use crate::client::registry::{HandlerIndex, Registered, Run};
 use crate::client::replicas::Grouping;
 use crate::client::session::{ReplyMode, Session};
-use crate::node::clients::{monitor, publish, tracking};
 use crate::node::core::Core;
 use crate::node::log_space;
+use crate::node::push::{monitor, publish, tracking};
 use crate::node::sharding::series;
 use crate::platform::clock;
 use crate::platform::latency::Event;
@@ -104,7 +104,7 @@ pub(crate) fn execute(
             };
             let run = move |core: &mut Core, session: &mut Session| {
                 let (skip, reply) = (command.name_words, &mut session.out.reply);
-                let mut engine = core.shard.engine();
+                let mut engine = core.group.engine();
                 engine.execute(handler, arguments, skip, session.database, caller, reply)
             };
             let outcome = if log_space::is_tight(core) {
@@ -113,7 +113,7 @@ pub(crate) fn execute(
                 run(core, session)
             };
             if let Some(block) = outcome.block {
-                blocking::block(&mut core.shard, session, *block, arguments);
+                blocking::block(&mut core.group, session, *block, arguments);
             }
             (outcome.need, outcome.error)
         }
@@ -126,11 +126,11 @@ pub(crate) fn execute(
         }
     };
     let reply_bytes = session.out.reply.len().saturating_sub(reply_start);
-    if is_in_atomic_block && !core.shard.keyspace().notices.is_empty() {
+    if is_in_atomic_block && !core.group.keyspace().notices.is_empty() {
         // These precede whatever the next command of the block publishes.
         publish::notifications(core);
     }
-    if core.shard.keyspace().changed.any() {
+    if core.group.keyspace().changed.any() {
         tracking::note_changed_keys(core, Some(session.id));
     }
     if let Some(options) = &session.tracking {
@@ -169,7 +169,7 @@ fn run_server_handler(
         session.out.reply.truncate(reply_start);
         session.out.reply.error(error.text(core.compatibility()));
     }
-    let observed_seq = core.shard.keyspace().observed.take_need();
+    let observed_seq = core.group.keyspace().observed.take_need();
     (
         std::mem::take(&mut session.need).max(observed_seq),
         result.err(),
@@ -247,7 +247,7 @@ fn is_confined(core: &Core, session: &Session, command: &Registered, arguments: 
     if session.user.is_unrestricted() {
         return false;
     }
-    let scope = DatabaseScope::new(core.shard.keyspace(), session.database);
+    let scope = DatabaseScope::new(core.group.keyspace(), session.database);
     match command.spec.unnamed_keys {
         UnnamedKeys::None => false,
         UnnamedKeys::ReadsAny => !session
@@ -255,7 +255,7 @@ fn is_confined(core: &Core, session: &Session, command: &Registered, arguments: 
             .permissions()
             .reads_all_keys(command, arguments, scope),
         UnnamedKeys::Linked(find) => {
-            let linked = find(core.shard.keyspace(), session.database, arguments);
+            let linked = find(core.group.keyspace(), session.database, arguments);
             let permissions = session.user.permissions();
             !linked.is_empty()
                 && !permissions.allows_linked_keys(command, arguments, scope, &linked)

@@ -6,11 +6,12 @@
 
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::session::Session;
-use crate::node::clients::{publish, push, replicas, tracking};
 use crate::node::core::Core;
-use crate::node::forward::reply;
-use crate::shard::group_commit;
-use crate::shard::replication::Phase;
+use crate::node::push;
+use crate::node::push::{publish, replicas, tracking};
+use crate::node::routing::reply;
+use crate::raft_group::group_commit;
+use crate::raft_group::replication::Phase;
 
 /// Queues the session's reply behind the commit of batch `required_seq`, and propagates what the
 /// command caused.
@@ -25,21 +26,21 @@ pub(crate) fn end_command(core: &mut Core, session: &mut Session, required_seq: 
 
 #[inline]
 fn hold_reply(core: &mut Core, session: &mut Session, required_seq: u64) {
-    let required_seq = match core.shard.phase() {
+    let required_seq = match core.group.phase() {
         // Any reply reveals what its user may do, so it also depends on the last ACL change.
-        Phase::Leading => required_seq.max(core.shard.keyspace().dirty.need_of_users()),
+        Phase::Leading => required_seq.max(core.group.keyspace().dirty.need_of_users()),
         // A follower executes committed entries only.
         Phase::Following => 0,
         _ => required_seq,
     };
-    let committed = core.shard.committed();
+    let committed = core.group.committed();
     let is_blocked = session.blocked.is_some();
     let starts_waiting = match &session.passed {
         None if is_blocked => session
             .out
             .finish_as(FrameKind::Waits, required_seq, committed),
         None => session.out.finish(required_seq, committed),
-        Some(_) => reply::hold(&mut core.shard, session, required_seq),
+        Some(_) => reply::hold(&mut core.group, session, required_seq),
     };
     if starts_waiting {
         core.clients.await_commit(required_seq, session.id);
@@ -56,27 +57,27 @@ pub(crate) fn propagate(core: &mut Core) {
         push::end_atomic_block(core, None);
     }
     replicas::feed(core);
-    if !core.shard.keyspace().discarded.is_empty() {
-        let discarded = std::mem::take(&mut core.shard.keyspace_mut().discarded);
+    if !core.group.keyspace().discarded.is_empty() {
+        let discarded = std::mem::take(&mut core.group.keyspace_mut().discarded);
         core.process.lazy_free_mut().free(discarded);
     }
-    if !core.shard.keyspace().notices.is_empty() {
+    if !core.group.keyspace().notices.is_empty() {
         publish::notifications(core);
     }
-    if core.shard.keyspace().changed.any() {
+    if core.group.keyspace().changed.any() {
         tracking::note_changed_keys(core, None);
     }
     if core.clients.tracking().has_due() {
         tracking::send_invalidations(core);
     }
-    if !core.shard.replication().effects.is_empty() {
-        group_commit::on_effects(&mut core.shard);
+    if !core.group.replication().effects.is_empty() {
+        group_commit::on_effects(&mut core.group);
     }
 }
 
 /// Sends the replies whose batches have committed, and resumes writers that were parked.
 pub(crate) fn release_committed(core: &mut Core) {
-    let replication = core.shard.replication();
+    let replication = core.group.replication();
     if !replication.may_serve() {
         return;
     }

@@ -11,13 +11,13 @@ use super::{admission, assertion, backpressure, blocking, call, completion, once
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Run};
 use crate::client::session::{Closing, NO_COMMAND, Session};
-use crate::node::clients::push;
 use crate::node::core::Core;
-use crate::node::forward::{route, send};
+use crate::node::push;
+use crate::node::routing::{route, send};
 use crate::node::sharding::strangers::{self, Objection};
 use crate::node::sharding::{self, moves, strict};
-use crate::shard::replication::Phase;
-use crate::shard::{Shard, watch};
+use crate::raft_group::replication::Phase;
+use crate::raft_group::{RaftGroup, watch};
 
 /// What the connection does after a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,7 +139,7 @@ fn run_in_cluster_mode(
     let mut checked = strict::check(core, session, command, arguments);
     if core.sharding.moves.is_pausing()
         && moves::clients::parks(core, session, (command, arguments), &mut checked)
-        || core.shard.keyspace().is_staging()
+        || core.group.keyspace().is_staging()
             && moves::clients::parks_flush(core, session, (command, arguments), &mut checked)
     {
         return Flow::Park;
@@ -153,7 +153,7 @@ fn run_in_cluster_mode(
             }
             if is_transaction {
                 session.transaction = None;
-                watch::clear(&mut core.shard, session);
+                watch::clear(&mut core.group, session);
             }
             refuse(core, session, &Refusal::Cluster(error.into()))
         }
@@ -188,7 +188,7 @@ fn run_admitted(
     // 3. On a follower, forward the command to the leader.
     if (session.upstream.is_some()
         || session.is_forwarded()
-        || core.shard.phase() != Phase::Leading)
+        || core.group.phase() != Phase::Leading)
         && let Some(flow) = route::route(core, session, command, arguments)
     {
         return flow;
@@ -209,8 +209,8 @@ fn run_admitted(
     let executed = call::execute_top_level(core, session, command, arguments);
 
     // 7. Check that no other leader can have made the reply stale.
-    let is_stale = may_be_stale(&core.shard, session, command, executed.required_seq);
-    if is_stale && is_repeatable(&core.shard, command) {
+    let is_stale = may_be_stale(&core.group, session, command, executed.required_seq);
+    if is_stale && is_repeatable(&core.group, command) {
         // A quorum may be about to renew the lease. If not, this node steps down soon.
         session.out.reply.truncate(reply_start);
         core.clients.park(session.id);
@@ -227,7 +227,7 @@ fn run_admitted(
     let flow = finish_executed(core, session, command, reply_start, required_seq);
 
     // 9. Serve the clients that were blocked on the keys that it changed.
-    if core.shard.keyspace().interest.any_touched() && !core.execution.scripts().is_busy() {
+    if core.group.keyspace().interest.any_touched() && !core.execution.scripts().is_busy() {
         blocking::serve_touched_keys(core);
         push::deliver_pending(core, session);
     }
@@ -236,17 +236,22 @@ fn run_admitted(
 
 /// Whether a reply needs the leader lease, and this node does not hold it. A reply that waits for
 /// a batch needs no lease: the commit of that batch proves the leadership.
-fn may_be_stale(shard: &Shard, session: &Session, command: &Registered, required_seq: u64) -> bool {
+fn may_be_stale(
+    group: &RaftGroup,
+    session: &Session,
+    command: &Registered,
+    required_seq: u64,
+) -> bool {
     !command.has(Flags::LOCAL)
         && session.blocked.is_none()
-        && required_seq <= shard.committed()
-        && !shard.replication().may_serve()
+        && required_seq <= group.committed()
+        && !group.replication().may_serve()
 }
 
 /// Whether a command that changed no data on the leader had no other effect either, so that it
 /// can run again.
-pub(super) fn is_repeatable(shard: &Shard, command: &Registered) -> bool {
-    shard.phase() == Phase::Leading
+pub(super) fn is_repeatable(group: &RaftGroup, command: &Registered) -> bool {
+    group.phase() == Phase::Leading
         && (matches!(command.run, Run::Engine(_)) || command.has(Flags::REPEATABLE))
 }
 
@@ -258,7 +263,7 @@ pub(crate) fn refuse_if_stale(
     reply_start: usize,
     required_seq: u64,
 ) -> u64 {
-    if required_seq > core.shard.committed() || !core.shard.replication().awaits_lease() {
+    if required_seq > core.group.committed() || !core.group.replication().awaits_lease() {
         return required_seq;
     }
     session.out.reply.truncate(reply_start);
@@ -329,7 +334,7 @@ fn reject(core: &mut Core, session: &mut Session, arguments: &[&[u8]], refusal: 
     if matches!(found, Found::Command(command) if command.has(Flags::RUNS_TRANSACTION)) {
         // As in Redis, a refused EXEC answers EXECABORT even outside a transaction.
         session.transaction = None;
-        watch::clear(&mut core.shard, session);
+        watch::clear(&mut core.group, session);
         return refuse(core, session, &Refusal::ExecRefused(Box::new(refusal)));
     }
     refuse(core, session, &refusal)

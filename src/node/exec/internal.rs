@@ -8,9 +8,9 @@ use holdfast_formats::rdb::{Compression, DumpWriter};
 use holdfast_resp::{Protocol, Reply};
 
 use crate::client::registry::Run;
-use crate::node::clients::acl;
 use crate::node::core::Core;
-use crate::shard::Shard;
+use crate::node::users;
+use crate::raft_group::RaftGroup;
 
 /// What an import does with the existing data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,20 +28,20 @@ pub enum Present {
 pub fn import(core: &mut Core, from: &Replacement, present: Present) -> Result<(), CommandError> {
     if present == Present::Flushed {
         execute(core, DatabaseIndex(0), &[b"FLUSHALL"])?;
-        record(&mut core.shard, &[b"FUNCTION", b"FLUSH"])?;
+        record(&mut core.group, &[b"FUNCTION", b"FLUSH"])?;
     }
     let source = from.keyspace();
     for library in source.scripts.libraries() {
         record(
-            &mut core.shard,
+            &mut core.group,
             &[b"FUNCTION", b"LOAD", b"REPLACE", &library.code],
         )?;
     }
     for (_, body) in source.scripts.scripts() {
-        record(&mut core.shard, &[b"SCRIPT", b"LOAD", body])?;
+        record(&mut core.group, &[b"SCRIPT", b"LOAD", body])?;
     }
     for (name, rules) in source.users.iter() {
-        acl::record_user(core, name, rules)?;
+        users::record_user(core, name, rules)?;
     }
     for number in 0..source.served_databases_count() {
         let database = DatabaseIndex(number);
@@ -82,7 +82,7 @@ pub fn execute(
     let Some(Run::Engine(handler)) = registry.command(name).map(|found| found.run) else {
         unreachable!("{name:?} is not an engine command");
     };
-    let mut engine = core.shard.engine();
+    let mut engine = core.group.engine();
     let mut reply = Reply::new(Protocol::Resp2);
     let outcome = engine.execute(handler, command, 1, database, Caller::default(), &mut reply);
     outcome.error.map_or(Ok(()), Err)
@@ -92,8 +92,8 @@ pub fn execute(
 ///
 /// # Errors
 /// The effect failed.
-pub(crate) fn record(shard: &mut Shard, command: &[&[u8]]) -> Result<u64, CommandError> {
-    let (mut engine, table) = shard.engine_with_replay_table();
+pub(crate) fn record(group: &mut RaftGroup, command: &[&[u8]]) -> Result<u64, CommandError> {
+    let (mut engine, table) = group.engine_with_replay_table();
     let Some((handler, skip)) = table.find(command) else {
         return Err(CommandError::Syntax);
     };

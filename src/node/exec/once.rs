@@ -22,12 +22,13 @@ use crate::client::acl::log::DenialContext;
 use crate::client::forwarding::report::CallFlags;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{OwnedCommand, Session};
-use crate::node::clients::{acl, monitor};
 use crate::node::core::Core;
 use crate::node::log_space;
+use crate::node::push::monitor;
 use crate::node::tasks::eviction::Headroom;
-use crate::shard::Shard;
-use crate::shard::replication::Phase;
+use crate::node::users;
+use crate::raft_group::RaftGroup;
+use crate::raft_group::replication::Phase;
 use record::{Record, Request};
 
 /// The number of arguments before the wrapped command: `ONCE key ttl-ms`.
@@ -96,27 +97,27 @@ pub(super) fn execute(
     };
     let attempt = match look_up(core, session, line, request) {
         Ok(Lookup::Missing(attempt)) => attempt,
-        Ok(Lookup::Replayed) => return (core.shard.keyspace().dirty.need_of_all(), None),
+        Ok(Lookup::Replayed) => return (core.group.keyspace().dirty.need_of_all(), None),
         Err(error) => {
             session.out.reply.error(error.to_string());
-            return (core.shard.keyspace().dirty.need_of_all(), Some(error));
+            return (core.group.keyspace().dirty.need_of_all(), Some(error));
         }
     };
 
     let reply_start = session.out.reply.len();
-    let effects_before = core.shard.replication().effects.count();
+    let effects_before = core.group.replication().effects.count();
     let executed = call::execute(core, session, command, arguments, caller);
     let waits_for_keys = command.has(Flags::BLOCKING)
         && session.blocked.is_some()
         && session.out.reply.len() == reply_start;
     if waits_for_keys {
         if !caller.has_waited {
-            wrap_blocked(&mut core.shard, session, &line[..PREFIX_LEN]);
+            wrap_blocked(&mut core.group, session, &line[..PREFIX_LEN]);
         }
         return (executed.required_seq, None);
     }
     count_wrapped(core, session, command, &executed);
-    let has_effects = core.shard.replication().effects.count() > effects_before;
+    let has_effects = core.group.replication().effects.count() > effects_before;
     let error = executed.error;
     let may_retry = |error| log_space::is_refusal(error) || !has_effects && is_refusal(core, error);
     if error.as_ref().is_some_and(may_retry) {
@@ -143,9 +144,9 @@ pub(crate) fn look_up_transaction(
     let registry = Rc::clone(core.execution.registry());
     // The user and the eviction policy may have changed since ONCE was queued.
     if let Found::Command(once) = registry.find(&line)
-        && let Err(denied) = acl::check(core, session, once, &line)
+        && let Err(denied) = users::check(core, session, once, &line)
     {
-        acl::log_denial_in(core, DenialContext::Multi, session, once, &line, denied);
+        users::log_denial_in(core, DenialContext::Multi, session, once, &line, denied);
         session.count_rejected(once);
         return Err(CommandError::OnceDenied(denied.text_at_exec()));
     }
@@ -154,7 +155,7 @@ pub(crate) fn look_up_transaction(
         protocol: session.out.reply.protocol(),
         digest: digest::of_transaction(&registry, &commands[1..]),
     };
-    session.need = core.shard.keyspace().dirty.need_of_all();
+    session.need = core.group.keyspace().dirty.need_of_all();
     look_up(core, session, &line, request).map(Some)
 }
 
@@ -169,7 +170,7 @@ fn look_up(
     let &[_, key, ttl_ms, ..] = line else {
         return Err(CommandError::Syntax);
     };
-    let Some(value) = value_at(&core.shard, session.database, key) else {
+    let Some(value) = value_at(&core.group, session.database, key) else {
         return Ok(Lookup::Missing(Attempt {
             database: session.database,
             key: key.into(),
@@ -196,8 +197,8 @@ fn look_up(
 }
 
 /// The unexpired value of a key. The lookup is neither a hit nor a miss in the statistics.
-fn value_at<'s>(shard: &'s Shard, database: DatabaseIndex, key: &[u8]) -> Option<ValueRef<'s>> {
-    let keyspace = shard.keyspace();
+fn value_at<'s>(group: &'s RaftGroup, database: DatabaseIndex, key: &[u8]) -> Option<ValueRef<'s>> {
+    let keyspace = group.keyspace();
     let entry = keyspace.stored(database, keyspace.key(key))?;
     (!entry.is_expired(keyspace.now_ms())).then(|| entry.value())
 }
@@ -217,13 +218,13 @@ pub(crate) fn complete(
         return 0;
     }
     // A node that steps down during a script discards the script's effects.
-    if core.shard.phase() != Phase::Leading {
+    if core.group.phase() != Phase::Leading {
         return 0;
     }
     // A script may have stored data under the key without declaring it. The data is kept, and it
     // makes a retry fail.
-    if value_at(&core.shard, attempt.database, &attempt.key).is_some() {
-        return core.shard.keyspace().dirty.need_of_all();
+    if value_at(&core.group, attempt.database, &attempt.key).is_some() {
+        return core.group.keyspace().dirty.need_of_all();
     }
     let out = &session.out.reply;
     let is_kept =
@@ -236,7 +237,7 @@ pub(crate) fn complete(
     let value = record.encode();
     let set: [&[u8]; 5] = [b"SET", &attempt.key, &value, b"PX", &attempt.ttl_ms];
     internal::execute(core, attempt.database, &set).expect("admission has checked the TTL");
-    core.shard.keyspace().dirty.filling()
+    core.group.keyspace().dirty.filling()
 }
 
 /// Whether an error means that the command could not start, so that a retry may run it.
@@ -253,7 +254,7 @@ const fn is_refusal(core: &Core, error: &CommandError) -> bool {
 
 /// Turns the command that has just blocked back into a ONCE line. It also waits for the record's
 /// key, since another attempt may complete first.
-fn wrap_blocked(shard: &mut Shard, session: &mut Session, prefix: &[&[u8]]) {
+fn wrap_blocked(group: &mut RaftGroup, session: &mut Session, prefix: &[&[u8]]) {
     let (Some(blocked), Some(&key)) = (&mut session.blocked, prefix.get(1)) else {
         return;
     };
@@ -262,8 +263,8 @@ fn wrap_blocked(shard: &mut Shard, session: &mut Session, prefix: &[&[u8]]) {
         line.splice(..0, prefix.iter().map(|&argument| argument.into()));
     }
     let database = blocked.database;
-    shard.keyspace_mut().interest.register(database, key);
-    shard.blocked_mut().add_key(session.id, database, key);
+    group.keyspace_mut().interest.register(database, key);
+    group.blocked_mut().add_key(session.id, database, key);
     // Last, so that `Caller::woken_by` still indexes the command's own keys.
     blocked.keys.push(key.into());
 }

@@ -219,7 +219,7 @@ pub(crate) const fn sandbox_limits(config: &Config) -> Limits {
 pub(crate) fn known_flags(core: &Core, sha: &ScriptSha) -> Option<ScriptFlags> {
     let of_loaded = |body: &Arc<[u8]>| ScriptFlags::of_script(body).ok();
     let loaded = || {
-        core.shard
+        core.group
             .keyspace()
             .scripts
             .script(sha)
@@ -250,20 +250,20 @@ pub(crate) fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
     let limits = sandbox_limits(&core.config);
     core.execution
         .scripts_mut()
-        .take(Kind::Function, limits, Dialect::of(core.shard.keyspace()))
+        .take(Kind::Function, limits, Dialect::of(core.group.keyspace()))
         .map_err(run::error)
 }
 
 /// Loads the libraries that log replay, a rollback or a snapshot has changed, and those that failed
 /// to load under other settings.
 pub(crate) fn sync_libraries(core: &mut Core) -> Result<(), CommandError> {
-    let (libraries, keyspace) = (&core.execution.scripts().libraries, core.shard.keyspace());
+    let (libraries, keyspace) = (&core.execution.scripts().libraries, core.group.keyspace());
     let limits = sandbox_limits(&core.config);
     if !libraries.needs_sync(&keyspace.scripts, limits, Dialect::of(keyspace)) {
         return Ok(());
     }
     with_vm(core, |core, vm| {
-        let store = &core.shard.keyspace().scripts;
+        let store = &core.group.keyspace().scripts;
         core.execution.scripts_mut().libraries.sync(store, vm);
         Ok(())
     })

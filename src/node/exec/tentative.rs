@@ -7,9 +7,9 @@ use holdfast_engine::command::{Flags, Group};
 use super::atomic::{self, Scope};
 use crate::client::registry::Registered;
 use crate::client::session::Session;
-use crate::node::clients::publish;
 use crate::node::core::Core;
 use crate::node::log_space::{self, NO_ROOM};
+use crate::node::push::publish;
 
 /// Lets `execute` run the command. Inside an open block, the error makes that block roll back.
 #[cold]
@@ -26,10 +26,10 @@ pub(super) fn run(
         return execute(core, session);
     }
     let reply_start = session.out.reply.len();
-    let bytes_before = core.shard.replication().effects.bytes();
+    let bytes_before = core.group.replication().effects.bytes();
     atomic::begin(core, Scope::TentativeCommand);
     let mut outcome = execute(core, session);
-    let has_effects = core.shard.replication().effects.bytes() > bytes_before;
+    let has_effects = core.group.replication().effects.bytes() > bytes_before;
     if !has_effects || log_space::unchecked_bytes(core) > 0 || log_space::has_room(core, 0) {
         atomic::commit(core, Scope::TentativeCommand);
         return outcome;
@@ -48,13 +48,13 @@ pub(super) fn run(
 /// Runs a read without the effects that the log has no space for, since its reply would wait for them.
 fn read(core: &mut Core, execute: impl FnOnce(&mut Core) -> Outcome) -> Outcome {
     let is_log_full = log_space::check_can_grow(core).is_err();
-    let is_reserve_spent = core.shard.replication().is_reserve_spent();
-    let keyspace = core.shard.keyspace_mut();
+    let is_reserve_spent = core.group.replication().is_reserve_spent();
+    let keyspace = core.group.keyspace_mut();
     let hid_only = keyspace.hides_only;
     keyspace.hides_only |= is_reserve_spent;
     keyspace.options.is_log_full = is_log_full;
     let outcome = execute(core);
-    let keyspace = core.shard.keyspace_mut();
+    let keyspace = core.group.keyspace_mut();
     keyspace.hides_only = hid_only;
     keyspace.options.is_log_full = false;
     outcome

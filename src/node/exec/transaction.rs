@@ -15,11 +15,11 @@ use crate::client::acl::log::DenialContext;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{OwnedCommand, Session};
-use crate::node::clients::acl;
 use crate::node::core::Core;
 use crate::node::log_space;
+use crate::node::users;
 use crate::platform::allocator;
-use crate::shard::watch;
+use crate::raft_group::watch;
 
 /// What a queued argument counts for in addition to its bytes.
 const ARGUMENT_OVERHEAD_BYTES: usize = 16;
@@ -62,7 +62,7 @@ pub(crate) fn queue(
     let bytes_max = core.config.transactions.queued_bytes_max;
     let selected = match arguments {
         [_, index] if command.full_name == "select" => {
-            core.shard.keyspace().database_named(index).ok()
+            core.group.keyspace().database_named(index).ok()
         }
         _ => None,
     };
@@ -89,10 +89,10 @@ pub(crate) fn queue(
 
 /// Whether a key that the session watches has changed or expired.
 pub(crate) fn is_watch_violated(core: &mut Core, session: &Session) -> bool {
-    if core.shard.keyspace().interest.any_touched() {
+    if core.group.keyspace().interest.any_touched() {
         blocking::serve_touched_keys(core);
     }
-    watch::is_violated(&core.shard, session)
+    watch::is_violated(&core.group, session)
 }
 
 /// Runs the queued commands of a transaction, and writes its reply.
@@ -117,7 +117,7 @@ pub(crate) fn execute(core: &mut Core, session: &mut Session, commands: Vec<Owne
         commands,
         next: 0,
         queued_bytes,
-        effects_bytes_before: core.shard.replication().effects.bytes(),
+        effects_bytes_before: core.group.replication().effects.bytes(),
         is_atomic,
         grown_bytes: 0,
         required_seq: 0,
@@ -260,7 +260,7 @@ impl Progress {
         }
         // Queuing bounds the commands that are logged verbatim. SORT, SPOP or a script may log far
         // more.
-        let in_batch = core.shard.replication().effects.bytes();
+        let in_batch = core.group.replication().effects.bytes();
         let written = in_batch.saturating_sub(self.effects_bytes_before);
         if written > core.config.transactions.effects_bytes_max
             && inspect::may_write(core, command, arguments)
@@ -285,11 +285,11 @@ fn check_permission(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Result<(), String> {
-    let Err(denied) = acl::check(core, session, command, arguments) else {
+    let Err(denied) = users::check(core, session, command, arguments) else {
         return Ok(());
     };
     let context = DenialContext::Multi;
-    acl::log_denial_in(core, context, session, command, arguments, denied);
+    users::log_denial_in(core, context, session, command, arguments, denied);
     Err(format!(
         "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. \
          This command is no longer allowed for the following reason: {}",

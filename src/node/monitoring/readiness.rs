@@ -8,8 +8,8 @@ use holdfast_raft::Status;
 
 use crate::node::core::Core;
 use crate::node::sharding;
-use crate::shard::loading;
-use crate::shard::replication::Phase;
+use crate::raft_group::loading;
+use crate::raft_group::replication::Phase;
 
 /// Checks that this node can serve.
 pub(super) fn check(core: &Core, status: &Status, raft: &RaftState) -> Result<(), NotReady> {
@@ -18,7 +18,7 @@ pub(super) fn check(core: &Core, status: &Status, raft: &RaftState) -> Result<()
         return fail("stopping", "the node is shutting down");
     }
     check_replication(core, status, raft)?;
-    if core.transfers.is_loading_import() {
+    if core.jobs.is_loading_import() {
         fail(
             "loading",
             "an import or a full sync from the primary is being loaded",
@@ -48,10 +48,10 @@ pub(super) fn check(core: &Core, status: &Status, raft: &RaftState) -> Result<()
 }
 
 fn check_replication(core: &Core, status: &Status, raft: &RaftState) -> Result<(), NotReady> {
-    let (shard, replication) = (&core.shard, core.shard.replication());
+    let (group, replication) = (&core.group, core.group.replication());
     let fail = |code, message: String| Err(NotReady::new(code, message));
-    let snapshot = shard.loading().snapshot_read();
-    if shard.phase() == Phase::Loading && snapshot.done < snapshot.total {
+    let snapshot = group.loading().snapshot_read();
+    if group.phase() == Phase::Loading && snapshot.done < snapshot.total {
         let percent = snapshot.percent();
         return fail(
             "loading",
@@ -66,13 +66,13 @@ fn check_replication(core: &Core, status: &Status, raft: &RaftState) -> Result<(
         let message = format!("only {up_count} of {voters_count} voters can be reached");
         return fail("no-quorum", message);
     }
-    let is_leaderless = shard.has_lacked_leader_for(std::time::Duration::ZERO)
+    let is_leaderless = group.has_lacked_leader_for(std::time::Duration::ZERO)
         && !replication.is_about_to_lead()
         && !core.config.cluster.is_empty();
     let fsync = status.wal.sync_running;
     let probes = &core.process.topology().probes;
     let leader = raft.leader.and_then(|id| probes.description(id));
-    match shard.phase() {
+    match group.phase() {
         Phase::Leading if fsync > core.config.http.stall_max && replication.is_log_full() => {
             fail("disk", "a write is waiting for disk space".to_owned())
         }
@@ -98,7 +98,7 @@ fn check_replication(core: &Core, status: &Status, raft: &RaftState) -> Result<(
             "the node is stepping down as leader".to_owned(),
         ),
         Phase::Loading | Phase::Following => {
-            let percent = loading::log_replayed(shard).percent();
+            let percent = loading::log_replayed(group).percent();
             fail(
                 "loading",
                 format!("the log is being replayed: {percent:.0}% done"),

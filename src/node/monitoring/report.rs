@@ -15,7 +15,7 @@ use crate::client::stats::Stats;
 use crate::node::core::Core;
 use crate::node::topology;
 use crate::platform::{allocator, clock};
-use crate::shard::Shard;
+use crate::raft_group::RaftGroup;
 
 /// The error codes that have a counter of their own. A script can make a code of any text, even of
 /// a value, so all others are counted together.
@@ -49,7 +49,7 @@ const ERROR_CODES: &[&str] = &[
 
 pub(super) fn build(core: &mut Core) -> Report {
     let write_refusal = write_refusal(core);
-    let status = core.shard.raft().status();
+    let status = core.group.raft().status();
     let raft = cluster::raft(core, &status);
     Report {
         not_ready: readiness::check(core, &status, &raft).err(),
@@ -57,9 +57,9 @@ pub(super) fn build(core: &mut Core) -> Report {
         raft,
         clients: clients(core),
         data: data(core),
-        storage: storage(&core.shard, &status),
+        storage: storage(&core.group, &status),
         history: history(core),
-        writes: write_times(&core.shard),
+        writes: write_times(&core.group),
         sharding: cluster::sharding(core),
         events: cluster::events(core),
     }
@@ -81,7 +81,7 @@ fn clients(core: &Core) -> Clients {
     let mut clients = Clients {
         connected_count: core.clients.sessions().len() as u64,
         connected_count_max: core.config.clients_max as u64,
-        blocked_count: core.shard.blocked().sessions_count() as u64,
+        blocked_count: core.group.blocked().sessions_count() as u64,
         accepted_count: stats.connections,
         rejected_count: stats.connections_rejected,
         received_bytes: stats.traffic.received_bytes,
@@ -119,7 +119,7 @@ fn errors(stats: &Stats) -> Vec<(&'static str, u64)> {
 }
 
 fn data(core: &Core) -> Data {
-    let keyspace = core.shard.keyspace();
+    let keyspace = core.group.keyspace();
     Data {
         keys_count: keyspace.keys_count(),
         expired_count: keyspace.stats.expired,
@@ -130,16 +130,16 @@ fn data(core: &Core) -> Data {
     }
 }
 
-fn storage(shard: &Shard, status: &Status) -> Storage {
-    let saves = &shard.snapshots().facts;
+fn storage(group: &RaftGroup, status: &Status) -> Storage {
+    let saves = &group.snapshots().facts;
     Storage {
         log_bytes: status.wal.disk_bytes,
         log_written_bytes: status.wal.written_bytes,
         fsync_running_seconds: status.wal.sync_running.as_secs_f64(),
         snapshots_count: saves.saves_count,
-        snapshot_failures_count: shard.snapshots().failures_count(),
+        snapshot_failures_count: group.snapshots().failures_count(),
         has_snapshot_failed: !saves.last_succeeded,
-        is_snapshot_running: shard.snapshots().underway_for().is_some(),
+        is_snapshot_running: group.snapshots().underway_for().is_some(),
         last_snapshot: saves.last_published.as_ref().map(|last| Snapshot {
             at_seconds: saves.last_save_seconds,
             bytes: last.bytes,
@@ -149,7 +149,7 @@ fn storage(shard: &Shard, status: &Status) -> Storage {
 }
 
 fn history(core: &Core) -> History {
-    let status = core.shard.snapshots().history_status();
+    let status = core.group.snapshots().history_status();
     History {
         state: status.state.name(),
         target_seconds: core.config.history.window.as_secs(),
@@ -159,8 +159,8 @@ fn history(core: &Core) -> History {
     }
 }
 
-pub(super) fn history_forecast(shard: &Shard) -> HistoryForecast {
-    let status = shard.snapshots().history_status();
+pub(super) fn history_forecast(group: &RaftGroup) -> HistoryForecast {
+    let status = group.snapshots().history_status();
     let mut forecast = HistoryForecast::default();
     forecast.outlook = status.outlook.name();
     forecast.seconds = status.forecast.seconds;
@@ -169,15 +169,15 @@ pub(super) fn history_forecast(shard: &Shard) -> HistoryForecast {
     forecast
 }
 
-fn write_times(shard: &Shard) -> WriteTimes {
+fn write_times(group: &RaftGroup) -> WriteTimes {
     let histogram = |durations: &Durations| Histogram {
         buckets: durations.buckets().collect(),
         seconds: durations.total().as_secs_f64(),
     };
-    let times = shard.replication().batch_times();
+    let times = group.replication().batch_times();
     WriteTimes {
         execute: histogram(&times.execute),
-        fsync: histogram(&shard.raft().wal().sync_durations()),
+        fsync: histogram(&group.raft().wal().sync_durations()),
         commit: histogram(&times.commit),
     }
 }

@@ -10,7 +10,7 @@ use super::MemberHealth;
 use super::alarm::{Alarm, Edge};
 use crate::node::core::Core;
 use crate::node::journal::Journal;
-use crate::shard::replication::Phase;
+use crate::raft_group::replication::Phase;
 
 /// How long a member must be down, after the failure detector has said so.
 const DOWN_AFTER: Duration = Duration::from_secs(1);
@@ -53,7 +53,7 @@ struct View<'a> {
 
 impl View<'_> {
     fn scaled(&self, time: Duration) -> Duration {
-        self.core.shard.raft().scale_timeout(time)
+        self.core.group.raft().scale_timeout(time)
     }
 }
 
@@ -119,7 +119,7 @@ impl Reports {
         match alarm.update(member.is_down, view.scaled(delay), view.now) {
             None => {}
             Some(Edge::Raised) => {
-                let nodes = view.core.shard.raft().membership().nodes;
+                let nodes = view.core.group.raft().membership().nodes;
                 let address = nodes.get(&id).map_or("", |node| node.address.as_str());
                 journal.warn(format!(
                     "node {id} is unreachable at {address}: restart it or check the network; if \
@@ -147,17 +147,17 @@ impl Reports {
     }
 
     fn report_quorum(&mut self, view: &View<'_>, journal: &mut Journal) {
-        let (status, shard) = (view.status, &view.core.shard);
+        let (status, group) = (view.status, &view.core.group);
         let voters = view.members.iter().filter(|member| member.is_voter);
         let down: Vec<u64> = voters.filter(|it| it.is_down).map(|it| it.id).collect();
         let voters_count = status.voters.len();
         let up_count = voters_count.saturating_sub(down.len());
         let is_minority = up_count <= voters_count / 2;
         // Raft is asked, because a node that is loading has not applied its events yet.
-        let is_heard = shard.raft().leader_silence() < shard.raft().leader_timeout();
+        let is_heard = group.raft().leader_silence() < group.raft().leader_timeout();
         let has_leader = status.leader.is_some_and(|id| id == status.id || is_heard);
-        let has_quorum = shard.phase() == Phase::Leading || has_leader && !is_minority;
-        self.had_quorum |= has_quorum && shard.phase() != Phase::Loading;
+        let has_quorum = group.phase() == Phase::Leading || has_leader && !is_minority;
+        self.had_quorum |= has_quorum && group.phase() != Phase::Loading;
         let delay = if self.had_quorum {
             LASTING_AFTER
         } else {
@@ -192,9 +192,9 @@ impl Reports {
             let term = view.status.term;
             journal.keep(format!("node {leader} leads in term {term}"));
         }
-        let phase = view.core.shard.phase();
+        let phase = view.core.group.phase();
         let is_applied = view.status.applied_index >= self.committed_index;
-        let is_loading = view.core.transfers.is_loading_import();
+        let is_loading = view.core.jobs.is_loading_import();
         if !self.was_ready && phase == Phase::Following && is_applied && !is_loading {
             self.was_ready = true;
             journal.info(format!(

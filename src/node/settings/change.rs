@@ -19,11 +19,11 @@ use super::{announce, are_replicated, log, refresh};
 use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::permissions::Permissions;
 use crate::client::session::Session;
-use crate::node::clients::acl;
 use crate::node::core::Core;
 use crate::node::listeners;
 use crate::node::log_space;
-use crate::shard::replication::Phase;
+use crate::node::users;
+use crate::raft_group::replication::Phase;
 
 /// An option's name and value.
 pub(crate) type Pair<'a> = [&'a [u8]; 2];
@@ -65,15 +65,15 @@ pub(crate) fn is_logged(core: &Core, name: &[u8]) -> bool {
 /// Whether this follower of a new cluster has yet to apply the batch that enables replicated
 /// settings. Its leader has executed that batch already.
 fn awaits_first_batch(core: &Core) -> bool {
-    let shard = &core.shard;
-    shard.phase() == Phase::Following
-        && !shard.replication().has_batches()
-        && shard.format_levels().directory() >= FormatLevel::TWO.0
+    let group = &core.group;
+    group.phase() == Phase::Following
+        && !group.replication().has_batches()
+        && group.format_levels().directory() >= FormatLevel::TWO.0
 }
 
 /// Once the Raft log holds the default user, `requirepass` is that user's password there.
 fn is_logged_password(core: &Core, name: &[u8]) -> bool {
-    name.eq_ignore_ascii_case(PASSWORD) && core.shard.keyspace().users.rules(DEFAULT_USER).is_some()
+    name.eq_ignore_ascii_case(PASSWORD) && core.group.keyspace().users.rules(DEFAULT_USER).is_some()
 }
 
 /// CONFIG SET. If the replicated options cannot be logged, they change on this node only.
@@ -113,9 +113,9 @@ pub(crate) fn set(
         warn_of_missing_quorum(core, names());
     }
     if let Some(permissions) = password {
-        acl::record_user(core, DEFAULT_USER, &permissions.text())?;
+        users::record_user(core, DEFAULT_USER, &permissions.text())?;
     }
-    acl::refresh_users(core, Some(session));
+    users::refresh_users(core, Some(session));
     Ok(())
 }
 
@@ -130,7 +130,7 @@ pub(crate) fn set_local(
 ) -> Result<(), CommandError> {
     let changed = validate_local(core, session, pairs)?;
     install(core, pairs, changed)?;
-    acl::refresh_users(core, Some(session));
+    users::refresh_users(core, Some(session));
     Ok(())
 }
 
@@ -165,10 +165,10 @@ pub(crate) fn unset(
 
 /// Why this node cannot write to the Raft log, if it cannot.
 fn log_obstacle(core: &Core) -> Option<&'static str> {
-    let replication = core.shard.replication();
-    if core.shard.phase() == Phase::Loading && replication.live_leader().is_some() {
+    let replication = core.group.replication();
+    if core.group.phase() == Phase::Loading && replication.live_leader().is_some() {
         Some("this node is loading its data")
-    } else if core.shard.phase() != Phase::Leading {
+    } else if core.group.phase() != Phase::Leading {
         Some("there is no quorum")
     } else if replication.is_log_full() || replication.is_quorum_out_of_space() {
         Some("there is no disk space for the Raft log")
@@ -197,7 +197,7 @@ fn applies_to_all_nodes<'a>(
 
 /// Refuses values that a node of an older version would skip, so that a failover would undo them.
 fn check_format_level(core: &Core, values: &Values) -> Result<(), CommandError> {
-    let level = core.shard.keyspace().format_level();
+    let level = core.group.keyspace().format_level();
     let mut values = values.iter();
     values.try_for_each(|(name, value)| level.require(options::level_of_value(name, value)))
 }
@@ -218,8 +218,8 @@ fn warn_of_missing_quorum<'a>(core: &Core, names: impl Iterator<Item = &'a [u8]>
     // At format level 1, a follower always changes only itself.
     let is_usual = core.config.cluster.is_empty()
         || !are_replicated(core)
-            && core.shard.phase() == Phase::Following
-            && core.shard.replication().live_leader().is_some();
+            && core.group.phase() == Phase::Following
+            && core.group.replication().live_leader().is_some();
     if let Some(reason) = log_obstacle(core)
         && !names.is_empty()
         && !is_usual
@@ -261,7 +261,7 @@ fn new_password(
     if changed.passwords == core.config.passwords {
         return Ok(None);
     }
-    if core.shard.phase() != Phase::Leading {
+    if core.group.phase() != Phase::Leading {
         return Err(refused(
             name,
             "the default user is in the Raft log, and there is no leader",

@@ -12,7 +12,7 @@ use holdfast_engine::options::Compatibility;
 use tracing::{info, warn};
 
 use crate::node::core::Core;
-use crate::shard::replication::Phase;
+use crate::raft_group::replication::Phase;
 use crate::storage::marker::Marker;
 
 const RISK: &str = "the modes pass a script's numbers to commands as different text, so a script \
@@ -24,12 +24,12 @@ pub(super) fn track(core: &mut Core) {
     if own.recorded_mode == Some(mode) {
         return;
     }
-    let is_known = own.replay == Replay::Done || core.shard.phase() == Phase::Leading;
+    let is_known = own.replay == Replay::Done || core.group.phase() == Phase::Leading;
     // A run for `--export` executes no script.
     if !is_known || core.config.once.export.is_some() {
         return;
     }
-    let had_data = core.shard.replication().started_with_log() && !core.shard.keyspace().is_empty();
+    let had_data = core.group.replication().started_with_log() && !core.group.keyspace().is_empty();
     if own.recorded_mode.is_none() && had_data {
         compare_with_last_run(core, mode);
     }
@@ -49,7 +49,7 @@ fn compare_with_last_run(core: &Core, mode: Compatibility) {
         );
     } else if is_recorded(mode) {
         // Nothing has changed.
-    } else if mode.is_eight() && core.shard.keyspace().format_level() == FormatLevel::ONE {
+    } else if mode.is_eight() && core.group.keyspace().format_level() == FormatLevel::ONE {
         warn!(
             "this data is from release 0.1.0, which behaved like holdfast-compatibility 7, and \
              this node has 8; {RISK}; set the option to 7 unless the node has run with 8 since, \

@@ -31,8 +31,8 @@ fn finish(core: &mut Core, id: SessionId, number: u64, outcome: &Result<Answer, 
     if session.is_none_or(|session| session.commands_count != number) {
         return;
     }
-    let required_seq = match core.shard.leading_term() {
-        Some(_) => core.shard.keyspace().dirty.need_of_all(),
+    let required_seq = match core.group.leading_term() {
+        Some(_) => core.group.keyspace().dirty.need_of_all(),
         None => 0,
     };
     match outcome {

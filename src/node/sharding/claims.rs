@@ -27,9 +27,9 @@ const INTERRUPTED: &str = "TRYAGAIN this node cannot write now; nothing was chan
 
 /// Whether this shard's claims were made by another cluster.
 pub(super) fn are_unverified(core: &Core) -> bool {
-    let map = core.shard.keyspace().slots.as_ref();
+    let map = core.group.keyspace().slots.as_ref();
     let record = map.and_then(|map| map.shards.get(map.shard));
-    record.is_some_and(|it| it.group != sharding::group_id(&core.shard) && it.state.is_live())
+    record.is_some_and(|it| it.group != sharding::group_id(&core.group) && it.state.is_live())
 }
 
 /// Fences a node that starts to lead, unless its claims are verified.
@@ -42,7 +42,7 @@ pub(super) fn check(core: &mut Core) {
 
 /// Lifts the fence of a former leader whose successor has verified the claims.
 pub(super) fn review(core: &mut Core) {
-    if core.sharding.is_fenced && core.shard.leading_term().is_none() {
+    if core.sharding.is_fenced && core.group.leading_term().is_none() {
         core.sharding.is_fenced = are_unverified(core);
     }
 }
@@ -61,7 +61,7 @@ pub(crate) fn adopt(core: &mut Core, saved: &SlotMap) {
         shard = map.shard,
         "this group replaces a lost shard; writes since its backup are lost"
     );
-    sharding::log(&mut core.shard, map);
+    sharding::log(&mut core.group, map);
     // Shards that were added after the backup can reach this one only from now on.
     sharding::strangers::start(core);
     sharding::start_leading(core);
@@ -166,15 +166,15 @@ fn overlaps<'a>(
 /// have forgotten keeps the keys, because there is no other copy.
 pub(super) fn give_up(core: &mut Core, lost: &[SlotRange]) {
     for range in lost {
-        let Some(mut map) = core.shard.keyspace().slots.clone() else {
+        let Some(mut map) = core.group.keyspace().slots.clone() else {
             return;
         };
-        let keys_in = |slot| core.shard.keyspace().slot_len(DatabaseIndex(0), slot);
+        let keys_in = |slot| core.group.keyspace().slot_len(DatabaseIndex(0), slot);
         let keys: usize = (range.first..=range.last).map(keys_in).sum();
         error!(%range, keys, "ALARM: these slots belong to another shard; dropping an outdated claim");
         map.assign(*range);
         let is_forgotten = sharding::is_retired(&map);
-        sharding::log(&mut core.shard, map);
+        sharding::log(&mut core.group, map);
         clients::on_give(core, range.first..=range.last);
         clients::on_done(core);
         if !is_forgotten {
@@ -186,7 +186,7 @@ pub(super) fn give_up(core: &mut Core, lost: &[SlotRange]) {
 
 fn delete_keys(core: &mut Core, slot: u16) {
     let database = DatabaseIndex(0);
-    let entries = core.shard.keyspace().iter_slot(database, slot);
+    let entries = core.group.keyspace().iter_slot(database, slot);
     let keys: Vec<Box<[u8]>> = entries.map(|entry| entry.key().into()).collect();
     for key in keys {
         internal::execute(core, database, &[b"UNLINK", &key]).expect("UNLINK takes any key");
@@ -282,14 +282,14 @@ async fn ask_all(shared: &Shared, gone: &[u32]) -> Result<Vec<SlotMap>, String> 
 }
 
 fn next_unasked(core: &Core, asked: &[SlotMap], gone: &[u32]) -> Option<u32> {
-    let mut shards = sharding::other_shards(core.shard.keyspace().slots.as_ref()?);
+    let mut shards = sharding::other_shards(core.group.keyspace().slots.as_ref()?);
     shards.find(|shard| !gone.contains(shard) && asked.iter().all(|it| it.shard != *shard))
 }
 
 /// The map, if this node may change it on the strength of these answers.
 fn current_map(core: &Core, asked: &[SlotMap], gone: &[u32]) -> Option<SlotMap> {
     let may_change = sharding::may_log(core) && next_unasked(core, asked, gone).is_none();
-    core.shard.keyspace().slots.clone().filter(|_| may_change)
+    core.group.keyspace().slots.clone().filter(|_| may_change)
 }
 
 #[cfg(test)]

@@ -159,17 +159,17 @@ pub(crate) async fn lacks_password(shared: &Shared, address: &str) -> bool {
 pub(crate) async fn committed(shared: &Shared) -> bool {
     let (term, required_seq, commits) = {
         let core = shared.borrow();
-        let required_seq = core.shard.keyspace().dirty.need_of_all();
+        let required_seq = core.group.keyspace().dirty.need_of_all();
         let commits = Rc::clone(&core.sharding.links.commits);
-        (core.shard.leading_term(), required_seq, commits)
+        (core.group.leading_term(), required_seq, commits)
     };
     loop {
         {
-            let shard = &shared.borrow().shard;
-            if term.is_none() || shard.leading_term() != term {
+            let group = &shared.borrow().group;
+            if term.is_none() || group.leading_term() != term {
                 return false;
             }
-            if shard.committed() >= required_seq && shard.replication().may_serve() {
+            if group.committed() >= required_seq && group.replication().may_serve() {
                 return true;
             }
         }
@@ -182,7 +182,7 @@ fn peer_command<'a>(arguments: &[&'a [u8]]) -> Vec<&'a [u8]> {
 }
 
 fn destination(core: &Core, shard: u32) -> Option<Destination> {
-    let map = core.shard.keyspace().slots.as_ref()?;
+    let map = core.group.keyspace().slots.as_ref()?;
     let deployment = map.deployment;
     map.shards
         .get(shard)
@@ -190,7 +190,7 @@ fn destination(core: &Core, shard: u32) -> Option<Destination> {
 }
 
 fn timeout(core: &Core) -> Duration {
-    let raft = core.shard.raft();
+    let raft = core.group.raft();
     raft.scale_timeout(core.config.sharding.link_timeout)
 }
 

@@ -19,7 +19,7 @@ use super::peers::{self, report::NodeReport};
 use super::{ownerless, strangers};
 use crate::node::core::Core;
 use crate::node::topology;
-use crate::shard::replication::Phase;
+use crate::raft_group::replication::Phase;
 
 /// What a node says about itself, in JSON. An empty text or a port of 0 is not set.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -108,7 +108,7 @@ impl Description {
             client_ipv6: options.client_ipv6.clone(),
             offset: topology::replication_offset(core),
             lags: BTreeMap::new(),
-            is_stepping_down: core.shard.phase() == Phase::Frozen,
+            is_stepping_down: core.group.phase() == Phase::Frozen,
             leads_alone: strangers::leads_alone(core),
             needs_login: (!users.is_loading).then(|| !users.default_user().is_passwordless()),
         }
@@ -117,7 +117,7 @@ impl Description {
     /// The description of a member of this group.
     pub(crate) fn of_member(core: &Core, id: u64, node: &Node) -> Self {
         match core.process.topology().probes.description(id) {
-            _ if id == core.shard.raft().id() => Self::own(core),
+            _ if id == core.group.raft().id() => Self::own(core),
             Some(description) => description.clone(),
             None => Self::listed(&node.client_address),
         }
@@ -148,7 +148,7 @@ impl Member {
             is_down: false,
         };
         Self {
-            is_myself: id == core.shard.raft().id(),
+            is_myself: id == core.group.raft().id(),
             ..Self::reported(core, stream, &report)
         }
     }
@@ -216,13 +216,13 @@ fn ip_for_client(core: &Core, description: &Description, local: Option<IpAddr>) 
 impl Members {
     /// The members, for the client on `stream`.
     pub(crate) fn new(core: &Core, stream: &Stream) -> Self {
-        let (raft, topology) = (core.shard.raft(), core.process.topology());
+        let (raft, topology) = (core.group.raft(), core.process.topology());
         let (status, mut nodes) = (raft.status(), raft.membership().nodes);
         // A node that has not joined yet, or was removed, still has a line for itself.
         nodes.entry(raft.id()).or_insert_with(|| Node {
             address: String::new(),
             client_address: String::new(),
-            dir_id: core.shard.replication().owner().log_id,
+            dir_id: core.group.replication().owner().log_id,
         });
         let candidates = [
             leader_id(core),
@@ -309,7 +309,7 @@ fn last_known(view: Option<&peers::View>, node: &ShardNode) -> NodeReport {
 
 /// The error that sends the client on `stream` to the shard that owns a slot.
 pub(crate) fn redirect(core: &Core, stream: &Stream, slot: u16) -> ClusterError {
-    let map = core.shard.keyspace().slots.as_ref();
+    let map = core.group.keyspace().slots.as_ref();
     if let Some(reason) = map.and_then(|map| why_unserved(core, map, slot)) {
         return ClusterError::Refused(format!("CLUSTERDOWN {reason}").into());
     }
@@ -331,8 +331,8 @@ fn why_unserved(core: &Core, map: &SlotMap, slot: u16) -> Option<String> {
 
 /// The leader, which may be this node.
 pub(crate) fn leader_id(core: &Core) -> Option<u64> {
-    match core.shard.phase() {
-        Phase::Leading => Some(core.shard.raft().id()),
-        _ => core.shard.replication().live_leader().map(|(id, _)| *id),
+    match core.group.phase() {
+        Phase::Leading => Some(core.group.raft().id()),
+        _ => core.group.replication().live_leader().map(|(id, _)| *id),
     }
 }

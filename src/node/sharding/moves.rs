@@ -27,7 +27,7 @@ use crate::node::exec::completion;
 use crate::node::log_space;
 use crate::node::topology;
 use crate::platform::{clock, random};
-use crate::shard::replication::Phase;
+use crate::raft_group::replication::Phase;
 use clients::Pause;
 
 /// How often the task checks whether it may write again.
@@ -115,7 +115,7 @@ impl Moves {
 /// This shard is busy, does not own the slot at that epoch, or does not know the target.
 pub(crate) fn start(core: &mut Core, order: Order) -> Result<u16, MoveError> {
     check_available(core)?;
-    let keyspace = core.shard.keyspace();
+    let keyspace = core.group.keyspace();
     let map = keyspace.slots.as_ref().ok_or(MoveError::Malformed)?;
     let (range, Order { first, epoch, .. }) = (map.range_of(order.first), order);
     if range.owner != map.shard || range.epoch != epoch {
@@ -181,7 +181,7 @@ pub(crate) fn stage(core: &Core) -> Option<&'static str> {
     if let Some(attempt) = moves.attempt {
         return Some(attempt.stage);
     }
-    let in_flight = moves.decision.filter(|it| it.1 > core.shard.committed());
+    let in_flight = moves.decision.filter(|it| it.1 > core.group.committed());
     match (open_move(core).map(|open| open.side), in_flight) {
         (Some(Side::Giving), Some((Step::Give, _))) => Some("give"),
         (Some(Side::Giving), _) => Some("finish"),
@@ -226,7 +226,7 @@ pub(crate) async fn run(shared: Shared) {
     loop {
         let (attempt, open) = {
             let core = shared.borrow();
-            let open = open_move(&core).filter(|_| core.shard.phase() == Phase::Leading);
+            let open = open_move(&core).filter(|_| core.group.phase() == Phase::Leading);
             (core.sharding.moves.attempt, open)
         };
         if let Some(attempt) = attempt {
@@ -263,7 +263,7 @@ fn check_available(core: &mut Core) -> Result<(), MoveError> {
     let held_until = core.sharding.moves.held_until;
     let reason = if held_until.is_some_and(|until| clock::now() < until) {
         "a backup is running"
-    } else if core.is_receiving_data() || core.transfers.is_loading_import() {
+    } else if core.is_receiving_data() || core.jobs.is_loading_import() {
         "an import is running"
     } else if super::is_fenced(core) {
         "it is verifying its slots"
@@ -285,14 +285,14 @@ fn check_writable(core: &mut Core) -> Result<(), MoveError> {
 
 /// Waits until this leader may change the data. Returns false if it stops leading first.
 async fn writable(shared: &Shared) -> bool {
-    let term = shared.borrow().shard.leading_term();
+    let term = shared.borrow().group.leading_term();
     loop {
         {
             let core = shared.borrow();
-            if term.is_none() || core.shard.leading_term() != term {
+            if term.is_none() || core.group.leading_term() != term {
                 return false;
             }
-            if core.shard.replication().may_serve() && !core.is_quiesced() {
+            if core.group.replication().may_serve() && !core.is_quiesced() {
                 return true;
             }
         }
@@ -313,7 +313,7 @@ fn is_overtaken(core: &Core, open: OpenMove, epoch_min: u64) -> bool {
 
 /// Executes and logs a step.
 fn log(core: &mut Core, step: Step, open: OpenMove) {
-    let engine = core.shard.engine();
+    let engine = core.group.engine();
     moves::log(engine.keyspace, engine.effects, step, open);
     if matches!(step, Step::Give | Step::Take) {
         core.sharding.moves.decision = Some((step, engine.keyspace.dirty.filling()));
@@ -322,7 +322,7 @@ fn log(core: &mut Core, step: Step, open: OpenMove) {
 }
 
 const fn slot_map(core: &Core) -> Option<&SlotMap> {
-    core.shard.keyspace().slots.as_ref()
+    core.group.keyspace().slots.as_ref()
 }
 
 fn open_move(core: &Core) -> Option<OpenMove> {

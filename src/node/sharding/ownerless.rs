@@ -12,7 +12,7 @@ use crate::node::core::Core;
 
 /// On the leader, notes the losses that another shard's committed map proves.
 pub(super) fn note(core: &mut Core, theirs: &SlotMap) {
-    let Some(map) = &core.shard.keyspace().slots else {
+    let Some(map) = &core.group.keyspace().slots else {
         return;
     };
     let hints = theirs.ranges().iter().filter(|it| it.owner == map.shard);
@@ -27,7 +27,7 @@ pub(super) fn note(core: &mut Core, theirs: &SlotMap) {
 
 /// The ranges without an owner, each with the shard that has lost it. They may overlap.
 pub(crate) fn known(core: &Core) -> Vec<SlotRange> {
-    let Some(map) = &core.shard.keyspace().slots else {
+    let Some(map) = &core.group.keyspace().slots else {
         return Vec::new();
     };
     let reported = peers::views(core).flat_map(|(shard, view)| {

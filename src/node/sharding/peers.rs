@@ -78,7 +78,7 @@ pub(crate) fn differing_count(core: &Core) -> usize {
 /// The peer addresses of a shard, the likeliest leader first. Some may occur twice.
 pub(crate) fn addresses(core: &Core, shard: u32) -> Vec<String> {
     let view = view(core, shard);
-    let map = core.shard.keyspace().slots.as_ref();
+    let map = core.group.keyspace().slots.as_ref();
     let record = map.and_then(|map| map.shards.get(shard));
     let reported = view.iter().flat_map(|view| &view.nodes);
     let logged = record.iter().flat_map(|record| &record.nodes);
@@ -122,7 +122,7 @@ pub(crate) async fn run(shared: Shared) {
 
 /// The other shards, in ascending order.
 fn others(core: &Core) -> Vec<Destination> {
-    let Some(map) = &core.shard.keyspace().slots else {
+    let Some(map) = &core.group.keyspace().slots else {
         return Vec::new();
     };
     let deployment = map.deployment;
@@ -132,7 +132,7 @@ fn others(core: &Core) -> Vec<Destination> {
 }
 
 fn update_digests(core: &mut Core) {
-    let (keyspace, digests) = (core.shard.keyspace(), &mut core.sharding.peers.digests);
+    let (keyspace, digests) = (core.group.keyspace(), &mut core.sharding.peers.digests);
     let Some(map) = &keyspace.slots else {
         return;
     };

@@ -51,7 +51,7 @@ pub(crate) fn refusal(text: impl Into<Box<str>>) -> ClusterError {
 
 /// A new plan.
 pub(crate) fn draft(core: &Core, kind: PlanKind) -> Plan {
-    Plan::draft(random_u64(), kind, core.shard.keyspace().now_ms())
+    Plan::draft(random_u64(), kind, core.group.keyspace().now_ms())
 }
 
 /// On the leader, logs a plan.
@@ -78,14 +78,14 @@ pub(crate) fn start(core: &mut Core, plan: Plan) -> Result<(), ClusterError> {
 }
 
 fn log_started(core: &mut Core, map: SlotMap) {
-    sharding::log(&mut core.shard, map);
+    sharding::log(&mut core.group, map);
     core.sharding.plans.note.clear();
     core.sharding.plans.started.notify_one();
 }
 
 /// Gives new shards their share, now or after the running plan.
 pub(crate) fn rebalance_after_add(core: &mut Core) {
-    let map = core.shard.keyspace().slots.clone();
+    let map = core.group.keyspace().slots.clone();
     let Some(mut map) = map.filter(|_| can_log(core)) else {
         warn!("cannot start the rebalance now; run SHARD REBALANCE");
         return;
@@ -102,15 +102,15 @@ pub(crate) fn rebalance_after_add(core: &mut Core) {
 /// Whether a request that has already been admitted may log. Unlike a background task, it does not
 /// yield to backpressure.
 fn can_log(core: &Core) -> bool {
-    core.shard.leading_term().is_some()
+    core.group.leading_term().is_some()
         && !core.execution.scripts().is_busy()
-        && !core.shard.leadership().holds_commands()
-        && !core.shard.replication().is_log_full()
+        && !core.group.leadership().holds_commands()
+        && !core.group.replication().is_log_full()
 }
 
 /// On the leader, cancels the running plan if it is `wanted`. The current move finishes.
 pub(crate) fn cancel(core: &mut Core, wanted: impl Fn(&Plan) -> bool) -> bool {
-    let Some(mut map) = core.shard.keyspace().slots.clone() else {
+    let Some(mut map) = core.group.keyspace().slots.clone() else {
         return false;
     };
     let is_wanted = |plan: &Plan| plan.is_running() && wanted(plan);
@@ -118,7 +118,7 @@ pub(crate) fn cancel(core: &mut Core, wanted: impl Fn(&Plan) -> bool) -> bool {
         return false;
     }
     end(core, &mut map, PlanState::Cancelled, "");
-    sharding::log(&mut core.shard, map);
+    sharding::log(&mut core.group, map);
     true
 }
 
@@ -133,7 +133,7 @@ fn end(core: &Core, map: &mut SlotMap, state: PlanState, reason: &str) {
     } else {
         info!(kind, state = state.name(), reason, "the plan has ended");
     }
-    plan.end(state, reason, core.shard.keyspace().now_ms());
+    plan.end(state, reason, core.group.keyspace().now_ms());
     if plan.is_followed_by_rebalance && state != PlanState::Cancelled {
         *plan = draft(core, PlanKind::Rebalance);
     }
@@ -174,7 +174,7 @@ pub(crate) fn serve(core: &mut Core, request: &[&[u8]]) -> Result<Answer, String
         _ if !can_log(core) => Err("TRYAGAIN this shard cannot write now".to_owned()),
         [b"CANCEL"] => Ok(Answer::Integer(cancel(core, |_| true).into())),
         [b"REMOVE"] => {
-            let map = core.shard.keyspace().slots.as_ref();
+            let map = core.group.keyspace().slots.as_ref();
             let plan = map.and_then(|map| map.plan.as_ref());
             if !plan.is_some_and(|plan| plan.is_running() && plan.kind == PlanKind::Remove) {
                 let plan = draft(core, PlanKind::Remove);
@@ -195,7 +195,7 @@ pub(crate) async fn ask(
     let served = {
         let core = &mut *shared.borrow_mut();
         let is_here = sharding::slot_map(core).is_some_and(|map| map.shard == shard)
-            && core.shard.replication().may_serve()
+            && core.group.replication().may_serve()
             && !core.execution.scripts().is_busy();
         is_here.then(|| {
             let answer = serve(core, request);

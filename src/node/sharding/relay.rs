@@ -53,13 +53,13 @@ impl Queue {
 
 /// Whether there is another shard to relay to.
 pub(crate) fn is_needed(core: &Core) -> bool {
-    let map = core.shard.keyspace().slots.as_ref();
+    let map = core.group.keyspace().slots.as_ref();
     map.is_some_and(|map| super::other_shards(map).next().is_some())
 }
 
 /// On the leader, queues a message that a client has published.
 pub(crate) fn publish(core: &mut Core, channel: &[u8], payload: &[u8]) {
-    let (relay, term) = (&mut core.sharding.relay, core.shard.leading_term());
+    let (relay, term) = (&mut core.sharding.relay, core.group.leading_term());
     if std::mem::replace(&mut relay.term, term) != term {
         relay.dropped_count += std::mem::take(&mut relay.fresh).messages.len() as u64;
     }
@@ -85,7 +85,7 @@ pub(crate) async fn run(shared: Shared) {
         let (fresh, is_of_this_term) = {
             let core = &mut *shared.borrow_mut();
             let relay = &mut core.sharding.relay;
-            let is_of_this_term = relay.term == core.shard.leading_term();
+            let is_of_this_term = relay.term == core.group.leading_term();
             (std::mem::take(&mut relay.fresh), is_of_this_term)
         };
         if is_of_this_term && link::committed(&shared).await {
@@ -103,7 +103,7 @@ fn distribute(shared: &Shared, messages: &[Message]) {
         core.config.sharding.relay_bytes_max,
     );
     for shard in core
-        .shard
+        .group
         .keyspace()
         .slots
         .iter()

@@ -12,7 +12,7 @@ const LABEL_QUERIES: [&str; 4] = ["ts.mget", "ts.mrange", "ts.mrevrange", "ts.qu
 /// The error for a label query that could miss series of other shards.
 #[cold]
 pub(crate) fn refusal(core: &Core, command: &Registered) -> Option<CommandError> {
-    let map = core.shard.keyspace().slots.as_ref()?;
+    let map = core.group.keyspace().slots.as_ref()?;
     if core.config.sharding.answers_series_per_shard || !LABEL_QUERIES.contains(&command.full_name)
     {
         return None;

@@ -23,7 +23,7 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::inspect;
 use crate::platform::clock;
-use crate::shard::replication::Phase;
+use crate::raft_group::replication::Phase;
 
 /// The page that says what to do.
 pub(crate) const RUNBOOK: &str = "docs/runbooks/lost-shard.md";
@@ -93,7 +93,7 @@ fn end_of_wait(core: &Core, extra_polls: usize) -> Instant {
 
 /// The other shards that may be up, and may know that this node's map is outdated.
 fn uncompared(core: &Core) -> impl Iterator<Item = u32> {
-    let map = core.shard.keyspace().slots.iter();
+    let map = core.group.keyspace().slots.iter();
     map.flat_map(super::other_shards).filter(|shard| {
         let is_down = peers::view(core, *shard).is_some_and(|view| view.is_down);
         !is_down && !core.sharding.evidence.compared.contains(shard)
@@ -122,7 +122,7 @@ pub(super) const fn note_replacement(core: &mut Core, map: &SlotMap) {
 pub(super) fn review(core: &mut Core) {
     let expected = unmet_expectation(core);
     // A node that loads, imports or catches up may yet turn out to be the shard.
-    let is_certain = core.shard.phase() == Phase::Leading && !core.transfers.is_loading_import();
+    let is_certain = core.group.phase() == Phase::Leading && !core.jobs.is_loading_import();
     let evidence = &mut core.sharding.evidence;
     evidence.polled_by.take_if(|by| *by <= clock::now());
     evidence.compared_by.take_if(|by| *by <= clock::now());
@@ -145,13 +145,13 @@ fn is_group_alone(core: &Core) -> bool {
     let probes = &core.process.topology().probes;
     let leader = members::leader_id(core).and_then(|id| probes.description(id));
     leads_alone(core)
-        || core.shard.replication().has_replayed_log() && leader.is_some_and(|it| it.leads_alone)
+        || core.group.replication().has_replayed_log() && leader.is_some_and(|it| it.leads_alone)
 }
 
 /// Whether this node leads a group that knows no other shard.
 pub(super) fn leads_alone(core: &Core) -> bool {
-    let map = core.shard.keyspace().slots.as_ref();
-    core.shard.phase() == Phase::Leading && map.is_none_or(super::is_alone)
+    let map = core.group.keyspace().slots.as_ref();
+    core.group.phase() == Phase::Leading && map.is_none_or(super::is_alone)
 }
 
 /// The shard that others expect here, unless the applied log shows this node to be that shard.
@@ -163,7 +163,7 @@ fn unmet_expectation(core: &Core) -> Option<Destination> {
 
 /// A shard that knows others serves only its own slots, so it may take over any address.
 fn is_stranger_to(core: &Core, to: Destination) -> bool {
-    core.shard.keyspace().slots.as_ref().is_none_or(|map| {
+    core.group.keyspace().slots.as_ref().is_none_or(|map| {
         let is_member = accept::is_here(core, to) && map.shards.get(map.shard).is_some();
         super::is_alone(map) && !is_member
     })
@@ -171,17 +171,17 @@ fn is_stranger_to(core: &Core, to: Destination) -> bool {
 
 /// Whether this leader knows no other shard, and has started too recently to have heard from one.
 pub(crate) fn awaits_polls(core: &Core) -> bool {
-    let (polled_by, shard) = (core.sharding.evidence.polled_by, &core.shard);
+    let (polled_by, group) = (core.sharding.evidence.polled_by, &core.group);
     polled_by.is_some_and(|by| clock::now() < by)
         && leads_alone(core)
-        && (super::is_on(core) || shard.raft().status().voters.len() < SLOW_START_VOTERS_MIN)
+        && (super::is_on(core) || group.raft().status().voters.len() < SLOW_START_VOTERS_MIN)
 }
 
 /// Whether this new leader still waits for the map of another shard.
 fn awaits_maps(core: &Core) -> bool {
     let compared_by = core.sharding.evidence.compared_by;
     compared_by.is_some_and(|by| clock::now() < by)
-        && core.shard.phase() == Phase::Leading
+        && core.group.phase() == Phase::Leading
         && uncompared(core).next().is_some()
 }
 

@@ -15,7 +15,7 @@ use crate::client::registry::{Found, Registered, Registry, Run};
 use crate::client::session::{Reads, Session};
 use crate::node::core::Core;
 use crate::node::exec::{blocking, inspect, once};
-use crate::shard::replication::Phase;
+use crate::raft_group::replication::Phase;
 
 /// The slot that everything checked so far belongs to.
 #[derive(Clone, Copy, Debug, Default)]
@@ -79,13 +79,13 @@ pub(crate) fn is_plainly_local(
     line: &[&[u8]],
 ) -> bool {
     let owns = |key: &[u8]| {
-        let map = core.shard.keyspace().slots.as_ref();
+        let map = core.group.keyspace().slots.as_ref();
         map.is_none_or(|map| map.owns_key(key))
     };
     command.has_one_key
         && session.transaction.is_none()
         && session.database == DatabaseIndex(0)
-        && core.shard.phase() == Phase::Leading
+        && core.group.phase() == Phase::Leading
         && !super::is_fenced(core)
         && !core.sharding.moves.is_pausing()
         && matches!(line, [_, key, ..] if owns(key))
@@ -161,12 +161,12 @@ pub(crate) fn refuse_blocked(core: &mut Core) {
 }
 
 fn is_foreign(core: &Core, slot: u16) -> bool {
-    let map = core.shard.keyspace().slots.as_ref();
+    let map = core.group.keyspace().slots.as_ref();
     map.is_some_and(|map| !map.owns(slot))
 }
 
 fn is_fenced_leader(core: &Core) -> bool {
-    super::is_fenced(core) && core.shard.phase() == Phase::Leading
+    super::is_fenced(core) && core.group.phase() == Phase::Leading
 }
 
 /// Checks that this node serves a command with keys in `slot`. Without a leader the command waits
@@ -179,10 +179,10 @@ fn check_node(
     slot: u16,
 ) -> Result<(), ClusterError> {
     // A command that was accepted before a failover follows the leader.
-    if core.shard.phase() == Phase::Leading || session.is_forwarded() || session.is_retrying {
+    if core.group.phase() == Phase::Leading || session.is_forwarded() || session.is_retrying {
         return Ok(());
     }
-    let Some((id, node)) = core.shard.replication().live_leader() else {
+    let Some((id, node)) = core.group.replication().live_leader() else {
         return Ok(());
     };
     let writes = || {

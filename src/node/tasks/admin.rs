@@ -17,11 +17,11 @@ use super::commit;
 use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion};
-use crate::node::forward::step_down;
+use crate::node::routing::step_down;
 use crate::platform::clock;
-use crate::shard::leadership::{self, TransferRequest, TransferStage};
-use crate::shard::replication::Phase;
-use crate::shard::{Shard, format_level};
+use crate::raft_group::leadership::{self, TransferRequest, TransferStage};
+use crate::raft_group::replication::Phase;
+use crate::raft_group::{RaftGroup, format_level};
 
 /// How long commands may wait for the earlier ones to commit.
 const DRAIN_MAX: Duration = Duration::from_secs(2);
@@ -35,7 +35,7 @@ const ABORTED: &str = "the transfer was aborted";
 
 /// Carries out leadership transfers, one at a time, until the process exits.
 pub(crate) async fn run_transfers(shared: Shared) {
-    let mut requests = shared.borrow_mut().shard.leadership_mut().take_requests();
+    let mut requests = shared.borrow_mut().group.leadership_mut().take_requests();
     while let Some(request) = requests.recv().await {
         let outcome = transfer(&shared, request).await;
         match &outcome {
@@ -43,12 +43,12 @@ pub(crate) async fn run_transfers(shared: Shared) {
             Err(error) => warn!(%error, "the leadership transfer failed"),
         }
         let core = &mut *shared.borrow_mut();
-        core.shard.leadership_mut().finish();
+        core.group.leadership_mut().finish();
         match request.requester {
             Some(id) if request.moves_requester && outcome.is_ok() => {
                 step_down::move_blocked_command(core, id);
             }
-            requester => core.shard.leadership().report(requester, outcome),
+            requester => core.group.leadership().report(requester, outcome),
         }
         core.clients.wake_parked_and_forwarding();
     }
@@ -57,11 +57,11 @@ pub(crate) async fn run_transfers(shared: Shared) {
 /// Transfers leadership before the process exits, if there is a successor.
 pub(crate) async fn transfer_before_exit(shared: &Shared) {
     // A FAILOVER may be waiting for a node that never answers.
-    shared.borrow_mut().shard.leadership_mut().abort();
-    poll_until(shared, |shard| !shard.leadership().is_transferring()).await;
+    shared.borrow_mut().group.leadership_mut().abort();
+    poll_until(shared, |group| !group.leadership().is_transferring()).await;
     {
-        let shard = &mut shared.borrow_mut().shard;
-        if shard.phase() != Phase::Leading || shard.replication().successors().is_empty() {
+        let group = &mut shared.borrow_mut().group;
+        if group.phase() != Phase::Leading || group.replication().successors().is_empty() {
             return;
         }
         // A command that does not commit in time would go unanswered either way.
@@ -69,9 +69,9 @@ pub(crate) async fn transfer_before_exit(shared: &Shared) {
             is_forced: true,
             ..TransferRequest::default()
         };
-        leadership::request_transfer(shard, request);
+        leadership::request_transfer(group, request);
     }
-    poll_until(shared, |shard| !shard.leadership().is_transferring()).await;
+    poll_until(shared, |group| !group.leadership().is_transferring()).await;
 }
 
 async fn transfer(shared: &Shared, request: TransferRequest) -> Result<(), ChangeError> {
@@ -79,7 +79,7 @@ async fn transfer(shared: &Shared, request: TransferRequest) -> Result<(), Chang
     let to = tokio::select! {
         biased;
         prepared = prepare(shared, request, began) => prepared?,
-        () = poll_until(shared, |shard| shard.leadership().is_aborted()) => {
+        () = poll_until(shared, |group| group.leadership().is_aborted()) => {
             return Err(refused(ABORTED));
         }
     };
@@ -87,9 +87,9 @@ async fn transfer(shared: &Shared, request: TransferRequest) -> Result<(), Chang
     change(shared, Change::Transfer { to }).await?;
     // The step-down arrives as an event in log order. Nothing may run here before it.
     let told = clock::now();
-    poll_until(shared, |shard| {
-        shard.phase() != Phase::Leading
-            || clock::elapsed(told) >= shard.raft().scale_timeout(STEP_DOWN_MAX)
+    poll_until(shared, |group| {
+        group.phase() != Phase::Leading
+            || clock::elapsed(told) >= group.raft().scale_timeout(STEP_DOWN_MAX)
     })
     .await;
     info!(to, took = ?clock::elapsed(began), "another node is the leader");
@@ -104,7 +104,7 @@ async fn prepare(
 ) -> Result<u64, ChangeError> {
     let to = find_successor(shared, request, began).await?;
     advance(shared, TransferStage::Draining)?;
-    let drain_max = shared.borrow().shard.raft().scale_timeout(DRAIN_MAX);
+    let drain_max = shared.borrow().group.raft().scale_timeout(DRAIN_MAX);
     let drain_max = request.timeout.unwrap_or(clock::elapsed(began) + drain_max);
     while !drain(&mut shared.borrow_mut()) {
         if clock::elapsed(began) >= drain_max {
@@ -127,7 +127,7 @@ async fn find_successor(
     loop {
         let candidates = match request.to {
             Some(to) => vec![to],
-            None => shared.borrow().shard.replication().successors(),
+            None => shared.borrow().group.replication().successors(),
         };
         let mut failure = refused("no other voter is reachable and has free disk space");
         for to in candidates {
@@ -136,7 +136,7 @@ async fn find_successor(
                 tried => return tried.map(|()| to),
             }
         }
-        let is_leading = shared.borrow().shard.phase() == Phase::Leading;
+        let is_leading = shared.borrow().group.phase() == Phase::Leading;
         if !is_leading || clock::elapsed(began) >= request.timeout.unwrap_or_default() {
             return Err(failure);
         }
@@ -148,26 +148,26 @@ async fn find_successor(
 fn drain(core: &mut Core) -> bool {
     commit::seal(core);
     let mut sessions = core.clients.sessions().iter();
-    core.shard.replication().uncommitted_bytes() == 0
+    core.group.replication().uncommitted_bytes() == 0
         && !core.execution.scripts().is_busy()
         && !sessions.any(|session| session.out.is_holding())
 }
 
 fn advance(shared: &Shared, stage: TransferStage) -> Result<(), ChangeError> {
-    let has_advanced = shared.borrow_mut().shard.leadership_mut().advance(stage);
+    let has_advanced = shared.borrow_mut().group.leadership_mut().advance(stage);
     has_advanced.then_some(()).ok_or_else(|| refused(ABORTED))
 }
 
 async fn change(shared: &Shared, change: Change) -> Result<(), ChangeError> {
     let (sender, outcome) = oneshot::channel();
     let report = move |changed| drop(sender.send(changed));
-    shared.borrow().shard.raft().change(change, report);
+    shared.borrow().group.raft().change(change, report);
     let outcome = outcome.await;
     outcome.unwrap_or_else(|_| Err(refused("this node is shutting down")))
 }
 
-async fn poll_until(shared: &Shared, is_done: impl Fn(&Shard) -> bool) {
-    while !is_done(&shared.borrow().shard) {
+async fn poll_until(shared: &Shared, is_done: impl Fn(&RaftGroup) -> bool) {
+    while !is_done(&shared.borrow().group) {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
@@ -178,10 +178,10 @@ fn refused(reason: &str) -> ChangeError {
 
 /// Answers the sessions that wait for a RAFT command, until the process exits.
 pub(crate) async fn run_answers(shared: Shared) {
-    let mut outcomes = shared.borrow_mut().shard.leadership_mut().take_outcomes();
+    let mut outcomes = shared.borrow_mut().group.leadership_mut().take_outcomes();
     while let Some((id, outcome)) = outcomes.recv().await {
         let core = &mut *shared.borrow_mut();
-        format_level::log_if_due(&mut core.shard);
+        format_level::log_if_due(&mut core.group);
         answer(core, id, outcome);
         completion::propagate(core);
         core.clients.wake_pending();
@@ -196,8 +196,8 @@ fn answer(core: &mut Core, id: SessionId, outcome: Result<(), ChangeError>) {
     let raft_error = |text: &str| CommandError::Raft(text.into()).to_string();
     let text = match outcome {
         Ok(()) if is_upgrading(core, id) => {
-            let keyspace = core.shard.keyspace();
-            if core.shard.phase() == Phase::Leading
+            let keyspace = core.group.keyspace();
+            if core.group.phase() == Phase::Leading
                 && keyspace.format_level() == FormatLevel::NEWEST
             {
                 let required_seq = keyspace.dirty.need_of_all();

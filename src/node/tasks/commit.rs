@@ -1,5 +1,5 @@
 //! The group commit task: seals the effects of one event-loop iteration into one batch, which is
-//! one log entry and one fsync. `shard::group_commit` holds the policy.
+//! one log entry and one fsync. `raft_group::group_commit` holds the policy.
 
 use std::future::poll_fn;
 use std::task::Poll;
@@ -9,10 +9,10 @@ use holdfast_raft::Events;
 
 use super::snapshot;
 use crate::client::session::Session;
-use crate::node::clients::{replicas, tracking};
 use crate::node::core::{Core, Shared};
+use crate::node::push::{replicas, tracking};
 use crate::platform::clock;
-use crate::shard::group_commit::{self, PollOutcome};
+use crate::raft_group::group_commit::{self, PollOutcome};
 
 /// How long the first write of a batch waits for others: about the time of one fsync.
 const LINGER_MAX: Duration = Duration::from_micros(500);
@@ -28,7 +28,7 @@ pub(crate) async fn run(shared: Shared) {
         poll_fn(|context| {
             let mut core = shared.borrow_mut();
             if core
-                .shard
+                .group
                 .group_commit_mut()
                 .register_sealer(context.waker())
             {
@@ -49,21 +49,21 @@ pub(crate) fn seal(core: &mut Core) {
         !core.execution.is_inside_command(),
         "a batch is sealed only between commands"
     );
-    core.shard.group_commit_mut().unschedule();
+    core.group.group_commit_mut().unschedule();
     replicas::feed(core);
     tracking::send_broadcasts(core);
-    core.shard.seal_batch();
+    core.group.seal_batch();
     let waiters_count = core.clients.commit_waiters_count();
-    group_commit::on_sealed(&mut core.shard, waiters_count);
+    group_commit::on_sealed(&mut core.group, waiters_count);
     snapshot::start_if_requested(core);
 }
 
 /// Ends a connection's time slice, in which it ran `commands_count` commands.
 pub(crate) fn end_time_slice(core: &mut Core, session: &mut Session, commands_count: usize) {
     let now = core.execution.command_began();
-    if group_commit::end_time_slice(&mut core.shard, session, commands_count, now) {
+    if group_commit::end_time_slice(&mut core.group, session, commands_count, now) {
         replicas::feed(core);
-        group_commit::seal_early(&mut core.shard);
+        group_commit::seal_early(&mut core.group);
     }
 }
 
@@ -77,7 +77,7 @@ async fn linger(shared: &Shared) {
             Some(bytes) if bytes > seen_bytes => (seen_bytes, grew) = (bytes, clock::now()),
             Some(_)
                 if clock::elapsed(grew) < WRITER_GAP_MAX
-                    && group_commit::awaits_writers(&shared.borrow().shard) =>
+                    && group_commit::awaits_writers(&shared.borrow().group) =>
             {
                 std::thread::yield_now();
             }
@@ -91,18 +91,18 @@ async fn linger(shared: &Shared) {
 
 /// The size of the open batch, if it could be sealed now and some client could still add to it.
 fn growable_batch_bytes(core: &Core) -> Option<usize> {
-    let replication = core.shard.replication();
+    let replication = core.group.replication();
     let may_grow = core.clients.commit_waiters_count() < core.clients.sessions().len();
     (may_grow && replication.may_seal()).then(|| replication.effects.bytes())
 }
 
 /// Waits until Raft has events.
 pub(crate) async fn await_events(shared: &Shared, events: &Events) {
-    let poll_begins = shared.borrow().shard.group_commit().poll_begins();
+    let poll_begins = shared.borrow().group.group_commit().poll_begins();
     // Busy-poll between the two groups of writers. A wake-up would move this thread to the
     // waker's CPU even when another CPU is idle.
-    let is_double_buffering = shared.borrow().shard.group_commit().is_double_buffering();
-    if is_double_buffering && group_commit::should_busy_poll(&mut shared.borrow_mut().shard) {
+    let is_double_buffering = shared.borrow().group.group_commit().is_double_buffering();
+    if is_double_buffering && group_commit::should_busy_poll(&mut shared.borrow_mut().group) {
         busy_poll(shared, events).await;
     }
     loop {
@@ -131,10 +131,10 @@ async fn busy_poll(shared: &Shared, events: &Events) {
         tokio::task::yield_now().await;
     };
     let mut core = shared.borrow_mut();
-    core.shard.group_commit_mut().record_busy_poll(outcome);
+    core.group.group_commit_mut().record_busy_poll(outcome);
 }
 
 fn is_worth_polling(core: &Core) -> bool {
     group_commit::are_few(core.clients.commit_waiters_count())
-        || core.shard.group_commit().is_double_buffering()
+        || core.group.group_commit().is_double_buffering()
 }

@@ -1,7 +1,7 @@
 //! The task that applies Raft's events in log order: commits, elections, rollbacks and snapshots
 //! from the leader. It releases the replies whose batches have committed.
 //!
-//! When this node stops leading, `forward::step_down` leaves each client in a state that the next
+//! When this node stops leading, `routing::step_down` leaves each client in a state that the next
 //! leader can continue from, or tells it that the outcome of its write is unknown.
 
 use holdfast_raft::{Event, Events};
@@ -9,18 +9,20 @@ use tracing::{error, info};
 
 use super::load::{self, StartupLoad};
 use super::{commit, eviction, snapshot};
-use crate::node::clients::{acl, pause, replicas, sentinel, tracking};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
+use crate::node::exec::pause;
 use crate::node::exec::scripts::suspended;
-use crate::node::forward::step_down;
-use crate::node::forward::trunk::resolve;
 use crate::node::process::Process;
+use crate::node::push::{replicas, sentinel, tracking};
+use crate::node::routing::step_down;
+use crate::node::routing::trunk::resolve;
+use crate::node::users;
 use crate::node::{settings, sharding, source};
-use crate::shard::leadership::TransferStage;
-use crate::shard::replication::{Change, ReplicationError};
-use crate::shard::snapshots::capture;
-use crate::shard::{clock, read_index};
+use crate::raft_group::leadership::TransferStage;
+use crate::raft_group::replication::{Change, ReplicationError};
+use crate::raft_group::snapshots::capture;
+use crate::raft_group::{clock, read_index};
 
 /// Loads the snapshot, if there is one, and then applies events until the process exits.
 pub(crate) async fn run(shared: Shared, mut events: Events, startup: Option<StartupLoad>) {
@@ -69,11 +71,11 @@ async fn apply_in_order(shared: &Shared, events: &mut Vec<Event>) -> Result<(), 
 }
 
 fn apply(core: &mut Core, events: &mut Vec<Event>) -> Result<(), ReplicationError> {
-    resolve::listen(&mut core.shard, core.clients.trunks());
+    resolve::listen(&mut core.group, core.clients.trunks());
     for event in events.drain(..) {
         let names_leader = matches!(event, Event::LeaderKnown { .. });
         let joins = matches!(event, Event::Joined(_));
-        let change = core.shard.apply(event)?;
+        let change = core.group.apply(event)?;
         on_change(core, change)?;
         if joins {
             source::sync(core);
@@ -82,18 +84,18 @@ fn apply(core: &mut Core, events: &mut Vec<Event>) -> Result<(), ReplicationErro
             on_leader_known(core);
         }
     }
-    resolve::take_logged(&mut core.shard, core.clients.trunks());
+    resolve::take_logged(&mut core.group, core.clients.trunks());
     resolve::announce_receipts_if_due(core);
     source::sync(core);
     settings::sync(core);
-    read_index::wake_caught_up(&mut core.shard, |id| core.clients.wake(id));
+    read_index::wake_caught_up(&mut core.group, |id| core.clients.wake(id));
     completion::release_committed(core);
-    if !core.shard.keyspace().discarded.is_empty() {
+    if !core.group.keyspace().discarded.is_empty() {
         completion::propagate(core);
     }
     replicas::feed(core);
-    if !core.shard.replication().effects.is_empty() {
-        core.shard.group_commit_mut().schedule();
+    if !core.group.replication().effects.is_empty() {
+        core.group.group_commit_mut().schedule();
     }
     snapshot::start_if_requested(core);
     Ok(())
@@ -102,10 +104,10 @@ fn apply(core: &mut Core, events: &mut Vec<Event>) -> Result<(), ReplicationErro
 /// Fences or resumes this leader according to its lease. Called by the cron task.
 pub(crate) fn check_lease(core: &mut Core) -> Result<(), ReplicationError> {
     // During a transfer the lease is given up on purpose, and commands wait for the outcome.
-    if core.shard.leadership().stage() == Some(TransferStage::Told) {
+    if core.group.leadership().stage() == Some(TransferStage::Told) {
         return Ok(());
     }
-    match core.shard.check_lease() {
+    match core.group.check_lease() {
         None => Ok(()),
         change => on_change(core, change),
     }
@@ -113,11 +115,11 @@ pub(crate) fn check_lease(core: &mut Core) -> Result<(), ReplicationError> {
 
 fn on_change(core: &mut Core, change: Option<Change>) -> Result<(), ReplicationError> {
     match change {
-        None | Some(Change::Committed) => capture::fix_position(&mut core.shard),
+        None | Some(Change::Committed) => capture::fix_position(&mut core.group),
         Some(Change::Leading) => start_leading(core),
         Some(Change::Frozen) => stop_leading(core)?,
         Some(Change::RolledBack) => {
-            capture::abort_if_uncommitted(&mut core.shard);
+            capture::abort_if_uncommitted(&mut core.group);
             sharding::moves::stop_leading(core);
             step_down::return_forwarded(core);
             suspended::discard(core);
@@ -128,7 +130,7 @@ fn on_change(core: &mut Core, change: Option<Change>) -> Result<(), ReplicationE
 }
 
 fn on_leader_known(core: &mut Core) {
-    if core.shard.replication().live_leader().is_some() {
+    if core.group.replication().live_leader().is_some() {
         // CLIENT PAUSE does not outlive the leadership in which it was issued.
         pause::end(core);
     }
@@ -141,20 +143,20 @@ fn start_leading(core: &mut Core) {
     settings::sync(core);
     source::sync(core);
     sharding::start_leading(core);
-    core.shard.keyspace_mut().hides_only = core.has_primary();
+    core.group.keyspace_mut().hides_only = core.has_primary();
     sentinel::announce_leader(core);
     core.clients.wake_parked_and_forwarding();
-    if clock::start_term(&mut core.shard, core.config.clock_ahead_max).is_err() {
+    if clock::start_term(&mut core.group, core.config.clock_ahead_max).is_err() {
         core.process
             .request_shutdown(1, "the system clock is too far ahead of the log");
     } else {
-        clock::log_record_if_due(&mut core.shard);
+        clock::log_record_if_due(&mut core.group);
     }
     core.tick();
-    crate::shard::format_level::log_if_due(&mut core.shard);
+    crate::raft_group::format_level::log_if_due(&mut core.group);
     eviction::on_limit_changed(core);
-    let keys = core.shard.keyspace().keys_count();
-    if let Err(error) = acl::record_configured_users(core) {
+    let keys = core.group.keyspace().keys_count();
+    if let Err(error) = users::record_configured_users(core) {
         error!(%error, "ALARM: cannot import the users from the configuration");
     }
     source::sync(core);
@@ -168,7 +170,7 @@ fn stop_leading(core: &mut Core) -> Result<(), ReplicationError> {
     step_down::return_forwarded(core);
     if core.execution.scripts().is_busy() {
         suspended::discard(core);
-        core.shard.discard_open_batch()?;
+        core.group.discard_open_batch()?;
     }
     sharding::moves::stop_leading(core);
     core.clients.close_replicas();
@@ -177,8 +179,8 @@ fn stop_leading(core: &mut Core) -> Result<(), ReplicationError> {
     tracking::invalidate_and_close_all(core);
     core.clients.wake_paused();
     // Watches belong to this term. EXEC must fail even if this node leads again by then.
-    core.shard.watches_mut().fail_all();
-    core.transfers.migrations_mut().abort_all();
+    core.group.watches_mut().fail_all();
+    core.jobs.migrations_mut().abort_all();
     source::sync(core);
     Ok(())
 }

@@ -14,14 +14,14 @@ use holdfast_engine::Engine;
 use holdfast_engine::keyspace::EvictionPolicy;
 use tokio::sync::Notify;
 
-use crate::node::clients::tracking;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion};
+use crate::node::push::tracking;
 use crate::platform::clock;
 use crate::platform::latency::Event;
-use crate::shard::Shard;
-use crate::shard::replication::Phase;
-use crate::shard::snapshots::capture;
+use crate::raft_group::RaftGroup;
+use crate::raft_group::replication::Phase;
+use crate::raft_group::snapshots::capture;
 
 /// How long eviction runs before clients are served again. Equal to a connection's time slice.
 const SLICE: Duration = Duration::from_micros(200);
@@ -82,7 +82,7 @@ pub(crate) fn on_limit_changed(core: &mut Core) {
             "maxmemory is below the memory use of an empty node, so no key can be stored"
         );
     }
-    core.process.eviction_mut().interim_bytes_max = counted_bytes(&core.shard);
+    core.process.eviction_mut().interim_bytes_max = counted_bytes(&core.group);
     core.process.eviction().backlog_begins.notify_one();
 }
 
@@ -103,7 +103,7 @@ pub(crate) async fn run(shared: Shared) {
             if shared.borrow().process.lazy_free().pending_count() > 0 {
                 has_freed.notified().await;
             }
-            if shared.borrow().shard.replication().is_full() {
+            if shared.borrow().group.replication().is_full() {
                 tokio::time::sleep(LOG_PAUSE).await;
             }
             // `yield_now` also polls the sockets before this task runs again.
@@ -115,12 +115,12 @@ pub(crate) async fn run(shared: Shared) {
 #[inline]
 fn must_evict(core: &Core) -> bool {
     is_over_limit(core)
-        && core.shard.phase() == Phase::Leading
+        && core.group.phase() == Phase::Leading
         && !core.is_quiesced()
         // A replica of a Redis server keeps exactly its primary's keys.
         && !core.has_primary()
         // The DELs would use up the log's reserve, and writes are refused anyway.
-        && !core.shard.replication().is_log_full()
+        && !core.group.replication().is_log_full()
 }
 
 #[inline]
@@ -147,7 +147,7 @@ fn begin_evicting(core: &mut Core) -> Headroom {
 
 /// Runs one slice of the task. Returns whether another is needed.
 fn continue_evicting(core: &mut Core) -> bool {
-    let bytes_before = counted_bytes(&core.shard).max(core.process.eviction().interim_bytes_max);
+    let bytes_before = counted_bytes(&core.group).max(core.process.eviction().interim_bytes_max);
     let mut headroom = Headroom::Enough;
     if must_evict(core) {
         core.tick();
@@ -157,7 +157,7 @@ fn continue_evicting(core: &mut Core) -> bool {
     core.process.eviction_mut().has_backlog = headroom == Headroom::Coming;
     if core.process.eviction().has_backlog {
         // Writers may use half of the freed memory.
-        let freed_bytes = bytes_before.saturating_sub(counted_bytes(&core.shard));
+        let freed_bytes = bytes_before.saturating_sub(counted_bytes(&core.group));
         let interim = &mut core.process.eviction_mut().interim_bytes_max;
         *interim = interim.saturating_sub(freed_bytes / 2);
         headroom = headroom_during_backlog(core);
@@ -204,11 +204,11 @@ fn evict_one(core: &mut Core) -> Option<Headroom> {
     if !is_above(core, core.config.maxmemory) {
         return Some(Headroom::Enough);
     }
-    if is_freeing || core.shard.replication().is_full() {
+    if is_freeing || core.group.replication().is_full() {
         return Some(Headroom::Coming);
     }
     let (policy, samples) = (core.config.maxmemory_policy, core.config.maxmemory_samples);
-    let Engine { keyspace, effects } = core.shard.engine();
+    let Engine { keyspace, effects } = core.group.engine();
     let evicted = keyspace.evict_one(effects, policy, samples);
     completion::propagate(core);
     // Until the broadcast is sent, the tracking table keeps the name of the key.
@@ -218,28 +218,28 @@ fn evict_one(core: &mut Core) -> Option<Headroom> {
 
 fn is_above(core: &Core, bytes_max: usize) -> bool {
     // The first test is the cheaper one.
-    crate::platform::allocator::used_bytes() > bytes_max && counted_bytes(&core.shard) > bytes_max
+    crate::platform::allocator::used_bytes() > bytes_max && counted_bytes(&core.group) > bytes_max
 }
 
 /// The memory that counts against `maxmemory`.
-pub(crate) fn counted_bytes(shard: &Shard) -> usize {
+pub(crate) fn counted_bytes(group: &RaftGroup) -> usize {
     // Read this first. In the other order, memory that the log frees in between would count as data
     // and cause evictions.
-    let uncounted = uncounted_bytes(shard);
+    let uncounted = uncounted_bytes(group);
     crate::platform::allocator::used_bytes().saturating_sub(uncounted)
 }
 
 /// The memory that does not count against `maxmemory`, because eviction would not reduce it: the
 /// log's copies of recent entries, held push messages, replica streams, and the key copies that a
 /// snapshot has yet to write (Redis does not count a fork's either). Each has its own limit.
-pub(crate) fn uncounted_bytes(shard: &Shard) -> usize {
-    log_bytes(shard) + crate::platform::allocator::exempt_bytes() + capture::backlog_bytes(shard)
+pub(crate) fn uncounted_bytes(group: &RaftGroup) -> usize {
+    log_bytes(group) + crate::platform::allocator::exempt_bytes() + capture::backlog_bytes(group)
 }
 
 /// The log's memory. The batches in flight and the cached tail are both suffixes of the log and
 /// share their bytes, so only the longer one counts.
-fn log_bytes(shard: &Shard) -> usize {
-    let replication = shard.replication();
+fn log_bytes(group: &RaftGroup) -> usize {
+    let replication = group.replication();
     let in_flight = replication.in_flight_bytes();
     replication.uncommitted_bytes() - in_flight + in_flight.max(replication.raft().log_tail_bytes())
 }

@@ -16,9 +16,9 @@ use crate::client::keys;
 use crate::client::registry::Registered;
 use crate::client::replicas::Grouping;
 use crate::client::session::Session;
-use crate::node::clients::push;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion, inspect};
+use crate::node::push;
 use crate::platform::clock;
 use crate::platform::latency::Event;
 
@@ -88,7 +88,7 @@ pub(crate) fn holds(
     arguments: &[&[u8]],
 ) -> bool {
     // If background writes are not allowed, the command handles expired fields itself.
-    if !core.shard.keyspace().may_have_due_fields(session.database)
+    if !core.group.keyspace().may_have_due_fields(session.database)
         || !core.may_write_in_background()
     {
         if !session.expiring.is_empty() {
@@ -101,7 +101,7 @@ pub(crate) fn holds(
         session.expiring = hashes_with_many_due(core, session, command, arguments);
     }
     while let Some(name) = session.expiring.pop_first() {
-        if has_many_due(core.shard.keyspace(), session, &name) {
+        if has_many_due(core.group.keyspace(), session, &name) {
             expire_for_waiter(core, session, &name);
             session.expiring.insert(name);
             return true;
@@ -125,7 +125,7 @@ fn hashes_with_many_due(
         |command, arguments| {
             let positions = keys::accesses(command, arguments).into_iter();
             for &name in positions.filter_map(|(at, _)| arguments.get(at)) {
-                if !found.contains(name) && has_many_due(core.shard.keyspace(), session, name) {
+                if !found.contains(name) && has_many_due(core.group.keyspace(), session, name) {
                     found.insert(Box::from(name));
                 }
             }
@@ -144,7 +144,7 @@ fn has_many_due(keyspace: &Keyspace, session: &Session, name: &[u8]) -> bool {
 fn expire_for_waiter(core: &mut Core, session: &mut Session, name: &[u8]) {
     let began = clock::now();
     core.clients.replicas_mut().set_grouping(Grouping::Separate);
-    let Engine { keyspace, effects } = core.shard.engine();
+    let Engine { keyspace, effects } = core.group.engine();
     let key = keyspace.key(name);
     keyspace.expire_fields(effects, session.database, key, FIELDS_PER_SLICE);
     completion::propagate(core);
@@ -169,21 +169,21 @@ fn expire_in_steps(core: &mut Core, step_count: usize, time: Duration) {
     let began = clock::now();
     core.tick();
     core.clients.replicas_mut().set_grouping(Grouping::Separate);
-    let before = core.shard.keyspace().stats;
+    let before = core.group.keyspace().stats;
     let is_done = loop {
-        let Engine { keyspace, effects } = core.shard.engine();
+        let Engine { keyspace, effects } = core.group.engine();
         let is_done = keyspace.expire_due(effects, step_count) < step_count;
         completion::propagate(core);
         if is_done || clock::elapsed(began) >= time {
             break is_done;
         }
     };
-    let after = core.shard.keyspace().stats;
+    let after = core.group.keyspace().stats;
     let activity = &mut core.process.stats_mut().activity;
     activity.expired_keys += after.expired - before.expired;
     activity.expired_fields += after.expired_fields - before.expired_fields;
     // On a full disk the DELs use up the log's reserve, so run only one slice per tick.
-    core.process.expiry_mut().has_backlog = !is_done && !core.shard.replication().is_log_full();
+    core.process.expiry_mut().has_backlog = !is_done && !core.group.replication().is_log_full();
     blocking::serve_touched_keys(core);
     let took = clock::elapsed(began);
     core.process.stats_mut().expiry_took += took;

@@ -22,9 +22,9 @@ use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion};
 use crate::platform::{clock, thread};
-use crate::shard::purges;
-use crate::shard::replication::Phase;
-use crate::shard::snapshots::{self, Purpose};
+use crate::raft_group::purges;
+use crate::raft_group::replication::Phase;
+use crate::raft_group::snapshots::{self, Purpose};
 use crate::storage::history::{History, records};
 use crate::storage::snapshot::files;
 
@@ -47,34 +47,34 @@ enum PurgeError {
 
 /// Starts the history's thread once the data has loaded, and a purge if one is due. Called by the cron task.
 pub(crate) fn plan(core: &Core) {
-    let shard = &core.shard;
-    if shard.phase() == Phase::Loading {
+    let group = &core.group;
+    if group.phase() == Phase::Loading {
         return;
     }
-    if let Some(Err(error)) = shard.snapshots().history().map(History::start) {
+    if let Some(Err(error)) = group.snapshots().history().map(History::start) {
         error!(%error, "cannot start the thread that maintains the history");
     }
-    if purges::is_due(shard) {
-        shard.purges().due.notify_one();
+    if purges::is_due(group) {
+        group.purges().due.notify_one();
     }
 }
 
 /// Carries out each purge until the process exits.
 pub(crate) async fn run_purges(shared: Shared) {
-    let due = Rc::clone(&shared.borrow().shard.purges().due);
+    let due = Rc::clone(&shared.borrow().group.purges().due);
     let mut unfinished = None;
     loop {
         due.notified().await;
-        if !purges::is_due(&shared.borrow().shard) {
+        if !purges::is_due(&shared.borrow().group) {
             continue;
         }
         let clients = {
             let mut core = shared.borrow_mut();
-            core.shard.purges_mut().is_running = true;
-            std::mem::take(&mut core.shard.purges_mut().waiting)
+            core.group.purges_mut().is_running = true;
+            std::mem::take(&mut core.group.purges_mut().waiting)
         };
         let result = purge(&shared, &clients, &mut unfinished).await;
-        unfinished.take_if(|_| !purges::is_pending(&shared.borrow().shard));
+        unfinished.take_if(|_| !purges::is_pending(&shared.borrow().group));
         finish(&mut shared.borrow_mut(), clients, &result);
         if result.is_err() {
             tokio::time::sleep(RETRY_INTERVAL).await;
@@ -88,40 +88,40 @@ async fn purge(
     clients: &[SessionId],
     unfinished: &mut Option<(i64, Scrub)>,
 ) -> Result<(), PurgeError> {
-    if shared.borrow().shard.replication().is_log_full() {
+    if shared.borrow().group.replication().is_log_full() {
         return Err(PurgeError::LogFull);
     }
-    if !clients.is_empty() && purges::are_logged(&shared.borrow().shard) {
+    if !clients.is_empty() && purges::are_logged(&shared.borrow().group) {
         log_purge(shared).await?;
     }
-    let time_ms = shared.borrow().shard.keyspace().last_purge_ms;
+    let time_ms = shared.borrow().group.keyspace().last_purge_ms;
     warn!("purging the history");
     unfinished.take_if(|(started_for_ms, _)| *started_for_ms != time_ms);
-    let start = || (time_ms, shared.borrow().shard.raft().wal().scrub());
+    let start = || (time_ms, shared.borrow().group.raft().wal().scrub());
     let (_, scrub) = unfinished.get_or_insert_with(start);
     until(shared, |_| scrub.advance() != ScrubStage::Rotating).await?;
     let index = take_snapshot(shared).await?;
     // A rollback may have undone the purge, or a snapshot from the leader may be loading.
-    if shared.borrow().shard.keyspace().last_purge_ms < time_ms {
+    if shared.borrow().group.keyspace().last_purge_ms < time_ms {
         return Err(PurgeError::NoQuorum);
     }
-    snapshots::purge_through_newest(&mut shared.borrow_mut().shard);
+    snapshots::purge_through_newest(&mut shared.borrow_mut().group);
     until(shared, |_| scrub.advance() == ScrubStage::Done).await?;
     remove_files(shared, index, time_ms).await?;
-    shared.borrow_mut().shard.purges_mut().completed_ms = time_ms;
+    shared.borrow_mut().group.purges_mut().completed_ms = time_ms;
     Ok(())
 }
 
 /// On the leader, tells all nodes to purge.
 async fn log_purge(shared: &Shared) -> Result<(), PurgeError> {
     let is_decided =
-        |core: &Core| core.shard.phase() != Phase::Leading || core.shard.may_log_control();
+        |core: &Core| core.group.phase() != Phase::Leading || core.group.may_log_control();
     until(shared, is_decided).await?;
     let core = &mut *shared.borrow_mut();
-    if core.shard.phase() != Phase::Leading || core.shard.replication().is_quorum_out_of_space() {
+    if core.group.phase() != Phase::Leading || core.group.replication().is_quorum_out_of_space() {
         return Err(PurgeError::NoQuorum);
     }
-    let engine = core.shard.engine();
+    let engine = core.group.engine();
     control::log_purge(engine.keyspace, engine.effects, clock::wall_ms());
     completion::propagate(core);
     Ok(())
@@ -129,19 +129,19 @@ async fn log_purge(shared: &Shared) -> Result<(), PurgeError> {
 
 /// Takes a snapshot of everything that the log holds now. Returns its index.
 async fn take_snapshot(shared: &Shared) -> Result<u64, PurgeError> {
-    let end = shared.borrow().shard.raft().log_end();
+    let end = shared.borrow().group.raft().log_end();
     let is_applied = |core: &Core| {
         // A new leader may truncate the log.
-        core.shard.replication().applied_end() >= end.min(core.shard.raft().log_end())
+        core.group.replication().applied_end() >= end.min(core.group.raft().log_end())
     };
     until(shared, is_applied).await?;
-    let ended_count = snapshots::request(&mut shared.borrow_mut().shard, Purpose::Save);
+    let ended_count = snapshots::request(&mut shared.borrow_mut().group, Purpose::Save);
     until(shared, |core| {
-        core.shard.snapshots().facts.ended_count >= ended_count
+        core.group.snapshots().facts.ended_count >= ended_count
     })
     .await?;
     let core = shared.borrow();
-    let snapshots = core.shard.snapshots();
+    let snapshots = core.group.snapshots();
     let newest = snapshots
         .newest_index()
         .filter(|_| snapshots.facts.last_succeeded);
@@ -156,10 +156,10 @@ async fn until(shared: &Shared, mut is_met: impl FnMut(&Core) -> bool) -> Result
             if is_met(&core) {
                 return Ok(());
             }
-            if core.shard.raft().wal().has_drawn_on_reserve() {
+            if core.group.raft().wal().has_drawn_on_reserve() {
                 return Err(PurgeError::LogFull);
             }
-            if (core.shard).has_lacked_leader_for(core.config.forwarding.leader_wait) {
+            if (core.group).has_lacked_leader_for(core.config.forwarding.leader_wait) {
                 return Err(PurgeError::NoQuorum);
             }
         }
@@ -168,10 +168,10 @@ async fn until(shared: &Shared, mut is_met: impl FnMut(&Core) -> bool) -> Result
 }
 
 async fn remove_files(shared: &Shared, index: u64, time_ms: i64) -> io::Result<()> {
-    let history = shared.borrow().shard.snapshots().history().cloned();
+    let history = shared.borrow().group.snapshots().history().cloned();
     let dir = shared.borrow().config.dir.clone();
     let dump_file = shared.borrow().config.dump_file.clone();
-    let owner = shared.borrow().shard.replication().owner();
+    let owner = shared.borrow().group.replication().owner();
     let (sender, result) = oneshot::channel();
     thread::spawn("purge", move || {
         let removed = history.map_or(Ok(()), |history| history.purge(index));
@@ -188,8 +188,8 @@ async fn remove_files(shared: &Shared, index: u64, time_ms: i64) -> io::Result<(
 fn finish(core: &mut Core, clients: Vec<SessionId>, result: &Result<(), PurgeError>) {
     let error = (result.as_ref().err()).map(|it| format!("the purge is incomplete: {it}"));
     let reply = error.as_ref().map(|error| format!("ERR {error}"));
-    let is_pending = purges::is_pending(&core.shard);
-    let purges = core.shard.purges_mut();
+    let is_pending = purges::is_pending(&core.group);
+    let purges = core.group.purges_mut();
     (purges.is_running, purges.error) = (false, error.filter(|_| is_pending));
     match result {
         Ok(()) => warn!("the history was purged"),

@@ -12,12 +12,12 @@ use holdfast_raft::InstallTicket;
 use tokio::sync::oneshot;
 use tracing::{error, info};
 
-use crate::node::clients::acl;
 use crate::node::core::Shared;
 use crate::node::exec::completion;
 use crate::node::settings;
+use crate::node::users;
 use crate::platform::thread;
-use crate::shard::loading::{self, Loading};
+use crate::raft_group::loading::{self, Loading};
 use crate::storage::identity::Owner;
 use crate::storage::snapshot::InstallError;
 use crate::storage::snapshot::files::{self, Generation};
@@ -53,7 +53,7 @@ impl Load {
 
     /// Waits for the data. INFO and the server log show the progress meanwhile.
     async fn finish(self, shared: &Shared) -> Loaded {
-        *shared.borrow_mut().shard.loading_mut() = self.state;
+        *shared.borrow_mut().group.loading_mut() = self.state;
         self.result.await.unwrap_or_else(|_| {
             let failed = std::io::Error::other("cannot run the thread that reads it");
             Err(InstallError::Io(failed))
@@ -88,13 +88,13 @@ pub(crate) async fn at_startup(shared: &Shared, startup: StartupLoad) -> bool {
     let core = &mut *shared.borrow_mut();
     match loaded {
         Ok((data, position)) => {
-            loading::install(&mut core.shard, data, &position, generation);
-            acl::sync_users(core);
+            loading::install(&mut core.group, data, &position, generation);
+            users::sync_users(core);
             settings::sync(core);
             true
         }
         Err(error) => {
-            core.shard.loading_mut().failure = Some(error);
+            core.group.loading_mut().failure = Some(error);
             core.process
                 .request_shutdown(1, "the snapshot cannot be read");
             false
@@ -105,12 +105,12 @@ pub(crate) async fn at_startup(shared: &Shared, startup: StartupLoad) -> bool {
 /// Replaces all data with a snapshot from the leader, whose log no longer reaches back to this
 /// follower's position.
 pub(crate) async fn from_leader(shared: &Shared, index: u64, path: PathBuf, ticket: InstallTicket) {
-    loading::restart(&mut shared.borrow_mut().shard);
+    loading::restart(&mut shared.borrow_mut().group);
     completion::propagate(&mut shared.borrow_mut());
     let load = {
-        let shard = &shared.borrow().shard;
-        let owner = shard.replication().owner();
-        Load::begin(path.clone(), ReadMode::Transfer, shard.keyspace(), owner)
+        let group = &shared.borrow().group;
+        let owner = group.replication().owner();
+        Load::begin(path.clone(), ReadMode::Transfer, group.keyspace(), owner)
     };
     let loaded = load.finish(shared).await;
     let core = &mut *shared.borrow_mut();
@@ -123,10 +123,10 @@ pub(crate) async fn from_leader(shared: &Shared, index: u64, path: PathBuf, tick
     });
     match adopted {
         Ok((data, position, generation)) => {
-            loading::install(&mut core.shard, data, &position, generation);
-            acl::sync_users(core);
+            loading::install(&mut core.group, data, &position, generation);
+            users::sync_users(core);
             settings::sync(core);
-            core.shard.replication_mut().end_install();
+            core.group.replication_mut().end_install();
             ticket.done(Ok(()));
         }
         Err(error) => {

@@ -10,14 +10,14 @@ use tracing::{error, warn};
 use super::eviction;
 use crate::client::replicas;
 use crate::client::session::SessionId;
-use crate::node::clients::replicas::{Snapshot, send_snapshot};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion};
 use crate::node::log_space;
-use crate::shard::replication::Phase;
-use crate::shard::snapshots::capture::{self, Step};
-use crate::shard::snapshots::disk_space::{self, DataSize};
-use crate::shard::snapshots::{self, AfterSave, triggers};
+use crate::node::push::replicas::{Snapshot, send_snapshot};
+use crate::raft_group::replication::Phase;
+use crate::raft_group::snapshots::capture::{self, Step};
+use crate::raft_group::snapshots::disk_space::{self, DataSize};
+use crate::raft_group::snapshots::{self, AfterSave, triggers};
 use crate::storage::snapshot::writer::{Published, SaveError};
 
 /// How long the capture pauses for the writer thread or for a commit.
@@ -28,12 +28,12 @@ const SHUTDOWN_FAILED: &str = "ERR Errors trying to SHUTDOWN. Check logs.";
 
 /// Steps each capture until the process exits.
 pub(crate) async fn run_capture(shared: Shared) {
-    let started = shared.borrow().shard.snapshots().started();
+    let started = shared.borrow().group.snapshots().started();
     loop {
         started.notified().await;
         loop {
             let rate_bytes_max = shared.borrow().config.snapshot_rate_bytes_max;
-            let step = capture::step(&mut shared.borrow_mut().shard, rate_bytes_max);
+            let step = capture::step(&mut shared.borrow_mut().group, rate_bytes_max);
             match step {
                 Step::Continue => tokio::task::yield_now().await,
                 Step::Pause => tokio::time::sleep(PAUSE).await,
@@ -46,7 +46,7 @@ pub(crate) async fn run_capture(shared: Shared) {
 
 /// Handles the result of each snapshot until the process exits.
 pub(crate) async fn run_results(shared: Shared) {
-    let mut results = shared.borrow_mut().shard.snapshots_mut().take_results();
+    let mut results = shared.borrow_mut().group.snapshots_mut().take_results();
     while let Some(result) = results.recv().await {
         let snapshot = result.as_ref().map(|published| Snapshot {
             path: published.generation.path.clone(),
@@ -64,28 +64,28 @@ pub(crate) async fn run_results(shared: Shared) {
 /// Reserves disk space for the next snapshot, and requests one if it is due. Called by the cron task.
 pub(crate) fn plan(core: &mut Core) {
     let data = data_size(core);
-    disk_space::reserve(&mut core.shard, &core.config.dir, data);
+    disk_space::reserve(&mut core.group, &core.config.dir, data);
     let room_bytes = log_space::measure(core);
-    triggers::request_if_due(&mut core.shard, &core.config, room_bytes);
+    triggers::request_if_due(&mut core.group, &core.config, room_bytes);
 }
 
 /// Starts a requested snapshot if the keyspace is at a batch boundary.
 pub(crate) fn start_if_requested(core: &mut Core) {
-    if !capture::can_start(&core.shard) {
+    if !capture::can_start(&core.group) {
         return;
     }
     // Backups copy the dump file, and must not get half of an import.
-    let dump_file = if core.transfers.is_loading_import() {
+    let dump_file = if core.jobs.is_loading_import() {
         String::new()
     } else {
         core.config.dump_file.clone()
     };
     let data = data_size(core);
-    match capture::start(&mut core.shard, &core.config, dump_file, data) {
+    match capture::start(&mut core.group, &core.config, dump_file, data) {
         Ok(()) => replicas::on_snapshot_started(
             &mut core.clients,
             core.process.run_id(),
-            core.shard.committed(),
+            core.group.committed(),
         ),
         Err(source) => {
             let error = SaveError::Io {
@@ -100,8 +100,8 @@ pub(crate) fn start_if_requested(core: &mut Core) {
 
 fn data_size(core: &Core) -> DataSize {
     DataSize {
-        memory_bytes: eviction::counted_bytes(&core.shard) as u64,
-        keys_count: core.shard.keyspace().keys_count(),
+        memory_bytes: eviction::counted_bytes(&core.group) as u64,
+        keys_count: core.group.keyspace().keys_count(),
     }
 }
 
@@ -111,7 +111,7 @@ fn finish(
     result: Result<Published, SaveError>,
 ) -> Vec<(ReplicaFormat, Vec<SessionId>)> {
     let is_saved = result.is_ok();
-    let waiting = snapshots::finish(&mut core.shard, &core.config, result);
+    let waiting = snapshots::finish(&mut core.group, &core.config, result);
     let receivers = if is_saved {
         waiting
             .into_iter()
@@ -125,7 +125,7 @@ fn finish(
         Vec::new()
     };
     core.clients.wake_pending();
-    snapshots::request_scheduled(&mut core.shard);
+    snapshots::request_scheduled(&mut core.group);
     receivers
 }
 
@@ -136,8 +136,8 @@ fn after_success(core: &mut Core, after: AfterSave) {
         AfterSave::Shutdown(_) if core.process.shutdown().is_some() => {}
         AfterSave::Shutdown(_) => {
             // Clients were served during the snapshot, so it may be out of date already.
-            let changes_saved = core.shard.snapshots().facts.changes_saved;
-            let another = if core.shard.keyspace().changes_count == changes_saved {
+            let changes_saved = core.group.snapshots().facts.changes_saved;
+            let another = if core.group.keyspace().changes_count == changes_saved {
                 LastSnapshot::None
             } else {
                 LastSnapshot::Tried
@@ -171,14 +171,14 @@ fn answer(core: &mut Core, id: SessionId, result: Result<(), &str>) {
 /// Whether a shutdown with this setting keeps serving clients until it has a snapshot.
 pub(crate) fn must_precede_shutdown(core: &Core, snapshot: LastSnapshot) -> bool {
     snapshot == LastSnapshot::Required
-        && core.shard.replication().can_save()
-        && !core.transfers.is_loading_import()
+        && core.group.replication().can_save()
+        && !core.jobs.is_loading_import()
 }
 
 /// Cancels a shutdown that waits for a snapshot (SHUTDOWN ABORT). The snapshot continues.
 pub(crate) fn abort_shutdown(core: &mut Core) {
     warn!("the shutdown was aborted");
-    for id in core.shard.snapshots_mut().cancel_shutdowns() {
+    for id in core.group.snapshots_mut().cancel_shutdowns() {
         answer(core, id, Err(SHUTDOWN_FAILED));
     }
 }
@@ -186,7 +186,7 @@ pub(crate) fn abort_shutdown(core: &mut Core) {
 /// Exits without the snapshot of a SHUTDOWN SAVE if it needs a quorum, which may stay away for
 /// long. Called by the cron task.
 pub(crate) fn shut_down_if_isolated(core: &mut Core) {
-    let (replication, snapshots) = (core.shard.replication(), core.shard.snapshots());
+    let (replication, snapshots) = (core.group.replication(), core.group.snapshots());
     let is_isolated = match replication.phase() {
         Phase::Frozen => true,
         Phase::Following => {

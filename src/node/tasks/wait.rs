@@ -5,18 +5,18 @@ use std::time::Duration;
 
 use crate::node::core::{Core, Shared};
 use crate::node::exec::blocking;
-use crate::shard::sync_waits;
+use crate::raft_group::sync_waits;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Answers waiting sessions until the process exits.
 pub(crate) async fn run(shared: Shared) {
-    let added = shared.borrow().shard.sync_waits().added();
+    let added = shared.borrow().group.sync_waits().added();
     loop {
         added.notified().await;
         loop {
             answer_finished(&mut shared.borrow_mut());
-            if shared.borrow().shard.sync_waits().is_empty() {
+            if shared.borrow().group.sync_waits().is_empty() {
                 break;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -30,7 +30,7 @@ fn answer_finished(core: &mut Core) {
         Some(session) => session.blocked.is_some(),
         None => sessions.contains(id),
     };
-    for (id, count) in sync_waits::take_finished(&mut core.shard, is_waiting) {
+    for (id, count) in sync_waits::take_finished(&mut core.group, is_waiting) {
         let count = i64::try_from(count).unwrap_or(i64::MAX);
         if core.clients.sessions().is_blocked_in(id, "wait") {
             blocking::unblock_with(core, id, |reply| reply.integer(count));

@@ -19,7 +19,7 @@ use tracing::info;
 use super::{STALL_MAX, has_unread_input};
 use crate::client::session::{Session, SessionId};
 use crate::node::core::{Core, Shared};
-use crate::shard::replication::Phase;
+use crate::raft_group::replication::Phase;
 
 /// A client that has been silent this long is idle. It is no round number, so that a client on a
 /// timer does not send at the moment of the close.
@@ -90,10 +90,10 @@ pub(super) async fn run(
 /// Whether clients have another node to go to.
 fn is_useful(core: &Core, was_leader: bool) -> bool {
     let is_clean = core.process.shutdown().is_some_and(|it| it.exit_code == 0);
-    let has_other_voters = core.shard.raft().status().voters.len() > 1;
-    let has_leader = core.shard.replication().live_leader().is_some();
+    let has_other_voters = core.group.raft().status().voters.len() > 1;
+    let has_leader = core.group.replication().live_leader().is_some();
     is_clean
-        && core.shard.phase() != Phase::Leading
+        && core.group.phase() != Phase::Leading
         && (has_leader || was_leader && has_other_voters)
 }
 
@@ -108,7 +108,7 @@ impl Grace {
     fn step(&mut self, core: &mut Core) {
         let now = Instant::now();
         // Until the next leader is known, a client that reconnects could be told of none.
-        let has_leader = core.shard.replication().live_leader().is_some();
+        let has_leader = core.group.replication().live_leader().is_some();
         for session in core.clients.sessions_mut().iter_mut() {
             if session.is_forwarded() {
                 continue;
@@ -120,7 +120,7 @@ impl Grace {
             };
             departure.is_withholding |= has_sent;
             let silence = now.saturating_duration_since(session.active.max(self.began));
-            let is_watch_broken = core.shard.watches().has_failed(session.id);
+            let is_watch_broken = core.group.watches().has_failed(session.id);
             let is_busy = !has_leader || is_watch_broken || !is_at_rest(session);
             if is_busy || departure.is_withholding && departure.is_in_preamble(session) {
                 departure.flush();

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use holdfast::raft_group::replication::Phase;
 use holdfast::server::simulation::{self as server, Node, Setup};
-use holdfast::shard::replication::Phase;
 use holdfast::storage::identity::Identity;
 use holdfast_raft::simulation::{self as raft_node, Promise};
 use holdfast_raft::{Event, Events, Failure, Options, Raft};

@@ -1,7 +1,7 @@
 //! The steps of a rollback that are easy to leave out. The server passes each check, and the mutant
 //! that lacks the step fails it.
 
-use holdfast::shard::savepoint::Savepoint;
+use holdfast::raft_group::savepoint::Savepoint;
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::effects::Effects;
 use holdfast_engine::keyspace::DatabaseIndex;

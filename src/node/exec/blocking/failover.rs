@@ -25,7 +25,7 @@ pub(crate) fn waiting_for_data(core: &Core) -> Vec<SessionId> {
         let found = core.execution.registry().find(&arguments);
         !matches!(found, Found::Command(command) if stays_here(command))
             && !core.execution.scripts().runs_for(*id)
-            && !core.transfers.migrations().is_running_for(*id)
+            && !core.jobs.migrations().is_running_for(*id)
     };
     let mut ids = core.clients.sessions().ids();
     ids.retain(waits);

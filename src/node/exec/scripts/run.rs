@@ -18,18 +18,19 @@ use crate::client::acl::log::DenialContext;
 use crate::client::refusal::PRIMARY_DOWN;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{Session, SessionId};
-use crate::node::clients::{acl, tracking};
 use crate::node::core::Core;
 use crate::node::exec::atomic::{self, Scope};
 use crate::node::exec::{admission, blocking, call};
 use crate::node::execution::Execution;
 use crate::node::log_space::{self, NO_ROOM, SMALL_WRITE_BYTES};
+use crate::node::push::tracking;
 use crate::node::sharding;
 use crate::node::sharding::strict::{self, Placement};
 use crate::node::tasks::eviction;
 use crate::node::topology;
+use crate::node::users;
 use crate::platform::allocator;
-use crate::shard::replication::Phase;
+use crate::raft_group::replication::Phase;
 
 const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 const TOO_LARGE: &str =
@@ -189,9 +190,9 @@ pub(crate) fn start(
         is_read_only: start.is_read_only || start.flags.no_writes,
         allows_oom: start.flags.allow_oom,
         is_out_of_memory,
-        effects_bytes_before: core.shard.replication().effects.bytes(),
+        effects_bytes_before: core.group.replication().effects.bytes(),
         grown_bytes: 0,
-        room_bytes: core.shard.replication().effects.bytes() + log_space::unchecked_bytes(core),
+        room_bytes: core.group.replication().effects.bytes() + log_space::unchecked_bytes(core),
         disk: DiskGuard::None,
         placement: has_one_slot
             .then(|| Placement::of_script(core.execution.registry(), start.command)),
@@ -368,10 +369,10 @@ impl Running {
         if self.disk == DiskGuard::Tentative && self.check_size(core, command, arguments).is_err() {
             self.release_savepoint(core);
         }
-        if let Some(logged) = &mut core.transfers.jobs_mut().script
+        if let Some(logged) = &mut core.jobs.queue_mut().script
             && logged.session == self.caller
             && !logged.origin.agrees_in_script(
-                core.shard.keyspace(),
+                core.group.keyspace(),
                 self.session.database,
                 arguments,
             )
@@ -409,8 +410,8 @@ impl Running {
         if command.has(Flags::NO_SCRIPT) && !core.execution.scripts().allows_noscript_commands {
             return Err("ERR This Redis command is not allowed from script".into());
         }
-        if let Err(denied) = acl::check(core, &self.session, command, arguments) {
-            acl::log_denial_in(
+        if let Err(denied) = users::check(core, &self.session, command, arguments) {
+            users::log_denial_in(
                 core,
                 DenialContext::Script,
                 &self.session,
@@ -450,7 +451,7 @@ impl Running {
             }
             return Err(text.into());
         }
-        if core.shard.phase() != Phase::Leading && !command.has(Flags::LOCAL) {
+        if core.group.phase() != Phase::Leading && !command.has(Flags::LOCAL) {
             return Err("CLUSTERDOWN this node is no longer the leader".into());
         }
         Ok(())
@@ -464,7 +465,7 @@ impl Running {
         command: &Registered,
         arguments: &[&[u8]],
     ) -> Result<(), &'static str> {
-        let (limits, effects) = (&core.config.scripts, &core.shard.replication().effects);
+        let (limits, effects) = (&core.config.scripts, &core.group.replication().effects);
         let mut grown_bytes =
             usize::try_from(self.grown_bytes).unwrap_or(0) + core.execution.delivery_bytes();
         if command.has(Flags::WRITE) || command.has(Flags::MAY_REPLICATE) {
@@ -496,7 +497,7 @@ impl Running {
         }
         if command.has(Flags::WRITE) {
             let bytes = admission::logged_bytes(arguments);
-            let batch_bytes = core.shard.replication().effects.bytes() + bytes;
+            let batch_bytes = core.group.replication().effects.bytes() + bytes;
             if batch_bytes > self.room_bytes {
                 if !log_space::has_room(core, bytes + SMALL_WRITE_BYTES) {
                     return Err(self.overflow(core, vm));
@@ -520,10 +521,10 @@ impl Running {
     /// copies make the script fail.
     fn release_savepoint(&mut self, core: &mut Core) {
         let bytes_before = allocator::thread_bytes();
-        let discarded_count = core.shard.keyspace().discarded.len();
+        let discarded_count = core.group.keyspace().discarded.len();
         atomic::commit(core, Scope::TentativeScript);
         // Another thread would free large copies without lowering this thread's count.
-        core.shard
+        core.group
             .keyspace_mut()
             .discarded
             .truncate(discarded_count);
@@ -556,7 +557,7 @@ impl Running {
                 return vm.refuse_check("Wrong number of args for redis.acl_check_cmd()");
             }
             Found::Command(command) => {
-                Some(acl::check(core, &self.session, command, arguments).is_ok())
+                Some(users::check(core, &self.session, command, arguments).is_ok())
             }
             Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
         };

@@ -82,7 +82,7 @@ impl Suspended {
 
 /// Parks a script until its next time slice.
 pub(super) fn suspend(core: &mut Core, suspended: Suspended) {
-    core.shard.replication_mut().hold_open();
+    core.group.replication_mut().hold_open();
     core.execution.scripts_mut().suspended = Some(suspended);
     if let Some(waker) = core.execution.scripts_mut().waker.take() {
         waker.wake();
@@ -103,7 +103,7 @@ fn run_slice(core: &mut Core) -> bool {
 }
 
 fn end_suspended(core: &mut Core, suspended: Suspended) {
-    core.shard.replication_mut().allow_seal();
+    core.group.replication_mut().allow_seal();
     core.tick();
     core.execution.start_timing(Instant::now());
     let Suspended {
@@ -159,10 +159,10 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
     } else {
         completion::propagate(core);
     }
-    if core.shard.keyspace().interest.any_touched() && !core.execution.scripts().is_busy() {
+    if core.group.keyspace().interest.any_touched() && !core.execution.scripts().is_busy() {
         blocking::serve_touched_keys(core);
     }
-    core.shard.group_commit_mut().schedule();
+    core.group.group_commit_mut().schedule();
 }
 
 /// Kills the suspended script, because the keyspace it ran on was replaced.

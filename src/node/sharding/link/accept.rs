@@ -14,10 +14,10 @@ use super::wire::{Destination, Introduction, Purpose, Wire};
 use super::{Answer, NO_PASSWORD, NOT_LEADER, STRANGER};
 use crate::client::acl::User;
 use crate::client::session::{Session, ShardLink};
-use crate::node::clients::connection::Connection;
+use crate::node::connection::Connection;
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::{peers, strangers};
-use crate::shard::replication::Phase;
+use crate::raft_group::replication::Phase;
 
 /// A caller that neither polls nor reads for this long is gone.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
@@ -61,7 +61,7 @@ async fn serve(shared: &Shared, wire: Wire, introduction: Introduction) -> io::R
 fn refusal(core: &Core, introduction: Introduction) -> Option<String> {
     if introduction.to.is_some_and(|to| !is_here(core, to)) {
         // Any other node may be a member of that shard that has yet to catch up.
-        return Some(match (introduction.purpose, core.shard.phase()) {
+        return Some(match (introduction.purpose, core.group.phase()) {
             (Purpose::Polls, Phase::Leading) => STRANGER.to_owned(),
             _ => ClusterError::OtherShard.to_string(),
         });
@@ -69,17 +69,17 @@ fn refusal(core: &Core, introduction: Introduction) -> Option<String> {
     if introduction.needs_password && core.config.passwords.is_empty() {
         return Some(NO_PASSWORD.to_owned());
     }
-    if introduction.purpose == Purpose::Polls || core.shard.phase() == Phase::Leading {
+    if introduction.purpose == Purpose::Polls || core.group.phase() == Phase::Leading {
         return None;
     }
-    let leader = core.shard.replication().live_leader();
+    let leader = core.group.replication().live_leader();
     let address = leader.map_or("", |(_, node)| &node.address);
     Some(format!("{NOT_LEADER} {address}"))
 }
 
 /// Whether this node belongs to that shard.
 pub(crate) fn is_here(core: &Core, to: Destination) -> bool {
-    let map = core.shard.keyspace().slots.as_ref();
+    let map = core.group.keyspace().slots.as_ref();
     map.is_some_and(|map| Destination::of(map) == to)
 }
 

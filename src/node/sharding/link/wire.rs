@@ -73,7 +73,7 @@ impl Wire {
     ) -> io::Result<(Self, Answer)> {
         let (done, connecting) = oneshot::channel();
         let json = serde_json::to_vec(&introduction)?.into();
-        let raft = shared.borrow().shard.raft().clone();
+        let raft = shared.borrow().group.raft().clone();
         raft.connect_shard(address.to_owned(), json, |result| drop(done.send(result)));
         let stream = timeout(silence_max, connecting).await?;
         let mut wire = Self {

@@ -15,9 +15,9 @@ use crate::client::keys;
 use crate::client::pubsub::ChannelKind;
 use crate::client::registry::Registered;
 use crate::client::session::{Session, SessionId};
-use crate::node::clients::push;
 use crate::node::core::Core;
 use crate::node::exec::{blocking, inspect};
+use crate::node::push;
 use crate::node::sharding;
 use crate::platform::clock;
 
@@ -111,7 +111,7 @@ pub(crate) fn parks_flush(
         |command: &Registered, _: &[&[u8]]| matches!(command.full_name, "flushall" | "flushdb");
     let registry = core.execution.registry();
     if checked.is_err()
-        || core.shard.leading_term().is_none()
+        || core.group.leading_term().is_none()
         || !inspect::any_about_to_run(registry, session, command, arguments, flushes)
     {
         return false;
@@ -130,7 +130,7 @@ pub(crate) fn parks_flush(
 /// keys: this shard will not hear of their creation.
 pub(crate) fn on_give(core: &mut Core, slots: RangeInclusive<u16>) {
     let is_leaving = |key: &[u8]| slots.contains(&hash_slot(key));
-    core.shard.watches_mut().fail_where(is_leaving);
+    core.group.watches_mut().fail_where(is_leaving);
     core.clients.tracking_mut().invalidate_where(is_leaving);
     if let Some(stats) = &mut core.process.stats_mut().slots {
         stats.reset(slots);
@@ -140,7 +140,7 @@ pub(crate) fn on_give(core: &mut Core, slots: RangeInclusive<u16>) {
 /// Redirects the blocked clients of slots that have left, and ends their shard subscriptions.
 pub(crate) fn on_done(core: &mut Core) {
     let has_channels = core.clients.pubsub().channels(ChannelKind::Shard).count() > 0;
-    if !has_channels && core.shard.blocked().sessions_count() == 0 {
+    if !has_channels && core.group.blocked().sessions_count() == 0 {
         return;
     }
     let mut ids = core.clients.sessions().ids();

@@ -78,7 +78,7 @@ pub(super) fn abort(core: &mut Core, id: u64, error: MoveError) {
         _ => format!("{error} ({ABORTED_AT} {stage})"),
     });
     moves.counts.aborted += 1;
-    core.shard.replication_mut().effects.end_tap();
+    core.group.replication_mut().effects.end_tap();
     clients::resume(core);
 }
 
@@ -88,7 +88,7 @@ async fn run_steps(shared: &Shared, attempt: Attempt) -> Result<(), MoveError> {
     copy(shared, open).await?;
     for _ in 0..ROUNDS_MAX {
         let pieces = step(shared, open, "catch-up", |core| {
-            let is_far_behind = core.shard.engine().effects.tap()?.bytes() > FREEZE_BYTES_MAX;
+            let is_far_behind = core.group.engine().effects.tap()?.bytes() > FREEZE_BYTES_MAX;
             is_far_behind.then(|| take_changes(core, open)).transpose()
         });
         let Some(pieces) = pieces.await? else {
@@ -126,7 +126,7 @@ async fn step<T>(
 /// Checks that the target may log whatever this shard logs. RAFT UPGRADE may raise this shard's
 /// level at any time during a move.
 fn check_target_level(core: &mut Core, open: OpenMove) -> Result<(), MoveError> {
-    let (shard, level) = (open.peer, core.shard.keyspace().format_level());
+    let (shard, level) = (open.peer, core.group.keyspace().format_level());
     match running(core, open)?.target_level {
         Some(target_level) if target_level < level => Err(MoveError::FormatLevel { shard, level }),
         _ => Ok(()),
@@ -158,7 +158,7 @@ async fn offer(shared: &Shared, Attempt { open, size, .. }: Attempt) -> Result<(
             size.bytes.to_string(),
             definitions.to_string(),
         ];
-        Ok((words, core.shard.keyspace().now_ms()))
+        Ok((words, core.group.keyspace().now_ms()))
     })
     .await?;
     let [expected, bytes, definitions] = words.each_ref().map(String::as_bytes);
@@ -168,7 +168,7 @@ async fn offer(shared: &Shared, Attempt { open, size, .. }: Attempt) -> Result<(
     running(&mut shared.borrow_mut(), open)?.target_level = Some(target_level);
     step(shared, open, "offer", |core| {
         // The target read its clock at some time during the call.
-        let received_ms = core.shard.keyspace().now_ms().max(sent_ms);
+        let received_ms = core.group.keyspace().now_ms().max(sent_ms);
         let ms = target_ms.abs_diff(target_ms.clamp(sent_ms, received_ms));
         if Duration::from_millis(ms) > core.config.sharding.moves.clock_skew_max {
             let shard = open.peer;
@@ -193,7 +193,7 @@ fn time_and_level(answer: &link::Answer) -> Option<(i64, FormatLevel)> {
 async fn copy(shared: &Shared, open: OpenMove) -> Result<(), MoveError> {
     let parts = step(shared, open, "copy", |core| {
         let bytes_max = core.config.sharding.moves.backlog_bytes_max;
-        let engine = core.shard.engine();
+        let engine = core.group.engine();
         engine.effects.start_tap(open.slots(), bytes_max);
         let parts = transfer::capture(engine.keyspace, open.slots());
         core.sharding.moves.keys = (0, parts.last().map_or(0, CopyPart::keys_through));
@@ -214,7 +214,7 @@ async fn copy(shared: &Shared, open: OpenMove) -> Result<(), MoveError> {
         running(core, open)?;
         // Reading the effects of a suspended script would make its rollback abort the move.
         if !core.execution.can_roll_back() {
-            core.shard.engine().effects.tap()?;
+            core.group.engine().effects.tap()?;
         }
         core.sharding.moves.keys.0 = keys_sent;
     }
@@ -222,7 +222,7 @@ async fn copy(shared: &Shared, open: OpenMove) -> Result<(), MoveError> {
 }
 
 fn take_changes(core: &mut Core, open: OpenMove) -> Result<Vec<Piece>, MoveError> {
-    let (mut engine, table) = core.shard.engine_with_replay_table();
+    let (mut engine, table) = core.group.engine_with_replay_table();
     transfer::take_changes(&mut engine, table, open.slots())
 }
 
@@ -272,15 +272,15 @@ fn freeze(core: &mut Core, open: OpenMove) -> Result<Vec<Piece>, MoveError> {
         clients::pause(core, open);
     }
     let pieces = take_changes(core, open)?;
-    core.shard.engine().effects.tap()?.skip_expiry();
+    core.group.engine().effects.tap()?.skip_expiry();
     Ok(pieces)
 }
 
 /// Logs GIVE, unless the slots have changed since the freeze.
 fn give(core: &mut Core, open: OpenMove) -> Result<(), MoveError> {
-    let has_changed = core.shard.engine().effects.tap()?.bytes() > 0;
+    let has_changed = core.group.engine().effects.tap()?.bytes() > 0;
     // MIGRATE deletes its keys later, and could not reach them at the target.
-    if has_changed && !has(Mutant::MoveWithoutFreeze) || !core.transfers.migrations().is_idle() {
+    if has_changed && !has(Mutant::MoveWithoutFreeze) || !core.jobs.migrations().is_idle() {
         return Err(MoveError::Changed);
     }
     let (slot, epoch) = (open.first, open.epoch - 1);
@@ -299,10 +299,10 @@ fn give(core: &mut Core, open: OpenMove) -> Result<(), MoveError> {
     moves.attempt = None;
     moves.counts.keys += moves.keys.1 as u64;
     moves.counts.bytes += sent_bytes;
-    core.shard.replication_mut().effects.end_tap();
+    core.group.replication_mut().effects.end_tap();
     clients::pause(core, open);
     clients::on_give(core, open.slots());
-    let time_ms = core.shard.keyspace().now_ms();
+    let time_ms = core.group.keyspace().now_ms();
     log(core, Step::Give, OpenMove { time_ms, ..open });
     core.clients.wake_pending();
     Ok(())

@@ -75,7 +75,7 @@ fn check_offer(
     if definitions != sharding::definitions_digest(core) {
         return Err(MoveError::Definitions(open.peer, shard));
     }
-    let needed = eviction::counted_bytes(&core.shard).saturating_add(bytes);
+    let needed = eviction::counted_bytes(&core.group).saturating_add(bytes);
     if bytes > 0 && (1..needed).contains(&core.config.maxmemory) {
         return Err(MoveError::Memory { shard, bytes });
     }
@@ -99,7 +99,7 @@ pub(crate) fn receive(
     let shard = slot_map(core).ok_or(MoveError::Malformed)?.shard;
     log_space::check_room(core, piece.0.len())
         .map_err(|reason| MoveError::Unavailable { shard, reason })?;
-    let (mut engine, table) = core.shard.engine_with_replay_table();
+    let (mut engine, table) = core.group.engine_with_replay_table();
     transfer::stage(&mut engine, table, open.slots(), piece)
         .inspect_err(|error| warn!(source = open.peer, %error, "cannot stage moving keys"))?;
     core.sharding.moves.incoming = Some((id, number + 1));
@@ -118,8 +118,8 @@ pub(crate) fn take(core: &mut Core, id: u64, time_ms: i64) {
         return discard(core, id);
     }
     // A key that the source has seen expire must not come back.
-    core.shard.clock_mut().advance_to(time_ms);
-    core.shard.update_time();
+    core.group.clock_mut().advance_to(time_ms);
+    core.group.update_time();
     core.sharding.moves.incoming = None;
     log(core, Step::Take, OpenMove { time_ms, ..open });
 }

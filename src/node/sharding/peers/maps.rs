@@ -13,7 +13,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::sharding::link::{self, Answer, LinkError};
 use crate::node::sharding::{self, claims, ownerless, strangers};
 use crate::platform::random::random_u64;
-use crate::shard::cluster;
+use crate::raft_group::peer_options;
 
 /// The leader's duties, until the process exits.
 pub(crate) async fn run(shared: Shared) {
@@ -52,7 +52,7 @@ pub(crate) async fn exchange(shared: &Shared, shard: u32) -> Result<SlotMap, Lin
 
 /// This leader's map, once it is committed.
 pub(crate) async fn committed_map(shared: &Shared) -> Result<SlotMap, LinkError> {
-    let map = shared.borrow().shard.keyspace().slots.clone();
+    let map = shared.borrow().group.keyspace().slots.clone();
     let is_committed = link::committed(shared).await;
     map.filter(|_| is_committed)
         .ok_or_else(|| LinkError::Unreachable("this node no longer leads".to_owned()))
@@ -71,10 +71,10 @@ pub(crate) fn merge_answer(shared: &Shared, answer: &Answer) -> Result<SlotMap, 
 /// On the leader, logs what is new in the committed map of another shard. Returns false if that is
 /// not possible now.
 pub(crate) fn merge(core: &mut Core, theirs: &SlotMap) -> bool {
-    let Some(mut map) = core.shard.keyspace().slots.clone() else {
+    let Some(mut map) = core.group.keyspace().slots.clone() else {
         return false;
     };
-    if map.deployment != theirs.deployment || core.shard.leading_term().is_none() {
+    if map.deployment != theirs.deployment || core.group.leading_term().is_none() {
         return false;
     }
     let is_old_copy = claims::predates(&map, theirs);
@@ -91,7 +91,7 @@ pub(crate) fn merge(core: &mut Core, theirs: &SlotMap) -> bool {
         claims::mark_unverified(&mut map);
     }
     let lost = claims::superseded(&map, theirs);
-    if lost.is_empty() && core.shard.keyspace().slots.as_ref() == Some(&map) {
+    if lost.is_empty() && core.group.keyspace().slots.as_ref() == Some(&map) {
         strangers::note_comparison(core, theirs.shard);
         return true;
     }
@@ -109,11 +109,11 @@ pub(crate) fn merge(core: &mut Core, theirs: &SlotMap) -> bool {
 
 /// A first record of this group.
 pub(crate) fn own_record(core: &Core, state: ShardState) -> ShardRecord {
-    let nodes = cluster::addressed_members(&core.config, core.shard.raft()).into_iter();
+    let nodes = peer_options::addressed_members(&core.config, core.group.raft()).into_iter();
     ShardRecord {
         version: 1,
         state,
-        group: sharding::group_id(&core.shard),
+        group: sharding::group_id(&core.group),
         nodes: nodes
             .map(|(id, node)| ShardNode {
                 id,
@@ -127,7 +127,7 @@ pub(crate) fn own_record(core: &Core, state: ShardState) -> ShardRecord {
 
 /// Keeps this shard's record in step with the Raft membership.
 fn log_own_nodes(core: &mut Core) {
-    let Some(map) = &core.shard.keyspace().slots else {
+    let Some(map) = &core.group.keyspace().slots else {
         return;
     };
     let Some(logged) = map

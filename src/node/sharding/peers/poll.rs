@@ -41,7 +41,7 @@ pub(super) async fn run(shared: Shared, to: Destination) {
             }
             tried.push(address);
         }
-        let limit = shared.borrow().shard.raft().scale_timeout(DOWN_AFTER);
+        let limit = shared.borrow().group.raft().scale_timeout(DOWN_AFTER);
         if clock::elapsed(heard_at) >= limit {
             set_down(&mut shared.borrow_mut(), to.shard);
         }
@@ -61,7 +61,7 @@ async fn poll_node(
         to: Some(to),
         needs_password: false,
     };
-    let limit = shared.borrow().shard.raft().scale_timeout(SILENCE_MAX);
+    let limit = shared.borrow().group.raft().scale_timeout(SILENCE_MAX);
     let (mut wire, greeting) = Wire::open(shared, address, introduction, limit).await?;
     if let Answer::Error(text) = greeting {
         if text == STRANGER {

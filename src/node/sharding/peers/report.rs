@@ -13,7 +13,7 @@ use crate::node::sharding::link::wire::{Destination, Wire};
 use crate::node::sharding::link::{Answer, accept};
 use crate::node::sharding::members::{self, Description};
 use crate::node::sharding::ownerless;
-use crate::shard::cluster;
+use crate::raft_group::peer_options;
 
 /// What a node says about its shard.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -70,9 +70,9 @@ pub(crate) async fn serve(shared: &Shared, mut wire: Wire, to: Destination) -> i
 fn summary(core: &Core) -> Report {
     let digests = &core.sharding.peers.digests;
     Report {
-        node: core.shard.raft().id(),
+        node: core.group.raft().id(),
         leader: members::leader_id(core),
-        term: core.shard.replication().term(),
+        term: core.group.replication().term(),
         map: digests.map,
         definitions: digests.definitions,
         nodes: Vec::new(),
@@ -84,9 +84,9 @@ fn summary(core: &Core) -> Report {
 }
 
 fn nodes(core: &Core) -> Vec<NodeReport> {
-    let (raft, probes) = (core.shard.raft(), &core.process.topology().probes);
+    let (raft, probes) = (core.group.raft(), &core.process.topology().probes);
     let status = raft.status();
-    let nodes = cluster::addressed_members(&core.config, raft).into_iter();
+    let nodes = peer_options::addressed_members(&core.config, raft).into_iter();
     nodes
         .map(|(id, node)| NodeReport {
             id,

@@ -20,14 +20,14 @@ use holdfast_files::{leading_fields, shard_file_name};
 use tracing::info;
 
 use super::{all_ok, ask_each, fields, number, report, text};
-use crate::node::clients::pause;
 use crate::node::core::{Core, Shared};
+use crate::node::exec::pause;
+use crate::node::jobs::queue::resolve_path;
 use crate::node::sharding::link::Answer;
 use crate::node::sharding::{self, moves};
-use crate::node::transfers::jobs::resolve_path;
 use crate::platform::clock;
 use crate::platform::random::random_hex;
-use crate::shard::snapshots::{self, Purpose};
+use crate::raft_group::snapshots::{self, Purpose};
 
 /// How often a leader looks at its part.
 const WATCH_INTERVAL: Duration = Duration::from_millis(1);
@@ -108,8 +108,8 @@ pub(super) fn serve(
     if step == b"PREPARE" && part(core, cut).is_none() {
         prepare(core, shard, cut, rest.first().copied().unwrap_or_default())?;
     }
-    let is_idle = !moves::is_busy(core) && !core.shard.snapshots().is_busy();
-    let now_count = core.shard.keyspace().changes_count;
+    let is_idle = !moves::is_busy(core) && !core.group.snapshots().is_busy();
+    let now_count = core.group.keyspace().changes_count;
     let (stage, path) = match part(core, cut) {
         Some(part) => (part.stage.clone(), part.path.clone()),
         None => return Err(INTERRUPTED.to_owned()),
@@ -124,8 +124,8 @@ pub(super) fn serve(
             Ok(report::own_slots(core))
         }
         (b"MARK", Stage::Paused { changes_count }) if is_idle => {
-            core.shard.snapshots_mut().set_backup(Some(cut.to_vec()));
-            let ends_at = snapshots::request(&mut core.shard, Purpose::Save);
+            core.group.snapshots_mut().set_backup(Some(cut.to_vec()));
+            let ends_at = snapshots::request(&mut core.group, Purpose::Save);
             let marked = Stage::Marked {
                 changes_count,
                 ends_at,
@@ -136,7 +136,7 @@ pub(super) fn serve(
         (b"RESULT", Stage::Marked { .. } | Stage::Saving) => Ok(Answer::Null),
         (b"RESULT", Stage::Ended(Ok(()))) => Ok(Answer::Array(vec![
             number(shard),
-            number(core.shard.raft().id()),
+            number(core.group.raft().id()),
             text(path.to_string_lossy()),
         ])),
         (b"ABORT", Stage::Prepared | Stage::Paused { .. }) => {
@@ -162,7 +162,7 @@ fn prepare(core: &mut Core, shard: u32, cut: &[u8], name: &[u8]) -> Result<(), S
         return Err(format!("ERR {} exists already", path.display()));
     } else if core.is_receiving_data() {
         return Err(ClusterError::ImportRunning.to_string());
-    } else if core.shard.keyspace().slots.is_none() {
+    } else if core.group.keyspace().slots.is_none() {
         return Err(ClusterError::FormatLevel(FormatLevel::TWO).to_string());
     } else if sharding::is_fenced(core) {
         return Err("ERR this shard has to hear from all others first".to_owned());
@@ -172,7 +172,7 @@ fn prepare(core: &mut Core, shard: u32, cut: &[u8], name: &[u8]) -> Result<(), S
     core.sharding.plans.backup = Some(Part {
         cut: cut.to_vec(),
         path,
-        term: core.shard.leading_term(),
+        term: core.group.leading_term(),
         deadline: clock::now() + wait_max,
         stage: Stage::Prepared,
     });
@@ -193,7 +193,7 @@ fn advance(core: &mut Core, stage: Stage) {
 
 /// Lets writes and moves go on.
 fn resume(core: &mut Core, stage: Stage) {
-    core.shard.snapshots_mut().set_backup(None);
+    core.group.snapshots_mut().set_backup(None);
     moves::release(core);
     pause::end_for_backup(core);
     advance(core, stage);
@@ -207,12 +207,12 @@ async fn watch(shared: Shared, cut: Vec<u8>) {
         let Some(part) = part(core, &cut) else {
             return;
         };
-        let now_count = core.shard.keyspace().changes_count;
-        let is_valid = core.shard.leading_term() == part.term && clock::now() < part.deadline;
+        let now_count = core.group.keyspace().changes_count;
+        let is_valid = core.group.leading_term() == part.term && clock::now() < part.deadline;
         match part.stage {
             Stage::Ended(_) => return,
             _ if !is_valid => {}
-            Stage::Marked { .. } if core.shard.snapshots().is_requested() => continue,
+            Stage::Marked { .. } if core.group.snapshots().is_requested() => continue,
             Stage::Marked {
                 changes_count,
                 ends_at,
@@ -235,13 +235,13 @@ async fn watch(shared: Shared, cut: Vec<u8>) {
 }
 
 async fn save(shared: &Shared, path: PathBuf, cut: Vec<u8>, ends_at: u64) -> io::Result<()> {
-    while shared.borrow().shard.snapshots().facts.ended_count < ends_at {
+    while shared.borrow().group.snapshots().facts.ended_count < ends_at {
         tokio::time::sleep(ASK_INTERVAL).await;
     }
     // It is opened now, because a newer snapshot may replace it.
     let snapshot = {
         let core = shared.borrow();
-        let facts = &core.shard.snapshots().facts;
+        let facts = &core.group.snapshots().facts;
         match (&facts.last_error, &facts.last_published) {
             (None, Some(published)) => File::open(&published.generation.path)?,
             (error, _) => return Err(io::Error::other(error.clone().unwrap_or_default())),

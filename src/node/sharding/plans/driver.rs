@@ -102,8 +102,8 @@ fn set_note(core: &mut Core, note: String) {
 
 /// The running plan, if this node leads.
 fn due(core: &Core) -> Option<(Plan, SlotMap)> {
-    core.shard.leading_term()?;
-    let map = core.shard.keyspace().slots.as_ref()?;
+    core.group.leading_term()?;
+    let map = core.group.keyspace().slots.as_ref()?;
     let plan = map.plan.as_ref().filter(|plan| plan.is_running())?;
     Some((plan.clone(), map.clone()))
 }
@@ -291,9 +291,9 @@ async fn await_source(shared: &Shared, plan: &Plan, rest: SlotRange) -> Result<P
 
 /// Whether this node leads, and has logged no plan after this one.
 fn is_latest(core: &Core, plan: &Plan) -> bool {
-    let map = core.shard.keyspace().slots.as_ref();
+    let map = core.group.keyspace().slots.as_ref();
     let latest = map.and_then(|map| map.plan.as_ref());
-    core.shard.leading_term().is_some() && latest.is_some_and(|latest| latest.id == plan.id)
+    core.group.leading_term().is_some() && latest.is_some_and(|latest| latest.id == plan.id)
 }
 
 impl Progress {
@@ -389,13 +389,13 @@ async fn update(shared: &Shared, plan: &Plan, change: impl FnOnce(&Core, &mut Sl
 /// Changes the current map and logs it as soon as this node may. Does nothing once it does not lead.
 async fn change_map(shared: &Shared, change: impl FnOnce(&Core, &mut SlotMap)) {
     while !sharding::may_log(&shared.borrow()) {
-        if shared.borrow().shard.leading_term().is_none() {
+        if shared.borrow().group.leading_term().is_none() {
             return;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     let core = &mut *shared.borrow_mut();
-    if let Some(mut map) = core.shard.keyspace().slots.clone() {
+    if let Some(mut map) = core.group.keyspace().slots.clone() {
         change(core, &mut map);
         sharding::log_and_propagate(core, map);
     }

@@ -12,11 +12,11 @@ use holdfast_engine::CommandError;
 use super::report::{self, Scope};
 use super::{all_ok, ask_each, fields, number, refusal};
 use crate::node::core::{Core, Shared};
+use crate::node::jobs::queue::{ImportOptions, Job, Present, resolve_path};
 use crate::node::sharding::link::Answer;
 use crate::node::sharding::{self, moves};
-use crate::node::transfers::jobs::{ImportOptions, Job, Present, resolve_path};
 use crate::platform::random::random_hex;
-use crate::shard::replication::Phase;
+use crate::raft_group::replication::Phase;
 
 /// How often the coordinator asks whether the imports have ended.
 const ASK_INTERVAL: Duration = Duration::from_millis(50);
@@ -29,16 +29,16 @@ const MODES: [(Present, &[u8]); 3] = [
 
 /// Starts an import on this node.
 pub(crate) fn start_here(core: &mut Core, options: ImportOptions) -> Result<(), CommandError> {
-    if core.shard.phase() != Phase::Leading || core.has_primary() {
+    if core.group.phase() != Phase::Leading || core.has_primary() {
         return Err(CommandError::ImportFollows);
     }
     if moves::is_busy(core) || sharding::is_fenced(core) {
         return Err(refusal("this shard's slots are changing; see SHARD STATUS").into());
     }
-    if options.present == Present::Absent && !core.shard.keyspace().is_empty() {
+    if options.present == Present::Absent && !core.group.keyspace().is_empty() {
         return Err(CommandError::ImportNotEmpty);
     }
-    if !core.transfers.jobs_mut().begin(Job::Import(options)) {
+    if !core.jobs.queue_mut().begin(Job::Import(options)) {
         return Err(CommandError::TransferUnderway);
     }
     core.sharding.plans.import.clear();
@@ -101,7 +101,7 @@ pub(super) fn begin(
 
 /// Answers `IMPORTED id`: Null while it runs, and then the keys that were taken and skipped.
 pub(super) fn outcome(core: &Core, id: &[u8]) -> Result<Answer, String> {
-    let jobs = core.transfers.jobs();
+    let jobs = core.jobs.queue();
     let is_known = core.sharding.plans.import == id;
     match &jobs.last_import {
         _ if is_known && jobs.is_importing() => Ok(Answer::Null),

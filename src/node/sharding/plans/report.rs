@@ -69,7 +69,7 @@ impl Scope {
 impl Report {
     /// This node's report, given its map.
     pub(crate) fn own(core: &Core, map: &SlotMap) -> Self {
-        let (keyspace, plans) = (core.shard.keyspace(), &core.sharding.plans);
+        let (keyspace, plans) = (core.group.keyspace(), &core.sharding.plans);
         let users = sharding::compared_users(core);
         let libraries = keyspace.scripts.libraries();
         let record = map.shards.get(map.shard);
@@ -116,7 +116,7 @@ impl Report {
 }
 
 fn needs_login(core: &Core) -> BTreeMap<u64, bool> {
-    let nodes = core.shard.raft().membership().nodes.into_iter();
+    let nodes = core.group.raft().membership().nodes.into_iter();
     nodes
         .filter_map(|(id, node)| Some((id, Description::of_member(core, id, &node).needs_login?)))
         .collect()
@@ -138,7 +138,7 @@ pub(super) fn encode(core: &Core, scope: &[u8]) -> Result<Answer, String> {
     if scope == Scope::Sizes.word() {
         let keys_max = core.config.sharding.rebalance_slot_keys_max;
         let is_huge =
-            |slot: &u16| core.shard.keyspace().slot_len(DatabaseIndex(0), *slot) > keys_max;
+            |slot: &u16| core.group.keyspace().slot_len(DatabaseIndex(0), *slot) > keys_max;
         report.huge_slots = (0..=LAST_SLOT).filter(is_huge).collect();
     }
     let json = serde_json::to_vec(&report).expect("a report has no odd keys");

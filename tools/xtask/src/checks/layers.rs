@@ -13,11 +13,18 @@ type Layers = (&'static str, &'static [&'static str]);
 
 /// Add a row to enforce the order in another crate.
 const CRATES: &[Layers] = &[
-    // The server. `compat` holds the public paths of release 0.1.0.
+    // The server. `compat` holds the public paths of earlier releases.
     (
         "src",
         &[
-            "platform", "storage", "client", "shard", "node", "transfer", "commands", "server",
+            "platform",
+            "storage",
+            "client",
+            "raft_group",
+            "node",
+            "migration",
+            "commands",
+            "server",
             "compat",
         ],
     ),

@@ -1,0 +1,97 @@
+//! Exports the data as an RDB file or an append-only directory that Redis can load. HOLDFAST EXPORT
+//! does this while the node serves; `--export` does it at startup and then exits.
+//!
+//! An export takes a snapshot, which `storage::export` converts for the target server on another
+//! thread. It never overwrites a file, and the output gets its final name only after it has been
+//! synced and read back. Data that the target cannot hold is named and counted.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use holdfast_config::ExportOptions;
+use tracing::{error, info, warn};
+
+use crate::node::core::Shared;
+use crate::node::jobs::queue::Jobs;
+use crate::raft_group::RaftGroup;
+use crate::raft_group::snapshots::{self, Purpose};
+use crate::storage::export::convert::{self, Job, Output};
+use crate::storage::export::{ExportError, Exported, refuse_existing};
+
+/// How often to check whether the log is loaded or the snapshot has finished.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Exports while the node serves.
+pub(crate) async fn run(shared: Shared, options: ExportOptions) {
+    let result = export(&shared, &options).await;
+    record_result(shared.borrow_mut().jobs.queue_mut(), result);
+}
+
+/// Exports the data directory once it is loaded, and exits.
+pub(crate) async fn run_and_exit(shared: Shared, options: ExportOptions) {
+    while !shared.borrow().group.replication().may_serve() {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    let result = export(&shared, &options).await;
+    let exit_code = i32::from(result.is_err());
+    let mut core = shared.borrow_mut();
+    record_result(core.jobs.queue_mut(), result);
+    core.process.request_shutdown(exit_code, "export finished");
+}
+
+fn record_result(jobs: &mut Jobs, result: Result<Exported, ExportError>) {
+    match &result {
+        Ok(done) => {
+            let path = done.path.display();
+            info!(%path, keys = done.keys_count, bytes = done.bytes, index = done.index, "exported");
+            for loss in done.losses.iter() {
+                warn!(what = loss.name, count = loss.count, keys = %loss.named(), "the export omits data that its target does not support");
+            }
+        }
+        Err(error) => error!(%error, "export failed"),
+    }
+    jobs.last_export = Some(result.map_err(|error| error.to_string()));
+}
+
+async fn export(shared: &Shared, options: &ExportOptions) -> Result<Exported, ExportError> {
+    refuse_existing(&options.path)?;
+    let ends_at = snapshots::request(&mut shared.borrow_mut().group, Purpose::Save);
+    while shared.borrow().group.snapshots().facts.ended_count < ends_at {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    let job = prepare(&shared.borrow().group, options)?;
+    let written = tokio::task::spawn_blocking(move || convert::run(job));
+    written.await.unwrap_or(Err(ExportError::Died))
+}
+
+/// Prepares the conversion. The snapshot is opened now, because a newer one may replace it.
+fn prepare(group: &RaftGroup, options: &ExportOptions) -> Result<Job, ExportError> {
+    let facts = &group.snapshots().facts;
+    let published = match (&facts.last_error, &facts.last_published) {
+        (None, Some(published)) => published,
+        (error, _) => {
+            let why = error.clone().unwrap_or_default();
+            return Err(ExportError::NoSnapshot(why));
+        }
+    };
+    let path = published.generation.path.clone();
+    let open = |path: &Path| {
+        let file = File::open(path)?;
+        let size = file.metadata()?.len();
+        io::Result::Ok((file, size))
+    };
+    let (snapshot, size) = open(&path).map_err(|source| ExportError::Io {
+        action: "open",
+        path,
+        source,
+    })?;
+    Ok(Job {
+        snapshot,
+        size,
+        encodings: group.keyspace().encodings,
+        target: options.target,
+        output: Output::at(&options.path),
+    })
+}

@@ -1,0 +1,262 @@
+//! Imports the data of a Redis or Valkey server. Everything goes through the log, like any other
+//! write. This file implements `--import`, which fills an empty single node before it serves.
+//!
+//! - `initial`: `--import` on a new cluster.
+//! - `backup`: restores a backup as the source of `--import`.
+//! - `online`: HOLDFAST IMPORT, while the node serves.
+//! - `primary`: REPLICAOF, from a running server.
+//! - `source`, `files`, `modules`: find and read the input on a separate thread.
+//! - `execute`, `commands`, `libraries`, `scripts`: execute the input in short time slices.
+//! - `shards`: directories with a dump of each shard, and what strict mode refuses.
+//! - `identity`: whether a new cluster becomes the shard whose data it imports.
+//! - `dry_run`: checks the input before the node's data is erased for it.
+//!
+//! A marker file records an unfinished `--import`, and the directory is not served until an import
+//! has finished. Unsupported data fails the import and is never dropped silently.
+
+pub(crate) mod backup;
+mod commands;
+mod dry_run;
+mod execute;
+mod files;
+mod identity;
+pub(crate) mod initial;
+mod libraries;
+pub(crate) mod modules;
+pub(crate) mod online;
+pub(crate) mod primary;
+mod scripts;
+mod shards;
+pub(crate) mod source;
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use holdfast_engine::CommandError;
+use holdfast_engine::digest::{self, Digest};
+use holdfast_engine::keyspace::DatabaseIndex;
+use thiserror::Error;
+use tracing::{error, info};
+
+use crate::node::core::{Core, Shared};
+use crate::node::exec::{completion, internal};
+use crate::node::jobs::queue::{Counts, Present};
+use crate::raft_group::snapshots::{self, Purpose};
+use crate::storage::marker::Marker;
+use backup::Input;
+use execute::{Tally, read_and_execute};
+use source::{Commands, SourceError};
+
+/// How often progress is logged.
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+/// How often to check whether backpressure has ended or a batch has committed.
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// The number of batches that may wait for the command thread.
+const BATCHES_WAITING_MAX: usize = 16;
+
+/// Why an import failed.
+#[derive(Debug, Error)]
+pub enum ImportError {
+    /// The files cannot be read, or hold unsupported data.
+    #[error(transparent)]
+    Source(#[from] SourceError),
+    /// The doctor cannot be run, or has failed.
+    #[error("cannot restore the backup: {0}")]
+    Backup(String),
+    /// The keyspace is not empty.
+    #[error("the data directory holds data already; an import needs an empty one")]
+    NotEmpty,
+    /// A full synchronization would replace data that clients have written to this node.
+    #[error(
+        "this node has data of its own that a full sync would replace; to discard it, run REPLICAOF NO ONE, FLUSHALL and FUNCTION FLUSH, then REPLICAOF again"
+    )]
+    OwnData,
+    /// A command succeeded on the primary but failed on this node.
+    #[error(
+        "`{name}` from the primary failed on this node, so replication stopped before it, possibly inside a transaction: {error}"
+    )]
+    Diverged {
+        /// The command.
+        name: &'static str,
+        /// Its error reply.
+        error: String,
+    },
+    /// A marker file cannot be written.
+    #[error("cannot write to the data directory: {0}")]
+    Mark(#[source] io::Error),
+    /// A command of an append-only file or a primary is unknown.
+    #[error("this version does not support the command `{0}`")]
+    Unknown(String),
+    /// A command writes data that this server cannot hold.
+    #[error("`{name}`: {source}")]
+    Unsupported {
+        /// The command.
+        name: String,
+        /// The key and the kind of data.
+        source: modules::Unsupported,
+    },
+    /// A function library does not compile, or conflicts with another.
+    #[error("the function library `{name}` cannot be loaded: {error}")]
+    Library {
+        /// Its name.
+        name: String,
+        /// The error of FUNCTION LOAD.
+        error: String,
+    },
+    /// The RDB data of a primary cannot be loaded.
+    #[error("cannot load the primary's data: {0}")]
+    PrimaryData(String),
+    /// A key or a command cannot be executed.
+    #[error("`{name}` failed: {source}")]
+    Failed {
+        /// The command, with its key.
+        name: String,
+        /// Its error.
+        source: CommandError,
+    },
+    /// A socket or thread cannot be created.
+    #[error("cannot create a session for the import: {0}")]
+    Session(#[source] io::Error),
+    /// `maxmemory` is reached.
+    #[error("maxmemory is reached, and nothing can be evicted")]
+    Memory,
+    /// An imported key differs from the input.
+    #[error("the imported key {0:?} differs from the input")]
+    Key(String),
+    /// The imported keyspace differs from the input.
+    #[error(
+        "found {found} keys with digest {found_digest}, but the input has {expected} with digest {expected_digest}"
+    )]
+    Differs {
+        /// Keys read.
+        expected: u64,
+        /// Their digest.
+        expected_digest: String,
+        /// Keys in the keyspace.
+        found: u64,
+        /// Their digest.
+        found_digest: String,
+    },
+    /// The node lost leadership.
+    #[error("the node lost leadership during the import")]
+    Stopped,
+}
+
+impl ImportError {
+    fn unknown(command: &[&[u8]]) -> Self {
+        let name = String::from_utf8_lossy(command.first().copied().unwrap_or_default());
+        Self::Unknown(format!("{name:.128}"))
+    }
+}
+
+/// Whether the last import into this directory is unfinished.
+pub fn is_unfinished(dir: &Path) -> bool {
+    Marker::UNFINISHED.is_set(dir)
+}
+
+/// Starts to serve the imported data.
+fn end_import(core: &mut Core) {
+    core.jobs.set_loading_import(false);
+    // A snapshot spares the next start from replaying the whole import.
+    snapshots::request(&mut core.group, Purpose::Save);
+}
+
+/// Runs `--import`, and exits the process if it fails.
+pub(crate) async fn run_at_startup(shared: Shared, path: PathBuf) {
+    match import_all(&shared, &path).await {
+        Ok(counts) => {
+            log_success(&counts);
+            end_import(&mut shared.borrow_mut());
+        }
+        Err(error) => exit_after(&shared, &path, &error),
+    }
+}
+
+fn log_success(counts: &Counts) {
+    info!(
+        keys = counts.keys,
+        commands = counts.commands,
+        expired = counts.expired,
+        skipped = counts.skipped,
+        "imported"
+    );
+}
+
+fn exit_after(shared: &Shared, path: &Path, error: &ImportError) {
+    error!(path = %path.display(), %error, "import failed; exiting");
+    let process = &mut shared.borrow_mut().process;
+    process.request_shutdown(1, "the import failed");
+}
+
+async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError> {
+    wait_until(shared, |core| core.group.replication().may_serve()).await;
+    let dir = shared.borrow().config.dir.clone();
+    if is_unfinished(&dir) {
+        info!("removing the keys of an unfinished import");
+        let mut core = shared.borrow_mut();
+        let flushed = internal::execute(&mut core, DatabaseIndex(0), &[b"FLUSHALL"]);
+        flushed.map_err(|source| ImportError::Failed {
+            name: "FLUSHALL".to_owned(),
+            source,
+        })?;
+        completion::propagate(&mut core);
+    } else if !shared.borrow().group.keyspace().is_empty() {
+        return Err(ImportError::NotEmpty);
+    }
+    Marker::UNFINISHED.set(&dir).map_err(ImportError::Mark)?;
+    let input = Input::fetch(shared, path).await?;
+    // A single node becomes no shard, so this only warns or refuses.
+    identity::to_adopt(shared, input.path()).await?;
+    let (_, counts) = load_and_verify(shared, input.path(), Present::Absent).await?;
+    Marker::UNFINISHED.remove(&dir).map_err(ImportError::Mark)?;
+    Ok(counts)
+}
+
+/// Loads a source into the empty keyspace, waits for the commit, and checks the result.
+async fn load_and_verify(
+    shared: &Shared,
+    path: &Path,
+    present: Present,
+) -> Result<(Tally, Counts), ImportError> {
+    let settings = source::Settings {
+        now_ms: crate::platform::clock::wall_ms(),
+        ..source::Settings::new(&shared.borrow(), path, Commands::Executed)
+    };
+    let (tally, counts) = read_and_execute(shared, settings, present).await?;
+    wait_until(shared, |core| {
+        core.group.replication().uncommitted_bytes() == 0
+    })
+    .await;
+    verify_keyspace(shared, &counts, &tally)?;
+    Ok((tally, counts))
+}
+
+async fn wait_until(shared: &Shared, condition: impl Fn(&Core) -> bool) {
+    while !condition(&shared.borrow()) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Compares the keyspace with the digest of the RDB input. That is impossible if commands were
+/// executed or keys expired during the import.
+fn verify_keyspace(shared: &Shared, counts: &Counts, tally: &Tally) -> Result<(), ImportError> {
+    if counts.commands > 0 || tally.has_expired_keys() {
+        return Ok(());
+    }
+    let core = shared.borrow();
+    let digest = digest::of_keys(core.group.keyspace());
+    verify_totals(counts, core.group.keyspace().keys_count(), digest)
+}
+
+fn verify_totals(counts: &Counts, keys: u64, digest: Digest) -> Result<(), ImportError> {
+    if (keys, digest) == (counts.keys, counts.digest) {
+        return Ok(());
+    }
+    Err(ImportError::Differs {
+        expected: counts.keys,
+        expected_digest: counts.digest.to_string(),
+        found: keys,
+        found_digest: digest.to_string(),
+    })
+}

@@ -1,0 +1,289 @@
+//! Loads a source into a scratch keyspace, to find out whether an import would succeed before the
+//! node's data is erased for it.
+//!
+//! Keys of RDB data are checked one by one and not kept. Only a source with commands needs all of its
+//! keys in memory, and is read a second time for that. The memory does not count against `maxmemory`,
+//! so no key of the node is evicted for it.
+
+use std::collections::HashSet;
+use std::hash::{BuildHasher, RandomState};
+
+use holdfast_engine::commands::CommandTable;
+use holdfast_engine::effects::Effects;
+use holdfast_engine::keyspace::{DatabaseIndex, Entry, EvictionPolicy};
+use holdfast_engine::options::Options;
+use holdfast_engine::scripts::{ScriptSha, ScriptStore};
+use holdfast_engine::{CommandError, Engine, Keyspace, control};
+use holdfast_lua::Limits;
+
+use super::commands::{self, Replayer};
+use super::source::{self, Item, SourceError};
+use super::{ImportError, scripts};
+use crate::node::core::Shared;
+use crate::node::exec::scripts::sandbox_limits;
+use crate::platform::allocator::{Exemption, thread_bytes};
+
+/// A key's share of the hash tables, at most.
+const TABLE_BYTES_PER_KEY: usize = 24;
+
+/// Checks that the whole source can be read and executed after FLUSHALL.
+pub(super) async fn validate(
+    shared: &Shared,
+    settings: source::Settings,
+) -> Result<(), ImportError> {
+    let node = {
+        let core = shared.borrow();
+        let (config, keyspace) = (&core.config, core.group.keyspace());
+        let policy = config.maxmemory_policy;
+        let is_bounded = config.maxmemory > 0
+            && !core.has_primary()
+            && (policy == EvictionPolicy::NoEviction || policy.is_volatile());
+        Node {
+            // A full sync flushes the libraries too.
+            scripts: if core.has_primary() {
+                ScriptStore::default()
+            } else {
+                keyspace.scripts.clone()
+            },
+            limits: sandbox_limits(config),
+            string_bytes_max: keyspace.string_bytes_max,
+            options: keyspace.options,
+            bytes_max: is_bounded.then(|| {
+                config
+                    .maxmemory
+                    .saturating_sub(core.process.startup_bytes())
+            }),
+            evicts_volatile: policy.is_volatile(),
+        }
+    };
+    let run = move || -> Result<(), ImportError> {
+        if !DryRun::new(&node, &settings, Keys::Dropped).run()? {
+            DryRun::new(&node, &settings, Keys::Kept).run()?;
+        }
+        Ok(())
+    };
+    let finished = tokio::task::spawn_blocking(run).await;
+    finished.unwrap_or(Err(SourceError::Died.into()))
+}
+
+/// What the import would find on the node.
+struct Node {
+    scripts: ScriptStore,
+    limits: Limits,
+    string_bytes_max: u64,
+    options: Options,
+    /// How much memory the keys that cannot be evicted may take.
+    bytes_max: Option<usize>,
+    evicts_volatile: bool,
+}
+
+impl Node {
+    /// The memory that a key takes for good.
+    fn bytes_of(&self, entry: &Entry) -> usize {
+        match self.evicts_volatile && entry.has_deadline() {
+            true => 0,
+            false => entry.allocated_bytes() + TABLE_BYTES_PER_KEY,
+        }
+    }
+}
+
+/// What happens to the keys of RDB data.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Keys {
+    Dropped,
+    Kept,
+}
+
+struct DryRun<'a> {
+    node: &'a Node,
+    settings: &'a source::Settings,
+    keys: Keys,
+    keyspace: Keyspace,
+    effects: Effects,
+    table: CommandTable,
+    replayer: Replayer,
+    /// Hashes of the names of dropped keys.
+    names: HashSet<u64>,
+    hasher: RandomState,
+    dropped_bytes: usize,
+    /// Scripts are not run, so the keys may differ from those of the import after the first one.
+    has_skipped_script: bool,
+    /// It is the last field, so that it ends after the memory is freed.
+    exemption: Exemption,
+    bytes_before: isize,
+}
+
+impl<'a> DryRun<'a> {
+    fn new(node: &'a Node, settings: &'a source::Settings, keys: Keys) -> Self {
+        let bytes_before = thread_bytes();
+        let mut keyspace = Keyspace::new(settings.databases_count, settings.encodings, 0);
+        keyspace.set_now_ms(settings.wall_ms);
+        keyspace.scripts = node.scripts.clone();
+        keyspace.string_bytes_max = node.string_bytes_max;
+        keyspace.options = node.options;
+        control::log_level(
+            &mut keyspace,
+            &mut Effects::default(),
+            settings.format_level,
+        );
+        keyspace.hides_only = true;
+        Self {
+            node,
+            settings,
+            keys,
+            keyspace,
+            effects: Effects::default(),
+            table: CommandTable::default(),
+            replayer: Replayer::new(settings, node.limits),
+            names: HashSet::new(),
+            hasher: RandomState::new(),
+            dropped_bytes: 0,
+            has_skipped_script: false,
+            exemption: Exemption::default(),
+            bytes_before,
+        }
+    }
+
+    /// Returns `false` if it has stopped because it needs the keys that it has dropped.
+    fn run(mut self) -> Result<bool, ImportError> {
+        let mut outcome = Ok(true);
+        self.exempt_memory();
+        let read = source::read_into(self.settings, &mut |batch| {
+            for item in &batch {
+                outcome = self.execute(item);
+                self.discard_effects();
+                self.exempt_memory();
+                if !matches!(outcome, Ok(true)) {
+                    return Err(SourceError::Stopped);
+                }
+            }
+            Ok(())
+        });
+        if !outcome? {
+            return Ok(false);
+        }
+        read?;
+        let databases = (0..self.settings.databases_count).map(DatabaseIndex);
+        let kept = databases.flat_map(|database| self.keyspace.iter(database));
+        let bytes = self.dropped_bytes + kept.map(|entry| self.node.bytes_of(entry)).sum::<usize>();
+        match self.node.bytes_max {
+            Some(bytes_max) if bytes > bytes_max => Err(ImportError::Memory),
+            _ => Ok(true),
+        }
+    }
+
+    fn exempt_memory(&mut self) {
+        let mut exemption = Exemption::default();
+        exemption.extend_since(self.bytes_before);
+        self.exemption = exemption;
+    }
+
+    fn discard_effects(&mut self) {
+        drop(self.effects.take());
+        self.keyspace.discarded.clear();
+        self.keyspace.notices.clear();
+    }
+
+    fn execute(&mut self, item: &Item) -> Result<bool, ImportError> {
+        match item {
+            Item::Key {
+                database,
+                key,
+                payload,
+                expires_at_ms,
+                ..
+            } => {
+                // Equal hashes most likely mean a duplicate key, which RESTORE then refuses.
+                if self.keys == Keys::Dropped
+                    && !self.names.insert(self.hasher.hash_one((database, key)))
+                {
+                    return Ok(false);
+                }
+                if self.keys == Keys::Kept || self.node.bytes_max.is_some() {
+                    self.restore(DatabaseIndex(*database), key, payload, *expires_at_ms)?;
+                }
+            }
+            Item::Command { .. } if self.keys == Keys::Dropped => return Ok(false),
+            Item::Command {
+                database,
+                arguments,
+            } => {
+                let command: Vec<&[u8]> = arguments.iter().map(Vec::as_slice).collect();
+                match scripts::is_call(&command) {
+                    true => self.skip_script(&command)?,
+                    false => self.replay(DatabaseIndex(*database), &command)?,
+                }
+            }
+            Item::Library(code) => {
+                self.replay(DatabaseIndex(0), &[b"FUNCTION", b"LOAD", b"REPLACE", code])?;
+            }
+            Item::Script(body) => {
+                self.keyspace.scripts.put_script(body);
+            }
+            Item::User(..) => {}
+        }
+        Ok(true)
+    }
+
+    fn restore(
+        &mut self,
+        database: DatabaseIndex,
+        key: &[u8],
+        payload: &[u8],
+        expires_at_ms: Option<i64>,
+    ) -> Result<(), ImportError> {
+        let engine = &mut Engine {
+            keyspace: &mut self.keyspace,
+            effects: &mut self.effects,
+        };
+        let ttl = expires_at_ms.unwrap_or(0).to_string();
+        commands::execute(
+            engine,
+            &self.table,
+            database,
+            &[b"RESTORE", key, ttl.as_bytes(), payload, b"ABSTTL"],
+        )?;
+        if self.keys == Keys::Dropped {
+            let stored = engine.keyspace.stored(database, engine.keyspace.key(key));
+            self.dropped_bytes += stored.map_or(0, |entry| self.node.bytes_of(entry));
+            commands::execute(engine, &self.table, database, &[b"DEL", key])?;
+        }
+        Ok(())
+    }
+
+    fn replay(&mut self, database: DatabaseIndex, command: &[&[u8]]) -> Result<(), ImportError> {
+        let engine = &mut Engine {
+            keyspace: &mut self.keyspace,
+            effects: &mut self.effects,
+        };
+        match self.replayer.replay(engine, &self.table, database, command) {
+            Err(ImportError::Failed { source, .. })
+                if self.has_skipped_script
+                    && !matches!(source, CommandError::Syntax | CommandError::WrongArity(_)) =>
+            {
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    /// A failing script does not fail an import, but a missing one does.
+    fn skip_script(&mut self, command: &[&[u8]]) -> Result<(), ImportError> {
+        let [name, script, _, ..] = *command else {
+            return Err(ImportError::unknown(command));
+        };
+        self.has_skipped_script = true;
+        let store = &mut self.keyspace.scripts;
+        if name.eq_ignore_ascii_case(b"eval") {
+            store.put_script(script);
+        } else if name.eq_ignore_ascii_case(b"evalsha")
+            && ScriptSha::read(script).is_none_or(|sha| store.script(&sha).is_none())
+        {
+            return Err(ImportError::Unknown(format!(
+                "EVALSHA {}",
+                script.escape_ascii()
+            )));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,248 @@
+//! Executes the items that `source` reads, on the command thread, as effects in the log.
+//!
+//! Each key is verified against the input right after it is stored. A time slice lasts at most
+//! [`TIME_SLICE_MAX`] plus one item.
+
+use std::time::{Duration, Instant};
+
+use holdfast_engine::digest::{self, Digest};
+use holdfast_engine::keyspace::DatabaseIndex;
+use smallvec::SmallVec;
+use tokio::sync::mpsc;
+use tracing::info;
+
+use super::commands::{self, Replayer};
+use super::source::{self, Item, SourceError};
+use super::{
+    BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, REPORT_INTERVAL, scripts, verify_totals,
+};
+use crate::node::core::{Core, Shared};
+use crate::node::exec::internal;
+use crate::node::exec::scripts::sandbox_limits;
+use crate::node::exec::{blocking, completion};
+use crate::node::jobs::queue::{Counts, Present};
+use crate::node::tasks::eviction;
+use crate::node::users;
+use crate::raft_group::replication::Phase;
+
+/// How long items are executed before other tasks can run.
+pub(super) const TIME_SLICE_MAX: Duration = Duration::from_millis(1);
+
+/// Totals of what an import has executed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Tally {
+    /// Keys that were stored.
+    keys: u64,
+    /// Keys that expired, or had a field expire, between being read and being stored.
+    expired: u64,
+    /// The names and rules of the ACL users that were not loaded.
+    pub(super) skipped_users: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The digest of the keys at the time they were stored.
+    digest: Digest,
+}
+
+impl Tally {
+    /// Whether any key or field expired during the import.
+    pub(super) const fn has_expired_keys(&self) -> bool {
+        self.expired > 0
+    }
+}
+
+/// Reads the files on another thread, executes their items, and verifies the totals.
+///
+/// # Errors
+/// Stops at the first item that cannot be read or executed. Earlier items stay.
+pub(super) async fn read_and_execute(
+    shared: &Shared,
+    settings: source::Settings,
+    present: Present,
+) -> Result<(Tally, Counts), ImportError> {
+    let mut replayer = Replayer::new(&settings, sandbox_limits(&shared.borrow().config));
+    let (sender, receiver) = mpsc::channel(BATCHES_WAITING_MAX);
+    let reader = tokio::task::spawn_blocking(move || source::read(&settings, &sender));
+    shared.borrow_mut().jobs.queue_mut().script = None;
+    let tally = execute_all(shared, receiver, present, &mut replayer).await?;
+    while shared.borrow().execution.scripts().is_busy() {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    scripts::check_last(&shared.borrow())?;
+    let mut counts = reader.await.unwrap_or(Err(SourceError::Died))?;
+    counts.skipped += replayer.omissions.skipped;
+    verify_totals(&counts, tally.keys, tally.digest)?;
+    Ok((tally, counts))
+}
+
+async fn execute_all(
+    shared: &Shared,
+    mut batches: mpsc::Receiver<Vec<Item>>,
+    present: Present,
+    replayer: &mut Replayer,
+) -> Result<Tally, ImportError> {
+    let started = Instant::now();
+    let (mut executed, mut reported) = (0_u64, Instant::now());
+    let mut tally = Tally::default();
+    while let Some(batch) = batches.recv().await {
+        let mut items = batch.into_iter().peekable();
+        while items.peek().is_some() {
+            let must_wait = {
+                let mut core = shared.borrow_mut();
+                if core.group.phase() != Phase::Leading {
+                    return Err(ImportError::Stopped);
+                }
+                let slice_start = Instant::now();
+                while can_write(&core)
+                    && slice_start.elapsed() < TIME_SLICE_MAX
+                    && let Some(item) = items.next()
+                {
+                    core.tick();
+                    execute_item(&mut core, &item, present, replayer, &mut tally)?;
+                    executed += 1;
+                }
+                core.jobs.queue_mut().items_count = executed;
+                !can_write(&core)
+            };
+            if must_wait {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            } else {
+                tokio::task::yield_now().await;
+            }
+        }
+        if reported.elapsed() >= REPORT_INTERVAL {
+            reported = Instant::now();
+            let rate = executed as f64 / started.elapsed().as_secs_f64();
+            info!(executed, per_second = rate as u64, "importing");
+        }
+    }
+    Ok(tally)
+}
+
+/// Whether writes may be executed now.
+fn can_write(core: &Core) -> bool {
+    !core.group.replication().is_full()
+        && !core.group.replication().is_log_full()
+        && !core.is_quiesced()
+        && core.process.eviction().headroom() != eviction::Headroom::Coming
+}
+
+/// Whether this node leads, and writes may be executed now.
+pub(super) fn can_execute(core: &Core) -> bool {
+    core.group.replication().may_serve() && can_write(core)
+}
+
+fn execute_item(
+    core: &mut Core,
+    item: &Item,
+    present: Present,
+    replayer: &mut Replayer,
+    tally: &mut Tally,
+) -> Result<(), ImportError> {
+    scripts::check_last(core)?;
+    if eviction::make_room(core) == eviction::Headroom::Lacking {
+        return Err(ImportError::Memory);
+    }
+    match item {
+        Item::Key { .. } => restore_key(core, item, present, tally)?,
+        Item::Command {
+            database,
+            arguments,
+        } => {
+            let command: Vec<&[u8]> = arguments.iter().map(Vec::as_slice).collect();
+            if scripts::is_call(&command) {
+                scripts::run(core, replayer.origin(), DatabaseIndex(*database), &command)?;
+            } else {
+                let (mut engine, table) = core.group.engine_with_replay_table();
+                replayer.replay(&mut engine, table, DatabaseIndex(*database), &command)?;
+            }
+        }
+        Item::Library(code) => {
+            let (mut engine, table) = core.group.engine_with_replay_table();
+            let command: [&[u8]; 4] = [b"FUNCTION", b"LOAD", b"REPLACE", code];
+            replayer.replay(&mut engine, table, DatabaseIndex(0), &command)?;
+        }
+        Item::Script(body) => {
+            let loaded = internal::record(&mut core.group, &[b"SCRIPT", b"LOAD", body]);
+            loaded.map_err(failed("SCRIPT LOAD"))?;
+        }
+        // Permission to import a file must not include permission to change ACL users.
+        Item::User(name, rules) if present != Present::Absent => {
+            tally.skipped_users.push((name.clone(), rules.clone()));
+        }
+        Item::User(name, rules) => {
+            users::record_user(core, name, rules).map_err(failed("ACL SETUSER"))?;
+        }
+    }
+    blocking::serve_touched_keys(core);
+    completion::propagate(core);
+    Ok(())
+}
+
+fn restore_key(
+    core: &mut Core,
+    item: &Item,
+    present: Present,
+    tally: &mut Tally,
+) -> Result<(), ImportError> {
+    let Item::Key {
+        database,
+        key,
+        payload,
+        expires_at_ms,
+        field_expires_at_ms,
+        idle_seconds,
+        frequency,
+        digest,
+    } = item
+    else {
+        return Ok(());
+    };
+    tally.keys += 1;
+    let now_ms = core.group.keyspace().now_ms();
+    let is_due = |at_ms: &Option<i64>| at_ms.is_some_and(|at_ms| at_ms <= now_ms);
+    if is_due(expires_at_ms) || is_due(field_expires_at_ms) {
+        tally.expired += 1;
+    }
+    let ttl = expires_at_ms.unwrap_or(0).to_string();
+    let usage = match (idle_seconds, frequency) {
+        (Some(seconds), _) => Some((&b"IDLETIME"[..], seconds.to_string())),
+        (None, Some(frequency)) => Some((&b"FREQ"[..], frequency.to_string())),
+        (None, None) => None,
+    };
+    let mut command =
+        SmallVec::<[&[u8]; 8]>::from_slice(&[b"RESTORE", key, ttl.as_bytes(), payload, b"ABSTTL"]);
+    if present == Present::Replaced {
+        command.push(b"REPLACE");
+    }
+    if let Some((name, value)) = &usage {
+        command.extend([*name, value.as_bytes()]);
+    }
+    let (mut engine, table) = core.group.engine_with_replay_table();
+    commands::execute(&mut engine, table, DatabaseIndex(*database), &command)?;
+    core.group.keyspace_mut().go_back_to_ms(0);
+    let found = digest::of_name(core.group.keyspace(), DatabaseIndex(*database), key);
+    core.group.keyspace_mut().set_now_ms(now_ms);
+    if found != Some(*digest) {
+        return Err(ImportError::Key(key.escape_ascii().to_string()));
+    }
+    tally.digest = tally.digest.plus(*digest);
+    Ok(())
+}
+
+/// Runs a primary's command at the time at which it was logged.
+pub(super) fn at_logged_time<T>(
+    core: &mut Core,
+    database: DatabaseIndex,
+    command: &[&[u8]],
+    execute: impl FnOnce(&mut Core) -> T,
+) -> T {
+    let now_ms = core.group.keyspace().now_ms();
+    let then_ms = commands::logged_time_ms(core.group.keyspace(), database, command);
+    core.group.keyspace_mut().go_back_to_ms(then_ms);
+    let executed = execute(core);
+    core.group.keyspace_mut().set_now_ms(now_ms);
+    executed
+}
+
+pub(super) fn failed(name: &str) -> impl FnOnce(holdfast_engine::CommandError) -> ImportError {
+    let name = name.to_owned();
+    move |source| ImportError::Failed { name, source }
+}

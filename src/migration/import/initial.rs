@@ -1,0 +1,125 @@
+//! `--import` on a member: fills a new cluster before it serves.
+//!
+//! The leader imports, and `node::source` moves leadership to a node that has the option. Each
+//! attempt belongs to one term and starts from nothing. The last batch holds the imported users and
+//! ends the import, so an attempt that fails leaves no user behind.
+
+use std::future::poll_fn;
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::task::Poll;
+use std::time::Duration;
+
+use holdfast_engine::source::Source;
+use tracing::{info, warn};
+
+use super::backup::Input;
+use super::execute::{can_execute, failed};
+use super::{ImportError, exit_after, identity, load_and_verify, log_success, wait_until};
+use crate::node::core::{Core, Shared};
+use crate::node::exec::{completion, internal};
+use crate::node::jobs::queue::{Counts, Present};
+use crate::node::sharding::claims;
+use crate::node::source;
+use crate::node::users;
+use crate::raft_group::replication::Phase;
+
+/// How often the node checks whether it is its turn to import.
+const TURN_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Imports whenever this node leads a cluster that waits for its data. Exits the process if the
+/// source is at fault.
+pub(crate) async fn run(shared: Shared, path: PathBuf) {
+    match import_when_leading(&shared, &path).await {
+        Ok(Some(counts)) => log_success(&counts),
+        Ok(None) if shared.borrow().group.initial_import().is_required() => {
+            info!("--import has nothing to do: this cluster has its data");
+        }
+        Ok(None) => warn!(
+            "--import is ignored because this cluster is not new; HOLDFAST IMPORT loads a file into a running cluster"
+        ),
+        Err(error) => exit_after(&shared, &path, &error),
+    }
+}
+
+/// Returns `None` if the cluster has its data from elsewhere.
+async fn import_when_leading(shared: &Shared, path: &Path) -> Result<Option<Counts>, ImportError> {
+    let mut input = None;
+    while !is_settled(&shared.borrow()) {
+        let turn = turn(&shared.borrow());
+        match (turn, &input) {
+            (None, _) => tokio::time::sleep(TURN_INTERVAL).await,
+            (Some(_), None) => input = Some(Input::fetch(shared, path).await?),
+            (Some(term), Some(input)) => match in_term(shared, term, input.path()).await {
+                Err(ImportError::Stopped) => warn!("leadership moved; the import starts again"),
+                result => return result.map(Some),
+            },
+        }
+    }
+    Ok(None)
+}
+
+/// Whether the cluster needs no import, and no rollback can change that.
+fn is_settled(core: &Core) -> bool {
+    let group = &core.group;
+    let is_committed = match group.phase() {
+        Phase::Loading | Phase::Frozen => false,
+        Phase::Following => true,
+        Phase::Leading => group.replication().is_all_committed(group.keyspace()),
+    };
+    is_committed && !source::awaits_import(group)
+}
+
+/// The term in which this node can import now.
+fn turn(core: &Core) -> Option<u64> {
+    let is_due = core.group.keyspace().source == Some(Source::AWAITED) && can_execute(core);
+    core.group.leading_term().filter(|_| is_due)
+}
+
+/// Runs one attempt, and none of its steps in a later term: another leader may have finished the
+/// import by then.
+async fn in_term(shared: &Shared, term: u64, path: &Path) -> Result<Counts, ImportError> {
+    let mut attempt = pin!(attempt(shared, path));
+    poll_fn(|context| {
+        if shared.borrow().group.leading_term() != Some(term) {
+            return Poll::Ready(Err(ImportError::Stopped));
+        }
+        attempt.as_mut().poll(context)
+    })
+    .await
+}
+
+async fn attempt(shared: &Shared, path: &Path) -> Result<Counts, ImportError> {
+    let shard_map = identity::to_adopt(shared, path).await?;
+    wait_until(shared, can_execute).await;
+    remove_earlier_attempt(&mut shared.borrow_mut())?;
+    let (tally, counts) = load_and_verify(shared, path, Present::Flushed).await?;
+    wait_until(shared, can_execute).await;
+    let last_seq = {
+        let core = &mut *shared.borrow_mut();
+        for (name, rules) in &tally.skipped_users {
+            users::record_user(core, name, rules).map_err(failed("ACL SETUSER"))?;
+        }
+        if let Some(map) = &shard_map {
+            claims::adopt(core, map);
+        }
+        source::log(core, Source::default());
+        core.group.keyspace().dirty.need_of_all()
+    };
+    wait_until(shared, |core| core.group.committed() >= last_seq).await;
+    Ok(counts)
+}
+
+fn remove_earlier_attempt(core: &mut Core) -> Result<(), ImportError> {
+    core.tick();
+    let commands: [&[&[u8]]; 3] = [
+        &[b"FLUSHALL"],
+        &[b"FUNCTION", b"FLUSH"],
+        &[b"SCRIPT", b"FLUSH"],
+    ];
+    for command in commands {
+        internal::record(&mut core.group, command).map_err(failed("FLUSHALL"))?;
+    }
+    completion::propagate(core);
+    Ok(())
+}

@@ -1,0 +1,113 @@
+//! HOLDFAST IMPORT: imports files while the node serves.
+//!
+//! The result goes to INFO and the server log. After an error, what was already executed stays;
+//! each key is imported atomically.
+
+use std::sync::Arc;
+
+use holdfast_engine::keyspace::DatabaseIndex;
+use tracing::{error, info, warn};
+
+use super::dry_run::validate;
+use super::execute::read_and_execute;
+use super::source::{self, Commands};
+use super::{ImportError, wait_until};
+use crate::node::core::{Core, Shared};
+use crate::node::exec::{blocking, completion, internal};
+use crate::node::jobs::queue::{Counts, ImportOptions, Imported, Present};
+use crate::raft_group::replication::Phase;
+
+/// Imports while the node serves.
+pub(crate) async fn run(shared: Shared, options: ImportOptions) {
+    let result = import(&shared, &options).await;
+    let path = options.path;
+    let result = match result {
+        Ok(counts) => {
+            info!(
+                path = %path.display(),
+                keys = counts.keys,
+                commands = counts.commands,
+                expired = counts.expired,
+                skipped = counts.skipped,
+                digest = %counts.digest,
+                "imported; the keys from RDB data were verified against the input"
+            );
+            Ok(Imported { path, counts })
+        }
+        Err(error) => {
+            error!(path = %path.display(), %error, "import failed; the data imported so far remains");
+            Err(error.to_string())
+        }
+    };
+    shared.borrow_mut().jobs.queue_mut().last_import = Some(result);
+}
+
+fn settings(core: &Core, options: &ImportOptions) -> source::Settings {
+    let commands = match options.present {
+        Present::Replaced => Commands::Refused,
+        Present::Absent | Present::Flushed => Commands::Executed,
+    };
+    source::Settings::new(core, &options.path, commands)
+}
+
+async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, ImportError> {
+    if options.present == Present::Flushed {
+        let settings = settings(&shared.borrow(), options);
+        validate(shared, settings).await?;
+    }
+    // The flush must not land between two commands of a suspended script.
+    wait_until(shared, |core| !core.execution.scripts().is_busy()).await;
+    let settings = {
+        let mut core = shared.borrow_mut();
+        if core.group.phase() != Phase::Leading {
+            return Err(ImportError::Stopped);
+        }
+        match options.present {
+            Present::Absent if !core.group.keyspace().is_empty() => {
+                return Err(ImportError::NotEmpty);
+            }
+            Present::Absent | Present::Replaced => {}
+            Present::Flushed => {
+                let flushed = internal::execute(&mut core, DatabaseIndex(0), &[b"FLUSHALL"]);
+                flushed.map_err(|source| ImportError::Failed {
+                    name: "FLUSHALL".to_owned(),
+                    source,
+                })?;
+                blocking::serve_touched_keys(&mut core);
+                completion::propagate(&mut core);
+            }
+        }
+        // Nothing expires during the import. The next leader starts without this setting.
+        core.group.keyspace_mut().hides_only = options.present != Present::Replaced;
+        let settings = settings(&core, options);
+        core.jobs.queue_mut().foreign_count = Arc::clone(&settings.foreign_count);
+        settings
+    };
+    let executed = read_and_execute(shared, settings, options.present).await;
+    shared.borrow_mut().group.keyspace_mut().hides_only = false;
+    let (tally, counts) = executed?;
+    if !tally.skipped_users.is_empty() {
+        let users = tally.skipped_users.len();
+        warn!(
+            users,
+            "ignored the ACL users in the file; an import with FLUSH or REPLACE does not load them"
+        );
+    }
+    let (required_seq, term) = {
+        let core = shared.borrow();
+        let required_seq = core.group.replication().executed_seq(core.group.keyspace());
+        // `executed` counts only sealed batches, so wait for the open one as well.
+        (required_seq + 1, core.group.replication().term())
+    };
+    wait_until(shared, |core| {
+        let is_idle = core.group.replication().uncommitted_bytes() == 0;
+        core.group.replication().is_applied_through(required_seq)
+            || is_idle
+            || core.group.replication().term() != term
+    })
+    .await;
+    if shared.borrow().group.replication().term() != term {
+        return Err(ImportError::Stopped);
+    }
+    Ok(counts)
+}

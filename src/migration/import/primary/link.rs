@@ -1,0 +1,377 @@
+//! One connection to the primary, on a separate thread: AUTH, REPLCONF, HELLO, PSYNC, an RDB file if a
+//! full synchronization is needed, and then the stream. The protocol is PSYNC2 (Redis 4 and later).
+
+use std::fs::File;
+use std::io::{self, BufRead as _, Read as _, Write as _};
+use std::net::{TcpStream, ToSocketAddrs as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::BytesMut;
+use holdfast_engine::origin::JsonModule;
+use holdfast_net::Address;
+use holdfast_net::blocking::{self, Connection};
+use holdfast_resp::encode_command;
+use rustls::ClientConfig;
+use tempfile::{NamedTempFile, TempPath};
+use tokio::sync::mpsc::Sender;
+use tracing::info;
+
+use super::stream::{Block, Stream};
+use crate::client::replicas::options::NATIVE_CAPABILITY;
+use crate::migration::import::{POLL_INTERVAL, REPORT_INTERVAL};
+use crate::storage::snapshot::files::PRIMARY_IMAGE_PREFIX;
+
+/// How often the offset is acknowledged. This also serves as a heartbeat.
+const ACK_INTERVAL: Duration = Duration::from_millis(100);
+/// The Valkey version whose RDB files this node reads. Valkey sends hash field TTLs only to a replica
+/// that announces at least this, and fails the full sync of any other.
+const VALKEY_VERSION: &str = "9.0.0";
+/// A diskless transfer has no length. A random delimiter of this size precedes and follows it.
+const END_MARK_BYTES: usize = 40;
+/// The most values that are read of the reply to HELLO.
+const HELLO_VALUES_MAX: usize = 10_000;
+/// How much of each of its strings is kept.
+const HELLO_NAME_BYTES_MAX: u64 = 64;
+
+/// How to connect to the primary.
+pub(super) struct Settings {
+    pub(super) address: Address,
+    /// The local address to bind.
+    pub(super) source: Option<String>,
+    /// The arguments of AUTH, if any.
+    pub(super) login: Vec<Vec<u8>>,
+    pub(super) tls: Option<Arc<ClientConfig>>,
+    /// How long the primary may stay silent.
+    pub(super) timeout: Duration,
+    pub(super) own_port: u16,
+    pub(super) block_bytes_max: usize,
+    /// The directory for a received RDB file.
+    pub(super) dir: PathBuf,
+}
+
+/// A position in a primary's replication stream.
+#[derive(Clone, Debug)]
+pub(super) struct Position {
+    /// The replication id.
+    pub(super) id: String,
+    /// The replication offset.
+    pub(super) offset: u64,
+}
+
+/// What the link reports to the command thread, in stream order.
+pub(super) enum Event {
+    /// The primary's JSON module, if it names one.
+    JsonModule(Option<JsonModule>),
+    /// A full synchronization has started.
+    Syncing,
+    /// The received RDB file, which is deleted when this is dropped.
+    Rdb(TempPath),
+    /// The stream starts at this position.
+    Streaming(Position),
+    /// Complete blocks, and the offset after them.
+    Blocks(Vec<Block>, u64),
+    /// The last event: why the link ended.
+    Broken(io::Error),
+}
+
+/// Reports what the primary sends after `position`, until the link breaks or the receiver is
+/// dropped. The command thread keeps `durable` at the offset that may be acknowledged.
+pub(super) fn run(
+    settings: &Settings,
+    position: Option<Position>,
+    events: &Sender<Event>,
+    durable: &AtomicU64,
+) {
+    let ended = Link::open(settings, events, durable).and_then(|mut link| {
+        link.handshake()?;
+        let module = link.json_module()?;
+        link.emit(Event::JsonModule(module))?;
+        let position = link.synchronize(position)?;
+        link.receive_stream(position)
+    });
+    if let Err(error) = ended {
+        drop(events.blocking_send(Event::Broken(error))); // The receiver may be gone.
+    }
+}
+
+struct Link<'a> {
+    settings: &'a Settings,
+    events: &'a Sender<Event>,
+    durable: &'a AtomicU64,
+    connection: Connection,
+    /// The socket under `connection`, for setting timeouts.
+    socket: TcpStream,
+    acknowledged_at: Instant,
+}
+
+impl<'a> Link<'a> {
+    fn open(
+        settings: &'a Settings,
+        events: &'a Sender<Event>,
+        durable: &'a AtomicU64,
+    ) -> io::Result<Self> {
+        let Address { host, port } = &settings.address;
+        let mut socket = Err(io::ErrorKind::AddrNotAvailable.into());
+        for address in (host.as_str(), *port).to_socket_addrs()? {
+            socket = socket.or_else(|_| {
+                blocking::connect(address, settings.source.as_deref(), settings.timeout)
+            });
+        }
+        let socket = socket?;
+        Ok(Self {
+            settings,
+            events,
+            durable,
+            connection: blocking::over(
+                socket.try_clone()?,
+                settings.timeout,
+                settings.tls.as_ref(),
+            )?,
+            socket,
+            acknowledged_at: Instant::now(),
+        })
+    }
+
+    fn handshake(&mut self) -> io::Result<()> {
+        if !self.settings.login.is_empty() {
+            self.send(&[&[b"AUTH".to_vec()], &self.settings.login[..]].concat())?;
+            // The error is not passed on, because it may contain the password.
+            if !self.read_line()?.starts_with('+') {
+                return Err(io::Error::other(
+                    "the primary rejected masteruser and masterauth; correct them with CONFIG SET",
+                ));
+            }
+        }
+        self.request(&[
+            "REPLCONF",
+            "listening-port",
+            &self.settings.own_port.to_string(),
+        ])?;
+        self.request(&[
+            "REPLCONF",
+            "capa",
+            "eof",
+            "capa",
+            "psync2",
+            "capa",
+            NATIVE_CAPABILITY,
+        ])?;
+        // Only Valkey knows this option, so an error is no reason to stop.
+        self.send(&["REPLCONF", "version", VALKEY_VERSION])?;
+        self.read_line().map(drop)
+    }
+
+    /// Asks with HELLO, which needs no permission. An error reply names no module.
+    fn json_module(&mut self) -> io::Result<Option<JsonModule>> {
+        self.send(&["HELLO", "2"])?;
+        let (mut values, mut count) = (Vec::new(), 1_usize);
+        while values.len() < count {
+            let mut line = self.read_line()?;
+            let size = line.get(1..).and_then(|size| size.parse::<usize>().ok());
+            match (line.chars().next(), size) {
+                (Some('*'), Some(size)) => count = count.saturating_add(size),
+                (Some('$'), Some(size)) => {
+                    let mut text = Vec::new();
+                    let mut bulk = (&mut self.connection).take(size as u64);
+                    (&mut bulk)
+                        .take(HELLO_NAME_BYTES_MAX)
+                        .read_to_end(&mut text)?;
+                    io::copy(&mut bulk, &mut io::sink())?;
+                    line = String::from_utf8_lossy(&text).into_owned();
+                }
+                _ => {}
+            }
+            if count > HELLO_VALUES_MAX {
+                return Err(unexpected(&line));
+            }
+            values.push(line);
+        }
+        let values: Vec<&str> = values.iter().map(String::as_str).collect();
+        Ok(values.windows(4).find_map(|fields| match fields {
+            ["name", "json", "ver", _] => Some(JsonModule::Valkey),
+            ["name", "ReJSON", "ver", version] => JsonModule::parse(version.get(1..)?).ok()?,
+            _ => None,
+        }))
+    }
+
+    /// Sends PSYNC. Returns where the stream starts: at `known`, or after a full synchronization.
+    fn synchronize(&mut self, known: Option<Position>) -> io::Result<Position> {
+        let answer = match &known {
+            Some(Position { id, offset }) => {
+                self.request(&["PSYNC", id, &offset.saturating_add(1).to_string()])?
+            }
+            None => self.request(&["PSYNC", "?", "-1"])?,
+        };
+        match (&answer.split(' ').collect::<Vec<_>>()[..], known) {
+            (["+CONTINUE"], Some(known)) => Ok(known),
+            (&["+CONTINUE", id], Some(Position { offset, .. })) => Ok(Position {
+                id: id.to_owned(),
+                offset,
+            }),
+            (&["+FULLRESYNC", id, offset], _) => {
+                let offset = offset.parse().map_err(|_| unexpected(&answer))?;
+                self.emit(Event::Syncing)?;
+                let rdb = self.receive_rdb(&self.settings.dir)?;
+                self.emit(Event::Rdb(rdb))?;
+                Ok(Position {
+                    id: id.to_owned(),
+                    offset,
+                })
+            }
+            _ => Err(unexpected(&answer)),
+        }
+    }
+
+    fn receive_rdb(&mut self, dir: &Path) -> io::Result<TempPath> {
+        let header = self.read_line()?;
+        let (bytes_max, mark) = match (header.strip_prefix("$EOF:"), header.strip_prefix('$')) {
+            (Some(mark), _) if mark.len() == END_MARK_BYTES => (u64::MAX, Some(mark.as_bytes())),
+            (None, Some(size)) => (size.parse().map_err(|_| unexpected(&header))?, None),
+            _ => return Err(unexpected(&header)),
+        };
+        let (mut file, path) =
+            NamedTempFile::with_prefix_in(PRIMARY_IMAGE_PREFIX, dir)?.into_parts();
+        self.copy_to(&mut file, bytes_max, mark)?;
+        file.sync_all()?;
+        Ok(path)
+    }
+
+    /// Copies `bytes_max` bytes, or everything before `mark`. The primary sends nothing after the
+    /// mark until the first acknowledgement.
+    fn copy_to(&mut self, file: &mut File, bytes_max: u64, mark: Option<&[u8]>) -> io::Result<()> {
+        let (mut bytes, mut tail, mut reported) = (0, Vec::new(), Instant::now());
+        while bytes < bytes_max {
+            self.check_cancelled()?;
+            let mut rest = (&mut self.connection).take(bytes_max - bytes);
+            let chunk = rest.fill_buf()?;
+            let count = chunk.len();
+            if count == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            file.write_all(chunk)?;
+            tail.extend_from_slice(&chunk[count.saturating_sub(END_MARK_BYTES)..]);
+            tail.drain(..tail.len().saturating_sub(END_MARK_BYTES));
+            rest.consume(count);
+            bytes += count as u64;
+            if mark == Some(&tail) {
+                return file.set_len(bytes - END_MARK_BYTES as u64);
+            }
+            if reported.elapsed() >= REPORT_INTERVAL {
+                reported = Instant::now();
+                info!(bytes, "receiving the primary's data");
+            }
+        }
+        Ok(())
+    }
+
+    fn receive_stream(&mut self, position: Position) -> io::Result<()> {
+        let mut offset = position.offset;
+        self.emit(Event::Streaming(position))?;
+        self.acknowledge()?;
+        self.socket.set_read_timeout(Some(ACK_INTERVAL))?;
+        let mut stream = Stream::new(self.settings.block_bytes_max);
+        loop {
+            let chunk = self.next_chunk()?;
+            let count = chunk.len();
+            let parsed = stream.feed(chunk).map_err(io::Error::other)?;
+            self.connection.consume(count);
+            offset = offset.saturating_add(parsed.bytes);
+            self.wait_until(|link| link.events.capacity() > 0)?;
+            self.emit(Event::Blocks(parsed.blocks, offset))?;
+            if parsed.wants_ack {
+                self.wait_until(|link| link.durable.load(Ordering::Acquire) >= offset)?;
+                self.acknowledge()?;
+            }
+        }
+    }
+
+    fn next_chunk(&mut self) -> io::Result<&[u8]> {
+        let began = Instant::now();
+        while began.elapsed() < self.settings.timeout {
+            self.keep_alive()?;
+            match self.connection.fill_buf() {
+                Ok([]) => return Err(io::ErrorKind::UnexpectedEof.into()),
+                Ok(_) => return Ok(self.connection.buffer()),
+                Err(error)
+                    if matches!(
+                        error.kind(),
+                        io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted
+                    ) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Err(io::Error::other(
+            "no data from the primary within repl-timeout",
+        ))
+    }
+
+    /// Waits for the command thread, which may take minutes to load an RDB file.
+    fn wait_until(&mut self, condition: impl Fn(&Self) -> bool) -> io::Result<()> {
+        while !condition(self) {
+            self.keep_alive()?;
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    fn keep_alive(&mut self) -> io::Result<()> {
+        self.check_cancelled()?;
+        if self.acknowledged_at.elapsed() >= ACK_INTERVAL {
+            self.acknowledge()?;
+        }
+        Ok(())
+    }
+
+    fn acknowledge(&mut self) -> io::Result<()> {
+        self.acknowledged_at = Instant::now();
+        let offset = self.durable.load(Ordering::Acquire);
+        self.send(&["REPLCONF", "ACK", &offset.to_string()])
+    }
+
+    fn check_cancelled(&self) -> io::Result<()> {
+        match self.events.is_closed() {
+            true => Err(io::ErrorKind::ConnectionAborted.into()),
+            false => Ok(()),
+        }
+    }
+
+    fn emit(&self, event: Event) -> io::Result<()> {
+        self.events
+            .blocking_send(event)
+            .or_else(|_| self.check_cancelled())
+    }
+
+    fn send(&mut self, arguments: &[impl AsRef<[u8]>]) -> io::Result<()> {
+        let mut bytes = BytesMut::new();
+        encode_command(arguments, &mut bytes);
+        blocking::send(&mut self.connection, &bytes)
+    }
+
+    /// Sends a command, and returns its status reply.
+    fn request(&mut self, arguments: &[impl AsRef<[u8]>]) -> io::Result<String> {
+        self.send(arguments)?;
+        let answer = self.read_line()?;
+        match answer.starts_with('+') {
+            true => Ok(answer),
+            false => Err(unexpected(&answer)),
+        }
+    }
+
+    /// Reads the next non-empty line. The primary sends empty ones while it creates the RDB file.
+    fn read_line(&mut self) -> io::Result<String> {
+        loop {
+            self.check_cancelled()?;
+            let line = blocking::line(&mut self.connection)?;
+            if !line.is_empty() {
+                return Ok(String::from_utf8_lossy(&line).into_owned());
+            }
+        }
+    }
+}
+
+fn unexpected(line: &str) -> io::Error {
+    io::Error::other(format!("unexpected reply from the primary: {line:.200}"))
+}

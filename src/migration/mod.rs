@@ -1,0 +1,16 @@
+//! Moves data between this node and files or other servers. Everything that comes in is executed
+//! through the log. The state that dispatch consults is in `node::jobs`.
+//!
+//! - `import`: `--import`, HOLDFAST IMPORT and REPLICAOF.
+//! - `export`: `--export` and HOLDFAST EXPORT.
+//! - `requests`: runs the imports and exports that clients request.
+//! - `migrate`: MIGRATE.
+
+pub mod export;
+pub mod import;
+pub mod migrate;
+pub mod requests;
+
+// Its path in release 0.1.0.
+#[doc(hidden)]
+pub use crate::node::jobs::migrating_keys::Migrations;

@@ -1,0 +1,81 @@
+//! Applies CLIENT PAUSE to commands. A paused command stays in its connection's input, and is
+//! dispatched again when the pause ends.
+
+use holdfast_engine::command::Flags;
+
+use crate::client::forwarding::frame::FrameKind;
+use crate::client::pause::PauseScope;
+use crate::client::registry::Registered;
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::exec::{inspect, scripts};
+use crate::raft_group::replication::Phase;
+
+/// Whether the pause holds this command. If so, the session is woken when the pause ends.
+#[inline]
+pub(crate) fn holds(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> bool {
+    // The next leader knows nothing of this node's pause.
+    core.clients.pause().is_active()
+        && core.group.phase() == Phase::Leading
+        && holds_while_active(core, session, command, arguments)
+}
+
+fn holds_while_active(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> bool {
+    // The backup's own requests come over links.
+    if session.link.is_some() && core.clients.pause().is_only_for_backup() {
+        return false;
+    }
+    if command.has(Flags::CALLS_FUNCTION) || command.has(Flags::RUNS_TRANSACTION) {
+        // A library that cannot be compiled for lack of memory counts as one that writes.
+        drop(scripts::sync_libraries(core));
+    }
+    let writes = inspect::writes_or_publishes(core, command, arguments)
+        || command.has(Flags::RUNS_TRANSACTION) && inspect::transaction_writes(core, session);
+    let scope = if writes {
+        PauseScope::Writes
+    } else {
+        PauseScope::All
+    };
+    let is_held = core.clients.pause_mut().holds(scope, session.id);
+    if is_held && session.is_forwarded() {
+        session
+            .out
+            .finish_as(FrameKind::Waits, 0, core.group.committed());
+    }
+    is_held
+}
+
+/// Ends the pause and resumes the commands that it held.
+pub(crate) fn end(core: &mut Core) {
+    core.clients.pause_mut().end();
+    resume(core);
+}
+
+/// Holds writes, expiry and eviction for SHARD BACKUP.
+pub(crate) fn begin_for_backup(core: &mut Core) {
+    core.clients.pause_mut().set_for_backup(true);
+    core.group.keyspace_mut().hides_only = true;
+}
+
+/// Ends that pause, but not one that a client has asked for.
+pub(crate) fn end_for_backup(core: &mut Core) {
+    core.clients.pause_mut().set_for_backup(false);
+    resume(core);
+    core.clients.wake_pending();
+}
+
+fn resume(core: &mut Core) {
+    core.group.keyspace_mut().hides_only =
+        core.is_receiving_data() || core.clients.pause().is_active();
+    core.clients.wake_paused();
+}

@@ -1,0 +1,70 @@
+//! [`RunningJobs`]: the state of data that moves between this node and files or other servers.
+//! Dispatch and the background tasks consult it, and the `migration` module does the work.
+//!
+//! - `queue`: HOLDFAST IMPORT and HOLDFAST EXPORT.
+//! - `primary_link`: REPLICAOF.
+//! - `migrating_keys`: MIGRATE.
+
+pub mod migrating_keys;
+pub(crate) mod primary_link;
+pub mod queue;
+
+use migrating_keys::Migrations;
+use primary_link::Primary;
+use queue::Jobs;
+
+use crate::node::source::SourceTracker;
+
+/// Imports, exports, the link to a primary, and keys in migration.
+#[derive(Debug, Default)]
+pub(crate) struct RunningJobs {
+    queue: Jobs,
+    primary: Primary,
+    migrations: Migrations,
+    source: SourceTracker,
+    is_loading_import: bool,
+}
+
+impl RunningJobs {
+    /// Whether an import is replacing all data. Nothing is served until it has finished.
+    pub(crate) const fn is_loading_import(&self) -> bool {
+        self.is_loading_import
+    }
+
+    pub(crate) const fn set_loading_import(&mut self, is_loading: bool) {
+        self.is_loading_import = is_loading;
+    }
+
+    pub(crate) const fn source_mut(&mut self) -> &mut SourceTracker {
+        &mut self.source
+    }
+
+    /// Whether HOLDFAST IMPORT is running, beside the clients' commands.
+    pub(crate) const fn is_import_running(&self) -> bool {
+        self.queue.is_importing()
+    }
+
+    pub(crate) const fn queue(&self) -> &Jobs {
+        &self.queue
+    }
+
+    pub(crate) const fn queue_mut(&mut self) -> &mut Jobs {
+        &mut self.queue
+    }
+
+    pub(crate) const fn primary(&self) -> &Primary {
+        &self.primary
+    }
+
+    pub(crate) const fn primary_mut(&mut self) -> &mut Primary {
+        &mut self.primary
+    }
+
+    pub(crate) const fn migrations(&self) -> &Migrations {
+        &self.migrations
+    }
+
+    pub(crate) const fn migrations_mut(&mut self) -> &mut Migrations {
+        &mut self.migrations
+    }
+}

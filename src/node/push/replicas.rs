@@ -1,0 +1,207 @@
+//! Feeds Redis replicas with snapshot files and effects. Their state is in `client::replicas`.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_config::{ExportTarget, ReplicaFormat};
+use holdfast_engine::saved::Beyond;
+use holdfast_engine::values::encodings::Encodings;
+use tokio::task::{spawn_blocking, spawn_local};
+use tracing::warn;
+
+use crate::client::replicas::{self, Chunk};
+use crate::client::session::{Closing, SessionId};
+use crate::node::core::{Core, Shared};
+use crate::storage::export::convert;
+use crate::storage::export::losses::Losses;
+
+/// A snapshot file is read and sent in chunks of this size.
+const FILE_CHUNK_BYTES: usize = 256 * 1024;
+/// How long the transfer pauses when the replica is slower than the disk.
+const PAUSE: Duration = Duration::from_millis(2);
+
+/// Streams the effects since the last call. Call it at the end of every command, transaction or
+/// script, and before a batch is sealed.
+pub(crate) fn feed(core: &mut Core) {
+    if core.clients.replicas().sessions().is_empty() {
+        core.group.replication_mut().effects.skip_unit();
+        return;
+    }
+    // The effects of a suspended script may still be dropped.
+    if core.execution.can_roll_back() {
+        return;
+    }
+    let engine = core.group.engine();
+    let (database, effects) = engine.effects.take_unit();
+    // An effect that marks no key as dirty (FLUSHALL without keys) must still commit first.
+    let required_seq = if effects.is_empty() {
+        engine.keyspace.dirty.need_of_all()
+    } else {
+        engine.keyspace.dirty.filling()
+    };
+    let chunks = core
+        .clients
+        .replicas_mut()
+        .encode(engine.keyspace, database, effects);
+    broadcast(core, &chunks, required_seq);
+}
+
+/// Pings the replicas every `repl-ping-replica-period`, and keeps those alive that wait for their
+/// snapshot. Called by the cron task.
+pub(crate) fn ping_if_due(core: &mut Core) {
+    replicas::keep_waiting_alive(&mut core.clients, core.group.committed());
+    let period = Duration::from_secs(core.config.redis_replication.ping_seconds);
+    let chunks = core.clients.replicas_mut().ping_if_due(period);
+    if !chunks.is_empty() {
+        let required_seq = core.group.keyspace().dirty.need_of_all();
+        broadcast(core, &chunks, required_seq);
+        core.clients.wake_pending();
+    }
+}
+
+fn broadcast(core: &mut Core, chunks: &[(ReplicaFormat, Bytes)], required_seq: u64) {
+    let backlog_bytes_max = core.config.output_limits.replica.hard_bytes;
+    let committed = core.group.committed();
+    for (format, bytes) in chunks {
+        let chunk = Chunk {
+            bytes,
+            required_seq,
+        };
+        replicas::broadcast(
+            &mut core.clients,
+            *format,
+            &chunk,
+            committed,
+            backlog_bytes_max,
+        );
+    }
+}
+
+/// A saved snapshot.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Snapshot {
+    pub(crate) path: PathBuf,
+    /// The data in it that Redis 7.0 lacks.
+    pub(crate) beyond_stock: Losses,
+}
+
+/// Sends a snapshot to the replicas of one format, and then puts them online.
+pub(crate) async fn send_snapshot(
+    shared: Shared,
+    snapshot: Snapshot,
+    format: ReplicaFormat,
+    receivers: Vec<SessionId>,
+) {
+    let (path, encodings) = (
+        snapshot.path.clone(),
+        shared.borrow().group.keyspace().encodings,
+    );
+    let opened = spawn_blocking(move || open_as(snapshot, format, &encodings)).await;
+    let opened = opened
+        .unwrap_or_else(|error| Err(error.into()))
+        .map(Arc::new);
+    for id in receivers {
+        let (shared, path) = (Rc::clone(&shared), path.clone());
+        match &opened {
+            Ok(file) => {
+                let file = Arc::clone(file);
+                spawn_local(async move {
+                    if let Err(error) = send_file(&shared, id, file).await {
+                        disconnect(&shared, id, &path, &error);
+                    }
+                });
+            }
+            Err(error) => disconnect(&shared, id, &path, error),
+        }
+    }
+}
+
+/// Opens a snapshot, or a converted copy if the replica would refuse or miss a part of it.
+fn open_as(snapshot: Snapshot, format: ReplicaFormat, encodings: &Encodings) -> io::Result<File> {
+    let Snapshot { path, beyond_stock } = snapshot;
+    let target = match format {
+        ReplicaFormat::For(target) if beyond_stock.count() > 0 => target,
+        _ => return File::open(path),
+    };
+    let modules = [Beyond::Bloom, Beyond::TimeSeries, Beyond::Json];
+    let has_modules = modules.into_iter().any(|it| beyond_stock.has(it));
+    let (file, losses) = if target == ExportTarget::Redis7_0 && !has_modules {
+        // Redis 7.0 skips the auxiliary fields that hold the TTLs of hash fields.
+        (File::open(path)?, beyond_stock)
+    } else {
+        convert::for_replica(&path, encodings, target).map_err(io::Error::other)?
+    };
+    if losses.count() > 0 {
+        warn!(
+            format = target.name(),
+            losses = losses.in_one_line(),
+            "a replica's full sync lacks data that its format cannot hold; see holdfast-replica-format"
+        );
+    }
+    Ok(file)
+}
+
+fn disconnect(shared: &Shared, id: SessionId, path: &Path, error: &io::Error) {
+    warn!(path = %path.display(), %error, "cannot send the snapshot to a replica");
+    if let Some(session) = shared.borrow_mut().clients.sessions_mut().get_mut(id) {
+        session.close_now();
+    }
+}
+
+async fn send_file(shared: &Shared, id: SessionId, file: Arc<File>) -> io::Result<()> {
+    let size = file.metadata()?.len();
+    replicas::on_transfer_started(&mut shared.borrow_mut().clients, id);
+    let mut left = size;
+    let mut chunk = format!("${size}\r\n").into_bytes();
+    loop {
+        if !send_file_chunk(shared, id, &chunk).await {
+            return Ok(());
+        }
+        if left == 0 {
+            break;
+        }
+        let count = left.min(FILE_CHUNK_BYTES as u64);
+        let (file, offset) = (Arc::clone(&file), size - left);
+        chunk = spawn_blocking(move || {
+            let mut chunk = vec![0; usize::try_from(count).unwrap_or(FILE_CHUNK_BYTES)];
+            file.read_exact_at(&mut chunk, offset).map(|()| chunk)
+        })
+        .await??;
+        left -= count;
+    }
+    let core = &mut *shared.borrow_mut();
+    replicas::on_snapshot_sent(&mut core.clients, id, core.group.committed());
+    Ok(())
+}
+
+/// Queues a chunk of the file and waits until the replica can take another. Returns `false` if the
+/// replica has disconnected.
+async fn send_file_chunk(shared: &Shared, id: SessionId, bytes: &[u8]) -> bool {
+    let mut unsent = Some(Chunk {
+        bytes,
+        required_seq: 0,
+    });
+    loop {
+        {
+            let core = &mut *shared.borrow_mut();
+            let session = core.clients.sessions_mut().get_mut(id);
+            let Some(session) = session.filter(|session| session.closing == Closing::No) else {
+                return false;
+            };
+            if let Some(chunk) = unsent.take() {
+                replicas::enqueue(session, &chunk, core.group.committed());
+                session.wake();
+            }
+            if session.out.len() < FILE_CHUNK_BYTES {
+                return true;
+            }
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}

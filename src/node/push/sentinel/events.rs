@@ -1,0 +1,227 @@
+//! Publishes Sentinel's events when the leader changes, or a member appears, fails or returns.
+//! Each node publishes what it observes, to its own subscribers.
+
+use std::collections::BTreeMap;
+
+use holdfast_net::{Address, Port};
+use holdfast_raft::Status;
+use tokio::sync::broadcast;
+
+use super::{SWITCH_MASTER, master_name, run_id};
+use crate::client::forwarding::frame::FrameKind;
+use crate::client::pubsub::Message;
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::topology;
+
+/// How far a subscriber on the Sentinel port may fall behind before it is disconnected.
+const BACKLOG_COUNT_MAX: usize = 256;
+const PORT_KINDS: [Port; 2] = [Port::Plain, Port::Tls];
+
+/// A message for the subscribers that are told addresses of this kind.
+#[derive(Clone, Debug)]
+pub(crate) struct Event {
+    pub(crate) port_kind: Port,
+    pub(crate) channel: &'static str,
+    pub(crate) text: String,
+}
+
+/// What has been announced so far, and the channel to the clients of the Sentinel port.
+#[derive(Debug)]
+pub(crate) struct Events {
+    sender: broadcast::Sender<Event>,
+    is_master_down: bool,
+    members: BTreeMap<u64, Announced>,
+}
+
+/// What subscribers know about another member.
+#[derive(Clone, Copy, Debug)]
+struct Announced {
+    is_down: bool,
+    is_sentinel: bool,
+}
+
+impl Default for Events {
+    fn default() -> Self {
+        Self {
+            sender: broadcast::Sender::new(BACKLOG_COUNT_MAX),
+            is_master_down: false,
+            members: BTreeMap::new(),
+        }
+    }
+}
+
+impl Events {
+    /// Every connection to the Sentinel port holds one receiver.
+    pub(crate) fn subscribe(&self) -> broadcast::Receiver<Event> {
+        self.sender.subscribe()
+    }
+
+    /// The number of connections to the Sentinel port.
+    pub(crate) fn clients_count(&self) -> usize {
+        self.sender.receiver_count()
+    }
+}
+
+/// Publishes on `+switch-master` if the leader has changed since the last call.
+pub(crate) fn announce_leader(core: &mut Core) {
+    for port_kind in PORT_KINDS {
+        let Some(address) = topology::leader_address(core, port_kind) else {
+            continue;
+        };
+        let cache = core.process.topology_mut();
+        let previous = cache.announced_leader.insert(port_kind, address.clone());
+        let Some(previous) = previous.filter(|previous| *previous != address) else {
+            continue;
+        };
+        cache.events.is_master_down = false;
+        let term = core.group.raft().status().term;
+        publish(core, port_kind, "+new-epoch", term.to_string());
+        let name = master_name(&core.config);
+        let Address { host, port } = address;
+        let text = format!("{name} {} {} {host} {port}", previous.host, previous.port);
+        publish(core, port_kind, SWITCH_MASTER, text);
+        let text = describe_replica(core, port_kind, &previous);
+        publish(core, port_kind, "+slave", text);
+    }
+}
+
+/// Publishes everything that has changed since the last call.
+pub(crate) fn announce_changes(core: &mut Core, status: &Status) {
+    announce_leader(core);
+    // The moment without a leader in a planned transfer is no failure.
+    let raft = core.group.raft();
+    let is_silent = raft.leader_silence() >= raft.leader_timeout()
+        && !core.group.leadership().is_transferring();
+    let is_down = topology::leader_address(core, Port::Plain).is_none()
+        && (is_silent || core.process.topology().events.is_master_down);
+    let cache = core.process.topology_mut();
+    if cache.announced_leader.is_empty() {
+        return;
+    }
+    match (
+        std::mem::replace(&mut cache.events.is_master_down, is_down),
+        is_down,
+    ) {
+        (false, true) => {
+            let quorum = status.voters.len() / 2 + 1;
+            announce_master(core, "+sdown", "");
+            announce_master(core, "+odown", &format!(" #quorum {quorum}/{quorum}"));
+        }
+        (true, false) => {
+            announce_master(core, "-sdown", "");
+            announce_master(core, "-odown", "");
+        }
+        _ => {}
+    }
+    announce_members(core, status);
+}
+
+/// Publishes an event about the last known leader.
+pub(crate) fn announce_master(core: &mut Core, channel: &'static str, suffix: &str) {
+    for port_kind in PORT_KINDS {
+        let text = format!("master {}{suffix}", describe_master(core, port_kind));
+        publish(core, port_kind, channel, text);
+    }
+}
+
+fn announce_members(core: &mut Core, status: &Status) {
+    let probes = &core.process.topology().probes;
+    let ids = status.voters.iter().chain(&status.learners).copied();
+    let now: BTreeMap<u64, Announced> = ids
+        .filter(|id| *id != status.id)
+        .map(|id| {
+            let is_down = probes.is_down(core, status, id);
+            let is_sentinel = probes.sentinel_ports(id) != Default::default();
+            (
+                id,
+                Announced {
+                    is_down,
+                    is_sentinel,
+                },
+            )
+        })
+        .collect();
+    let events = &mut core.process.topology_mut().events;
+    let before = std::mem::replace(&mut events.members, now.clone());
+    for (id, member) in now {
+        let known = before.get(&id);
+        if known.is_none() {
+            announce_replica(core, id, "+slave");
+        }
+        if member.is_sentinel && !known.is_some_and(|known| known.is_sentinel) {
+            announce_sentinel(core, id, "+sentinel");
+        }
+        if member.is_down != known.is_some_and(|known| known.is_down) {
+            let channel = if member.is_down { "+sdown" } else { "-sdown" };
+            announce_replica(core, id, channel);
+            announce_sentinel(core, id, channel);
+        }
+    }
+}
+
+fn announce_replica(core: &mut Core, id: u64, channel: &'static str) {
+    for port_kind in PORT_KINDS {
+        let master = core.process.topology().announced_leader.get(&port_kind);
+        let mut members = topology::other_members(core, port_kind).into_iter();
+        let found = members.find(|(other, address)| *other == id && Some(address) != master);
+        if let Some((_, address)) = found {
+            let text = describe_replica(core, port_kind, &address);
+            publish(core, port_kind, channel, text);
+        }
+    }
+}
+
+fn announce_sentinel(core: &mut Core, id: u64, channel: &'static str) {
+    for port_kind in PORT_KINDS {
+        let mut sentinels = super::other_sentinels(core, port_kind).into_iter();
+        if let Some((_, Address { host, port })) = sentinels.find(|(other, _)| *other == id) {
+            let master = describe_master(core, port_kind);
+            let text = format!("sentinel {} {host} {port} @ {master}", run_id(id));
+            send_to_sentinel_port(core, port_kind, channel, text);
+        }
+    }
+}
+
+fn describe_replica(core: &Core, port_kind: Port, Address { host, port }: &Address) -> String {
+    let master = describe_master(core, port_kind);
+    format!("slave {host}:{port} {host} {port} @ {master}")
+}
+
+fn describe_master(core: &Core, port_kind: Port) -> String {
+    let Address { host, port } = super::last_leader(core, port_kind).unwrap_or_default();
+    format!("{} {host} {port}", master_name(&core.config))
+}
+
+/// Publishes an event on all ports. It depends on no batch, and followers publish it too.
+fn publish(core: &mut Core, port_kind: Port, channel: &'static str, text: String) {
+    let pubsub = core.clients.pubsub();
+    for (id, message) in pubsub.deliveries(channel.as_bytes(), text.as_bytes()) {
+        // On a data port, patterns are meant for the application's own channels.
+        if matches!(message, Message::Pattern { .. }) && channel != SWITCH_MASTER {
+            continue;
+        }
+        let uses_port = |session: &Session| topology::port_kind(&core.config, session) == port_kind;
+        if !core.clients.sessions().get(id).is_some_and(uses_port) {
+            continue;
+        }
+        if let Some(session) = core.clients.sessions_mut().get_mut(id) {
+            message.write_to(session);
+            session
+                .out
+                .finish_as(FrameKind::Push, 0, core.group.committed());
+            session.wake();
+        }
+    }
+    send_to_sentinel_port(core, port_kind, channel, text);
+}
+
+fn send_to_sentinel_port(core: &Core, port_kind: Port, channel: &'static str, text: String) {
+    let event = Event {
+        port_kind,
+        channel,
+        text,
+    };
+    // This fails only if nobody is connected.
+    drop(core.process.topology().events.sender.send(event));
+}

@@ -1,0 +1,174 @@
+//! Client-side caching: records which keys tracking clients read, and sends invalidations. The
+//! state is in `client::tracking`.
+//!
+//! An invalidation goes through its receiver's reply queue, so it follows earlier replies and is
+//! held until the change commits. When this node steps down, all keys are invalidated: uncommitted
+//! changes may be rolled back, and the next leader makes changes that this node does not track.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use holdfast_engine::command::Flags;
+
+use crate::client::keys;
+use crate::client::pubsub::Message;
+use crate::client::registry::{Found, Registered};
+use crate::client::session::{Closing, Session, SessionId};
+use crate::client::tracking::options::TrackingOptions;
+use crate::node::core::Core;
+use crate::node::push;
+
+/// Turns tracking on for a session, or changes its options.
+pub(crate) fn begin_tracking(core: &mut Core, session: &mut Session, options: TrackingOptions) {
+    let options = Rc::new(options);
+    core.clients
+        .tracking_mut()
+        .add(session.id, Rc::clone(&options));
+    session.tracking = Some(options);
+    core.group.keyspace_mut().changed.follow(true);
+}
+
+/// Turns tracking off for a session.
+pub(crate) fn end_tracking(core: &mut Core, session: &mut Session) {
+    if session.tracking.take().is_some() {
+        forget_tracking(core, session.id);
+    }
+}
+
+/// Removes a session from the tracking table.
+pub(crate) fn forget_tracking(core: &mut Core, id: SessionId) {
+    core.clients.tracking_mut().remove(id);
+    if core.clients.tracking().is_empty() {
+        core.group.keyspace_mut().changed.follow(false);
+    }
+}
+
+/// Tracks the keys that a command has read.
+pub(crate) fn remember_read(
+    core: &mut Core,
+    session: &Session,
+    options: &TrackingOptions,
+    command: &Registered,
+    arguments: &[&[u8]],
+) {
+    if !command.has(Flags::READONLY) || command.has(Flags::RUNS_SCRIPT) || !options.remembers() {
+        return;
+    }
+    for (at, _) in keys::accesses(command, arguments) {
+        if let Some(key) = arguments.get(at) {
+            core.clients.track_key(session.id, key);
+        }
+    }
+    if session.is_script {
+        for key in options.declared.borrow().iter() {
+            core.clients.track_key(session.id, key);
+        }
+    }
+    limit_tracking(core);
+}
+
+/// Records the keys that a tracking client's script declares. In Redis 7.0 they all count as read as
+/// soon as the script reads anything.
+pub(crate) fn declare_keys(core: &Core, options: &TrackingOptions, arguments: &[&[u8]]) {
+    if core.compatibility().is_eight() {
+        return options.declared.borrow_mut().clear();
+    }
+    let Found::Command(command) = core.execution.registry().find(arguments) else {
+        return;
+    };
+    let positions = keys::accesses(command, arguments).into_iter();
+    let declared = positions.filter_map(|(at, _)| Some(Box::from(*arguments.get(at)?)));
+    options.declared.replace(declared.collect());
+}
+
+/// Evicts and invalidates the tracked keys beyond `tracking-table-max-keys`.
+pub(crate) fn limit_tracking(core: &mut Core) {
+    core.clients
+        .tracking_mut()
+        .evict_beyond(core.config.tracking_keys_count_max);
+}
+
+/// Queues invalidations for the changed keys. `writer` is the session that changed them.
+pub(crate) fn note_changed_keys(core: &mut Core, writer: Option<SessionId>) {
+    let changes = core.group.keyspace_mut().changed.take();
+    if changes.all {
+        core.clients.tracking_mut().invalidate_all();
+    }
+    for key in changes.names {
+        core.clients.tracking_mut().invalidate(&key, writer);
+    }
+}
+
+/// Sends the queued invalidations.
+pub(crate) fn send_invalidations(core: &mut Core) {
+    for (id, keys) in core.clients.tracking_mut().take_due() {
+        send_invalidation(core, id, keys);
+    }
+}
+
+/// Sends BCAST clients the keys that have changed since the last call.
+pub(crate) fn send_broadcasts(core: &mut Core) {
+    if !core.clients.tracking().has_broadcast() {
+        return;
+    }
+    for (id, keys) in core.clients.tracking_mut().take_broadcast() {
+        send_invalidation(core, id, keys);
+    }
+    core.clients.wake_pending();
+}
+
+fn send_invalidation(core: &mut Core, id: SessionId, keys: Option<Vec<Bytes>>) {
+    let Some(options) = core.clients.tracking().options_of(id) else {
+        return;
+    };
+    let redirect = options.redirect;
+    let receiver = redirect.unwrap_or(id);
+    let message = if core.clients.sessions().contains(receiver) {
+        Message::Invalidate {
+            keys,
+            is_redirected: redirect.is_some(),
+        }
+    } else {
+        options.is_broken.set(true);
+        Message::RedirectionBroken(receiver)
+    };
+    let to = match message {
+        Message::RedirectionBroken(_) => id,
+        _ => receiver,
+    };
+    push::deliver(core, to, message);
+}
+
+/// Invalidates all keys after this node has stepped down, and closes the tracking clients, which
+/// the next leader does not know. Followers close their own.
+pub(crate) fn invalidate_and_close_all(core: &mut Core) {
+    core.clients.tracking_mut().invalidate_all();
+    core.clients.tracking_mut().drop_broadcast();
+    for (id, keys) in core.clients.tracking_mut().take_due() {
+        let redirect = core
+            .clients
+            .tracking()
+            .options_of(id)
+            .and_then(|options| options.redirect);
+        let receiver = redirect.unwrap_or(id);
+        let Some(session) = core.clients.sessions_mut().get_mut(receiver) else {
+            continue;
+        };
+        // A session that is being closed, here or by its follower, invalidates its cache anyway.
+        if session.closing == Closing::No && !session.is_forwarded() {
+            let message = Message::Invalidate {
+                keys,
+                is_redirected: redirect.is_some(),
+            };
+            message.write_to(session);
+            session.out.release_all();
+            session.wake();
+        }
+    }
+    for session in core.clients.sessions_mut().iter_mut() {
+        if session.tracking.is_some() && !session.is_forwarded() && session.closing == Closing::No {
+            session.closing = Closing::AfterReplies;
+            session.wake();
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! Decides where a command runs. A follower forwards to the leader and relays the replies, so any
+//! client can use any node. See "Forwarding" in `docs/internals/invariants.md`.
+//!
+//! Each such client gets a channel on the follower's one connection to the leader, its trunk. Its
+//! commands run there in an ordinary session that has the client's identity. A transaction is
+//! queued on the follower until EXEC. Commands about the follower itself run locally, in order with
+//! the others. `client::forwarding` holds the state of both ends.
+//!
+//! - `trunk`: opens and serves trunks, and resolves the commands on a broken one from the log.
+//! - `route`: decides whether a command runs locally, is forwarded, or waits.
+//! - `send`: connects to the leader and sends a command.
+//! - `retry`: dispatches commands again that no leader has executed.
+//! - `admission`: local replies that the leader may replace with an error.
+//! - `read_index`: linearizable reads on a follower.
+//! - `redirect`: registers the target of CLIENT TRACKING REDIRECT with the leader.
+//! - `settings`: splits CONFIG SET between this node and the leader.
+//! - `counts`: fetches the leader's counters for INFO.
+//! - `host`: what a link to the leader needs from this node.
+//! - `accept`, `reply`: the leader's side.
+//! - `step_down`: passes this node's clients on when it stops leading.
+//!
+//! Invariants:
+//!
+//! - Replies reach the client in the order of its commands.
+//! - A command goes to another leader only if it has certainly had no effect.
+//! - If the outcome of a write is unknown, the client is told so and its connection is closed.
+
+pub(crate) mod accept;
+mod admission;
+mod counts;
+pub(crate) mod host;
+mod read_index;
+mod redirect;
+pub(crate) mod reply;
+pub(crate) mod retry;
+pub(crate) mod route;
+pub(crate) mod send;
+pub(crate) mod settings;
+pub(crate) mod step_down;
+pub(crate) mod trunk;

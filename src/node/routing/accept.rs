@@ -1,0 +1,159 @@
+//! The leader's side of forwarding: accepts the connections of followers, and makes a session for
+//! each client that they introduce.
+
+use std::io;
+use std::rc::Rc;
+
+use bytes::{Bytes, BytesMut};
+use holdfast_net::Stream;
+use holdfast_net::mux::Driver;
+use holdfast_raft::ClientLink;
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc::UnboundedReceiver;
+use tracing::warn;
+
+use super::trunk::{leader, resolve};
+use crate::client::forwarding::dedicated;
+use crate::client::forwarding::forwarded::{ForwardedClient, OnTrunk};
+use crate::client::forwarding::frame::{FrameKind, head};
+use crate::client::forwarding::trunk::TrunkId;
+use crate::client::session::{Session, SessionId};
+use crate::client::sessions::TOO_MANY_CLIENTS;
+use crate::node::connection::Connection;
+use crate::node::core::{Core, Shared};
+use crate::node::sharding;
+use crate::raft_group::replication::Phase;
+
+/// The leader only displays a client's name and library, so it gets no more of each than this.
+const LABEL_BYTES_MAX: usize = 1 << 10;
+
+/// What a follower's connection is for, sent as JSON when it opens.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+pub(super) enum Introduction {
+    Trunk { trunk: TrunkId },
+    Dedicated(ClientIdentity),
+}
+
+impl Introduction {
+    pub(super) fn encode(&self) -> Bytes {
+        to_json(self)
+    }
+}
+
+/// The identity of a forwarded client, sent as JSON when its channel or connection opens. It has no
+/// password, because the follower has authenticated the client.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct ClientIdentity {
+    id: u64,
+    address: String,
+    user: Vec<u8>,
+    name: Vec<u8>,
+    library: (Vec<u8>, Vec<u8>),
+}
+
+impl ClientIdentity {
+    /// Encodes the identity of a session.
+    pub(super) fn of(session: &Session) -> Bytes {
+        let label = |text: &[u8]| text.get(..LABEL_BYTES_MAX).unwrap_or(text).to_vec();
+        to_json(&Self {
+            id: session.id.0,
+            address: session.address(),
+            user: session.user.name.to_vec(),
+            name: label(&session.name),
+            library: (label(&session.library.0), label(&session.library.1)),
+        })
+    }
+}
+
+fn to_json(value: &impl Serialize) -> Bytes {
+    let json = serde_json::to_vec(value);
+    json.expect("numbers and strings always serialize").into()
+}
+
+/// Accepts the forwarding connections of other nodes.
+pub(crate) async fn run(shared: Shared, mut links: UnboundedReceiver<ClientLink>) {
+    while let Some(link) = links.recv().await {
+        let from = link.from;
+        if let Err(error) = accept(&shared, link) {
+            warn!(node = from, %error, "cannot accept a forwarding connection");
+        }
+    }
+}
+
+fn accept(shared: &Shared, link: ClientLink) -> io::Result<()> {
+    if link.from == ClientLink::OTHER_SHARD {
+        return sharding::link::accept::start(shared, link);
+    }
+    let stream = Stream::of_peer(link.stream)?;
+    match serde_json::from_slice(&link.introduction)? {
+        Introduction::Trunk { trunk } => {
+            let driver = Driver::new(stream, link.early);
+            tokio::task::spawn_local(leader::serve(Rc::clone(shared), link.from, trunk, driver));
+        }
+        Introduction::Dedicated(identity) => {
+            let stream = stream.allow_backpressure()?;
+            close_earlier_session(&mut shared.borrow_mut(), &identity);
+            let refusal = refusal(&mut shared.borrow_mut(), &identity);
+            match refusal {
+                Some(frame) => drop(tokio::task::spawn_local(dedicated::refuse(stream, frame))),
+                None => start_session(shared, identity, stream, None, link.early),
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Closes the client's earlier session, which the follower has given up. Returns whether there was
+/// one.
+pub(super) fn close_earlier_session(core: &mut Core, identity: &ClientIdentity) -> bool {
+    let earlier = core.clients.sessions_mut().get_mut(SessionId(identity.id));
+    earlier.map(Session::close_now).is_some()
+}
+
+/// Counts a new client. Returns the frame that refuses it, if it exceeds `maxclients`.
+pub(super) fn refusal(core: &mut Core, identity: &ClientIdentity) -> Option<Vec<u8>> {
+    core.process.stats_mut().connections += 1;
+    // Only the leader enforces `maxclients`: any other node answers `Moved`. A client that
+    // reconnects replaces its earlier session.
+    let sessions = core.clients.sessions();
+    if sessions.len() < core.config.clients_max
+        || core.group.phase() != Phase::Leading
+        || sessions.contains(SessionId(identity.id))
+    {
+        return None;
+    }
+    core.process.stats_mut().connections_rejected += 1;
+    let head = head(FrameKind::Killed, TOO_MANY_CLIENTS.len());
+    Some([&head, TOO_MANY_CLIENTS].concat())
+}
+
+/// Starts the session of a forwarded client. `input` has been read from its stream already.
+pub(super) fn start_session(
+    shared: &Shared,
+    identity: ClientIdentity,
+    stream: Stream,
+    on_trunk: Option<OnTrunk>,
+    input: BytesMut,
+) {
+    let core = &mut *shared.borrow_mut();
+    let id = match SessionId(identity.id) {
+        id if core.clients.sessions().contains(id) => core.clients.sessions_mut().next_id(),
+        id => id,
+    };
+    let users = core.clients.users();
+    let found = users.named(&identity.user);
+    let user = Rc::clone(found.unwrap_or(users.default_user()));
+    let stream = Rc::new(stream);
+    let mut session = Session::new(id, Rc::clone(&stream), user);
+    // The follower has checked the password. A user that was deleted since then may do nothing.
+    session.is_authenticated = found.is_some();
+    session.name = identity.name.into();
+    session.library = (identity.library.0.into(), identity.library.1.into());
+    session.mark_forwarded(ForwardedClient::new(identity.address, on_trunk));
+    if !resolve::announce_receipts(&core.group, &mut session) {
+        core.clients.trunks_mut().has_unannounced = true;
+    }
+    core.clients.sessions_mut().add(session);
+    tokio::task::spawn_local(Connection::with_input(Rc::clone(shared), id, stream, input));
+}

@@ -1,0 +1,131 @@
+//! Implements [`Host`], through which a link to the leader uses this node.
+
+use std::cell::LazyCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use holdfast_engine::CommandError;
+use smallvec::SmallVec;
+
+use super::settings;
+use super::trunk::resolve;
+use crate::client::forwarding::config_set::ConfigSet;
+use crate::client::forwarding::report;
+use crate::client::forwarding::upstream::{Host, KnownLeader};
+use crate::client::registry::{Found, Registered, Registry};
+use crate::client::session::{OwnedCommand, Session, SessionId};
+use crate::node::core::Core;
+use crate::node::exec::call;
+use crate::raft_group::replication::Phase;
+
+impl Host for Core {
+    fn registry(&self) -> &Registry {
+        self.execution.registry()
+    }
+
+    fn leader(&self) -> KnownLeader {
+        let replication = self.group.replication();
+        match replication.live_leader() {
+            Some((id, _)) => KnownLeader::Other(*id),
+            None if replication.phase() == Phase::Leading => KnownLeader::ThisNode,
+            None => KnownLeader::NoneFor(replication.leaderless_for()),
+        }
+    }
+
+    fn leader_wait(&self) -> Duration {
+        self.config.forwarding.leader_wait
+    }
+
+    fn request_end_marks(&mut self) {
+        resolve::advance(self);
+    }
+
+    fn apply_local_options(
+        &mut self,
+        session: &Session,
+        config_set: &ConfigSet,
+    ) -> Result<(), CommandError> {
+        settings::apply_local_part(self, session, config_set)
+    }
+
+    fn count_error(&mut self, text: &str) {
+        self.process.stats_mut().count_error(text);
+    }
+
+    fn fail_watches(&mut self, id: SessionId) {
+        self.group.watches_mut().fail(id);
+    }
+
+    fn is_large(&self, request_bytes: usize, reply_bytes: usize) -> bool {
+        let stats = self.process.stats();
+        stats.large_requests.takes(request_bytes as u64)
+            || stats.large_replies.takes(reply_bytes as u64)
+    }
+
+    fn log_if_large(&mut self, session: &Session, command: &OwnedCommand, reply_bytes: usize) {
+        let arguments: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
+        if let Found::Command(found) = self.execution.registry().find(&arguments) {
+            let stats = self.process.stats_mut();
+            stats.record_sizes(found, &arguments, reply_bytes, session);
+        }
+    }
+
+    fn count_report(&mut self, session: &Session, report: &[u8], commands: &[u8]) {
+        count_report(self, session, report, commands);
+    }
+}
+
+/// Counts the calls in a leader's report as if they had run here. `commands` is the client's
+/// encoded command or transaction.
+fn count_report(core: &mut Core, session: &Session, mut report: &[u8], commands: &[u8]) {
+    let registry = Rc::clone(core.execution.registry());
+    // Only the slow log needs them.
+    let lines = LazyCell::new(|| lines_of(commands));
+    let mut position = 0;
+    while let Some(reported) = report::read(&mut report) {
+        if !reported.error.is_empty() {
+            core.process.stats_mut().count_error(reported.error);
+        }
+        let Some(command) = find_by_full_name(&registry, reported.name) else {
+            continue;
+        };
+        if reported.how.rejected {
+            command.calls.reject();
+            continue;
+        }
+        if reported.how.again {
+            continue;
+        }
+        let is_slow =
+            core.process.stats().slowlog.takes(reported.nanos / 1000) && !reported.how.in_script;
+        let line = is_slow.then(|| lines.get(position)).flatten();
+        call::count(
+            core,
+            session,
+            command,
+            line.map_or(&[], Vec::as_slice),
+            reported.nanos,
+            reported.how,
+        );
+        position += usize::from(!reported.how.in_script);
+    }
+}
+
+fn find_by_full_name<'r>(registry: &'r Registry, name: &str) -> Option<&'r Registered> {
+    let parts: SmallVec<[&[u8]; 2]> = name.split('|').map(str::as_bytes).collect();
+    match registry.find(&parts) {
+        Found::Command(command) => Some(command),
+        Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
+    }
+}
+
+/// The commands of a request, without a transaction's MULTI.
+fn lines_of(mut commands: &[u8]) -> Vec<Vec<&[u8]>> {
+    let (mut lines, mut line) = (Vec::new(), Vec::new());
+    while let Ok(length) = holdfast_resp::read_command(commands, &mut line) {
+        lines.push(std::mem::take(&mut line));
+        commands = commands.get(length..).unwrap_or_default();
+    }
+    let is_transaction = lines.len() > 1;
+    lines.split_off(usize::from(is_transaction))
+}

@@ -1,0 +1,57 @@
+//! The leader's reply to a forwarded command: its frames, and its receipt.
+
+use bytes::BytesMut;
+use holdfast_resp::encode_command;
+
+use crate::client::forwarding::frame::FrameKind;
+use crate::client::session::Session;
+use crate::raft_group::RaftGroup;
+use crate::raft_group::replication::receipts;
+
+/// Frames the reply of a forwarded session, and holds it until batch `required_seq` commits. Returns
+/// whether this is the session's first output that waits for that batch.
+pub(crate) fn hold(group: &mut RaftGroup, session: &mut Session, required_seq: u64) -> bool {
+    let Some(forwarded) = &session.passed else {
+        return false;
+    };
+    let (out, committed) = (&mut session.out, group.committed());
+    // If the command has effects, they are in the open batch.
+    let may_have_effects = !out.is_read() && !group.replication().effects.is_empty();
+    let kind = match session.blocked {
+        Some(_) => FrameKind::Waits,
+        None => FrameKind::Reply,
+    };
+    let starts_waiting =
+        forwarded.with_report(|report| out.finish_reported(report, kind, required_seq, committed));
+    let Some(on_trunk) = &forwarded.on_trunk else {
+        return starts_waiting;
+    };
+    if let Some(blocked) = &session.blocked
+        && session.blocked_call.original.is_some()
+    {
+        // If this node fails, a retry with the original `$` of XREAD would skip entries.
+        let mut encoded = BytesMut::new();
+        encode_command(&blocked.command, &mut encoded);
+        out.reply.raw(&encoded);
+        out.finish_as(FrameKind::Changed, 0, committed);
+    }
+    if may_have_effects && receipts::are_logged(group.keyspace()) {
+        group.replication_mut().receipts.require(&on_trunk.journal);
+    }
+    starts_waiting
+}
+
+/// Gives a forwarded PUBLISH a receipt, although it changes no data: its messages and its reply then
+/// wait for a commit, so a failover cannot deliver them twice. Call it before they are delivered.
+pub(crate) fn before_publishing(group: &mut RaftGroup, session: &mut Session) {
+    let replication = group.replication();
+    // Publishing goes on while the disk is full.
+    if session.on_trunk().is_some()
+        && receipts::are_logged(group.keyspace())
+        && !replication.is_log_full()
+        && !replication.is_quorum_out_of_space()
+    {
+        receipts::open_batch(group.engine());
+        session.need = group.keyspace().dirty.filling();
+    }
+}

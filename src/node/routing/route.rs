@@ -1,0 +1,330 @@
+//! Decides whether a command runs on this node, goes to the leader, or waits. Dispatch asks for
+//! every command on a node that does not lead, and for every command of a session that is forwarded
+//! or has had a link to a leader.
+
+use holdfast_engine::Handler;
+use holdfast_engine::command::Flags;
+use holdfast_engine::error::ClusterError;
+
+use super::admission::{ping, queue, select};
+use super::counts;
+use super::read_index::{
+    depends_on_time, has_written, needs_read_index, read_at_index, read_own_writes,
+};
+use super::send::forward;
+use super::{retry, settings, step_down};
+use crate::client::blocked_timeout;
+use crate::client::forwarding::upstream::Upstream;
+use crate::client::refusal::Refusal;
+use crate::client::registry::{Found, Registered, Registry, Run};
+use crate::client::session::{OwnedCommand, Reads, Session, Transaction};
+use crate::node::core::Core;
+use crate::node::exec::dispatch::{self, Flow};
+use crate::node::push::sentinel;
+use crate::node::sharding;
+use crate::raft_group::purges;
+use crate::raft_group::replication::Phase;
+use crate::raft_group::{read_index, watch};
+
+/// Whether a command must wait for the leader's replies to earlier ones: too many are pending, or
+/// one may change the session. Only subscription commands mean the same either way.
+pub(crate) fn awaits_replies(core: &Core, session: &Session, arguments: &[&[u8]]) -> bool {
+    let is_subscription = || {
+        let found = core.execution.registry().find(arguments);
+        matches!(found, Found::Command(command) if command.has(Flags::CHANGES_SUBSCRIPTIONS))
+    };
+    let upstream = session.upstream.as_deref();
+    upstream.is_some_and(|one| !one.has_room() || one.awaits_session_change() && !is_subscription())
+}
+
+/// Handles a command that cannot run locally now. Returns `None` if dispatch should run it.
+pub(crate) fn route(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Option<Flow> {
+    let upstream = session.upstream.as_deref();
+    // The other retries come after a retried command, so it must not wait for them.
+    let has_pending = upstream.is_some_and(|one| match session.is_retrying {
+        true => !one.has_no_pending_replies(),
+        false => one.has_pending(),
+    });
+    // With a leader, this command would have blocked, and ended with its client.
+    if upstream.is_some_and(|one| one.has_left_while_waiting)
+        && session.transaction.is_none()
+        && blocked_timeout::is_present(arguments)
+    {
+        if has_pending {
+            return Some(Flow::Park);
+        }
+        session.close_after_replies();
+        return Some(Flow::Stop);
+    }
+    if session.is_stale_forwarded(core.group.leading_term()) {
+        step_down::decline(session);
+        return Some(Flow::Stop);
+    }
+    if core.group.phase() == Phase::Leading {
+        return route_on_leader(core, session);
+    }
+    if session.link.is_some() {
+        // Another shard looks for the leader itself.
+        let refusal = Refusal::Cluster(ClusterError::NotLeader.into());
+        return Some(dispatch::refuse(core, session, &refusal));
+    }
+    let is_queueing = session.transaction.is_some();
+    let is_queued = is_queueing && !command.has(Flags::NEVER_QUEUED);
+    let is_local = command.has(Flags::LOCAL) && !overrides_local(core, session, command, arguments);
+    if !session.is_forwarded() {
+        // A transaction is queued on this node until EXEC.
+        match command.full_name {
+            // The leader may still refuse a queued command.
+            "discard" | "exec" if has_pending && is_queueing && !session.is_retrying => {
+                return Some(Flow::Park);
+            }
+            "multi" | "discard" => return None,
+            _ if is_queued => return queue(core, session, command, arguments),
+            _ => {}
+        }
+    }
+    if needs_read_index(core, command, arguments) && session.reads != Reads::Stale {
+        return read_at_index(core, session, has_pending);
+    }
+    if let Some(flow) = consult_leader(core, session, command, arguments, has_pending) {
+        return Some(flow);
+    }
+    if let Some(flow) = settings::route(core, session, command, arguments, has_pending) {
+        return Some(flow);
+    }
+    if is_local {
+        return (has_pending && !session.is_retrying).then_some(Flow::Park);
+    }
+    if session.is_forwarded() {
+        return Some(decline_dedicated(core, session));
+    }
+    route_by_name(core, session, command, arguments, has_pending)
+}
+
+/// Routes a command of this node's own client that the leader may have to run.
+fn route_by_name(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    has_pending: bool,
+) -> Option<Flow> {
+    match command.full_name {
+        "exec" if !must_forward_exec(core, session) => return None,
+        "exec" if let Some(name) = unforwardable_in_transaction(core, session) => {
+            session.transaction = None;
+            watch::clear(&mut core.group, session);
+            return Some(dispatch::refuse(core, session, &Refusal::Divided(name)));
+        }
+        // The handler names the leader, which would reject the subcommand or stop at its own level.
+        "raft|upgrade" if crate::raft_group::format_level::is_leader_older(&core.group) => {
+            return has_pending.then_some(Flow::Park);
+        }
+        "watch" if session.transaction.is_some() => return None, // WATCH inside MULTI is an error.
+        "sync" if session.syncs_functions_only => return read_at_index(core, session, has_pending),
+        // If this WATCH were lost, it would fail an EXEC that precedes it.
+        "watch" if has_pending && !session.is_retrying => return Some(Flow::Park),
+        // UNWATCH runs locally, and tells the leader if keys are watched there.
+        "unwatch" => return (has_pending && !session.is_retrying).then_some(Flow::Park),
+        "subscribe" | "unsubscribe" if sentinel::is_for_sentinel(session, arguments) => {
+            return has_pending.then_some(Flow::Park);
+        }
+        _ => {}
+    }
+    route_data_command(core, session, command, arguments, has_pending)
+}
+
+/// Routes a data command. Returns `None` for a read that this node can answer now.
+fn route_data_command(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    has_pending: bool,
+) -> Option<Flow> {
+    let upstream = session.upstream.as_ref();
+    let is_observed = upstream.is_some_and(|upstream| upstream.watches() || upstream.is_tracking);
+    match (session.reads, command.run) {
+        // WATCH does not notice writes that the leader executed before it, committed or not, so
+        // reads must see those writes. And the leader sends invalidations only for keys that were
+        // read there.
+        _ if is_observed => {}
+        // The keyspace may hold writes that will be rolled back.
+        _ if core.group.phase() == Phase::Frozen => {}
+        (Reads::Stale, Run::Engine(Handler::Read(_)))
+            if !core.group.replication().has_replayed_log() =>
+        {
+            let refusal = match core.group.replication().live_leader() {
+                Some(_) => Refusal::Loading,
+                None => Refusal::NoLeader,
+            };
+            return Some(match has_pending {
+                true => Flow::Park,
+                false => dispatch::refuse(core, session, &refusal),
+            });
+        }
+        (Reads::Stale, Run::Engine(Handler::Read(_))) => {
+            core.group.keyspace_mut().hides_only = true;
+            return has_pending.then_some(Flow::Park);
+        }
+        // A retried read is forwarded again: a read index would wait for the commands behind it.
+        (Reads::Linearizable, Run::Engine(Handler::Read(_)))
+            if !session.is_retrying
+                && !read_index::is_stalled(&core.group)
+                && !depends_on_time(
+                    core.group.keyspace(),
+                    session.database,
+                    command,
+                    arguments,
+                ) =>
+        {
+            return read_at_index(core, session, has_pending);
+        }
+        _ => {}
+    }
+    Some(forward(core, session, command, arguments))
+}
+
+/// Handles local commands whose reply depends on the leader. Returns `None` if the command needs
+/// nothing from the leader, or already has it.
+fn consult_leader(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    has_pending: bool,
+) -> Option<Flow> {
+    // The reply must reflect the client's own writes, such as key counts or a new user.
+    if command.has(Flags::READS_OWN_WRITES)
+        && has_written(session)
+        && let Some(flow) = read_own_writes(core, session, has_pending)
+    {
+        return Some(flow);
+    }
+    if session.is_retrying || session.is_forwarded() {
+        return None;
+    }
+    match command.full_name {
+        "info" => counts::fetch(session, arguments),
+        "ping" => ping(core, session, command, arguments),
+        "select" => select(core, session, command, arguments),
+        _ => None,
+    }
+}
+
+/// Routes a command on the leader: it runs locally, after the replies that a previous leader still
+/// has to send.
+fn route_on_leader(core: &mut Core, session: &mut Session) -> Option<Flow> {
+    let mut upstream = session.upstream.take()?;
+    let must_wait = match session.is_retrying {
+        true => !upstream.has_no_pending_replies(),
+        false => upstream.has_pending(),
+    };
+    if !must_wait && upstream.is_connected() {
+        // Keys watched at the previous leader are not watched here.
+        upstream.reset_link(core, session);
+    }
+    if !must_wait {
+        // The command has found a leader. If it blocks and moves again, it gets a new wait.
+        upstream.waiting_since = None;
+    }
+    session.upstream = Some(upstream);
+    retry::resubscribe(core, session);
+    must_wait.then_some(Flow::Park)
+}
+
+/// Whether a command must be forwarded although it has the `LOCAL` flag.
+fn overrides_local(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> bool {
+    if command.has(Flags::PREFERS_LEADER) {
+        // MONITOR and CLIENT PAUSE apply to the data, so they go to the leader. Without one, they
+        // still apply to what runs on this node.
+        return core.group.replication().live_leader().is_some();
+    }
+    match command.full_name {
+        // The leader feeds a Redis replica, so it needs its options and acknowledgements.
+        "replconf" => session.is_replica() || core.group.replication().live_leader().is_some(),
+        "config|set" | "config|unset" => settings::needs_leader(core, session, command, arguments),
+        "holdfast|history" => purges::are_logged(&core.group),
+        "cluster|failover" => sharding::is_on(core),
+        // Until the state is logged, the leader may not be in cluster mode.
+        "cluster|countkeysinslot" | "cluster|getkeysinslot" | "cluster|slot-stats" => {
+            core.group.keyspace().slots.is_some()
+        }
+        // These subcommands change the data, which only the leader may do.
+        "debug" => {
+            let subcommand = arguments.get(1).copied().unwrap_or_default();
+            [&b"populate"[..], b"reload", b"loadaof"]
+                .iter()
+                .any(|name| name.eq_ignore_ascii_case(subcommand))
+        }
+        _ => command.has(Flags::USES_LEADER_SESSION),
+    }
+}
+
+/// Whether EXEC must be forwarded. If not, the transaction runs locally.
+fn must_forward_exec(core: &Core, session: &Session) -> bool {
+    let Some(transaction) = &session.transaction else {
+        return false;
+    };
+    let is_local = |arguments: &OwnedCommand| {
+        let arguments: Vec<&[u8]> = arguments.iter().map(AsRef::as_ref).collect();
+        let Found::Command(command) = core.execution.registry().find(&arguments) else {
+            return false;
+        };
+        command.has(Flags::LOCAL) && !overrides_local(core, session, command, &arguments)
+    };
+    let watches = session.upstream.as_deref().is_some_and(Upstream::watches);
+    let runs_locally =
+        !transaction.commands.is_empty() && !watches && transaction.commands.iter().all(is_local)
+            || transaction.is_broken && core.group.replication().live_leader().is_none();
+    !runs_locally && !core.group.watches().has_failed(session.id)
+}
+
+/// The first queued command that changes the client's connection or only this node. The leader
+/// cannot run such a command.
+fn unforwardable_in_transaction(core: &Core, session: &Session) -> Option<&'static str> {
+    let mut queued = queued_in(core.execution.registry(), session.transaction.as_ref()?);
+    queued
+        .find(|command| {
+            command.has(Flags::CHANGES_CONNECTION) || command.full_name == "config|set-local"
+        })
+        .map(|command| command.full_name)
+}
+
+pub(super) fn queued_in<'a>(
+    registry: &'a Registry,
+    transaction: &'a Transaction,
+) -> impl Iterator<Item = &'a Registered> {
+    transaction.commands.iter().filter_map(|arguments| {
+        let arguments: Vec<&[u8]> = arguments.iter().map(AsRef::as_ref).collect();
+        match registry.find(&arguments) {
+            Found::Command(found) => Some(found),
+            _ => None,
+        }
+    })
+}
+
+/// Declines a command that has come on a dedicated connection. Unlike a trunk, such a connection is
+/// accepted before this node serves.
+fn decline_dedicated(core: &mut Core, session: &mut Session) -> Flow {
+    // A new leader may still be waiting for a quorum to commit its first entry.
+    let replication = core.group.replication();
+    if replication.is_about_to_lead()
+        && replication.leaderless_for() < core.group.raft().leader_timeout()
+    {
+        core.clients.park(session.id);
+        return Flow::Park;
+    }
+    step_down::decline(session);
+    Flow::Stop
+}

@@ -1,0 +1,143 @@
+//! Routes CONFIG SET, SET-LOCAL and UNSET on a node that does not lead. This node forwards the
+//! replicated options as an ordinary write, and applies the node-local ones if that succeeds.
+//!
+//! An election only delays the command. Once this node has been without a leader for longer than
+//! commands wait, it runs the command itself, so that an operator can always change a stuck node.
+
+use std::time::Duration;
+
+use holdfast_engine::CommandError;
+use tracing::warn;
+
+use super::read_index::read_own_writes;
+use super::send::{forward, park};
+use crate::client::forwarding::config_set::{ConfigSet, Sent};
+use crate::client::registry::Registered;
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::exec::dispatch::{self, Flow};
+use crate::node::settings::are_replicated;
+use crate::node::settings::change::{self, Pair};
+use crate::raft_group::replication::Phase;
+
+/// How often a command that waits for a leader checks its timeout.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Whether a command with the `LOCAL` flag must run on the leader, because it logs settings.
+pub(crate) fn needs_leader(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> bool {
+    command.full_name != "config|set-local"
+        && option_names(command, arguments).any(|name| change::is_logged(core, name))
+        && (session.is_forwarded() || expects_leader(core))
+}
+
+/// The options that a command changes.
+fn option_names<'a>(
+    command: &Registered,
+    arguments: &'a [&'a [u8]],
+) -> impl Iterator<Item = &'a [u8]> {
+    let (words, step) = match command.full_name {
+        "config|set" | "config|set-local" => (arguments, 2),
+        "config|unset" => (arguments, 1),
+        _ => (&[][..], 1),
+    };
+    words.iter().copied().skip(2).step_by(step)
+}
+
+fn expects_leader(core: &Core) -> bool {
+    let replication = core.group.replication();
+    core.group.phase() == Phase::Leading
+        || replication.live_leader().is_some()
+        || !core.config.cluster.is_empty()
+            && !core
+                .group
+                .has_lacked_leader_for(core.config.forwarding.leader_wait)
+}
+
+/// Handles a client's command that changes settings. Returns `None` for any other command, and for
+/// one that runs on this node now.
+pub(super) fn route(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    has_pending: bool,
+) -> Option<Flow> {
+    if session.is_forwarded() || !option_names(command, arguments).any(change::may_be_logged) {
+        return None;
+    }
+    if has_pending && !session.is_retrying {
+        return Some(Flow::Park);
+    }
+    let is_write = needs_leader(core, session, command, arguments);
+    let Some(&(leader, _)) = core.group.replication().live_leader() else {
+        // While the node is loading, it does not know the format level yet.
+        let may_be_write = core.group.phase() == Phase::Loading
+            && command.full_name != "config|set-local"
+            && expects_leader(core);
+        return (is_write || may_be_write).then(|| {
+            park(core, session, Some(RECHECK_INTERVAL));
+            Flow::Park
+        });
+    };
+    if !is_write {
+        // Entries that are already committed may raise the format level or define the default user,
+        // or would replace a local value.
+        let can_catch_up = core.group.phase() == Phase::Following
+            && !session.is_retrying
+            && core.clients.trunks().route_to(leader).is_some();
+        return can_catch_up.then(|| read_own_writes(core, session, has_pending))?;
+    }
+    if command.full_name != "config|set" {
+        return Some(forward(core, session, command, arguments));
+    }
+    Some(match check(core, session, arguments) {
+        Ok(()) => forward(core, session, command, arguments),
+        Err(error) => {
+            let (reply_start, text) = (session.out.reply.len(), error.to_string());
+            core.process.stats_mut().count_error_for(session, &text);
+            session.out.reply.error(&text);
+            dispatch::finish(core, session, reply_start, 0)
+        }
+    })
+}
+
+/// Checks that this node could apply a CONFIG SET, and changes nothing.
+fn check(core: &Core, session: &Session, arguments: &[&[u8]]) -> Result<(), CommandError> {
+    let pairs = change::pairs(arguments.get(2..).unwrap_or_default())?;
+    let changed = change::validate(core, session, pairs)?;
+    change::check_installable(core, pairs, &changed)
+}
+
+fn local_part<'a>(core: &Core, pairs: &[Pair<'a>]) -> Vec<Pair<'a>> {
+    let local = pairs
+        .iter()
+        .filter(|[name, _]| !change::is_logged(core, name));
+    local.copied().collect()
+}
+
+/// Applies the node-local options of a CONFIG SET that the leader has accepted.
+pub(super) fn apply_local_part(
+    core: &mut Core,
+    session: &Session,
+    config_set: &ConfigSet,
+) -> Result<(), CommandError> {
+    // At format level 1, the leader applies all options of a transaction itself.
+    if config_set.sent != Sent::Split && !are_replicated(core) {
+        return Ok(());
+    }
+    let words: Vec<&[u8]> = config_set
+        .command
+        .iter()
+        .skip(2)
+        .map(AsRef::as_ref)
+        .collect();
+    let pairs = change::pairs(&words)?;
+    let changed = change::validate(core, session, pairs)?;
+    change::install(core, &local_part(core, pairs), changed)
+        .inspect_err(|error| warn!(%error, "cannot apply the node-local options of a CONFIG SET"))
+}

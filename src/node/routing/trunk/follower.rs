@@ -1,0 +1,156 @@
+//! Keeps a trunk open to whichever node leads.
+
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use holdfast_net::Stream;
+use holdfast_net::mux::{Driver, Event};
+use tokio::sync::oneshot;
+use tracing::debug;
+
+use super::{keep_alive_timer, resolve};
+use crate::client::forwarding::trunk::{KEEP_ALIVE_INTERVAL, Message, Trunk, TrunkId};
+use crate::client::forwarding::trunks::Route;
+use crate::node::connection::survey;
+use crate::node::core::{Core, Shared};
+use crate::node::routing::accept::Introduction;
+use crate::platform::random::random_u64;
+
+/// The pause after a failed attempt. It starts short because a node that has just been elected is
+/// about to serve, and doubles with each attempt.
+const BACKOFF_MIN: Duration = Duration::from_millis(2);
+/// A trunk to a node that no longer leads is given up after this much silence.
+const FORMER_LEADER_SILENCE_MAX: Duration = KEEP_ALIVE_INTERVAL.saturating_mul(3);
+
+/// Opens trunks until the process exits.
+pub(crate) async fn run(shared: Shared) {
+    let changed = shared.borrow().clients.trunks().changed();
+    let mut backoff = BACKOFF_MIN;
+    loop {
+        let unconnected = unconnected_leader(&shared.borrow());
+        let mut pause = KEEP_ALIVE_INTERVAL;
+        if let Some(leader) = unconnected {
+            let opened = tokio::select! {
+                biased;
+                opened = open(&shared, leader) => opened,
+                () = until_replaced(&shared, leader) => continue,
+            };
+            match opened {
+                Ok(route) => {
+                    start_using(&mut shared.borrow_mut(), leader, route);
+                    backoff = BACKOFF_MIN;
+                    continue;
+                }
+                Err(error) => debug!(leader, %error, "cannot connect to the leader"),
+            }
+            (pause, backoff) = (backoff, (backoff * 2).min(KEEP_ALIVE_INTERVAL));
+        }
+        // A silent leader that is heard again causes no notification, hence the timeout.
+        if tokio::time::timeout(pause, changed.notified())
+            .await
+            .is_ok()
+        {
+            backoff = BACKOFF_MIN;
+        }
+    }
+}
+
+fn live_leader(core: &Core) -> Option<u64> {
+    core.group.replication().live_leader().map(|(id, _)| *id)
+}
+
+/// The leader, if it is another node and clients have no route to it.
+fn unconnected_leader(core: &Core) -> Option<u64> {
+    live_leader(core).filter(|leader| core.clients.trunks().route_to(*leader).is_none())
+}
+
+/// Returns when `leader` no longer leads.
+async fn until_replaced(shared: &Shared, leader: u64) {
+    let changed = shared.borrow().clients.trunks().changed();
+    while live_leader(&shared.borrow()) == Some(leader) {
+        drop(tokio::time::timeout(KEEP_ALIVE_INTERVAL, changed.notified()).await);
+    }
+}
+
+/// Opens a trunk. No command is sent before the leader has accepted it, so none can arrive after a
+/// request for its end mark.
+async fn open(shared: &Shared, leader: u64) -> io::Result<Route> {
+    let id = TrunkId(random_u64());
+    let (done, connecting) = oneshot::channel();
+    let introduction = Introduction::Trunk { trunk: id }.encode();
+    let raft = shared.borrow().group.raft().clone();
+    raft.connect_multiplexed(leader, introduction, |result| drop(done.send(result)));
+    let Some(stream) = connecting.await.map_err(io::Error::other)?? else {
+        return Ok(Route::Dedicated);
+    };
+    let mut driver = Driver::new(Stream::of_peer(stream)?, BytesMut::new());
+    match driver.next().await? {
+        Event::Message(json) if Message::parse(&json) == Some(Message::Accepted) => {}
+        _ => return Err(io::Error::other("the node has not accepted the connection")),
+    }
+    let trunk = Rc::new(Trunk::new(id, leader, driver.multiplexer().clone()));
+    tokio::task::spawn_local(drive(Rc::clone(shared), Rc::clone(&trunk), driver));
+    Ok(Route::Trunk(trunk))
+}
+
+fn start_using(core: &mut Core, leader: u64, route: Route) {
+    core.clients.trunks_mut().set_route(leader, route);
+    resolve::advance(core);
+    core.clients.wake_parked_and_forwarding();
+}
+
+/// Moves a trunk's frames until it breaks or is no longer needed.
+async fn drive(shared: Shared, trunk: Rc<Trunk>, mut driver: Driver) {
+    let changed = shared.borrow().clients.trunks().changed();
+    let mut keep_alive = keep_alive_timer();
+    let reason = loop {
+        tokio::select! {
+            biased;
+            event = driver.next() => match event {
+                Ok(Event::Message(json)) => on_message(&mut shared.borrow_mut(), &trunk, &json),
+                Ok(Event::Opened(..)) => break "the leader has opened a channel".to_owned(),
+                Err(error) => break error.to_string(),
+            },
+            _ = keep_alive.tick() => trunk.multiplexer.send(&[]),
+            () = changed.notified() => {}
+        }
+        let leads = live_leader(&shared.borrow()) == Some(trunk.leader);
+        if !trunk.is_usable() && !trunk.multiplexer.has_channels() {
+            break "its last client has moved".to_owned();
+        }
+        // While Raft hears the leader, silence here only means that a command is slow.
+        let is_superseded = !leads || !trunk.is_usable();
+        let silence_max = shared
+            .borrow()
+            .group
+            .raft()
+            .scale_timeout(FORMER_LEADER_SILENCE_MAX);
+        if is_superseded && driver.silence() >= silence_max {
+            break "the node is silent".to_owned();
+        }
+    };
+    debug!(
+        leader = trunk.leader,
+        reason, "the forwarding connection has ended"
+    );
+    drop(driver);
+    changed.notify_waiters();
+}
+
+fn on_message(core: &mut Core, trunk: &Trunk, json: &[u8]) {
+    match Message::parse(json) {
+        Some(Message::Retired) => {
+            trunk.retire();
+            core.clients.trunks().changed().notify_waiters();
+        }
+        Some(Message::Survey(number, asked)) => {
+            survey::answer_leader(core, &trunk.multiplexer, number, &asked);
+        }
+        Some(Message::Found(number, found)) => {
+            core.clients.trunks_mut().surveys.on_answer(number, found);
+        }
+        Some(Message::Accepted | Message::Resolve(_)) | None => {}
+    }
+}

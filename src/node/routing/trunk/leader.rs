@@ -1,0 +1,138 @@
+//! Serves the trunk of one follower: makes a session for each channel, and ends them all when the
+//! follower is gone.
+
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use holdfast_net::mux::{Channel, Driver, Event, Multiplexer};
+use holdfast_raft::PeerStatus;
+use tokio::time::Instant;
+use tracing::{debug, info};
+
+use super::{keep_alive_timer, resolve};
+use crate::client::forwarding::forwarded::OnTrunk;
+use crate::client::forwarding::receipt::Journal;
+use crate::client::forwarding::trunk::{Message, TrunkId};
+use crate::client::forwarding::trunks::AcceptedTrunk;
+use crate::node::connection::survey;
+use crate::node::core::{Core, Shared};
+use crate::node::routing::accept::{self, ClientIdentity};
+use crate::raft_group::peer_options::is_responsive;
+use crate::raft_group::replication::Phase;
+
+/// How often a node that has just been elected checks whether it serves.
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+/// Runs until the trunk ends. A node that is not the leader closes it at once.
+pub(in crate::node::routing) async fn serve(
+    shared: Shared,
+    follower: u64,
+    id: TrunkId,
+    mut driver: Driver,
+) {
+    let Some(term) = serving_term(&shared).await else {
+        return;
+    };
+    let multiplexer = driver.multiplexer().clone();
+    Message::Accepted.send(&multiplexer);
+    let trunk = AcceptedTrunk {
+        id,
+        follower,
+        multiplexer,
+    };
+    shared.borrow_mut().clients.trunks_mut().accept(trunk);
+    let mut keep_alive = keep_alive_timer();
+    let error = loop {
+        let event = tokio::select! {
+            biased;
+            event = driver.next() => event,
+            _ = keep_alive.tick() => {
+                if is_gone(&shared.borrow(), follower, driver.silence()) {
+                    info!(node = follower, "a follower is silent: closing its clients' sessions");
+                    return;
+                }
+                driver.multiplexer().send(&[]);
+                continue;
+            }
+        };
+        let handled = match event {
+            Ok(Event::Opened(channel, json)) => open(&shared, (id, term), channel, &json).await,
+            Ok(Event::Message(json)) => {
+                let origin = (follower, driver.multiplexer().clone());
+                on_message(&mut shared.borrow_mut(), origin, &json);
+                Ok(())
+            }
+            Err(error) => Err(error),
+        };
+        if let Err(error) = handled {
+            break error;
+        }
+    };
+    debug!(node = follower, %error, "a forwarding connection has ended");
+}
+
+/// The term in which this node leads. A node that has just been elected first waits for a quorum to
+/// commit its first entry.
+async fn serving_term(shared: &Shared) -> Option<u64> {
+    let began = Instant::now();
+    loop {
+        {
+            let group = &shared.borrow().group;
+            if group.phase() == Phase::Leading {
+                return Some(group.replication().term());
+            }
+            let is_overdue = began.elapsed() >= group.raft().leader_timeout();
+            if !group.replication().is_about_to_lead() || is_overdue {
+                return None;
+            }
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Whether neither the trunk nor Raft hears the follower. Either alone may just be slow: the trunk
+/// during a long command, and Raft during a long fsync.
+fn is_gone(core: &Core, follower: u64, silence: Duration) -> bool {
+    let raft = core.group.raft();
+    let is_heard = |peer: &PeerStatus| peer.id == follower && is_responsive(raft, peer);
+    silence >= raft.leader_timeout() && !raft.status().peers.iter().any(is_heard)
+}
+
+/// Starts the session of a new channel.
+async fn open(
+    shared: &Shared,
+    (trunk, term): (TrunkId, u64),
+    channel: Channel,
+    json: &[u8],
+) -> io::Result<()> {
+    let identity: ClientIdentity = serde_json::from_slice(json)?;
+    if accept::close_earlier_session(&mut shared.borrow_mut(), &identity) {
+        // Its task removes it, which frees the client's id.
+        tokio::task::yield_now().await;
+    }
+    if let Some(frame) = accept::refusal(&mut shared.borrow_mut(), &identity) {
+        // If there is no room for it, the follower sees only that the channel closes.
+        drop(channel.stream().try_write(&frame));
+        return Ok(());
+    }
+    let stream = channel.stream();
+    let bytes_max = shared.borrow().config.forwarding.receipt_bytes_max;
+    let journal = Rc::new(Journal::new(trunk, channel, bytes_max));
+    let on_trunk = Some(OnTrunk { term, journal });
+    accept::start_session(shared, identity, stream, on_trunk, Default::default());
+    Ok(())
+}
+
+fn on_message(core: &mut Core, origin: (u64, Multiplexer), json: &[u8]) {
+    match Message::parse(json) {
+        Some(Message::Resolve(id)) => resolve::end_trunk(core, id),
+        Some(Message::Survey(number, asked)) => {
+            survey::answer_follower(core, origin, number, &asked);
+        }
+        Some(Message::Found(number, found)) => {
+            core.clients.trunks_mut().surveys.on_answer(number, found);
+        }
+        Some(Message::Accepted | Message::Retired) | None => {}
+    }
+}

@@ -1,0 +1,137 @@
+//! Resolves the commands on a broken trunk from the log. See "Receipts" in
+//! `docs/internals/invariants.md`.
+//!
+//! Invariant: a forwarded command's effects commit exactly when its receipt does, and no batch after
+//! a trunk's end mark has a receipt of that trunk.
+
+use std::rc::Rc;
+
+use crate::client::forwarding::frame::FrameKind;
+use crate::client::forwarding::receipt::Receipt;
+use crate::client::forwarding::trunk::{Message, Resolution, Resolver, Trunk, TrunkId};
+use crate::client::forwarding::trunks::{Route, Trunks};
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::exec::completion;
+use crate::raft_group::RaftGroup;
+use crate::raft_group::replication::Phase;
+use crate::raft_group::replication::receipts::{self, Logged};
+
+/// Asks the current leader for each end mark that clients wait for, unless it has been asked, and
+/// gives up on those that are overdue. As the leader, logs the end marks that are due.
+pub(crate) fn advance(core: &mut Core) {
+    core.clients.trunks_mut().prune();
+    for trunk in core.clients.trunks().opened().to_vec() {
+        let Resolution::Awaited { since, asked } = trunk.resolution() else {
+            continue;
+        };
+        let wait = core.config.forwarding.leader_wait;
+        if since.elapsed() >= wait || core.group.has_lacked_leader_for(wait) {
+            trunk.end_resolution(Resolution::Failed);
+        } else {
+            ask(core, &trunk, asked);
+        }
+    }
+    log_end_marks(core);
+}
+
+fn ask(core: &mut Core, trunk: &Trunk, asked: Option<Resolver>) {
+    let replication = core.group.replication();
+    if replication.phase() == Phase::Leading {
+        let resolver = Resolver::ThisNode(replication.term());
+        if asked != Some(resolver) {
+            trunk.note_asked(resolver);
+            core.clients.trunks_mut().marks_due.push(trunk.id);
+        }
+    } else if let Some((leader, _)) = replication.live_leader()
+        && let Some(Route::Trunk(current)) = core.clients.trunks().route_to(*leader)
+        && asked != Some(Resolver::Leader(current.id))
+    {
+        trunk.note_asked(Resolver::Leader(current.id));
+        Message::Resolve(trunk.id).send(&current.multiplexer);
+    }
+}
+
+/// Answers a follower's request: nothing on this trunk executes any more, and its end mark is
+/// logged. A trunk to another node belongs to an earlier term, so it has stopped executing already.
+pub(super) fn end_trunk(core: &mut Core, id: TrunkId) {
+    let trunks = core.clients.trunks_mut();
+    for trunk in trunks.accepted().iter().filter(|trunk| trunk.id == id) {
+        trunk.multiplexer.abort();
+    }
+    trunks.marks_due.push(id);
+    log_end_marks(core);
+}
+
+fn log_end_marks(core: &mut Core) {
+    if core.group.phase() != Phase::Leading {
+        // The followers will ask the next leader.
+        return core.clients.trunks_mut().marks_due.clear();
+    }
+    // A running script may belong to the trunk, and may still write. During a leadership transfer
+    // nothing is logged.
+    let must_wait = core.execution.scripts().is_busy() || core.group.leadership().holds_commands();
+    if must_wait || core.clients.trunks().marks_due.is_empty() {
+        return;
+    }
+    for id in std::mem::take(&mut core.clients.trunks_mut().marks_due) {
+        receipts::log_end_mark(core.group.engine(), id);
+    }
+    completion::propagate(core);
+}
+
+/// Makes the shard report receipts and end marks only while a client could need them.
+pub(crate) fn listen(group: &mut RaftGroup, trunks: &Trunks) {
+    let has_clients = |trunk: &Rc<Trunk>| trunk.multiplexer.has_channels();
+    let is_listening = trunks.opened().iter().any(has_clients);
+    group.replication_mut().receipts.listen(is_listening);
+}
+
+/// Passes the receipts and end marks of the batches just applied to their trunks. No client runs in
+/// between, so the order within a batch does not matter.
+pub(crate) fn take_logged(group: &mut RaftGroup, trunks: &Trunks) {
+    let find = |id: TrunkId| trunks.opened().iter().find(|trunk| trunk.id == id);
+    for logged in group.replication_mut().receipts.take_logged() {
+        match logged {
+            Logged::Receipts(bytes) => {
+                let mut rest = &bytes[..];
+                while let Some(receipt) = Receipt::read(&mut rest) {
+                    find(receipt.trunk).inspect(|trunk| trunk.add_receipt(&receipt));
+                }
+            }
+            Logged::EndMark(id) => {
+                find(id).inspect(|trunk| trunk.end_resolution(Resolution::Resolved));
+            }
+        }
+    }
+}
+
+/// Tells a client's follower that its writes get receipts, if they do and it has not been told.
+/// Returns `false` if that has to wait for `RAFT UPGRADE`.
+pub(crate) fn announce_receipts(group: &RaftGroup, session: &mut Session) -> bool {
+    let Some(on_trunk) = session.on_trunk() else {
+        return true;
+    };
+    if !receipts::are_logged(group.keyspace()) {
+        return false;
+    }
+    if !session.is_stale_forwarded(group.leading_term())
+        && !on_trunk.journal.is_announced.replace(true)
+    {
+        session
+            .out
+            .finish_as(FrameKind::Receipts, 0, group.committed());
+        session.wake();
+    }
+    true
+}
+
+/// After `RAFT UPGRADE`, announces receipts on the channels that were opened before it.
+pub(crate) fn announce_receipts_if_due(core: &mut Core) {
+    if core.clients.trunks().has_unannounced && receipts::are_logged(core.group.keyspace()) {
+        core.clients.trunks_mut().has_unannounced = false;
+        for session in core.clients.sessions_mut().iter_mut() {
+            announce_receipts(&core.group, session);
+        }
+    }
+}

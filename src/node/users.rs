@@ -1,0 +1,287 @@
+//! Keeps the user table in step with the Raft log, writes changes of users to that log, and records
+//! denials in the ACL LOG. The rules are in `client::acl`.
+
+use std::rc::Rc;
+
+use holdfast_engine::CommandError;
+use holdfast_engine::level::FormatLevel;
+use tracing::{error, warn};
+
+use crate::client::acl::check::Denied;
+use crate::client::acl::configured::{ConfiguredUsers, UserDefinition};
+use crate::client::acl::level::{first_newer_rule, stored_form};
+use crate::client::acl::log::{Denial, DenialContext};
+use crate::client::acl::permissions::split_rules;
+use crate::client::acl::users::must_close;
+use crate::client::acl::{DEFAULT_USER, DatabaseScope};
+use crate::client::describe::describe;
+use crate::client::registry::Registered;
+use crate::client::session::{Closing, Session};
+use crate::node::core::Core;
+use crate::node::exec::internal;
+use crate::node::monitoring;
+use crate::raft_group::peer_options;
+use crate::raft_group::replication::Phase;
+
+/// Updates the user table if the stored rules have changed or loading has finished.
+pub(crate) fn sync_users(core: &mut Core) {
+    let was_open = core.jobs.is_loading_import() && is_open(core);
+    if core.clients.users().is_loading && core.group.phase() != Phase::Loading {
+        core.clients.users_mut().is_loading = false;
+        refresh_users(core, None);
+    } else if !core
+        .clients
+        .users()
+        .is_current(&core.group.keyspace().users)
+    {
+        refresh_users(core, None);
+    }
+    if was_open && !is_open(core) && !core.config.cluster.is_empty() {
+        log_out_anonymous(core);
+    }
+}
+
+fn is_open(core: &Core) -> bool {
+    core.clients.users().default_user().is_passwordless()
+}
+
+/// Makes the clients that connected before the imported users arrived authenticate like any other.
+fn log_out_anonymous(core: &mut Core) {
+    let default = Rc::clone(core.clients.users().default_user());
+    for session in core.clients.sessions_mut().iter_mut() {
+        // The client of a forwarded session logs in at its follower.
+        if Rc::ptr_eq(&session.user, &default) && !session.is_internal && !session.is_forwarded() {
+            session.is_authenticated = false;
+            // What the leader pushes to a session needs no further command.
+            if session.is_monitor
+                || !session.subscriptions.is_empty()
+                || session.tracking.is_some()
+                || session
+                    .upstream
+                    .as_ref()
+                    .is_some_and(|it| it.is_connected())
+            {
+                session.close_now();
+            }
+        }
+    }
+}
+
+/// Updates the user table. Closes the sessions of deleted users, and those subscribed to a channel
+/// that is no longer allowed. `running` is the session that is executing a command; it gets its
+/// reply first.
+pub(crate) fn refresh_users(core: &mut Core, running: Option<&mut Session>) {
+    core.clients
+        .users_mut()
+        .write_marker(&core.group.keyspace().users, &core.config.dir);
+    let changed = core.clients.users_mut().sync(
+        &core.group.keyspace().users,
+        core.execution.registry(),
+        &core.config,
+    );
+    monitoring::configure(core);
+    if changed.is_empty() {
+        return;
+    }
+    if peer_options::is_open_to_peers(&core.config)
+        && !core.clients.users().default_user().is_passwordless()
+    {
+        error!("ALARM: {}", peer_options::OPEN_TO_PEERS);
+    }
+    for session in core.clients.sessions_mut().iter_mut() {
+        if must_close(session, &changed) {
+            session.close_now();
+        }
+    }
+    if let Some(session) = running
+        && must_close(session, &changed)
+    {
+        session.closing = Closing::AfterReplies;
+    }
+}
+
+/// Checks that a session's user may run a command on the database that it would run on.
+///
+/// # Errors
+/// The command, a key, a channel or a database is not allowed.
+#[inline]
+pub(crate) fn check(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Result<(), Denied> {
+    if session.user.is_unrestricted() {
+        return Ok(());
+    }
+    let scope = DatabaseScope::new(core.group.keyspace(), session.next_database());
+    session.user.check(command, arguments, scope)
+}
+
+/// Logs a command that was denied at the top level or while being queued by MULTI.
+pub(crate) fn log_denial(
+    core: &mut Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    denied: Denied,
+) {
+    let context = if session.transaction.is_some() {
+        DenialContext::Multi
+    } else {
+        DenialContext::Toplevel
+    };
+    log_denial_in(core, context, session, command, arguments, denied);
+}
+
+/// Logs a command that was denied in the given context.
+pub(crate) fn log_denial_in(
+    core: &mut Core,
+    context: DenialContext,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    denied: Denied,
+) {
+    let denial = Denial {
+        reason: denied.reason(),
+        context,
+        object: denied.object(command, arguments).into(),
+        user: session.user.name.clone(),
+    };
+    add_denial(core, session, denial);
+}
+
+/// Logs a failed authentication.
+pub(crate) fn log_auth_failure(core: &mut Core, session: &Session, user: &[u8], command: &[u8]) {
+    let denial = Denial {
+        reason: "auth",
+        context: DenialContext::Toplevel,
+        object: command.into(),
+        user: user.into(),
+    };
+    add_denial(core, session, denial);
+}
+
+fn add_denial(core: &mut Core, session: &Session, denial: Denial) {
+    let client = describe(session).trim_end().to_owned();
+    let now_ms = crate::platform::clock::wall_ms();
+    let length_max = core.config.acl.log_length_max;
+    core.clients
+        .users_mut()
+        .log
+        .add(denial, client, now_ms, length_max);
+}
+
+/// Writes the configured users that are not in the Raft log yet to it.
+///
+/// # Errors
+/// The engine rejects a change.
+pub(crate) fn record_configured_users(core: &mut Core) -> Result<(), CommandError> {
+    let configured = std::mem::take(&mut core.clients.users_mut().configured);
+    let result = record_new_definitions(core, &configured);
+    core.clients.users_mut().configured = configured;
+    result
+}
+
+fn record_new_definitions(
+    core: &mut Core,
+    configured: &ConfiguredUsers,
+) -> Result<(), CommandError> {
+    if let Some((digest, definitions)) = &configured.file
+        && !core.group.keyspace().users.has_seeded(digest.as_bytes())
+    {
+        replace_all(core, definitions, digest)?;
+    }
+    for (digest, definition) in &configured.lines {
+        if !core.group.keyspace().users.has_seeded(digest.as_bytes()) {
+            record_user(core, &definition.name, &definition.rules)?;
+            record_config_digest(core, digest)?;
+        }
+    }
+    Ok(())
+}
+
+/// Replaces all users with these and records the change in the Raft log.
+///
+/// # Errors
+/// The engine rejects a change.
+pub(crate) fn replace_all(
+    core: &mut Core,
+    definitions: &[UserDefinition],
+    digest: &str,
+) -> Result<(), CommandError> {
+    let is_defined = |name: &[u8]| definitions.iter().any(|known| *known.name == *name);
+    let deleted: Vec<Box<[u8]>> = core
+        .group
+        .keyspace()
+        .users
+        .iter()
+        .filter(|(name, _)| !is_defined(name))
+        .map(|(name, _)| name.into())
+        .collect();
+    for name in deleted {
+        record_removal(core, &name)?;
+    }
+    for definition in definitions {
+        record_user(core, &definition.name, &definition.rules)?;
+    }
+    if !is_defined(DEFAULT_USER) {
+        // As in Redis, a file without a default user gives it all permissions and no password.
+        record_user(core, DEFAULT_USER, b"on nopass ~* &* +@all")?;
+    }
+    record_config_digest(core, digest)
+}
+
+/// Checks that every member of the cluster would understand a user's rules.
+///
+/// # Errors
+/// A rule needs a higher format level.
+pub(crate) fn check_format_level(core: &Core, rules: &[u8]) -> Result<(), CommandError> {
+    let level = core.group.keyspace().format_level();
+    let rules = stored_form(core.execution.registry(), rules, level);
+    let Some((rule, needed)) = first_newer_rule(&rules, level) else {
+        return Ok(());
+    };
+    let older = match needed {
+        FormatLevel::TWO => "release 0.1.0".to_owned(),
+        _ => format!("a node without format level {needed}"),
+    };
+    Err(CommandError::UserRule {
+        rule: rule.into(),
+        reason: format!("{older} would turn this user off; run RAFT UPGRADE first").into(),
+    })
+}
+
+/// Replaces a user's rules and records the change in the Raft log.
+///
+/// # Errors
+/// The engine rejects the change.
+pub(crate) fn record_user(core: &mut Core, name: &[u8], rules: &[u8]) -> Result<(), CommandError> {
+    // Commands refuse such rules. A file is applied at startup regardless: skipping it could leave
+    // the node without a password.
+    if let Err(error) = check_format_level(core, rules) {
+        warn!(user = ?String::from_utf8_lossy(name), "{error}");
+    }
+    let level = core.group.keyspace().format_level();
+    let rules = split_rules(&stored_form(core.execution.registry(), rules, level));
+    let mut command: Vec<&[u8]> = vec![b"ACL", b"SETUSER", name, b"reset"];
+    command.extend(rules.iter().map(Vec::as_slice));
+    internal::record(&mut core.group, &command).map(|_| ())
+}
+
+/// Deletes a user and records the change in the Raft log.
+///
+/// # Errors
+/// The engine rejects the change.
+pub(crate) fn record_removal(core: &mut Core, name: &[u8]) -> Result<(), CommandError> {
+    internal::record(&mut core.group, &[b"ACL", b"DELUSER", name]).map(|_| ())
+}
+
+/// Records in the Raft log that the configured users with this digest have been applied.
+///
+/// # Errors
+/// The engine rejects the change.
+pub(crate) fn record_config_digest(core: &mut Core, digest: &str) -> Result<(), CommandError> {
+    internal::record(&mut core.group, &[b"ACL", b"SEEDED", digest.as_bytes()]).map(|_| ())
+}

@@ -1,0 +1,180 @@
+//! The progress of startup, in which a snapshot is loaded and the log after it is replayed.
+//! Clients get LOADING until both are done. `node::tasks::load` reads the snapshot.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use holdfast_config::Config;
+use holdfast_engine::keyspace::Replacement;
+use tracing::info;
+
+use crate::platform::clock::{self, wall_ms};
+use crate::raft_group::RaftGroup;
+use crate::raft_group::replication::Phase;
+use crate::storage::snapshot::InstallError;
+use crate::storage::snapshot::files::Generation;
+use crate::storage::snapshot::position::LogPosition;
+use crate::storage::snapshot::reader::LoadProgress;
+
+/// How often the progress is logged.
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The state of the current or the last load.
+#[derive(Debug)]
+pub struct Loading {
+    /// The progress of the thread that reads the snapshot.
+    pub progress: Arc<LoadProgress>,
+    /// When the load started, as Unix time in seconds.
+    pub start_seconds: i64,
+    /// When the current stage started: the snapshot, or the replay.
+    started: Instant,
+    reported: Instant,
+    /// The first entry to replay.
+    first_index: u64,
+    /// Why the snapshot could not be read.
+    pub failure: Option<InstallError>,
+}
+
+/// How much of a stage is done, in bytes or in entries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Fraction {
+    /// The part that is done.
+    pub done: u64,
+    /// The whole.
+    pub total: u64,
+}
+
+impl Fraction {
+    /// The part that is done, in percent.
+    pub fn percent(self) -> f64 {
+        self.done as f64 / self.total.max(1) as f64 * 100.0
+    }
+
+    pub(crate) const fn is_complete(self) -> bool {
+        self.done >= self.total
+    }
+
+    /// The seconds that the rest takes at the rate so far.
+    fn remaining_seconds(self, elapsed: Duration) -> u64 {
+        let left = self.total.saturating_sub(self.done);
+        let seconds = elapsed.as_secs_f64() * left as f64 / self.done.max(1) as f64;
+        seconds.min(1e9) as u64
+    }
+}
+
+impl Default for Loading {
+    fn default() -> Self {
+        Self {
+            progress: Arc::default(),
+            start_seconds: wall_ms() / 1000,
+            started: clock::now(),
+            reported: clock::now(),
+            first_index: 0,
+            failure: None,
+        }
+    }
+}
+
+impl Loading {
+    /// The bytes of the snapshot that have been read; 0 of 0 without a snapshot.
+    pub(crate) fn snapshot_read(&self) -> Fraction {
+        Fraction {
+            done: self.progress.read_bytes.load(Ordering::Relaxed),
+            total: self.progress.total_bytes.load(Ordering::Relaxed),
+        }
+    }
+
+    fn keys_count(&self) -> u64 {
+        self.progress.keys_count.load(Ordering::Relaxed)
+    }
+}
+
+/// The log entries that have been replayed.
+pub(crate) fn log_replayed(group: &RaftGroup) -> Fraction {
+    let first = group.loading.first_index;
+    let count = |index: Option<u64>| index.map_or(0, |index| index + 1).saturating_sub(first);
+    Fraction {
+        done: count(group.replication.applied_index()),
+        total: count(group.raft().status().last_log_index),
+    }
+}
+
+/// The estimated seconds until the current stage ends.
+pub(crate) fn eta_seconds(group: &RaftGroup) -> u64 {
+    let snapshot = group.loading.snapshot_read();
+    let stage = if snapshot.is_complete() {
+        log_replayed(group)
+    } else {
+        snapshot
+    };
+    stage.remaining_seconds(clock::elapsed(group.loading.started))
+}
+
+/// Whether a cluster member has loaded its snapshot and cannot replay, because no leader has told
+/// it the commit index.
+pub(crate) fn awaits_quorum(group: &RaftGroup, config: &Config) -> bool {
+    !config.cluster.is_empty()
+        && group.loading.snapshot_read().is_complete()
+        && group.has_lacked_leader_for(config.forwarding.leader_wait)
+}
+
+/// Logs the progress at intervals. Called by the cron task.
+pub(crate) fn report(group: &mut RaftGroup, config: &Config) {
+    if group.phase() != Phase::Loading || clock::elapsed(group.loading.reported) < REPORT_INTERVAL {
+        return;
+    }
+    group.loading.reported = clock::now();
+    let elapsed = clock::elapsed(group.loading.started);
+    let per_second = |count: u64| (count as f64 / elapsed.as_secs_f64()) as u64;
+    let snapshot = group.loading.snapshot_read();
+    if snapshot.is_complete() {
+        let replay = log_replayed(group);
+        // Only a leader can say what to replay. `node::probes` reports a missing quorum.
+        let is_waiting = replay.done == 0
+            || group.raft().status().committed_index <= group.replication.applied_index();
+        if is_waiting && !config.cluster.is_empty() {
+            return;
+        }
+        info!(
+            percent = replay.percent() as u64,
+            entries = replay.done,
+            entries_per_second = per_second(replay.done),
+            remaining_seconds = replay.remaining_seconds(elapsed),
+            "replaying the log"
+        );
+    } else {
+        let keys = group.loading.keys_count();
+        info!(
+            percent = snapshot.percent() as u64,
+            keys,
+            keys_per_second = per_second(keys),
+            remaining_seconds = snapshot.remaining_seconds(elapsed),
+            "loading the snapshot"
+        );
+    }
+}
+
+/// Empties the keyspace for a snapshot from the leader. The old and the new data might not fit
+/// into memory together, and the old data is still on disk.
+pub(crate) fn restart(group: &mut RaftGroup) {
+    group.replication.begin_install();
+    group.keyspace.reset();
+}
+
+/// Replaces the keyspace with a snapshot's data. The log is replayed from `position` on.
+pub(crate) fn install(
+    group: &mut RaftGroup,
+    data: Replacement,
+    position: &LogPosition,
+    generation: Generation,
+) {
+    group.keyspace.install(data);
+    group.replication.resume_from(position);
+    group.keyspace.set_now_ms(position.log_time_ms);
+    group.snapshots.loaded(generation, position.log_id);
+    let loading = &mut group.loading;
+    info!(keys = loading.keys_count(), took = ?clock::elapsed(loading.started), "snapshot loaded");
+    loading.started = clock::now();
+    loading.first_index = position.position.index + 1;
+}

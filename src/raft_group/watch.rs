@@ -1,0 +1,121 @@
+//! WATCH: which sessions watch which keys, and whose next transaction must fail.
+
+use std::collections::{HashMap, HashSet};
+
+use holdfast_engine::Keyspace;
+use holdfast_engine::keyspace::{DatabaseIndex, Touch};
+
+use crate::client::session::{Session, SessionId, Watched};
+use crate::raft_group::RaftGroup;
+
+type QualifiedKey = (DatabaseIndex, Box<[u8]>);
+
+/// The watched keys, and the sessions for which one of them has changed.
+#[derive(Debug, Default)]
+pub struct Watches {
+    watchers: HashMap<QualifiedKey, HashMap<SessionId, Watcher>>,
+    failed: HashSet<SessionId>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Watcher {
+    /// The key held an unexpired value when the session began to watch it.
+    was_alive: bool,
+}
+
+impl Watches {
+    /// The number of keys that at least one session watches.
+    pub(crate) fn keys_count(&self) -> usize {
+        self.watchers.len()
+    }
+
+    /// Fails every watch, because this node can no longer tell what happened to the keys.
+    pub(crate) fn fail_all(&mut self) {
+        let watching = self.watchers.values().flatten();
+        self.failed.extend(watching.map(|(&id, _)| id));
+    }
+
+    /// Fails the watches on the keys that `is_failed` accepts.
+    pub(crate) fn fail_where(&mut self, is_failed: impl Fn(&[u8]) -> bool) {
+        let keys = self.watchers.iter().filter(|((_, key), _)| is_failed(key));
+        self.failed
+            .extend(keys.flat_map(|(_, watchers)| watchers.keys().copied()));
+    }
+
+    /// Fails a session's next transaction, because its keys went unwatched for a while.
+    pub(crate) fn fail(&mut self, id: SessionId) {
+        self.failed.insert(id);
+    }
+
+    /// Whether a key that the session watches is known to have changed.
+    pub(crate) fn has_failed(&self, id: SessionId) -> bool {
+        self.failed.contains(&id)
+    }
+}
+
+/// Starts to watch a key of the session's database.
+pub(crate) fn add(group: &mut RaftGroup, session: &mut Session, key: &[u8]) {
+    let database = session.database;
+    let was_alive = is_alive(&group.keyspace, database, key);
+    let watchers = group.watches.watchers.entry((database, key.into()));
+    let watchers = watchers.or_default();
+    if watchers.contains_key(&session.id) {
+        return;
+    }
+    watchers.insert(session.id, Watcher { was_alive });
+    group.keyspace.interest.register(database, key);
+    session.watched.push(Watched {
+        database,
+        key: key.into(),
+        was_alive,
+    });
+}
+
+/// Ends all watches of a session, including those that it has at the leader.
+pub(crate) fn clear(group: &mut RaftGroup, session: &mut Session) {
+    let watches = &mut group.watches;
+    for Watched { database, key, .. } in session.watched.drain(..) {
+        group.keyspace.interest.release(database, &key);
+        let key = (database, key);
+        if let Some(watchers) = watches.watchers.get_mut(&key) {
+            watchers.remove(&session.id);
+            if watchers.is_empty() {
+                watches.watchers.remove(&key);
+            }
+        }
+    }
+    watches.failed.remove(&session.id);
+    if let Some(mut upstream) = session.upstream.take() {
+        upstream.unwatch(session);
+        session.upstream = Some(upstream);
+    }
+}
+
+/// Fails the watches on a key that has changed. Removing a key that had already expired when it
+/// was watched is no change.
+pub(crate) fn on_touch(group: &mut RaftGroup, key: &QualifiedKey, touch: Touch) {
+    let Watches { watchers, failed } = &mut group.watches;
+    let Some(watchers) = watchers.get(key) else {
+        return;
+    };
+    let is_gone = touch == Touch::Gone && !is_alive(&group.keyspace, key.0, &key.1);
+    let affected = watchers
+        .iter()
+        .filter(|(_, watcher)| !is_gone || watcher.was_alive);
+    failed.extend(affected.map(|(&id, _)| id));
+}
+
+/// Whether a key that the session watches has changed, or has expired since it was watched.
+pub(crate) fn is_violated(group: &RaftGroup, session: &Session) -> bool {
+    let keyspace = &group.keyspace;
+    let has_expired = |watched: &Watched| {
+        let stored = keyspace.stored(watched.database, keyspace.key(&watched.key));
+        watched.was_alive && stored.is_some_and(|entry| entry.is_expired(keyspace.now_ms()))
+    };
+    group.watches.has_failed(session.id) || session.watched.iter().any(has_expired)
+}
+
+fn is_alive(keyspace: &Keyspace, database: DatabaseIndex, key: &[u8]) -> bool {
+    let stored = keyspace.stored(database, keyspace.key(key));
+    stored.is_some_and(|entry| !entry.is_expired(keyspace.now_ms()))
+}
