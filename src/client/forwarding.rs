@@ -3,6 +3,7 @@
 //!
 //! - `trunks`, `trunk`: the multiplexed connections between a follower and its leader.
 //! - `upstream`: the follower's side of one client: its commands and their pending replies.
+//! - `host`, `link_state`: what that side needs from its node.
 //! - `forwarded`: the leader's session for that client.
 //! - `frame`, `report`: what the leader sends back.
 //! - `receipt`: the copy of those frames in the log, which outlives the leader.
@@ -10,10 +11,12 @@
 //! - `survey`: CLIENT LIST and CLIENT KILL on their way to the other nodes.
 //! - `dedicated`: the connection per client that nodes of format level 1 use.
 
-pub(crate) mod config_set;
+mod config_set;
 pub(crate) mod dedicated;
 pub(crate) mod forwarded;
 pub(crate) mod frame;
+pub(crate) mod host;
+pub(crate) mod link_state;
 pub(crate) mod mirror;
 pub(crate) mod receipt;
 pub(crate) mod report;

@@ -1,11 +1,13 @@
 //! Clients: their sessions and reply queues, the commands that they can send, and what they are
 //! allowed to do. Nothing here executes a command or touches the log.
 //!
-//! [`Clients`] owns the state of all of them.
+//! [`Clients`] owns the state of all of them. A file that defines a part of a `Session` takes only
+//! the parts that it needs, never the session: `cargo xtask verify` refuses such import cycles.
 //!
 //! | module | job |
 //! |---|---|
 //! | `session`, `sessions`, `describe`, `filter` | one connection's state; all of them; their CLIENT LIST line; its filters |
+//! | `types`, `transaction`, `subscriptions` | what a session shares with the modules below it |
 //! | `pipeline` | parses several commands at once and prefetches their keys |
 //! | `io_threads` | serves sockets on other threads |
 //! | `reply_queue`, `output_limits` | hold replies until their batch commits; bound them |
@@ -37,7 +39,10 @@ pub mod reply_queue;
 pub mod session;
 pub mod sessions;
 pub mod stats;
+mod subscriptions;
 pub(crate) mod tracking;
+mod transaction;
+mod types;
 
 use std::collections::VecDeque;
 use std::rc::Rc;

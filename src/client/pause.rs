@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use crate::client::session::SessionId;
+use crate::client::types::SessionId;
 use crate::platform::clock;
 
 /// Which commands a pause holds.

@@ -2,7 +2,7 @@
 //! of a reply, so it waits here until the command ends.
 
 use crate::client::pubsub::Message;
-use crate::client::session::SessionId;
+use crate::client::types::SessionId;
 
 /// The fewest bytes that the protocol adds to a pattern message.
 const FRAMING_BYTES: usize = 36;

@@ -11,7 +11,7 @@ use holdfast_engine::Handler;
 use holdfast_engine::command::{Arity, Categories, Command, Flags, Group, Spec};
 use holdfast_engine::options::Compatibility;
 
-use crate::client::stats::command_log::SlowCalls;
+use crate::client::stats::slow_calls::SlowCalls;
 use crate::platform::latency::histogram::Histogram;
 use eight::Metadata;
 

@@ -15,26 +15,21 @@ use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::acl::User;
 use crate::client::forwarding::forwarded::{ForwardedClient, OnTrunk};
-use crate::client::forwarding::upstream::Upstream;
+use crate::client::forwarding::upstream::{SessionSettings, Upstream};
 use crate::client::io_threads::Pipe;
 use crate::client::registry::Registered;
-use crate::client::replicas::Replica;
 use crate::client::replicas::options::ReplicaOptions;
+use crate::client::replicas::replica::Replica;
 use crate::client::reply_queue::ReplyQueue;
 use crate::client::tracking::options::TrackingOptions;
 use crate::platform::clock;
 use crate::platform::rates::Traffic;
-pub use parts::{
-    Blocked, Closing, Reads, ReplyMode, Requirements, Subscriptions, Transaction, Watched,
-};
+
+pub use crate::client::subscriptions::Subscriptions;
+pub use crate::client::transaction::{Requirements, Transaction, Watched};
+pub use crate::client::types::{OwnedCommand, SessionId};
+pub use parts::{Blocked, Closing, Reads, ReplyMode};
 pub(crate) use parts::{BlockedCall, BufferLimit, OutputActivity, ShardLink, Totals, WriterMark};
-
-/// Identifies a session. A process never reuses an id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct SessionId(pub u64);
-
-/// A command line that owns its arguments.
-pub type OwnedCommand = Vec<Box<[u8]>>;
 
 /// What `cmd=` of CLIENT LIST shows before the first command and after an unknown one.
 pub(crate) const NO_COMMAND: &str = "NULL";
@@ -269,6 +264,16 @@ impl Session {
         self.passed = Some(Rc::new(client));
     }
 
+    /// What the leader's session must have in common with this one.
+    #[inline]
+    pub(crate) fn settings(&self) -> SessionSettings {
+        SessionSettings {
+            database: self.database,
+            is_resp3: self.out.reply.protocol() == Protocol::Resp3,
+            no_touch: self.no_touch,
+        }
+    }
+
     /// Set if a follower forwards this session's commands on a trunk.
     pub(crate) fn on_trunk(&self) -> Option<&OnTrunk> {
         self.passed.as_ref()?.on_trunk.as_ref()
@@ -430,9 +435,9 @@ impl Session {
         if let Some(options) = &self.tracking {
             options.has_chosen.set(false);
         }
-        if let Some(mut upstream) = self.upstream.take() {
-            upstream.end_caching_choice(self);
-            self.upstream = Some(upstream);
+        let settings = self.settings();
+        if let Some(upstream) = &mut self.upstream {
+            upstream.end_caching_choice(settings);
         }
     }
 

@@ -7,6 +7,7 @@
 pub(crate) mod command_log;
 pub(crate) mod hot_keys;
 pub(crate) mod slots;
+pub(crate) mod slow_calls;
 mod top_keys;
 
 use std::collections::HashMap;
@@ -22,9 +23,10 @@ use crate::client::session::{BufferLimit, Session};
 use crate::platform::clock;
 use crate::platform::rates::{Rates, Traffic};
 pub use command_log::{CommandLog as Slowlog, Entry as SlowlogEntry};
-use command_log::{CommandLog, SlowCalls, request_bytes, request_bytes_max};
+use command_log::{CommandLog, request_bytes, request_bytes_max};
 use hot_keys::HotKeys;
 use slots::SlotStats;
+use slow_calls::SlowCalls;
 
 /// How many error codes get a counter of their own. Further codes count only in the total, so that
 /// scripts cannot grow the table without bound.

@@ -278,7 +278,7 @@ fn authenticate(
     };
     let user = Rc::clone(found);
     if !Rc::ptr_eq(&user, &session.user) {
-        upstream::leave(core, session);
+        upstream::disconnect::leave(core, session);
     }
     session.user = user;
     session.is_authenticated = true;
@@ -303,9 +303,9 @@ fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     if let Some(protocol) = protocol {
         session.out.reply.set_protocol(protocol);
     }
-    if let Some(mut upstream) = session.upstream.take() {
-        upstream.sync_protocol(session);
-        session.upstream = Some(upstream);
+    let settings = session.settings();
+    if let Some(upstream) = &mut session.upstream {
+        upstream.sync_protocol(settings);
     }
     let mode = sharding::server_mode(core);
     // A Raft follower reports "master" if it accepts writes and forwards them.

@@ -8,7 +8,8 @@ use holdfast_engine::{Args, CommandError, Keyspace, number};
 use holdfast_formats::rdb::{Compression, RdbWriter};
 
 use super::ServerHandler;
-use crate::client::replicas::{SyncCommand, options};
+use crate::client::replicas::replconf;
+use crate::client::replicas::replica::SyncCommand;
 use crate::client::session::{Closing, Session};
 use crate::migration::import::primary;
 use crate::node::core::Core;
@@ -190,7 +191,7 @@ fn replconf(
         if name.eq_ignore_ascii_case(b"getack") {
             return Ok(());
         }
-        options::set(session, name, value)?;
+        replconf::set(session, name, value)?;
     }
     session.out.reply.ok();
     Ok(())

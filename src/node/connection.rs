@@ -160,7 +160,7 @@ impl Connection {
             check_query_buffer(core, session, self.input.len());
         }
         let has_run = session.commands_count != count_before;
-        if session.upstream.is_some() && upstream::drive(core, session, context) {
+        if session.upstream.is_some() && upstream::relay::drive(core, session, context) {
             read = Next::Again; // Commands that waited for the leader's replies can run.
         }
         self.arm_block_timer(session, context);

@@ -9,7 +9,7 @@ use holdfast_config::Config;
 use holdfast_net::{Address, Port, Stream};
 
 use crate::client::refusal::READ_ONLY;
-use crate::client::replicas::options::listening_address;
+use crate::client::replicas::replconf::listening_address;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::jobs::primary_link::LinkState;

@@ -89,12 +89,12 @@ pub(crate) fn refresh_users(core: &mut Core, running: Option<&mut Session>) {
         error!("ALARM: {}", peer_options::OPEN_TO_PEERS);
     }
     for session in core.clients.sessions_mut().iter_mut() {
-        if must_close(session, &changed) {
+        if must_close(&session.user, &session.subscriptions, &changed) {
             session.close_now();
         }
     }
     if let Some(session) = running
-        && must_close(session, &changed)
+        && must_close(&session.user, &session.subscriptions, &changed)
     {
         session.closing = Closing::AfterReplies;
     }

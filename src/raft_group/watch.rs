@@ -85,9 +85,9 @@ pub(crate) fn clear(group: &mut RaftGroup, session: &mut Session) {
         }
     }
     watches.failed.remove(&session.id);
-    if let Some(mut upstream) = session.upstream.take() {
-        upstream.unwatch(session);
-        session.upstream = Some(upstream);
+    let settings = session.settings();
+    if let Some(upstream) = &mut session.upstream {
+        upstream.unwatch(settings);
     }
 }
 

@@ -18,7 +18,7 @@ use super::permissions::Permissions;
 use super::rule::PasswordHash;
 use super::{DEFAULT_USER, DatabaseScope};
 use crate::client::registry::{Registered, Registry};
-use crate::client::session::Session;
+use crate::client::subscriptions::Subscriptions;
 use crate::storage::marker::Marker;
 
 /// An ACL user, shared by its sessions.
@@ -255,13 +255,16 @@ fn parse_or_deny_all(registry: &Registry, name: &[u8], text: &[u8]) -> Permissio
     })
 }
 
-pub(crate) fn must_close(session: &Session, changed: &[Rc<User>]) -> bool {
-    let user = &session.user;
+/// Whether a session must close because its user was removed, or has lost one of its subscriptions.
+pub(crate) fn must_close(
+    user: &Rc<User>,
+    subscriptions: &Subscriptions,
+    changed: &[Rc<User>],
+) -> bool {
     if !changed.iter().any(|changed| Rc::ptr_eq(changed, user)) {
         return false;
     }
     let permissions = user.permissions();
-    let subscriptions = &session.subscriptions;
     let mut channels = subscriptions
         .channels
         .iter()

@@ -6,26 +6,9 @@ use std::ops::Range;
 
 use holdfast_resp::parse_i64;
 
-use super::upstream::Host;
-use crate::client::session::{OwnedCommand, Session};
-
-/// A CONFIG SET that waits for the leader's reply.
-#[derive(Debug)]
-pub(crate) struct ConfigSet {
-    /// The command as the client gave it.
-    pub(crate) command: OwnedCommand,
-    pub(crate) sent: Sent,
-}
-
-/// How the leader got the command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Sent {
-    /// Alone, and without its node-local options.
-    Split,
-    /// Whole, with the index of its reply in that of EXEC. The index is unknown after a subscription
-    /// command, which has any number of replies.
-    InTransaction(Option<usize>),
-}
+use super::host::Host;
+use super::mirror::{ConfigSet, Sent};
+use crate::client::session::Session;
 
 impl ConfigSet {
     /// Applies the node-local options unless the leader's `reply` refuses the command. If that

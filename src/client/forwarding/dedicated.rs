@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::debug;
 
-use super::upstream::{Disconnect, KnownLeader};
+use super::link_state::{Disconnect, KnownLeader};
 
 /// How long a former leader may take to answer its last commands.
 const FORMER_LEADER_WAIT_MAX: Duration = Duration::from_millis(200);

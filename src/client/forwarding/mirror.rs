@@ -4,10 +4,11 @@
 use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::DatabaseIndex;
 
-use super::config_set::{ConfigSet, Sent};
-use crate::client::acl::DatabaseScope;
+use crate::client::acl::{DatabaseScope, User};
 use crate::client::registry::{Found, Registry};
-use crate::client::session::{OwnedCommand, Session, Transaction};
+use crate::client::subscriptions::Subscriptions;
+use crate::client::transaction::Transaction;
+use crate::client::types::OwnedCommand;
 
 /// How a command or a transaction changes its session if it runs at the leader.
 #[derive(Debug, Default)]
@@ -17,6 +18,24 @@ pub(crate) struct SessionChanges {
     subscriptions: Vec<(&'static str, OwnedCommand)>,
     /// The CONFIG SET commands, whose node-local options are the follower's to apply.
     pub(super) config_sets: Vec<ConfigSet>,
+}
+
+/// A CONFIG SET that waits for the leader's reply.
+#[derive(Debug)]
+pub(crate) struct ConfigSet {
+    /// The command as the client gave it.
+    pub(crate) command: OwnedCommand,
+    pub(crate) sent: Sent,
+}
+
+/// How the leader got the command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Sent {
+    /// Alone, and without its node-local options.
+    Split,
+    /// Whole, with the index of its reply in that of EXEC. The index is unknown after a subscription
+    /// command, which has any number of replies.
+    InTransaction(Option<usize>),
 }
 
 impl SessionChanges {
@@ -51,7 +70,8 @@ impl SessionChanges {
     pub(crate) fn of_transaction(
         registry: &Registry,
         databases_count: u32,
-        session: &Session,
+        user: &User,
+        selected: DatabaseIndex,
         transaction: &Transaction,
     ) -> Option<Self> {
         let mut session_changes = Self::default();
@@ -61,11 +81,11 @@ impl SessionChanges {
                 continue;
             };
             let scope = DatabaseScope {
-                selected: session_changes.database.unwrap_or(session.database),
+                selected: session_changes.database.unwrap_or(selected),
                 count: databases_count,
             };
             // The user may have lost the permission since the command was queued.
-            let is_allowed = || session.user.check(command, &arguments, scope).is_ok();
+            let is_allowed = || user.check(command, &arguments, scope).is_ok();
             // SSUBSCRIBE is refused inside a transaction.
             let subscribes =
                 command.has(Flags::CHANGES_SUBSCRIPTIONS) && command.full_name != "ssubscribe";
@@ -100,17 +120,17 @@ impl SessionChanges {
     }
 
     /// Applies the changes to the follower's session, once the leader has made them.
-    pub(crate) fn mirror(&self, session: &mut Session) {
-        session.database = self.database.unwrap_or(session.database);
+    pub(crate) fn mirror(&self, database: &mut DatabaseIndex, subscriptions: &mut Subscriptions) {
+        *database = self.database.unwrap_or(*database);
         for (name, owned) in &self.subscriptions {
             let arguments: Vec<&[u8]> = owned.iter().map(AsRef::as_ref).collect();
-            subscriptions(session, name, &arguments);
+            apply_subscription(subscriptions, name, &arguments);
         }
     }
 }
 
 /// Mirrors a push message by which the leader has ended a subscription to a shard channel.
-pub(super) fn note_push(session: &mut Session, message: &[u8]) {
+pub(super) fn note_push(subscriptions: &mut Subscriptions, message: &[u8]) {
     const START: &[u8] = b"3\r\n$12\r\nsunsubscribe\r\n$";
     let ended = || {
         let rest = message.get(1..)?.strip_prefix(START)?;
@@ -119,14 +139,13 @@ pub(super) fn note_push(session: &mut Session, message: &[u8]) {
         rest.strip_prefix(b"\r\n")?.get(..length)
     };
     if let Some(channel) = ended() {
-        session.subscriptions.shard_channels.swap_remove(channel);
+        subscriptions.shard_channels.swap_remove(channel);
     }
 }
 
 /// Applies the subscribe or unsubscribe command `name` to the follower's session.
-fn subscriptions(session: &mut Session, name: &str, arguments: &[&[u8]]) {
+fn apply_subscription(subscriptions: &mut Subscriptions, name: &str, arguments: &[&[u8]]) {
     let names = arguments.get(1..).unwrap_or_default();
-    let subscriptions = &mut session.subscriptions;
     let list = match name {
         "subscribe" | "unsubscribe" => &mut subscriptions.channels,
         "psubscribe" | "punsubscribe" => &mut subscriptions.patterns,

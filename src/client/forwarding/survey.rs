@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 
 use super::trunk::Message;
 use crate::client::filter::ClientFilter;
-use crate::client::session::SessionId;
+use crate::client::types::SessionId;
 use crate::platform::mailbox::Mailbox;
 
 /// What each node is to do.

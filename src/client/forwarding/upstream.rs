@@ -5,9 +5,9 @@
 //! - `relay`: writes commands, and relays the leader's frames to the client.
 //! - `disconnect`: resolves, retries or fails the pending commands when the link ends.
 
-mod disconnect;
+pub(crate) mod disconnect;
 mod link;
-mod relay;
+pub(crate) mod relay;
 mod request;
 mod sizes;
 
@@ -15,18 +15,14 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use holdfast_engine::CommandError;
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_resp::{Protocol, encode_command};
+use holdfast_resp::encode_command;
 use tokio::time::Instant;
 
-use crate::client::forwarding::config_set::ConfigSet;
-use crate::client::registry::Registry;
-use crate::client::session::{OwnedCommand, Session, SessionId};
+use crate::client::subscriptions::Subscriptions;
+use crate::client::types::OwnedCommand;
 
-pub(crate) use disconnect::leave;
-pub(crate) use link::{Disconnect, Link};
-pub(crate) use relay::drive;
+pub(crate) use link::Link;
 use request::Pending;
 pub(crate) use request::{Effect, Exec, Forwarded, Request, RetriedCommand, Retry};
 
@@ -38,54 +34,6 @@ const PENDING_COUNT_MAX: usize = 4096;
 /// to serve, and doubles with each attempt.
 const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(50);
-
-/// What a link to the leader needs from the node that it runs on.
-pub(crate) trait Host {
-    /// The node's commands.
-    fn registry(&self) -> &Registry;
-
-    /// The leader, as far as the node knows.
-    fn leader(&self) -> KnownLeader;
-
-    /// How long commands may wait for a leader.
-    fn leader_wait(&self) -> Duration;
-
-    /// Asks the leader for the end marks that clients have begun to wait for.
-    fn request_end_marks(&mut self);
-
-    /// Applies the node-local options of a CONFIG SET that has run at the leader.
-    fn apply_local_options(
-        &mut self,
-        session: &Session,
-        config_set: &ConfigSet,
-    ) -> Result<(), CommandError>;
-
-    /// Counts an error reply for INFO.
-    fn count_error(&mut self, text: &str);
-
-    /// Makes the session's next transaction fail.
-    fn fail_watches(&mut self, id: SessionId);
-
-    /// Whether a command log takes a request or a reply of this size.
-    fn is_large(&self, request_bytes: usize, reply_bytes: usize) -> bool;
-
-    /// Offers a command that the leader has answered to the logs of large requests and replies.
-    fn log_if_large(&mut self, session: &Session, command: &OwnedCommand, reply_bytes: usize);
-
-    /// Counts the calls in a report from the leader. `commands` is the encoded command or
-    /// transaction that the report covers.
-    fn count_report(&mut self, session: &Session, report: &[u8], commands: &[u8]);
-}
-
-/// The leader, as far as a node knows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum KnownLeader {
-    /// Another node, with this id.
-    Other(u64),
-    ThisNode,
-    /// No leader has been known, or heard from, for this long.
-    NoneFor(Duration),
-}
 
 /// One client's link to the leader, and what the follower knows of the session there.
 #[derive(Debug, Default)]
@@ -152,10 +100,10 @@ struct Backoff {
 
 /// The settings of the session at the leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct SessionSettings {
-    database: DatabaseIndex,
-    is_resp3: bool,
-    no_touch: bool,
+pub(crate) struct SessionSettings {
+    pub(crate) database: DatabaseIndex,
+    pub(crate) is_resp3: bool,
+    pub(crate) no_touch: bool,
 }
 
 impl Upstream {
@@ -208,10 +156,9 @@ impl Upstream {
     }
 
     /// Tells the leader of a protocol change at once, because push messages depend on it.
-    pub(crate) fn sync_protocol(&mut self, session: &Session) {
-        let is_resp3 = session.out.reply.protocol() == Protocol::Resp3;
-        if self.is_connected() && self.state.is_resp3 != is_resp3 {
-            self.push(session, Request::Internal, &[&[b"PING"]]);
+    pub(crate) fn sync_protocol(&mut self, settings: SessionSettings) {
+        if self.is_connected() && self.state.is_resp3 != settings.is_resp3 {
+            self.push(settings, Request::Internal, &[&[b"PING"]]);
         }
     }
 
@@ -257,7 +204,13 @@ impl Upstream {
     }
 
     /// Starts to use a link to `leader`, and moves the session's subscriptions there.
-    pub(crate) fn open(&mut self, session: &Session, leader: u64, link: Link) {
+    pub(crate) fn open(
+        &mut self,
+        settings: SessionSettings,
+        subscriptions: &Subscriptions,
+        leader: u64,
+        link: Link,
+    ) {
         self.link = link;
         self.leader = leader;
         self.is_known = false;
@@ -266,7 +219,6 @@ impl Upstream {
             return;
         }
         self.is_subscribed = true;
-        let subscriptions = &session.subscriptions;
         for (name, topics) in [
             (&b"SUBSCRIBE"[..], &subscriptions.channels),
             (b"PSUBSCRIBE", &subscriptions.patterns),
@@ -275,13 +227,18 @@ impl Upstream {
             if !topics.is_empty() {
                 let topics = topics.iter().map(AsRef::as_ref);
                 let command: Vec<&[u8]> = std::iter::once(name).chain(topics).collect();
-                self.push(session, Request::Resubscribe, &[&command]);
+                self.push(settings, Request::Resubscribe, &[&command]);
             }
         }
     }
 
     /// Queues a request, preceded by any commands that bring the leader's session up to date.
-    pub(crate) fn push(&mut self, session: &Session, request: Request, commands: &[&[&[u8]]]) {
+    pub(crate) fn push(
+        &mut self,
+        settings: SessionSettings,
+        request: Request,
+        commands: &[&[&[u8]]],
+    ) {
         if let (Link::Channel(channel), true) = (&mut self.link, self.pending.is_empty()) {
             channel.note_all_answered();
         }
@@ -289,7 +246,7 @@ impl Upstream {
             self.session_changes_count += usize::from(command.session_changes.is_some());
         }
         let before = self.commands.len();
-        let state_replies = self.push_state(session);
+        let state_replies = self.push_state(settings);
         let state_bytes = self.commands.len() - before;
         for command in commands {
             encode_command(command, &mut self.commands);
@@ -303,12 +260,7 @@ impl Upstream {
         });
     }
 
-    fn push_state(&mut self, session: &Session) -> usize {
-        let wanted = SessionSettings {
-            database: session.database,
-            is_resp3: session.out.reply.protocol() == Protocol::Resp3,
-            no_touch: session.no_touch,
-        };
+    fn push_state(&mut self, wanted: SessionSettings) -> usize {
         let known = std::mem::replace(&mut self.state, wanted);
         let mut count = 0;
         let mut encode = |command: &[&[u8]]| {
@@ -344,17 +296,17 @@ impl Upstream {
     }
 
     /// Sends UNWATCH if keys are watched at the leader.
-    pub(crate) fn unwatch(&mut self, session: &Session) {
+    pub(crate) fn unwatch(&mut self, settings: SessionSettings) {
         if self.take_watch() && self.is_connected() {
-            self.push(session, Request::Internal, &[&[b"UNWATCH"]]);
+            self.push(settings, Request::Internal, &[&[b"UNWATCH"]]);
         }
     }
 
     /// Ends the effect of CLIENT CACHING at the leader after a command has run locally. Any command
     /// does that, so this sends a harmless one.
-    pub(crate) fn end_caching_choice(&mut self, session: &Session) {
+    pub(crate) fn end_caching_choice(&mut self, settings: SessionSettings) {
         if std::mem::take(&mut self.has_caching_choice) && self.is_connected() {
-            self.push(session, Request::Internal, &[&[b"HELLO"]]);
+            self.push(settings, Request::Internal, &[&[b"HELLO"]]);
         }
     }
 
@@ -385,9 +337,4 @@ impl Upstream {
             queued_replies: 0,
         });
     }
-}
-
-fn send_to_client(session: &mut Session, bytes: &[u8]) {
-    session.out.reply.raw(bytes);
-    session.out.finish(0, 0);
 }

@@ -1,12 +1,7 @@
 //! What a replica says about itself with REPLCONF, before it asks for the stream.
 
-use std::net::SocketAddr;
-
 use holdfast_config::{ExportTarget, ReplicaFormat};
 use holdfast_engine::{CommandError, number};
-use holdfast_net::Address;
-
-use crate::client::session::Session;
 
 /// The capability with which Holdfast identifies itself to its primary.
 pub(crate) const NATIVE_CAPABILITY: &str = "holdfast";
@@ -17,9 +12,9 @@ const HOST_BYTES_MAX: usize = 255;
 #[derive(Debug, Default)]
 pub(crate) struct ReplicaOptions {
     /// The port on which it serves clients; 0 if it has not said.
-    listening_port: u16,
+    pub(super) listening_port: u16,
     /// The host that it wants to be listed with.
-    host: Option<String>,
+    pub(super) host: Option<String>,
     /// Only Valkey announces a version.
     valkey_major: Option<i64>,
     is_holdfast: bool,
@@ -28,7 +23,7 @@ pub(crate) struct ReplicaOptions {
 }
 
 impl ReplicaOptions {
-    fn set(&mut self, name: &[u8], value: &[u8]) -> Result<(), CommandError> {
+    pub(super) fn set(&mut self, name: &[u8], value: &[u8]) -> Result<(), CommandError> {
         let invalid = || CommandError::ReplicationOption(String::from_utf8_lossy(name).into());
         match name.to_ascii_lowercase().as_slice() {
             b"listening-port" => {
@@ -63,41 +58,4 @@ impl ReplicaOptions {
             None => configured,
         }
     }
-}
-
-/// Sets one of a session's REPLCONF options.
-///
-/// # Errors
-/// The option is unknown, or its value is invalid.
-pub(crate) fn set(session: &mut Session, name: &[u8], value: &[u8]) -> Result<(), CommandError> {
-    if name.eq_ignore_ascii_case(b"rdb-filter-only") {
-        session.syncs_functions_only = value.eq_ignore_ascii_case(b"functions");
-        return Ok(());
-    }
-    session
-        .replica_options
-        .get_or_insert_default()
-        .set(name, value)
-}
-
-/// Records, on a follower, the options of a REPLCONF command that it forwards.
-pub(crate) fn mirror(session: &mut Session, command: &[&[u8]]) {
-    for pair in command.get(1..).unwrap_or_default().chunks_exact(2) {
-        // The leader replies with the error.
-        if set(session, pair[0], pair[1]).is_err() {
-            return;
-        }
-    }
-}
-
-/// Where a replica serves its own clients. `None` if it is connected through a Unix socket and has
-/// announced no host.
-pub(crate) fn listening_address(session: &Session) -> Option<Address> {
-    let options = session.replica_options.as_deref();
-    let peer = || session.address().parse::<SocketAddr>().ok();
-    let host = options.and_then(|options| options.host.clone());
-    Some(Address {
-        host: host.or_else(|| Some(peer()?.ip().to_string()))?,
-        port: options.map_or(0, |options| options.listening_port),
-    })
 }

@@ -10,7 +10,7 @@ use tracing::warn;
 use super::Grouping;
 use super::encode::{encode_unit, select};
 use super::translate::translate;
-use crate::client::session::SessionId;
+use crate::client::types::SessionId;
 use crate::storage::export::losses::Losses;
 
 /// The position and the readers of one stream.

@@ -1,7 +1,6 @@
 //! [`CommandLog`]: the newest commands whose execution time, request size or reply size reached a
 //! threshold. SLOWLOG shows the log of the first kind, and COMMANDLOG all three.
 
-use std::cell::Cell;
 use std::collections::VecDeque;
 
 use holdfast_config::{EntryLimits, LogLimits};
@@ -118,38 +117,4 @@ pub(crate) fn request_bytes(arguments: &[&[u8]]) -> u64 {
 pub(super) fn request_bytes_max(arguments: &[&[u8]]) -> u64 {
     let bytes: usize = arguments.iter().map(|argument| argument.len()).sum();
     (bytes + (arguments.len() + 1) * FRAMING_BYTES_MAX) as u64
-}
-
-/// The totals of the calls that have entered the slow log, for INFO.
-#[derive(Debug, Default)]
-pub(crate) struct SlowCalls {
-    count: Cell<u64>,
-    micros_sum: Cell<u64>,
-    micros_max: Cell<u64>,
-}
-
-impl SlowCalls {
-    pub(super) fn note(&self, micros: u64) {
-        self.count.set(self.count.get() + 1);
-        self.micros_sum.set(self.micros_sum.get() + micros);
-        self.micros_max.set(self.micros_max.get().max(micros));
-    }
-
-    pub(crate) fn reset(&self) {
-        for counter in [&self.count, &self.micros_sum, &self.micros_max] {
-            counter.set(0);
-        }
-    }
-
-    pub(crate) const fn count(&self) -> u64 {
-        self.count.get()
-    }
-
-    pub(crate) fn sum_ms(&self) -> f64 {
-        self.micros_sum.get() as f64 / 1000.0
-    }
-
-    pub(crate) fn max_ms(&self) -> f64 {
-        self.micros_max.get() as f64 / 1000.0
-    }
 }

@@ -2,7 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 
-use crate::client::session::SessionId;
+use crate::client::types::SessionId;
 
 /// Which changes a session is notified of.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use indexmap::IndexMap;
 
 use super::options::TrackingOptions;
-use crate::client::session::SessionId;
+use crate::client::types::SessionId;
 
 /// Tracked keys and prefixes, and the invalidations that have not been sent yet.
 #[derive(Debug, Default)]

@@ -8,7 +8,7 @@ use super::sections::Text;
 use crate::client::pubsub::ChannelKind;
 use crate::client::session::Session;
 use crate::client::stats::Activity;
-use crate::client::stats::command_log::SlowCalls;
+use crate::client::stats::slow_calls::SlowCalls;
 use crate::node::core::Core;
 use crate::node::jobs::queue::Jobs;
 use crate::platform::process_info;

@@ -181,7 +181,7 @@ pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
         .filter(|one| one.replica.is_none())
         .map(|one| one.out.len() + one.input_bytes)
         .sum();
-    let replica_bytes = replicas::queued_bytes(&core.clients);
+    let replica_bytes = replicas::delivery::queued_bytes(&core.clients);
     let overhead = buffers + replica_bytes + core.process.startup_bytes();
     let dataset = used.saturating_sub(overhead);
     let fraction = |part: usize, whole: usize| part as f64 / whole.max(1) as f64;

@@ -15,7 +15,7 @@ use holdfast_engine::values::encodings::Encodings;
 use tokio::task::{spawn_blocking, spawn_local};
 use tracing::warn;
 
-use crate::client::replicas::{self, Chunk};
+use crate::client::replicas::delivery::{self, Chunk};
 use crate::client::session::{Closing, SessionId};
 use crate::node::core::{Core, Shared};
 use crate::storage::export::convert;
@@ -55,7 +55,7 @@ pub(crate) fn feed(core: &mut Core) {
 /// Pings the replicas every `repl-ping-replica-period`, and keeps those alive that wait for their
 /// snapshot. Called by the cron task.
 pub(crate) fn ping_if_due(core: &mut Core) {
-    replicas::keep_waiting_alive(&mut core.clients, core.group.committed());
+    delivery::keep_waiting_alive(&mut core.clients, core.group.committed());
     let period = Duration::from_secs(core.config.redis_replication.ping_seconds);
     let chunks = core.clients.replicas_mut().ping_if_due(period);
     if !chunks.is_empty() {
@@ -73,7 +73,7 @@ fn broadcast(core: &mut Core, chunks: &[(ReplicaFormat, Bytes)], required_seq: u
             bytes,
             required_seq,
         };
-        replicas::broadcast(
+        delivery::broadcast(
             &mut core.clients,
             *format,
             &chunk,
@@ -156,7 +156,7 @@ fn disconnect(shared: &Shared, id: SessionId, path: &Path, error: &io::Error) {
 
 async fn send_file(shared: &Shared, id: SessionId, file: Arc<File>) -> io::Result<()> {
     let size = file.metadata()?.len();
-    replicas::on_transfer_started(&mut shared.borrow_mut().clients, id);
+    delivery::on_transfer_started(&mut shared.borrow_mut().clients, id);
     let mut left = size;
     let mut chunk = format!("${size}\r\n").into_bytes();
     loop {
@@ -176,7 +176,7 @@ async fn send_file(shared: &Shared, id: SessionId, file: Arc<File>) -> io::Resul
         left -= count;
     }
     let core = &mut *shared.borrow_mut();
-    replicas::on_snapshot_sent(&mut core.clients, id, core.group.committed());
+    delivery::on_snapshot_sent(&mut core.clients, id, core.group.committed());
     Ok(())
 }
 
@@ -195,7 +195,7 @@ async fn send_file_chunk(shared: &Shared, id: SessionId, bytes: &[u8]) -> bool {
                 return false;
             };
             if let Some(chunk) = unsent.take() {
-                replicas::enqueue(session, &chunk, core.group.committed());
+                delivery::enqueue(session, &chunk, core.group.committed());
                 session.wake();
             }
             if session.out.len() < FILE_CHUNK_BYTES {

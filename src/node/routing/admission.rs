@@ -85,7 +85,7 @@ fn request_admission(session: &mut Session, command: &Registered, reply_start: u
     let request = Request::Admission { reply, is_silent };
     let name = command.full_name.as_bytes();
     if let Some(mut upstream) = session.upstream.take() {
-        upstream.push(session, request, &[&[b"RAFT", b"ADMITS", name]]);
+        upstream.push(session.settings(), request, &[&[b"RAFT", b"ADMITS", name]]);
         session.upstream = Some(upstream);
     }
     Flow::Go

@@ -20,7 +20,11 @@ pub(super) fn fetch(session: &mut Session, arguments: &[&[u8]]) -> Option<Flow> 
         return None;
     }
     let mut upstream = session.upstream.take()?;
-    upstream.push(session, Request::Counts, &[&[b"RAFT", b"COUNTS"]]);
+    upstream.push(
+        session.settings(),
+        Request::Counts,
+        &[&[b"RAFT", b"COUNTS"]],
+    );
     session.upstream = Some(upstream);
     Some(Flow::Park)
 }

@@ -9,9 +9,10 @@ use smallvec::SmallVec;
 
 use super::settings;
 use super::trunk::resolve;
-use crate::client::forwarding::config_set::ConfigSet;
+use crate::client::forwarding::host::Host;
+use crate::client::forwarding::link_state::KnownLeader;
+use crate::client::forwarding::mirror::ConfigSet;
 use crate::client::forwarding::report;
-use crate::client::forwarding::upstream::{Host, KnownLeader};
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{OwnedCommand, Session, SessionId};
 use crate::node::core::Core;

@@ -130,7 +130,11 @@ pub(super) fn read_at_index(
         return Some(flow);
     }
     if let Some(mut upstream) = session.upstream.take() {
-        upstream.push(session, Request::ReadIndex, &[&[b"RAFT", b"INDEX"]]);
+        upstream.push(
+            session.settings(),
+            Request::ReadIndex,
+            &[&[b"RAFT", b"INDEX"]],
+        );
         upstream.awaits_read_index = true;
         session.upstream = Some(upstream);
     }

@@ -64,7 +64,7 @@ fn register(core: &mut Core, session: &Session, arguments: &[&[u8]]) -> Option<F
     let is_known = matches!(connectivity, Connectivity::NoLeader) || upstream.is_known();
     upstream.has_feed |= upstream.is_connected();
     if !is_known && upstream.is_connected() && upstream.has_no_pending_replies() {
-        upstream.push(&target, Request::Internal, &[&[b"PING"]]);
+        upstream.push(target.settings(), Request::Internal, &[&[b"PING"]]);
     }
     target.upstream = Some(upstream);
     target.wake();

@@ -65,12 +65,16 @@ pub(super) fn forward(
     } else if command.full_name == "config|set" {
         forwarded.session_changes = Some(SessionChanges::of_config_set(arguments).into());
         upstream.push(
-            session,
+            session.settings(),
             Request::Command(forwarded),
             &[&logged_part(core, arguments)],
         );
     } else {
-        upstream.push(session, Request::Command(forwarded), &[arguments]);
+        upstream.push(
+            session.settings(),
+            Request::Command(forwarded),
+            &[arguments],
+        );
     }
     // A leader at format level 1 would take the login for its own.
     if matches!(command.full_name, "replicaof" | "slaveof")
@@ -113,7 +117,7 @@ fn push_primary_login(core: &Core, session: &Session, upstream: &mut Upstream) {
         session_changes: None,
         exec: None,
     };
-    upstream.push(session, Request::Command(forwarded), &[&command]);
+    upstream.push(session.settings(), Request::Command(forwarded), &[&command]);
 }
 
 /// Queues MULTI, the session's queued commands and `exec` as one request.
@@ -127,9 +131,14 @@ fn push_transaction(
     let transaction = session.transaction.take().unwrap_or_default();
     let registry = core.execution.registry();
     let databases_count = core.group.keyspace().databases_count();
-    forwarded.session_changes =
-        SessionChanges::of_transaction(registry, databases_count, session, &transaction)
-            .map(Box::new);
+    forwarded.session_changes = SessionChanges::of_transaction(
+        registry,
+        databases_count,
+        &session.user,
+        session.database,
+        &transaction,
+    )
+    .map(Box::new);
     forwarded.exec = Some(Exec {
         is_watched: upstream.take_watch(),
         is_broken: transaction.is_broken,
@@ -152,7 +161,7 @@ fn push_transaction(
     let mut commands: Vec<&[&[u8]]> = vec![&[b"MULTI"]];
     commands.extend(queued.iter().map(Vec::as_slice));
     commands.push(exec);
-    upstream.push(session, Request::Command(forwarded), &commands);
+    upstream.push(session.settings(), Request::Command(forwarded), &commands);
 }
 
 /// Starts to connect a session to the leader. Returns `None` once commands can be queued on the
@@ -226,7 +235,7 @@ pub(super) fn open_link(
         }
         Route::Dedicated => Link::Dedicated(Dedicated::open(core.group.raft(), leader, identity)),
     };
-    upstream.open(session, leader, link);
+    upstream.open(session.settings(), &session.subscriptions, leader, link);
     Ok(())
 }
 
@@ -255,7 +264,7 @@ fn record_leader_state(
             upstream.has_feed = true;
             clients.add_monitor(session); // For the commands that run on this node.
         }
-        "replconf" => replicas::options::mirror(session, arguments),
+        "replconf" => replicas::replconf::mirror(session, arguments),
         "sync" | "psync" => {
             upstream.has_feed = true;
             upstream.replica = Some("wait_bgsave");

@@ -11,7 +11,7 @@ use tracing::warn;
 
 use super::read_index::read_own_writes;
 use super::send::{forward, park};
-use crate::client::forwarding::config_set::{ConfigSet, Sent};
+use crate::client::forwarding::mirror::{ConfigSet, Sent};
 use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;

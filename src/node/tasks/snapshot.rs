@@ -82,7 +82,7 @@ pub(crate) fn start_if_requested(core: &mut Core) {
     };
     let data = data_size(core);
     match capture::start(&mut core.group, &core.config, dump_file, data) {
-        Ok(()) => replicas::on_snapshot_started(
+        Ok(()) => replicas::delivery::on_snapshot_started(
             &mut core.clients,
             core.process.run_id(),
             core.group.committed(),
@@ -116,12 +116,12 @@ fn finish(
         waiting
             .into_iter()
             .for_each(|after| after_success(core, after));
-        replicas::on_snapshot_saved(&mut core.clients)
+        replicas::delivery::on_snapshot_saved(&mut core.clients)
     } else {
         waiting
             .into_iter()
             .for_each(|after| after_failure(core, after));
-        replicas::on_snapshot_failed(&mut core.clients);
+        replicas::delivery::on_snapshot_failed(&mut core.clients);
         Vec::new()
     };
     core.clients.wake_pending();

@@ -7,7 +7,9 @@ use holdfast_resp::{CommandParser, Limits, Progress};
 use tokio::time::Instant;
 
 use super::request::{Pending, RetriedCommand};
-use super::{Disconnect, Effect, Host, Link, Request, Retry, Upstream, send_to_client};
+use super::{Effect, Link, Request, Retry, Upstream};
+use crate::client::forwarding::host::Host;
+use crate::client::forwarding::link_state::Disconnect;
 use crate::client::forwarding::trunk::Recovery;
 use crate::client::refusal::{Refusal, UNKNOWN_OUTCOME};
 use crate::client::registry::{Found, Registry};
@@ -165,6 +167,11 @@ impl Upstream {
             session.close_after_replies();
         }
     }
+}
+
+pub(super) fn send_to_client(session: &mut Session, bytes: &[u8]) {
+    session.out.reply.raw(bytes);
+    session.out.finish(0, 0);
 }
 
 /// The reply that the client gets for a request which the leader will not answer, if this node has

@@ -24,14 +24,3 @@ impl Link {
         }
     }
 }
-
-/// Why a link has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Disconnect {
-    /// No unanswered command has had an effect, and none ever will.
-    NotExecuted,
-    /// The leader has closed the session, or what it has executed cannot be found out.
-    Closed,
-    /// The leader has failed or stepped down. The log may tell what it has executed.
-    Broken,
-}

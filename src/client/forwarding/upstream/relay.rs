@@ -7,10 +7,12 @@ use std::task::Context;
 use bytes::{Buf as _, BytesMut};
 use tokio::time::Instant;
 
-use super::disconnect::read_commands;
+use super::disconnect::{read_commands, send_to_client};
 use super::request::Pending;
-use super::{Disconnect, Host, Link, Request, Upstream, send_to_client, sizes};
+use super::{Link, Request, Upstream, sizes};
 use crate::client::forwarding::frame::{FrameKind, HEAD_BYTES, read_head};
+use crate::client::forwarding::host::Host;
+use crate::client::forwarding::link_state::Disconnect;
 use crate::client::forwarding::mirror;
 use crate::client::input_buffer::make_room;
 use crate::client::session::{Closing, Session};
@@ -171,7 +173,7 @@ impl Upstream {
             FrameKind::Report => self.on_report(payload, host, session),
             FrameKind::Push => {
                 self.replica = self.replica.map(|_| "online");
-                mirror::note_push(session, payload);
+                mirror::note_push(&mut session.subscriptions, payload);
                 send_to_client(session, payload);
             }
             FrameKind::Waits => {
@@ -285,7 +287,7 @@ impl Upstream {
                     self.session_changes_count -= 1;
                     if has_run(&reply) {
                         self.is_subscribed |= changes.changes_subscriptions();
-                        changes.mirror(session);
+                        changes.mirror(&mut session.database, &mut session.subscriptions);
                         for config_set in &changes.config_sets {
                             config_set.complete(host, session, &mut reply);
                         }

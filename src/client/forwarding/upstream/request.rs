@@ -4,7 +4,8 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use crate::client::forwarding::mirror::SessionChanges;
-use crate::client::session::{OwnedCommand, Transaction};
+use crate::client::transaction::Transaction;
+use crate::client::types::OwnedCommand;
 
 /// What a pending reply answers.
 #[derive(Debug)]

@@ -3,8 +3,8 @@
 
 use holdfast_engine::number::parse_i64;
 
-use super::Host;
 use super::disconnect::read_commands;
+use crate::client::forwarding::host::Host;
 use crate::client::session::Session;
 
 /// Offers a command, or each command of a transaction, to the command logs. `request` is what was

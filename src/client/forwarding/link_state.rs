@@ -1,0 +1,24 @@
+//! Where a link to the leader should lead, and why one has ended.
+
+use std::time::Duration;
+
+/// The leader, as far as a node knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum KnownLeader {
+    /// Another node, with this id.
+    Other(u64),
+    ThisNode,
+    /// No leader has been known, or heard from, for this long.
+    NoneFor(Duration),
+}
+
+/// Why a link has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Disconnect {
+    /// No unanswered command has had an effect, and none ever will.
+    NotExecuted,
+    /// The leader has closed the session, or what it has executed cannot be found out.
+    Closed,
+    /// The leader has failed or stepped down. The log may tell what it has executed.
+    Broken,
+}

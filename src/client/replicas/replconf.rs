@@ -1,0 +1,45 @@
+//! Applies REPLCONF to a session.
+
+use std::net::SocketAddr;
+
+use holdfast_engine::CommandError;
+use holdfast_net::Address;
+
+use crate::client::session::Session;
+
+/// Sets one of a session's REPLCONF options.
+///
+/// # Errors
+/// The option is unknown, or its value is invalid.
+pub(crate) fn set(session: &mut Session, name: &[u8], value: &[u8]) -> Result<(), CommandError> {
+    if name.eq_ignore_ascii_case(b"rdb-filter-only") {
+        session.syncs_functions_only = value.eq_ignore_ascii_case(b"functions");
+        return Ok(());
+    }
+    session
+        .replica_options
+        .get_or_insert_default()
+        .set(name, value)
+}
+
+/// Records, on a follower, the options of a REPLCONF command that it forwards.
+pub(crate) fn mirror(session: &mut Session, command: &[&[u8]]) {
+    for pair in command.get(1..).unwrap_or_default().chunks_exact(2) {
+        // The leader replies with the error.
+        if set(session, pair[0], pair[1]).is_err() {
+            return;
+        }
+    }
+}
+
+/// Where a replica serves its own clients. `None` if it is connected through a Unix socket and has
+/// announced no host.
+pub(crate) fn listening_address(session: &Session) -> Option<Address> {
+    let options = session.replica_options.as_deref();
+    let peer = || session.address().parse::<SocketAddr>().ok();
+    let host = options.and_then(|options| options.host.clone());
+    Some(Address {
+        host: host.or_else(|| Some(peer()?.ip().to_string()))?,
+        port: options.map_or(0, |options| options.listening_port),
+    })
+}

@@ -1,0 +1,52 @@
+//! [`Replica`]: the part of a session whose client is a Redis replica.
+
+use bytes::Bytes;
+use holdfast_config::ReplicaFormat;
+
+use crate::platform::allocator::Exemption;
+
+/// One replica.
+#[derive(Debug)]
+pub struct Replica {
+    pub(super) stage: Stage,
+    pub(super) handshake: SyncCommand,
+    pub(super) format: ReplicaFormat,
+    /// The stream between the start of its snapshot and the end of the transfer, in chunks, each
+    /// with the batch that it depends on.
+    pub(super) backlog: Vec<(u64, Bytes)>,
+    pub(super) backlog_bytes: usize,
+    pub(super) backlog_memory: Exemption,
+    /// The offset that it has acknowledged.
+    pub acknowledged: u64,
+}
+
+/// The command with which a replica asked for the stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SyncCommand {
+    Sync,
+    /// It expects a FULLRESYNC line with the name and the offset of the stream.
+    Psync,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    AwaitingSnapshot,
+    SnapshotStarted,
+    /// The snapshot is saved, and is being opened or converted.
+    SnapshotSaved,
+    ReceivingSnapshot,
+    Online,
+}
+
+impl Replica {
+    /// Its state as INFO shows it.
+    pub const fn state(&self) -> &'static str {
+        match self.stage {
+            Stage::AwaitingSnapshot | Stage::SnapshotStarted | Stage::SnapshotSaved => {
+                "wait_bgsave"
+            }
+            Stage::ReceivingSnapshot => "send_bulk",
+            Stage::Online => "online",
+        }
+    }
+}

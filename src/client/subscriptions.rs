@@ -1,0 +1,26 @@
+//! One session's subscriptions. `pubsub` has those of all sessions, by channel.
+
+use indexmap::IndexSet;
+
+/// What a session is subscribed to.
+#[derive(Debug, Default)]
+pub struct Subscriptions {
+    /// Channels, in order of subscription.
+    pub channels: IndexSet<Box<[u8]>>,
+    /// Patterns, in order of subscription.
+    pub patterns: IndexSet<Box<[u8]>>,
+    /// Shard channels, in order of subscription.
+    pub shard_channels: IndexSet<Box<[u8]>>,
+}
+
+impl Subscriptions {
+    /// The number of channels and patterns, as replies to SUBSCRIBE report it.
+    pub fn count(&self) -> usize {
+        self.channels.len() + self.patterns.len()
+    }
+
+    /// Whether there is no subscription of any kind.
+    pub fn is_empty(&self) -> bool {
+        self.count() == 0 && self.shard_channels.is_empty()
+    }
+}

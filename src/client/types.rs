@@ -1,0 +1,8 @@
+//! The types that all client modules share.
+
+/// Identifies a session. A process never reuses an id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct SessionId(pub u64);
+
+/// A command line that owns its arguments.
+pub type OwnedCommand = Vec<Box<[u8]>>;
