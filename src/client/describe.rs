@@ -68,7 +68,7 @@ pub(crate) fn describe(session: &Session) -> String {
         redirection(session),
         String::from_utf8_lossy(&session.library.0),
         String::from_utf8_lossy(&session.library.1),
-        session.pipe.as_deref().map_or(0, Pipe::thread_number),
+        session.io.pipe().map_or(0, Pipe::thread_number),
     );
     add_newer_fields(&mut line, session, list_bytes);
     line
@@ -77,25 +77,20 @@ pub(crate) fn describe(session: &Session) -> String {
 /// Ends a line with the fields of Redis 8 and Valkey. Those servers put some in the middle, which
 /// would disturb programs that read the line of Redis 7.0 by position.
 fn add_newer_fields(line: &mut String, session: &Session, list_bytes: usize) {
-    let (totals, upstream) = (&session.totals, session.upstream.as_deref());
+    let (usage, upstream) = (&session.usage, session.upstream.as_deref());
     // Writing to a string cannot fail.
     let _ = writeln!(
         line,
         " watch={} capa={} omem-shared=0 omem-unshared={list_bytes} tot-net-in={} tot-net-out={} tot-cmds={} \
          avg-pipeline-len-sum={} avg-pipeline-len-cnt={}",
         session.watched.len() + upstream.map_or(0, Upstream::watched_count),
-        capabilities(session),
-        totals.consumed_bytes + session.input_bytes as u64,
+        session.capabilities.letters(),
+        usage.consumed_bytes() + session.input_bytes as u64,
         session.out.sent_bytes(),
-        totals.calls_count.get(),
-        totals.pipelined_count,
-        totals.pipelines_count,
+        usage.calls_count(),
+        usage.pipelined_count(),
+        usage.pipelines_count(),
     );
-}
-
-/// The letters of `capa=`.
-pub(crate) const fn capabilities(session: &Session) -> &'static str {
-    if session.follows_redirects { "r" } else { "" }
 }
 
 /// The id of the session that receives the invalidations: 0 without a redirect, and -1 if tracking
@@ -127,7 +122,7 @@ pub(crate) fn total_bytes(session: &Session) -> usize {
         + session.input_free_bytes
         + blocked_arguments_bytes(session)
         + session.out.reply.capacity()
-        + session.pipe.as_deref().map_or(0, Pipe::memory_bytes)
+        + session.io.pipe().map_or(0, Pipe::memory_bytes)
         + multi
         + names_bytes(session)
 }

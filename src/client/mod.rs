@@ -202,7 +202,7 @@ impl Clients {
         for id in self.pause.take_waiting() {
             // A paused command ends with its client, also if an I/O thread has yet to report that.
             if let Some(session) = self.sessions.get_mut(id)
-                && session.pipe.is_some()
+                && session.io.pipe().is_some()
                 && session.upstream.is_none()
                 && session.has_left()
             {

@@ -51,5 +51,5 @@ pub(crate) fn close_for_output(session: &mut Session) {
         "connection closed: client-output-buffer-limit reached"
     );
     session.closing = Closing::Now;
-    session.exceeded_limit = Some(BufferLimit::Output);
+    session.usage.note_exceeded(BufferLimit::Output);
 }

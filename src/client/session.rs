@@ -1,8 +1,12 @@
 //! The state of one client connection. `node::connection` has the task that serves it.
 
+mod capabilities;
+mod io_state;
+mod origin;
 mod parts;
+mod progress;
+mod usage;
 
-use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::task::Waker;
 use std::time::{Duration, Instant};
@@ -18,39 +22,46 @@ use crate::client::forwarding::forwarded::{ForwardedClient, OnTrunk};
 use crate::client::forwarding::upstream::{SessionSettings, Upstream};
 use crate::client::io_threads::Pipe;
 use crate::client::registry::Registered;
-use crate::client::replicas::options::ReplicaOptions;
 use crate::client::replicas::replica::Replica;
 use crate::client::reply_queue::ReplyQueue;
 use crate::client::tracking::options::TrackingOptions;
 use crate::platform::clock;
 use crate::platform::rates::Traffic;
+use capabilities::Capabilities;
+use io_state::IoState;
+use progress::Progress;
 
 pub use crate::client::subscriptions::Subscriptions;
 pub use crate::client::transaction::{Requirements, Transaction, Watched};
 pub use crate::client::types::{OwnedCommand, SessionId};
+pub(crate) use origin::{Origin, ShardLink};
+pub(crate) use parts::WriterMark;
 pub use parts::{Blocked, Closing, Reads, ReplyMode};
-pub(crate) use parts::{BlockedCall, BufferLimit, OutputActivity, ShardLink, Totals, WriterMark};
+pub(crate) use progress::BlockedCall;
+pub(crate) use usage::{BufferLimit, Usage};
 
 /// What `cmd=` of CLIENT LIST shows before the first command and after an unknown one.
 pub(crate) const NO_COMMAND: &str = "NULL";
 
 /// One client connection.
+// The `pub` fields are released, so they cannot move. New state goes into one of the parts.
 #[derive(Debug)]
 pub struct Session {
+    pub(crate) origin: Origin,
+    pub(crate) capabilities: Capabilities,
+    pub(crate) io: IoState,
+    pub(crate) progress: Progress,
+    pub(crate) usage: Usage,
     /// The id that CLIENT ID reports.
     pub id: SessionId,
     /// The socket.
     pub stream: Rc<Stream>,
-    /// Set if an I/O thread serves the socket. All input and output then goes through it.
-    pub(crate) pipe: Option<Box<Pipe>>,
     /// Replies and push messages that have not been sent yet.
     pub out: ReplyQueue,
     /// The batch that the current reply depends on. Set by the handlers of server commands.
     pub need: u64,
     /// The selected database.
     pub database: DatabaseIndex,
-    /// The database that is selected after the queued commands, if there are any.
-    pub(crate) queued_database: DatabaseIndex,
     /// The name given by `CLIENT SETNAME`.
     pub name: Box<[u8]>,
     /// `CLIENT SETINFO LIB-NAME` and `LIB-VER`.
@@ -59,24 +70,16 @@ pub struct Session {
     pub user: Rc<User>,
     /// Whether the client has authenticated, or connected without needing to.
     pub is_authenticated: bool,
-    /// `CLIENT CAPA redirect`.
-    pub(crate) follows_redirects: bool,
     /// `CLIENT NO-EVICT`.
     pub no_evict: bool,
     /// `CLIENT NO-TOUCH`.
     pub no_touch: bool,
     /// Whether this session runs the commands of a script instead of a connection's.
     pub is_script: bool,
-    /// Whether the server itself sends the commands, so that `rename-command` does not apply.
-    pub(crate) is_internal: bool,
-    /// Set if the client is a node of another shard.
-    pub(crate) link: Option<Box<ShardLink>>,
     /// Whether the client is in MONITOR mode.
     pub is_monitor: bool,
     /// Set if the client is a Redis replica.
     pub replica: Option<Box<Replica>>,
-    /// What the client has announced with REPLCONF.
-    pub(crate) replica_options: Option<Box<ReplicaOptions>>,
     /// Whether SYNC sends only the function libraries.
     pub syncs_functions_only: bool,
     /// `CLIENT REPLY`.
@@ -87,8 +90,6 @@ pub struct Session {
     pub reads: Reads,
     /// On a follower: the link over which commands are forwarded to the leader.
     pub upstream: Option<Box<Upstream>>,
-    /// Whether the running command is a retry of one that an earlier leader did not execute.
-    pub(crate) is_retrying: bool,
     /// On the leader: set if a follower forwards this session's commands.
     pub passed: Option<Rc<ForwardedClient>>,
     /// The keys of WATCH.
@@ -101,35 +102,20 @@ pub struct Session {
     pub may_block: bool,
     /// The command in which the session is blocked.
     pub blocked: Option<Blocked>,
-    /// The pending statistics of that command.
-    pub(crate) blocked_call: BlockedCall,
     /// Whether and when the connection is closed.
     pub closing: Closing,
-    /// The limit for which the connection is closed, if that is the reason.
-    pub(crate) exceeded_limit: Option<BufferLimit>,
     /// Whether the client has closed its sending side. It may still wait for replies.
     pub has_hung_up: bool,
     /// When the client connected.
     pub since: Instant,
     /// When input last arrived.
     pub active: Instant,
-    /// What the idle check knows about output.
-    pub(crate) output_activity: OutputActivity,
-    /// Whether the input buffer holds complete commands that have not run yet.
-    pub(crate) has_backlog: bool,
-    /// Whether the session is closing because this node has stepped down. Buffered commands are
-    /// then answered with an error that says that they did not run.
-    pub(crate) refuses_input: bool,
-    /// The hashes whose expired fields must be removed before the next command runs.
-    pub(crate) expiring: BTreeSet<Box<[u8]>>,
     /// Lets the group commit count this client once among those that pipeline writes.
     pub(crate) writer_mark: WriterMark,
     /// The last command's name.
     pub last_command: &'static str,
     /// The number of commands dispatched.
     pub commands_count: u64,
-    /// What CLIENT LIST shows of the connection's past.
-    pub(crate) totals: Totals,
     /// Bytes read and not executed, as `CLIENT LIST` shows them.
     pub input_bytes: usize,
     /// Unused capacity of the input buffer.
@@ -138,8 +124,6 @@ pub struct Session {
     pub gives_input_back: bool,
     /// Since when the queued output has exceeded the soft limit.
     pub over_soft_limit_since: Option<Instant>,
-    /// The memory last counted against `maxmemory-clients`.
-    pub(crate) counted_bytes: usize,
     /// Wakes the connection's task.
     pub waker: Option<Waker>,
 }
@@ -152,57 +136,47 @@ impl Session {
 
     fn new_at(now: Instant, id: SessionId, stream: Rc<Stream>, user: Rc<User>) -> Self {
         Self {
+            origin: Origin::Client,
+            capabilities: Capabilities::default(),
+            io: IoState::new(now),
+            progress: Progress::default(),
+            usage: Usage::default(),
             id,
             stream,
-            pipe: None,
             out: ReplyQueue::new(Protocol::Resp2),
             need: 0,
             database: DatabaseIndex::default(),
-            queued_database: DatabaseIndex::default(),
             name: Box::default(),
             library: Default::default(),
             is_authenticated: user.is_passwordless(),
             user,
-            follows_redirects: false,
             no_evict: false,
             no_touch: false,
             is_script: false,
-            is_internal: false,
-            link: None,
             is_monitor: false,
             replica: None,
-            replica_options: None,
             syncs_functions_only: false,
             reply_mode: ReplyMode::On,
             transaction: None,
             reads: Reads::Leader,
             upstream: None,
-            is_retrying: false,
             passed: None,
             watched: Vec::new(),
             tracking: None,
             subscriptions: Subscriptions::default(),
             may_block: true,
             blocked: None,
-            blocked_call: BlockedCall::default(),
             closing: Closing::No,
-            exceeded_limit: None,
             has_hung_up: false,
             since: now,
             active: now,
-            output_activity: OutputActivity::new(now),
-            has_backlog: false,
-            refuses_input: false,
-            expiring: BTreeSet::new(),
             writer_mark: WriterMark::default(),
             last_command: NO_COMMAND,
             commands_count: 0,
-            totals: Totals::default(),
             input_bytes: 0,
             input_free_bytes: 0,
             gives_input_back: false,
             over_soft_limit_since: None,
-            counted_bytes: 0,
             waker: None,
         }
     }
@@ -308,7 +282,9 @@ impl Session {
     #[inline]
     pub(crate) fn next_database(&self) -> DatabaseIndex {
         match &self.transaction {
-            Some(transaction) if !transaction.commands.is_empty() => self.queued_database,
+            Some(transaction) if !transaction.commands.is_empty() => {
+                self.progress.queued_database()
+            }
             _ => self.database,
         }
     }
@@ -335,7 +311,7 @@ impl Session {
     /// # Errors
     /// The connection is broken.
     pub fn send(&mut self, traffic: &mut Traffic) -> std::io::Result<bool> {
-        if let Some(pipe) = &self.pipe {
+        if let Some(pipe) = self.io.pipe() {
             let is_sent = pipe.send(&mut self.out, traffic)?;
             if pipe.stalled_bytes() > 0 {
                 self.note_socket_full();
@@ -352,7 +328,7 @@ impl Session {
                 Ok(count) => {
                     traffic.sent_bytes += count as u64;
                     traffic.writes_count += 1;
-                    self.output_activity.has_sent = true;
+                    self.io.note_sent();
                     self.out.advance(count);
                 }
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {
@@ -372,18 +348,12 @@ impl Session {
 
     /// The output that counts against the client's limits.
     pub(crate) fn unsent_bytes(&self) -> usize {
-        self.out.len() + self.pipe.as_deref().map_or(0, Pipe::stalled_bytes)
+        self.out.len() + self.io.pipe().map_or(0, Pipe::stalled_bytes)
     }
 
     /// Whether released output has yet to reach the socket.
     pub(crate) fn is_sending(&self) -> bool {
-        !self.out.sendable().is_empty() || self.pipe.as_deref().is_some_and(Pipe::has_output)
-    }
-
-    /// Samples the output activity. Returns for how long there has been none.
-    pub(crate) fn sample_output(&mut self, now: Instant, waits_for_server: bool) -> Duration {
-        self.output_activity.has_sent |= self.pipe.as_deref().is_some_and(Pipe::take_has_written);
-        self.output_activity.sample(now, waits_for_server)
+        !self.out.sendable().is_empty() || self.io.pipe().is_some_and(Pipe::has_output)
     }
 
     /// Whether a command that has waited must not run any more, because its client is leaving.
@@ -391,7 +361,7 @@ impl Session {
     /// One thread sees a disconnect before any command that was sent after it. I/O threads can
     /// overtake each other, so the kernel is asked.
     pub(crate) fn has_left(&self) -> bool {
-        self.is_ending() || self.pipe.as_deref().is_some_and(Pipe::has_hung_up)
+        self.is_ending() || self.io.pipe().is_some_and(Pipe::has_hung_up)
     }
 
     /// Whether a follower forwards this session's commands on behalf of one of its clients.

@@ -92,7 +92,7 @@ impl Sessions {
     pub fn remove(&mut self, id: SessionId) -> Option<Box<Session>> {
         let removed = self.all.remove(&id)?;
         if let Some(session) = &removed {
-            self.counted_bytes -= session.counted_bytes;
+            self.counted_bytes -= session.usage.counted_bytes();
         }
         removed
     }

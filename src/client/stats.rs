@@ -19,7 +19,7 @@ use holdfast_engine::command::Flags;
 use holdfast_engine::slots::LAST_SLOT;
 
 use crate::client::registry::Registered;
-use crate::client::session::{BufferLimit, Session};
+use crate::client::session::{BufferLimit, Session, Usage};
 use crate::platform::clock;
 use crate::platform::rates::{Rates, Traffic};
 pub use command_log::{CommandLog as Slowlog, Entry as SlowlogEntry};
@@ -104,8 +104,8 @@ impl Activity {
     }
 
     /// Counts a connection that has ended, if a buffer limit ended it.
-    pub(crate) const fn count_closed(&mut self, session: &Session) {
-        match session.exceeded_limit {
+    pub(crate) const fn count_closed(&mut self, usage: &Usage) {
+        match usage.exceeded_limit() {
             Some(BufferLimit::Input) => self.closed_for_input += 1,
             Some(BufferLimit::Output) => self.closed_for_output += 1,
             None => {}

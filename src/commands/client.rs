@@ -256,8 +256,9 @@ fn announce_capabilities(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let mut capabilities = args.take_rest().iter();
-    session.follows_redirects |= capabilities.any(|name| name.eq_ignore_ascii_case(b"redirect"));
+    for name in args.take_rest() {
+        session.capabilities.announce(name);
+    }
     session.out.reply.ok();
     Ok(())
 }

@@ -124,7 +124,7 @@ fn attach(
     if crate::node::sharding::moves::is_busy(core) {
         return Err(holdfast_engine::error::ClusterError::SyncDuringMove.into());
     }
-    let options = session.replica_options.get_or_insert_default();
+    let options = session.capabilities.replica_options_mut();
     let format = options.format(core.config.replica_format);
     core.clients
         .replicas_mut()

@@ -135,7 +135,7 @@ impl Connection {
         remember_waker(session, context);
         if std::mem::take(&mut session.gives_input_back) && self.input.is_empty() {
             self.input = BytesMut::new();
-            if let Some(pipe) = &mut session.pipe {
+            if let Some(pipe) = session.io.pipe_mut() {
                 pipe.free_input();
             }
         }
@@ -211,7 +211,7 @@ impl Connection {
             && (1..SENT_AT_ONCE_BYTES_MIN).contains(&bytes)
             && session.closing == Closing::No
             && session.stream.has_socket()
-            && session.pipe.is_none();
+            && session.io.pipe().is_none();
         self.is_send_deferred
     }
 
@@ -241,7 +241,7 @@ impl Connection {
             return Next::Wait;
         }
         let traffic = &mut core.process.stats_mut().traffic;
-        let received = match &mut session.pipe {
+        let received = match session.io.pipe_mut() {
             Some(pipe) => pipe.receive(&mut self.input, self.missing_bytes, context),
             None => self.read_socket(context),
         };
@@ -262,7 +262,7 @@ impl Connection {
         self.missing_bytes = self.missing_bytes.saturating_sub(count);
         traffic.received_bytes += count as u64;
         // An I/O thread counts its own reads.
-        traffic.reads_count += u64::from(session.pipe.is_none());
+        traffic.reads_count += u64::from(session.io.pipe().is_none());
         session.active = clock::now();
         next
     }
@@ -302,13 +302,13 @@ impl Connection {
         // disconnected client must not pop an element.
         let waits = has_enough && self.input.len() >= READ_BYTES && !session.waits_for_keys();
         waits
-            || self.input.len() >= core.config.query_buffer_bytes_max && session.link.is_none()
+            || self.input.len() >= core.config.query_buffer_bytes_max && !session.origin.is_shard()
             || session.out.len() >= core.config.held_bytes_max && session.out.is_holding()
     }
 
     /// Copies the state of the input buffer to the session, for CLIENT LIST and the idle check.
     fn publish_input_state(&self, session: &mut Session) {
-        session.has_backlog = self.has_backlog;
+        session.io.set_has_backlog(self.has_backlog);
         session.input_bytes = self.input.len();
         session.input_free_bytes = self.input.capacity() - self.input.len();
     }
@@ -366,7 +366,7 @@ impl Connection {
     }
 
     fn await_writable(&self, session: &Session, context: &mut Context<'_>) -> Next {
-        let is_writable = match &session.pipe {
+        let is_writable = match session.io.pipe() {
             Some(pipe) => pipe.poll_flushed(context).is_ready(),
             None => self.stream.poll_writable(context).is_ready(),
         };
@@ -377,7 +377,7 @@ impl Connection {
 /// Whether the connection can close without losing output that it has sent. If not, the task is
 /// woken when it can.
 fn is_flushed(session: &Session, context: &Context<'_>) -> bool {
-    let pipe = session.pipe.as_ref();
+    let pipe = session.io.pipe();
     session.closing == Closing::Now || pipe.is_none_or(|pipe| pipe.poll_flushed(context).is_ready())
 }
 
@@ -446,6 +446,9 @@ fn remove_session(core: &mut Core, id: SessionId) {
     if session.tracking.is_some() {
         tracking::forget_tracking(core, id);
     }
-    core.process.stats_mut().activity.count_closed(&session);
+    core.process
+        .stats_mut()
+        .activity
+        .count_closed(&session.usage);
     core.clients.forget(&session);
 }

@@ -50,7 +50,10 @@ fn log_out_anonymous(core: &mut Core) {
     let default = Rc::clone(core.clients.users().default_user());
     for session in core.clients.sessions_mut().iter_mut() {
         // The client of a forwarded session logs in at its follower.
-        if Rc::ptr_eq(&session.user, &default) && !session.is_internal && !session.is_forwarded() {
+        if Rc::ptr_eq(&session.user, &default)
+            && !session.origin.is_internal()
+            && !session.is_forwarded()
+        {
             session.is_authenticated = false;
             // What the leader pushes to a session needs no further command.
             if session.is_monitor

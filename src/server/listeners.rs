@@ -131,7 +131,7 @@ pub(super) fn open_session(shared: &Shared, stream: Stream) {
     let id = core.clients.sessions_mut().next_id();
     let user = Rc::clone(core.clients.users().default_user());
     let mut session = Session::new(id, Rc::clone(&stream), user);
-    session.pipe = pipe;
+    session.io.set_pipe(pipe);
     if let Some(refusal) = refusal {
         // A TLS client can be told only after the handshake, which the connection's task performs.
         session.out.reply.raw(refusal);

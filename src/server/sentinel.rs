@@ -21,7 +21,7 @@ use super::admission;
 use super::listeners::{accept_with, is_full, is_remote, set_socket_options};
 use crate::client::acl::{DEFAULT_USER, User};
 use crate::client::refusal::Refusal;
-use crate::client::session::Session;
+use crate::client::session::{Origin, Session};
 use crate::client::sessions::TOO_MANY_CLIENTS;
 use crate::commands::sentinel::endpoint::{Next, SentinelClient};
 use crate::node::connection::Connection;
@@ -227,7 +227,7 @@ async fn request_failover(shared: &Shared) -> io::Result<Vec<u8>> {
         let stream = Rc::new(Stream::Unix(far));
         let id = core.clients.sessions_mut().next_id();
         let mut session = Session::new(id, Rc::clone(&stream), Rc::new(user));
-        session.is_internal = true;
+        session.origin = Origin::Server;
         core.clients.sessions_mut().add(session);
         tokio::task::spawn_local(Connection::new(Rc::clone(shared), id, stream));
     }

@@ -1,7 +1,7 @@
 //! Matches sessions against a [`ClientFilter`].
 
 use super::{ClientFilter, ClientType, Property};
-use crate::client::describe::{capabilities, flags, local_address};
+use crate::client::describe::{flags, local_address};
 use crate::client::session::{Closing, Session};
 use crate::platform::clock;
 
@@ -60,7 +60,7 @@ impl Property {
             Self::Database(index) => session.database.0 == *index,
             Self::IdleSecondsMin(idle) => clock::elapsed(session.active).as_secs() >= *idle,
             Self::Flags(wanted) => has_all(&flags(session), wanted),
-            Self::Capabilities(wanted) => has_all(capabilities(session), wanted),
+            Self::Capabilities(wanted) => has_all(session.capabilities.letters(), wanted),
         }
     }
 }

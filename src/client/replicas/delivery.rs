@@ -175,7 +175,7 @@ pub(crate) fn broadcast(
                         address = %session.address(),
                         "disconnecting a replica: the writes during its snapshot exceed client-output-buffer-limit"
                     );
-                    session.exceeded_limit = Some(BufferLimit::Output);
+                    session.usage.note_exceeded(BufferLimit::Output);
                     session.close_now();
                 } else {
                     let bytes_before = allocator::thread_bytes();

@@ -16,10 +16,7 @@ pub(crate) fn set(session: &mut Session, name: &[u8], value: &[u8]) -> Result<()
         session.syncs_functions_only = value.eq_ignore_ascii_case(b"functions");
         return Ok(());
     }
-    session
-        .replica_options
-        .get_or_insert_default()
-        .set(name, value)
+    session.capabilities.replica_options_mut().set(name, value)
 }
 
 /// Records, on a follower, the options of a REPLCONF command that it forwards.
@@ -35,7 +32,7 @@ pub(crate) fn mirror(session: &mut Session, command: &[&[u8]]) {
 /// Where a replica serves its own clients. `None` if it is connected through a Unix socket and has
 /// announced no host.
 pub(crate) fn listening_address(session: &Session) -> Option<Address> {
-    let options = session.replica_options.as_deref();
+    let options = session.capabilities.replica_options();
     let peer = || session.address().parse::<SocketAddr>().ok();
     let host = options.and_then(|options| options.host.clone());
     Some(Address {

@@ -48,7 +48,12 @@ pub(super) const PEER: Command<ServerHandler> = command("peer", peer)
     );
 
 fn peer(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    let verbs = match session.link.as_ref().ok_or(ClusterError::PeerOnly)?.to {
+    let verbs = match session
+        .origin
+        .shard_link()
+        .ok_or(ClusterError::PeerOnly)?
+        .to
+    {
         None => JOIN_VERBS,
         Some((deployment, shard)) if accept::is_here(core, Destination { deployment, shard }) => {
             VERBS

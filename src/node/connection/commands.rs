@@ -29,7 +29,7 @@ impl Connection {
     /// Runs buffered commands for one time slice.
     pub(super) fn run_commands(&mut self, core: &mut Core, session: &mut Session) -> Next {
         if session.blocked.is_some() || session.closing != Closing::No {
-            if std::mem::take(&mut session.refuses_input) {
+            if session.io.take_refuses_input() {
                 self.refuse_backlog(core, session);
             }
             return Next::Wait;
@@ -60,7 +60,7 @@ impl Connection {
         stats.activity.count_slice(slice.commands_count);
         commit::end_time_slice(core, session, slice.commands_count);
         session
-            .totals
+            .usage
             .note_slice(slice.consumed_bytes, slice.commands_count);
         self.consume(slice.consumed_bytes);
         // If the last command used up the slice, nothing is left, and a client that has hung up can
@@ -105,7 +105,7 @@ impl Connection {
         };
         let input = self.input.get(slice.consumed_bytes..).unwrap_or_default();
         let from = slice.consumed_bytes;
-        let pipe = session.pipe.as_mut();
+        let pipe = session.io.pipe_mut();
         let mut pipeline = Pipeline::new();
         let rest = match pipe.and_then(|pipe| pipe.parsed(input, &limits)) {
             Some(parsed) => parsed.fill(&mut pipeline, input),
@@ -243,7 +243,7 @@ impl TimeSlice {
 
 fn limits_of(core: &Core, session: &Session) -> Limits {
     Limits {
-        bulk_bytes_max: match session.link {
+        bulk_bytes_max: match session.origin.shard_link() {
             None => core.config.bulk_bytes_max,
             // Another shard sends whole values, which may have grown to any size.
             Some(_) => isize::MAX.unsigned_abs(),
@@ -258,12 +258,12 @@ fn limits_of(core: &Core, session: &Session) -> Limits {
 
 /// Closes the connection if its unexecuted input has reached `client-query-buffer-limit`.
 pub(super) fn check_query_buffer(core: &Core, session: &mut Session, waiting_bytes: usize) {
-    if waiting_bytes >= core.config.query_buffer_bytes_max && session.link.is_none() {
+    if waiting_bytes >= core.config.query_buffer_bytes_max && !session.origin.is_shard() {
         warn!(
             id = session.id.0,
             "connection closed: client-query-buffer-limit reached"
         );
-        session.exceeded_limit = Some(BufferLimit::Input);
+        session.usage.note_exceeded(BufferLimit::Input);
         session.closing = Closing::Now;
     }
 }

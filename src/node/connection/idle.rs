@@ -27,7 +27,7 @@ pub(crate) fn check_sessions(core: &mut Core, last_check: &mut Instant) {
     for session in core.clients.sessions_mut().iter_mut() {
         let idle = now.duration_since(session.active);
         let is_waiting = waits_for_server(session);
-        let output_idle = session.sample_output(now, is_waiting);
+        let output_idle = session.io.sample_output(now, is_waiting);
         // Only a client's own node knows whether a command is on its way.
         let is_idle =
             !timeout.is_zero() && idle.min(output_idle) > timeout && session.on_trunk().is_none();
@@ -44,11 +44,11 @@ pub(crate) fn check_sessions(core: &mut Core, last_check: &mut Instant) {
 
 /// Whether the client is waiting for the server. A client that leaves replies unread is not.
 fn waits_for_server(session: &Session) -> bool {
-    let listens = session.link.is_some()
+    let listens = session.origin.is_shard()
         || !session.subscriptions.is_empty()
         || session.is_monitor
         || session.is_replica();
-    let expects_reply = session.has_backlog
+    let expects_reply = session.io.has_backlog()
         || session.out.is_holding()
         || session
             .upstream

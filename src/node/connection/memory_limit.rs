@@ -32,8 +32,8 @@ pub(crate) fn count_session(core: &mut Core, session: &mut Session) {
         Closing::Now => 0, // It may have been evicted, and is no longer counted then.
         Closing::No | Closing::AfterReplies => countable_bytes(session),
     };
-    let others = core.clients.sessions().counted_bytes - session.counted_bytes;
-    session.counted_bytes = bytes;
+    let others = core.clients.sessions().counted_bytes - session.usage.counted_bytes();
+    session.usage.set_counted_bytes(bytes);
     core.clients.sessions_mut().counted_bytes = others + bytes;
     if core.clients.sessions().counted_bytes > bytes_max {
         close_largest(core, Some(session), bytes_max);
@@ -47,16 +47,17 @@ pub(crate) fn count_sessions(core: &mut Core) {
         .clients
         .sessions()
         .iter()
-        .map(|one| one.counted_bytes)
+        .map(|one| one.usage.counted_bytes())
         .sum();
     // Start from the share of the running session, which is not in the table and updates its own.
     let mut sum = core.clients.sessions().counted_bytes - counted;
     for session in core.clients.sessions_mut().iter_mut() {
-        session.counted_bytes = match bytes_max {
+        let bytes = match bytes_max {
             Some(_) => countable_bytes(session),
             None => 0,
         };
-        sum += session.counted_bytes;
+        session.usage.set_counted_bytes(bytes);
+        sum += bytes;
     }
     core.clients.sessions_mut().counted_bytes = sum;
     if let Some(bytes_max) = bytes_max
@@ -70,7 +71,7 @@ fn close_largest(core: &mut Core, mut running: Option<&mut Session>, bytes_max: 
     let all = core.clients.sessions().iter().chain(running.as_deref());
     let mut largest: Vec<(usize, SessionId)> = all
         .filter(|one| !one.no_evict && one.replica.is_none() && one.closing != Closing::Now)
-        .map(|one| (one.counted_bytes, one.id))
+        .map(|one| (one.usage.counted_bytes(), one.id))
         .collect();
     largest.sort_unstable_by(|one, other| other.cmp(one));
     for (bytes, id) in largest {
@@ -89,7 +90,7 @@ fn close_largest(core: &mut Core, mut running: Option<&mut Session>, bytes_max: 
             bytes, "connection closed: total client memory exceeds maxmemory-clients"
         );
         session.closing = Closing::Now;
-        session.counted_bytes = 0;
+        session.usage.set_counted_bytes(0);
         session.wake();
         core.clients.sessions_mut().counted_bytes -= bytes;
         core.process.stats_mut().evicted_clients += 1;

@@ -75,7 +75,7 @@ pub(crate) fn block(
         Some(rewritten) => (rewritten, Some(sent)),
         None => (sent, None),
     };
-    session.blocked_call = BlockedCall { original, nanos: 0 };
+    session.progress.begin_blocked_call(original);
     session.blocked = Some(Blocked {
         command,
         database: session.database,
@@ -196,7 +196,7 @@ fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: 
     core.clients.replicas_mut().set_grouping(Grouping::Atomic);
     core.execution.start_timing(clock::now());
     let executed = call::execute(core, session, command, &arguments, caller);
-    session.blocked_call.nanos += executed.nanos;
+    session.progress.blocked_call_mut().nanos += executed.nanos;
     session.database = selected;
     if session.out.reply.len() == reply_start {
         session.blocked = Some(blocked);
@@ -240,7 +240,7 @@ fn is_key_ready(
 /// Ends a wait with a refusal instead of running the command.
 fn refuse_blocked(core: &mut Core, session: &mut Session, blocked: &Blocked, refusal: &Refusal) {
     stop_waiting(&mut core.group, session.id, blocked);
-    session.blocked_call = BlockedCall::default();
+    session.progress.end_blocked_call();
     let reply_start = session.out.reply.len();
     dispatch::write_refusal(core, session, refusal);
     session.apply_reply_mode(reply_start);
@@ -257,7 +257,7 @@ fn record_blocked_call(
     error: Option<&str>,
     reply_bytes: usize,
 ) {
-    let BlockedCall { original, nanos } = std::mem::take(&mut session.blocked_call);
+    let BlockedCall { original, nanos } = session.progress.end_blocked_call();
     let sent = original.as_ref().unwrap_or(&blocked.command);
     let arguments: Vec<&[u8]> = sent.iter().map(AsRef::as_ref).collect();
     let registry = Rc::clone(core.execution.registry());
@@ -377,6 +377,6 @@ pub(crate) fn unblock_as_timed_out(core: &mut Core, id: SessionId) {
 pub(crate) fn forget_blocked(core: &mut Core, session: &mut Session) {
     if let Some(blocked) = session.blocked.take() {
         stop_waiting(&mut core.group, session.id, &blocked);
-        session.blocked_call = BlockedCall::default();
+        session.progress.end_blocked_call();
     }
 }

@@ -191,7 +191,7 @@ pub(super) fn record(
         monitor::feed(core, session, command, arguments);
     }
     if session.blocked.as_ref().is_some_and(|wait| !wait.is_work) {
-        session.blocked_call.nanos = executed.nanos;
+        session.progress.blocked_call_mut().nanos = executed.nanos;
         return;
     }
     let error = executed.error.as_ref();
@@ -230,8 +230,7 @@ pub(crate) fn count(
     };
     let threshold_ms = core.config.latency_threshold_ms;
     core.process.latency_mut().note(event, micros, threshold_ms);
-    let of_session = &session.totals.calls_count;
-    of_session.set(of_session.get() + 1);
+    session.usage.note_call();
     calls.count.set(calls.count.get() + 1);
     calls.micros.set(calls.micros.get() + micros);
     if how.failed {

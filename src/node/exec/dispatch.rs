@@ -38,7 +38,8 @@ pub(crate) fn dispatch_renamed(
     arguments: &[&[u8]],
 ) -> Flow {
     // Nodes use the original names with each other.
-    if core.config.acl.renames.is_empty() || session.is_forwarded() || session.is_internal {
+    if core.config.acl.renames.is_empty() || session.is_forwarded() || session.origin.is_internal()
+    {
         return dispatch(core, session, arguments);
     }
     let mut original = SmallVec::<[&[u8]; 8]>::from_slice(arguments);
@@ -135,7 +136,7 @@ fn run_in_cluster_mode(
 ) -> Flow {
     let is_transaction = command.has(Flags::RUNS_TRANSACTION);
     let is_queued = session.transaction.is_some() && !command.has(Flags::NEVER_QUEUED);
-    let is_counted = !is_queued && !session.is_forwarded() && !session.is_retrying;
+    let is_counted = !is_queued && !session.is_forwarded() && !session.progress.is_retrying();
     let mut checked = strict::check(core, session, command, arguments);
     if core.sharding.moves.is_pausing()
         && moves::clients::parks(core, session, (command, arguments), &mut checked)

@@ -258,7 +258,7 @@ fn wrap_blocked(group: &mut RaftGroup, session: &mut Session, prefix: &[&[u8]]) 
     let (Some(blocked), Some(&key)) = (&mut session.blocked, prefix.get(1)) else {
         return;
     };
-    let original = session.blocked_call.original.as_mut();
+    let original = session.progress.blocked_call_mut().original.as_mut();
     for line in original.into_iter().chain([&mut blocked.command]) {
         line.splice(..0, prefix.iter().map(|&argument| argument.into()));
     }

@@ -32,7 +32,7 @@ fn holds_while_active(
     arguments: &[&[u8]],
 ) -> bool {
     // The backup's own requests come over links.
-    if session.link.is_some() && core.clients.pause().is_only_for_backup() {
+    if session.origin.is_shard() && core.clients.pause().is_only_for_backup() {
         return false;
     }
     if command.has(Flags::CALLS_FUNCTION) || command.has(Flags::RUNS_TRANSACTION) {

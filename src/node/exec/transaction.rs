@@ -66,7 +66,8 @@ pub(crate) fn queue(
         }
         _ => None,
     };
-    session.queued_database = selected.unwrap_or_else(|| session.next_database());
+    let database = selected.unwrap_or_else(|| session.next_database());
+    session.progress.set_queued_database(database);
     let Some(transaction) = &mut session.transaction else {
         return;
     };

@@ -27,7 +27,7 @@ pub(crate) fn hold(group: &mut RaftGroup, session: &mut Session, required_seq: u
         return starts_waiting;
     };
     if let Some(blocked) = &session.blocked
-        && session.blocked_call.original.is_some()
+        && session.progress.is_rewritten()
     {
         // If this node fails, a retry with the original `$` of XREAD would skip entries.
         let mut encoded = BytesMut::new();

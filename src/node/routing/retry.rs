@@ -24,7 +24,7 @@ pub(crate) fn run_pending(core: &mut Core, session: &mut Session) -> bool {
         .as_mut()
         .and_then(|upstream| upstream.retries.pop_front())
     {
-        session.is_retrying = true;
+        session.progress.begin_retry();
         let rest = match next {
             Retry::Local(reply) => {
                 send_local(session, &reply);
@@ -32,7 +32,7 @@ pub(crate) fn run_pending(core: &mut Core, session: &mut Session) -> bool {
             }
             Retry::Command(retried) => retry(core, session, retried),
         };
-        session.is_retrying = false;
+        session.progress.end_retry();
         if let Some(rest) = rest {
             if let Some(upstream) = &mut session.upstream {
                 upstream.retries.push_front(Retry::Command(rest));

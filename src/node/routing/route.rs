@@ -46,7 +46,7 @@ pub(crate) fn route(
 ) -> Option<Flow> {
     let upstream = session.upstream.as_deref();
     // The other retries come after a retried command, so it must not wait for them.
-    let has_pending = upstream.is_some_and(|one| match session.is_retrying {
+    let has_pending = upstream.is_some_and(|one| match session.progress.is_retrying() {
         true => !one.has_no_pending_replies(),
         false => one.has_pending(),
     });
@@ -68,7 +68,7 @@ pub(crate) fn route(
     if core.group.phase() == Phase::Leading {
         return route_on_leader(core, session);
     }
-    if session.link.is_some() {
+    if session.origin.is_shard() {
         // Another shard looks for the leader itself.
         let refusal = Refusal::Cluster(ClusterError::NotLeader.into());
         return Some(dispatch::refuse(core, session, &refusal));
@@ -80,7 +80,7 @@ pub(crate) fn route(
         // A transaction is queued on this node until EXEC.
         match command.full_name {
             // The leader may still refuse a queued command.
-            "discard" | "exec" if has_pending && is_queueing && !session.is_retrying => {
+            "discard" | "exec" if has_pending && is_queueing && !session.progress.is_retrying() => {
                 return Some(Flow::Park);
             }
             "multi" | "discard" => return None,
@@ -98,7 +98,7 @@ pub(crate) fn route(
         return Some(flow);
     }
     if is_local {
-        return (has_pending && !session.is_retrying).then_some(Flow::Park);
+        return (has_pending && !session.progress.is_retrying()).then_some(Flow::Park);
     }
     if session.is_forwarded() {
         return Some(decline_dedicated(core, session));
@@ -128,9 +128,9 @@ fn route_by_name(
         "watch" if session.transaction.is_some() => return None, // WATCH inside MULTI is an error.
         "sync" if session.syncs_functions_only => return read_at_index(core, session, has_pending),
         // If this WATCH were lost, it would fail an EXEC that precedes it.
-        "watch" if has_pending && !session.is_retrying => return Some(Flow::Park),
+        "watch" if has_pending && !session.progress.is_retrying() => return Some(Flow::Park),
         // UNWATCH runs locally, and tells the leader if keys are watched there.
-        "unwatch" => return (has_pending && !session.is_retrying).then_some(Flow::Park),
+        "unwatch" => return (has_pending && !session.progress.is_retrying()).then_some(Flow::Park),
         "subscribe" | "unsubscribe" if sentinel::is_for_sentinel(session, arguments) => {
             return has_pending.then_some(Flow::Park);
         }
@@ -174,7 +174,7 @@ fn route_data_command(
         }
         // A retried read is forwarded again: a read index would wait for the commands behind it.
         (Reads::Linearizable, Run::Engine(Handler::Read(_)))
-            if !session.is_retrying
+            if !session.progress.is_retrying()
                 && !read_index::is_stalled(&core.group)
                 && !depends_on_time(
                     core.group.keyspace(),
@@ -206,7 +206,7 @@ fn consult_leader(
     {
         return Some(flow);
     }
-    if session.is_retrying || session.is_forwarded() {
+    if session.progress.is_retrying() || session.is_forwarded() {
         return None;
     }
     match command.full_name {
@@ -221,7 +221,7 @@ fn consult_leader(
 /// has to send.
 fn route_on_leader(core: &mut Core, session: &mut Session) -> Option<Flow> {
     let mut upstream = session.upstream.take()?;
-    let must_wait = match session.is_retrying {
+    let must_wait = match session.progress.is_retrying() {
         true => !upstream.has_no_pending_replies(),
         false => upstream.has_pending(),
     };

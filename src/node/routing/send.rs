@@ -45,7 +45,7 @@ pub(super) fn forward(
         return Flow::Park;
     };
     upstream.end_command();
-    if !upstream.retries.is_empty() && !session.is_retrying {
+    if !upstream.retries.is_empty() && !session.progress.is_retrying() {
         session.upstream = Some(upstream);
         return Flow::Park; // The leader's replies wake the session.
     }

@@ -70,7 +70,7 @@ pub(super) fn route(
     if session.is_forwarded() || !option_names(command, arguments).any(change::may_be_logged) {
         return None;
     }
-    if has_pending && !session.is_retrying {
+    if has_pending && !session.progress.is_retrying() {
         return Some(Flow::Park);
     }
     let is_write = needs_leader(core, session, command, arguments);
@@ -88,7 +88,7 @@ pub(super) fn route(
         // Entries that are already committed may raise the format level or define the default user,
         // or would replace a local value.
         let can_catch_up = core.group.phase() == Phase::Following
-            && !session.is_retrying
+            && !session.progress.is_retrying()
             && core.clients.trunks().route_to(leader).is_some();
         return can_catch_up.then(|| read_own_writes(core, session, has_pending))?;
     }

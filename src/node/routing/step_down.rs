@@ -94,7 +94,7 @@ pub(crate) fn release_sessions(clients: &mut Clients) {
         };
         // Messages are dropped without harm, but a follower counts on every frame.
         if session.out.holds_replies() || session.out.is_holding() && session.is_forwarded() {
-            session.refuses_input = session.closing == Closing::No;
+            session.io.set_refuses_input(session.closing == Closing::No);
             session.close_after_replies();
         }
         session.out.fail_held();

@@ -194,7 +194,8 @@ pub(crate) fn objection(
     line: &[&[u8]],
 ) -> Option<Objection> {
     let registry = core.execution.registry();
-    if session.is_internal || !inspect::any_about_to_run(registry, session, command, line, misleads)
+    if session.origin.is_internal()
+        || !inspect::any_about_to_run(registry, session, command, line, misleads)
     {
         return None;
     }

@@ -179,7 +179,10 @@ fn check_node(
     slot: u16,
 ) -> Result<(), ClusterError> {
     // A command that was accepted before a failover follows the leader.
-    if core.group.phase() == Phase::Leading || session.is_forwarded() || session.is_retrying {
+    if core.group.phase() == Phase::Leading
+        || session.is_forwarded()
+        || session.progress.is_retrying()
+    {
         return Ok(());
     }
     let Some((id, node)) = core.group.replication().live_leader() else {

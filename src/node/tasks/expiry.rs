@@ -91,19 +91,19 @@ pub(crate) fn holds(
     if !core.group.keyspace().may_have_due_fields(session.database)
         || !core.may_write_in_background()
     {
-        if !session.expiring.is_empty() {
-            session.expiring.clear();
+        if !session.progress.expiring_mut().is_empty() {
+            session.progress.expiring_mut().clear();
         }
         return false;
     }
-    if session.expiring.is_empty() {
+    if session.progress.expiring_mut().is_empty() {
         // Search only before the first slice, because a transaction may be long.
-        session.expiring = hashes_with_many_due(core, session, command, arguments);
+        *session.progress.expiring_mut() = hashes_with_many_due(core, session, command, arguments);
     }
-    while let Some(name) = session.expiring.pop_first() {
+    while let Some(name) = session.progress.expiring_mut().pop_first() {
         if has_many_due(core.group.keyspace(), session, &name) {
             expire_for_waiter(core, session, &name);
-            session.expiring.insert(name);
+            session.progress.expiring_mut().insert(name);
             return true;
         }
     }

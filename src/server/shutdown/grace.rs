@@ -17,6 +17,7 @@ use rustix::net::{Shutdown, shutdown, sockopt};
 use tracing::info;
 
 use super::{STALL_MAX, has_unread_input};
+use crate::client::io_threads::Pipe;
 use crate::client::session::{Session, SessionId};
 use crate::node::core::{Core, Shared};
 use crate::raft_group::replication::Phase;
@@ -113,7 +114,7 @@ impl Grace {
             if session.is_forwarded() {
                 continue;
             }
-            let has_sent = session.sample_output(now, false).is_zero();
+            let has_sent = session.io.sample_output(now, false).is_zero();
             let Some(departure) = self.open.get_mut(&session.id) else {
                 self.open.insert(session.id, Departure::cork(session));
                 continue;
@@ -204,7 +205,7 @@ fn is_at_rest(session: &Session) -> bool {
     let upstream = session.upstream.as_deref();
     session.input_bytes == 0
         && session.out.is_empty()
-        && session.pipe.as_ref().is_none_or(|pipe| pipe.is_empty())
+        && session.io.pipe().is_none_or(Pipe::is_empty)
         && session.blocked.is_none()
         && session.transaction.is_none()
         && session.watched.is_empty()

@@ -13,7 +13,7 @@ use tracing::debug;
 use super::wire::{Destination, Introduction, Purpose, Wire};
 use super::{Answer, NO_PASSWORD, NOT_LEADER, STRANGER};
 use crate::client::acl::User;
-use crate::client::session::{Session, ShardLink};
+use crate::client::session::{Origin, Session, ShardLink};
 use crate::node::connection::Connection;
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::{peers, strangers};
@@ -90,9 +90,8 @@ fn start_session(shared: &Shared, wire: Wire, to: Option<Destination>) {
     let stream = Rc::new(wire.stream);
     let mut session = Session::new(id, Rc::clone(&stream), user);
     session.name = b"shard-link".as_slice().into();
-    session.is_internal = true;
     session.no_evict = true;
-    session.link = Some(Box::new(ShardLink {
+    session.origin = Origin::Shard(Box::new(ShardLink {
         to: to.map(|to| (to.deployment, to.shard)),
     }));
     core.clients.sessions_mut().add(session);

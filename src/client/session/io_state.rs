@@ -1,0 +1,77 @@
+//! [`IoState`]: what other tasks need to know about a connection's input and output.
+
+use std::time::{Duration, Instant};
+
+use crate::client::io_threads::Pipe;
+
+/// The state of a connection's input and output, apart from the buffers.
+#[derive(Debug)]
+pub(crate) struct IoState {
+    pipe: Option<Box<Pipe>>,
+    /// When the client was last seen to accept output or to wait for the server.
+    output_seen: Instant,
+    /// Whether the socket has accepted bytes since the last sample.
+    has_sent: bool,
+    has_backlog: bool,
+    refuses_input: bool,
+}
+
+impl IoState {
+    pub(super) const fn new(now: Instant) -> Self {
+        Self {
+            pipe: None,
+            output_seen: now,
+            has_sent: false,
+            has_backlog: false,
+            refuses_input: false,
+        }
+    }
+
+    /// Set if an I/O thread serves the socket. All input and output then goes through it.
+    #[inline]
+    pub(crate) fn pipe(&self) -> Option<&Pipe> {
+        self.pipe.as_deref()
+    }
+
+    #[inline]
+    pub(crate) fn pipe_mut(&mut self) -> Option<&mut Pipe> {
+        self.pipe.as_deref_mut()
+    }
+
+    pub(crate) fn set_pipe(&mut self, pipe: Option<Box<Pipe>>) {
+        self.pipe = pipe;
+    }
+
+    pub(super) const fn note_sent(&mut self) {
+        self.has_sent = true;
+    }
+
+    /// Returns for how long the client has neither accepted output nor waited for the server. The
+    /// idle check samples this once a second, so that sending needs no clock read.
+    pub(crate) fn sample_output(&mut self, now: Instant, waits_for_server: bool) -> Duration {
+        self.has_sent |= self.pipe().is_some_and(Pipe::take_has_written);
+        if std::mem::take(&mut self.has_sent) || waits_for_server {
+            self.output_seen = now;
+        }
+        now.duration_since(self.output_seen)
+    }
+
+    /// Whether the input buffer holds complete commands that have not run yet.
+    pub(crate) const fn has_backlog(&self) -> bool {
+        self.has_backlog
+    }
+
+    pub(crate) const fn set_has_backlog(&mut self, has_backlog: bool) {
+        self.has_backlog = has_backlog;
+    }
+
+    /// Set when the session closes because this node has stepped down. Buffered commands are then
+    /// answered with an error that says that they did not run.
+    pub(crate) const fn set_refuses_input(&mut self, refuses: bool) {
+        self.refuses_input = refuses;
+    }
+
+    pub(crate) const fn take_refuses_input(&mut self) -> bool {
+        std::mem::replace(&mut self.refuses_input, false)
+    }
+}
