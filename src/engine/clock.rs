@@ -15,6 +15,7 @@ pub const FIELD: &str = "hf-clock";
 /// The leader's time runs this much faster or slower until it meets the wall clock. Stored records
 /// depend on this value.
 pub const SLEW_PERCENT: i64 = 5;
+const _: () = assert!(SLEW_PERCENT < 100, "a slewed clock must still advance");
 /// A snapshot holds this many records. Older ones are found in older snapshots and in the log.
 const RECORDS_MAX: usize = 256;
 /// No valid time is larger, so arithmetic on a record cannot overflow.

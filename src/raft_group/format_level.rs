@@ -24,6 +24,11 @@ pub(crate) fn log_if_due(group: &mut RaftGroup) {
     if !group.may_log_control() || level <= group.keyspace.format_level() {
         return;
     }
+    let directory = FormatLevel(group.format_levels.directory());
+    assert!(
+        level <= directory,
+        "logging format level {level} in a directory of level {directory}"
+    );
     if group.replication.effects.is_empty() {
         // No key changes, so no consistency check has to follow.
         group.consistency.batch = group.keyspace.dirty.filling();

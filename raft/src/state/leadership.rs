@@ -25,6 +25,7 @@ use crate::{Event, Node, RaftError};
 /// The share of the election timeout during which replies may be sent. The rest is a margin for clock drift
 /// and for pauses between a lease check and the reply.
 const LEASE_PERCENT: u32 = 60;
+const _: () = assert!(LEASE_PERCENT < 100, "a lease ends before its promises");
 /// A lease with at least this share left is not renewed yet.
 const FRESH_PERCENT: u32 = 95;
 

@@ -63,7 +63,11 @@ impl Lease {
     /// Starts leadership in `term`, without a valid lease yet.
     pub(crate) fn begin(&self, term: u64) {
         self.end();
-        self.shared.term.store(term, Ordering::Release);
+        let previous = self.shared.term.swap(term, Ordering::Release);
+        assert!(
+            previous <= term,
+            "a lease for term {term} after one for term {previous}"
+        );
     }
 
     /// The time left on the lease, or `None` if it is unlimited.

@@ -19,6 +19,10 @@ use crate::values::hash::HashValue;
 
 /// The low bits of a SCAN position, which give the position within a hash slot.
 const SCAN_PLACE_BITS: u32 = 39;
+const _: () = assert!(
+    SCAN_PLACE_BITS + super::counts::SLOTS.ilog2() <= f64::MANTISSA_DIGITS,
+    "a SCAN cursor must fit into a double"
+);
 
 /// The maximum size of the entries of a segment that is visited in one step. Copying this much
 /// takes a few tenths of a millisecond.

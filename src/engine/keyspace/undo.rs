@@ -90,6 +90,11 @@ impl Keyspace {
         }));
     }
 
+    /// Whether the undo log is open.
+    pub const fn has_undo_log(&self) -> bool {
+        self.undo_log.is_some()
+    }
+
     /// Closes the undo log, if it is open, and keeps the changes.
     pub fn close_undo_log(&mut self) {
         let Some(log) = self.undo_log.take() else {

@@ -131,6 +131,19 @@ impl Replication {
             );
             self.times.on_commit(&mut popped);
             self.in_flight_bytes -= popped.bytes;
+            // A leak would park all writers once it reached the limit on uncommitted effects.
+            assert!(
+                !self.in_flight.is_empty() || self.in_flight_bytes == 0,
+                "{} bytes are in flight without a batch",
+                self.in_flight_bytes
+            );
+            // Otherwise reads would see the open batch's changes without waiting for it.
+            assert!(
+                batch.id.seq < keyspace.dirty.filling(),
+                "batch {} has committed, but batch {} is open",
+                batch.id.seq,
+                keyspace.dirty.filling()
+            );
             self.committed_seq = batch.id.seq;
             keyspace.dirty.commit(batch.id.seq);
             self.follow_if_settled();
@@ -157,6 +170,12 @@ impl Replication {
         keyspace: &mut Keyspace,
         table: &CommandTable,
     ) -> Result<(), ReplicationError> {
+        assert!(
+            !self.has_uncommitted(),
+            "batch {:?} is replayed over {} uncommitted bytes",
+            batch.id,
+            self.uncommitted_bytes()
+        );
         let replayed = replay(keyspace, table, &batch.body.joined(), batch.time_ms);
         replayed.map(drop).map_err(|source| match source {
             ReplayError::Newer(source) => ReplicationError::Newer {

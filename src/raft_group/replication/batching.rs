@@ -69,6 +69,17 @@ impl Replication {
             seq,
         };
         assert!(id > self.tip, "batch {id:?} does not follow {:?}", self.tip);
+        // Otherwise this batch would be stale on every node, and its replies would wait forever.
+        let newest = self.in_flight.back().map(|batch| batch.id);
+        assert!(
+            newest.is_none_or(|newest| newest == self.tip),
+            "batch {id:?} builds on {:?}, but the newest in flight is {newest:?}",
+            self.tip
+        );
+        assert!(
+            !keyspace.has_undo_log(),
+            "batch {seq} is sealed while its effects can still be rolled back"
+        );
         // Otherwise replies that require this batch would be released before it commits.
         let committed = self.committed_seq.max(self.local_commit_seq);
         assert!(

@@ -149,3 +149,11 @@ fn a_sync_after_stepping_down_commits_nothing() {
     assert_eq!(node.apply(synced), None);
     assert!(node.replication.committed() < batch);
 }
+
+#[test]
+#[should_panic(expected = "can still be rolled back")]
+fn sealing_under_a_savepoint_panics() {
+    let mut node = Node::start();
+    node.keyspace.open_undo_log();
+    node.propose();
+}

@@ -103,7 +103,10 @@ fn run_slice(core: &mut Core) -> bool {
 }
 
 fn end_suspended(core: &mut Core, suspended: Suspended) {
-    core.group.replication_mut().allow_seal();
+    // DEBUG can allow a script to call another, which may still be suspended.
+    if !core.execution.scripts().is_busy() {
+        core.group.replication_mut().allow_seal();
+    }
     core.tick();
     core.execution.start_timing(Instant::now());
     let Suspended {
