@@ -1,7 +1,7 @@
 //! The command table: the engine's commands and the server's own, looked up by name. COMMAND, the
 //! ACL rules and the statistics use the same entries.
 
-mod eight;
+mod metadata;
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -13,7 +13,7 @@ use holdfast_engine::options::Compatibility;
 
 use crate::client::stats::slow_calls::SlowCalls;
 use crate::platform::latency::histogram::Histogram;
-use eight::Metadata;
+use metadata::Metadata;
 
 /// Longest command name, in bytes.
 const NAME_BYTES_MAX: usize = 64;
@@ -108,7 +108,9 @@ impl Registered {
     pub(crate) fn shown(&self, compatibility: Compatibility) -> Metadata {
         match compatibility {
             Compatibility::Seven => self.enforced(compatibility),
-            Compatibility::Eight => self.enforced(compatibility).shown_by_eight(self.full_name),
+            Compatibility::Eight => self
+                .enforced(compatibility)
+                .shown_by_redis_8(self.full_name),
         }
     }
 
@@ -116,7 +118,7 @@ impl Registered {
         let defined = Metadata::defined(self.spec, self.categories());
         match compatibility {
             Compatibility::Seven => defined,
-            Compatibility::Eight => defined.enforced_by_eight(self.full_name),
+            Compatibility::Eight => defined.enforced_by_redis_8(self.full_name),
         }
     }
 

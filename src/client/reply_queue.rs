@@ -392,7 +392,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "the output is held")]
-    fn sending_what_is_held_is_a_bug() {
+    fn sending_held_output_panics() {
         let mut out = ReplyQueue::new(Protocol::Resp2);
         reply(&mut out, "a", 1, 0);
         out.advance(1);

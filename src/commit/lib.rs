@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn the_variable_comes_before_git() {
+    fn the_environment_variable_overrides_git() {
         let start = r#"{ const _: Option<&str> = option_env!("HOLDFAST_BUILD_COMMIT");"#;
         let head = r#"const _: &[u8] = include_bytes!("/repository/.git/HEAD");"#;
         assert_eq!(

@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_be_misread_is_refused_with_its_cause() {
+    fn a_file_that_would_be_misread_is_refused_with_the_cause() {
         for (text, cause) in [
             (
                 &b"port 1\n# c\rrequirepass x\n"[..],
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_includes_what_matches_in_order() {
+    fn an_include_pattern_reads_matching_files_in_order() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         for (name, text) in [
             ("b.conf", "port 2"),

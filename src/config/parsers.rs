@@ -237,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_of_save_add_up_and_an_empty_one_clears() {
+    fn save_lines_accumulate_and_an_empty_one_clears_them() {
         let first = save(b"3600 1", &[b"900", b"1"], Origin::First).expect("valid");
         assert_eq!(first, b"900 1");
         let both = save(&first, &[b"100", b"10"], Origin::Further).expect("valid");
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn classes_of_clients_keep_the_limits_that_are_not_named() {
+    fn unnamed_client_classes_keep_their_output_limits() {
         let text = output_limits(
             b"normal 1 2 3 slave 4 5 6 pubsub 7 8 9",
             &[b"replica", b"1kb", b"2", b"3"],

@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_line_sees_the_names_that_those_before_have_left() {
+    fn renames_apply_in_order() {
         let mut renames = Renames::default();
         let commands = ["del", "flushall", "get", "ping", "set"];
         let mut add = |old: &str, new: &str| {

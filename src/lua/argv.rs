@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn words_come_out_as_they_went_in() {
+    fn arguments_round_trip() {
         let mut words = Argv::default();
         assert!(words.is_empty());
         for word in [&b"set"[..], b"", b"value"] {

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_process_is_in_memory_and_has_run() {
+    fn process_memory_and_cpu_time_are_reported() {
         assert!(resident_bytes() > 100_000);
         assert!(machine_bytes() > resident_bytes());
         let [process, _, _] = cpu_times();

@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_and_what_it_speaks_of_are_one_to_one() {
+    fn archived_segment_names_round_trip() {
         let (sequence, indexes) = (0x1f, Some(7..=1200));
         let segment = ArchivedSegment { sequence, indexes };
         let name = "000000000000001f.00000000000000000007-00000000000000001200.seg.zst";

@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn looks_in_vain_become_rare_and_one_that_pays_brings_them_back() {
+    fn polling_backs_off_after_misses_and_resumes_after_a_hit() {
         let mut busy_poll = BusyPoll::default();
         let mut looks = |comes: bool| {
             let due = (0..1000).filter(|_| {

@@ -4,9 +4,9 @@
 //! some step no earlier than the last one reported durable.
 
 mod archive;
-mod crash;
-mod faults;
+mod corruption;
+mod io_errors;
 mod model;
 mod optional_archive;
-mod rot;
+mod power_loss;
 mod scrub;

@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_purge_lets_go_of_frames_before_the_next_entry() {
+    fn a_purge_releases_the_frames_before_the_next_entry() {
         let mut log = DiskLog::default();
         for index in 1..=4 {
             log.entry(index, Lsn(index * FAR));

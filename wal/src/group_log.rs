@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_purge_past_the_end_starts_the_log_anew_behind_it() {
+    fn a_purge_past_the_end_restarts_the_log_after_the_purge_point() {
         let mut log = log_of(&[(1, 1), (2, 1)]);
         log.purge(LogPosition { index: 9, term: 3 });
         let bounds = log.bounds();

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_slice_changes_where_the_kernel_has_one_and_nothing_else_does() {
+    fn requesting_short_time_slices_changes_no_other_scheduling_attribute() {
         let asking = std::thread::spawn(|| {
             let before = attributes()?;
             ask_for_short_slices()?;

@@ -675,7 +675,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_stood_still_delays_no_segment() {
+    fn a_machine_stall_does_not_delay_preallocation() {
         assert_eq!(pause_after(Duration::from_micros(1)), None);
         let usual = pause_after(Duration::from_micros(300));
         assert_eq!(usual, Some(Duration::from_millis(45)));

@@ -542,7 +542,7 @@ mod tests {
     }
 
     #[test]
-    fn every_record_comes_back_as_it_was_written() {
+    fn every_record_round_trips() {
         let records = all_kinds();
         let mut sizes = Vec::new();
         for compress in [None, Some(4096)] {
@@ -564,7 +564,7 @@ mod tests {
     }
 
     #[test]
-    fn any_flipped_bit_and_any_cut_is_noticed() {
+    fn any_flipped_bit_or_truncation_is_detected() {
         let small: Vec<Record> = all_kinds()
             .into_iter()
             .filter(|r| !matches!(r, Record::Entry(e) if e.index > 1))
@@ -594,7 +594,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_has_an_index_that_none_can_follow() {
+    fn an_index_without_a_successor_is_refused() {
         let last = LogPosition {
             index: NO_INDEX,
             term: 1,
@@ -619,7 +619,7 @@ mod tests {
     }
 
     #[test]
-    fn a_packed_payload_cannot_unpack_to_more_than_it_announces() {
+    fn a_compressed_payload_cannot_exceed_its_declared_size() {
         let packed = zstd::bulk::compress(&vec![0; 1 << 20], 1).expect("zeros compress");
         let mut stored = 100u32.to_le_bytes().to_vec();
         stored.extend_from_slice(&packed);

@@ -345,7 +345,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_nothing_vouches_for_is_cut() {
+    fn only_frames_not_known_to_be_durable_are_truncated() {
         for (found, later, want) in [
             (Found::Nothing, Later::Nothing, Verdict::End),
             (Found::Nothing, Later::Unpromised, Verdict::Cut),

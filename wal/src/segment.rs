@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_survives_rot_in_either_copy_but_not_in_both() {
+    fn a_header_survives_corruption_in_either_copy_but_not_in_both() {
         let whole = header().encode();
         assert_eq!(SegmentHeader::decode(&whole), Some(header()));
         for at in COPIES_AT {
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn one_changed_version_byte_is_rot_and_two_are_a_newer_format() {
+    fn one_changed_version_byte_is_corruption_and_two_are_a_newer_format() {
         let mut block = header().encode();
         assert_eq!(newer_version(&block), None);
         block[7] = 2;

@@ -19,14 +19,14 @@ use crate::{
 };
 
 mod address_changes;
-mod cuts;
-mod forgeries;
+mod invalid_requests;
 mod lost_disks;
-mod refusals;
+mod partitions;
+mod refused_peers;
 mod slow_network;
 mod timeouts;
 
-use cuts::{Cuts, CuttableDial};
+use partitions::{PartitionedDial, Partitions};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -93,7 +93,7 @@ impl Disk {
 
 struct Cluster {
     list: Vec<Listed>,
-    cuts: Cuts,
+    partitions: Partitions,
     secret: Vec<u8>,
     may_form: bool,
     /// For the nodes that do not use the default.
@@ -145,7 +145,7 @@ impl Cluster {
         };
         Self {
             list: (1..=count).map(listed).collect(),
-            cuts: Cuts::default(),
+            partitions: Partitions::default(),
             secret: b"secret".to_vec(),
             may_form: true,
             election_timeouts: BTreeMap::new(),
@@ -198,14 +198,14 @@ impl Cluster {
             belonging: Arc::new(Belonging::new(cluster, Box::new(persist))),
             accept: Some(Arc::new(TcpAccept(vec![listener]))),
             dial: self.dial.clone().unwrap_or_else(|| {
-                Arc::new(CuttableDial {
+                Arc::new(PartitionedDial {
                     from: id,
                     nodes: self
                         .list
                         .iter()
                         .map(|listed| (listed.peer_address.clone(), listed.id))
                         .collect(),
-                    cuts: self.cuts.clone(),
+                    partitions: self.partitions.clone(),
                 })
             }),
             seed: id,
@@ -395,7 +395,7 @@ fn three_nodes_form_one_cluster_and_share_a_history() {
 }
 
 #[test]
-fn nothing_is_formed_while_a_listed_node_is_missing() {
+fn bootstrap_waits_for_all_listed_nodes() {
     let mut cluster = Cluster::of(3);
     cluster.start(1);
     cluster.start(2);
@@ -421,7 +421,7 @@ fn each_node_announces_its_own_client_address() {
 }
 
 #[test]
-fn nodes_with_different_lists_form_nothing() {
+fn nodes_with_different_member_lists_do_not_bootstrap() {
     let mut cluster = Cluster::of(3);
     let shorter: Vec<Listed> = cluster.list.iter().take(2).cloned().collect();
     cluster.start_with(1, shorter);
@@ -431,7 +431,7 @@ fn nodes_with_different_lists_form_nothing() {
 }
 
 #[test]
-fn the_leader_goes_and_nothing_is_lost() {
+fn a_leader_failure_loses_no_entry() {
     let mut cluster = Cluster::started(3);
     cluster.write("before", &[1, 2, 3]);
     let first = cluster.leader();
@@ -459,7 +459,7 @@ fn an_isolated_leader_has_no_lease_and_its_proposals_are_never_committed() {
         .copied()
         .filter(|id| *id != old)
         .collect();
-    cluster.cuts.isolate(old, &rest);
+    cluster.partitions.isolate(old, &rest);
     let term = cluster.nodes[&old].leading.expect("it leads");
     cluster.until("the lease ends", |nodes| !nodes[&old].has_lease());
     // No other leader can be elected before the lease ends.
@@ -471,7 +471,7 @@ fn an_isolated_leader_has_no_lease_and_its_proposals_are_never_committed() {
         leader_of(nodes).is_some_and(|leader| leader != old)
     });
     cluster.write("elsewhere", &rest);
-    cluster.cuts.heal();
+    cluster.partitions.heal();
     cluster.write("healed", &[1, 2, 3]);
     cluster.assert_equal_histories();
     assert!(
@@ -494,7 +494,7 @@ fn two_leases_never_hold_at_once() {
             .copied()
             .filter(|id| *id != old)
             .collect();
-        cluster.cuts.isolate(old, &rest);
+        cluster.partitions.isolate(old, &rest);
         let began = Instant::now();
         loop {
             let holders = cluster.nodes.values().filter(|node| node.has_lease());
@@ -507,12 +507,12 @@ fn two_leases_never_hold_at_once() {
             }
             assert!(began.elapsed() < TIMEOUT, "nobody else leads");
         }
-        cluster.cuts.heal();
+        cluster.partitions.heal();
     }
 }
 
 #[test]
-fn nodes_that_are_to_rejoin_form_nothing() {
+fn rejoining_nodes_do_not_bootstrap() {
     let mut cluster = Cluster::of(3);
     cluster.may_form = false;
     for id in 1..=3 {
@@ -558,7 +558,7 @@ fn a_node_that_was_away_follows_a_leader_that_was_replaced_meanwhile() {
     cluster.until("the replaced node leads", |nodes| {
         leader_of(nodes) == Some(lost)
     });
-    // It knows its leader by the directory that was lost.
+    // Its membership still has the leader's old directory id.
     cluster.start(away);
     cluster.write("after", &[1, 2, 3, 4, 5]);
     cluster.assert_equal_histories();
@@ -659,7 +659,7 @@ fn a_single_node_adds_and_removes_a_member_under_writes() {
 }
 
 #[test]
-fn a_lone_survivor_can_be_forced_to_go_on() {
+fn a_lone_survivor_can_force_a_new_cluster() {
     let mut cluster = Cluster::started(3);
     cluster.write("before", &[1, 2, 3]);
     for id in 1..=3 {
@@ -686,7 +686,7 @@ fn a_lone_survivor_can_be_forced_to_go_on() {
 }
 
 #[test]
-fn a_node_with_another_secret_is_no_part_of_it() {
+fn a_node_with_another_secret_cannot_join() {
     let mut cluster = Cluster::of(3);
     cluster.start(1);
     cluster.start(2);

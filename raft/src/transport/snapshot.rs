@@ -453,7 +453,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_not_synced_is_received_again() {
+    fn unsynced_snapshot_bytes_are_received_again() {
         let dir = tempfile::tempdir().expect("a directory");
         let resumed_at = |length: u64| {
             let file = File::create(dir.path().join("incoming-1.tmp")).expect("a file");
@@ -476,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_of_any_size_make_the_file() {
+    fn a_snapshot_is_assembled_from_parts_of_any_size() {
         let dir = tempfile::tempdir().expect("a directory");
         let mut incoming =
             Incoming::open(dir.path(), "incoming-2.tmp", u64::MAX).expect("it opens");

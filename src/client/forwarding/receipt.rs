@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_counts_unless_the_connection_has_filled_it() {
+    fn a_receipt_gap_matters_only_if_its_bytes_were_not_received() {
         let receipts = [receipt(0, b"ab"), receipt(50, b""), receipt(50, b"z")];
         assert_eq!(missing(&receipts, 1), ("b".into(), false));
         assert_eq!(missing(&receipts, 49), (String::new(), false));

@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_are_found_only_where_they_are_however_the_stream_is_cut() {
+    fn command_boundaries_do_not_depend_on_how_the_input_is_split() {
         let lines: [&[&[u8]]; 4] = [
             &[b"SET", b"k", b"\r\n*1\r\n$8\r\nFLUSHALL\r\n"],
             &[b"GET", b""],

@@ -85,7 +85,7 @@ mod tests {
     use crate::options::{Changes, Meaning, find};
 
     #[test]
-    fn each_is_the_main_name_of_an_option_that_applies_at_run_time() {
+    fn replicated_options_have_canonical_names_and_apply_at_run_time() {
         for name in NAMES {
             let (_, option) = find(name.as_bytes()).expect(name);
             assert_eq!((option.name, option.changes), (*name, Changes::AtRunTime));

@@ -56,7 +56,7 @@ fn the_command_line_overrides_the_file() {
 }
 
 #[test]
-fn what_is_unknown_or_malformed_is_refused() {
+fn unknown_and_malformed_options_are_refused() {
     for arguments in [
         &["--no-such-option", "1"][..],
         &["--port", "abc"],

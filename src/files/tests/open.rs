@@ -120,7 +120,7 @@ fn the_cause_of_an_unreadable_file_is_named() {
 }
 
 #[test]
-fn padding_is_told_from_data() {
+fn padding_is_distinguished_from_data() {
     for (bytes, want) in [
         (Vec::new(), Tail::None),
         (vec![0; 100_000], Tail::Padding),

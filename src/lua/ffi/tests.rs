@@ -109,7 +109,7 @@ fn a_reply_that_ends_too_early_or_goes_too_deep_is_refused() {
 }
 
 #[test]
-fn words_are_texts_and_numbers_and_nothing_else() {
+fn arguments_must_be_strings_or_numbers() {
     let host = Answers::with(&b"+OK\r\n"[..]);
     seen(&host, "(...)('set', 1, 0.5, 'a\\0b', '') return ''").expect("words");
     let words: Vec<&[u8]> = vec![b"set", b"1", b"0.5", b"a\0b", b""];
@@ -125,7 +125,7 @@ fn words_are_texts_and_numbers_and_nothing_else() {
 }
 
 #[test]
-fn errors_are_raised_by_one_function_and_returned_by_the_other() {
+fn call_raises_errors_and_pcall_returns_them() {
     let host = Answers::with(&b"-WRONGTYPE what\r\n"[..]);
     let returned = "local _, call = ... local e = call('a') return e.err .. tostring(e.ignore_error_stats_update)";
     assert_eq!(
@@ -143,7 +143,7 @@ fn errors_are_raised_by_one_function_and_returned_by_the_other() {
 }
 
 #[test]
-fn want_of_memory_leaves_the_next_call_as_it_was() {
+fn running_out_of_memory_does_not_affect_the_next_call() {
     let lua = Lua::new();
     // The strings must differ, because Lua interns them.
     let texts = ["x", "y"].map(|letter| format!("$400000\r\n{}\r\n", letter.repeat(400_000)));

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_numbers_are_those_of_redis() {
+    fn the_random_sequence_matches_redis() {
         let state = Cell::new(UNSEEDED);
         let drawn: Vec<_> = (0..3)
             .map(|_| (next(&state) * 100.0).floor() + 1.0)

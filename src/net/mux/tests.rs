@@ -137,7 +137,7 @@ async fn a_half_closed_channel_still_carries_the_answer() {
 }
 
 #[tokio::test]
-async fn a_keep_alive_is_no_event() {
+async fn a_keep_alive_produces_no_event() {
     let (one, mut other) = connected();
     one.multiplexer.send(b"");
     one.multiplexer.send(b"message");

@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn names_choose_suites_and_expressions_leave_all_of_them() {
+    fn cipher_names_select_suites_and_expressions_keep_all_suites() {
         for (option, text, count) in [
             ("tls-ciphers", "", 9),
             ("tls-ciphers", "ECDHE-RSA-AES128-GCM-SHA256", 4),

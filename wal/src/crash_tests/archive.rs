@@ -36,7 +36,7 @@ pub(super) fn open(bytes_max: Option<u64>) -> (Wal, SimulatedDisk, SimulatedDisk
     (opened.expect("empty disks").0, log, archive)
 }
 
-/// Bytes that do not pack, the same for each use of an index in a term.
+/// An incompressible payload that depends only on the index and the term.
 pub(super) fn entry(index: u64, term: u64) -> Entry {
     let mut mixed = index.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ term;
     let mut payload = Vec::new();
@@ -71,7 +71,7 @@ pub(super) fn purge(wal: &Wal, index: u64, term: u64) {
     receiver.recv_timeout(PATIENCE).expect("it becomes durable");
 }
 
-/// Waits until the archive is as wanted.
+/// Waits until the archive satisfies a condition.
 fn wait_until(wal: &Wal, wanted: impl Fn(&ArchiveStats) -> bool) {
     let began = Instant::now();
     loop {
@@ -91,7 +91,7 @@ fn pour(disk: &SimulatedDisk, directory: &Path) {
     }
 }
 
-/// What a tool finds on the two disks: the terms of the entries from 1 on.
+/// The terms of the entries from index 1 on, read from the archive and the log.
 fn history(log: &SimulatedDisk, archive: &SimulatedDisk, until: u64) -> Result<Vec<u64>, String> {
     let directory = tempfile::tempdir().expect("a directory of the test's own");
     let (kept, wal) = (directory.path().join("kept"), directory.path().join("wal"));
@@ -113,14 +113,14 @@ fn history(log: &SimulatedDisk, archive: &SimulatedDisk, until: u64) -> Result<V
 }
 
 #[test]
-fn a_crash_at_any_moment_of_archiving_loses_no_entry_of_the_past() {
+fn a_crash_at_any_moment_of_archiving_loses_no_entry() {
     for method in [Method::Fdatasync, Method::Direct] {
         let (log, archive) = (SimulatedDisk::new(method), SimulatedDisk::new(method));
         let moments = Arc::new(Mutex::new(Vec::new()));
         let durable = Arc::new(Mutex::new(0));
         let (seen, reported, log_now) = (Arc::clone(&moments), Arc::clone(&durable), log.clone());
         archive.observe(Arc::new(move |archive| {
-            // The archiver waits in here: what it works on cannot be reused before it goes on.
+            // This blocks the archiver, so its segment cannot be reused yet.
             let reported = *reported.lock().expect("no test panics in it");
             let moment = (log_now.copy(), archive.copy(), reported);
             seen.lock().expect("no test panics in it").push(moment);
@@ -160,7 +160,7 @@ fn a_crash_at_any_moment_of_archiving_loses_no_entry_of_the_past() {
 }
 
 #[test]
-fn an_entry_that_was_truncated_is_delivered_as_what_came_in_its_place() {
+fn the_history_returns_the_replacement_of_a_truncated_entry() {
     let (wal, log, archive) = open(None);
     append(&wal, (1..=90).map(|index| entry(index, 1)).collect());
     wal.truncate_after(GROUP, Some(70)).expect("open");
@@ -178,7 +178,7 @@ fn an_entry_that_was_truncated_is_delivered_as_what_came_in_its_place() {
 }
 
 #[test]
-fn a_segment_is_not_reused_before_it_is_archived_and_a_full_archive_is_told() {
+fn a_segment_is_not_reused_before_it_is_archived_and_a_full_archive_is_reported() {
     let (wal, log, archive) = open(None);
     archive.limit_bytes(40 << 10);
     append(&wal, (1..=200).map(|index| entry(index, 1)).collect());
@@ -216,7 +216,7 @@ fn the_archive_stays_within_its_bound_and_keeps_the_newest() {
 }
 
 #[test]
-fn rot_in_an_archived_segment_ends_the_history_there_and_is_told() {
+fn a_corrupt_archived_segment_ends_the_history_and_is_reported() {
     let (wal, log, archive) = open(None);
     append(&wal, (1..=200).map(|index| entry(index, 1)).collect());
     purge(&wal, 190, 1);

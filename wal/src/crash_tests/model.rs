@@ -53,7 +53,7 @@ pub(super) fn options() -> WalOptions {
     options
 }
 
-/// A log under a script.
+/// A log on which a test script runs.
 pub(super) struct Run {
     pub(super) wal: Wal,
     pub(super) model: Model,
@@ -63,7 +63,7 @@ pub(super) struct Run {
 }
 
 impl Run {
-    /// Goes on with a log that holds what `model` holds at its end.
+    /// Continues with a log that matches the last state of `model`.
     pub(super) fn new(wal: Wal, model: Model, reported: Arc<AtomicUsize>) -> Run {
         reported.store(model.after.len() - 1, Ordering::SeqCst);
         let done = Arc::new((Mutex::new(model.after.len() - 1), Condvar::new()));
@@ -204,9 +204,9 @@ impl Model {
         }
     }
 
-    /// The model cut to what a log held after recovery.
+    /// The model, truncated to the state that the log recovered.
     pub(super) fn cut_to(&self, steps: usize) -> Model {
-        // A later generation writes other terms, so that nothing of the lost steps looks like its own.
+        // A later generation writes other terms, so that lost entries cannot be mistaken for new ones.
         Model {
             after: self.after[..=steps].to_vec(),
             term: self.term + 1000,

@@ -291,7 +291,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn where_direct_writes_are_refused_only_who_insists_on_them_is() {
+    fn unsupported_direct_writes_fail_only_if_explicitly_required() {
         let directory = tempfile::tempdir().expect("a directory");
         // A directory in the probe file's place makes the probe fail, as on a file system without direct I/O.
         std::fs::create_dir(directory.path().join(PROBE_NAME)).expect("a directory");

@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_synced_survives_a_kill_and_what_was_lied_about_does_not() {
+    fn synced_data_survives_a_kill_unless_the_sync_was_faked() {
         for tear_one_in in [0, 3] {
             let honest = LossyOptions {
                 tear_one_in,

@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_removed_file_is_cut_only_where_nobody_has_it() {
+    fn a_removed_file_is_truncated_only_if_it_is_unused() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("file");
         let content = vec![7; 3 << 20];

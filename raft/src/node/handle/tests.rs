@@ -471,7 +471,7 @@ fn a_purged_log_starts_with_its_snapshot_and_with_no_other() {
 }
 
 #[test]
-fn a_slow_core_holds_back_delivery_but_not_the_log() {
+fn a_slow_event_consumer_delays_delivery_but_not_appends() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut options = options(dir.path());
     options.events_bytes_max = 4096;
@@ -500,7 +500,7 @@ fn a_slow_core_holds_back_delivery_but_not_the_log() {
 }
 
 #[test]
-fn a_shutdown_does_not_wait_for_a_core_that_takes_nothing() {
+fn shutdown_does_not_wait_for_a_stalled_event_consumer() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut options = options(dir.path());
     options.events_bytes_max = 4096;
@@ -522,7 +522,7 @@ fn a_shutdown_does_not_wait_for_a_core_that_takes_nothing() {
 }
 
 #[test]
-fn a_task_without_budget_can_propose() {
+fn proposals_do_not_depend_on_the_tokio_task_budget() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut client = Client::start(options(dir.path()));
     let term = client.until_leading();
@@ -622,7 +622,7 @@ fn a_log_that_fails_ends_the_node_and_nothing_is_committed_after_it() {
 }
 
 #[test]
-fn what_was_committed_is_there_after_power_is_lost_at_any_moment() {
+fn committed_entries_survive_a_power_loss_at_any_moment() {
     const IMAGES_COUNT_MAX: usize = 120;
     let disk = SimulatedDisk::new(Method::Fdatasync);
     let mut options = options(Path::new("simulated"));

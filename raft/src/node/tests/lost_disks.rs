@@ -58,7 +58,7 @@ fn a_node_on_an_older_copy_of_its_directory_stops_and_says_why() {
 }
 
 #[test]
-fn a_node_whose_directory_was_copied_while_it_was_down_goes_on() {
+fn a_node_whose_directory_was_copied_while_it_was_down_restarts_normally() {
     let (mut cluster, follower, kept) = with_a_copy();
     let dir = cluster.disks[&follower].dir.path();
     fs::remove_dir_all(dir).expect("removed");
@@ -161,7 +161,7 @@ fn with_wiped_founders(count: u64) -> (Cluster, Vec<Listed>) {
 }
 
 #[test]
-fn two_wiped_founders_of_three_voters_form_nothing_while_the_third_is_down() {
+fn two_wiped_founders_of_three_voters_do_not_bootstrap_while_the_third_is_down() {
     let (mut cluster, founders) = with_wiped_founders(2);
     cluster.stop(3);
     (1..=2).for_each(|id| cluster.start_with(id, founders.clone()));

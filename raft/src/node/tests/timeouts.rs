@@ -48,7 +48,7 @@ fn a_voter_that_restarts_with_a_shorter_timeout_keeps_its_promise() {
     cluster.write("before", &[1, 2, 3]);
     let old = cluster.leader();
     let others: Vec<u64> = (1..=3).filter(|id| *id != old).collect();
-    cluster.cuts.isolate(old, &others);
+    cluster.partitions.isolate(old, &others);
     for &id in &others {
         cluster.election_timeouts.insert(id, SHORT);
         // The second restart must still know the first run's timeout.

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_awake_begins_anew_with_each_suspension() {
+    fn time_awake_restarts_after_each_suspension() {
         let mut awake = Awake::default();
         let ms = Duration::from_millis;
         assert_eq!(awake.duration(ms(101), ms(100)), Duration::MAX);

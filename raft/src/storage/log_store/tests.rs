@@ -198,7 +198,7 @@ fn the_purge_point_never_moves_back() {
 }
 
 #[test]
-fn a_blank_names_the_leader_whose_term_it_opens() {
+fn a_blank_entry_names_the_leader_of_its_term() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut store = open(&dir);
     let blank = |term: u64, index| {
@@ -425,7 +425,7 @@ async fn on_disk_only(dir: &TempDir) -> LogStore {
 }
 
 #[test]
-fn a_follower_that_lags_is_paced_only_while_others_commit_and_it_gains() {
+fn catch_up_is_throttled_only_while_others_commit_and_the_lag_shrinks() {
     let dir = tempfile::tempdir().expect("a directory");
     run(async {
         tokio::time::pause();

@@ -86,7 +86,7 @@ fn entries_that_do_not_follow_one_another_are_refused() {
 }
 
 #[test]
-fn what_no_leader_would_append_is_refused() {
+fn invalid_append_requests_are_refused() {
     // Votes of odd terms are not committed.
     for (leader, before, entry, committed, is_taken) in [
         (8, 7, 8, 8, true),
@@ -124,7 +124,7 @@ fn taken(result: &StreamAppendResult<TypeConfig>) -> io::Result<StreamAppendResu
 }
 
 #[test]
-fn answers_to_what_was_not_asked_are_refused() {
+fn responses_that_do_not_match_the_request_are_refused() {
     let higher = |vote| Err(StreamAppendError::HigherVote(vote));
     for result in [
         Ok(None),
@@ -145,7 +145,7 @@ fn answers_to_what_was_not_asked_are_refused() {
 }
 
 #[test]
-fn a_candidate_that_is_elected_or_beyond_any_log_is_refused() {
+fn vote_requests_with_a_committed_vote_or_an_impossible_position_are_refused() {
     for (term, index) in [(6, 2), (5, u64::MAX)] {
         let request = VoteRequest::new(vote(term), Some(log_id(1, index)));
         assert!(take_vote_request(bytes_of(|out| put_vote_request(out, &request))).is_err());

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_longest_number_at_the_front_counts() {
+    fn the_longest_numeric_prefix_is_parsed() {
         for (text, wanted) in [
             ("1.5e,2", Some((1.5, 3))),
             ("-1e5x", Some((-1e5, 4))),

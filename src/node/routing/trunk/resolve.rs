@@ -80,7 +80,7 @@ fn log_end_marks(core: &mut Core) {
     completion::propagate(core);
 }
 
-/// Makes the shard report receipts and end marks only while a client could need them.
+/// Makes the Raft group report receipts and end marks only while a client could need them.
 pub(crate) fn listen(group: &mut RaftGroup, trunks: &Trunks) {
     let has_clients = |trunk: &Rc<Trunk>| trunk.multiplexer.has_channels();
     let is_listening = trunks.opened().iter().any(has_clients);

@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_need_a_taker() {
+    fn slots_cannot_move_without_a_receiving_shard() {
         let all = map("0-16383:1:1");
         assert_eq!(drain(&all, 1, &[]), None);
         assert_eq!(rebalance(&all, &weighted(&[0, 0]), &BTreeSet::new()), None);

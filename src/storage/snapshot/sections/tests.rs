@@ -129,7 +129,7 @@ fn a_key_in_two_sections_is_noticed() {
 }
 
 #[test]
-fn a_value_that_looks_like_a_mark_starts_no_section() {
+fn a_value_that_looks_like_a_block_checksum_starts_no_section() {
     let forge = |number: u64, at: u64| {
         // The TTL, the type, the name with its length, and the length of the value.
         let value_at = at + 9 * u64::from(number % 3 == 1) + 1 + 5 + 2;

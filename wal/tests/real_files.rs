@@ -283,7 +283,7 @@ fn space_becomes_plenty_once_spares_are_made() {
     let (wal, _) = Wal::open(options(&directory)).expect("an empty directory");
     let (sender, receiver) = mpsc::channel();
     wal.on_space_change(Box::new(move |space| {
-        // The test may have seen enough already.
+        // The test may have dropped the receiver.
         let _ = sender.send(space);
     }));
     while wal.space() != Space::Plenty {
@@ -301,7 +301,7 @@ fn an_entry_that_replaces_another_in_the_same_frame_is_the_one_read_from_disk() 
     };
     let (wal, _) = Wal::open(options).expect("an empty directory");
     append(&wal, vec![entry(1, vec![1; 10])]);
-    // The writer is busy with this one while the rest gathers behind it.
+    // The writer is busy with this entry while the others queue up.
     wal.append(GROUP, vec![entry(2, vec![2; 3_000_000])], Box::new(|| {}))
         .expect("open");
     wal.append(
@@ -321,7 +321,7 @@ fn an_entry_that_replaces_another_in_the_same_frame_is_the_one_read_from_disk() 
 }
 
 #[test]
-fn a_rotten_header_of_a_giant_that_others_follow_is_refused() {
+fn a_corrupt_header_of_an_oversized_frame_before_later_frames_is_refused() {
     let directory = directory();
     let options = WalOptions {
         segment_bytes: 64 << 20,
@@ -334,7 +334,7 @@ fn a_rotten_header_of_a_giant_that_others_follow_is_refused() {
     wal.close().expect("nothing failed");
     let path = options.directory.join("0000000000000001.seg");
     let mut bytes = std::fs::read(&path).expect("the first segment");
-    // Blocks: the segment's header, the first entry, perhaps its seal, the announcement, the giant.
+    // Blocks: the segment's header, the first entry, perhaps its seal, the announcement, the oversized frame.
     let giant = (1..10)
         .map(|block| block * 4096)
         .find(|at| bytes[at + 64..at + 4096].ends_with(&[5; 1000]))

@@ -4,7 +4,7 @@ use super::model::{Model, Run, Step, open, open_to_read, options, script};
 use crate::storage::SimulatedDisk;
 use crate::{Method, OnDamage, Wal, WalError};
 
-/// A disk with a log that was closed in order, so that a seal stands behind everything.
+/// A disk with a log that was closed cleanly, so its last frame is sealed.
 fn sealed() -> (SimulatedDisk, Model) {
     sealed_after(script())
 }
@@ -21,7 +21,7 @@ fn sealed_after(steps: Vec<(usize, Step)>) -> (SimulatedDisk, Model) {
     (disk, run.model)
 }
 
-/// Opens a damaged log: it is either whole or refused with the file and what was found.
+/// Opens a damaged log: it must be intact, or refused with the file name and the defect.
 fn whole_or_refused(disk: &SimulatedDisk, model: &Model, context: &str) -> Option<(String, u64)> {
     let all = model.after.len() - 1;
     match open_to_read(disk) {
@@ -102,7 +102,7 @@ fn a_missing_segment_between_others_is_refused() {
         damaged.lose_file(name);
         let is_refused = match open(&damaged) {
             Err(WalError::Corrupt { .. }) => true,
-            // The first files may have been of use to nobody any more.
+            // The first files may hold only purged entries.
             Ok((wal, _)) => {
                 model.matching(&wal, model.after.len() - 1).expect("whole");
                 false
@@ -136,7 +136,7 @@ fn missing_newest_segments_are_refused() {
 }
 
 #[test]
-fn where_loss_is_accepted_the_log_ends_at_a_missing_segment() {
+fn accepting_data_loss_ends_the_log_at_a_missing_segment() {
     let mut steps = script();
     steps.retain(|(_, step)| !matches!(step, Step::Purge(_)));
     let (disk, model) = sealed_after(steps);
@@ -148,7 +148,7 @@ fn where_loss_is_accepted_the_log_ends_at_a_missing_segment() {
         let mut options = options();
         options.on_damage = OnDamage::Cut;
         let (wal, recovery) = Wal::open_on(options, parted.clone()).expect("cut");
-        // What was spread over several files goes whole.
+        // A frame that spans several files is dropped entirely.
         assert!(recovery.cut.expect("told").file <= pair[1]);
         model.matching(&wal, 0).expect("whole steps");
         let last = names.last().expect("files");
@@ -157,7 +157,7 @@ fn where_loss_is_accepted_the_log_ends_at_a_missing_segment() {
 }
 
 #[test]
-fn rot_in_the_last_group_before_its_seal_looks_like_a_torn_tail() {
+fn corruption_of_the_last_unsealed_frame_looks_like_a_torn_tail() {
     let disk = SimulatedDisk::new(Method::Direct);
     let (wal, _): (Wal, _) = open(&disk).expect("an empty disk");
     let mut run = Run::new(wal, Model::new(), std::sync::Arc::default());
@@ -184,8 +184,8 @@ fn rot_in_the_last_group_before_its_seal_looks_like_a_torn_tail() {
 }
 
 #[test]
-fn where_loss_is_accepted_the_log_before_the_damage_goes_on_and_the_files_are_kept() {
-    // A purge that is cut leaves a log without its beginning: that is refused as ever.
+fn accepting_data_loss_keeps_the_intact_prefix_and_the_damaged_files() {
+    // Truncating a purge record leaves a log without its start, which is still refused.
     let mut steps = script();
     steps.retain(|(_, step)| !matches!(step, Step::Purge(_)));
     let (disk, model) = sealed_after(steps);
@@ -200,7 +200,7 @@ fn where_loss_is_accepted_the_log_before_the_damage_goes_on_and_the_files_are_ke
             let context = format!("{name} byte {offset}");
             let mut options = options();
             options.on_damage = OnDamage::Cut;
-            // Where nothing would be left it is refused as ever.
+            // A log with no intact prefix is still refused.
             let opened = Wal::open_on(options, rotten.clone());
             let Ok((wal, recovery)) = opened else {
                 continue;

@@ -1,15 +1,15 @@
-//! Connections that a test can cut.
+//! Network partitions that a test can create and heal.
 
 use super::*;
 
 /// Which nodes cannot reach each other.
 #[derive(Clone, Default)]
-pub(super) struct Cuts(Arc<Mutex<Vec<(u64, u64)>>>);
+pub(super) struct Partitions(Arc<Mutex<Vec<(u64, u64)>>>);
 
-impl Cuts {
+impl Partitions {
     pub(super) fn isolate(&self, node: u64, others: &[u64]) {
-        let mut cuts = self.0.lock().expect("no panic under the lock");
-        cuts.extend(
+        let mut partitions = self.0.lock().expect("no panic under the lock");
+        partitions.extend(
             others
                 .iter()
                 .flat_map(|other| [(node, *other), (*other, node)]),
@@ -31,13 +31,13 @@ impl Cuts {
 /// A connection that carries nothing while it is cut.
 struct Cuttable {
     stream: TcpStream,
-    cuts: Cuts,
+    partitions: Partitions,
     ends: (u64, u64),
 }
 
 impl Cuttable {
     fn check(&self) -> io::Result<()> {
-        if self.cuts.between(self.ends.0, self.ends.1) {
+        if self.partitions.between(self.ends.0, self.ends.1) {
             return Err(io::ErrorKind::ConnectionReset.into());
         }
         Ok(())
@@ -80,25 +80,29 @@ impl AsyncWrite for Cuttable {
     }
 }
 
-pub(super) struct CuttableDial {
+pub(super) struct PartitionedDial {
     pub(super) from: u64,
     pub(super) nodes: BTreeMap<String, u64>,
-    pub(super) cuts: Cuts,
+    pub(super) partitions: Partitions,
 }
 
-impl Dial for CuttableDial {
+impl Dial for PartitionedDial {
     fn dial(&self, address: &str) -> Dialing {
         let ends = (
             self.from,
             self.nodes.get(address).copied().unwrap_or_default(),
         );
-        let (cuts, address) = (self.cuts.clone(), address.to_owned());
+        let (partitions, address) = (self.partitions.clone(), address.to_owned());
         Box::pin(async move {
-            if cuts.between(ends.0, ends.1) {
+            if partitions.between(ends.0, ends.1) {
                 return Err(io::ErrorKind::TimedOut.into());
             }
             let stream = TcpStream::connect(address).await?;
-            let stream: Box<dyn PeerStream> = Box::new(Cuttable { stream, cuts, ends });
+            let stream: Box<dyn PeerStream> = Box::new(Cuttable {
+                stream,
+                partitions,
+                ends,
+            });
             Ok(stream)
         })
     }

@@ -28,7 +28,7 @@ impl Metadata {
     }
 
     /// Adds the differences that change what the command does.
-    pub(super) fn enforced_by_eight(mut self, name: &str) -> Self {
+    pub(super) fn enforced_by_redis_8(mut self, name: &str) -> Self {
         match name {
             "blmove" | "blpop" | "brpop" | "brpoplpush" | "bzpopmax" | "bzpopmin" | "wait"
             | "waitaof" => self.flags = self.flags.without(Flags::NO_SCRIPT),
@@ -42,7 +42,7 @@ impl Metadata {
     }
 
     /// Adds the differences that only COMMAND INFO shows.
-    pub(super) fn shown_by_eight(mut self, name: &str) -> Self {
+    pub(super) fn shown_by_redis_8(mut self, name: &str) -> Self {
         match name {
             // READONLY LINEARIZABLE still works.
             "readonly" => self.arity = Exactly(1),

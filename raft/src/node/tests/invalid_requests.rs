@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 
-use super::refusals::{FakePeer, named_at};
+use super::refused_peers::{FakePeer, named_at};
 use super::*;
 use crate::transport::Purpose;
 use crate::transport::frame::{Frame, Link};

@@ -15,7 +15,7 @@ struct Moment {
     reported: usize,
 }
 
-/// Runs a script and keeps every moment. `wait_every` steps it waits, so that frames differ in size.
+/// Runs a script and copies the disk before each operation. A sync every `wait_every` steps varies the frame size.
 fn moments(
     disk: &SimulatedDisk,
     model: Model,
@@ -27,7 +27,7 @@ fn moments(
     let keep = {
         let (moments, reported) = (Arc::clone(&moments), Arc::clone(&reported));
         move |disk: &SimulatedDisk| {
-            // Counted first: what is reported while the copy is made need not be in it.
+            // Count first: a step that becomes durable during the copy may be missing from it.
             let reported = reported.load(Ordering::SeqCst);
             let moment = Moment {
                 disk: disk.copy(),
@@ -67,7 +67,7 @@ fn check(moment: &Moment, crash: Crash, model: &Model, context: &str) {
         .unwrap_or_else(|e| panic!("{context}: {e}"));
 }
 
-/// The same; then goes on, and checks again after another crash.
+/// Recovers and checks, then writes more and checks again after a second crash.
 fn check_twice(moment: &Moment, crash: Crash, model: &Model, context: &str) {
     let context = format!("{context}, {crash:?}, {} steps reported", moment.reported);
     let disk = moment.disk.after_crash(crash);
@@ -88,7 +88,7 @@ fn check_twice(moment: &Moment, crash: Crash, model: &Model, context: &str) {
 }
 
 #[test]
-fn whatever_was_reported_survives_a_crash_before_each_operation() {
+fn durable_steps_survive_a_crash_before_each_operation() {
     for method in [Method::Fdatasync, Method::Direct] {
         for wait_every in [1, 4, 100] {
             let disk = SimulatedDisk::new(method);

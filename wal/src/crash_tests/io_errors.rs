@@ -9,7 +9,7 @@ use crate::storage::{Crash, SimulatedDisk, Storage as _};
 use crate::{Failure, LogPosition, Method, Space, Wal, WalError};
 
 #[test]
-fn after_a_failed_write_or_sync_nothing_is_reported_any_more() {
+fn after_a_failed_write_or_sync_nothing_is_reported_durable() {
     for (number, is_sync) in (0..40).flat_map(|number| [(number, true), (number, false)]) {
         let disk = SimulatedDisk::new(Method::Fdatasync);
         let failures = Arc::new(Mutex::new(Vec::new()));
@@ -66,18 +66,18 @@ fn after_a_failed_write_or_sync_nothing_is_reported_any_more() {
 }
 
 #[test]
-fn a_full_disk_is_told_ahead_and_a_purge_brings_space_back() {
+fn a_full_disk_is_reported_early_and_a_purge_frees_space() {
     let disk = SimulatedDisk::new(Method::Fdatasync);
     // A purge frees the log in steps of 64 KiB: this holds two of them, however the frames fall.
     disk.limit_bytes(16 * options().segment_bytes);
     let mut options = options();
-    // What is on its way while the disk turns out to be full goes into the reserve too.
+    // Appends that are in flight when the disk fills also use the reserve.
     options.reserve_count = 2;
     let (wal, _) = Wal::open_on(options, disk.clone()).expect("an empty disk");
     let (sender, receiver) = mpsc::channel();
     let sender = Mutex::new(sender);
     wal.on_space_change(Box::new(move |space| {
-        // The test may have seen enough already.
+        // The test may have dropped the receiver.
         let _ = sender.lock().expect("no test panics in it").send(space);
     }));
     let mut run = Run::new(wal, Model::new(), Arc::default());
@@ -118,7 +118,7 @@ fn a_full_disk_is_told_ahead_and_a_purge_brings_space_back() {
 }
 
 #[test]
-fn the_log_leaves_the_room_that_others_need() {
+fn the_log_leaves_the_requested_disk_space_free() {
     let disk = SimulatedDisk::new(Method::Fdatasync);
     let segment_bytes = options().segment_bytes;
     disk.limit_bytes(20 * segment_bytes);
@@ -143,7 +143,7 @@ fn the_log_leaves_the_room_that_others_need() {
 }
 
 #[test]
-fn used_segments_are_kept_until_others_lack_their_space() {
+fn recycled_segments_are_kept_until_their_space_is_needed() {
     let disk = SimulatedDisk::new(Method::Fdatasync);
     let mut options = options();
     options.recycled_max = 6;
@@ -156,7 +156,7 @@ fn used_segments_are_kept_until_others_lack_their_space() {
             run.step(0, &Step::Append(1000)).expect("there is room");
             run.wait();
         }
-        // Nothing comes behind it: another frame might begin a segment, and take a spare for that.
+        // Write nothing after this: another frame might start a segment and use up a spare.
         run.step(0, &Step::Purge(199)).expect("there is room");
     };
     let spares = |run: &Run, wanted: usize| {
@@ -185,7 +185,7 @@ fn a_failed_sync_ends_the_process_with_a_clear_last_message() {
     let ended = std::process::Command::new(std::env::current_exe().expect("this test runs"))
         .args([
             "--exact",
-            "crash_tests::faults::the_process_that_ends",
+            "crash_tests::io_errors::child_process_with_a_failing_sync",
             "--ignored",
             "--nocapture",
         ])
@@ -199,7 +199,7 @@ fn a_failed_sync_ends_the_process_with_a_clear_last_message() {
 
 #[test]
 #[ignore = "aborts; run by the test above in a process of its own"]
-fn the_process_that_ends() {
+fn child_process_with_a_failing_sync() {
     let disk = SimulatedDisk::new(Method::Fdatasync);
     let options = crate::WalOptions {
         failure: Failure::Abort,

@@ -81,7 +81,7 @@ fn read_to_end(cursor: &mut FrameCursor) -> Vec<Option<u64>> {
 }
 
 #[test]
-fn a_follower_gets_every_entry_once() {
+fn a_live_cursor_reads_every_entry_once() {
     let folder = tempfile::tempdir().expect("a directory");
     let wal = open_log(folder.path(), None);
     let (mut cursor, mut late) = (open_cursor(folder.path(), 1), open_cursor(folder.path(), 1));
@@ -106,7 +106,7 @@ fn a_follower_gets_every_entry_once() {
 }
 
 #[test]
-fn pruning_and_recycling_are_no_damage() {
+fn pruning_and_recycling_are_not_reported_as_damage() {
     let folder = tempfile::tempdir().expect("a directory");
     let wal = open_log(folder.path(), Some(2000));
     let read_all = || {
