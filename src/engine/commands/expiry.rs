@@ -48,7 +48,7 @@ const EXPIRE: Command<Handler> = Command::write("expire", Group::Generic, expire
     .doc(
         "1.0.0",
         "O(1)",
-        "Lets a key live for some seconds.",
+        "Sets a key's TTL in seconds.",
         &[
             Argument::key("key"),
             Argument::integer("seconds"),
@@ -63,7 +63,7 @@ const PEXPIRE: Command<Handler> = Command::write("pexpire", Group::Generic, pexp
     .doc(
         "2.6.0",
         "O(1)",
-        "Lets a key live for some milliseconds.",
+        "Sets a key's TTL in milliseconds.",
         &[
             Argument::key("key"),
             Argument::integer("milliseconds"),
@@ -78,7 +78,7 @@ const EXPIREAT: Command<Handler> = Command::write("expireat", Group::Generic, ex
     .doc(
         "1.2.0",
         "O(1)",
-        "Lets a key live until a time in seconds since 1970.",
+        "Sets a key's expiry as a Unix time in seconds.",
         &[
             Argument::key("key"),
             Argument::new("unix-time-seconds", ArgumentKind::UnixTime),
@@ -93,7 +93,7 @@ const PEXPIREAT: Command<Handler> = Command::write("pexpireat", Group::Generic, 
     .doc(
         "2.6.0",
         "O(1)",
-        "Lets a key live until a time in milliseconds since 1970.",
+        "Sets a key's expiry as a Unix time in milliseconds.",
         &[
             Argument::key("key"),
             Argument::new("unix-time-milliseconds", ArgumentKind::UnixTime),
@@ -109,7 +109,7 @@ const TTL: Command<Handler> = Command::read("ttl", Group::Generic, ttl)
     .doc(
         "1.0.0",
         "O(1)",
-        "Returns how many seconds a key has left to live.",
+        "Returns a key's remaining TTL in seconds.",
         &[Argument::key("key")],
     );
 
@@ -121,7 +121,7 @@ const PTTL: Command<Handler> = Command::read("pttl", Group::Generic, pttl)
     .doc(
         "2.6.0",
         "O(1)",
-        "Returns how many milliseconds a key has left to live.",
+        "Returns a key's remaining TTL in milliseconds.",
         &[Argument::key("key")],
     );
 
@@ -132,7 +132,7 @@ const EXPIRETIME: Command<Handler> = Command::read("expiretime", Group::Generic,
     .doc(
         "7.0.0",
         "O(1)",
-        "Returns the second since 1970 at which a key expires.",
+        "Returns the Unix time in seconds at which a key expires.",
         &[Argument::key("key")],
     );
 
@@ -143,7 +143,7 @@ const PEXPIRETIME: Command<Handler> = Command::read("pexpiretime", Group::Generi
     .doc(
         "7.0.0",
         "O(1)",
-        "Returns the millisecond since 1970 at which a key expires.",
+        "Returns the Unix time in milliseconds at which a key expires.",
         &[Argument::key("key")],
     );
 
@@ -154,7 +154,7 @@ const PERSIST: Command<Handler> = Command::write("persist", Group::Generic, pers
     .doc(
         "2.2.0",
         "O(1)",
-        "Takes the deadline from a key.",
+        "Removes the TTL of a key.",
         &[Argument::key("key")],
     );
 

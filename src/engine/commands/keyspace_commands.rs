@@ -22,7 +22,7 @@ const DBSIZE: Command<Handler> = Command::read("dbsize", Group::Server, dbsize)
     .doc(
         "1.0.0",
         "O(1)",
-        "Returns how many keys the database has.",
+        "Returns the number of keys in the database.",
         &[],
     );
 

@@ -34,7 +34,7 @@ pub(super) const RESERVE: Command<Handler> = Command::write("bf.reserve", Group:
     .doc(
         "1.0.0",
         "O(1)",
-        "Makes an empty Bloom filter.",
+        "Creates an empty Bloom filter.",
         &[
             Argument::key("key"),
             Argument::double("error_rate"),
@@ -52,7 +52,7 @@ pub(super) const ADD: Command<Handler> = Command::write("bf.add", Group::Module,
     .doc(
         "1.0.0",
         "O(k) where k is the number of hashes",
-        "Adds an item to a Bloom filter, which is made if there is none.",
+        "Adds an item to a Bloom filter, creating it if needed.",
         &[Argument::key("key"), Argument::string("item")],
     );
 
@@ -64,7 +64,7 @@ pub(super) const MADD: Command<Handler> = Command::write("bf.madd", Group::Modul
     .doc(
         "1.0.0",
         "O(k * n) where k is the number of hashes and n that of items",
-        "Adds items to a Bloom filter, which is made if there is none.",
+        "Adds items to a Bloom filter, creating it if needed.",
         &[Argument::key("key"), ITEMS],
     );
 
@@ -76,7 +76,7 @@ pub(super) const INSERT: Command<Handler> = Command::write("bf.insert", Group::M
     .doc(
         "1.0.0",
         "O(k * n) where k is the number of hashes and n that of items",
-        "Adds items to a Bloom filter, which is made as told if there is none.",
+        "Adds items to a Bloom filter, creating it with the given options if needed.",
         &[
             Argument::key("key"),
             Argument::integer("capacity").token("CAPACITY").optional(),

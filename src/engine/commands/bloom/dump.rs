@@ -25,7 +25,7 @@ pub(super) const SCANDUMP: Command<Handler> = Command::read("bf.scandump", Group
     .doc(
         "1.0.0",
         "O(n) where n is the size of the piece",
-        "Returns the next piece of a Bloom filter.",
+        "Returns the next chunk of a Bloom filter.",
         &[Argument::key("key"), Argument::integer("iterator")],
     );
 
@@ -37,7 +37,7 @@ pub(super) const LOADCHUNK: Command<Handler> =
         .doc(
             "1.0.0",
             "O(n) where n is the size of the piece",
-            "Puts a piece of a Bloom filter that was returned by `BF.SCANDUMP`.",
+            "Restores a chunk of a Bloom filter that was returned by `BF.SCANDUMP`.",
             &[
                 Argument::key("key"),
                 Argument::integer("iterator"),

@@ -17,7 +17,7 @@ pub(super) const EXISTS: Command<Handler> = Command::read("bf.exists", Group::Mo
     .doc(
         "1.0.0",
         "O(k) where k is the number of hashes",
-        "Tells whether an item may be in a Bloom filter.",
+        "Checks whether an item may be in a Bloom filter.",
         &[Argument::key("key"), Argument::string("item")],
     );
 
@@ -28,7 +28,7 @@ pub(super) const MEXISTS: Command<Handler> = Command::read("bf.mexists", Group::
     .doc(
         "1.0.0",
         "O(k * n) where k is the number of hashes and n that of items",
-        "Tells which items may be in a Bloom filter.",
+        "Checks which items may be in a Bloom filter.",
         &[Argument::key("key"), Argument::string("item").multiple()],
     );
 
@@ -39,7 +39,7 @@ pub(super) const INFO: Command<Handler> = Command::read("bf.info", Group::Module
     .doc(
         "1.0.0",
         "O(1)",
-        "Returns facts of a Bloom filter.",
+        "Returns information about a Bloom filter.",
         &[
             Argument::key("key"),
             Argument::one_of(
@@ -73,7 +73,7 @@ pub(super) const DEBUG: Command<Handler> = Command::read("bf.debug", Group::Modu
     .doc(
         "1.0.0",
         "O(N) where N is the number of filters in a row",
-        "Returns facts of each of the filters that a Bloom filter has grown to.",
+        "Returns information about each sub-filter of a Bloom filter.",
         &[Argument::key("key")],
     );
 

@@ -39,7 +39,7 @@ pub(super) const RESTORE: Command<Handler> = Command::write("restore", Group::Ge
     .doc(
         "2.6.0",
         "O(N) where N is the size of the value, O(N*log(N)) for sorted sets",
-        "Puts a value that DUMP has returned.",
+        "Creates a key from a DUMP payload.",
         &[
             Argument::key("key"),
             Argument::integer("ttl"),

@@ -17,7 +17,7 @@ pub(super) const DEL: Command<Handler> = Command::write("del", Group::Generic, r
     .doc(
         "1.0.0",
         "O(N) where N is the number of keys; large values are freed on another thread",
-        "Removes keys and returns how many there were.",
+        "Deletes keys and returns how many existed.",
         KEYS,
     );
 
@@ -29,7 +29,7 @@ pub(super) const UNLINK: Command<Handler> = Command::write("unlink", Group::Gene
     .doc(
         "4.0.0",
         "O(N) where N is the number of keys; large values are freed on another thread",
-        "Removes keys and returns how many there were.",
+        "Deletes keys and returns how many existed.",
         KEYS,
     );
 
@@ -41,7 +41,7 @@ pub(super) const EXISTS: Command<Handler> = Command::read("exists", Group::Gener
     .doc(
         "1.0.0",
         "O(N) where N is the number of keys",
-        "Returns how many of the given keys are there, repeated ones counted each time.",
+        "Returns how many of the given keys exist, repeated ones counted each time.",
         KEYS,
     );
 
@@ -53,7 +53,7 @@ pub(super) const TOUCH: Command<Handler> = Command::read("touch", Group::Generic
     .doc(
         "3.2.1",
         "O(N) where N is the number of keys",
-        "Marks keys as used now and returns how many of them are there.",
+        "Marks keys as used now and returns how many of them exist.",
         KEYS,
     );
 

@@ -20,7 +20,12 @@ pub(super) const RANDOMKEY: Command<Handler> =
     Command::read("randomkey", Group::Generic, randomkey)
         .tips(&["request_policy:all_shards", "nondeterministic_output"])
         .arity(Exactly(1))
-        .doc("1.0.0", "O(1)", "Returns some key of the database.", &[]);
+        .doc(
+            "1.0.0",
+            "O(1)",
+            "Returns a random key of the database.",
+            &[],
+        );
 
 pub(super) const KEYS: Command<Handler> = Command::read("keys", Group::Generic, keys)
     .tips(&["request_policy:all_shards", "nondeterministic_output_order"])
@@ -39,7 +44,7 @@ pub(super) const SCAN: Command<Handler> = Command::read("scan", Group::Generic, 
     .doc(
         "2.8.0",
         "O(1) for each call, O(N) for a whole walk, where N is the number of keys in the database",
-        "Returns some keys of the database, and the cursor to go on with.",
+        "Iterates over the keys of the database with a cursor.",
         &[
             Argument::integer("cursor"),
             Argument::new("pattern", ArgumentKind::Pattern)

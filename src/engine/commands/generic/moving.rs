@@ -35,7 +35,7 @@ pub(super) const RENAME: Command<Handler> = Command::write("rename", Group::Gene
     .doc(
         "1.0.0",
         "O(1)",
-        "Gives a key another name; what has that name already is replaced.",
+        "Renames a key, overwriting the destination.",
         &[Argument::key("key"), NEW_KEY],
     );
 
@@ -47,7 +47,7 @@ pub(super) const RENAMENX: Command<Handler> = Command::write("renamenx", Group::
     .doc(
         "1.0.0",
         "O(1)",
-        "Gives a key another name if no key has that name.",
+        "Renames a key unless the destination exists.",
         &[Argument::key("key"), NEW_KEY],
     );
 
@@ -58,7 +58,7 @@ pub(super) const COPY: Command<Handler> = Command::write("copy", Group::Generic,
     .doc(
         "6.2.0",
         "O(N) where N is the number of elements; O(1) for strings",
-        "Copies a value, with its deadline, to another key.",
+        "Copies a value, with its TTL, to another key.",
         &[
             Argument::key("source"),
             Argument::new("destination", crate::command::ArgumentKind::Key(1)),

@@ -16,7 +16,7 @@ pub(super) const OBJECT: Command<Handler> = Command::container("object", Group::
     .doc(
         "2.2.3",
         "Depends on the subcommand.",
-        "Facts about how a value is stored and used.",
+        "Inspects how a value is stored and used.",
         &[],
     )
     .subcommands(&[ENCODING, FREQ, IDLETIME, REFCOUNT, HELP]);
@@ -75,7 +75,7 @@ const REFCOUNT: Command<Handler> = Command::read("refcount", Group::Generic, ref
 const HELP: Command<Handler> = Command::new("help", Group::Generic, Handler::Read(help))
     .arity(Exactly(2))
     .flags(Flags::LOADING.with(Flags::STALE))
-    .doc("6.2.0", "O(1)", "Explains the subcommands.", &[]);
+    .doc("6.2.0", "O(1)", "Lists the subcommands.", &[]);
 
 fn entry<'a>(
     context: &ReadContext<'a>,

@@ -39,7 +39,7 @@ pub(super) const SORT: Command<Handler> = Command::write("sort", Group::Generic,
     .doc(
         "1.0.0",
         COMPLEXITY,
-        "Sorts a list, a set or a sorted set; returns or stores the elements, or what keys know of them.",
+        "Sorts a list, a set or a sorted set; returns or stores the elements, or the values that GET patterns select.",
         &[
             Argument::key("key"),
             BY,
@@ -60,7 +60,7 @@ pub(super) const SORT_RO: Command<Handler> = Command::read("sort_ro", Group::Gen
     .doc(
         "7.0.0",
         COMPLEXITY,
-        "Sorts a list, a set or a sorted set; returns the elements, or what keys know of them.",
+        "Sorts a list, a set or a sorted set; returns the elements, or the values that GET patterns select.",
         &[Argument::key("key"), BY, LIMIT, GET, ORDER, ALPHA],
     );
 

@@ -18,7 +18,7 @@ pub(super) const GEOADD: Command<Handler> = Command::write("geoadd", Group::Geo,
     .doc(
         "3.2.0",
         "O(log(N)) for each member",
-        "Adds members at places on Earth, or moves them.",
+        "Adds members with their coordinates, or moves them.",
         &[
             Argument::key("key"),
             Argument::one_of(

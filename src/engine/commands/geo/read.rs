@@ -34,7 +34,7 @@ pub(super) const GEOHASH: Command<Handler> = Command::read("geohash", Group::Geo
     .doc(
         "3.2.0",
         "O(log(N)) for each member",
-        "Returns the places of members as geohash texts.",
+        "Returns the positions of members as geohash strings.",
         &[Argument::key("key"), Argument::string("member").multiple()],
     );
 

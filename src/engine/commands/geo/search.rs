@@ -86,7 +86,7 @@ pub(super) const GEORADIUS: Command<Handler> = Command::write("georadius", Group
     .doc(
         "3.2.0",
         COST,
-        "Returns or stores the members within a circle around a place.",
+        "Returns or stores the members within a circle around a coordinate.",
         &[
             KEY,
             LONGITUDE,
@@ -114,7 +114,7 @@ pub(super) const GEORADIUS_RO: Command<Handler> =
         .doc(
             "3.2.10",
             COST,
-            "Returns the members within a circle around a place.",
+            "Returns the members within a circle around a coordinate.",
             &[
                 KEY,
                 LONGITUDE,

@@ -27,7 +27,7 @@ pub(super) const HGETEX: Command<Handler> = Command::write("hgetex", Group::Hash
     .doc(
         "8.0.0",
         "O(N) in the number of fields named",
-        "Returns the values of fields, and sets or removes their deadlines.",
+        "Returns the values of fields, and sets or removes their TTLs.",
         &[
             Argument::key("key"),
             Argument::one_of(
@@ -47,7 +47,7 @@ pub(super) const HSETEX: Command<Handler> = Command::write("hsetex", Group::Hash
     .doc(
         "8.0.0",
         "O(N) in the number of fields set",
-        "Sets fields with a deadline.",
+        "Sets fields with a TTL.",
         &[
             Argument::key("key"),
             Argument::one_of(

@@ -45,7 +45,7 @@ pub(super) const HEXPIRE: Command<Handler> = Command::write("hexpire", Group::Ha
     .doc(
         "7.4.0",
         COMPLEXITY,
-        "Lets fields live for some seconds.",
+        "Sets the TTL of hash fields in seconds.",
         &[
             Argument::key("key"),
             Argument::integer("seconds"),
@@ -62,7 +62,7 @@ pub(super) const HPEXPIRE: Command<Handler> = Command::write("hpexpire", Group::
     .doc(
         "7.4.0",
         COMPLEXITY,
-        "Lets fields live for some milliseconds.",
+        "Sets the TTL of hash fields in milliseconds.",
         &[
             Argument::key("key"),
             Argument::integer("milliseconds"),
@@ -79,7 +79,7 @@ pub(super) const HEXPIREAT: Command<Handler> = Command::write("hexpireat", Group
     .doc(
         "7.4.0",
         COMPLEXITY,
-        "Lets fields live until a time in seconds since 1970.",
+        "Sets the expiry of hash fields as a Unix time in seconds.",
         &[
             Argument::key("key"),
             Argument::new("unix-time-seconds", ArgumentKind::UnixTime),
@@ -97,7 +97,7 @@ pub(super) const HPEXPIREAT: Command<Handler> =
         .doc(
             "7.4.0",
             COMPLEXITY,
-            "Lets fields live until a time in milliseconds since 1970.",
+            "Sets the expiry of hash fields as a Unix time in milliseconds.",
             &[
                 Argument::key("key"),
                 Argument::new("unix-time-milliseconds", ArgumentKind::UnixTime),
@@ -113,7 +113,7 @@ pub(super) const HTTL: Command<Handler> = Command::read("httl", Group::Hash, htt
     .doc(
         "7.4.0",
         COMPLEXITY,
-        "Returns how many seconds fields have left to live.",
+        "Returns the remaining TTL of hash fields in seconds.",
         ONLY_FIELDS,
     );
 
@@ -124,7 +124,7 @@ pub(super) const HPTTL: Command<Handler> = Command::read("hpttl", Group::Hash, h
     .doc(
         "7.4.0",
         COMPLEXITY,
-        "Returns how many milliseconds fields have left to live.",
+        "Returns the remaining TTL of hash fields in milliseconds.",
         ONLY_FIELDS,
     );
 
@@ -136,7 +136,7 @@ pub(super) const HEXPIRETIME: Command<Handler> =
         .doc(
             "7.4.0",
             COMPLEXITY,
-            "Returns the seconds since 1970 at which fields expire.",
+            "Returns the Unix time in seconds at which fields expire.",
             ONLY_FIELDS,
         );
 
@@ -148,7 +148,7 @@ pub(super) const HPEXPIRETIME: Command<Handler> =
         .doc(
             "7.4.0",
             COMPLEXITY,
-            "Returns the milliseconds since 1970 at which fields expire.",
+            "Returns the Unix time in milliseconds at which fields expire.",
             ONLY_FIELDS,
         );
 
@@ -159,7 +159,7 @@ pub(super) const HPERSIST: Command<Handler> = Command::write("hpersist", Group::
     .doc(
         "7.4.0",
         COMPLEXITY,
-        "Takes the deadlines from fields.",
+        "Removes the TTLs of fields.",
         ONLY_FIELDS,
     );
 

@@ -84,7 +84,7 @@ pub(super) const HEXISTS: Command<Handler> = Command::read("hexists", Group::Has
     .doc(
         "2.0.0",
         "O(1)",
-        "Tells whether a field is there.",
+        "Checks whether a field exists.",
         KEY_AND_FIELD,
     );
 
@@ -106,7 +106,7 @@ pub(super) const HSCAN: Command<Handler> = Command::read("hscan", Group::Hash, h
     .doc(
         "2.8.0",
         "O(1) for each call, O(N) for all of them",
-        "Walks the fields and values piece by piece.",
+        "Iterates over the fields and values with a cursor.",
         &[
             Argument::key("key"),
             Argument::integer("cursor"),

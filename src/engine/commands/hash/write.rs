@@ -47,7 +47,7 @@ pub(super) const HSETNX: Command<Handler> = Command::write("hsetnx", Group::Hash
     .doc(
         "2.0.0",
         "O(1)",
-        "Sets a field that is not there yet.",
+        "Sets a field only if it does not exist.",
         &[
             Argument::key("key"),
             Argument::string("field"),
@@ -62,7 +62,7 @@ pub(super) const HDEL: Command<Handler> = Command::write("hdel", Group::Hash, hd
     .doc(
         "2.0.0",
         "O(N) in the number of fields to remove",
-        "Removes fields, and the hash with its last one.",
+        "Removes fields. Deletes the hash if it becomes empty.",
         &[Argument::key("key"), Argument::string("field").multiple()],
     );
 
@@ -74,7 +74,7 @@ pub(super) const HINCRBY: Command<Handler> = Command::write("hincrby", Group::Ha
     .doc(
         "2.0.0",
         "O(1)",
-        "Adds to the whole number in a field, which starts from zero.",
+        "Adds to the integer in a field. A missing value counts as zero.",
         &[
             Argument::key("key"),
             Argument::string("field"),
@@ -91,7 +91,7 @@ pub(super) const HINCRBYFLOAT: Command<Handler> =
         .doc(
             "2.6.0",
             "O(1)",
-            "Adds to the floating point number in a field, which starts from zero.",
+            "Adds to the floating point number in a field. A missing value counts as zero.",
             &[
                 Argument::key("key"),
                 Argument::string("field"),

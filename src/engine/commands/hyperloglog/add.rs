@@ -20,7 +20,7 @@ pub(super) const PFADD: Command<Handler> = Command::write("pfadd", Group::HyperL
     .doc(
         "2.8.9",
         "O(1) for each element",
-        "Adds elements to a HyperLogLog, which is created when it is not there.",
+        "Adds elements to a HyperLogLog, creating it if needed.",
         &[
             Argument::key("key"),
             Argument::string("element").optional().multiple(),

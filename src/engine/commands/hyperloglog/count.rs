@@ -22,7 +22,7 @@ pub(super) const PFCOUNT: Command<Handler> =
         .doc(
             "2.8.9",
             "O(1) with a small constant for one key, O(N) with a large one for N keys",
-            "Returns about how many different elements were added to some HyperLogLogs together.",
+            "Estimates the number of distinct elements in the union of HyperLogLogs.",
             &[Argument::key("key").multiple()],
         );
 

@@ -22,7 +22,7 @@ pub(super) const PFDEBUG: Command<Handler> = Command::write("pfdebug", Group::Hy
     .doc(
         "2.8.9",
         "O(1), the number of registers being fixed",
-        "Shows the inside of a HyperLogLog, or makes it dense; for tests.",
+        "Shows the internals of a HyperLogLog, or makes it dense; for tests.",
         &[Argument::string("subcommand"), Argument::key("key")],
     )
     .of_the_system();

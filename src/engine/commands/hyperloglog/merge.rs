@@ -28,7 +28,7 @@ pub(super) const PFMERGE: Command<Handler> = Command::write("pfmerge", Group::Hy
     .doc(
         "2.8.9",
         "O(N) for N keys, with a large constant",
-        "Adds to a HyperLogLog all that was added to others.",
+        "Merges HyperLogLogs into one.",
         &[
             Argument::key("destkey"),
             Argument::new("sourcekey", ArgumentKind::Key(1)).multiple(),

@@ -74,7 +74,7 @@ pub(super) const DEBUG: Command<Handler> = Command::container("json.debug", Grou
     .doc(
         "1.0.0",
         "Depends on the subcommand.",
-        "Facts about how JSON values are stored.",
+        "Inspects how JSON values are stored.",
         &[],
     )
     .subcommands(&[

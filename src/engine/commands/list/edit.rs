@@ -21,7 +21,7 @@ pub(super) const LSET: Command<Handler> = Command::write("lset", Group::List, ls
     .doc(
         "1.0.0",
         "O(log(N)) in the parts that the list is stored in",
-        "Puts another element at an index.",
+        "Replaces the element at an index.",
         &[
             Argument::key("key"),
             Argument::integer("index"),
@@ -36,7 +36,7 @@ pub(super) const LINSERT: Command<Handler> = Command::write("linsert", Group::Li
     .doc(
         "2.2.0",
         "O(N) in the elements before the pivot",
-        "Adds an element beside another one.",
+        "Inserts an element before or after another.",
         &[
             Argument::key("key"),
             Argument::one_of(
@@ -57,7 +57,7 @@ pub(super) const LREM: Command<Handler> = Command::write("lrem", Group::List, lr
     .doc(
         "1.0.0",
         "O(N) in the size of the list",
-        "Removes elements that are equal to one, and the list with its last one.",
+        "Removes the elements that equal a value. Deletes the list if it becomes empty.",
         &[
             Argument::key("key"),
             Argument::integer("count"),

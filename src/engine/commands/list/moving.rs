@@ -42,18 +42,21 @@ pub(super) const LMOVE: Command<Handler> = Command::write("lmove", Group::List, 
         &[SOURCE, DESTINATION, FROM, TO],
     );
 
-pub(super) const BRPOPLPUSH: Command<Handler> =
-    Command::write("brpoplpush", Group::List, brpoplpush)
-        .arity(Exactly(4))
-        .flags(Flags::DENY_OOM.with(Flags::NO_SCRIPT).with(Flags::BLOCKING))
-        .keys(KEYS)
-        .doc(
-            "2.2.0",
-            "O(1)",
-            "Moves the back element of a list to the front of another, or waits for one.",
-            &[SOURCE, DESTINATION, Argument::double("timeout")],
-        )
-        .deprecated("6.2.0", "`BLMOVE` with the `RIGHT` and `LEFT` arguments");
+pub(super) const BRPOPLPUSH: Command<Handler> = Command::write(
+    "brpoplpush",
+    Group::List,
+    brpoplpush,
+)
+.arity(Exactly(4))
+.flags(Flags::DENY_OOM.with(Flags::NO_SCRIPT).with(Flags::BLOCKING))
+.keys(KEYS)
+.doc(
+    "2.2.0",
+    "O(1)",
+    "Moves the back element of a list to the front of another, or blocks until there is one.",
+    &[SOURCE, DESTINATION, Argument::double("timeout")],
+)
+.deprecated("6.2.0", "`BLMOVE` with the `RIGHT` and `LEFT` arguments");
 
 pub(super) const BLMOVE: Command<Handler> = Command::write("blmove", Group::List, blmove)
     .arity(Exactly(6))
@@ -62,7 +65,7 @@ pub(super) const BLMOVE: Command<Handler> = Command::write("blmove", Group::List
     .doc(
         "6.2.0",
         "O(1)",
-        "Moves an element from an end of a list to an end of another, or waits for one.",
+        "Moves an element from an end of a list to an end of another, or blocks until there is one.",
         &[SOURCE, DESTINATION, FROM, TO, Argument::double("timeout")],
     );
 

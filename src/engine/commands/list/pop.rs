@@ -31,7 +31,7 @@ pub(super) const LPOP: Command<Handler> = Command::write("lpop", Group::List, lp
     .doc(
         "1.0.0",
         "O(N) in the elements returned",
-        "Takes elements from the front of a list, and the list with its last one.",
+        "Pops elements from the front of a list. Deletes the list if it becomes empty.",
         KEY_AND_COUNT,
     );
 
@@ -42,7 +42,7 @@ pub(super) const RPOP: Command<Handler> = Command::write("rpop", Group::List, rp
     .doc(
         "1.0.0",
         "O(N) in the elements returned",
-        "Takes elements from the back of a list, and the list with its last one.",
+        "Pops elements from the back of a list. Deletes the list if it becomes empty.",
         KEY_AND_COUNT,
     );
 
@@ -52,7 +52,7 @@ pub(super) const LMPOP: Command<Handler> = Command::write("lmpop", Group::List, 
     .doc(
         "7.0.0",
         "O(N+M) in the keys and the elements returned",
-        "Takes elements from the first of several lists that has any.",
+        "Pops elements from the first non-empty list.",
         &[
             Argument::integer("numkeys"),
             Argument::key("key").multiple(),
@@ -68,7 +68,7 @@ pub(super) const BLPOP: Command<Handler> = Command::write("blpop", Group::List, 
     .doc(
         "2.0.0",
         "O(N) in the keys",
-        "Takes the front element of the first list that has one, or waits for one.",
+        "Pops the front element of the first non-empty list, or blocks until there is one.",
         KEYS_AND_TIMEOUT,
     );
 
@@ -79,7 +79,7 @@ pub(super) const BRPOP: Command<Handler> = Command::write("brpop", Group::List, 
     .doc(
         "2.0.0",
         "O(N) in the keys",
-        "Takes the back element of the first list that has one, or waits for one.",
+        "Pops the back element of the first non-empty list, or blocks until there is one.",
         KEYS_AND_TIMEOUT,
     );
 
@@ -90,7 +90,7 @@ pub(super) const BLMPOP: Command<Handler> = Command::write("blmpop", Group::List
     .doc(
         "7.0.0",
         "O(N+M) in the keys and the elements returned",
-        "Takes elements from the first of several lists that has any, or waits for some.",
+        "Pops elements from the first non-empty list, or blocks until there are any.",
         &[
             Argument::double("timeout"),
             Argument::integer("numkeys"),

@@ -48,7 +48,7 @@ pub(super) const LPUSHX: Command<Handler> = Command::write("lpushx", Group::List
     .doc(
         "2.2.0",
         COST,
-        "Adds elements at the front of a list that is there already.",
+        "Adds elements at the front of a list only if it exists.",
         KEY_AND_ELEMENTS,
     );
 
@@ -60,7 +60,7 @@ pub(super) const RPUSHX: Command<Handler> = Command::write("rpushx", Group::List
     .doc(
         "2.2.0",
         COST,
-        "Adds elements at the back of a list that is there already.",
+        "Adds elements at the back of a list only if it exists.",
         KEY_AND_ELEMENTS,
     );
 

@@ -54,7 +54,7 @@ pub(super) const LPOS: Command<Handler> = Command::read("lpos", Group::List, lpo
     .doc(
         "6.0.6",
         "O(N) in the elements compared",
-        "Returns the indexes at which an element stands.",
+        "Returns the indexes of matching elements.",
         &[
             Argument::key("key"),
             Argument::string("element"),

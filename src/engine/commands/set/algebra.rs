@@ -31,7 +31,7 @@ pub(super) const SINTER: Command<Handler> = Command::read("sinter", Group::Set, 
     .doc(
         "1.0.0",
         "O(N*M) in the smallest set and the number of sets",
-        "Returns what all of the sets have.",
+        "Returns the intersection of the sets.",
         KEYS,
     );
 
@@ -43,7 +43,7 @@ pub(super) const SINTERSTORE: Command<Handler> =
         .doc(
             "1.0.0",
             "O(N*M) in the smallest set and the number of sets",
-            "Stores what all of the sets have.",
+            "Stores the intersection of the sets.",
             STORE,
         );
 
@@ -53,7 +53,7 @@ pub(super) const SINTERCARD: Command<Handler> = Command::read("sintercard", Grou
     .doc(
         "7.0.0",
         "O(N*M) in the smallest set and the number of sets",
-        "Counts what all of the sets have.",
+        "Counts the members in the intersection of the sets.",
         &[
             Argument::integer("numkeys"),
             Argument::key("key").multiple(),
@@ -68,7 +68,7 @@ pub(super) const SUNION: Command<Handler> = Command::read("sunion", Group::Set, 
     .doc(
         "1.0.0",
         "O(N) in all members",
-        "Returns what any of the sets has.",
+        "Returns the union of the sets.",
         KEYS,
     );
 
@@ -80,7 +80,7 @@ pub(super) const SUNIONSTORE: Command<Handler> =
         .doc(
             "1.0.0",
             "O(N) in all members",
-            "Stores what any of the sets has.",
+            "Stores the union of the sets.",
             STORE,
         );
 
@@ -91,7 +91,7 @@ pub(super) const SDIFF: Command<Handler> = Command::read("sdiff", Group::Set, sd
     .doc(
         "1.0.0",
         "O(N) in all members",
-        "Returns what only the first set has.",
+        "Returns the members of the first set that are in none of the others.",
         KEYS,
     );
 
@@ -103,7 +103,7 @@ pub(super) const SDIFFSTORE: Command<Handler> =
         .doc(
             "1.0.0",
             "O(N) in all members",
-            "Stores what only the first set has.",
+            "Stores the members of the first set that are in none of the others.",
             STORE,
         );
 

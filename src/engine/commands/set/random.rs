@@ -43,7 +43,7 @@ pub(super) const SPOP: Command<Handler> = Command::write("spop", Group::Set, spo
     .doc(
         "1.0.0",
         "O(N) in the members returned",
-        "Takes members out at random.",
+        "Removes and returns random members.",
         KEY_AND_COUNT,
     );
 

@@ -19,7 +19,7 @@ pub(super) const SISMEMBER: Command<Handler> = Command::read("sismember", Group:
     .doc(
         "1.0.0",
         "O(1)",
-        "Tells whether something is a member.",
+        "Checks whether a value is a member of a set.",
         &[Argument::key("key"), Argument::string("member")],
     );
 
@@ -30,7 +30,7 @@ pub(super) const SMISMEMBER: Command<Handler> = Command::read("smismember", Grou
     .doc(
         "6.2.0",
         "O(N) in the members asked for",
-        "Tells for each of several whether it is a member.",
+        "Checks which of several values are members of a set.",
         &[Argument::key("key"), Argument::string("member").multiple()],
     );
 
@@ -63,7 +63,7 @@ pub(super) const SSCAN: Command<Handler> = Command::read("sscan", Group::Set, ss
     .doc(
         "2.8.0",
         "O(1) for each call, O(N) for all of them",
-        "Walks the members piece by piece.",
+        "Iterates over the members with a cursor.",
         &[
             Argument::key("key"),
             Argument::integer("cursor"),

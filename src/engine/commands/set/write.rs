@@ -32,7 +32,7 @@ pub(super) const SREM: Command<Handler> = Command::write("srem", Group::Set, sre
     .doc(
         "1.0.0",
         "O(N) in the members to remove",
-        "Removes members, and the set with its last one.",
+        "Removes members. Deletes the set if it becomes empty.",
         KEY_AND_MEMBERS,
     );
 

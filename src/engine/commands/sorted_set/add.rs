@@ -52,7 +52,7 @@ pub(super) const ZINCRBY: Command<Handler> = Command::write("zincrby", Group::So
     .doc(
         "1.2.0",
         "O(log(N))",
-        "Adds to the score of a member, which starts from zero.",
+        "Adds to the score of a member. A missing value counts as zero.",
         &[
             Argument::key("key"),
             Argument::integer("increment"),

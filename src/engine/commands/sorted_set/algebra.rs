@@ -51,7 +51,7 @@ pub(super) const ZUNION: Command<Handler> = Command::read("zunion", Group::Sorte
     .doc(
         "6.2.0",
         UNION_COST,
-        "Returns what any of the sets has.",
+        "Returns the union of the sets.",
         &[NUMKEYS, KEYS, WEIGHTS, AGGREGATE, WITH_SCORES],
     );
 
@@ -63,7 +63,7 @@ pub(super) const ZUNIONSTORE: Command<Handler> =
         .doc(
             "2.0.0",
             UNION_COST,
-            "Stores what any of the sets has.",
+            "Stores the union of the sets.",
             &[DESTINATION, NUMKEYS, STORE_KEYS, WEIGHTS, AGGREGATE],
         );
 
@@ -73,7 +73,7 @@ pub(super) const ZINTER: Command<Handler> = Command::read("zinter", Group::Sorte
     .doc(
         "6.2.0",
         INTER_COST,
-        "Returns what all of the sets have.",
+        "Returns the intersection of the sets.",
         &[NUMKEYS, KEYS, WEIGHTS, AGGREGATE, WITH_SCORES],
     );
 
@@ -85,7 +85,7 @@ pub(super) const ZINTERSTORE: Command<Handler> =
         .doc(
             "2.0.0",
             INTER_COST,
-            "Stores what all of the sets have.",
+            "Stores the intersection of the sets.",
             &[DESTINATION, NUMKEYS, STORE_KEYS, WEIGHTS, AGGREGATE],
         );
 
@@ -96,7 +96,7 @@ pub(super) const ZINTERCARD: Command<Handler> =
         .doc(
             "7.0.0",
             "O(N*K) in the smallest set and the sets",
-            "Counts what all of the sets have.",
+            "Counts the members in the intersection of the sets.",
             &[
                 NUMKEYS,
                 KEYS,
@@ -110,7 +110,7 @@ pub(super) const ZDIFF: Command<Handler> = Command::read("zdiff", Group::SortedS
     .doc(
         "6.2.0",
         DIFF_COST,
-        "Returns what only the first set has.",
+        "Returns the members of the first set that are in none of the others.",
         &[NUMKEYS, KEYS, WITH_SCORES],
     );
 
@@ -122,7 +122,7 @@ pub(super) const ZDIFFSTORE: Command<Handler> =
         .doc(
             "6.2.0",
             DIFF_COST,
-            "Stores what only the first set has.",
+            "Stores the members of the first set that are in none of the others.",
             &[DESTINATION, NUMKEYS, STORE_KEYS],
         );
 

@@ -33,7 +33,7 @@ pub(super) const ZPOPMIN: Command<Handler> = Command::write("zpopmin", Group::So
     .doc(
         "5.0.0",
         COST,
-        "Takes the members with the lowest scores.",
+        "Pops the members with the lowest scores.",
         KEY_AND_COUNT,
     );
 
@@ -44,7 +44,7 @@ pub(super) const ZPOPMAX: Command<Handler> = Command::write("zpopmax", Group::So
     .doc(
         "5.0.0",
         COST,
-        "Takes the members with the highest scores.",
+        "Pops the members with the highest scores.",
         KEY_AND_COUNT,
     );
 
@@ -54,7 +54,7 @@ pub(super) const ZMPOP: Command<Handler> = Command::write("zmpop", Group::Sorted
     .doc(
         "7.0.0",
         SEVERAL_COST,
-        "Takes members from the first of several sets that has any.",
+        "Pops members from the first non-empty set.",
         &[
             Argument::integer("numkeys"),
             Argument::key("key").multiple(),
@@ -75,7 +75,7 @@ pub(super) const BZPOPMIN: Command<Handler> = Command::write(
 .doc(
     "5.0.0",
     "O(log(N))",
-    "Takes the member with the lowest score of the first set that has any, or waits for one.",
+    "Pops the member with the lowest score of the first non-empty set, or blocks until there is one.",
     KEYS_AND_TIMEOUT,
 );
 
@@ -91,7 +91,7 @@ pub(super) const BZPOPMAX: Command<Handler> = Command::write(
 .doc(
     "5.0.0",
     "O(log(N))",
-    "Takes the member with the highest score of the first set that has any, or waits for one.",
+    "Pops the member with the highest score of the first non-empty set, or blocks until there is one.",
     KEYS_AND_TIMEOUT,
 );
 
@@ -102,7 +102,7 @@ pub(super) const BZMPOP: Command<Handler> = Command::write("bzmpop", Group::Sort
     .doc(
         "7.0.0",
         SEVERAL_COST,
-        "Takes members from the first of several sets that has any, or waits for some.",
+        "Pops members from the first non-empty set, or blocks until there are any.",
         &[
             Argument::double("timeout"),
             Argument::integer("numkeys"),

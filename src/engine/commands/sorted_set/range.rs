@@ -131,7 +131,7 @@ pub(super) const ZRANGEBYLEX: Command<Handler> =
         .doc(
             "2.8.9",
             COST,
-            "Returns a range of members between two members.",
+            "Returns the members in a lexicographical range.",
             &[KEY, Argument::string("min"), Argument::string("max"), LIMIT],
         )
         .deprecated("6.2.0", "`ZRANGE` with the `BYLEX` argument");
@@ -143,7 +143,7 @@ pub(super) const ZREVRANGEBYLEX: Command<Handler> =
         .doc(
             "2.8.9",
             COST,
-            "Returns a range of members between two members, from the greatest down.",
+            "Returns a range of members in reverse lexicographical order.",
             &[KEY, Argument::string("max"), Argument::string("min"), LIMIT],
         )
         .deprecated("6.2.0", "`ZRANGE` with the `REV` and `BYLEX` arguments");

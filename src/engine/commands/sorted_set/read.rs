@@ -54,7 +54,7 @@ pub(super) const ZLEXCOUNT: Command<Handler> =
         .doc(
             "2.8.9",
             "O(log(N))",
-            "Counts the members between two members.",
+            "Counts the members in a lexicographical range.",
             &[
                 Argument::key("key"),
                 Argument::string("min"),
@@ -108,7 +108,7 @@ pub(super) const ZSCAN: Command<Handler> = Command::read("zscan", Group::SortedS
     .doc(
         "2.8.0",
         "O(1) for each call, O(N) for all of them",
-        "Walks the members and their scores piece by piece.",
+        "Iterates over the members and their scores with a cursor.",
         &[
             Argument::key("key"),
             Argument::integer("cursor"),

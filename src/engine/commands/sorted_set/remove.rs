@@ -26,7 +26,7 @@ pub(super) const ZREM: Command<Handler> = Command::write("zrem", Group::SortedSe
     .doc(
         "1.2.0",
         "O(M*log(N)) with M members to remove",
-        "Removes members, and the set with its last one.",
+        "Removes members. Deletes the set if it becomes empty.",
         &[Argument::key("key"), Argument::string("member").multiple()],
     );
 
@@ -67,7 +67,7 @@ pub(super) const ZREMRANGEBYLEX: Command<Handler> =
         .doc(
             "2.8.9",
             COST,
-            "Removes a range of members between two members.",
+            "Removes the members in a lexicographical range.",
             &[
                 Argument::key("key"),
                 Argument::string("min"),

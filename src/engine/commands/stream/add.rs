@@ -57,7 +57,7 @@ pub(super) const XTRIM: Command<Handler> = Command::write("xtrim", Group::Stream
     .doc(
         "5.0.0",
         "O(N) with N entries trimmed",
-        "Takes entries from the front of a stream.",
+        "Trims the oldest entries of a stream.",
         &[
             Argument::key("key"),
             Argument::block("trim", trimming::ARGUMENTS_OF_XTRIM),

@@ -33,7 +33,7 @@ pub(super) const XCLAIM: Command<Handler> =
         .doc(
             "5.0.0",
             "O(log(N)) for each entry, with N entries pending",
-            "Gives pending entries of a group to a consumer, by their ids.",
+            "Transfers pending entries of a group to a consumer, by their ids.",
             &[
                 KEY,
                 GROUP,
@@ -60,7 +60,7 @@ pub(super) const XAUTOCLAIM: Command<Handler> =
         .doc(
             "6.2.0",
             "O(1) if COUNT is small",
-            "Gives pending entries of a group to a consumer, as a walk comes to them.",
+            "Transfers pending entries of a group to a consumer, scanning from a cursor.",
             &[
                 KEY,
                 GROUP,

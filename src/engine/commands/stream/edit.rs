@@ -34,7 +34,7 @@ pub(super) const XSETID: Command<Handler> =
         .doc(
             "5.0.0",
             "O(1)",
-            "Sets what a stream remembers of entries that are gone.",
+            "Sets a stream's last id, count of added entries and highest deleted id.",
             &[
                 Argument::key("key"),
                 Argument::string("last-id"),

@@ -32,7 +32,7 @@ pub(super) const XGROUP: Command<Handler> = Command::container("xgroup", Command
     .doc(
         "5.0.0",
         "Depends on the subcommand.",
-        "Makes and removes consumer groups of streams.",
+        "Manages consumer groups of streams.",
         &[],
     )
     .subcommands(&[CREATE, SETID, DESTROY, CREATECONSUMER, DELCONSUMER, HELP]);
@@ -44,7 +44,7 @@ const CREATE: Command<Handler> = Command::write("create", CommandGroup::Stream, 
     .doc(
         "5.0.0",
         "O(1)",
-        "Makes a consumer group.",
+        "Creates a consumer group.",
         &[
             KEY,
             GROUP,
@@ -86,7 +86,7 @@ const CREATECONSUMER: Command<Handler> = Command::write(
 .doc(
     "6.2.0",
     "O(1)",
-    "Makes a consumer in a group.",
+    "Creates a consumer in a group.",
     &[KEY, GROUP, CONSUMER],
 );
 
@@ -97,14 +97,14 @@ const DELCONSUMER: Command<Handler> =
         .doc(
             "5.0.0",
             "O(N) with N entries pending",
-            "Removes a consumer from a group, with what it has not acknowledged.",
+            "Removes a consumer from a group, with its pending entries.",
             &[KEY, GROUP, CONSUMER],
         );
 
 const HELP: Command<Handler> = Command::new("help", CommandGroup::Stream, Handler::Read(help))
     .arity(Exactly(2))
     .flags(Flags::LOADING.with(Flags::STALE))
-    .doc("5.0.0", "O(1)", "Explains the subcommands.", &[]);
+    .doc("5.0.0", "O(1)", "Lists the subcommands.", &[]);
 
 /// The arguments of CREATE and SETID.
 struct Options<'a> {

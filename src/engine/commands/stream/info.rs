@@ -20,7 +20,7 @@ pub(super) const XINFO: Command<Handler> = Command::container("xinfo", CommandGr
     .doc(
         "5.0.0",
         "Depends on the subcommand.",
-        "Facts about streams, their groups and consumers.",
+        "Inspects streams, their groups and consumers.",
         &[],
     )
     .subcommands(&[STREAM, GROUPS, CONSUMERS, HELP]);
@@ -31,7 +31,7 @@ const STREAM: Command<Handler> = Command::read("stream", CommandGroup::Stream, s
     .doc(
         "5.0.0",
         "O(1)",
-        "Returns facts about a stream.",
+        "Returns information about a stream.",
         &[
             KEY,
             Argument::block(
@@ -49,7 +49,7 @@ const GROUPS: Command<Handler> = Command::read("groups", CommandGroup::Stream, g
     .doc(
         "5.0.0",
         "O(N) in the groups",
-        "Returns facts about the groups of a stream.",
+        "Returns information about the groups of a stream.",
         &[KEY],
     );
 
@@ -61,14 +61,14 @@ const CONSUMERS: Command<Handler> = Command::read("consumers", CommandGroup::Str
     .doc(
         "5.0.0",
         "O(N) in the consumers",
-        "Returns facts about the consumers of a group.",
+        "Returns information about the consumers of a group.",
         &[KEY, Argument::string("groupname")],
     );
 
 const HELP: Command<Handler> = Command::new("help", CommandGroup::Stream, Handler::Read(help))
     .arity(Exactly(2))
     .flags(Flags::LOADING.with(Flags::STALE))
-    .doc("5.0.0", "O(1)", "Explains the subcommands.", &[]);
+    .doc("5.0.0", "O(1)", "Lists the subcommands.", &[]);
 
 fn find<'a>(
     context: &ReadContext<'a>,

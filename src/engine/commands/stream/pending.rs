@@ -37,7 +37,7 @@ pub(super) const XPENDING: Command<Handler> =
         .doc(
             "5.0.0",
             "O(N) with N entries returned, or consumers without a range",
-            "Returns what consumers of a group have not acknowledged.",
+            "Returns the pending entries of a consumer group.",
             &[
                 Argument::key("key"),
                 Argument::string("group"),

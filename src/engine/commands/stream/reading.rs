@@ -41,7 +41,7 @@ pub(super) const XREAD: Command<Handler> =
         .doc(
             "5.0.0",
             "O(M) with M entries returned",
-            "Returns entries of streams after ids, or waits for some.",
+            "Returns entries of streams after ids, or blocks until there are any.",
             &[COUNT, BLOCK, STREAMS],
         );
 
@@ -54,7 +54,7 @@ pub(super) const XREADGROUP: Command<Handler> =
         .doc(
             "5.0.0",
             "O(M) with M entries returned",
-            "Returns entries of streams that no other consumer of a group got, or waits for some.",
+            "Returns entries of streams for a consumer of a group, or blocks until there are any.",
             &[
                 Argument::block(
                     "group_consumer",

@@ -22,7 +22,7 @@ pub(super) const INCR: Command<Handler> = Command::write("incr", Group::String, 
     .doc(
         "1.0.0",
         "O(1)",
-        "Adds one to the whole number at a key, which starts from zero.",
+        "Increments the integer at a key by one. A missing value counts as zero.",
         &[Argument::key("key")],
     );
 
@@ -34,7 +34,7 @@ pub(super) const DECR: Command<Handler> = Command::write("decr", Group::String, 
     .doc(
         "1.0.0",
         "O(1)",
-        "Takes one from the whole number at a key, which starts from zero.",
+        "Decrements the integer at a key by one. A missing value counts as zero.",
         &[Argument::key("key")],
     );
 
@@ -46,7 +46,7 @@ pub(super) const INCRBY: Command<Handler> = Command::write("incrby", Group::Stri
     .doc(
         "1.0.0",
         "O(1)",
-        "Adds to the whole number at a key, which starts from zero.",
+        "Adds to the integer at a key. A missing value counts as zero.",
         &[Argument::key("key"), Argument::integer("increment")],
     );
 
@@ -58,7 +58,7 @@ pub(super) const DECRBY: Command<Handler> = Command::write("decrby", Group::Stri
     .doc(
         "1.0.0",
         "O(1)",
-        "Takes from the whole number at a key, which starts from zero.",
+        "Subtracts from the integer at a key. A missing value counts as zero.",
         &[Argument::key("key"), Argument::integer("decrement")],
     );
 
@@ -71,7 +71,7 @@ pub(super) const INCRBYFLOAT: Command<Handler> =
         .doc(
             "2.6.0",
             "O(1)",
-            "Adds to the floating point number at a key, which starts from zero.",
+            "Adds to the floating point number at a key. A missing value counts as zero.",
             &[Argument::key("key"), Argument::double("increment")],
         );
 

@@ -53,7 +53,7 @@ pub(super) const APPEND: Command<Handler> = Command::write("append", Group::Stri
     .doc(
         "2.0.0",
         "O(1) on average, as room is reserved ahead",
-        "Appends to a string, which is created when it is not there; returns its length.",
+        "Appends to a string, creating it if needed; returns its length.",
         &[Argument::key("key"), Argument::string("value")],
     );
 
@@ -64,7 +64,7 @@ pub(super) const SETRANGE: Command<Handler> = Command::write("setrange", Group::
     .doc(
         "2.2.0",
         "O(M) where M is the number of bytes written",
-        "Overwrites a part of a string from an offset on, with zeros up to there; returns its length.",
+        "Overwrites a part of a string from an offset on, padding with zero bytes; returns its length.",
         &[
             Argument::key("key"),
             Argument::integer("offset"),

@@ -17,7 +17,7 @@ pub(super) const LCS: Command<Handler> = Command::read("lcs", Group::String, lcs
     .doc(
         "7.0.0",
         "O(N*M) where N and M are the lengths of the strings",
-        "Returns the longest common subsequence of two strings, its length, or where it stands in them.",
+        "Returns the longest common subsequence of two strings, its length, or its positions.",
         &[
             Argument::key("key1"),
             Argument::key("key2"),

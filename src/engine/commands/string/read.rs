@@ -30,7 +30,7 @@ pub(super) const MGET: Command<Handler> = Command::read("mget", Group::String, m
     .doc(
         "1.0.0",
         "O(N) where N is the number of keys",
-        "Returns the strings at several keys, in one instant.",
+        "Returns the strings at several keys atomically.",
         &[Argument::key("key").multiple()],
     );
 

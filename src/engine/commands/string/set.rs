@@ -41,7 +41,7 @@ pub(super) const SET: Command<Handler> = Command::write("set", Group::String, se
     .doc(
         "1.0.0",
         "O(1)",
-        "Sets a key to a string, whatever was there; may ask for a condition, a time to live, the old string.",
+        "Sets a key to a string, with an optional condition and TTL. Can return the old value.",
         &[
             Argument::key("key"),
             Argument::string("value"),
@@ -59,7 +59,7 @@ pub(super) const SETNX: Command<Handler> = Command::write("setnx", Group::String
     .doc(
         "1.0.0",
         "O(1)",
-        "Sets a key to a string if the key is not there.",
+        "Sets a key to a string if the key does not exist.",
         &[Argument::key("key"), Argument::string("value")],
     );
 
@@ -70,7 +70,7 @@ pub(super) const SETEX: Command<Handler> = Command::write("setex", Group::String
     .doc(
         "2.0.0",
         "O(1)",
-        "Sets a key to a string that lives for some seconds.",
+        "Sets a key to a string with a TTL in seconds.",
         &[
             Argument::key("key"),
             Argument::integer("seconds"),
@@ -85,7 +85,7 @@ pub(super) const PSETEX: Command<Handler> = Command::write("psetex", Group::Stri
     .doc(
         "2.6.0",
         "O(1)",
-        "Sets a key to a string that lives for some milliseconds.",
+        "Sets a key to a string with a TTL in milliseconds.",
         &[
             Argument::key("key"),
             Argument::integer("milliseconds"),
@@ -101,7 +101,7 @@ pub(super) const GETSET: Command<Handler> = Command::write("getset", Group::Stri
     .doc(
         "1.0.0",
         "O(1)",
-        "Sets a key to a string and returns the string before.",
+        "Sets a key to a string and returns the old value.",
         &[Argument::key("key"), Argument::string("value")],
     )
     .deprecated("6.2.0", "`SET` with the `!GET` argument");
@@ -117,7 +117,7 @@ pub(super) const MSET: Command<Handler> = Command::write("mset", Group::String, 
     .doc(
         "1.0.1",
         "O(N) where N is the number of keys",
-        "Sets several keys to strings, in one instant.",
+        "Sets several keys to strings atomically.",
         KEYS_AND_VALUES,
     );
 
@@ -129,7 +129,7 @@ pub(super) const MSETNX: Command<Handler> = Command::write("msetnx", Group::Stri
     .doc(
         "1.0.1",
         "O(N) where N is the number of keys",
-        "Sets several keys to strings if none of them is there.",
+        "Sets several keys to strings if none of them exists.",
         KEYS_AND_VALUES,
     );
 

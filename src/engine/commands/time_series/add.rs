@@ -31,7 +31,7 @@ pub(super) const ADD: Command<Handler> = Command::write("ts.add", Group::Module,
     .doc(
         "1.0.0",
         "O(M) where M is the number of rules, O(N) for a sample that is not the latest",
-        "Adds a sample to a time series, which is made if there is none.",
+        "Adds a sample to a time series, creating it if needed.",
         &[
             Argument::key("key"),
             Argument::string("timestamp"),

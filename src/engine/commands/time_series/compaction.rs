@@ -28,7 +28,7 @@ pub(super) const CREATERULE: Command<Handler> =
         .doc(
             "1.0.0",
             "O(1)",
-            "Makes a series of the buckets of another from now on.",
+            "Creates a compaction rule from one time series to another.",
             &[
                 Argument::key("sourceKey"),
                 Argument::new("destKey", ArgumentKind::Key(1)),
@@ -52,7 +52,7 @@ pub(super) const DELETERULE: Command<Handler> =
         .doc(
             "1.0.0",
             "O(1)",
-            "Ends the making of one series of another.",
+            "Deletes a compaction rule.",
             &[Argument::key("sourceKey"), Argument::key("destKey")],
         );
 

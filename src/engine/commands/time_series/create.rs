@@ -24,7 +24,7 @@ pub(super) const CREATE: Command<Handler> = Command::write("ts.create", Group::M
     .doc(
         "1.0.0",
         "O(1)",
-        "Makes a time series.",
+        "Creates a time series.",
         &[
             Argument::key("key"),
             RETENTION,

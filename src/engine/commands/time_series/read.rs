@@ -35,7 +35,7 @@ pub(super) const INFO: Command<Handler> = Command::read("ts.info", Group::Module
     .doc(
         "1.0.0",
         "O(1)",
-        "Returns facts of a time series.",
+        "Returns information about a time series.",
         &[
             Argument::key("key"),
             Argument::word("debug", "DEBUG").optional(),

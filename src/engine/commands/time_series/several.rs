@@ -47,7 +47,7 @@ pub(super) const MRANGE: Command<Handler> = Command::read("ts.mrange", Group::Mo
     .doc(
         "1.0.0",
         COMPLEXITY,
-        "Returns the samples of the time series with some labels between two times.",
+        "Returns the samples of the time series that match label filters, within a time range.",
         RANGE_ARGUMENTS,
     );
 
@@ -60,7 +60,7 @@ pub(super) const MREVRANGE: Command<Handler> =
         .doc(
             "1.4.0",
             COMPLEXITY,
-            "Returns the samples of the time series with some labels, the latest first.",
+            "Returns the samples of the time series that match label filters, the latest first.",
             RANGE_ARGUMENTS,
         );
 
@@ -72,7 +72,7 @@ pub(super) const MGET: Command<Handler> = Command::read("ts.mget", Group::Module
     .doc(
         "1.0.0",
         "O(s) where s is the number of series",
-        "Returns the latest samples of the time series with some labels.",
+        "Returns the latest samples of the time series that match label filters.",
         &[LATEST, SHOWN, FILTER],
     );
 
@@ -85,7 +85,7 @@ pub(super) const QUERYINDEX: Command<Handler> =
         .doc(
             "1.0.0",
             "O(s) where s is the number of series",
-            "Returns the names of the time series with some labels.",
+            "Returns the names of the time series that match label filters.",
             &[Argument::string("filterExpr").multiple()],
         );
 
