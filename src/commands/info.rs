@@ -1,6 +1,7 @@
 //! The INFO command. `sections` selects the sections, and the other submodules write them.
 
 pub(crate) mod activity;
+mod changes;
 pub(crate) mod counters;
 mod history;
 pub(crate) mod leader_counts;

@@ -3,6 +3,7 @@
 
 pub mod acl;
 mod atomic;
+mod changes;
 pub mod client;
 mod cluster;
 pub mod command;
@@ -68,6 +69,7 @@ pub const FAMILIES: &[&[Command<ServerHandler>]] = &[
     transactions::COMMANDS,
     atomic::COMMANDS,
     once::COMMANDS,
+    changes::COMMANDS,
     cluster::COMMANDS,
     shard::COMMANDS,
 ];

@@ -201,7 +201,7 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
         "IMPORT <path> [FLUSH|REPLACE]",
         "    Imports such a backup, or the dumps of a Redis Cluster, into all shards.",
         "EACH <command> [<argument> ...]",
-        "    Runs an ACL, FUNCTION, SCRIPT or CONFIG command on every shard.",
+        "    Runs an ACL, FUNCTION, SCRIPT, CONFIG or CHANGES command on every shard.",
         "FORGET <shard> [...] DATALOSS",
         "    Gives up shards that are gone for good, and takes their slots without their keys.",
         "CLAIM <first> <last> DATALOSS",

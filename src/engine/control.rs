@@ -3,6 +3,7 @@
 //! Replay applies them here. Anything that treats effects as Redis commands, such as the stream to
 //! a Redis replica, must skip those that [`is_control`] accepts.
 
+use crate::changes::Rules;
 use crate::clock::ClockRecord;
 use crate::comparison;
 use crate::effects::Effects;
@@ -32,6 +33,8 @@ pub const SLOTS: &[u8] = b"HOLDFAST.SLOTS";
 pub const MOVE: &[u8] = b"HOLDFAST.MOVE";
 /// Adds a [`ClockRecord`]. Since format level 4.
 pub const CLOCK: &[u8] = b"HOLDFAST.CLOCK";
+/// Replaces the [`Rules`] of change streams. Since format level 4.
+pub const CHANGES: &[u8] = b"HOLDFAST.CHANGES";
 
 const NAMES: &[&[u8]] = &[
     comparison::EFFECT,
@@ -44,6 +47,7 @@ const NAMES: &[&[u8]] = &[
     SLOTS,
     MOVE,
     CLOCK,
+    CHANGES,
 ];
 
 /// Whether an effect, given as its name and arguments, is a control effect.
@@ -80,6 +84,7 @@ pub(crate) fn check(words: &[&[u8]]) -> Result<(), ReplayError> {
         [SLOTS, arguments @ ..] => slots_of(arguments).map(drop),
         [MOVE, arguments @ ..] => step_of(arguments).map(drop),
         [CLOCK, arguments @ ..] => clock_of(arguments).map(drop),
+        [CHANGES, arguments @ ..] => rules_of(arguments).map(drop),
         _ => Ok(()),
     }
 }
@@ -102,6 +107,7 @@ pub(crate) fn apply(
             moves::apply(keyspace, step, open);
         }
         [CLOCK, arguments @ ..] => keyspace.clock_records.apply(clock_of(arguments)?),
+        [CHANGES, arguments @ ..] => keyspace.change_rules = rules_of(arguments)?,
         _ => {}
     }
     Ok(())
@@ -135,6 +141,10 @@ fn slots_of(arguments: &[&[u8]]) -> Result<SlotMap, ReplayError> {
 
 fn clock_of(arguments: &[&[u8]]) -> Result<ClockRecord, ReplayError> {
     state_of(CLOCK, arguments, ClockRecord::parse)
+}
+
+fn rules_of(arguments: &[&[u8]]) -> Result<Rules, ReplayError> {
+    state_of(CHANGES, arguments, Rules::decode)
 }
 
 fn step_of(arguments: &[&[u8]]) -> Result<(Step, OpenMove), ReplayError> {

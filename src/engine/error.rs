@@ -3,6 +3,7 @@
 
 mod admin;
 mod atomic;
+mod changes;
 mod cluster;
 mod data;
 mod eight;
@@ -15,6 +16,7 @@ use thiserror::Error;
 
 pub use admin::AdminError;
 pub use atomic::AtomicError;
+pub(crate) use changes::ChangesError;
 pub use cluster::ClusterError;
 pub use data::DataError;
 pub use json::JsonError;

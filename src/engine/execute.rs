@@ -155,7 +155,8 @@ impl Engine<'_> {
     fn settle_unseen(&mut self) {
         for unseen in self.keyspace.observed.take_unseen() {
             match unseen {
-                Unseen::Expired(_) if self.keyspace.hides_only => {}
+                Unseen::Expired(_)
+                    if self.keyspace.hides_only || !self.keyspace.has_room_for_expiry() => {}
                 Unseen::Expired(met) => {
                     let key = self.keyspace.key(&met.key);
                     // The command may have stored a new value there since (SORT with STORE).

@@ -12,6 +12,7 @@
 //! | `access`, `evict`, `expiry` | LRU and LFU clocks, eviction and expiry |
 //! | `capture`, `replacement` | taking a snapshot, and installing one |
 //! | `undo` | taking back the changes of a transaction or script |
+//! | `change_capture` | noting changes for change streams |
 //! | `discarded` | removed data that another thread frees |
 //! | `staging` | keys that leave or arrive with their hash slots |
 //! | `series_index` | the label index of time series |
@@ -19,6 +20,7 @@
 
 mod access;
 mod capture;
+mod change_capture;
 mod changed;
 mod counts;
 mod database;
@@ -59,6 +61,7 @@ use capture::Capture;
 use database::Database;
 use undo::UndoLog;
 
+use crate::changes::{Pending, Rules};
 use crate::clock::ClockRecords;
 use crate::error::CommandError;
 use crate::hashing::HashSeed;
@@ -181,6 +184,9 @@ pub struct Keyspace {
     pub scripts: ScriptStore,
     /// ACL users.
     pub users: UserStore,
+    /// The rules of change streams.
+    pub change_rules: Rules,
+    pub(crate) pending_changes: Pending,
     /// The replicated settings.
     pub settings: SettingStore,
     /// The state of a cluster's import or REPLICAOF, if it ever had one.
@@ -236,6 +242,8 @@ impl Keyspace {
             stats: KeyspaceStats::default(),
             scripts: ScriptStore::default(),
             users: UserStore::default(),
+            change_rules: Rules::default(),
+            pending_changes: Pending::default(),
             settings: SettingStore::default(),
             source: None,
             slots: None,
@@ -515,10 +523,10 @@ impl Keyspace {
 
     // ---- changing ------------------------------------------------------------------------------
 
-    /// Every change of a key passes here first, for a running snapshot and the undo log.
+    /// Every change of a key passes here first, for a running snapshot, the undo log and change streams.
     #[inline(always)] // So that `part` is built only on the rare path.
     fn before_change(&mut self, index: DatabaseIndex, key: Key<'_>, part: Part<'_, '_>) {
-        if self.capture.is_some() | self.undo_log.is_some() {
+        if self.capture.is_some() | self.undo_log.is_some() | !self.change_rules.is_empty() {
             self.save_before_change(index, key, part);
         }
     }
@@ -526,6 +534,7 @@ impl Keyspace {
     #[cold]
     fn save_before_change(&mut self, index: DatabaseIndex, key: Key<'_>, part: Part<'_, '_>) {
         self.capture_before_change(index, key);
+        self.note_change(index, key, &part);
         self.save_for_undo(index, key, part);
     }
 
@@ -679,6 +688,7 @@ impl Keyspace {
                 || Touch::of_change(self.databases[index.0 as usize].find(key), self.now_ms);
             self.interest.touch(index, key.bytes, touch);
             self.changed.note(key.bytes);
+            self.confirm_change(index, key);
         }
     }
 
@@ -738,6 +748,7 @@ impl Keyspace {
     /// Empties one database; returns how many keys it held.
     pub(crate) fn flush(&mut self, index: DatabaseIndex) -> usize {
         self.mark_databases_changed(&[index]);
+        self.capture_flush(index);
         let empty = Database::new(self.seed);
         let old = std::mem::replace(self.database_mut(index), empty);
         let count = old.len();

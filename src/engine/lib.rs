@@ -11,6 +11,7 @@
 //! | `control`, `level` | effects that are not data commands, and the format level |
 //! | `options`, `settings` | the options that handlers read, and the values that are replicated |
 //! | `clock` | the records that relate the log's time to the wall clock |
+//! | `changes` | change streams: their rules, and the entries that the leader appends |
 //! | `slots` | the replicated state of cluster mode |
 //! | `source` | the replicated state of an import or of REPLICAOF in a cluster |
 //! | `batch`, `lineage` | the batch format, and the batch chain check |
@@ -26,6 +27,7 @@
 pub mod args;
 pub mod batch;
 pub mod captured;
+pub mod changes;
 pub mod clock;
 pub mod command;
 pub mod commands;

@@ -1,6 +1,7 @@
 //! The options that handlers read. They decide what a command does on the leader, and never how an
 //! effect is replayed: a follower, or a later start, may have other values.
 
+use crate::changes;
 use crate::keyspace::{Keyspace, Mode};
 use crate::origin::JsonModule;
 use crate::values::json;
@@ -54,6 +55,8 @@ pub struct Options {
     pub json: json::Limits,
     /// `holdfast-import-json-module`, unless it is `auto`.
     pub source_json: Option<JsonModule>,
+    /// The `holdfast-changes-*` options.
+    pub changes: changes::Limits,
     /// `holdfast-dump-format`.
     pub dump_format: DumpFormat,
     /// `stream-idmp-duration` and `stream-idmp-maxsize`.
@@ -64,6 +67,9 @@ pub struct Options {
     pub set_max_listpack_value: usize,
     /// The log has no space, so PFCOUNT does not store its result.
     pub is_log_full: bool,
+    /// On a tight disk: once the pending entries of change streams have this size, a read or a
+    /// rollback leaves further expired keys in place.
+    pub expiry_entries_bytes_max: Option<usize>,
 }
 
 impl Keyspace {

@@ -20,9 +20,9 @@ pub mod transfer;
 
 use std::fmt;
 
-use crate::control;
 use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
+use crate::{changes, control};
 use members::Shards;
 use moves::OpenMove;
 use plan::Plan;
@@ -85,6 +85,7 @@ pub fn log(keyspace: &mut Keyspace, effects: &mut Effects, map: SlotMap) {
     effects.push(DatabaseIndex(0), &[control::SLOTS, text.as_bytes()]);
     keyspace.dirty.mark_slots();
     keyspace.slots = Some(map);
+    changes::follow_slots(keyspace, effects);
 }
 
 impl SlotMap {

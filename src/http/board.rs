@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use crate::report::{HistoryForecast, NotReady, Report, Resources};
+use crate::report::{ChangeStreams, HistoryForecast, NotReady, Report, Resources};
 use crate::series::{Point, Series};
 
 #[derive(Debug)]
@@ -18,6 +18,7 @@ pub(crate) struct Board {
     report: Mutex<Option<(Arc<Report>, Instant)>>,
     resources: Mutex<Option<Resources>>,
     history_forecast: Mutex<HistoryForecast>,
+    change_streams: Mutex<ChangeStreams>,
     series: Mutex<Series>,
     login_failures_count: AtomicU64,
 }
@@ -34,6 +35,7 @@ pub(crate) struct View {
     pub(crate) not_ready: Option<NotReady>,
     pub(crate) resources: Option<Resources>,
     pub(crate) history_forecast: HistoryForecast,
+    pub(crate) change_streams: ChangeStreams,
     pub(crate) started_ms: i64,
     pub(crate) now_ms: i64,
     pub(crate) login_failures_count: u64,
@@ -48,6 +50,7 @@ impl Board {
             report: Mutex::default(),
             resources: Mutex::default(),
             history_forecast: Mutex::default(),
+            change_streams: Mutex::default(),
             series: Mutex::default(),
             login_failures_count: AtomicU64::new(0),
         }
@@ -63,6 +66,10 @@ impl Board {
 
     pub(crate) fn set_history_forecast(&self, forecast: HistoryForecast) {
         *lock(&self.history_forecast) = forecast;
+    }
+
+    pub(crate) fn set_change_streams(&self, streams: ChangeStreams) {
+        *lock(&self.change_streams) = streams;
     }
 
     pub(crate) fn count_login_failure(&self) {
@@ -100,6 +107,7 @@ impl Board {
             not_ready,
             resources: *lock(&self.resources),
             history_forecast: *lock(&self.history_forecast),
+            change_streams: *lock(&self.change_streams),
             started_ms: self.started_ms,
             now_ms: wall_ms(),
             login_failures_count: self.login_failures_count.load(Ordering::Relaxed),

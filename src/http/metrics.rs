@@ -14,7 +14,8 @@ use prometheus_client::registry::Registry;
 
 use crate::board::View;
 use crate::report::{
-    Clients, Data, History, HistoryForecast, RaftState, Report, Role, Sharding, Storage,
+    ChangeStreams, Clients, Data, History, HistoryForecast, RaftState, Report, Role, Sharding,
+    Storage,
 };
 use writer::Writer;
 
@@ -50,6 +51,7 @@ impl Collector for Scrape {
         connections(out, &report.clients)?;
         commands(out, &report.clients)?;
         data(out, &report.data)?;
+        change_streams(out, &self.view.change_streams)?;
         raft(out, &report.raft)?;
         peers(out, &report.raft)?;
         writes(out, report)?;
@@ -157,6 +159,18 @@ fn data(out: &mut Writer<'_>, data: &Data) -> fmt::Result {
         "Whether keys are evicted at maxmemory.",
     )
     .is(data.evicts)
+}
+
+fn change_streams(out: &mut Writer<'_>, streams: &ChangeStreams) -> fmt::Result {
+    out.gauge("holdfast_changes_rules", "Rules of change streams.")
+        .is(streams.rules_count)?;
+    out.gauge("holdfast_changes_entries", "Entries in change streams.")
+        .is(streams.entries_count)?;
+    out.gauge(
+        "holdfast_changes_oldest_age_seconds",
+        "Age of the oldest change that waits for a consumer.",
+    )
+    .is(streams.oldest_age)
 }
 
 fn raft(out: &mut Writer<'_>, raft: &RaftState) -> fmt::Result {

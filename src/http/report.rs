@@ -328,3 +328,15 @@ pub struct Disk {
     /// Its size.
     pub size_bytes: u64,
 }
+
+/// The totals of the change streams.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct ChangeStreams {
+    /// The number of rules.
+    pub rules_count: u64,
+    /// The entries in their streams.
+    pub entries_count: u64,
+    /// The age of the oldest entry that waits for a consumer.
+    pub oldest_age: std::time::Duration,
+}

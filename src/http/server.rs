@@ -25,7 +25,7 @@ use tracing::{debug, info, warn};
 
 use crate::access::{Access, Peer};
 use crate::board::Board;
-use crate::report::{HistoryForecast, Report, Resources};
+use crate::report::{ChangeStreams, HistoryForecast, Report, Resources};
 use crate::{routes, series};
 
 /// How long a failing listener pauses.
@@ -123,6 +123,11 @@ impl HttpServer {
     /// Replaces the forecast for the history.
     pub fn set_history_forecast(&self, forecast: HistoryForecast) {
         self.board.set_history_forecast(forecast);
+    }
+
+    /// Updates the totals of the change streams.
+    pub fn set_change_streams(&self, streams: ChangeStreams) {
+        self.board.set_change_streams(streams);
     }
 
     /// Replaces the settings, from the next request on.

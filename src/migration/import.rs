@@ -34,6 +34,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use holdfast_engine::CommandError;
+use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::keyspace::DatabaseIndex;
 use thiserror::Error;
@@ -195,6 +196,7 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
     if is_unfinished(&dir) {
         info!("removing the keys of an unfinished import");
         let mut core = shared.borrow_mut();
+        changes::replace(&mut core.group.engine(), &Rules::default());
         let flushed = internal::execute(&mut core, DatabaseIndex(0), &[b"FLUSHALL"]);
         flushed.map_err(|source| ImportError::Failed {
             name: "FLUSHALL".to_owned(),
@@ -208,7 +210,13 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
     let input = Input::fetch(shared, path).await?;
     // A single node becomes no shard, so this only warns or refuses.
     identity::to_adopt(shared, input.path()).await?;
-    let (_, counts) = load_and_verify(shared, input.path(), Present::Absent).await?;
+    let (tally, counts) = load_and_verify(shared, input.path(), Present::Absent).await?;
+    tally.add_change_rules(&mut shared.borrow_mut())?;
+    completion::propagate(&mut shared.borrow_mut());
+    wait_until(shared, |core| {
+        core.group.replication().uncommitted_bytes() == 0
+    })
+    .await;
     Marker::UNFINISHED.remove(&dir).map_err(ImportError::Mark)?;
     Ok(counts)
 }

@@ -138,7 +138,9 @@ pub(crate) fn unchecked_bytes(core: &Core) -> usize {
 }
 
 fn admitted_bytes(core: &Core) -> usize {
-    core.group.replication().uncommitted_bytes() + core.process.topology().log_space.queued_bytes
+    core.group.replication().uncommitted_bytes()
+        + core.group.keyspace().pending_changes_bytes()
+        + core.process.topology().log_space.queued_bytes
 }
 
 /// Whether the admitted writes and `bytes` more fit. Asks the file system.

@@ -7,6 +7,7 @@
 //! | `exec` | the path of a command: start at `exec::dispatch` |
 //! | `connection` | reads and writes a client's socket, and closes it at a limit |
 //! | `push` | pub/sub, MONITOR, invalidations and the feed of Redis replicas |
+//! | `changes` | when change streams are filled and trimmed |
 //! | `users` | keeps the ACL users in step with the log |
 //! | `routing` | decides whether a command runs here or on the leader, and sends it there |
 //! | `tasks` | group commit, Raft events, snapshots, expiry, eviction, leadership transfer |
@@ -19,6 +20,7 @@
 //!
 //! These modules call each other, because EXEC, scripts and unblocked commands re-enter execution.
 
+pub(crate) mod changes;
 pub mod connection;
 pub mod core;
 pub mod exec;

@@ -61,6 +61,7 @@ pub(crate) async fn run(shared: Shared) {
         return;
     };
     loop {
+        http.set_change_streams(report::change_streams(&shared.borrow().group));
         http.set_history_forecast(report::history_forecast(&shared.borrow().group));
         http.publish(report::build(&mut shared.borrow_mut()));
         tokio::time::sleep(REPORT_INTERVAL).await;

@@ -149,12 +149,26 @@ pub(crate) fn is_fenced(core: &Core) -> bool {
         || core.sharding.evidence.is_in_doubt() && strangers::mistaken_for(core).is_some()
 }
 
-/// The digest of the users and the function libraries, which should be the same on all shards.
+/// The digest of the users, the function libraries and the rules of change streams, which should be
+/// the same on all shards.
 pub(crate) fn definitions_digest(core: &Core) -> u64 {
     let users = compared_users(core);
     let libraries = core.group.keyspace().scripts.libraries();
     let libraries = libraries.map(|library| &*library.code);
-    digest(users.iter().map(Vec::as_slice).chain(libraries))
+    let rules = compared_rules(core);
+    digest(
+        users
+            .iter()
+            .map(Vec::as_slice)
+            .chain(libraries)
+            .chain(rules.as_deref()),
+    )
+}
+
+/// `None` without rules, so that a digest equals that of an older release.
+fn compared_rules(core: &Core) -> Option<Vec<u8>> {
+    let rules = &core.group.keyspace().change_rules;
+    (!rules.is_empty()).then(|| rules.unplaced().encode())
 }
 
 /// The name and then the rules of each user.

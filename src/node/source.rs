@@ -68,7 +68,7 @@ fn is_partial(group: &RaftGroup) -> bool {
 
 /// Whether a full sync would delete anything.
 pub(crate) fn holds_data(keyspace: &Keyspace) -> bool {
-    !keyspace.is_empty() || keyspace.scripts.libraries().len() > 0
+    keyspace.has_client_keys() || keyspace.scripts.libraries().len() > 0
 }
 
 /// Acts on a change of the users, the replicated state or this node's role.

@@ -192,6 +192,11 @@ impl RaftGroup {
         self.replication.seal(&mut self.keyspace);
     }
 
+    /// The size of the open batch, with an estimate for the entries that change streams will add.
+    pub(crate) fn open_batch_bytes(&self) -> usize {
+        self.replication.effects.bytes() + self.keyspace.pending_changes_bytes()
+    }
+
     /// Applies one Raft event.
     ///
     /// # Errors

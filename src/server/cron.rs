@@ -10,7 +10,7 @@ use crate::node::push::{replicas, tracking};
 use crate::node::routing::retry;
 use crate::node::routing::trunk::resolve;
 use crate::node::tasks::{events, eviction, expiry, history, snapshot};
-use crate::node::{log_space, settings, sharding, source};
+use crate::node::{changes, log_space, settings, sharding, source};
 use crate::platform::allocator::Trimmer;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
@@ -19,6 +19,7 @@ use crate::raft_group::{consistency, leadership, loading};
 /// Runs until the process exits or replication fails.
 pub(super) async fn run(shared: Shared) {
     let mut last_idle_check = clock::now();
+    let mut last_stream_trim = clock::now();
     let mut trimmer = Trimmer::default();
     log_space::measure(&mut shared.borrow_mut());
     loop {
@@ -30,6 +31,7 @@ pub(super) async fn run(shared: Shared) {
         }
         if !core.process.debug().cron_is_paused {
             run_once(&mut core, &mut last_idle_check);
+            changes::trim_if_due(&mut core, &mut last_stream_trim);
             trimmer.tick();
         }
     }

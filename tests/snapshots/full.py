@@ -92,6 +92,7 @@ def full(flavour, dice):
     _flush_of_a_slot(flavour)
     _scripts(flavour)
     _expiry(flavour)
+    _change_stream(flavour)
     _little_data(flavour, dice)
 
 
@@ -222,6 +223,33 @@ def _expiry(flavour: Flavour) -> None:
         link.execute_command("DEBUG", "SET-ACTIVE-EXPIRE", 1)
         (place / "other").unlink()
         _until("the removal of the expired keys", lambda: link.dbsize() <= 1)
+
+
+def _change_stream(flavour: Flavour) -> None:
+    """A small write whose entries do not fit is refused, and each expiry gets its entry once there is room."""
+    with _small_disk(64) as place, Server(flavour, extra=("--wal-segment-bytes", "1mb"), directory=place / "data") as server:
+        link = client(server)
+        link.execute_command("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+        keys = [f"a{number}" for number in range(150)]
+        for key in keys:
+            link.setrange(key, 60_000, "x")
+        link.execute_command("CHANGES", "CREATE", "log", "PREFIX", "a", "VALUES", "OLD")
+        _until("the spare segments", lambda: link.info("persistence")["log_disk_bytes"] >= 3 << 20)
+        _fill(place)
+        before = digest(server)
+        script = "for _, key in ipairs(KEYS) do redis.call('del', key) end"
+        for command in (("DEL", *keys), ("EVAL", script, len(keys), *keys)):
+            expect(_is_misconf(link, *command), True, f"a refusal of {command[0]} with large entries")
+        expect(digest(server), before, "the data after the refusals")
+        for key in keys:
+            link.pexpire(key, 1)
+        expect(link.mget(keys)[0], None, "a read of more expired values than fit")
+        link.execute_command("DEBUG", "SET-ACTIVE-EXPIRE", 1)
+        _until("a refusal", lambda: _is_full(link, place))
+        expect(link.exists(*keys), 0, "the expired keys")
+        (place / "other").unlink()
+        _until("the removal of the expired keys", lambda: link.dbsize() <= 2)
+        expect(link.xlen("log"), len(keys), "the entries")
 
 
 def _little_data(flavour: Flavour, dice: random.Random) -> None:

@@ -262,3 +262,15 @@ tests:
             exp_annotations:
               summary: "The server certificate of bad expires within 14 days"
               description: "Renew it, and load it with CONFIG SET: docs/security.md."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_changes_oldest_age_seconds{job="holdfast", instance="bad"}', values: "0+60x60"}
+      - {series: 'holdfast_changes_oldest_age_seconds{job="holdfast", instance="good"}', values: "1x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastChangeStreamStalled
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "A change on bad has waited over five minutes for a consumer"
+              description: "The stream grows until writes fail. CHANGES LIST names it: docs/changes.md#a-stalled-consumer."

@@ -136,3 +136,10 @@ groups:
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 14 days"
           description: "Renew it, and load it with CONFIG SET: docs/security.md."
+      - alert: HoldfastChangeStreamStalled
+        expr: holdfast_changes_oldest_age_seconds > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A change on {{ $labels.instance }} has waited over five minutes for a consumer"
+          description: "The stream grows until writes fail. CHANGES LIST names it: docs/changes.md#a-stalled-consumer."

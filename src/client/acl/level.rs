@@ -60,7 +60,7 @@ const THREE: &[&str] = &[
     "xnack",
 ];
 
-const FOUR: &[&str] = &["assert", "atomic"];
+const FOUR: &[&str] = &["assert", "atomic", "changes"];
 
 /// A user's rules as they are stored at `level`: unchanged if every member can parse them, and
 /// otherwise with the same meaning in older words, as far as there are any.

@@ -87,8 +87,12 @@ pub(super) fn flush(
 /// The size in the log of deleting all keys of a slot.
 fn deletion_bytes(keyspace: &Keyspace, slot: u16) -> usize {
     let databases = (0..keyspace.served_databases_count()).map(DatabaseIndex);
-    let entries = databases.flat_map(|database| keyspace.iter_slot(database, slot));
-    entries.map(|it| it.key().len() + FRAMING_BYTES_MAX).sum()
+    let sizes = databases.flat_map(|database| {
+        keyspace.iter_slot(database, slot).map(move |entry| {
+            entry.key().len() + FRAMING_BYTES_MAX + keyspace.deletion_entries_bytes(database, entry)
+        })
+    });
+    sizes.sum()
 }
 
 /// Runs an engine handler if cluster mode is on.

@@ -5,13 +5,14 @@
 //! |---|---|
 //! | `node` | server, tls, clients, memory, modules, cluster, scriptingengines |
 //! | `activity` | persistence, stats, cpu, hotkeys |
+//! | `changes` | changes |
 //! | `threads` | threads |
 //! | `replication` | replication, raft |
 //! | `counters` | commandstats, errorstats, latencystats, keyspace |
 
 use std::fmt::Display;
 
-use super::{activity, counters, node, replication, threads};
+use super::{activity, changes, counters, node, replication, threads};
 use crate::client::session::Session;
 use crate::node::core::Core;
 
@@ -68,6 +69,7 @@ const SECTIONS: &[Section] = &[
     ),
     section("cpu", "CPU", Shown::ByDefault, activity::cpu),
     section("hotkeys", "Hotkeys", Shown::ByDefault, activity::hot_keys),
+    section("changes", "Changes", Shown::ByDefault, changes::changes),
     section("modules", "Modules", Shown::ByDefault, node::modules),
     section(
         "commandstats",

@@ -1,4 +1,4 @@
-//! SHARD EACH: runs a command about users, libraries, scripts or settings on every shard.
+//! SHARD EACH: runs a command about users, libraries, scripts, settings or change streams on every shard.
 
 use std::rc::Rc;
 
@@ -25,7 +25,7 @@ pub(super) const EACH: Command<ServerHandler> = command("each", each)
     .doc(
         "0.2.0",
         "O(N) in the shards",
-        "Runs an ACL, FUNCTION, SCRIPT or CONFIG command on the leader of every shard.",
+        "Runs an ACL, FUNCTION, SCRIPT, CONFIG or CHANGES command on the leader of every shard.",
         &[
             Argument::string("command"),
             Argument::string("argument").multiple(),
@@ -38,6 +38,9 @@ const ALLOWED: &[&str] = &[
     "acl|list",
     "acl|setuser",
     "acl|users",
+    "changes|create",
+    "changes|drop",
+    "changes|list",
     "config|get",
     "config|set",
     "function|delete",

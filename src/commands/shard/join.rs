@@ -5,6 +5,7 @@
 
 use std::cmp::Ordering;
 
+use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::slots::members::{ShardRecord, ShardState};
 use holdfast_engine::slots::{LAST_SLOT, SlotMap};
@@ -20,6 +21,9 @@ use crate::node::sharding::moves::clients;
 use crate::node::sharding::peers::maps;
 use crate::node::sharding::{self};
 use crate::node::users;
+
+/// The kind of definition that holds the rules of change streams.
+const CHANGES: &[u8] = b"changes";
 
 /// `INSPECT deployment [WITHLEVEL]`: replies with this group's id if it is a shard of that
 /// deployment. If it could join, replies with its record, or with that and its format level.
@@ -122,7 +126,7 @@ pub(super) fn enroll(
 }
 
 /// `JOIN map [kind name text ...]`: makes this group the shard that the map is for, with the users,
-/// libraries and scripts of [`definitions`]. Replies with its map.
+/// libraries, scripts and rules of [`definitions`]. Replies with its map.
 pub(super) fn join(
     core: &mut Core,
     session: &mut Session,
@@ -148,16 +152,21 @@ pub(super) fn join(
         .ok_or(ClusterError::ShardsChanged)?;
     record.version = reserved.version + 1;
     map.shards.put(map.shard, record);
+    let rules = definitions.iter().find(|[kind, ..]| *kind == CHANGES);
+    let rules =
+        Rules::decode(rules.map_or(&b""[..], |[.., text]| *text)).ok_or(CommandError::Syntax)?;
     replace_definitions(core, definitions)?;
     info!(shard = map.shard, "this group joins a deployment");
     sharding::log(&mut core.group, map);
+    // After the map, so that the rules get no streams before the shard has slots.
+    changes::replace(&mut core.group.engine(), &rules);
     core.sharding.is_fenced = false;
     clients::on_give(core, 0..=LAST_SLOT);
     clients::on_done(core);
     reply_with_map(core, session)
 }
 
-/// The users, libraries and scripts, as the arguments of JOIN.
+/// The users, libraries, scripts and rules of change streams, as the arguments of JOIN.
 pub(super) fn definitions(keyspace: &Keyspace) -> Vec<Vec<u8>> {
     let mut all = Vec::new();
     let mut add = |kind: &[u8], name: &[u8], text: &[u8]| {
@@ -171,6 +180,9 @@ pub(super) fn definitions(keyspace: &Keyspace) -> Vec<Vec<u8>> {
     }
     for (sha, body) in keyspace.scripts.scripts() {
         add(b"script", sha.as_str().as_bytes(), body);
+    }
+    if !keyspace.change_rules.is_empty() {
+        add(CHANGES, b"", &keyspace.change_rules.unplaced().encode());
     }
     all
 }
@@ -188,6 +200,7 @@ fn replace_definitions(core: &mut Core, definitions: &[[&[u8]; 3]]) -> Result<()
             b"user" => users::record_user(core, name, text)?,
             b"library" => _ = internal::record(group, &[b"FUNCTION", b"LOAD", b"REPLACE", text])?,
             b"script" => _ = internal::record(group, &[b"SCRIPT", b"LOAD", text])?,
+            CHANGES => {}
             _ => return Err(CommandError::Syntax),
         }
     }

@@ -5,6 +5,8 @@ use crate::node::sharding::plans::report::{Report, Reports};
 
 const USERS_REMEDY: &str = "compare them with SHARD EACH ACL LIST, and set each with SHARD EACH ACL SETUSER name reset ...";
 const FUNCTIONS_REMEDY: &str = "compare them with SHARD EACH FUNCTION LIST, and load each library with SHARD EACH FUNCTION LOAD REPLACE";
+const CHANGES_REMEDY: &str =
+    "compare them with SHARD EACH CHANGES LIST, and create each with SHARD EACH CHANGES CREATE";
 
 /// All warnings, the most urgent first.
 pub(super) fn all(reports: &Reports) -> Vec<String> {
@@ -42,6 +44,11 @@ fn unprotected(reports: &Reports) -> Vec<String> {
 fn differences((first_id, first): (u32, &Report), (id, other): (u32, &Report)) -> Vec<String> {
     let mut warnings = Vec::new();
     for (what, differ, remedy) in [
+        (
+            "change streams",
+            other.change_rules != first.change_rules,
+            CHANGES_REMEDY,
+        ),
         ("users", other.users != first.users, USERS_REMEDY),
         (
             "functions",

@@ -29,6 +29,27 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    integer("holdfast-changes-prefixes-max", 1, 1024, "16").sets(
+        "Maximum number of prefixes of a new change stream. Each write is compared with all prefixes.",
+        |config, value| {
+            config.engine.changes.prefixes_max = value.size();
+            Ok(())
+        },
+    ),
+    integer("holdfast-changes-rules-max", 0, 1024, "16").sets(
+        "Maximum number of change streams in all databases.",
+        |config, value| {
+            config.engine.changes.rules_max = value.size();
+            Ok(())
+        },
+    ),
+    memory("holdfast-changes-value-bytes-max", 0, 16 << 20, "64kb").sets(
+        "Largest value that an entry of a change stream carries. A larger one is marked as omitted.",
+        |config, value| {
+            config.engine.changes.value_bytes_max = value.size();
+            Ok(())
+        },
+    ),
     memory("holdfast-json-bytes-max", 1 << 10, LONG_MAX, "512mb").sets(
         "Maximum memory of one JSON document, as `JSON.DEBUG MEMORY` reports it.",
         |config, value| {

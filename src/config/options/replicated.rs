@@ -14,6 +14,9 @@ pub(super) const NAMES: &[&str] = &[
     "hash-max-listpack-entries",
     "hash-max-listpack-value",
     "hll-sparse-max-bytes",
+    "holdfast-changes-prefixes-max",
+    "holdfast-changes-rules-max",
+    "holdfast-changes-value-bytes-max",
     "holdfast-command-output-max",
     "holdfast-compatibility",
     "holdfast-dump-format",
@@ -68,6 +71,7 @@ pub fn level_of_value(name: &[u8], value: &[u8]) -> FormatLevel {
         | b"holdfast-json-depth-max"
         | b"holdfast-json-path-steps-max" => true,
         b"holdfast-dump-format" | b"holdfast-import-json-module" => return FormatLevel::FOUR,
+        _ if name.starts_with(b"holdfast-changes-") => return FormatLevel::FOUR,
         b"maxmemory-policy" => value.ends_with(b"-lrm"),
         b"notify-keyspace-events" => value.iter().any(|letter| b"aocSTIV".contains(letter)),
         _ => false,

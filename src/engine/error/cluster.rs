@@ -72,7 +72,7 @@ pub enum ClusterError {
     #[error("ERR the keys of these slots would be lost; add DATALOSS to accept that")]
     NeedsConsent,
     #[error(
-        "ERR SHARD EACH runs only the ACL, FUNCTION, SCRIPT and CONFIG subcommands that list or change definitions"
+        "ERR SHARD EACH runs only the ACL, FUNCTION, SCRIPT, CONFIG and CHANGES subcommands that list or change definitions"
     )]
     NotForEach,
     /// Why the command that SHARD EACH wraps was not admitted.

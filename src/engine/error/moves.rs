@@ -38,7 +38,7 @@ pub enum MoveError {
     #[error("ERR shard {0} has a Redis replica, which could not follow a move; disconnect it")]
     Replica(u32),
     #[error(
-        "ERR the ACL users or function libraries of shards {0} and {1} differ; make them equal with SHARD EACH, as the warnings of SHARD STATUS say"
+        "ERR the change streams, ACL users or function libraries of shards {0} and {1} differ; make them equal with SHARD EACH, as the warnings of SHARD STATUS say"
     )]
     Definitions(u32, u32),
     #[error(

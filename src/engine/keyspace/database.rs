@@ -13,6 +13,7 @@ use super::entry::{Contents, Entry};
 use super::series_index::SeriesIndex;
 use super::{Key, KeyHash};
 use crate::hashing::{HashSeed, hash_slot};
+use crate::slots::LAST_SLOT;
 use crate::table::Table;
 use crate::value::ValueRef;
 use crate::values::hash::HashValue;
@@ -425,19 +426,29 @@ impl Database {
         if self.len() == self.volatile_len() {
             return self.entry_of(*self.deadlines.last().max(self.record_deadlines.last())?);
         }
-        self.next_persistent()
+        self.next_persistent(|_| true)
     }
 
     /// A key without an expiry time. The search continues where the last one ended, so removing
     /// all such keys of a slot takes one pass over it.
-    pub(super) fn next_persistent(&self) -> Option<&Entry> {
-        let table = self.table(self.counts.first_with_more_than(&self.volatile)?)?;
+    pub(super) fn next_persistent(&self, is_wanted: impl Fn(&Entry) -> bool) -> Option<&Entry> {
+        let persistent_before = |slot| self.counts.before(slot) - self.volatile.before(slot);
+        (self.counts.first_with_more_than(&self.volatile)?..=LAST_SLOT)
+            .filter(|&slot| persistent_before(slot + 1) > persistent_before(slot))
+            .find_map(|slot| self.next_persistent_in(slot, &is_wanted))
+    }
+
+    fn next_persistent_in(&self, slot: u16, is_wanted: impl Fn(&Entry) -> bool) -> Option<&Entry> {
+        let table = self.table(slot)?;
         [self.persistent_cursor.get(), 0]
             .into_iter()
             .find_map(|mut position| {
                 loop {
                     let (entries, next) = table.segment_at(position)?;
-                    if let Some(entry) = entries.iter().find(|it| it.expires_at_ms().is_none()) {
+                    if let Some(entry) = entries
+                        .iter()
+                        .find(|it| it.expires_at_ms().is_none() && is_wanted(it))
+                    {
                         self.persistent_cursor.set(position);
                         return Some(entry);
                     }

@@ -5,9 +5,11 @@
 //! in a small pool. This approximates the exact order at the cost of a few lookups. `volatile-ttl`
 //! needs no sampling, because the expiry index is already sorted.
 //!
-//! No policy evicts a ONCE record, because a retry would then run its command again.
+//! No policy evicts a ONCE record, because a retry would then run its command again. Nor is the
+//! stream of a change rule evicted.
 
 use super::{DatabaseIndex, Entry, EvictionPolicy, Keyspace};
+use crate::changes::Op;
 use crate::effects::Effects;
 use crate::notify::NotifyClasses;
 
@@ -80,9 +82,8 @@ impl Keyspace {
             | EvictionPolicy::VolatileLfu => self.choose_from_pool(policy, samples),
         }?;
         let key = self.key(&name);
-        self.remove(database, key);
+        self.remove_as(Op::Evicted, database, key);
         effects.push(database, &[b"DEL", &name]);
-        self.mark_changed(database, key);
         self.notice(database, NotifyClasses::EVICTED, "evicted", &name);
         self.stats.evicted += 1;
         Some((database, name))
@@ -96,9 +97,10 @@ impl Keyspace {
         let keys_count = if policy.is_volatile() {
             self.volatile_len(database)
         } else {
-            self.len(database)
+            let streams = self.change_rules.streams().filter(|it| it.0 == database);
+            self.len(database).saturating_sub(streams.count())
         };
-        keys_count - self.database(database).records_len()
+        keys_count.saturating_sub(self.database(database).records_len())
     }
 
     /// A key that the policy may evict. It is random unless nearly all keys are ONCE records.
@@ -108,11 +110,12 @@ impl Keyspace {
         }
         let mut drawn = (0..RECORDS_DRAWN_MAX).filter_map(|_| self.draw_any(database, policy));
         let keys = self.database(database);
+        let is_no_stream = |entry: &Entry| !self.change_rules.is_stream(database, entry.key());
         drawn
-            .find(|entry| !entry.is_once_record())
+            .find(|entry| !entry.is_once_record() && is_no_stream(entry))
             .or_else(|| keys.first_ordinary_to_expire())
             // Under a volatile policy, the count above guarantees a key with an expiry time.
-            .or_else(|| keys.next_persistent())
+            .or_else(|| keys.next_persistent(is_no_stream))
     }
 
     fn draw_any(&self, database: DatabaseIndex, policy: EvictionPolicy) -> Option<&Entry> {
@@ -209,7 +212,7 @@ impl Keyspace {
             let found = found.filter(|_| database.0 < self.served_databases_count());
             let may_go = found.is_some_and(|entry| match entry.expires_at_ms() {
                 Some(_) => !entry.is_once_record(),
-                None => !policy.is_volatile(),
+                None => !policy.is_volatile() && !self.change_rules.is_stream(database, &key),
             });
             if may_go {
                 return Some((database, key));

@@ -2,6 +2,7 @@
 //! HDEL, so followers never expire anything by their own clock.
 
 use super::{DatabaseIndex, Entry, Expiry, Key, Keyspace, Mode};
+use crate::changes::Op;
 use crate::effects::Effects;
 use crate::notify::NotifyClasses;
 use crate::value::{Value, ValueRef};
@@ -36,9 +37,8 @@ impl Keyspace {
 
     /// Removes an expired key and logs a DEL.
     pub(crate) fn expire(&mut self, effects: &mut Effects, index: DatabaseIndex, key: Key<'_>) {
-        if self.remove(index, key) {
+        if self.remove_as(Op::Expired, index, key) {
             effects.push_expiry(index, &[b"DEL", key.bytes]);
-            self.mark_changed(index, key);
             self.notice(index, NotifyClasses::EXPIRED, "expired", key.bytes);
             self.stats.expired += 1;
         }
@@ -70,16 +70,18 @@ impl Keyspace {
         key: Key<'_>,
         count_max: usize,
     ) -> usize {
-        let (count, is_last) = self.log_expired_fields(effects, index, key, count_max);
-        if count == 0 {
-            return 0;
-        }
-        if is_last {
-            self.remove(index, key);
-            self.notice(index, NotifyClasses::GENERIC, "del", key.bytes);
-        }
-        self.mark_changed(index, key);
-        count
+        self.capture_as(Op::Expired, (index, key), |keyspace| {
+            let (count, is_last) = keyspace.log_expired_fields(effects, index, key, count_max);
+            if count == 0 {
+                return 0;
+            }
+            if is_last {
+                keyspace.remove(index, key);
+                keyspace.notice(index, NotifyClasses::GENERIC, "del", key.bytes);
+            }
+            keyspace.mark_changed(index, key);
+            count
+        })
     }
 
     /// If every field of the hash has expired, removes the fields but keeps the key and its TTL.
@@ -99,10 +101,12 @@ impl Keyspace {
             && self.may_have_due_fields(index)
             && self.stored(index, key).is_some_and(is_all_due);
         if applies {
-            self.log_expired_fields(effects, index, key, usize::MAX);
-            let empty = Value::Hash(HashValue::new());
-            self.put(index, key, empty.into(), Expiry::Keep);
-            self.mark_changed(index, key);
+            self.capture_as(Op::Expired, (index, key), |keyspace| {
+                keyspace.log_expired_fields(effects, index, key, usize::MAX);
+                let empty = Value::Hash(HashValue::new());
+                keyspace.put(index, key, empty.into(), Expiry::Keep);
+                keyspace.mark_changed(index, key);
+            });
         }
         applies
     }

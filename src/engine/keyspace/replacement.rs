@@ -6,6 +6,7 @@
 //! [`Replacement::digest`].
 
 use super::{DatabaseIndex, Entry, Keyspace, Mode};
+use crate::changes::Rules;
 use crate::clock::ClockRecords;
 use crate::digest::{self, Digest};
 use crate::level::FormatLevel;
@@ -113,6 +114,11 @@ impl Replacement {
         self.0.clock_records = records;
     }
 
+    /// Sets the rules of change streams.
+    pub fn put_change_rules(&mut self, rules: Rules) {
+        self.0.change_rules = rules;
+    }
+
     /// Sets the replicated settings.
     pub fn put_settings(&mut self, settings: SettingStore) {
         self.0.settings = settings;
@@ -155,6 +161,8 @@ impl Keyspace {
 
     /// Resets to the empty state before the first batch, for a rebuild from the Raft log.
     pub fn reset(&mut self) {
+        self.change_rules = Rules::default();
+        self.pending_changes.clear();
         self.close_undo_log();
         for number in 0..self.allocated_databases_count() {
             self.flush(DatabaseIndex(number));
@@ -183,6 +191,7 @@ impl Keyspace {
         self.clock_records = fresh.clock_records;
         self.scripts.replace_by(fresh.scripts);
         self.users.replace_by(fresh.users);
+        self.change_rules = fresh.change_rules;
         self.settings = fresh.settings;
         self.source = fresh.source;
         self.slots = fresh.slots;

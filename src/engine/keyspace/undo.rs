@@ -81,6 +81,7 @@ impl Keyspace {
     /// The log is open already.
     pub fn open_undo_log(&mut self) {
         assert!(self.undo_log.is_none(), "undo logs do not nest");
+        self.pending_changes.set_savepoint();
         self.undo_log = Some(Box::new(UndoLog {
             records: Vec::new(),
             whole: HashTable::new(),
@@ -100,6 +101,7 @@ impl Keyspace {
         let Some(log) = self.undo_log.take() else {
             return;
         };
+        self.pending_changes.release_savepoint();
         for record in log.records {
             if let Saved::Whole(value, _) = record.saved {
                 self.discard(value);
@@ -118,6 +120,7 @@ impl Keyspace {
             self.restore(key.database, key.as_key(), saved);
             keys.push(key);
         }
+        self.pending_changes.roll_back();
         self.interest.truncate_touched(log.touched_count);
         self.notices.clear();
         self.changes_count = log.changes_count;
@@ -129,7 +132,9 @@ impl Keyspace {
     /// may reveal that they were gone, so their removal has to be in the Raft log.
     pub fn expire_restored(&mut self, effects: &mut Effects, restored: Restored) {
         for key in restored.0.iter().rev() {
-            self.expire_if_due(effects, key.database, key.as_key());
+            if self.has_room_for_expiry() {
+                self.expire_if_due(effects, key.database, key.as_key());
+            }
         }
     }
 

@@ -8,9 +8,9 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use super::{LAST_SLOT, SlotMap, SlotRange};
-use crate::control;
 use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
+use crate::{changes, control};
 
 /// The tag of its line in the state's text.
 pub(super) const TAG: &str = "move";
@@ -65,6 +65,7 @@ pub fn log(keyspace: &mut Keyspace, effects: &mut Effects, step: Step, open: Ope
     effects.push(DatabaseIndex(0), &effect);
     keyspace.dirty.mark_slots();
     apply(keyspace, step, open);
+    changes::follow_slots(keyspace, effects);
 }
 
 /// Parses the arguments of the effect.

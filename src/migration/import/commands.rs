@@ -130,7 +130,13 @@ pub(super) fn execute(
     let mut specs = found.subcommands.iter().map(|subcommand| &subcommand.spec);
     let spec = specs.find(|spec| command[1].eq_ignore_ascii_case(spec.name.as_bytes()));
     let spec = spec.unwrap_or(&found.spec);
-    let error = if spec.arity.accepts(command.len()) {
+    let rules = &engine.keyspace.change_rules;
+    if rules.is_shadowed(database, spec, command) {
+        return Ok(());
+    }
+    let error = if let Err(error) = rules.check_command(database, spec, command) {
+        Some(error)
+    } else if spec.arity.accepts(command.len()) {
         let now_ms = engine.keyspace.now_ms();
         let then_ms = logged_time_ms(engine.keyspace, database, command);
         engine.keyspace.go_back_to_ms(then_ms);

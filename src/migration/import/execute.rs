@@ -3,13 +3,16 @@
 //! Each key is verified against the input right after it is stored. A time slice lasts at most
 //! [`TIME_SLICE_MAX`] plus one item.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::level::FormatLevel;
 use smallvec::SmallVec;
 use tokio::sync::mpsc;
-use tracing::info;
+use tracing::{info, warn};
 
 use super::commands::{self, Replayer};
 use super::source::{self, Item, SourceError};
@@ -37,6 +40,8 @@ pub(super) struct Tally {
     expired: u64,
     /// The names and rules of the ACL users that were not loaded.
     pub(super) skipped_users: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The rules of change streams, which were not loaded.
+    pub(super) change_rules: Rules,
     /// The digest of the keys at the time they were stored.
     digest: Digest,
 }
@@ -45,6 +50,18 @@ impl Tally {
     /// Whether any key or field expired during the import.
     pub(super) const fn has_expired_keys(&self) -> bool {
         self.expired > 0
+    }
+
+    /// Adds the rules of change streams. They come last, so that the imported keys get no entries.
+    pub(super) fn add_change_rules(&self, core: &mut Core) -> Result<(), ImportError> {
+        let keyspace = core.group.keyspace();
+        for rule in self.change_rules.iter() {
+            let database = keyspace.database_named(rule.database.0.to_string().as_bytes());
+            let level = keyspace.format_level().require(FormatLevel::FOUR);
+            level.and(database).map_err(failed("CHANGES CREATE"))?;
+        }
+        changes::replace(&mut core.group.engine(), &self.change_rules);
+        Ok(())
     }
 }
 
@@ -58,16 +75,18 @@ pub(super) async fn read_and_execute(
     present: Present,
 ) -> Result<(Tally, Counts), ImportError> {
     let mut replayer = Replayer::new(&settings, sandbox_limits(&shared.borrow().config));
+    let change_rules = Arc::clone(&settings.change_rules);
     let (sender, receiver) = mpsc::channel(BATCHES_WAITING_MAX);
     let reader = tokio::task::spawn_blocking(move || source::read(&settings, &sender));
     shared.borrow_mut().jobs.queue_mut().script = None;
-    let tally = execute_all(shared, receiver, present, &mut replayer).await?;
+    let mut tally = execute_all(shared, receiver, present, &mut replayer).await?;
     while shared.borrow().execution.scripts().is_busy() {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     scripts::check_last(&shared.borrow())?;
     let mut counts = reader.await.unwrap_or(Err(SourceError::Died))?;
     counts.skipped += replayer.omissions.skipped;
+    tally.change_rules = change_rules.get().cloned().unwrap_or_default();
     verify_totals(&counts, tally.keys, tally.digest)?;
     Ok((tally, counts))
 }
@@ -141,6 +160,20 @@ fn execute_item(
         return Err(ImportError::Memory);
     }
     match item {
+        Item::Key {
+            database,
+            key,
+            digest,
+            ..
+        } if core
+            .group
+            .keyspace()
+            .change_rules
+            .is_stream(DatabaseIndex(*database), key) =>
+        {
+            warn!(key = %key.escape_ascii(), "not imported: the key is a change stream here");
+            (tally.keys, tally.digest) = (tally.keys + 1, tally.digest.plus(*digest));
+        }
         Item::Key { .. } => restore_key(core, item, present, tally)?,
         Item::Command {
             database,

@@ -103,6 +103,7 @@ async fn attempt(shared: &Shared, path: &Path) -> Result<Counts, ImportError> {
         if let Some(map) = &shard_map {
             claims::adopt(core, map);
         }
+        tally.add_change_rules(core)?;
         source::log(core, Source::default());
         core.group.keyspace().dirty.need_of_all()
     };

@@ -63,7 +63,7 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
             return Err(ImportError::Stopped);
         }
         match options.present {
-            Present::Absent if !core.group.keyspace().is_empty() => {
+            Present::Absent if core.group.keyspace().has_client_keys() => {
                 return Err(ImportError::NotEmpty);
             }
             Present::Absent | Present::Replaced => {}
@@ -91,6 +91,11 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
         warn!(
             users,
             "ignored the ACL users in the file; an import with FLUSH or REPLACE does not load them"
+        );
+    }
+    if !tally.change_rules.is_empty() {
+        warn!(
+            "ignored the rules of change streams in the file; CHANGES CREATE continues their streams"
         );
     }
     let (required_seq, term) = {

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
+use holdfast_engine::changes::Rules;
 use holdfast_engine::digest::Digest;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::origin::Origin;
@@ -57,6 +58,8 @@ pub(super) struct Settings {
     pub(super) foreign_count: Arc<AtomicU64>,
     /// What the RDB data says about its writer. It is set before the first command is sent.
     pub(super) origin: Arc<OnceLock<Origin>>,
+    /// The rules of change streams, from the first RDB data that has any.
+    pub(super) change_rules: Arc<OnceLock<Rules>>,
 }
 
 impl Settings {
@@ -77,6 +80,7 @@ impl Settings {
             slots,
             foreign_count: Arc::default(),
             origin: Arc::default(),
+            change_rules: Arc::default(),
         }
     }
 

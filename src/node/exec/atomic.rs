@@ -9,6 +9,7 @@ use holdfast_engine::error::AtomicError;
 use super::once;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
+use crate::node::changes;
 use crate::node::core::Core;
 use crate::node::push::publish::{self, Publication};
 use crate::raft_group::replication::Phase;
@@ -85,7 +86,7 @@ pub(crate) fn roll_back(core: &mut Core, scope: Scope) {
         // It may have applied the next leader's entries since, which must not be undone.
         return block.savepoint.release(core.group.keyspace_mut());
     }
-    block.savepoint.roll_back(core.group.engine());
+    changes::bounding_expiry(core, |core| block.savepoint.roll_back(core.group.engine()));
     // Keys may have expired again.
     publish::notifications(core);
 }

@@ -24,6 +24,7 @@ use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered};
 use crate::client::replicas::Grouping;
 use crate::client::session::{Blocked, BlockedCall, OwnedCommand, Session, SessionId};
+use crate::node::changes;
 use crate::node::core::Core;
 use crate::node::users;
 use crate::platform::clock;
@@ -91,6 +92,7 @@ pub(crate) fn block(
 /// Fails the watches and serves the blocked clients of all changed keys, including the keys that
 /// serving them changes.
 pub(crate) fn serve_touched_keys(core: &mut Core) {
+    changes::append(core);
     // Advance the clock: a key that expired during the command must not be served.
     core.tick();
     while core.group.keyspace().interest.any_touched() {

@@ -10,6 +10,7 @@ use crate::client::forwarding::report::CallFlags;
 use crate::client::registry::{HandlerIndex, Registered, Run};
 use crate::client::replicas::Grouping;
 use crate::client::session::{ReplyMode, Session};
+use crate::node::changes;
 use crate::node::core::Core;
 use crate::node::log_space;
 use crate::node::push::{monitor, publish, tracking};
@@ -90,12 +91,11 @@ pub(crate) fn execute(
         core.execution.open_atomic_block();
     }
     let (required_seq, error) = match command.run {
-        Run::Engine(_)
-            if command.has(Flags::TOUCHES_ARBITRARY_KEYS)
-                && let Some(error) = series::refusal(core, command) =>
+        _ if (command.has(Flags::TOUCHES_ARBITRARY_KEYS) || changes::are_captured(core))
+            && let Some(error) = refusal(core, session, command, arguments) =>
         {
             session.out.reply.error(error.text(core.compatibility()));
-            (0, Some(error))
+            (core.group.keyspace().observed.take_need(), Some(error))
         }
         Run::Engine(handler) => {
             let caller = Caller {
@@ -125,6 +125,7 @@ pub(crate) fn execute(
             run_server_handler(core, session, index, command, arguments)
         }
     };
+    changes::attribute(core, session);
     let reply_bytes = session.out.reply.len().saturating_sub(reply_start);
     if is_in_atomic_block && !core.group.keyspace().notices.is_empty() {
         // These precede whatever the next command of the block publishes.
@@ -145,6 +146,28 @@ pub(crate) fn execute(
         reply_bytes,
         error,
     }
+}
+
+/// Why a command may not use its keys: they are on all shards, or one is a change stream.
+#[inline(never)]
+fn refusal(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Option<CommandError> {
+    let keyspace = core.group.keyspace();
+    if let Err(error) =
+        keyspace
+            .change_rules
+            .check_command(session.database, command.spec, arguments)
+    {
+        keyspace.observe_all();
+        return Some(error);
+    }
+    let uses_any_key =
+        command.has(Flags::TOUCHES_ARBITRARY_KEYS) && matches!(command.run, Run::Engine(_));
+    uses_any_key.then(|| series::refusal(core, command))?
 }
 
 fn run_server_handler(

@@ -6,6 +6,7 @@
 
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::session::Session;
+use crate::node::changes;
 use crate::node::core::Core;
 use crate::node::push;
 use crate::node::push::{publish, replicas, tracking};
@@ -47,12 +48,13 @@ fn hold_reply(core: &mut Core, session: &mut Session, required_seq: u64) {
     }
 }
 
-/// Passes new effects on to Redis replicas, subscribers, tracking clients and the group commit.
-/// Inside EXEC or a script it does nothing: the enclosing command propagates when it ends.
+/// Passes new effects on to change streams, Redis replicas, subscribers, tracking clients and the
+/// group commit. Inside EXEC or a script it does nothing: the enclosing command propagates when it ends.
 pub(crate) fn propagate(core: &mut Core) {
     if core.execution.is_inside_command() {
         return;
     }
+    changes::append(core);
     if core.execution.is_atomic_block_open() {
         push::end_atomic_block(core, None);
     }

@@ -53,6 +53,14 @@ pub fn import(core: &mut Core, from: &Replacement, present: Present) -> Result<(
 }
 
 fn restore(core: &mut Core, database: DatabaseIndex, entry: &Entry) -> Result<(), CommandError> {
+    if core
+        .group
+        .keyspace()
+        .change_rules
+        .is_stream(database, entry.key())
+    {
+        return Ok(());
+    }
     let mut writer = DumpWriter::new(Compression::Lzf);
     saved::write_value(entry.value(), writer.value()).expect("writing to memory cannot fail");
     let payload = writer.finish();

@@ -7,6 +7,7 @@ use holdfast_engine::command::{Flags, Group};
 use super::atomic::{self, Scope};
 use crate::client::registry::Registered;
 use crate::client::session::Session;
+use crate::node::changes;
 use crate::node::core::Core;
 use crate::node::log_space::{self, NO_ROOM};
 use crate::node::push::publish;
@@ -22,7 +23,9 @@ pub(super) fn run(
     if !command.has(Flags::WRITE) {
         return read(core, |core| execute(core, session));
     }
-    if !may_log_more(command) {
+    // The entries of a change stream hold whole values.
+    let may_be_captured = changes::are_captured(core) && !command.has(Flags::IRREVERSIBLE);
+    if !may_be_captured && !may_log_more(command) {
         return execute(core, session);
     }
     let reply_start = session.out.reply.len();
@@ -48,12 +51,13 @@ pub(super) fn run(
 /// Runs a read without the effects that the log has no space for, since its reply would wait for them.
 fn read(core: &mut Core, execute: impl FnOnce(&mut Core) -> Outcome) -> Outcome {
     let is_log_full = log_space::check_can_grow(core).is_err();
-    let is_reserve_spent = core.group.replication().is_reserve_spent();
+    let holds_expiry =
+        core.group.replication().is_reserve_spent() || is_log_full && changes::are_captured(core);
     let keyspace = core.group.keyspace_mut();
     let hid_only = keyspace.hides_only;
-    keyspace.hides_only |= is_reserve_spent;
+    keyspace.hides_only |= holds_expiry;
     keyspace.options.is_log_full = is_log_full;
-    let outcome = execute(core);
+    let outcome = changes::bounding_expiry(core, execute);
     let keyspace = core.group.keyspace_mut();
     keyspace.hides_only = hid_only;
     keyspace.options.is_log_full = false;

@@ -118,7 +118,7 @@ pub(crate) fn execute(core: &mut Core, session: &mut Session, commands: Vec<Owne
         commands,
         next: 0,
         queued_bytes,
-        effects_bytes_before: core.group.replication().effects.bytes(),
+        effects_bytes_before: core.group.open_batch_bytes(),
         is_atomic,
         grown_bytes: 0,
         required_seq: 0,
@@ -261,7 +261,7 @@ impl Progress {
         }
         // Queuing bounds the commands that are logged verbatim. SORT, SPOP or a script may log far
         // more.
-        let in_batch = core.group.replication().effects.bytes();
+        let in_batch = core.group.open_batch_bytes();
         let written = in_batch.saturating_sub(self.effects_bytes_before);
         if written > core.config.transactions.effects_bytes_max
             && inspect::may_write(core, command, arguments)

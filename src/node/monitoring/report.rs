@@ -1,11 +1,14 @@
 //! Builds the report. It runs ten times a second, so it reads counters, and walks no table that
 //! grows with the keys or the clients.
 
+use std::time::Duration;
+
+use holdfast_engine::changes::Backlog;
 use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::EvictionPolicy;
 use holdfast_http::report::{
-    Calls, Clients, Data, Histogram, History, HistoryForecast, Report, Snapshot, Storage,
-    WriteTimes,
+    Calls, ChangeStreams, Clients, Data, Histogram, History, HistoryForecast, Report, Snapshot,
+    Storage, WriteTimes,
 };
 use holdfast_raft::Status;
 use holdfast_wal::Durations;
@@ -157,6 +160,14 @@ fn history(core: &Core) -> History {
         gapless_from_ms: status.gapless_from.map(|it| it.time_ms),
         bytes: status.bytes,
     }
+}
+
+pub(super) fn change_streams(group: &RaftGroup) -> ChangeStreams {
+    let (backlog, mut streams) = (Backlog::of_all(group.keyspace()), ChangeStreams::default());
+    streams.rules_count = group.keyspace().change_rules.iter().len() as u64;
+    streams.entries_count = backlog.length;
+    streams.oldest_age = Duration::from_millis(backlog.oldest_age_ms);
+    streams
 }
 
 pub(super) fn history_forecast(group: &RaftGroup) -> HistoryForecast {

@@ -22,6 +22,7 @@ use holdfast_engine::slots::{SlotMap, SlotRange};
 use tokio::sync::Notify;
 
 use super::link;
+use super::plans::pinned;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
 use crate::node::log_space;
@@ -130,6 +131,7 @@ pub(crate) fn start(core: &mut Core, order: Order) -> Result<u16, MoveError> {
         bytes: limits.bytes_target,
     };
     let (last, size) = transfer::prefix(keyspace, first..=order.last.min(range.last), target_size);
+    pinned::check_move(map, &keyspace.change_rules.slots(), (first, last))?;
     let open = OpenMove {
         side: Side::Giving,
         id: random::random_u64(),
@@ -173,6 +175,23 @@ pub(crate) fn is_busy(core: &Core) -> bool {
 /// Whether a move has frozen the writes to its slots.
 pub(crate) const fn is_frozen(core: &Core) -> bool {
     core.sharding.moves.pause.is_some()
+}
+
+/// Whether a move has frozen its slots and has not given them away yet. A change aborts it.
+pub(crate) const fn is_deciding(core: &Core) -> bool {
+    is_frozen(core) && core.sharding.moves.attempt.is_some()
+}
+
+/// Aborts the move from this shard, unless it is decided. Its plan repeats it.
+pub(crate) fn abort_attempt(core: &mut Core, reason: &'static str) {
+    if let (Some(attempt), Some(map)) = (core.sharding.moves.attempt, slot_map(core)) {
+        let shard = map.shard;
+        source::abort(
+            core,
+            attempt.open.id,
+            MoveError::Unavailable { shard, reason },
+        );
+    }
 }
 
 /// The step that the current move has reached on this node.

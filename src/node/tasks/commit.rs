@@ -9,6 +9,7 @@ use holdfast_raft::Events;
 
 use super::snapshot;
 use crate::client::session::Session;
+use crate::node::changes;
 use crate::node::core::{Core, Shared};
 use crate::node::push::{replicas, tracking};
 use crate::platform::clock;
@@ -50,6 +51,7 @@ pub(crate) fn seal(core: &mut Core) {
         "a batch is sealed only between commands"
     );
     core.group.group_commit_mut().unschedule();
+    changes::append(core);
     replicas::feed(core);
     tracking::send_broadcasts(core);
     core.group.seal_batch();
@@ -62,6 +64,7 @@ pub(crate) fn seal(core: &mut Core) {
 pub(crate) fn end_time_slice(core: &mut Core, session: &mut Session, commands_count: usize) {
     let now = core.execution.command_began();
     if group_commit::end_time_slice(&mut core.group, session, commands_count, now) {
+        changes::append(core);
         replicas::feed(core);
         group_commit::seal_early(&mut core.group);
     }

@@ -18,7 +18,7 @@ use crate::client::replicas::Grouping;
 use crate::client::session::Session;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion, inspect};
-use crate::node::push;
+use crate::node::{changes, log_space, push};
 use crate::platform::clock;
 use crate::platform::latency::Event;
 
@@ -161,6 +161,7 @@ fn expire_for_waiter(core: &mut Core, session: &mut Session, name: &[u8]) {
 fn expire_in_steps(core: &mut Core, step_count: usize, time: Duration) {
     if core.process.expiry().is_disabled
         || core.process.debug().cron_is_paused
+        || changes::hold_expiry(core)
         || !core.may_write_in_background()
     {
         core.process.expiry_mut().has_backlog = false;
@@ -170,11 +171,14 @@ fn expire_in_steps(core: &mut Core, step_count: usize, time: Duration) {
     core.tick();
     core.clients.replicas_mut().set_grouping(Grouping::Separate);
     let before = core.group.keyspace().stats;
+    // Each key may log its value, so the room is checked after each.
+    let is_careful = changes::are_captured(core) && log_space::is_tight(core);
+    let step_count = if is_careful { 1 } else { step_count };
     let is_done = loop {
         let Engine { keyspace, effects } = core.group.engine();
         let is_done = keyspace.expire_due(effects, step_count) < step_count;
         completion::propagate(core);
-        if is_done || clock::elapsed(began) >= time {
+        if is_done || clock::elapsed(began) >= time || changes::hold_expiry(core) {
             break is_done;
         }
     };

@@ -86,6 +86,10 @@ impl Replication {
             seq > committed,
             "batch {seq} is sealed after batch {committed} has committed"
         );
+        assert!(
+            !keyspace.has_pending_changes(),
+            "batch {seq} lacks the entries of its changes"
+        );
         self.receipts.seal(&mut self.effects);
         let body = self.effects.take();
         let bytes = body.len();

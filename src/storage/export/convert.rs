@@ -129,6 +129,9 @@ fn write_all(job: Job) -> Result<Exported, ExportError> {
         .losses
         .add_items("loaded scripts", written.scripts_count);
     written.losses.add_items("ACL users", written.users_count);
+    written
+        .losses
+        .add_items("rules of change streams", written.rules_count);
     verify(&image, &encodings, &written).map_err(|source| ExportError::Unverified {
         path: image.clone(),
         source,
@@ -203,9 +206,10 @@ struct Written {
     bytes: u64,
     /// The keys that the target cannot store whole.
     losses: Losses,
-    /// Neither loaded scripts nor users are written.
+    /// Loaded scripts, users and the rules of change streams are not written.
     scripts_count: u64,
     users_count: u64,
+    rules_count: u64,
 }
 
 /// Writes keys in the target's format.
@@ -264,6 +268,7 @@ impl<'a> Converter<'a> {
             index: read.position.position.index,
             scripts_count: count(read.aux.scripts.scripts().count()),
             users_count: count(read.aux.users.iter().count()),
+            rules_count: count(read.aux.change_rules.iter().len()),
             ..self.written
         })
     }

@@ -1,9 +1,11 @@
 //! The contents of a snapshot other than keys: scripts, function libraries, ACL users, replicated
-//! settings, the source and the slots. Redis reads the first two, and skips the other fields.
+//! settings, the rules of change streams, the source and the slots. Redis reads the first two, and
+//! skips the other fields.
 
 use std::io::{self, Write};
 
 use holdfast_engine::Keyspace;
+use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::clock::{self, ClockRecords};
 use holdfast_engine::keyspace::Replacement;
 use holdfast_engine::level::FormatLevel;
@@ -31,6 +33,7 @@ pub(crate) struct AuxFields {
     pub(crate) scripts: ScriptStore,
     pub(crate) users: UserStore,
     pub(crate) settings: SettingStore,
+    pub(crate) change_rules: Rules,
     pub(crate) source: Option<Source>,
     pub(crate) slots: Option<SlotMap>,
     /// The backup of all shards that the snapshot is taken for. It is written, but not loaded.
@@ -48,6 +51,7 @@ impl AuxFields {
             scripts: keyspace.scripts.clone(),
             users: keyspace.users.clone(),
             settings: keyspace.settings.clone(),
+            change_rules: keyspace.change_rules.clone(),
             source: keyspace.source.clone(),
             slots: keyspace.slots.clone(),
             backup: None,
@@ -84,6 +88,9 @@ impl AuxFields {
         }
         for (name, value) in self.settings.fields() {
             writer.aux(name, &value)?;
+        }
+        if !self.change_rules.is_empty() {
+            writer.aux(changes::FIELD, &self.change_rules.encode())?;
         }
         if let Some(source) = &self.source {
             writer.aux(source::FIELD, source.to_string().as_bytes())?;
@@ -126,6 +133,10 @@ impl AuxFields {
                 let put = self.settings.put_field(&name, &value);
                 put.ok_or(InstallError::Field("hf-config"))?;
             }
+            Record::Aux { name, value } if name == changes::FIELD => {
+                self.change_rules =
+                    Rules::decode(&value).ok_or(InstallError::Field("hf-changes"))?;
+            }
             Record::Aux { name, value } if name == source::FIELD => {
                 self.source = Some(Source::parse(&value).ok_or(InstallError::Field("hf-source"))?);
             }
@@ -161,6 +172,9 @@ impl AuxFields {
         if self.settings != other.settings {
             return Err(InstallError::Field("hf-config"));
         }
+        if self.change_rules != other.change_rules {
+            return Err(InstallError::Field("hf-changes"));
+        }
         if self.source != other.source {
             return Err(InstallError::Field("hf-source"));
         }
@@ -180,6 +194,7 @@ impl AuxFields {
         into.put_scripts(self.scripts);
         into.put_users(self.users);
         into.put_settings(self.settings);
+        into.put_change_rules(self.change_rules);
         into.put_source(self.source);
         into.put_slots(self.slots);
         match into.surplus_database() {

@@ -106,8 +106,13 @@ impl<'a> Cursor<'a> {
     }
 
     fn text(fingerprint: &str, slot: u16, position: u64) -> String {
-        format!("{fingerprint}-{{{}}}-{position}", TAGS[usize::from(slot)])
+        format!("{fingerprint}-{{{}}}-{position}", tag_of(slot))
     }
+}
+
+/// A hash tag that puts a key into this slot.
+pub(crate) fn tag_of(slot: u16) -> &'static str {
+    &TAGS[usize::from(slot)]
 }
 
 fn fingerprint(keyspace: &Keyspace) -> String {
@@ -265,7 +270,8 @@ fn delete(context: &mut WriteContext<'_>, names: &[Box<[u8]>]) {
     let mut effect: Vec<&[u8]> = vec![b"DEL"];
     for name in names {
         let key = context.key(name);
-        if context.remove(key) {
+        let rules = &context.keyspace.change_rules;
+        if !rules.is_stream(context.database, name) && context.remove(key) {
             context.changed(key, NotifyClasses::GENERIC, "del");
             effect.push(name);
         }

@@ -299,7 +299,7 @@ impl Group {
     }
 
     /// The first pending id at or after `from`.
-    pub(super) fn next_pending(&self, from: StreamId) -> Option<StreamId> {
+    pub(crate) fn next_pending(&self, from: StreamId) -> Option<StreamId> {
         self.pending_from(from).next().map(|(id, _)| id)
     }
 

@@ -446,6 +446,10 @@ fn execute_command(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Result<(), ImportError> {
+    let rules = &core.group.keyspace().change_rules;
+    if rules.is_shadowed(session.database, command.spec, arguments) {
+        return Ok(());
+    }
     session.out.reply.truncate(0);
     execute::at_logged_time(core, session.database, arguments, |core| {
         call::call(core, session, command, arguments, Caller::default())

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
+use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::digest;
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
@@ -101,6 +102,11 @@ impl Reader<'_> {
                     b"hf-format" => refuse_newer_level(path, &value)?,
                     source::FIELD if Source::parse(&value).is_some_and(|it| it.is_partial()) => {
                         return Err(SourceError::Partial(path.to_owned()));
+                    }
+                    changes::FIELD => {
+                        let rules = Rules::decode(&value)
+                            .ok_or_else(|| unsupported("an invalid change rule"))?;
+                        self.settings.change_rules.get_or_init(|| rules);
                     }
                     slots::FIELD => is_of_shard = is_strict(&value),
                     b"repl-stream-db" => {

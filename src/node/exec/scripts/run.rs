@@ -190,9 +190,9 @@ pub(crate) fn start(
         is_read_only: start.is_read_only || start.flags.no_writes,
         allows_oom: start.flags.allow_oom,
         is_out_of_memory,
-        effects_bytes_before: core.group.replication().effects.bytes(),
+        effects_bytes_before: core.group.open_batch_bytes(),
         grown_bytes: 0,
-        room_bytes: core.group.replication().effects.bytes() + log_space::unchecked_bytes(core),
+        room_bytes: core.group.open_batch_bytes() + log_space::unchecked_bytes(core),
         disk: DiskGuard::None,
         placement: has_one_slot
             .then(|| Placement::of_script(core.execution.registry(), start.command)),
@@ -470,7 +470,10 @@ impl Running {
             usize::try_from(self.grown_bytes).unwrap_or(0) + core.execution.delivery_bytes();
         if command.has(Flags::WRITE) || command.has(Flags::MAY_REPLICATE) {
             let bytes: usize = arguments.iter().map(|argument| argument.len()).sum();
-            let written_bytes = effects.bytes().saturating_sub(self.effects_bytes_before);
+            let written_bytes = core
+                .group
+                .open_batch_bytes()
+                .saturating_sub(self.effects_bytes_before);
             if written_bytes + bytes > limits.effects_bytes_max {
                 return Err(TOO_LARGE);
             }
@@ -497,7 +500,7 @@ impl Running {
         }
         if command.has(Flags::WRITE) {
             let bytes = admission::logged_bytes(arguments);
-            let batch_bytes = core.group.replication().effects.bytes() + bytes;
+            let batch_bytes = core.group.open_batch_bytes() + bytes;
             if batch_bytes > self.room_bytes {
                 if !log_space::has_room(core, bytes + SMALL_WRITE_BYTES) {
                     return Err(self.overflow(core, vm));

@@ -15,6 +15,7 @@ use crate::client::keys;
 use crate::client::pubsub::ChannelKind;
 use crate::client::registry::Registered;
 use crate::client::session::{Session, SessionId};
+use crate::node::changes;
 use crate::node::core::Core;
 use crate::node::exec::{blocking, inspect};
 use crate::node::push;
@@ -67,13 +68,17 @@ pub(crate) fn parks(
     else {
         return false;
     };
+    // With change streams, a read may log an expiry, and a write to any slot may fill a moving stream.
+    let stream_slots = core.group.keyspace().change_rules.slots();
+    let moves_stream = stream_slots.iter().any(|slot| slots.contains(slot));
     let writes = |command: &Registered, arguments: &[&[u8]]| {
         let positions = keys::accesses(command, arguments).into_iter();
         let keys = positions.filter_map(|(at, _)| arguments.get(at));
         let whole_slot = keys::whole_slot(command, arguments);
         let mut used = keys.map(|key| hash_slot(key)).chain(whole_slot);
-        used.any(|slot| slots.contains(&slot))
-            && inspect::writes_or_publishes(core, command, arguments)
+        used.any(|slot| moves_stream || slots.contains(&slot))
+            && (changes::are_captured(core)
+                || inspect::writes_or_publishes(core, command, arguments))
     };
     let registry = core.execution.registry();
     let given = match *checked {

@@ -17,6 +17,7 @@ use tracing::{debug, warn};
 use super::{
     ABORTED_AT, Attempt, call, clients, is_overtaken, log, open_as, slot_map, stage, writable,
 };
+use crate::node::changes;
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::{self, link};
 use crate::platform::thread;
@@ -272,7 +273,10 @@ fn freeze(core: &mut Core, open: OpenMove) -> Result<Vec<Piece>, MoveError> {
         clients::pause(core, open);
     }
     let pieces = take_changes(core, open)?;
-    core.group.engine().effects.tap()?.skip_expiry();
+    // A key that expired on both shards would get two entries.
+    if !changes::are_captured(core) {
+        core.group.engine().effects.tap()?.skip_expiry();
+    }
     Ok(pieces)
 }
 

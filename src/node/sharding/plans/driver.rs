@@ -15,7 +15,7 @@ use tracing::{info, warn};
 
 use super::aborts::{self, Failures};
 use super::report::{self, Reports, Scope};
-use super::{balance, describe, takers, without_code};
+use super::{balance, describe, pinned, takers, without_code};
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::link::{self, Answer, LinkError};
 use crate::node::sharding::{self, peers};
@@ -62,6 +62,10 @@ pub(crate) async fn run(shared: Shared) {
                 continue;
             }
             Err(Obstacle::Transient(note)) => note,
+            Err(Obstacle::Move { note, error }) if error.contains(pinned::REASON) => {
+                update(&shared, &plan, |_, _, plan| plan.is_draft = true).await;
+                note
+            }
             Err(Obstacle::Move { note, error }) => {
                 if aborts::is_counted(&error) {
                     failures.aborts_count = failures.aborts_count.saturating_add(1);
@@ -147,13 +151,15 @@ async fn compute_steps(shared: &Shared, plan: &Plan) -> Result<(), Obstacle> {
         PlanKind::Rebalance => {
             let weight = |shard| (shard, plan.weights.get(&shard).copied().unwrap_or(1));
             let weights = settled_takers(&reports)?.into_iter().map(weight).collect();
-            let huge = reports.values().flatten().flat_map(|it| &it.huge_slots);
-            balance::rebalance(&map, &weights, &huge.copied().collect::<BTreeSet<_>>())
+            balance::rebalance(&map, &weights, &staying_slots(plan, &reports))
         }
         PlanKind::Remove => balance::drain(&map, map.shard, &settled_takers(&reports)?),
     };
     let no_taker = || Obstacle::Fatal("no shard can take the slots".to_owned());
     let steps: Vec<Step> = steps.ok_or_else(no_taker)?;
+    let stream_slots = reports.values().flatten().flat_map(|it| &it.stream_slots);
+    let steps = pinned::move_last(&map, &stream_slots.copied().collect(), &steps);
+    let steps = steps.map_err(Obstacle::Fatal)?;
     info!(kind = plan.kind.name(), steps = steps.len(), "planned");
     update(shared, plan, |_, current, plan| {
         // A shard that was added meanwhile is in no report.
@@ -165,6 +171,19 @@ async fn compute_steps(shared: &Shared, plan: &Plan) -> Result<(), Obstacle> {
     })
     .await;
     Ok(())
+}
+
+/// The slots that a rebalance leaves in place.
+fn staying_slots(plan: &Plan, reports: &Reports) -> BTreeSet<u16> {
+    let mut slots = BTreeSet::new();
+    for (shard, report) in reports {
+        let Ok(report) = report else { continue };
+        slots.extend(&report.huge_slots);
+        if plan.weights.get(shard) != Some(&0) || !report.huge_slots.is_empty() {
+            slots.extend(&report.stream_slots);
+        }
+    }
+    slots
 }
 
 /// The steps that bring the slots of `step` to its target from where they are now.

@@ -35,7 +35,7 @@ pub(crate) fn start_here(core: &mut Core, options: ImportOptions) -> Result<(), 
     if moves::is_busy(core) || sharding::is_fenced(core) {
         return Err(refusal("this shard's slots are changing; see SHARD STATUS").into());
     }
-    if options.present == Present::Absent && !core.group.keyspace().is_empty() {
+    if options.present == Present::Absent && core.group.keyspace().has_client_keys() {
         return Err(CommandError::ImportNotEmpty);
     }
     if !core.jobs.queue_mut().begin(Job::Import(options)) {

@@ -35,6 +35,10 @@ pub(crate) struct Report {
     /// The digests of its users and of its function libraries.
     pub(crate) users: u64,
     pub(crate) libraries: u64,
+    /// The digest of the rules of its change streams, if it has any.
+    pub(crate) change_rules: Option<u64>,
+    /// The slots of these streams.
+    pub(super) stream_slots: Vec<u16>,
     /// The digest of each replicated option's value.
     pub(crate) settings: BTreeMap<String, u64>,
     /// For each node that has told, whether its clients must log in.
@@ -89,6 +93,8 @@ impl Report {
             settings: settings
                 .map(|(name, value)| (name.to_owned(), sharding::digest([value])))
                 .collect(),
+            change_rules: sharding::compared_rules(core).map(|rules| sharding::digest([&*rules])),
+            stream_slots: keyspace.change_rules.slots().into_iter().collect(),
             needs_login: needs_login(core),
             fence: fence(core, map.shard),
             lost: lost.map(|range| range.to_string()).collect(),

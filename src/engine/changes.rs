@@ -1,0 +1,107 @@
+//! Change streams: the leader appends each change under a prefix to an ordinary stream, in the batch
+//! of that change. Followers replay plain XADD and XTRIM. See "Change streams" in
+//! `docs/internals/invariants.md`.
+//!
+//! - here: creating and dropping rules, which are replicated state
+//! - `rule`: a rule, its arguments and its stored form
+//! - `pending`, `state`: the keys that the running command has changed, and copies of their values
+//! - `entries`: turns these into stream entries
+//! - `streams`: chooses, trims and measures a rule's stream
+//! - `guard`: the writes that such a stream refuses
+
+mod entries;
+mod guard;
+mod pending;
+mod rule;
+mod state;
+mod streams;
+
+pub use entries::append_entries;
+pub(crate) use pending::Pending;
+pub(crate) use rule::Op;
+pub use rule::{Rule, Rules};
+pub(crate) use streams::follow_slots;
+pub use streams::{Backlog, trim_acknowledged};
+
+use crate::control;
+use crate::error::{ChangesError, CommandError};
+use crate::execute::Engine;
+use crate::keyspace::DatabaseIndex;
+use crate::level::FormatLevel;
+
+/// The snapshot field that holds the rules.
+pub const FIELD: &[u8] = b"hf-changes";
+
+/// The `holdfast-changes-*` options.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Limits {
+    /// A larger value is omitted from its entry.
+    pub value_bytes_max: usize,
+    /// The number of rules in all databases.
+    pub rules_max: usize,
+    /// The number of prefixes in one rule.
+    pub prefixes_max: usize,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self {
+            value_bytes_max: 64 << 10,
+            rules_max: 16,
+            prefixes_max: 16,
+        }
+    }
+}
+
+/// On the leader, adds a rule and creates its stream. Repeating a rule changes nothing.
+///
+/// # Errors
+/// The format level is too low, a limit is reached, or another rule or value has the name.
+pub fn create(engine: &mut Engine<'_>, rule: Rule) -> Result<(), CommandError> {
+    let keyspace = &*engine.keyspace;
+    keyspace.format_level().require(FormatLevel::FOUR)?;
+    let (rules, limits) = (&keyspace.change_rules, keyspace.options.changes);
+    match rules.named(rule.database, &rule.name) {
+        Some(known) if known.unplaced() == rule => return Ok(()),
+        Some(_) => return Err(ChangesError::OtherRule.into()),
+        None => {}
+    }
+    if rules.iter().len() >= limits.rules_max {
+        return Err(ChangesError::TooManyRules.into());
+    }
+    if rule.prefixes.len() > limits.prefixes_max {
+        return Err(ChangesError::TooManyPrefixes.into());
+    }
+    streams::check_usable(keyspace, rule.database, &rule.name)?;
+    let rules = rules.iter().cloned().chain([rule]).collect();
+    replace(engine, &rules);
+    Ok(())
+}
+
+/// On the leader, ends a rule. Its stream stays. Returns whether the rule existed.
+pub fn remove(engine: &mut Engine<'_>, database: DatabaseIndex, name: &[u8]) -> bool {
+    let rules = &engine.keyspace.change_rules;
+    let Some(ended) = rules.named(database, name) else {
+        return false;
+    };
+    let rest = rules.iter().filter(|it| *it != ended).cloned().collect();
+    replace(engine, &rest);
+    true
+}
+
+/// On the leader, gives each of these rules a stream on this shard, and logs them unless they are
+/// the current ones. Any rule needs format level 4.
+pub fn replace(engine: &mut Engine<'_>, rules: &Rules) {
+    let rules = streams::place(engine.keyspace, rules);
+    if rules == engine.keyspace.change_rules {
+        return;
+    }
+    let effect = [control::CHANGES, &rules.encode()];
+    engine.effects.push(DatabaseIndex(0), &effect);
+    engine.keyspace.dirty.mark_batch();
+    engine.keyspace.change_rules = rules.clone();
+    for (database, name) in rules.streams() {
+        streams::create_if_missing(engine, database, engine.keyspace.key(name));
+    }
+}

@@ -1,0 +1,88 @@
+//! When the leader fills and trims change streams. `holdfast_engine::changes` does the work. See
+//! "Change streams" in `docs/internals/invariants.md`.
+
+use std::time::{Duration, Instant};
+
+use holdfast_engine::changes;
+
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::exec::completion;
+use crate::node::log_space::{self, SMALL_WRITE_BYTES};
+use crate::node::sharding::moves;
+use crate::platform::clock;
+use crate::raft_group::replication::Phase;
+
+const TRIM_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Whether any database has a rule.
+#[inline]
+pub(crate) fn are_captured(core: &Core) -> bool {
+    !core.group.keyspace().change_rules.is_empty()
+}
+
+/// Names the session's user in the entries of the command that it has just run.
+#[inline]
+pub(crate) fn attribute(core: &mut Core, session: &Session) {
+    if core.group.keyspace().has_pending_changes() {
+        // The writes of a replica are those of its primary, which names no user.
+        let user = (!core.has_primary()).then_some(&*session.user.name);
+        core.group.keyspace_mut().attribute_changes(user);
+    }
+}
+
+/// Appends the entries of all changes so far, unless their transaction or script is still running.
+#[inline]
+pub(crate) fn append(core: &mut Core) {
+    if core.group.keyspace().has_pending_changes() {
+        append_pending(core);
+    }
+}
+
+#[inline(never)]
+fn append_pending(core: &mut Core) {
+    if core.execution.is_inside_command() || core.group.replication().is_held_open() {
+        return;
+    }
+    match core.group.phase() {
+        Phase::Leading => changes::append_entries(&mut core.group.engine()),
+        // A node that steps down during a script drops the script's effects.
+        _ => core.group.keyspace_mut().discard_pending_changes(),
+    }
+}
+
+/// Whether active expiry has to wait. In a frozen range it would abort the move, and on a full disk
+/// its entries could exceed the log's reserve.
+pub(crate) fn hold_expiry(core: &Core) -> bool {
+    are_captured(core)
+        && (moves::is_deciding(core)
+            || log_space::holds_writes(core)
+            || log_space::check_can_grow(core).is_err())
+}
+
+/// Runs a read or a rollback. Neither can be refused, so on a tight disk it removes only as many
+/// expired keys as have room for their entries.
+pub(crate) fn bounding_expiry<R>(core: &mut Core, work: impl FnOnce(&mut Core) -> R) -> R {
+    if are_captured(core) && log_space::is_tight(core) {
+        let has_room =
+            log_space::unchecked_bytes(core) > 0 || log_space::has_room(core, SMALL_WRITE_BYTES);
+        let bytes_max = if has_room { SMALL_WRITE_BYTES } else { 0 };
+        core.group.keyspace_mut().options.expiry_entries_bytes_max = Some(bytes_max);
+    }
+    let result = work(core);
+    core.group.keyspace_mut().options.expiry_entries_bytes_max = None;
+    result
+}
+
+/// Trims the entries that all groups have acknowledged. Called by the cron task.
+pub(crate) fn trim_if_due(core: &mut Core, last_trim: &mut Instant) {
+    if are_captured(core)
+        && clock::elapsed(*last_trim) >= TRIM_INTERVAL
+        && core.may_write_in_background()
+        && !moves::is_deciding(core)
+    {
+        *last_trim = clock::now();
+        changes::trim_acknowledged(&mut core.group.engine());
+        completion::propagate(core);
+    }
+}
