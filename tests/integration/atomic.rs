@@ -4,8 +4,7 @@ mod recovery;
 mod refusals;
 mod scripts;
 
-use super::node::{Client, Node, eventually};
-use super::{expect, expect_silence};
+use crate::harness::{Client, Node, eventually, expect, expect_silence};
 
 pub(crate) const WRONG_TYPE: &str =
     "WRONGTYPE Operation against a key holding the wrong kind of value";

@@ -1,13 +1,11 @@
 //! Connections that I/O threads serve. `HOLDFAST_IO_THREADS=4` runs all other tests that way too.
 
-mod ends;
+mod disconnects;
 mod tls;
 
 use std::fs;
 
-use crate::expect;
-use crate::host::Host;
-use crate::node::{Client, Node, eventually};
+use crate::harness::{Client, Host, Node, eventually, expect, free_ports};
 
 const THREADS: [&str; 2] = ["--io-threads", "4"];
 
@@ -177,7 +175,7 @@ fn subscribers_get_every_message_in_order() {
 
 #[test]
 fn a_replica_gets_the_snapshot_and_the_writes_after_it() {
-    let [port] = crate::sentinel::free_ports().map(|port| port.to_string());
+    let [port] = free_ports().map(|port| port.to_string());
     let primary = start(&["--bind", "127.0.0.1", "--port", &port]);
     let mut writer = primary.client();
     let value = text(2_000_000);

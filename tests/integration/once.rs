@@ -3,8 +3,7 @@
 mod recovery;
 mod refusals;
 
-use super::expect;
-use super::node::{Client, Node, eventually};
+use crate::harness::{Client, Node, eventually, expect, expect_silence};
 
 const OTHER_REQUEST: &str = "ONCEUSED the key was already used for a different request";
 const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
@@ -137,7 +136,7 @@ fn a_message_is_published_once() {
     let publish = ("ONCE a 600000 PUBLISH c x", "1");
     expect(&mut node.client(), &[publish, publish]);
     assert_eq!(subscriber.next(), "[message c x]");
-    super::expect_silence(&mut subscriber);
+    expect_silence(&mut subscriber);
 }
 
 #[test]

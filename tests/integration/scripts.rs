@@ -3,7 +3,7 @@
 mod functions;
 mod memory;
 
-use crate::node::{Client, Node};
+use crate::harness::{Client, Node};
 
 /// Numbers at which a conversion to `int` or `long long` truncates or overflows.
 const EDGES: &str = "{0, 1, -1, 2, 0.5, -0.5, 7999, 8000, 2^31 - 2, 2^31 - 1, 2^31, 2^31 + 1, \

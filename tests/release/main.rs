@@ -5,12 +5,12 @@
 //! `tools/doctor/tests/release.rs`.
 
 mod client;
-mod compatibility;
 mod fixtures;
 mod format_level;
+mod function_libraries;
 mod http;
 mod interface;
-mod libraries;
+mod mode_change_warning;
 mod nodes;
 mod rust_paths;
 mod stored_data;

@@ -1,10 +1,7 @@
 //! A rollback leaves no trace in the log, in a running snapshot or on another node.
 
 use super::{FAIL, WRITES, contents, fail_at_every_position, set_up, transact};
-use crate::blocked::start_cluster;
-use crate::host::Host;
-use crate::node::{Node, eventually};
-use crate::{expect, expect_silence};
+use crate::harness::{Host, Node, eventually, expect, expect_silence, start_cluster};
 
 const ENDLESS: &str = "EVAL \"redis.call('ATOMIC') redis.call('INCR', 'string') redis.call('RPUSH', 'jobs', 'x') while true do end\" 0";
 

@@ -1,8 +1,7 @@
 //! Misuse, commands that cannot be undone, and missing permissions get an error before any change.
 
 use super::transact;
-use crate::expect;
-use crate::node::Node;
+use crate::harness::{Node, expect};
 
 const ABORTED: &str = "EXECABORT Transaction discarded because of previous errors.";
 

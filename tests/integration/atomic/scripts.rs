@@ -1,8 +1,7 @@
 //! Scripts and functions that roll back, also while they are suspended.
 
 use super::{FAIL, WRONG_TYPE, queue, transact};
-use crate::node::{Client, Node, eventually};
-use crate::{expect, expect_silence};
+use crate::harness::{Client, Node, eventually, expect, expect_silence};
 
 /// Writes and publishes.
 const ACT: &str = "redis.call('INCR', 'n') redis.call('PUBLISH', 'news', 'x')";

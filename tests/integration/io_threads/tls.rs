@@ -9,9 +9,7 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use tempfile::NamedTempFile;
 
 use super::{array, start, text};
-use crate::expect;
-use crate::node::eventually;
-use crate::sentinel::free_ports;
+use crate::harness::{eventually, expect, free_ports};
 
 type TlsClient = StreamOwned<ClientConnection, TcpStream>;
 

@@ -1,9 +1,7 @@
 //! Records survive restarts and failovers, and ONCE works through a follower.
 
 use super::{block, transact};
-use crate::blocked::start_cluster;
-use crate::expect;
-use crate::node::{Client, Node, eventually};
+use crate::harness::{Client, Node, eventually, expect, start_cluster};
 
 const INCR: &str = "ONCE a 600000 INCR n";
 

@@ -1,8 +1,7 @@
 //! What ONCE refuses. A refusal runs nothing and records nothing.
 
 use super::block;
-use crate::expect;
-use crate::node::Node;
+use crate::harness::{Node, expect};
 
 const MISPLACED: &str = "ERR ONCE must be followed by a command, or be the first command of a transaction and have none";
 const KEY_IN_USE: &str =

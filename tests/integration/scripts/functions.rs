@@ -1,8 +1,7 @@
 //! Functions, libraries and scripts in large numbers and under limits.
 
 use super::eval;
-use crate::host::Host;
-use crate::node::{Client, Node};
+use crate::harness::{Client, Host, Node};
 
 fn start() -> Node {
     Node::start_with(&["--holdfast-function-load-timeout", "60000"])

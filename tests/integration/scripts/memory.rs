@@ -1,7 +1,7 @@
 //! Everything that a script makes the server allocate counts against a limit.
 
 use super::{assert_fails, eval};
-use crate::node::Node;
+use crate::harness::Node;
 
 const MEMORY_MAX: &str = "holdfast-script-memory-max";
 const GROWTH_MAX: &str = "holdfast-script-growth-max";

@@ -1,0 +1,74 @@
+//! How ACL rules and the ACL LOG are stored and shown.
+
+use crate::harness::{Client, Host, Node};
+
+fn listed(client: &mut Client) -> String {
+    let list = client.ask("ACL LIST");
+    let (_, rules) = list
+        .split_once("user u off sanitize-payload ")
+        .expect("the user");
+    rules.trim_end_matches(']').to_owned()
+}
+
+fn set(client: &mut Client, rules: &str) -> String {
+    assert_eq!(client.ask(&format!("ACL SETUSER u reset {rules}")), "OK");
+    listed(client)
+}
+
+#[test]
+fn rules_are_shown_as_given_also_after_a_restart() {
+    let eight = ["--holdfast-compatibility", "8"];
+    let mut host = Host::new("true");
+    let rules = "resetchannels +@all +get -@bloom +bf.add (resetchannels -@all -set +@timeseries)";
+    assert_eq!(set(&mut host.start(&eight), rules), rules);
+    host.kill();
+    let mut client = host.start(&eight);
+    assert_eq!(listed(&mut client), rules);
+    assert_eq!(client.ask("CONFIG SET holdfast-compatibility 7"), "OK");
+    assert_eq!(
+        listed(&mut client),
+        "resetchannels +@all -@bloom +bf.add (resetchannels -@all +@timeseries)"
+    );
+}
+
+#[test]
+fn rules_are_stored_in_words_that_older_nodes_know() {
+    let mut host = Host::at_level(1);
+    let mut client = host.start(&["--holdfast-compatibility", "8"]);
+    let shown = set(&mut client, "+@all +atomic -@bloom");
+    assert!(
+        shown.starts_with("resetchannels +@all -bf.add -bf.card "),
+        "{shown}"
+    );
+}
+
+#[test]
+fn unusual_key_patterns_can_be_stored() {
+    let node = Node::start();
+    for (given, shown) in [("%RW", "~"), ("%R", "%R~"), ("%RW~* ~a", "~*")] {
+        assert_eq!(
+            set(&mut node.client(), given),
+            format!("{shown} resetchannels -@all")
+        );
+    }
+}
+
+#[test]
+fn a_lower_log_limit_applies_with_the_next_new_entry() {
+    let node = Node::start();
+    let mut client = node.client();
+    for (line, count) in [
+        ("AUTH a x", 1),
+        ("AUTH b x", 2),
+        ("CONFIG SET acllog-max-len 1", 2),
+        ("AUTH b x", 2),
+        ("AUTH c x", 1),
+    ] {
+        client.ask(line);
+        assert_eq!(
+            client.ask("ACL LOG").matches("entry-id").count(),
+            count,
+            "{line}"
+        );
+    }
+}

@@ -1,0 +1,9 @@
+//! One Raft group of several nodes.
+
+mod degraded_status;
+mod failover;
+mod forwarding;
+mod graceful_shutdown;
+mod info;
+mod secret_rotation;
+mod sentinel;

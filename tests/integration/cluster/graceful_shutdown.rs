@@ -1,0 +1,163 @@
+//! How the clients of a cluster node leave it when it is told to exit.
+
+use std::io::{BufRead as _, BufReader, ErrorKind, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::time::Duration;
+
+use crate::harness::{Client, Host, eventually};
+
+/// So long that no test reaches its end, however slow the machine is.
+const LONG_GRACE: [&str; 2] = ["--holdfast-shutdown-grace-ms", "600000"];
+
+/// A TCP connection that is checked for EOF before each use, as the pool of redis-py does.
+struct Pooled(BufReader<TcpStream>);
+
+impl Pooled {
+    fn connect(port: u16) -> Self {
+        let stream = TcpStream::connect(("127.0.0.1", port)).expect("the node listens");
+        let timeout = Some(Duration::from_secs(60));
+        stream.set_read_timeout(timeout).expect("a socket");
+        Self(BufReader::new(stream))
+    }
+
+    fn is_open(&self) -> bool {
+        let stream = self.0.get_ref();
+        stream.set_nonblocking(true).expect("a socket");
+        let peeked = stream.peek(&mut [0]);
+        stream.set_nonblocking(false).expect("a socket");
+        peeked.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+    }
+
+    /// Returns the first line of the reply, which must come.
+    fn ask(&mut self, line: &str) -> String {
+        let sent = self.0.get_mut().write_all(format!("{line}\r\n").as_bytes());
+        sent.expect("the connection is open");
+        let mut reply = String::new();
+        self.0.read_line(&mut reply).expect("a reply");
+        assert!(!reply.is_empty(), "{line} got no reply");
+        reply.trim_end().to_owned()
+    }
+}
+
+impl Host {
+    fn open_port(&self) -> u16 {
+        let (mut client, mut port) = (self.client(), 0);
+        eventually("a port is free", || {
+            let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
+            port = socket.local_addr().expect("bound").port();
+            drop(socket);
+            client.ask(&format!("CONFIG SET port {port}")) == "OK"
+        });
+        port
+    }
+
+    fn await_grace(&self) {
+        eventually("the node stops accepting", || {
+            Client::connect(&self.path("socket")).is_none()
+        });
+    }
+}
+
+/// A cluster in which every node forwards to the leader.
+fn ready_cluster(options: &[&str]) -> [Host; 3] {
+    let hosts = Host::cluster("true", options);
+    for host in &hosts {
+        let mut client = host.client();
+        eventually("the node serves", || client.ask("SET ready 1") == "OK");
+    }
+    hosts
+}
+
+#[test]
+fn a_client_that_checks_for_eof_before_it_sends_gets_every_reply() {
+    for exiting in [0, 1] {
+        let mut hosts = ready_cluster(&LONG_GRACE);
+        let port = hosts[exiting].open_port();
+        let writers = [(); 4].map(|()| {
+            let mut connection = Pooled::connect(port);
+            assert_eq!(connection.ask("PING"), "+PONG");
+            std::thread::spawn(move || {
+                let mut count = 0;
+                while connection.is_open() {
+                    let reply = connection.ask("INCR count");
+                    assert!(reply.starts_with(':'), "{reply}");
+                    count += 1;
+                }
+                count
+            })
+        });
+        let mut survivor = hosts[2].client();
+        eventually("writes flow", || survivor.ask("EXISTS count") == "1");
+        hosts[exiting].terminate();
+        let counts = writers.map(|writer| writer.join().expect("no command fails"));
+        hosts[exiting].await_exit();
+        let acknowledged: usize = counts.iter().sum();
+        assert_eq!(survivor.ask("GET count"), acknowledged.to_string());
+    }
+}
+
+#[test]
+fn an_open_transaction_may_finish() {
+    for exiting in [0, 1] {
+        let mut hosts = ready_cluster(&LONG_GRACE);
+        let [mut client, idle] = [hosts[exiting].client(), hosts[exiting].client()];
+        assert_eq!(client.ask("MULTI"), "OK");
+        hosts[exiting].terminate();
+        hosts[exiting].await_grace();
+        assert_eq!(idle.rest(), b"");
+        assert_eq!(client.ask("INCR count"), "QUEUED");
+        assert_eq!(client.ask("EXEC"), "[1]");
+        assert_eq!(client.rest(), b"");
+        hosts[exiting].await_exit();
+    }
+}
+
+#[test]
+fn a_blocked_client_is_served_during_the_grace_period() {
+    let mut hosts = ready_cluster(&LONG_GRACE);
+    let mut waiter = hosts[0].client();
+    waiter.tell("BLPOP jobs 0");
+    let mut observer = hosts[0].client();
+    eventually("it waits", || observer.info("blocked_clients") == 1);
+    hosts[0].terminate();
+    hosts[0].await_grace();
+    assert_eq!(hosts[2].client().ask("RPUSH jobs one"), "1");
+    assert_eq!(waiter.next(), "[jobs one]");
+    hosts[0].await_exit();
+}
+
+#[test]
+fn no_element_is_lost_to_the_blocked_clients_of_an_exiting_node() {
+    for exiting in [0, 1] {
+        let mut hosts = ready_cluster(&["--holdfast-shutdown-grace-ms", "0"]);
+        let mut waiters: Vec<_> = (0..200).map(|_| hosts[exiting].client()).collect();
+        for waiter in &mut waiters {
+            waiter.tell("BLPOP jobs 0");
+        }
+        let mut observer = hosts[0].client();
+        eventually("they wait", || observer.info("blocked_clients") == 200);
+        let mut survivor = hosts[2].client();
+        hosts[exiting].terminate();
+        for _ in 0..200 {
+            let reply = survivor.ask("RPUSH jobs job");
+            assert!(reply.parse::<usize>().is_ok(), "{reply}");
+        }
+        hosts[exiting].await_exit();
+        let replies = waiters.into_iter().map(Client::rest);
+        let served = replies.filter(|reply| reply.ends_with(b"job\r\n")).count();
+        assert_eq!(survivor.ask("LLEN jobs"), (200 - served).to_string());
+    }
+}
+
+#[test]
+fn a_second_signal_ends_the_grace_period() {
+    let mut hosts = ready_cluster(&LONG_GRACE);
+    let mut client = hosts[1].client();
+    assert_eq!(client.ask("MULTI"), "OK");
+    hosts[1].terminate();
+    hosts[1].await_grace();
+    hosts[1].terminate();
+    // The read would time out before the grace period ends.
+    assert_eq!(client.rest(), b"");
+    hosts[1].await_exit();
+}

@@ -1,0 +1,167 @@
+//! What goes into one batch, and how much may be uncommitted.
+
+use crate::harness::{Node, eventually, expect, number_in};
+
+/// A short line with effects of so many bytes.
+fn large_write(key: &str, bytes: usize) -> String {
+    format!("EVAL \"return redis.call('SET', KEYS[1], string.rep('x', {bytes}))\" 1 {key}")
+}
+
+#[test]
+fn a_large_transaction_is_one_batch_whatever_it_calls() {
+    let node = Node::start_with(&["--maxmemory-policy", "volatile-lru"]);
+    let [mut client, mut waiter] = [node.client(), node.client()];
+    let unblock = format!("CLIENT UNBLOCK {}", waiter.ask("CLIENT ID"));
+    waiter.tell("BLPOP nothing 0");
+    eventually("it waits", || client.info("blocked_clients") == 1);
+    expect(&mut client, &[("SET victim 1 EX 1000", "OK")]);
+    let evicting = [
+        "CONFIG SET maxmemory 1",
+        "EVAL return 0",
+        "CONFIG SET maxmemory 0",
+    ];
+    for between in [&["MEMORY PURGE"][..], &[&unblock], &evicting] {
+        let before = client.info("raft_batches_committed");
+        expect(
+            &mut client,
+            &[("MULTI", "OK"), (&large_write("a", 300_000), "QUEUED")],
+        );
+        for line in between.iter().chain(&["SET b 1"]) {
+            assert_eq!(client.ask(line), "QUEUED");
+        }
+        client.ask("EXEC");
+        assert_eq!(
+            client.info("raft_batches_committed"),
+            before + 1,
+            "{between:?}"
+        );
+    }
+}
+
+#[test]
+fn a_transaction_begins_no_write_beyond_its_limit() {
+    let node = Node::start_with(&["--holdfast-transaction-effects-max", "1mb"]);
+    let mut client = node.client();
+    expect(&mut client, &[("MULTI", "OK")]);
+    let [a, b, c] = ["a", "b", "c"].map(|key| large_write(key, 600_000));
+    for line in [&a, &b, &c, "SET d 1", "EXISTS a b c d"] {
+        assert_eq!(client.ask(line), "QUEUED");
+    }
+    let refused = "ERR the writes of this transaction are larger than holdfast-transaction-effects-max allows";
+    assert_eq!(client.ask("EXEC"), format!("[OK OK {refused} {refused} 2]"));
+    expect(&mut client, &[("SET d 1", "OK")]);
+}
+
+#[test]
+fn no_write_begins_while_too_much_is_uncommitted() {
+    const ROUNDS: usize = 10;
+    let node = Node::start_with(&["--holdfast-uncommitted-bytes-max", "1mb"]);
+    let mut client = node.client();
+    let write = large_write("a", 2 << 20);
+    client.tell(&format!("MULTI\r\nINFO everything\r\n{write}\r\nEXEC\r\n").repeat(ROUNDS));
+    for _ in 0..ROUNDS {
+        for reply in ["OK", "QUEUED", "QUEUED"] {
+            assert_eq!(client.next(), reply);
+        }
+        let bytes = number_in(&client.next(), "raft_uncommitted_bytes");
+        assert!(bytes < 1 << 20, "{bytes} bytes were uncommitted");
+    }
+}
+
+#[test]
+fn a_watched_key_that_comes_and_goes_within_one_batch_has_changed() {
+    let node = Node::start();
+    let [mut watcher, mut writer] = [node.client(), node.client()];
+    let ways = [
+        ["SET k 1", "DEL k"],
+        ["SET k 1", "RENAME k other"],
+        ["INCR k", "GETDEL k"],
+        ["RPUSH k 1", "LPOP k"],
+        ["HSET k a 1", "HDEL k a"],
+        ["SADD k 1", "SPOP k"],
+        ["ZADD k 1 a", "ZPOPMIN k"],
+        ["XADD k * a 1", "UNLINK k"],
+        ["SET k 1", "FLUSHDB"],
+        ["SWAPDB 0 1", "SWAPDB 0 1"],
+    ];
+    expect(&mut writer, &[("SET k 1", "OK"), ("MOVE k 1", "1")]);
+    for way in ways {
+        expect(&mut watcher, &[("WATCH k", "OK"), ("MULTI", "OK")]);
+        expect(
+            &mut writer,
+            &[("MULTI", "OK"), (way[0], "QUEUED"), (way[1], "QUEUED")],
+        );
+        writer.ask("EXEC");
+        assert_eq!(watcher.ask("EXEC"), "nil", "{way:?}");
+    }
+}
+
+#[test]
+fn a_message_of_a_transaction_waits_for_the_writes_behind_it() {
+    let node = Node::start_with(&["--busy-reply-threshold", "1"]);
+    let [mut client, mut listener, mut other] = std::array::from_fn(|_| node.client());
+    listener.ask("SUBSCRIBE orders");
+    client.tell("MULTI\r\nPUBLISH orders paid\r\nEVAL \"redis.call('SET', 'order', 1) while true do end\" 0\r\nEXEC");
+    eventually("the script runs", || {
+        other.ask("DBSIZE").starts_with("BUSY")
+    });
+    // Nothing of the transaction will be in the log.
+    other.tell("SHUTDOWN NOSAVE");
+    assert_eq!(String::from_utf8_lossy(&listener.rest()), "");
+}
+
+#[test]
+fn messages_of_a_transaction_or_a_script_without_writes_leave_all_the_same() {
+    let node = Node::start_with(&["--busy-reply-threshold", "1"]);
+    let [mut client, mut listener] = [node.client(), node.client()];
+    listener.ask("SUBSCRIBE news");
+    expect(
+        &mut client,
+        &[
+            ("MULTI", "OK"),
+            ("PUBLISH news one", "QUEUED"),
+            ("EXEC", "[1]"),
+        ],
+    );
+    assert_eq!(listener.next(), "[message news one]");
+    // Behind a write that is not committed yet.
+    client.tell("SET a 1\r\nEVAL \"redis.call('PUBLISH', 'news', 'two')\" 0");
+    assert_eq!(listener.next(), "[message news two]");
+    // A long one, whose caller is told of it too while it is suspended.
+    let mut monitor = node.client();
+    expect(&mut monitor, &[("MONITOR", "OK")]);
+    let long =
+        "for n = 1, 3 do redis.call('PUBLISH', 'news', n) for _ = 1, 2e6 do end end return 7";
+    let mut caller = node.client();
+    caller.tell(&format!(
+        "HELLO 3\r\nSUBSCRIBE news\r\nEVAL \"{long}\" 0\r\nQUIT"
+    ));
+    assert!(String::from_utf8_lossy(&caller.rest()).contains(":7\r\n"));
+    for number in 1..=3 {
+        assert_eq!(listener.next(), format!("[message news {number}]"));
+    }
+    while !monitor.next().contains("\"3\"") {}
+}
+
+#[test]
+fn notifications_and_messages_of_a_transaction_come_in_the_order_of_its_commands() {
+    let node = Node::start_with(&["--notify-keyspace-events", "EA"]);
+    let [mut client, mut listener] = [node.client(), node.client()];
+    listener.ask("PSUBSCRIBE *");
+    client.tell("MULTI\r\nSET a 1\r\nPUBLISH news x\r\nDEL a\r\nCONFIG SET notify-keyspace-events \"\"\r\nEXEC");
+    for end in [":set a]", "news x]", ":del a]"] {
+        assert!(listener.next().ends_with(end), "{end}");
+    }
+}
+
+#[test]
+fn a_client_is_read_again_once_its_held_replies_have_left() {
+    let node = Node::start();
+    let mut client = node.client();
+    let limit = "CONFIG SET holdfast-held-bytes-max 1kb";
+    assert_eq!(client.ask(limit), "OK");
+    client.flood("SET key value", 100_000, "OK");
+    let value = "v".repeat(200);
+    assert_eq!(client.ask(&format!("SET key {value}")), "OK");
+    client.flood(&format!("GETSET key {value}"), 100_000, &value);
+}

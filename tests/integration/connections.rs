@@ -1,0 +1,5 @@
+//! The life of a client connection, and the CLIENT command.
+
+mod client_command;
+mod client_filters;
+mod disconnects;

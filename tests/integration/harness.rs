@@ -1,0 +1,34 @@
+//! What the tests share: servers, clusters, a client and assertions.
+
+mod client;
+mod clusters;
+mod group;
+mod host;
+mod node;
+
+use std::net::TcpListener;
+use std::time::{Duration, Instant};
+
+pub(crate) use client::{Client, expect, expect_silence, number_in};
+pub(crate) use clusters::{await_blocked, cluster, hand_over, signal, start_cluster};
+pub(crate) use group::{Group, deployment};
+pub(crate) use host::{Host, names_in, write_megabytes};
+pub(crate) use node::Node;
+
+/// The longest wait for a reply or a condition.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Waits until something holds.
+pub(crate) fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition() {
+        let is_over = Instant::now() >= deadline;
+        assert!(!is_over, "this does not come to hold: {what}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+pub(crate) fn free_ports<const COUNT: usize>() -> [u16; COUNT] {
+    let listeners = [(); COUNT].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
+    listeners.map(|listener| listener.local_addr().expect("it is bound").port())
+}

@@ -1,0 +1,58 @@
+//! Starts three-node clusters, and disturbs them.
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::{Host, Node, eventually, free_ports};
+
+/// A cluster whose nodes all serve, the leader first. No election is too slow for its clients.
+pub(crate) fn cluster(options: &[&str]) -> [Host; 3] {
+    let options = [&["--holdfast-leader-wait-ms", "50000"], options].concat();
+    let hosts = Host::cluster("true", &options);
+    for host in &hosts {
+        eventually("it serves", || host.client().ask("DEL ready") == "0");
+    }
+    hosts
+}
+
+pub(crate) fn signal(host: &Host, signal: Signal) {
+    let process = host.process.as_ref().expect("it runs");
+    kill_process(Pid::from_child(process), signal).expect("it is this process's child");
+}
+
+/// Transfers leadership to `host`.
+pub(crate) fn hand_over(host: &Host) {
+    let at = host.options.iter().position(|word| word == "--node-id");
+    let transfer = format!("RAFT TRANSFER {}", host.options[at.expect("a member") + 1]);
+    let mut client = host.client();
+    eventually("it leads", || {
+        client.ask(&transfer);
+        client.ask("ROLE").starts_with("[master")
+    });
+}
+
+pub(crate) fn await_blocked(host: &Host, count: usize) {
+    let mut client = host.client();
+    eventually("they block", || client.info("blocked_clients") == count);
+}
+
+/// Three nodes, a follower first.
+pub(crate) fn start_cluster() -> [Node; 3] {
+    let ports = free_ports::<6>();
+    let member = |id: usize| format!("{id}=127.0.0.1:{}:{}", ports[id - 1], ports[id + 2]);
+    let members = [1, 2, 3].map(member).join(" ");
+    let start = |id: usize| {
+        let (port, id) = (ports[id - 1].to_string(), id.to_string());
+        let address = ["--bind", "127.0.0.1", "--port", &port];
+        let cluster = ["--node-id", &id, "--cluster", &members];
+        Node::start_with(&[address, cluster].concat())
+    };
+    let mut nodes = std::thread::scope(|scope| {
+        let starting = [1, 2, 3].map(|id| scope.spawn(move || start(id)));
+        starting.map(|thread| thread.join().expect("the node starts"))
+    });
+    for node in &nodes {
+        eventually("writes succeed", || node.client().ask("FLUSHALL") == "OK");
+    }
+    nodes.sort_by_cached_key(|node| node.client().ask("ROLE").starts_with("[master"));
+    nodes
+}

@@ -1,0 +1,8 @@
+//! Data that comes from or goes to Redis and Valkey: imports, exports and replication.
+
+mod import;
+pub(crate) mod initial_import;
+mod json_documents;
+mod redis_replicas;
+mod replayed_commands;
+mod replicaof;

@@ -1,0 +1,316 @@
+//! What Redis replicas are sent. The tests speak the replica's side of the protocol.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::os::unix::net::UnixStream;
+use std::time::Duration;
+
+use holdfast_formats::rdb::{RdbReader, Record};
+
+use crate::atomic::transact;
+use crate::harness::{Client, Host, eventually};
+
+const FAR: &str = "4000000000000";
+
+struct Replica(BufReader<UnixStream>);
+
+impl Replica {
+    /// Sends each of `options` with REPLCONF, and then PSYNC.
+    fn attach(host: &Host, options: &[&str]) -> Self {
+        let stream = UnixStream::connect(host.path("socket")).expect("the node listens");
+        stream
+            .set_read_timeout(Some(Duration::from_secs(60)))
+            .expect("a socket");
+        let mut replica = Self(BufReader::new(stream));
+        for option in options {
+            write!(replica.0.get_mut(), "REPLCONF {option}\r\n").expect("sent");
+            assert_eq!(replica.line(), "+OK", "{option}");
+        }
+        write!(replica.0.get_mut(), "PSYNC ? -1\r\n").expect("sent");
+        replica
+    }
+
+    fn line(&mut self) -> String {
+        let mut line = String::new();
+        assert_ne!(self.0.read_line(&mut line).expect("a line"), 0);
+        line.trim_end().to_owned()
+    }
+
+    /// The number after `prefix` in the next line that is no keepalive.
+    fn length(&mut self, prefix: char) -> usize {
+        loop {
+            let line = self.line();
+            if !line.is_empty() && !line.starts_with("+FULLRESYNC") {
+                return line
+                    .strip_prefix(prefix)
+                    .expect(&line)
+                    .parse()
+                    .expect("a length");
+            }
+        }
+    }
+
+    fn bulk(&mut self) -> Vec<u8> {
+        let mut bytes = vec![0; self.length('$')];
+        self.0.read_exact(&mut bytes).expect("all of it");
+        bytes
+    }
+
+    /// The snapshot's magic string, and then its keys in order.
+    fn snapshot(&mut self) -> String {
+        let file = self.bulk();
+        let mut reader = RdbReader::new(&file[..], None).expect("an RDB file");
+        let mut keys = Vec::new();
+        while let Some(record) = reader.next_record().expect("a record") {
+            if let Record::Key(record) = record {
+                keys.push(String::from_utf8_lossy(&record.key).into_owned());
+                reader.pass_over_value().expect("a value");
+            }
+        }
+        keys.sort();
+        format!("{} {}", String::from_utf8_lossy(&file[..9]), keys.join(" "))
+    }
+
+    fn command(&mut self) -> Vec<Vec<u8>> {
+        let word = |replica: &mut Self| {
+            let word = replica.bulk();
+            replica.line();
+            word
+        };
+        (0..self.length('*')).map(|_| word(self)).collect()
+    }
+
+    /// The writes before `SET end 1`.
+    fn writes(&mut self) -> Vec<String> {
+        let all = std::iter::repeat_with(|| {
+            String::from_utf8_lossy(&self.command().join(&b' ')).into_owned()
+        });
+        let all = all.take_while(|line| line != "SET end 1");
+        all.filter(|line| !["PING", "SELECT 0", "MULTI", "EXEC"].contains(&line.as_str()))
+            .collect()
+    }
+}
+
+fn run(client: &mut Client, lines: &[&str]) {
+    for line in lines {
+        let reply = client.ask(line);
+        assert!(!reply.starts_with("ERR"), "{line}: {reply}");
+    }
+}
+
+#[test]
+fn a_replica_gets_newer_stream_commands_as_old_ones() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&[]);
+    crate::commands::streams::fill(&mut client, "s");
+    let mut replica = Replica::attach(&host, &["capa eof"]);
+    assert_eq!(replica.snapshot(), "REDIS0010 s");
+    run(
+        &mut client,
+        &[
+            "XNACK s g SILENT IDS 1 2",
+            "XACK s g 2",
+            "XTRIM s MAXLEN 0 ACKED",
+            "XADD s IDMP p i * f v",
+            "XIDMPRECORD s p j 1",
+            "RENAME s t",
+            "SET end 1",
+        ],
+    );
+    let release = "XCLAIM s g  0 2-0 TIME 0 RETRYCOUNT 0 FORCE JUSTID";
+    assert_eq!(
+        replica.writes(),
+        [release, "XACK s g 2", "XDEL s 2-0", "RENAME s t"]
+    );
+}
+
+#[test]
+fn a_replica_gets_nothing_of_a_script_that_is_rolled_back_after_its_suspension() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&["--busy-reply-threshold", "1"]);
+    let mut replica = Replica::attach(&host, &["capa eof"]);
+    assert_eq!(replica.snapshot(), "REDIS0010 ");
+    let script = |key: &str, end: &str| {
+        format!(
+            "EVAL \"redis.call('ATOMIC') redis.call('INCR', '{key}') redis.call('PUBLISH', 'c', '{key}') \
+             for i = 1, 3e6 do end {end}\" 0"
+        )
+    };
+    let (failing, succeeding) = (script("b", "return {err = 'OWN'}"), script("c", ""));
+    let reply = transact(&mut client, &["INCR a", &failing, &succeeding]);
+    assert_eq!(reply, "[1 OWN nil]");
+    run(&mut client, &["SET end 1"]);
+    assert_eq!(replica.writes(), ["INCR a", "INCR c", "PUBLISH c c"]);
+}
+
+#[test]
+fn a_replica_of_redis_8_8_gets_the_stream_state() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&["--holdfast-replica-format", "8.8"]);
+    crate::commands::streams::fill(&mut client, "s");
+    let mut replica = Replica::attach(&host, &[]);
+    assert_eq!(replica.snapshot(), "REDIS0014 s");
+    let kept = [
+        "XNACK s g FAIL IDS 1 2-0 RETRYCOUNT 3 FORCE",
+        "XCFGSET s IDMP-DURATION 7 IDMP-MAXSIZE 8",
+        "XIDMPRECORD s p j 1-0",
+    ];
+    run(&mut client, &kept);
+    run(&mut client, &["XCFGSET s IDMP-DUPLICATES 5", "SET end 1"]);
+    assert_eq!(replica.writes(), kept);
+}
+
+#[test]
+fn only_a_replica_with_the_module_is_sent_documents() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&[]);
+    let (set, rename) = ("JSON.SET new $ [1]", "RENAME new plain");
+    for (format, snapshot, writes) in [
+        ("7.0", "REDIS0010 plain", [rename, "DEL plain"]),
+        ("valkey9", "VALKEY080 plain", [rename, "DEL plain"]),
+        ("8", "REDIS0012 old plain", [set, rename]),
+    ] {
+        let choose = format!("CONFIG SET holdfast-replica-format {format}");
+        let before = ["FLUSHALL", "JSON.SET old $ {}", "SET plain 1", &choose];
+        run(&mut client, &before);
+        let mut replica = Replica::attach(&host, &[]);
+        assert_eq!(replica.snapshot(), snapshot);
+        run(&mut client, &[set, rename, "SET end 1"]);
+        assert_eq!(replica.writes(), writes, "{format}");
+    }
+}
+
+#[test]
+fn each_replica_is_sent_what_its_format_can_load() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&["--logfile", "server.log"]);
+    let hash = format!("HSETEX hash PXAT {FAR} FIELDS 1 f v");
+    run(&mut client, &[&hash, "BF.ADD bloom x"]);
+    let (timed, kept) = (
+        format!("HSETEX h PXAT {FAR} FIELDS 1 f v"),
+        "HSETEX h KEEPTTL FIELDS 1 f w",
+    );
+    let expiry = format!("HPEXPIREAT h {FAR} FIELDS 1 f");
+    let (delete, rename) = ("HDEL h f", "RENAME b c");
+    let for_7_0 = vec!["HSET h f v", "HSET h f w", delete, rename, "DEL c"];
+    let for_7_4 = vec![
+        "HSET h f v",
+        &expiry,
+        "HSET h f w",
+        &expiry,
+        delete,
+        rename,
+        "DEL c",
+    ];
+    let for_valkey = vec![&timed, kept, delete, rename, "DEL c"];
+    let whole = vec![&timed, kept, delete, "BF.ADD b x", rename];
+    let cases = [
+        ("7.0", "capa eof", "REDIS0010 hash", &for_7_0),
+        ("7.4", "capa eof", "REDIS0012 hash", &for_7_4),
+        ("8", "capa eof", "REDIS0012 bloom hash", &whole),
+        ("8", "version 8.1.0", "REDIS0010 hash", &for_7_0),
+        ("7.0", "version 9.1.0", "VALKEY080 hash", &for_valkey),
+        ("7.0", "capa holdfast", "REDIS0010 bloom hash", &whole),
+        ("7.0", "rdb-only 1", "REDIS0010 bloom hash", &whole),
+    ];
+    let replicas = cases.map(|(format, option, snapshot, _)| {
+        assert_eq!(
+            client.ask(&format!("CONFIG SET holdfast-replica-format {format}")),
+            "OK"
+        );
+        let mut replica = Replica::attach(&host, &[option]);
+        assert_eq!(replica.snapshot(), snapshot, "{format}, {option}");
+        replica
+    });
+    run(
+        &mut client,
+        &[
+            &timed,
+            kept,
+            "HGETDEL h FIELDS 1 f",
+            "BF.ADD b x",
+            rename,
+            "SET end 1",
+        ],
+    );
+    for (mut replica, (format, option, _, writes)) in replicas.into_iter().zip(cases) {
+        assert_eq!(&replica.writes(), writes, "{format}, {option}");
+    }
+    eventually("the losses are logged", || {
+        let log =
+            ["server.log", "data/server.log"].map(|name| std::fs::read_to_string(host.path(name)));
+        let log: String = log.into_iter().flatten().collect();
+        [
+            "Bloom filters=1 bloom",
+            "hash fields=1 hash",
+            "hash fields=1 h\"",
+        ]
+        .iter()
+        .all(|it| log.contains(it))
+    });
+}
+
+#[test]
+fn a_restored_value_is_sent_in_a_form_that_the_replica_reads() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&[]);
+    run(
+        &mut client,
+        &[
+            "CONFIG SET holdfast-replica-format 7.4",
+            &format!("HSETEX h PXAT {FAR} FIELDS 1 f v"),
+        ],
+    );
+    let mut replica = Replica::attach(&host, &[]);
+    replica.snapshot();
+    run(
+        &mut client,
+        &[
+            r#"EVAL "redis.call('RESTORE', 'copy', 0, redis.call('DUMP', 'h'))" 0"#,
+            "SET end 1",
+        ],
+    );
+    let restore = std::iter::repeat_with(|| replica.command()).find(|words| words[0] == b"RESTORE");
+    let payload = &restore.expect("it is sent")[3];
+    assert_eq!(
+        payload[payload.len() - 10..][..2],
+        [10, 0],
+        "its RDB version"
+    );
+    assert_eq!(
+        replica.writes(),
+        [format!("HPEXPIREAT copy {FAR} FIELDS 1 f")]
+    );
+}
+
+#[test]
+fn a_waiting_replica_gets_newlines_and_is_listed_with_its_own_port() {
+    let hosts = Host::cluster(
+        "true",
+        &[
+            "--enable-debug-command",
+            "yes",
+            "--holdfast-snapshot-rate-limit",
+            "1kb",
+        ],
+    );
+    let mut client = hosts[0].client();
+    eventually("the leader serves", || {
+        client.ask("DEBUG POPULATE 50000") == "OK"
+    });
+    for (host, port) in hosts.iter().zip([7001, 7002]) {
+        let mut replica = Replica::attach(
+            host,
+            &[&format!("listening-port {port}"), "ip-address replica.test"],
+        );
+        let lines = std::iter::repeat_with(|| replica.line());
+        let before_file = lines.take_while(|line| !line.starts_with('$'));
+        assert_eq!(before_file.filter(String::is_empty).take(2).count(), 2);
+        for mut client in [hosts[0].client(), host.client()] {
+            let info = client.ask("INFO replication");
+            assert!(
+                info.contains(&format!("ip=replica.test,port={port},")),
+                "{info}"
+            );
+        }
+    }
+}

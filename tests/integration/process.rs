@@ -1,0 +1,7 @@
+//! The server as an operating system process.
+
+mod banner;
+mod failures;
+mod file_descriptors;
+mod installation;
+mod systemd;

@@ -1,0 +1,252 @@
+//! A shard that has lost its disks: strangers at its address, restores, and slots without an owner.
+//! The keys `a`, `b` and `c` are in the slots 15495, 3300 and 7365.
+
+use std::fs;
+use std::process::Command;
+
+use crate::harness::{Client, Group, Host, deployment, eventually, expect};
+
+const STRANGER: &str = "CLUSTERDOWN this node stands in the place of shard";
+const IMPORT: [&str; 2] = ["--import", "saved.rdb"];
+
+fn move_slot(from: &Group, slot: u16, shard: u32) {
+    let line = format!("SHARD MOVE {slot} {slot} {shard}");
+    expect(&mut from.client(), &[(&line, "OK")]);
+    from.await_reply("SHARD STATUS", "state stable");
+}
+
+/// Shard 1 has `b`, and shard 2 has `a` and `c`.
+fn two_shards() -> [Group; 2] {
+    let [one, two] = deployment(&[]);
+    for key in ["a", "b", "c"] {
+        expect(&mut one.client(), &[(&format!("SET {key} 100"), "OK")]);
+    }
+    move_slot(&one, 15495, 2);
+    move_slot(&one, 7365, 2);
+    [one, two]
+}
+
+fn save(group: &Group, to: &Host) {
+    expect(&mut group.client(), &[("SAVE", "OK")]);
+    let snapshot = fs::read(group.hosts[0].path("data/dump.rdb")).expect("a snapshot");
+    to.put("saved.rdb", "");
+    fs::write(to.path("saved.rdb"), snapshot).expect("written");
+}
+
+fn wipe(host: &mut Host) {
+    host.kill();
+    fs::remove_dir_all(host.path("data")).expect("removed");
+}
+
+fn start_anew(group: &mut Group, options: &[&str]) {
+    wipe(&mut group.hosts[0]);
+    group.hosts[0].spawn(options);
+    group.await_reply("RAFT INIT", "OK");
+}
+
+fn stop_and_copy(host: &mut Host) {
+    host.kill();
+    let paths = [host.path("data"), host.path("old")];
+    let copied = Command::new("cp").arg("-a").args(paths).status();
+    assert!(copied.expect("cp runs").success());
+}
+
+fn start_copy(host: &mut Host) -> Client {
+    wipe(host);
+    fs::rename(host.path("old"), host.path("data")).expect("renamed");
+    // This makes the wait for the other shards outlast any delay of the test.
+    let patient = ["--holdfast-shard-poll-period-ms", "10000"];
+    host.options.extend(patient.map(String::from));
+    host.start(&[])
+}
+
+fn await_value(group: &Group, key: &str, value: &str) {
+    let line = format!("GET {key}");
+    eventually(&line, || group.client().ask(&line) == value);
+}
+
+#[test]
+fn an_empty_group_at_the_address_of_a_shard_serves_nothing_until_it_is_added() {
+    let [mut one, mut two] = two_shards();
+    start_anew(&mut two, &[]);
+    one.await_reply("GET a", "CLUSTERDOWN shard 2 is missing");
+    one.await_reply("SHARD STATUS", "another group has answered at");
+    one.await_reply("CLUSTER INFO", "cluster_slots_fail:2\r");
+    one.hosts[0].kill();
+    let mut client = two.client();
+    for line in [
+        "INCRBY a 5",
+        "GET b",
+        "SCAN 0",
+        "EVAL \"return 1\" 0",
+        "ONCE id 1000 INCR a",
+        "CLUSTER SLOTS",
+    ] {
+        assert!(client.ask(line).starts_with(STRANGER), "{line}");
+    }
+    expect(&mut client, &[("MULTI", "OK"), ("INCR a", "QUEUED")]);
+    assert!(client.ask("EXEC").contains(STRANGER));
+
+    one.hosts[0].start(&[]);
+    one.await_reply("INFO cluster", "shards_down:1\r");
+    let add = format!("SHARD ADD {} NOREBALANCE", two.addresses[0]);
+    expect(
+        &mut one.client(),
+        &[("SHARD FORGET 2 DATALOSS", "2"), (&add, "[3]")],
+    );
+    move_slot(&one, 3300, 3);
+    expect(&mut client, &[("GET b", "100")]);
+}
+
+#[test]
+fn a_restored_shard_is_itself_again_and_reports_the_slots_that_it_lacks() {
+    let [one, mut two] = two_shards();
+    save(&two, &two.hosts[0]);
+    move_slot(&one, 7365, 1);
+    move_slot(&one, 3300, 2);
+    start_anew(&mut two, &IMPORT);
+    await_value(&two, "a", "100");
+    expect(
+        &mut two.client(),
+        &[("GET c", "MOVED 7365 127.0.0.1:11"), ("DBSIZE", "1")],
+    );
+    one.await_reply("GET a", "MOVED 15495 127.0.0.1:21");
+
+    let repair = "SHARD CLAIM 3300 3300 DATALOSS";
+    for group in [&one, &two] {
+        group.await_reply("GET b", repair);
+        group.await_reply("SHARD STATUS", repair);
+        group.await_reply("SHARD STATUS", "state degraded");
+        group.await_reply("CLUSTER INFO", "cluster_slots_ok:16383\r");
+        group.await_reply("INFO cluster", "shard_slots_without_owner:1\r");
+    }
+    expect(&mut one.client(), &[(repair, "1"), ("GET b", "nil")]);
+    for group in [&one, &two] {
+        group.await_reply("SHARD STATUS", "state stable");
+        group.await_reply("CLUSTER INFO", "cluster_slots_ok:16384\r");
+    }
+}
+
+#[test]
+fn a_restore_elsewhere_replaces_only_a_stopped_shard_and_only_on_request() {
+    let [one, mut two] = two_shards();
+    let mut copy = Group::start(3, 1, &["--logfile", "server.log"]);
+    save(&two, &copy.hosts[0]);
+    start_anew(&mut copy, &IMPORT);
+    await_value(&copy, "a", "100");
+    copy.await_reply("INFO cluster", "cluster_enabled:0\r");
+
+    let as_shard = [IMPORT, ["--holdfast-import-as-shard", "yes"]].concat();
+    start_anew(&mut copy, &as_shard);
+    copy.hosts[0].await_log("shard 2 still has a node at");
+
+    two.hosts[0].kill();
+    copy.hosts[0].spawn(&as_shard);
+    await_value(&copy, "a", "100");
+    one.await_reply("GET a", "MOVED 15495 127.0.0.1:31");
+    two.hosts[0].start(&[]);
+    two.await_reply("GET a", STRANGER);
+    expect(&mut one.client(), &[("GET a", "MOVED 15495 127.0.0.1:31")]);
+    expect(&mut copy.client(), &[("GET a", "100")]);
+}
+
+#[test]
+fn a_copy_from_before_the_first_add_takes_no_write_for_a_slot_that_has_moved() {
+    let [mut one, two] = [1, 2].map(|number| Group::start(number, 1, &[]));
+    expect(
+        &mut one.client(),
+        &[("MSET a 100 b 100", "OK"), ("SHARD INIT", "OK")],
+    );
+    let host = &mut one.hosts[0];
+    stop_and_copy(host);
+    let add = format!("SHARD ADD {} NOREBALANCE", two.addresses[0]);
+    expect(
+        &mut host.start(&[]),
+        &[("SHARD MODE STRICT", "OK"), (&add, "[2]")],
+    );
+    move_slot(&one, 15495, 2);
+
+    let host = &mut one.hosts[0];
+    start_copy(host);
+    eventually("it redirects", || {
+        let reply = host.client().ask("INCRBY a 5");
+        assert_ne!(reply, "105");
+        reply == "MOVED 15495 127.0.0.1:21"
+    });
+    expect(&mut host.client(), &[("DBSIZE", "1")]);
+    host.options.truncate(host.options.len() - 2);
+    host.start(&[]);
+    await_value(&one, "b", "100");
+    one.await_reply("INFO cluster", "shard_mode:strict\r");
+}
+
+#[test]
+fn an_old_copy_of_a_shard_takes_no_write_for_a_slot_that_has_moved() {
+    let [one, mut two] = two_shards();
+    stop_and_copy(&mut two.hosts[0]);
+    two.hosts[0].start(&[]);
+    move_slot(&one, 15495, 1);
+    expect(
+        &mut start_copy(&mut two.hosts[0]),
+        &[("INCRBY a 5", "MOVED 15495 127.0.0.1:11"), ("GET c", "100")],
+    );
+}
+
+#[test]
+fn a_member_is_a_stranger_only_if_its_leader_knows_no_other_shard() {
+    let mut one = Group::start(1, 1, &[]);
+    let mut two = Group::start(2, 3, &["--cluster-enabled", "yes"]);
+    let add = format!("SHARD ADD {} NOREBALANCE", two.addresses[0]);
+    expect(&mut one.client(), &[(&add, "[2]")]);
+    one.hosts[0].kill();
+    two.hosts.iter_mut().for_each(Host::kill);
+    // Without a leader, the member cannot apply the entry with which it joined.
+    two.hosts[0].spawn(&[]);
+    let mut member = two.client();
+    one.hosts[0].start(&[]);
+    one.await_reply("INFO cluster", "shards_down:1\r");
+    assert_eq!(member.info("shard_fenced"), 0);
+
+    two.hosts.iter_mut().for_each(wipe);
+    for host in &mut two.hosts {
+        // Drops `cluster-enabled`.
+        host.options.truncate(host.options.len() - 2);
+        host.spawn(&[]);
+    }
+    for host in &two.hosts {
+        let refuses = || host.client().ask("CLUSTER SLOTS").starts_with(STRANGER);
+        eventually("each member refuses", refuses);
+    }
+}
+
+#[test]
+fn the_last_shard_is_restored_in_open_mode_with_all_its_databases() {
+    let [mut one, two] = deployment(&[]);
+    expect(&mut two.client(), &[("SHARD REMOVE 2", "OK")]);
+    one.await_reply("SHARD MODE OPEN", "OK");
+    expect(
+        &mut one.client(),
+        &[("SET a 1", "OK"), ("SELECT 1", "OK"), ("SET a 2", "OK")],
+    );
+    save(&one, &one.hosts[0]);
+    start_anew(&mut one, &IMPORT);
+    await_value(&one, "a", "1");
+    expect(&mut one.client(), &[("SELECT 1", "OK"), ("GET a", "2")]);
+}
+
+#[test]
+fn a_recorded_restore_of_a_shard_gives_its_deployment_and_its_mode() {
+    let mut group = Group::start(1, 1, &[]);
+    let recorded = include_bytes!("../../fixtures/restored-shard.rdb");
+    group.hosts[0].put("saved.rdb", "");
+    fs::write(group.hosts[0].path("saved.rdb"), recorded).expect("written");
+    start_anew(
+        &mut group,
+        &[IMPORT, ["--holdfast-import-as-shard", "yes"]].concat(),
+    );
+    await_value(&group, "a", "100");
+    group.await_reply(
+        "SHARD STATUS",
+        "deployment 0fe82ea3f00ada2d01bd0d5e93e5156f shard 1 mode strict",
+    );
+}

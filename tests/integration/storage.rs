@@ -1,0 +1,8 @@
+//! The data directory: the log, snapshots and the history.
+
+mod bgsave_cancel;
+mod file_modes;
+mod format_level;
+mod history;
+mod log_growth;
+mod shared_directory;
