@@ -18,12 +18,12 @@ pub(crate) use node::Node;
 /// The longest wait for a reply or a condition.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Waits until something holds.
+/// Polls until `condition` holds, and panics after a timeout.
 pub(crate) fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     while !condition() {
         let is_over = Instant::now() >= deadline;
-        assert!(!is_over, "this does not come to hold: {what}");
+        assert!(!is_over, "timed out waiting until: {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

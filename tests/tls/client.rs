@@ -13,7 +13,7 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use crate::authority::Authority;
 use crate::node::Node;
 
-/// What became of a client that asked one thing.
+/// Whether the server answered a new client's PING.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Served,
@@ -35,7 +35,7 @@ impl Client {
         Self::connect_as(node.tls_port, authority, authority, name)
     }
 
-    /// The same at any port.
+    /// Like [`Self::connect`], for any port.
     pub(crate) fn connect_to(
         port: u16,
         authority: &Authority,
@@ -93,7 +93,7 @@ impl Client {
         let mut client = Self {
             stream: BufReader::new(StreamOwned::new(tls, socket)),
         };
-        // Whether the server takes the client's certificate shows at the first answer only.
+        // A rejected client certificate shows only at the first read.
         client.try_say(&["PING"])?;
         match client.answer()?.as_slice() {
             b"+PONG\r\n" => Ok(client),
@@ -116,13 +116,13 @@ impl Client {
         self.try_say(words).expect("the server reads");
     }
 
-    /// Sends a command and returns its answer, with the lines of a flat array.
+    /// Sends a command and returns its encoded reply.
     pub(crate) fn ask(&mut self, words: &[&str]) -> Vec<u8> {
         self.say(words);
         self.answer().expect("the server answers")
     }
 
-    /// Sends a command so many times before it reads the answers, which begin like this.
+    /// Pipelines a command `count` times, and checks that each reply starts with `answer`.
     pub(crate) fn pipeline(&mut self, count: usize, words: &[&str], answer: &[u8]) {
         for _ in 0..count {
             self.say(words);
@@ -155,7 +155,7 @@ impl Client {
         Ok(answer)
     }
 
-    /// Says that no command follows, and goes on reading.
+    /// Half-closes the connection with `close_notify`.
     pub(crate) fn end(&mut self) {
         let stream = self.stream.get_mut();
         stream.conn.send_close_notify();

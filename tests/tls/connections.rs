@@ -8,7 +8,7 @@ use crate::client::{Client, Outcome};
 use crate::node::{Node, eventually, free_port};
 
 #[test]
-fn commands_pipelines_and_large_values_pass_unharmed() {
+fn commands_pipelines_and_large_values_arrive_intact() {
     let authority = Authority::new();
     let node = Node::start(&authority, &[]);
     let mut client = Client::connect(&node, &authority, Some("client")).expect("a connection");
@@ -83,7 +83,7 @@ fn garbage_and_plain_commands_close_only_their_own_connection() {
         &[0x16, 3, 1, 0xff, 0xff, 1],
     ] {
         let mut connection = node.tcp(node.tls_port);
-        // The server may close before it has taken all.
+        // The server may close before it has read everything.
         drop(connection.write_all(said));
         drop(connection.shutdown(std::net::Shutdown::Write));
         let mut answer = Vec::new();
@@ -117,7 +117,7 @@ fn silent_connections_time_out_and_count_against_maxclients_until_then() {
 }
 
 #[test]
-fn certificates_are_exchanged_while_clients_are_connected() {
+fn certificates_are_replaced_while_clients_are_connected() {
     let (authority, next) = (Authority::new(), Authority::new());
     let node = Node::start(&authority, &[]);
     let mut client = Client::connect(&node, &authority, Some("client")).expect("a connection");

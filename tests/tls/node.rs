@@ -131,7 +131,7 @@ impl Node {
 
     /// Kills it.
     pub(crate) fn end(&mut self) {
-        // It may have ended by itself, which the test has noticed.
+        // The process may have exited already.
         drop(self.process.kill());
         drop(self.process.wait());
     }
@@ -151,7 +151,7 @@ impl Node {
     }
 }
 
-/// A port where nobody listens and that no other test of this run gets, from the range of the proofs from outside
+/// A free port that no other test of this run gets, from the range of the Python suites
 /// (docs/internals/testing.md).
 pub(crate) fn free_port() -> u16 {
     static COUNT: AtomicU16 = AtomicU16::new(0);
@@ -165,14 +165,11 @@ pub(crate) fn free_port() -> u16 {
     }
 }
 
-/// Waits until something holds.
+/// Polls until `condition` holds, and panics after a timeout.
 pub(crate) fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !condition() {
-        assert!(
-            Instant::now() < deadline,
-            "this does not come to hold: {what}"
-        );
+        assert!(Instant::now() < deadline, "timed out waiting until: {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

@@ -10,7 +10,7 @@ fn irreversible(name: &str) -> String {
 }
 
 #[test]
-fn both_commands_are_refused_where_they_cover_nothing() {
+fn atomic_and_assert_are_refused_where_they_cover_nothing() {
     let node = Node::start();
     let mut client = node.client();
     expect(

@@ -146,7 +146,7 @@ fn a_node_without_a_quorum_fails_commands_and_closes_subscribers() {
 }
 
 #[test]
-fn a_client_that_leaves_during_an_election_takes_nothing() {
+fn a_client_that_leaves_during_an_election_pops_nothing() {
     let [mut leader, one, two] = cluster(&[]);
     // Until the third node goes on, there can be no new leader.
     signal(&two, Signal::STOP);

@@ -39,7 +39,7 @@ fn a_half_closed_client_gets_the_element_that_it_pops() {
 }
 
 #[test]
-fn a_client_that_leaves_after_a_hand_over_takes_nothing() {
+fn a_client_that_leaves_after_a_leadership_transfer_pops_nothing() {
     let [_leader, follower, other] = cluster(&[]);
     let mut worker = follower.client();
     worker.tell("BLPOP jobs 0\r\nINCR taken");

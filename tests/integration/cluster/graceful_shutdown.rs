@@ -1,4 +1,4 @@
-//! How the clients of a cluster node leave it when it is told to exit.
+//! How a cluster node drains its clients after SIGTERM.
 
 use std::io::{BufRead as _, BufReader, ErrorKind, Write as _};
 use std::net::{TcpListener, TcpStream};

@@ -217,7 +217,7 @@ fn a_blocked_client_is_served_if_the_permission_is_back_in_time() {
 }
 
 #[test]
-fn a_blocked_client_of_a_deleted_user_takes_nothing() {
+fn a_blocked_client_of_a_deleted_user_pops_nothing() {
     let node = Node::start();
     let [mut client, mut admin] = [log_in(&node), node.client()];
     block(&mut client, &mut admin, "BLPOP src 0");
@@ -268,7 +268,7 @@ fn waiters_are_served_in_order_and_those_that_find_nothing_hold_up_no_other_kind
 }
 
 #[test]
-fn a_key_that_is_gone_is_looked_at_only_by_consumers_of_its_groups() {
+fn deleting_a_stream_unblocks_xreadgroup_but_not_xread() {
     let node = Node::start();
     let [mut reader, mut consumer, mut other] = [node.client(), node.client(), node.client()];
     other.ask("XGROUP CREATE s g $ MKSTREAM");

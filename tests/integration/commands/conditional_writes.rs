@@ -43,7 +43,7 @@ fn only_a_condition_that_holds_fails_a_watch() {
 }
 
 #[test]
-fn they_work_at_format_level_1_and_survive_a_crash() {
+fn conditional_writes_work_at_format_level_1_and_survive_a_crash() {
     let mut host = Host::at_level(1);
     expect(
         &mut host.start(&[]),

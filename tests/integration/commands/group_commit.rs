@@ -2,7 +2,7 @@
 
 use crate::harness::{Node, eventually, expect, number_in};
 
-/// A short line with effects of so many bytes.
+/// A short command whose effects have the given size.
 fn large_write(key: &str, bytes: usize) -> String {
     format!("EVAL \"return redis.call('SET', KEYS[1], string.rep('x', {bytes}))\" 1 {key}")
 }
@@ -69,7 +69,7 @@ fn no_write_begins_while_too_much_is_uncommitted() {
 }
 
 #[test]
-fn a_watched_key_that_comes_and_goes_within_one_batch_has_changed() {
+fn watch_notices_a_key_created_and_deleted_within_one_batch() {
     let node = Node::start();
     let [mut watcher, mut writer] = [node.client(), node.client()];
     let ways = [
@@ -111,7 +111,7 @@ fn a_message_of_a_transaction_waits_for_the_writes_behind_it() {
 }
 
 #[test]
-fn messages_of_a_transaction_or_a_script_without_writes_leave_all_the_same() {
+fn messages_of_a_transaction_or_a_script_without_writes_are_delivered() {
     let node = Node::start_with(&["--busy-reply-threshold", "1"]);
     let [mut client, mut listener] = [node.client(), node.client()];
     listener.ask("SUBSCRIBE news");
@@ -127,7 +127,7 @@ fn messages_of_a_transaction_or_a_script_without_writes_leave_all_the_same() {
     // Behind a write that is not committed yet.
     client.tell("SET a 1\r\nEVAL \"redis.call('PUBLISH', 'news', 'two')\" 0");
     assert_eq!(listener.next(), "[message news two]");
-    // A long one, whose caller is told of it too while it is suspended.
+    // A suspended script whose caller is also a subscriber.
     let mut monitor = node.client();
     expect(&mut monitor, &[("MONITOR", "OK")]);
     let long =

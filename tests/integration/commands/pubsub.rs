@@ -3,7 +3,7 @@
 use crate::harness::{Node, eventually, expect, expect_silence};
 
 #[test]
-fn shard_channels_reach_whoever_listens_to_them() {
+fn spublish_reaches_the_subscribers_of_its_shard_channel() {
     let node = Node::start();
     let [mut one, mut two, mut other] = [node.client(), node.client(), node.client()];
     assert_eq!(one.ask("SSUBSCRIBE a b a"), "[ssubscribe a 1]");
@@ -24,7 +24,7 @@ fn shard_channels_reach_whoever_listens_to_them() {
     );
     let mut channels = other.ask("PUBSUB SHARDCHANNELS");
     if channels == "[b a]" {
-        // They have no order.
+        // The order is unspecified.
         channels = "[a b]".into();
     }
     assert_eq!(channels, "[a b]");
@@ -36,7 +36,7 @@ fn shard_channels_reach_whoever_listens_to_them() {
 }
 
 #[test]
-fn shard_channels_are_left_one_by_one_or_all_at_once() {
+fn sunsubscribe_leaves_the_named_shard_channels_or_all() {
     let node = Node::start();
     let [mut one, mut other] = [node.client(), node.client()];
     expect(
@@ -57,7 +57,7 @@ fn shard_channels_are_left_one_by_one_or_all_at_once() {
     left.sort_unstable();
     assert!(left[0].starts_with("[sunsubscribe a "), "{left:?}");
     assert!(left[1].starts_with("[sunsubscribe c "), "{left:?}");
-    // Whoever listens to nothing may do anything again.
+    // Without subscriptions, the client leaves subscriber mode.
     expect(&mut one, &[("GET a", "nil")]);
     expect(&mut other, &[("PUBSUB SHARDCHANNELS", "[]")]);
 }
@@ -133,7 +133,7 @@ fn transactions_do_not_subscribe_to_shard_channels() {
 }
 
 #[test]
-fn channels_are_listed_by_one_pattern() {
+fn pubsub_channels_takes_at_most_one_pattern() {
     let wrong = |name| {
         format!(
             "ERR unknown subcommand or wrong number of arguments for '{name}'. Try PUBSUB HELP."
@@ -151,7 +151,7 @@ fn channels_are_listed_by_one_pattern() {
 }
 
 #[test]
-fn lookups_that_find_nothing_are_told_on_both_channels() {
+fn a_key_miss_is_published_on_the_keyspace_and_keyevent_channels() {
     let node = Node::start();
     let [mut one, mut other] = [node.client(), node.client()];
     expect(

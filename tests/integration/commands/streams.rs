@@ -48,7 +48,7 @@ pub(crate) fn expect_filled(client: &mut Client, key: &str, before: &str, id: &s
 }
 
 #[test]
-fn the_state_survives_a_restart_from_the_log_and_from_a_snapshot() {
+fn stream_state_survives_a_restart_from_the_log_and_from_a_snapshot() {
     let mut host = Host::new("true");
     let mut client = host.start(&[]);
     let saved = fill(&mut client, "saved");
@@ -64,7 +64,7 @@ fn the_state_survives_a_restart_from_the_log_and_from_a_snapshot() {
 }
 
 #[test]
-fn the_state_survives_a_failover() {
+fn stream_state_survives_a_failover() {
     let hosts = cluster(&[]);
     let mut client = hosts[2].client();
     let id = fill(&mut client, "s");
@@ -98,7 +98,7 @@ fn a_blocked_claim_gets_an_entry_that_is_released_or_becomes_idle() {
 }
 
 #[test]
-fn a_read_that_has_made_its_consumer_waits_on_through_a_failover() {
+fn xreadgroup_with_a_new_consumer_stays_blocked_through_a_failover() {
     let hosts = cluster(&[]);
     let mut client = hosts[2].client();
     expect(&mut client, &[("XGROUP CREATE s g 0 MKSTREAM", "OK")]);

@@ -3,7 +3,7 @@
 use crate::harness::{Node, eventually, expect};
 
 #[test]
-fn no_age_is_no_reason_to_kill_a_client() {
+fn client_kill_maxage_must_be_a_positive_integer() {
     let node = Node::start();
     let [mut one, mut other] = [node.client(), node.client()];
     expect(
@@ -28,7 +28,7 @@ fn no_age_is_no_reason_to_kill_a_client() {
 }
 
 #[test]
-fn who_wants_no_replies_gets_none_of_commands_that_wait() {
+fn client_reply_also_silences_commands_that_wait() {
     let node = Node::start();
     let [mut one, mut other] = [node.client(), node.client()];
     let skipped = "CLIENT REPLY SKIP\r\nBLPOP nothing 0.01\r\nECHO next";
@@ -47,7 +47,7 @@ fn who_wants_no_replies_gets_none_of_commands_that_wait() {
 }
 
 #[test]
-fn broadcasts_without_a_prefix_tell_of_all_keys_whatever_was_asked_for_before() {
+fn bcast_tracking_without_a_prefix_covers_all_keys_despite_earlier_prefixes() {
     let node = Node::start();
     let [mut one, mut listener] = [node.client(), node.client()];
     let id = listener.ask("CLIENT ID");
@@ -66,7 +66,7 @@ fn broadcasts_without_a_prefix_tell_of_all_keys_whatever_was_asked_for_before() 
 }
 
 #[test]
-fn a_pause_takes_no_more_than_a_mode() {
+fn client_pause_refuses_extra_arguments() {
     let wrong = "ERR unknown subcommand or wrong number of arguments for 'PAUSE'. Try CLIENT HELP.";
     let node = Node::start();
     expect(
@@ -79,7 +79,7 @@ fn a_pause_takes_no_more_than_a_mode() {
 }
 
 #[test]
-fn a_client_of_the_unix_socket_is_named_by_that() {
+fn a_unix_socket_client_has_the_socket_path_as_its_address() {
     let node = Node::start_with(&["--slowlog-log-slower-than", "0"]);
     let [mut client, mut monitor] = [node.client(), node.client()];
     let setting = client.ask("CONFIG GET unixsocket");

@@ -1,9 +1,9 @@
-//! When the server ends a connection: with its process, after `timeout`, beyond a limit, and once its client has gone.
+//! How connections close: at shutdown, after `timeout`, at a limit, and when the client disconnects.
 
 use crate::harness::{Node, eventually, expect};
 
 #[test]
-fn all_that_was_executed_before_the_end_is_answered() {
+fn every_command_executed_before_shutdown_is_answered() {
     let mut node = Node::start();
     let writers = [node.client(), node.client(), node.client()]
         .map(|client| std::thread::spawn(|| client.flood_to_the_end("INCR count")));
@@ -19,7 +19,7 @@ fn all_that_was_executed_before_the_end_is_answered() {
 }
 
 #[test]
-fn who_takes_a_long_reply_is_not_idle() {
+fn a_client_that_reads_a_long_reply_does_not_time_out() {
     const PART_BYTES: usize = 64 << 10;
     const PARTS: usize = 250;
     let node = Node::start();
@@ -33,7 +33,7 @@ fn who_takes_a_long_reply_is_not_idle() {
 }
 
 #[test]
-fn whose_command_waits_is_not_idle() {
+fn a_client_with_a_waiting_command_does_not_time_out() {
     let node = Node::start_with(&["--timeout", "2"]);
     expect(
         &mut node.client(),
@@ -42,7 +42,7 @@ fn whose_command_waits_is_not_idle() {
 }
 
 #[test]
-fn who_has_gone_is_given_no_element_whatever_it_sent_last() {
+fn a_disconnected_client_pops_nothing_whatever_it_sent_last() {
     let node = Node::start();
     let [mut client, mut waiter] = [node.client(), node.client()];
     waiter.tell("BRPOP jobs 0");
@@ -54,7 +54,7 @@ fn who_has_gone_is_given_no_element_whatever_it_sent_last() {
 }
 
 #[test]
-fn who_has_gone_is_given_no_element_while_it_is_owed_a_reply() {
+fn a_disconnected_client_with_a_pending_reply_pops_nothing() {
     let node = Node::start();
     let [mut client, mut waiter] = [node.client(), node.client()];
     client.ask("SETRANGE large 8000000 x");
@@ -65,7 +65,7 @@ fn who_has_gone_is_given_no_element_while_it_is_owed_a_reply() {
 }
 
 #[test]
-fn who_was_killed_is_given_no_element_and_no_message() {
+fn a_killed_client_gets_no_element_and_no_message() {
     let node = Node::start();
     let [mut client, mut killed, mut next, mut listener] = std::array::from_fn(|_| node.client());
     let kill = format!("CLIENT KILL ID {}", killed.ask("CLIENT ID"));
@@ -90,7 +90,7 @@ fn who_was_killed_is_given_no_element_and_no_message() {
 }
 
 #[test]
-fn who_has_said_all_is_answered_behind_a_save_too() {
+fn a_half_closed_client_gets_the_replies_after_a_save() {
     let node = Node::start();
     let mut client = node.client();
     client.tell("SET before 1\r\nSAVE\r\nSET after 1");
@@ -99,7 +99,7 @@ fn who_has_said_all_is_answered_behind_a_save_too() {
 }
 
 #[test]
-fn replies_before_a_reset_are_not_those_of_a_stranger() {
+fn the_unauthenticated_output_limit_applies_only_to_replies_after_reset() {
     let node = Node::start();
     let mut client = node.client();
     client.ask("SETRANGE value 1999 x");
@@ -108,7 +108,7 @@ fn replies_before_a_reset_are_not_those_of_a_stranger() {
     assert_eq!((client.next().len(), &*client.next()), (2000, "RESET"));
     assert!(client.ask("GET value").starts_with("NOAUTH"));
 
-    // Those behind it are: these pile up behind a reply that is not read.
+    // Replies after RESET do count. These queue up behind an unread reply.
     let [mut greedy, mut owner] = [node.client(), node.client()];
     expect(
         &mut owner,
@@ -126,7 +126,7 @@ fn replies_before_a_reset_are_not_those_of_a_stranger() {
 }
 
 #[test]
-fn a_paused_command_goes_with_its_client() {
+fn a_paused_command_is_dropped_when_its_client_disconnects() {
     let node = Node::start();
     let [mut client, mut paused] = [node.client(), node.client()];
     expect(
@@ -142,7 +142,7 @@ fn a_paused_command_goes_with_its_client() {
 }
 
 #[test]
-fn a_reply_beyond_the_limit_is_not_made() {
+fn a_reply_beyond_the_output_limit_is_not_built() {
     const VALUE_BYTES: usize = 600_000;
     let node = Node::start_with(&["--client-output-buffer-limit", "normal 1mb 0 0"]);
     let [mut client, mut greedy] = [node.client(), node.client()];
@@ -153,7 +153,7 @@ fn a_reply_beyond_the_limit_is_not_made() {
 }
 
 #[test]
-fn a_reply_that_is_not_wanted_meets_no_limit() {
+fn a_silenced_reply_does_not_count_against_the_output_limit() {
     let node = Node::start_with(&["--client-output-buffer-limit", "normal 1mb 0 0"]);
     let mut client = node.client();
     client.ask("SETRANGE large 2000000 x");
@@ -167,7 +167,7 @@ fn a_reply_that_is_not_wanted_meets_no_limit() {
 }
 
 #[test]
-fn who_needs_no_password_any_more_has_no_limits_of_a_stranger() {
+fn removing_the_password_lifts_the_limits_of_unauthenticated_clients() {
     let node = Node::start();
     let mut owner = node.client();
     expect(&mut owner, &[("CONFIG SET requirepass secret", "OK")]);

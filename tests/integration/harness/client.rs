@@ -73,20 +73,20 @@ impl Client {
         })
     }
 
-    /// Ends its own side of the connection.
+    /// Half-closes the connection.
     pub(crate) fn hang_up(&self) {
         let ended = self.0.get_ref().shutdown(std::net::Shutdown::Write);
         ended.expect("the connection is open");
     }
 
-    /// All that comes until the connection ends.
+    /// Reads until EOF.
     pub(crate) fn rest(mut self) -> Vec<u8> {
         let mut rest = Vec::new();
         self.0.read_to_end(&mut rest).expect("the server ends it");
         rest
     }
 
-    /// Reads so many bytes, whatever they are, and pauses.
+    /// Discards `bytes` bytes of input, and pauses.
     pub(crate) fn skip_slowly(&mut self, bytes: usize) {
         self.0
             .read_exact(&mut vec![0; bytes])
@@ -94,12 +94,12 @@ impl Client {
         std::thread::sleep(PAUSE);
     }
 
-    /// A number of INFO.
+    /// The value of a numeric INFO field.
     pub(crate) fn info(&mut self, name: &str) -> usize {
         number_in(&self.ask("INFO everything"), name)
     }
 
-    /// The next reply or message as text: its parts in brackets if it has some.
+    /// The next reply or message as text. An aggregate has its elements in brackets.
     pub(crate) fn next(&mut self) -> String {
         let mut line = String::new();
         self.0.read_line(&mut line).expect("the server answers");
@@ -122,7 +122,7 @@ impl Client {
     }
 }
 
-/// A number in what INFO has answered.
+/// The value of a numeric field in a reply to INFO.
 pub(crate) fn number_in(info: &str, name: &str) -> usize {
     let mut fields = info.lines().filter_map(|line| line.split_once(':'));
     let (_, text) = fields.find(|field| field.0 == name).expect("INFO has it");
@@ -136,7 +136,7 @@ pub(crate) fn expect(client: &mut Client, cases: &[(&str, &str)]) {
     }
 }
 
-/// Nothing was pushed to a subscriber before the answer to its PING.
+/// Checks that a subscriber has no pending message.
 pub(crate) fn expect_silence(subscriber: &mut Client) {
     assert_eq!(subscriber.ask("PING"), "[pong ]");
 }

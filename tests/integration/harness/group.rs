@@ -20,7 +20,7 @@ impl Group {
         Self::start_on(number, hosts.collect(), options)
     }
 
-    /// The same on hosts that exist.
+    /// Like [`Self::start`], on existing hosts.
     pub(crate) fn start_on(number: usize, hosts: Vec<Host>, options: &[&str]) -> Self {
         let size = hosts.len();
         let bind = |_| TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -48,7 +48,7 @@ impl Group {
         };
         let hosts: Vec<_> = hosts.into_iter().zip(1..).map(start).collect();
         if size < 3 {
-            // So few nodes form no cluster by themselves.
+            // Fewer than three nodes do not bootstrap without RAFT INIT.
             eventually("it forms a cluster", || {
                 let mut client = hosts[0].client();
                 client.ask("RAFT INIT") == "OK" || client.ask("PING") == "PONG"

@@ -10,7 +10,7 @@ use super::{Client, eventually};
 
 const DATA: &str = "data";
 
-/// A running server, which ends with its value.
+/// A running server. Dropping the value kills it.
 pub(crate) struct Node {
     process: Child,
     folder: TempDir,
@@ -18,19 +18,19 @@ pub(crate) struct Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // It may have ended by itself, which the test has noticed.
+        // The process may have exited already.
         drop(self.process.kill());
         drop(self.process.wait());
     }
 }
 
 impl Node {
-    /// A node alone, with an empty data directory.
+    /// Starts a single node with an empty data directory.
     pub(crate) fn start() -> Self {
         Self::start_with(&[])
     }
 
-    /// The same with further options.
+    /// Like [`Self::start`], with further options.
     pub(crate) fn start_with(options: &[&str]) -> Self {
         Self::start_on(tempfile::tempdir().expect("a folder"), options)
     }

@@ -1,4 +1,4 @@
-//! Keys that go though nobody has named them: expiry and eviction.
+//! Active expiry and eviction.
 
 use crate::harness::{Client, Node, eventually, expect, number_in};
 
@@ -71,7 +71,7 @@ fn with_many_due_fields() -> (Node, Client) {
 }
 
 #[test]
-fn many_due_fields_go_in_slices_before_the_command_that_names_their_hash() {
+fn many_expired_fields_are_removed_in_slices_before_the_command_that_names_their_hash() {
     let ways: [&[(&str, &str)]; 4] = [
         &[("HLEN h", "1")],
         &[("HSETNX h 4999 again", "1")],
@@ -95,7 +95,7 @@ fn many_due_fields_go_in_slices_before_the_command_that_names_their_hash() {
 }
 
 #[test]
-fn many_due_fields_are_not_removed_during_a_pause() {
+fn many_expired_fields_are_not_removed_during_a_pause() {
     let (_node, mut client) = with_many_due_fields();
     expect(
         &mut client,
@@ -148,7 +148,7 @@ fn large_writes_wait_until_enough_small_keys_are_evicted() {
             &[("MULTI", "OK"), ("INFO", "QUEUED"), (&write, "QUEUED")],
         );
         let bytes = counted_bytes(&client.ask("EXEC"));
-        // The log's threads take and give back buffers meanwhile.
+        // The log's threads allocate and free buffers meanwhile.
         assert!(bytes < limit + (3 << 20), "{bytes} bytes of {limit}");
     }
 }

@@ -83,7 +83,7 @@ fn one_node_imports_keys_functions_and_users_for_all() {
 }
 
 #[test]
-fn the_flag_may_stay_on_all_nodes_and_never_imports_again() {
+fn the_import_flag_may_stay_on_all_nodes_and_never_imports_again() {
     let source = snapshot_after(&["DEBUG POPULATE 10"]);
     let mut hosts = Host::members("true", &[]);
     for host in &mut hosts {

@@ -87,7 +87,7 @@ fn a_copy_survives_a_failover_and_ends_at_any_node() {
 }
 
 #[test]
-fn the_option_of_one_node_starts_one_copy() {
+fn the_replicaof_option_of_one_node_starts_one_copy() {
     let (_node, _writer, port) = primary(10);
     let option = ["--replicaof", "127.0.0.1", &port, "--masterauth", "secret"];
     let mut hosts = Host::members("true", &[]);
@@ -156,7 +156,7 @@ fn a_member_that_continues_alone_ends_the_copy() {
 }
 
 #[test]
-fn a_leftover_option_does_not_defeat_an_import() {
+fn a_leftover_replicaof_option_does_not_defeat_an_import() {
     let (node, mut writer, port) = primary(3);
     assert_eq!(writer.ask("SAVE"), "OK");
     let source = fs::read(node.directory().join("dump.rdb")).expect("a snapshot");
@@ -193,7 +193,7 @@ fn a_new_cluster_serves_nothing_before_its_primary_has_synced() {
 }
 
 #[test]
-fn an_existing_cluster_ignores_the_option_and_logs_no_password() {
+fn an_existing_cluster_ignores_the_replicaof_option_and_logs_no_password() {
     let (_node, _writer, port) = primary(3);
     let mut hosts = Host::cluster("true", &[]);
     for host in &mut hosts {

@@ -116,7 +116,7 @@ fn client_list_names_the_last_command_even_if_it_was_refused() {
 }
 
 #[test]
-fn the_log_of_denials_shows_the_command_of_a_failed_login_as_it_was_typed() {
+fn acl_log_shows_the_command_of_a_failed_login_as_it_was_typed() {
     let node = Node::start();
     let mut client = node.client();
     for (login, object) in [

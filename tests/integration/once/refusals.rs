@@ -142,7 +142,7 @@ fn renamed_commands_are_known_only_by_their_new_names() {
 }
 
 #[test]
-fn the_user_needs_the_rights_to_both_the_record_and_the_command() {
+fn the_user_needs_permissions_for_both_the_record_and_the_command() {
     let node = Node::start();
     let [mut user, mut admin] = [node.client(), node.client()];
     let allow = (

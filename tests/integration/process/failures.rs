@@ -7,7 +7,7 @@ use crate::harness::{Node, expect};
 const SIGABRT: i32 = 6;
 
 #[test]
-fn a_bug_ends_the_process_and_loses_nothing() {
+fn a_panic_aborts_the_process_and_loses_no_write() {
     let mut node = Node::start();
     let mut client = node.client();
     expect(&mut client, &[("SET a 1", "OK")]);
@@ -18,7 +18,7 @@ fn a_bug_ends_the_process_and_loses_nothing() {
 }
 
 #[test]
-fn a_second_process_takes_nothing_from_the_first() {
+fn a_second_process_fails_without_disturbing_the_first() {
     let elsewhere = tempfile::tempdir().expect("a folder");
     let pid_file = elsewhere.path().join("pid");
     let options = ["--pidfile", pid_file.to_str().expect("a plain name")];

@@ -116,7 +116,7 @@ fn a_wait_on_two_slots_ends_when_strict_mode_begins() {
 }
 
 #[test]
-fn rival_adds_at_different_shards_agree_on_the_ids() {
+fn concurrent_shard_adds_at_different_shards_agree_on_the_ids() {
     let [one, two] = deployment(&[]);
     let [three, four] = [3, 4].map(|number| Group::start(number, 1, &[]));
     let mut clients = [&one, &two, &one, &two].map(Group::client);
@@ -262,7 +262,7 @@ fn a_shard_is_found_again_after_all_its_addresses_have_changed() {
 }
 
 #[test]
-fn messages_and_each_reach_all_shards() {
+fn publish_and_shard_each_reach_all_shards() {
     let [one, two] = deployment(&[]);
     let mut subscriber = two.client();
     expect(&mut subscriber, &[("SUBSCRIBE news", "[subscribe news 1]")]);

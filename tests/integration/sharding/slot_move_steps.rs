@@ -107,7 +107,7 @@ fn copied() -> (Shard, Shard) {
 }
 
 #[test]
-fn the_effects_and_the_state_keep_their_bytes() {
+fn the_stored_format_of_a_move_does_not_change() {
     let mut source = Shard::new(1);
     source.effects.take();
     source.log(Step::Give, GIVING);

@@ -63,7 +63,7 @@ fn a_cancelled_snapshot_is_neither_a_success_nor_a_failure() {
 }
 
 #[test]
-fn the_snapshot_of_another_command_goes_on() {
+fn a_snapshot_of_another_command_is_not_cancelled() {
     let (node, mut client) = throttled();
     expect(
         &mut client,

@@ -84,7 +84,7 @@ fn one_purge_reaches_every_node_even_one_that_is_down() {
 }
 
 #[test]
-fn a_purge_needs_its_word_and_the_permission() {
+fn a_purge_needs_its_confirmation_and_the_permission() {
     let mut host = Host::new("true");
     let mut client = host.start(&[]);
     assert!(
