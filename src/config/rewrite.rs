@@ -2,10 +2,12 @@
 //! is replaced atomically, so a crash leaves either the old or the new version.
 
 use std::collections::HashSet;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
+
+use holdfast_wal::durable::{Staged, directory_of};
 
 use super::file::{self, split_line};
 use super::kind::Origin;
@@ -58,30 +60,25 @@ pub fn replace_private_file(path: &Path, text: &[u8]) -> io::Result<()> {
 type ChooseMode = fn(u32, u32) -> u32;
 
 fn replace_with_mode(path: &Path, text: &[u8], mode: ChooseMode) -> io::Result<()> {
-    let parent = path
-        .parent()
-        .filter(|parent| !parent.as_os_str().is_empty());
-    let directory = parent.unwrap_or(Path::new("."));
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let temporary = directory.join(format!(".{name}.{}", std::process::id()));
+    let temporary = directory_of(path).join(format!(".{name}.{}", std::process::id()));
     let replaced = replace(path, &temporary, text, mode);
     if replaced.is_err() {
         // Best effort: the original error is the one to report.
         let _ = fs::remove_file(&temporary);
     }
-    replaced?;
-    File::open(directory)?.sync_all()
+    replaced
 }
 
 fn replace(path: &Path, temporary: &Path, text: &[u8], mode: ChooseMode) -> io::Result<()> {
-    let mut file = File::create(temporary)?;
-    if let Ok(old) = fs::metadata(path) {
-        let mode = mode(old.mode(), file.metadata()?.mode());
-        file.set_permissions(fs::Permissions::from_mode(mode))?;
-    }
-    file.write_all(text)?;
-    file.sync_all()?;
-    fs::rename(temporary, path)
+    let staged = Staged::write_with(temporary, |file| {
+        if let Ok(old) = fs::metadata(path) {
+            let mode = mode(old.mode(), file.metadata()?.mode());
+            file.set_permissions(fs::Permissions::from_mode(mode))?;
+        }
+        file.write_all(text)
+    })?;
+    Ok(staged.rename_to(path)?)
 }
 
 /// The old text with the lines of changed options replaced, and those of new ones added.

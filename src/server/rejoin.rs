@@ -5,11 +5,12 @@
 //! holds anything, the data directory is incomplete: only another `--rejoin` may start on it, and
 //! that finishes the move. Nothing is deleted.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use holdfast_config::Config;
+use holdfast_wal::durable::sync_directory;
 use tracing::warn;
 
 use super::ServerError;
@@ -100,6 +101,5 @@ fn staging_folder(dir: &Path) -> PathBuf {
 }
 
 fn sync(dir: &Path) -> Result<(), IdentityError> {
-    let synced = File::open(dir).and_then(|dir| dir.sync_all());
-    synced.map_err(failed("sync", dir))
+    sync_directory(dir).map_err(failed("sync", dir))
 }

@@ -4,11 +4,12 @@
 //! A directory with a log but without a valid identity is refused, and never treated as new. See
 //! "Node identity and bootstrap" in `docs/internals/invariants.md`.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use holdfast_engine::level::{FormatLevel, IDENTITY_MAGIC, NewerFormat, newer_identity};
+use holdfast_wal::durable;
 use thiserror::Error;
 
 use crate::platform::random::random_u64;
@@ -288,13 +289,9 @@ impl Identity {
     }
 
     fn store_at(&self, dir: &Path, level: FormatLevel) -> Result<(), IdentityError> {
-        let temporary = dir.join(TEMPORARY);
-        let mut file = File::create(&temporary).map_err(failed("create", &temporary))?;
-        file.write_all(self.text(level).as_bytes())
-            .map_err(failed("write", &temporary))?;
-        file.sync_all().map_err(failed("sync", &temporary))?;
-        fs::rename(&temporary, dir.join(FILE)).map_err(failed("rename", &temporary))?;
-        sync_directory(dir).map_err(failed("sync", dir))
+        let text = self.text(level);
+        durable::replace(&dir.join(FILE), &dir.join(TEMPORARY), text.as_bytes())
+            .map_err(|error| failed(error.doing, &error.path)(error.source))
     }
 
     fn text(&self, level: FormatLevel) -> String {
@@ -372,10 +369,6 @@ pub(crate) fn failed(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> 
         path: path.clone(),
         source,
     }
-}
-
-fn sync_directory(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()
 }
 
 #[cfg(test)]

@@ -1,9 +1,11 @@
 //! Empty files in the data directory that record facts for the next start. Setting or removing a
 //! marker is durable when the call returns.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+
+use holdfast_wal::durable;
 
 /// A marker file, identified by its name.
 #[derive(Clone, Copy, Debug)]
@@ -58,8 +60,7 @@ impl Marker {
     }
 
     pub(crate) fn set(self, dir: &Path) -> io::Result<()> {
-        File::create(self.path(dir))?.sync_all()?;
-        File::open(dir)?.sync_all()
+        durable::create(&self.path(dir), b"")
     }
 
     pub(crate) fn remove(self, dir: &Path) -> io::Result<()> {
@@ -67,7 +68,7 @@ impl Marker {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             // Sync even if the file was missing: an earlier process may have crashed before its
             // sync.
-            _ => File::open(dir)?.sync_all(),
+            _ => durable::sync_directory(dir),
         }
     }
 }

@@ -17,6 +17,7 @@
 //! | `archive` | compressed copies of purged segments |
 //! | `scrub` | erases old frames from live and spare segments |
 //! | `storage` | the disk as a trait, with real and simulated implementations |
+//! | `durable` | durable writes of other files, for the crates above |
 //! | `busy_poll`, `kernel`, `uncached` | latency tuning: adaptive spinning, scheduling, the page cache |
 //! | `stepped`, `mutants` | for tests: a log without threads, and injected bugs |
 
@@ -25,6 +26,7 @@ mod busy_poll;
 #[cfg(test)]
 mod crash_tests;
 mod disk_log;
+pub mod durable;
 mod durations;
 mod error;
 mod fields;

@@ -5,10 +5,12 @@
 //! is therefore recorded before it is announced, as the name of an empty file in the data directory.
 //! The default needs no record, because every restart waits at least that long.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
+
+use holdfast_wal::durable;
 
 use crate::types::ElectionTimeout;
 
@@ -50,8 +52,7 @@ pub(super) fn record(dir: &Path, timeout: ElectionTimeout) -> io::Result<Duratio
         .into_iter()
         .fold(ElectionTimeout::DEFAULT, Ord::max);
     if timeout > ElectionTimeout::DEFAULT {
-        File::create(dir.join(name_of(timeout)))?.sync_all()?;
-        File::open(dir)?.sync_all()?;
+        durable::create(&dir.join(name_of(timeout)), b"")?;
     }
     // The extra fifth allows for clock drift.
     Ok(longest.duration() * 6 / 5)

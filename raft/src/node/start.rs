@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use holdfast_wal::durable;
 use holdfast_wal::mutants::{Mutant, has};
 use holdfast_wal::{Create, Cut, Failure, OnDamage, Recovery, Wal, WalError, WalOptions};
 use tokio::sync::mpsc;
@@ -247,8 +248,7 @@ fn set_aside(directory: &Path) -> std::io::Result<()> {
     let aside = free.ok_or(std::io::ErrorKind::AlreadyExists)?;
     std::fs::rename(directory, &aside)?;
     tracing::warn!(aside = %aside.display(), "moved the damaged log aside");
-    let parent = directory.parent().filter(|it| !it.as_os_str().is_empty());
-    std::fs::File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
+    durable::sync_directory(durable::directory_of(directory))
 }
 
 /// Applies [`Options::loss`] and [`Options::force_alone`] to the opened log.

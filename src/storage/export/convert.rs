@@ -17,6 +17,7 @@ use holdfast_formats::aof::{Manifest, ManifestFile};
 use holdfast_formats::rdb::{
     Checksum, Compression, Content, KeyAttributes, KeyRecord, RdbReader, RdbWriter, Record,
 };
+use holdfast_wal::durable::{self, Staged, directory_of, sync_directory};
 
 use super::losses::{Losses, file_version, keeps};
 use super::{ExportError, Exported};
@@ -143,7 +144,7 @@ fn write_all(job: Job) -> Result<Exported, ExportError> {
     // Check again, because the export may have taken minutes.
     super::refuse_existing(path)?;
     fs::rename(&temporary, path).map_err(failed("rename", &temporary))?;
-    sync_folder_of(path).map_err(failed("sync the directory of", path))?;
+    sync_directory(directory_of(path)).map_err(failed("sync the directory of", path))?;
     tracing::debug!(?target, "export finished");
     Ok(Exported {
         path: path.to_owned(),
@@ -174,11 +175,6 @@ pub(crate) fn for_replica(
     Ok((file, written.losses))
 }
 
-fn sync_folder_of(path: &Path) -> io::Result<()> {
-    let folder = path.parent().filter(|parent| *parent != Path::new(""));
-    File::open(folder.unwrap_or(Path::new(".")))?.sync_all()
-}
-
 fn write_manifest(folder: &Path) -> io::Result<()> {
     let file = |name: &str| ManifestFile {
         name: name.as_bytes().to_vec(),
@@ -190,11 +186,8 @@ fn write_manifest(folder: &Path) -> io::Result<()> {
         incremental: vec![file(INCREMENTAL)],
         ..Manifest::default()
     };
-    File::create(folder.join(INCREMENTAL))?.sync_all()?;
-    let path = folder.join(MANIFEST);
-    fs::write(&path, manifest.to_bytes())?;
-    File::open(&path)?.sync_all()?;
-    File::open(folder)?.sync_all()
+    Staged::write(&folder.join(INCREMENTAL), b"")?;
+    durable::create(&folder.join(MANIFEST), &manifest.to_bytes())
 }
 
 /// A summary of the RDB file's contents.

@@ -16,6 +16,7 @@ use std::time::{Duration, SystemTime};
 
 use holdfast_wal::RemovedFile;
 use holdfast_wal::archive::{ArchivedSegment, Base, Hold};
+use holdfast_wal::durable;
 
 use super::catalog::Catalog;
 use super::retention::Cut;
@@ -137,8 +138,7 @@ impl Folder {
     }
 
     fn mark(&self, prefix: &str, number: u64) -> io::Result<()> {
-        File::create(self.path.join(format!("{prefix}{number}")))?.sync_all()?;
-        self.sync()
+        durable::create(&self.path.join(format!("{prefix}{number}")), b"")
     }
 
     pub(super) fn path_of(&self, base: Base) -> PathBuf {
@@ -264,14 +264,14 @@ impl Folder {
         for name in names.iter().filter(|name| is_own_name(name)) {
             fs::rename(self.path.join(name), aside.join(name))?;
         }
-        File::open(&aside)?.sync_all()?;
+        durable::sync_directory(&aside)?;
         self.sync()?;
         *self = Self::open(self.path.clone());
         Ok(archive)
     }
 
     fn sync(&self) -> io::Result<()> {
-        File::open(&self.path)?.sync_all()
+        durable::sync_directory(&self.path)
     }
 }
 

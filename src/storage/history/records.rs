@@ -1,12 +1,13 @@
 //! The history's two files in the data directory. `archive-path` tells the doctor where `log-archive-dir` is.
 //! `history-purged` holds the time of the last logged purge that this node has carried out.
 
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write as _};
+use std::fs;
+use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use holdfast_config::Config;
 use holdfast_wal::archive::PATH_FILE;
+use holdfast_wal::durable;
 use tracing::warn;
 
 const PURGED_FILE: &str = "history-purged";
@@ -47,9 +48,5 @@ pub(crate) fn note_purge(dir: &Path, time_ms: i64) -> io::Result<()> {
 
 fn write(dir: &Path, name: &str, text: &str) -> io::Result<()> {
     let unfinished = dir.join(UNFINISHED);
-    let mut file = File::create(&unfinished)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&unfinished, dir.join(name))?;
-    File::open(dir)?.sync_all()
+    durable::replace(&dir.join(name), &unfinished, text.as_bytes()).map_err(io::Error::from)
 }

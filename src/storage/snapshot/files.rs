@@ -9,12 +9,13 @@
 //! Every file is written, synced and renamed, and then the directory is synced.
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use holdfast_raft::{ClusterId, SnapshotPosition};
 use holdfast_wal::RemovedFile;
+use holdfast_wal::durable::{Staged, sync_directory};
 use tracing::warn;
 
 use super::InstallError;
@@ -274,17 +275,14 @@ fn unused_path(dir: &Path, name: &str) -> PathBuf {
 /// An I/O error.
 pub(crate) fn write_image(dir: &Path, name: &str, image: &[u8]) -> io::Result<()> {
     let unfinished = dir.join(IMAGE);
-    let mut file = File::create(&unfinished)?;
-    file.write_all(image)?;
-    file.sync_all()?;
+    let staged = Staged::write(&unfinished, image)?;
     let newest = list(dir)?.into_iter().next();
     set_aside_if_foreign(
         dir,
         name,
         newest.as_ref().map(|newest| newest.path.as_path()),
     )?;
-    fs::rename(&unfinished, dir.join(name))?;
-    sync_directory(dir)
+    Ok(staged.rename_to(&dir.join(name))?)
 }
 
 /// Removes the snapshots older than `index`. Another thread may be removing the same files.
@@ -317,10 +315,6 @@ pub(crate) fn remove_kept_dumps(dir: &Path, dump: &str, owner: Owner) -> io::Res
         }
     }
     sync_directory(dir)
-}
-
-fn sync_directory(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()
 }
 
 /// Reads a snapshot's log position.

@@ -17,6 +17,7 @@ use holdfast_engine::error::ClusterError;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::backup::FIELD;
 use holdfast_files::{leading_fields, shard_file_name};
+use holdfast_wal::durable::sync_directory;
 use tracing::info;
 
 use super::{all_ok, ask_each, fields, number, report, text};
@@ -264,6 +265,6 @@ fn copy(mut snapshot: File, path: &Path, cut: Vec<u8>) -> io::Result<()> {
         return Err(io::Error::other("the copy has a wrong checksum"));
     }
     file.persist_noclobber(path)?;
-    File::open(dir)?.sync_all()?;
-    File::open(dir.parent().unwrap_or(dir))?.sync_all()
+    sync_directory(dir)?;
+    sync_directory(dir.parent().unwrap_or(dir))
 }

@@ -9,6 +9,7 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
+use holdfast_wal::durable;
 use tempfile::{NamedTempFile, TempPath};
 
 use super::error::DoctorError;
@@ -140,10 +141,7 @@ pub fn refuse_existing(path: &Path) -> Result<(), DoctorError> {
 /// The directory that a file is in.
 #[must_use]
 pub fn folder_of(path: &Path) -> &Path {
-    match path.parent() {
-        Some(folder) if !folder.as_os_str().is_empty() => folder,
-        _ => Path::new("."),
-    }
+    durable::directory_of(path)
 }
 
 /// Fsyncs a directory.
@@ -151,9 +149,7 @@ pub fn folder_of(path: &Path) -> &Path {
 /// # Errors
 /// If the directory cannot be opened or synced.
 pub fn sync_folder(folder: &Path) -> Result<(), DoctorError> {
-    File::open(folder)
-        .and_then(|folder| folder.sync_all())
-        .map_err(DoctorError::io("sync", folder))
+    durable::sync_directory(folder).map_err(DoctorError::io("sync", folder))
 }
 
 #[cfg(test)]
