@@ -59,8 +59,9 @@ impl Reply {
         }
     }
 
-    /// Limits the buffer's size: `bulk` drops a string that would exceed it, and flags an overflow.
-    /// Otherwise a short command could exhaust memory by requesting a large value many times.
+    /// Limits the buffer's size: a bulk or verbatim string that would exceed it is dropped, and
+    /// flags an overflow. Otherwise a short command could exhaust memory by requesting a large value
+    /// many times.
     #[inline]
     pub const fn set_bytes_max(&mut self, bytes_max: usize) {
         self.bytes_max = bytes_max;
@@ -79,7 +80,7 @@ impl Reply {
         self.has_overflowed
     }
 
-    /// Makes `bulk` drop its strings, for a reply that will not be sent. Other elements are still
+    /// Drops bulk and verbatim strings, for a reply that will not be sent. Other elements are still
     /// written, so the caller must truncate them.
     pub const fn mute(&mut self) -> Muted {
         Muted {
@@ -135,11 +136,9 @@ impl Reply {
     /// Writes a bulk string.
     #[inline]
     pub fn bulk(&mut self, bytes: &[u8]) {
-        if self.out.len().saturating_add(bytes.len()) > self.bytes_max {
-            self.has_overflowed = true;
-            return;
+        if self.admit(bytes.len()) {
+            self.out.put_bulk(bytes);
         }
-        self.out.put_bulk(bytes);
     }
 
     /// Writes a bulk string, or null for `None`.
@@ -156,6 +155,9 @@ impl Reply {
         let start = self.out.len();
         // Writing to the buffer cannot fail. A failing `Display` just yields a shorter string.
         let _ = write!(self.out, "{value}");
+        if !self.admit(0) {
+            return self.out.truncate(start);
+        }
         let len = self.out.len().saturating_sub(start);
         self.insert_header(start, b'$', len);
         self.out.put(b"\r\n");
@@ -257,6 +259,9 @@ impl Reply {
         match self.protocol {
             Protocol::Resp2 => self.bulk(text),
             Protocol::Resp3 => {
+                if !self.admit(text.len()) {
+                    return;
+                }
                 let [first, second, third] = format;
                 self.header_len(b'=', text.len().saturating_add(4));
                 self.out.put(&[first, second, third, b':']);
@@ -374,6 +379,16 @@ impl Reply {
     #[must_use]
     pub fn capacity(&self) -> usize {
         self.out.capacity()
+    }
+
+    /// Whether `additional` more bytes are within the size limit. Flags an overflow if not.
+    #[inline]
+    fn admit(&mut self, additional: usize) -> bool {
+        let fits = self.out.len().saturating_add(additional) <= self.bytes_max;
+        if !fits {
+            self.has_overflowed = true;
+        }
+        fits
     }
 
     #[inline]

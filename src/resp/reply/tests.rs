@@ -165,3 +165,25 @@ fn hello_changes_the_protocol_of_the_next_element() {
     reply.null();
     assert_eq!(reply.joined(), b"$-1\r\n_\r\n");
 }
+
+#[test]
+fn the_size_limit_applies_to_every_kind_of_bulk_string() {
+    let writers: [fn(&mut Reply); 4] = [
+        |r| r.bulk(b"12345"),
+        |r| r.bulk_integer(12345),
+        |r| r.bulk_display(12345),
+        |r| r.verbatim(*b"txt", b"12345"),
+    ];
+    for (index, write) in writers.iter().enumerate() {
+        for protocol in [Protocol::Resp2, Protocol::Resp3] {
+            for (bytes_max, overflows) in [(9, true), (10, false)] {
+                let mut reply = Reply::new(protocol);
+                reply.set_bytes_max(bytes_max);
+                reply.ok();
+                write(&mut reply);
+                let found = [reply.has_overflowed(), reply.joined() == b"+OK\r\n"];
+                assert_eq!(found, [overflows; 2], "{index} {protocol:?} {bytes_max}");
+            }
+        }
+    }
+}
