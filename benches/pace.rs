@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
+use holdfast_resp::{ReplyError, Token};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// Commands are sent up to this much too late, so that they are sent together.
@@ -178,19 +179,17 @@ impl Link {
     }
 }
 
-/// Bytes of the reply that the input begins with, once it is whole: a line, or a text behind its length.
+/// The size of the first reply, once it is complete. No command of the load returns an aggregate.
 fn reply_bytes(input: &[u8]) -> Result<Option<usize>, Box<dyn Error>> {
-    let Some(end) = input.windows(2).position(|pair| pair == b"\r\n") else {
-        return Ok(None);
-    };
-    let line = std::str::from_utf8(input.get(..end).unwrap_or_default())?;
-    let length = match line.split_at_checked(1) {
-        Some(("-", error)) => return Err(format!("the server answered {error}").into()),
-        Some(("$", length)) if length != "-1" => length.parse::<usize>()? + 2,
-        _ => 0,
-    };
-    let bytes = end + 2 + length;
-    Ok((input.len() >= bytes).then_some(bytes))
+    let mut rest = input;
+    match Token::take(&mut rest) {
+        Ok(Token::Error(text)) => {
+            Err(format!("the server answered {}", String::from_utf8_lossy(text)).into())
+        }
+        Ok(_) => Ok(Some(input.len() - rest.len())),
+        Err(ReplyError::Incomplete) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// All clients, and what they send.

@@ -10,6 +10,7 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 
 use clap::Parser;
+use holdfast_resp::{ReplyError, Token};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 const READ_BYTES: usize = 64 * 1024;
@@ -140,13 +141,13 @@ impl Load {
     fn take_replies(&mut self, client: &mut Client) -> Outcome<()> {
         let mut rest = &client.input[..];
         while let Some(after) = after_reply(rest)? {
-            let reply = &rest[..rest.len() - after.len()];
-            match (reply, client.checked) {
-                (b"*-1\r\n", _) => client.repeated = Some(client.sent),
-                ([b'*' | b':', ..], _) => self.committed_count += 1,
-                ([b'$', ..], Some([.., amount])) => {
-                    let balance = str::from_utf8(reply)?.lines().nth(1);
-                    if balance.ok_or("an account is missing")?.parse::<u64>()? < amount {
+            match (Token::take(&mut rest)?, client.checked) {
+                (Token::NullArray, _) => client.repeated = Some(client.sent),
+                (Token::Array(_) | Token::Integer(_), _) => self.committed_count += 1,
+                (Token::NullBulk, Some(_)) => return Err("an account is missing".into()),
+                (Token::Bulk(balance), Some([.., amount])) => {
+                    let balance: u64 = str::from_utf8(balance)?.parse()?;
+                    if balance < amount {
                         return Err("an account is overdrawn".into());
                     }
                 }
@@ -255,25 +256,17 @@ impl Template {
     }
 }
 
-/// The input after its first RESP2 reply, or `None` if that is incomplete.
+/// The input after its first RESP2 reply, or `None` if that is incomplete. Fails on an error at any depth.
 fn after_reply(mut input: &[u8]) -> Outcome<Option<&[u8]>> {
     let mut missing_count = 1;
     while missing_count > 0 {
-        let Some(end) = input.iter().position(|&byte| byte == b'\n') else {
-            return Ok(None);
-        };
-        let line = input[..end].trim_ascii_end();
-        input = &input[end + 1..];
         missing_count -= 1;
-        match line {
-            b"$-1" | b"*-1" | [b'+' | b':', ..] => {}
-            // No string of a transfer contains a line break.
-            [b'$', ..] => match input.iter().position(|&byte| byte == b'\n') {
-                Some(end) => input = &input[end + 1..],
-                None => return Ok(None),
-            },
-            [b'*', count @ ..] => missing_count += str::from_utf8(count)?.parse::<usize>()?,
-            _ => return Err(format!("the server replied {}", line.escape_ascii()).into()),
+        match Token::take(&mut input) {
+            Ok(Token::Error(text)) => {
+                return Err(format!("the server replied -{}", text.escape_ascii()).into());
+            }
+            Err(ReplyError::Incomplete) => return Ok(None),
+            token => missing_count += token?.children_count(),
         }
     }
     Ok(Some(input))

@@ -11,7 +11,7 @@ use std::ffi::{c_char, c_int};
 use std::ptr;
 
 use holdfast_engine::options::Compatibility;
-use holdfast_resp::{Reply, parse_i64};
+use holdfast_resp::{Reply, Token};
 use mlua::{Function, LightUserData, Lua, Table, Value, ffi, lua_State};
 
 use crate::argv::{Argv, number_argument};
@@ -406,21 +406,7 @@ struct Reader<'a> {
     rest: &'a [u8],
 }
 
-impl<'a> Reader<'a> {
-    fn line(&mut self) -> Option<(u8, &'a [u8])> {
-        let end = self.rest.iter().position(|&byte| byte == b'\r')?;
-        let (line, rest) = self.rest.split_at(end);
-        self.rest = rest.get(2..)?;
-        line.split_first().map(|(&marker, text)| (marker, text))
-    }
-
-    fn bytes(&mut self, count: i64) -> Option<&'a [u8]> {
-        let count = usize::try_from(count).ok()?;
-        let (bytes, rest) = self.rest.split_at_checked(count)?;
-        self.rest = rest.get(2..)?;
-        Some(bytes)
-    }
-
+impl Reader<'_> {
     /// Pushes the next value.
     ///
     /// # Safety
@@ -430,37 +416,32 @@ impl<'a> Reader<'a> {
         if depth > DEPTH_MAX {
             return None;
         }
-        let (marker, text) = self.line()?;
+        let token = Token::take(&mut self.rest).ok()?;
         // SAFETY: the stack has room for this level's values, and each one is stored in the table
         // below it.
         unsafe {
-            match marker {
-                b'$' => match parse_i64(text)? {
-                    -1 => ffi::lua_pushboolean(state, 0),
-                    count => push_text(state, self.bytes(count)?),
-                },
-                b':' => ffi::lua_pushnumber(state, parse_i64(text)? as f64),
-                b'+' => self.field(b"ok", text),
-                b'-' => self.field(b"err", text),
-                b'*' | b'>' => match parse_i64(text)? {
-                    -1 => ffi::lua_pushboolean(state, 0),
-                    count => self.array(count, depth)?,
-                },
-                b'_' => ffi::lua_pushnil(state),
-                b'#' => ffi::lua_pushboolean(state, c_int::from(text == b"t")),
-                b',' => {
+            match token {
+                Token::Bulk(bytes) => push_text(state, bytes),
+                Token::NullBulk | Token::NullArray => ffi::lua_pushboolean(state, 0),
+                Token::Integer(value) => ffi::lua_pushnumber(state, value as f64),
+                Token::Simple(text) => self.field(b"ok", text),
+                Token::Error(text) => self.field(b"err", text),
+                Token::Array(count) | Token::Push(count) => self.array(count, depth)?,
+                Token::Null => ffi::lua_pushnil(state),
+                Token::Boolean(value) => ffi::lua_pushboolean(state, c_int::from(value)),
+                Token::Double(text) => {
                     let number = std::str::from_utf8(text).ok()?.parse().unwrap_or(f64::NAN);
                     self.open(b"double");
                     ffi::lua_pushnumber(state, number);
                     ffi::lua_rawset(state, -3);
                 }
-                b'(' => self.field(b"big_number", text),
-                b'=' => self.verbatim(parse_i64(text)?)?,
-                b'%' => self.pairs(parse_i64(text)?, depth)?,
-                b'~' => self.set(parse_i64(text)?, depth)?,
-                b'|' => {
+                Token::BigNumber(text) => self.field(b"big_number", text),
+                Token::Verbatim(format, text) => self.verbatim(format, text),
+                Token::Map(count) => self.pairs(count, depth)?,
+                Token::Set(count) => self.set(count, depth)?,
+                Token::Attribute(count) => {
                     // Scripts do not see attributes. Skip them and read the value that follows.
-                    for _ in 0..parse_i64(text)?.saturating_mul(2) {
+                    for _ in 0..count.saturating_mul(2) {
                         self.value(depth + 1)?;
                         ffi::lua_pop(state, 1);
                     }
@@ -506,8 +487,8 @@ impl<'a> Reader<'a> {
 
     /// # Safety
     /// See `open`.
-    unsafe fn array(&mut self, count: i64, depth: usize) -> Option<()> {
-        let room = usize::try_from(count).ok()?.min(self.rest.len());
+    unsafe fn array(&mut self, count: usize, depth: usize) -> Option<()> {
+        let room = count.min(self.rest.len());
         // SAFETY: each element is above the table.
         unsafe {
             self.make_room();
@@ -522,7 +503,7 @@ impl<'a> Reader<'a> {
 
     /// # Safety
     /// See `open`.
-    unsafe fn pairs(&mut self, count: i64, depth: usize) -> Option<()> {
+    unsafe fn pairs(&mut self, count: usize, depth: usize) -> Option<()> {
         let state = self.state;
         // SAFETY: key and value are above the inner table, which is above its name and the outer one.
         unsafe {
@@ -545,7 +526,7 @@ impl<'a> Reader<'a> {
 
     /// # Safety
     /// See `open`.
-    unsafe fn set(&mut self, count: i64, depth: usize) -> Option<()> {
+    unsafe fn set(&mut self, count: usize, depth: usize) -> Option<()> {
         let state = self.state;
         // SAFETY: as for `pairs`.
         unsafe {
@@ -568,9 +549,8 @@ impl<'a> Reader<'a> {
 
     /// # Safety
     /// See `open`.
-    unsafe fn verbatim(&mut self, count: i64) -> Option<()> {
+    unsafe fn verbatim(&self, format: &[u8], text: &[u8]) {
         let state = self.state;
-        let (format, text) = self.bytes(count)?.split_at_checked(4)?;
         // SAFETY: the inner table is above its name and the outer one.
         unsafe {
             self.open(b"verbatim_string");
@@ -579,11 +559,10 @@ impl<'a> Reader<'a> {
             push_text(state, text);
             ffi::lua_rawset(state, -3);
             push_text(state, b"format");
-            push_text(state, format.get(..3).unwrap_or_default());
+            push_text(state, format);
             ffi::lua_rawset(state, -3);
             ffi::lua_rawset(state, -3);
         }
-        Some(())
     }
 }
 

@@ -1,5 +1,5 @@
-//! The RESP2 and RESP3 protocols: parses commands and encodes replies. The crate does no I/O and
-//! reads no clock.
+//! The RESP2 and RESP3 protocols: parses and encodes commands and replies. The crate opens no file
+//! or socket, and reads no clock.
 //!
 //! The server feeds its input to a [`CommandParser`] and gives each handler a [`Reply`] to write
 //! to. The engine encodes effects with [`encode_command`] and decodes them with [`read_command`].
@@ -13,6 +13,7 @@
 //! | `error` | protocol errors, with Redis's texts |
 //! | `command` | the strict command encoding that effects use in the Raft log |
 //! | `reply` | encodes replies in the session's protocol version |
+//! | `reader` | reads replies, for scripts and for connections to other servers |
 //! | `decimal` | formats integers and length headers |
 //! | `double` | formats floating-point numbers |
 
@@ -36,6 +37,7 @@ mod double;
 mod error;
 mod inline;
 mod parser;
+mod reader;
 mod reply;
 
 pub use command::{MalformedCommand, encode_command, read_command};
@@ -44,4 +46,5 @@ pub use double::DoubleText;
 pub use error::ProtocolError;
 pub use inline::split_inline;
 pub use parser::{Arguments, CommandParser, Limits, Progress, Stage};
+pub use reader::{ReplyError, ReplyScanner, Token, fold_reply, read_reply, tokens};
 pub use reply::{Muted, Protocol, Reply};

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use holdfast_resp::parse_i64;
+use holdfast_resp::Token;
 
 use super::host::Host;
 use super::mirror::{ConfigSet, Sent};
@@ -42,30 +42,20 @@ impl ConfigSet {
 
 /// Where an element of an array reply lies.
 fn element(reply: &[u8], index: usize) -> Option<Range<usize>> {
-    let first = reply.iter().position(|&byte| byte == b'\n')? + 1;
-    let start = skip(reply, first, index)?;
-    Some(start..skip(reply, start, 1)?)
+    let mut rest = reply;
+    Token::take(&mut rest).ok()?;
+    let from = skip(rest, index)?;
+    Some(reply.len() - from.len()..reply.len() - skip(from, 1)?.len())
 }
 
-/// The position after `count` RESP2 or RESP3 values from `at` on.
-fn skip(reply: &[u8], mut at: usize, mut count: usize) -> Option<usize> {
+/// The input after `count` values. Push messages do not count as values.
+fn skip(mut input: &[u8], mut count: usize) -> Option<&[u8]> {
     while count > 0 {
-        let (kind, rest) = reply.get(at..)?.split_first()?;
-        let line = rest.split(|&byte| byte == b'\r').next()?;
-        at += line.len() + 3;
-        count -= 1;
-        let Some(length) = parse_i64(line).and_then(|it| usize::try_from(it).ok()) else {
-            continue;
-        };
-        match kind {
-            b'$' | b'=' => at = at.checked_add(length)?.checked_add(2)?,
-            b'*' | b'~' => count = count.checked_add(length)?,
-            b'%' => count = count.checked_add(length.checked_mul(2)?)?,
-            // Push messages and attributes do not count as values.
-            b'>' => count = count.checked_add(length)?.checked_add(1)?,
-            b'|' => count = count.checked_add(length.checked_mul(2)?)?.checked_add(1)?,
-            _ => {}
+        let token = Token::take(&mut input).ok()?;
+        if !matches!(token, Token::Push(_)) {
+            count -= 1;
         }
+        count = count.checked_add(token.children_count())?;
     }
-    (at <= reply.len()).then_some(at)
+    Some(input)
 }

@@ -3,6 +3,7 @@
 
 use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_resp::Token;
 
 use crate::client::acl::{DatabaseScope, User};
 use crate::client::registry::{Found, Registry};
@@ -131,14 +132,11 @@ impl SessionChanges {
 
 /// Mirrors a push message by which the leader has ended a subscription to a shard channel.
 pub(super) fn note_push(subscriptions: &mut Subscriptions, message: &[u8]) {
-    const START: &[u8] = b"3\r\n$12\r\nsunsubscribe\r\n$";
-    let ended = || {
-        let rest = message.get(1..)?.strip_prefix(START)?;
-        let (length, rest) = rest.split_at(rest.iter().position(|byte| *byte == b'\r')?);
-        let length = usize::try_from(holdfast_engine::number::parse_i64(length)?).ok()?;
-        rest.strip_prefix(b"\r\n")?.get(..length)
-    };
-    if let Some(channel) = ended() {
+    let mut rest = message;
+    if let Ok(Token::Array(3) | Token::Push(3)) = Token::take(&mut rest)
+        && let Ok(Token::Bulk(b"sunsubscribe")) = Token::take(&mut rest)
+        && let Ok(Token::Bulk(channel)) = Token::take(&mut rest)
+    {
         subscriptions.shard_channels.swap_remove(channel);
     }
 }

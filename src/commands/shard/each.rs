@@ -108,11 +108,10 @@ fn run_here(
     session.out.reply.set_protocol(Protocol::Resp2);
     call::execute(core, session, command, line, Caller::default());
     let reply = &mut session.out.reply;
-    let parsed = Answer::parse(&mut &*reply.bytes_from(start));
+    let parsed = Answer::parse(&reply.bytes_from(start));
     reply.truncate(start);
     reply.set_protocol(protocol);
-    let answer = parsed.ok().flatten();
-    answer.unwrap_or_else(|| Answer::Error("ERR the reply is too large".to_owned()))
+    parsed.unwrap_or_else(|_| Answer::Error("ERR the reply is too large".to_owned()))
 }
 
 async fn run_elsewhere(

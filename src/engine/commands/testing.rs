@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_resp::{Protocol, Reply, split_inline};
+use holdfast_resp::{Protocol, Reply, Token, split_inline};
 
 use super::CommandTable;
 use crate::context::Caller;
@@ -110,11 +110,10 @@ impl Harness {
     /// The key's DUMP payload, which is empty if the key is missing.
     pub(crate) fn dumped(&mut self, name: &str) -> Vec<u8> {
         let mut reply = self.execute(&[b"DUMP", name.as_bytes()]);
-        let reply = reply.joined();
-        let start = reply.iter().position(|byte| *byte == b'\n');
-        let body = start.and_then(|start| reply.get(start + 1..));
-        let payload = body.and_then(|body| body.strip_suffix(b"\r\n"));
-        payload.unwrap_or_default().to_vec()
+        match Token::take(&mut reply.joined()) {
+            Ok(Token::Bulk(payload)) => payload.to_vec(),
+            _ => Vec::new(),
+        }
     }
 
     fn execute(&mut self, words: &[&[u8]]) -> Reply {

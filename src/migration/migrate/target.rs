@@ -7,12 +7,14 @@ use bytes::BytesMut;
 use holdfast_engine::CommandError;
 use holdfast_formats::rdb::Compression;
 use holdfast_net::blocking::{self, Connection};
-use holdfast_resp::{DecimalText, encode_command};
+use holdfast_resp::{DecimalText, Token, encode_command, read_reply, tokens};
 
 use crate::node::jobs::migrating_keys::{Existing, MigrationRequest, Name, Target};
 
 /// Output is flushed when it reaches this size.
 const WRITE_BYTES: usize = 64 * 1024;
+/// The longest status or error of the target.
+const REPLY_BYTES_MAX: usize = 64 * 1024;
 
 /// The result of sending the keys.
 #[derive(Debug, Default)]
@@ -124,11 +126,12 @@ impl Link {
 
     /// Reads one reply, which is a status or an error.
     fn read_reply(&mut self) -> Result<(), CommandError> {
-        let line = blocking::line(&mut self.stream).map_err(|_| CommandError::MigrateNotRead)?;
-        match line.split_first() {
-            Some((b'+', _)) => Ok(()),
-            Some((b'-', text)) => Err(CommandError::MigrateRefused(
-                String::from_utf8_lossy(text).into(),
+        let reply = read_reply(&mut self.stream, REPLY_BYTES_MAX)
+            .map_err(|_| CommandError::MigrateNotRead)?;
+        match tokens(&reply).next() {
+            Some(Token::Simple(_)) => Ok(()),
+            Some(Token::Error(text)) => Err(CommandError::MigrateRefused(
+                String::from_utf8_lossy(text.trim_ascii_end()).into(),
             )),
             _ => Err(CommandError::MigrateNotRead),
         }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use holdfast_engine::command::{Flags, UnnamedKeys};
 use holdfast_engine::error::AtomicError;
 use holdfast_engine::{Caller, CommandError, Handler, number};
-use holdfast_resp::{Protocol, Reply};
+use holdfast_resp::{Protocol, Reply, Token};
 use smallvec::SmallVec;
 
 use crate::client::keys;
@@ -178,10 +178,10 @@ fn compare(value: &[u8], operand: &[u8]) -> Result<Ordering, AtomicError> {
 
 /// The text of a RESP2 string or integer, or `None` for nil.
 fn scalar(reply: &[u8]) -> Result<Option<&[u8]>, AtomicError> {
-    match reply {
-        b"$-1\r\n" | b"*-1\r\n" => Ok(None),
-        [b'+' | b':', text @ .., b'\r', b'\n'] => Ok(Some(text)),
-        [b'$', rest @ .., b'\r', b'\n'] => Ok(rest.splitn(2, |byte| *byte == b'\n').nth(1)),
+    match Token::take(&mut &*reply) {
+        Ok(Token::NullBulk | Token::NullArray) => Ok(None),
+        Ok(Token::Simple(text) | Token::Bulk(text)) => Ok(Some(text)),
+        Ok(Token::Integer(_)) => Ok(Some(reply[1..].trim_ascii_end())),
         _ => Err(AtomicError::AssertReply),
     }
 }

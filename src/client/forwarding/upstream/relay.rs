@@ -5,6 +5,7 @@ use std::io;
 use std::task::Context;
 
 use bytes::{Buf as _, BytesMut};
+use holdfast_resp::{Token, tokens};
 use tokio::time::Instant;
 
 use super::disconnect::{read_commands, send_to_client};
@@ -327,11 +328,10 @@ fn has_run(reply: &[u8]) -> bool {
 }
 
 fn read_integer(reply: &[u8]) -> Result<u64, Vec<u8>> {
-    let text = std::str::from_utf8(reply).ok();
-    let number = text
-        .and_then(|text| text.strip_prefix(':'))
-        .and_then(|text| text.trim_end().parse().ok());
-    number.ok_or_else(|| reply.to_vec())
+    match tokens(reply).next() {
+        Some(Token::Integer(number @ 0..)) => Ok(number.unsigned_abs()),
+        _ => Err(reply.to_vec()),
+    }
 }
 
 #[cfg(test)]

@@ -2,11 +2,13 @@
 //!
 //! Built only with the feature `real-server`. Fails without `redis-server` and `redis-check-rdb` 7.0 or newer.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
+
+use holdfast_resp::{Token, encode_command, read_reply};
 
 use super::model::{Builder, Keyspace, Packing, Value, dump, read_file, write_file};
 use super::samples::drop_what_version_10_lacks;
@@ -65,27 +67,14 @@ impl Server {
 
     /// The reply to a command: a status, error or number as its line, a bulk as its bytes.
     fn command(&mut self, arguments: &[&[u8]]) -> Vec<u8> {
-        let mut request = format!("*{}\r\n", arguments.len()).into_bytes();
-        for argument in arguments {
-            request.extend(format!("${}\r\n", argument.len()).bytes());
-            request.extend_from_slice(argument);
-            request.extend(b"\r\n");
-        }
+        let mut request = bytes::BytesMut::new();
+        encode_command(arguments, &mut request);
         self.stream.get_mut().write_all(&request).expect("a server");
-        let mut line = Vec::new();
-        self.stream.read_until(b'\n', &mut line).expect("a server");
-        line.truncate(line.len().saturating_sub(2));
-        let Some(length) = line.strip_prefix(b"$") else {
-            return line;
-        };
-        let length: i64 = String::from_utf8_lossy(length).parse().expect("a length");
-        let Ok(length) = usize::try_from(length) else {
-            return line;
-        };
-        let mut bulk = vec![0; length + 2];
-        self.stream.read_exact(&mut bulk).expect("a server");
-        bulk.truncate(length);
-        bulk
+        let reply = read_reply(&mut self.stream, usize::MAX).expect("a server");
+        match Token::take(&mut &reply[..]) {
+            Ok(Token::Bulk(bytes)) => bytes.to_vec(),
+            _ => reply.trim_ascii_end().to_vec(),
+        }
     }
 
     fn stop(mut self) {

@@ -13,7 +13,7 @@ use bytes::BytesMut;
 use holdfast_engine::origin::JsonModule;
 use holdfast_net::Address;
 use holdfast_net::blocking::{self, Connection};
-use holdfast_resp::encode_command;
+use holdfast_resp::{Token, encode_command, read_reply, tokens};
 use rustls::ClientConfig;
 use tempfile::{NamedTempFile, TempPath};
 use tokio::sync::mpsc::Sender;
@@ -31,10 +31,8 @@ const ACK_INTERVAL: Duration = Duration::from_millis(100);
 const VALKEY_VERSION: &str = "9.0.0";
 /// A diskless transfer has no length. A random delimiter of this size precedes and follows it.
 const END_MARK_BYTES: usize = 40;
-/// The most values that are read of the reply to HELLO.
-const HELLO_VALUES_MAX: usize = 10_000;
-/// How much of each of its strings is kept.
-const HELLO_NAME_BYTES_MAX: u64 = 64;
+/// The largest reply to HELLO.
+const HELLO_BYTES_MAX: usize = 1 << 20;
 
 /// How to connect to the primary.
 pub(super) struct Settings {
@@ -167,33 +165,26 @@ impl<'a> Link<'a> {
     /// Asks with HELLO, which needs no permission. An error reply names no module.
     fn json_module(&mut self) -> io::Result<Option<JsonModule>> {
         self.send(&["HELLO", "2"])?;
-        let (mut values, mut count) = (Vec::new(), 1_usize);
-        while values.len() < count {
-            let mut line = self.read_line()?;
-            let size = line.get(1..).and_then(|size| size.parse::<usize>().ok());
-            match (line.chars().next(), size) {
-                (Some('*'), Some(size)) => count = count.saturating_add(size),
-                (Some('$'), Some(size)) => {
-                    let mut text = Vec::new();
-                    let mut bulk = (&mut self.connection).take(size as u64);
-                    (&mut bulk)
-                        .take(HELLO_NAME_BYTES_MAX)
-                        .read_to_end(&mut text)?;
-                    io::copy(&mut bulk, &mut io::sink())?;
-                    line = String::from_utf8_lossy(&text).into_owned();
+        self.check_cancelled()?;
+        let reply = read_reply(&mut self.connection, HELLO_BYTES_MAX)?;
+        let values: Vec<_> = tokens(&reply).collect();
+        Ok(values.windows(4).find_map(|fields| {
+            let &[
+                Token::Bulk(b"name"),
+                Token::Bulk(name),
+                Token::Bulk(b"ver"),
+                version,
+            ] = fields
+            else {
+                return None;
+            };
+            match (name, version) {
+                (b"json", _) => Some(JsonModule::Valkey),
+                (b"ReJSON", Token::Integer(number)) => {
+                    JsonModule::parse(&number.to_string()).ok()?
                 }
-                _ => {}
+                _ => None,
             }
-            if count > HELLO_VALUES_MAX {
-                return Err(unexpected(&line));
-            }
-            values.push(line);
-        }
-        let values: Vec<&str> = values.iter().map(String::as_str).collect();
-        Ok(values.windows(4).find_map(|fields| match fields {
-            ["name", "json", "ver", _] => Some(JsonModule::Valkey),
-            ["name", "ReJSON", "ver", version] => JsonModule::parse(version.get(1..)?).ok()?,
-            _ => None,
         }))
     }
 

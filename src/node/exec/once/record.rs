@@ -2,7 +2,7 @@
 //! reply is absent if it was too large to keep.
 
 use holdfast_engine::keyspace::ONCE_RECORD_TAG as TAG;
-use holdfast_resp::Protocol;
+use holdfast_resp::{Protocol, ReplyScanner, Token, tokens};
 
 use super::digest::{DIGEST_BYTES, Digest};
 
@@ -39,7 +39,7 @@ impl<'a> Record<'a> {
             _ => return None,
         };
         let (&digest, reply) = rest.split_first_chunk::<DIGEST_BYTES>()?;
-        if !reply.is_empty() && !after_reply(reply)?.is_empty() {
+        if !reply.is_empty() && !is_one_reply(reply) {
             return None;
         }
         Some(Self {
@@ -49,28 +49,15 @@ impl<'a> Record<'a> {
     }
 }
 
-/// The bytes after the first reply. `None` if that reply is malformed or incomplete.
-fn after_reply(mut bytes: &[u8]) -> Option<&[u8]> {
-    let mut missing_count = 1_usize;
-    while missing_count > 0 {
-        let line_end = bytes.windows(2).position(|pair| pair == b"\r\n")?;
-        let (kind, text) = bytes.get(..line_end)?.split_first()?;
-        bytes = bytes.get(line_end + 2..)?;
-        let length = || str::from_utf8(text).ok()?.parse::<usize>().ok();
-        let elements_count = match kind {
-            b'+' | b'-' | b':' | b',' | b'(' | b'#' | b'_' => 0,
-            b'$' | b'*' if text == b"-1" => 0,
-            b'$' | b'=' => {
-                bytes = bytes.get(length()?..)?.strip_prefix(b"\r\n")?;
-                0
-            }
-            b'*' | b'~' => length()?,
-            b'%' => length()?.checked_mul(2)?,
-            _ => return None,
-        };
-        missing_count = (missing_count - 1).checked_add(elements_count)?;
-    }
-    Some(bytes)
+/// Whether `bytes` are exactly one reply, of the types that a recorded command can return.
+fn is_one_reply(bytes: &[u8]) -> bool {
+    let is_foreign = |token| {
+        matches!(
+            token,
+            Token::Push(_) | Token::Attribute(_) | Token::BulkError(_)
+        )
+    };
+    ReplyScanner::default().scan(bytes) == Ok(Some(bytes.len())) && !tokens(bytes).any(is_foreign)
 }
 
 #[cfg(test)]

@@ -1,8 +1,6 @@
 //! [`Answer`]: a RESP2 reply, as another shard has sent it.
 
-use std::io;
-
-use holdfast_resp::{Reply, parse_i64};
+use holdfast_resp::{Reply, ReplyError, Token, fold_reply};
 
 /// The deepest nesting of arrays that is accepted.
 const DEPTH_MAX: usize = 16;
@@ -54,49 +52,22 @@ impl Answer {
         }
     }
 
-    /// Parses the reply at the front of `input`, and advances past it. Returns `None` if it is
-    /// incomplete.
+    /// Parses the reply at the front of `input`.
     ///
     /// # Errors
-    /// The input is not RESP2.
-    pub(crate) fn parse(input: &mut &[u8]) -> io::Result<Option<Self>> {
-        Self::parse_nested(input, 0)
-    }
-
-    fn parse_nested(input: &mut &[u8], depth: usize) -> io::Result<Option<Self>> {
-        let malformed = || io::Error::new(io::ErrorKind::InvalidData, "the reply is not RESP2");
-        let whole = *input;
-        let Some(end) = whole.windows(2).position(|pair| pair == b"\r\n") else {
-            return Ok(None);
-        };
-        let (kind, line) = whole[..end].split_first().ok_or_else(malformed)?;
-        *input = &whole[end + 2..];
-        let number = || parse_i64(line).ok_or_else(malformed);
-        let length = || usize::try_from(number()?).map_err(|_| malformed());
-        Ok(Some(match kind {
-            b'+' => Self::Status(String::from_utf8_lossy(line).into_owned()),
-            b'-' => Self::Error(String::from_utf8_lossy(line).into_owned()),
-            b':' => Self::Integer(number()?),
-            b'$' | b'*' if line == b"-1" => Self::Null,
-            b'$' => {
-                let Some((bytes, [_, _, rest @ ..])) = input.split_at_checked(length()?) else {
-                    return Ok(None);
-                };
-                *input = rest;
-                Self::Bulk(bytes.to_vec())
-            }
-            b'*' if depth < DEPTH_MAX => {
-                let mut items = Vec::new();
-                for _ in 0..length()? {
-                    let Some(item) = Self::parse_nested(input, depth + 1)? else {
-                        return Ok(None);
-                    };
-                    items.push(item);
-                }
-                Self::Array(items)
-            }
-            _ => return Err(malformed()),
-        }))
+    /// The reply is incomplete, too deep or not RESP2.
+    pub(crate) fn parse(mut input: &[u8]) -> Result<Self, ReplyError> {
+        fold_reply(&mut input, DEPTH_MAX, |token, items| {
+            Some(match token {
+                Token::Simple(text) => Self::Status(String::from_utf8_lossy(text).into_owned()),
+                Token::Error(text) => Self::Error(String::from_utf8_lossy(text).into_owned()),
+                Token::Integer(value) => Self::Integer(value),
+                Token::NullBulk | Token::NullArray => Self::Null,
+                Token::Bulk(bytes) => Self::Bulk(bytes.to_vec()),
+                Token::Array(_) => Self::Array(items),
+                _ => return None,
+            })
+        })
     }
 
     pub(crate) fn write(&self, reply: &mut Reply) {
@@ -129,19 +100,22 @@ mod tests {
     fn a_reply_is_read_only_once_it_is_whole() {
         let bytes = b"*6\r\n+OK\r\n-ERR no\r\n:-7\r\n$4\r\na\r\nb\r\n$-1\r\n*0\r\n";
         for end in 0..bytes.len() {
-            assert_eq!(Answer::parse(&mut &bytes[..end]).expect("a prefix"), None);
+            assert_eq!(Answer::parse(&bytes[..end]), Err(ReplyError::Incomplete));
         }
-        let mut input = &bytes[..];
-        let answer = Answer::parse(&mut input).expect("valid").expect("whole");
+        let answer = Answer::parse(bytes).expect("valid");
         let mut reply = Reply::default();
         answer.write(&mut reply);
-        assert_eq!((reply.joined(), input), (&bytes[..], &b""[..]));
+        assert_eq!(reply.joined(), bytes);
     }
 
     #[test]
     fn other_bytes_are_an_error() {
-        for text in ["\r\n", "?\r\n", ":x\r\n", "$-2\r\n", &"*1\r\n".repeat(99)] {
-            assert!(Answer::parse(&mut text.as_bytes()).is_err(), "{text}");
+        for text in ["\r\n", "?\r\n", ":x\r\n", "$-2\r\n", "_\r\n"] {
+            assert_eq!(Answer::parse(text.as_bytes()), Err(ReplyError::Malformed));
         }
+        assert_eq!(
+            Answer::parse(&b"*1\r\n".repeat(99)),
+            Err(ReplyError::TooDeep)
+        );
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::{Buf as _, BytesMut};
 use holdfast_engine::slots::SlotMap;
 use holdfast_net::Stream;
-use holdfast_resp::Reply;
+use holdfast_resp::{Reply, ReplyScanner};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -114,11 +114,11 @@ impl Wire {
     }
 
     pub(crate) async fn receive(&mut self) -> io::Result<Answer> {
+        let mut scanner = ReplyScanner::default();
         loop {
-            let mut rest = &self.input[..];
-            if let Some(answer) = Answer::parse(&mut rest)? {
-                let consumed_bytes = self.input.len() - rest.len();
-                self.input.advance(consumed_bytes);
+            if let Some(size) = scanner.scan(&self.input)? {
+                let answer = Answer::parse(&self.input)?;
+                self.input.advance(size);
                 return Ok(answer);
             }
             let readable = poll_fn(|context| self.stream.poll_readable(context));

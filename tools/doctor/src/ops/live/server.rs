@@ -1,6 +1,6 @@
 //! The connection to one node of a server.
 
-use std::io::{self, ErrorKind, Read as _};
+use std::io::{self, ErrorKind};
 use std::net::ToSocketAddrs as _;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use clap::Args;
 use holdfast_net::blocking::{self, Connection};
-use holdfast_resp::encode_command;
+use holdfast_resp::{ReplyError, Token, encode_command, read_reply, tokens};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 
@@ -172,34 +172,20 @@ impl Server {
 
     /// Reads the next reply with its arrays flattened, or its first error.
     fn words(&mut self) -> Result<Result<Vec<Vec<u8>>, String>, String> {
-        let (mut words, mut error, mut missing_count) = (Vec::new(), None, 1_u64);
-        while missing_count > 0 {
-            missing_count -= 1;
-            let line = blocking::line(&mut self.connection).map_err(|error| broken(&error))?;
-            let length = |text| str::from_utf8(text).ok()?.parse::<u64>().ok();
-            match line.split_first() {
-                Some((b'+' | b':', text)) => words.push(text.to_vec()),
-                Some((b'-', text)) => error = error.or(Some(printable(text))),
-                Some((b'$', b"-1")) => words.push(Vec::new()),
-                Some((b'$', text)) if let Some(bytes) = length(text) => {
-                    words.push(self.string(bytes).map_err(|error| broken(&error))?);
-                }
-                Some((b'*', text)) if let Some(count) = length(text) => {
-                    missing_count = missing_count.saturating_add(count);
-                }
-                _ => return Err("the reply is not in the Redis protocol".to_owned()),
+        // A reply to DUMP is as large as its key, so there is no limit.
+        let reply = read_reply(&mut self.connection, usize::MAX).map_err(|error| broken(&error))?;
+        let mut words = Vec::new();
+        for token in tokens(&reply) {
+            match token {
+                Token::Simple(text) | Token::Bulk(text) => words.push(text.to_vec()),
+                Token::Integer(value) => words.push(value.to_string().into_bytes()),
+                Token::NullBulk => words.push(Vec::new()),
+                Token::Array(_) => {}
+                Token::Error(text) => return Ok(Err(printable(text.trim_ascii_end()))),
+                _ => return Err(ReplyError::Malformed.to_string()),
             }
         }
-        Ok(error.map_or(Ok(words), Err))
-    }
-
-    fn string(&mut self, bytes: u64) -> io::Result<Vec<u8>> {
-        let mut string = Vec::new();
-        (&mut self.connection)
-            .take(bytes)
-            .read_to_end(&mut string)?;
-        self.connection.read_exact(&mut [0; 2])?;
-        Ok(string)
+        Ok(Ok(words))
     }
 
     /// Sends one command, while no other is pending, and reads its reply.

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::slots::moves::{OpenMove, Step};
-use holdfast_formats::parse_i64;
+use holdfast_resp::{Token, tokens};
 
 use super::once::{OnceKeys, Record};
 use super::rules::{Rule, rule};
@@ -172,9 +172,8 @@ impl Merge {
                 .is_none_or(|old| Some(old) == effect.call(actual, read)),
             Rule::IfExpiresBy(time_ms) => {
                 let reply = effect.call(repaired, &[b"PEXPIRETIME", name]);
-                let old_ms =
-                    reply.and_then(|it| parse_i64(it.strip_prefix(b":")?.trim_ascii_end()));
-                old_ms.is_some_and(|old_ms| (0..=*time_ms).contains(&old_ms))
+                let expiry = reply.and_then(|reply| tokens(reply).next());
+                matches!(expiry, Some(Token::Integer(old_ms)) if (0..=*time_ms).contains(&old_ms))
             }
             Rule::Never => false,
         };
