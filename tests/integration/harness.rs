@@ -5,6 +5,7 @@ mod clusters;
 mod group;
 mod host;
 mod node;
+mod resp_client;
 
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
@@ -14,6 +15,7 @@ pub(crate) use clusters::{await_blocked, cluster, hand_over, signal, start_clust
 pub(crate) use group::{Group, deployment};
 pub(crate) use host::{Host, names_in, write_megabytes};
 pub(crate) use node::Node;
+pub(crate) use resp_client::RespClient;
 
 /// The longest wait for a reply or a condition.
 const TIMEOUT: Duration = Duration::from_secs(60);

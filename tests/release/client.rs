@@ -1,17 +1,20 @@
 //! A RESP3 client that returns replies as JSON, in the form that `tests/servers/resp3.py` records:
 //! bytes are the characters U+0000 to U+00FF, maps are objects and sets are sorted arrays.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
+use holdfast_resp::{Token, fold_reply};
 use serde_json::{Map, Value as Json, json};
 
+use crate::resp_client::RespClient;
+
+const DEPTH_MAX: usize = 32;
 const REPLY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// One connection.
-pub(crate) struct Client(BufReader<UnixStream>);
+pub(crate) struct Client(RespClient<UnixStream>);
 
 impl Client {
     /// Returns `None` while nothing listens on the socket, or the node does not accept HELLO yet.
@@ -19,22 +22,18 @@ impl Client {
         let stream = UnixStream::connect(socket).ok()?;
         let timeout = Some(REPLY_TIMEOUT);
         stream.set_read_timeout(timeout).expect("an open socket");
-        let mut client = Self(BufReader::new(stream));
+        let mut client = Self(RespClient::new(stream));
         let hello = client.ask(&["HELLO", "3"]);
         (hello["proto"] == 3).then_some(client)
     }
 
     /// Sends a command and returns its reply. An error becomes `{"error": text}`.
     pub(crate) fn ask(&mut self, words: &[&str]) -> Json {
-        let mut command = format!("*{}\r\n", words.len()).into_bytes();
-        for word in words {
-            command.extend(format!("${}\r\n", word.chars().count()).bytes());
-            command.extend(word.chars().map(|c| u8::try_from(c).expect("a byte")));
-            command.extend(b"\r\n");
-        }
-        let stream = self.0.get_mut();
-        stream.write_all(&command).expect("the server reads");
-        self.read()
+        let byte = |character| u8::try_from(character).expect("a byte");
+        let words = words.iter().map(|word| word.chars().map(byte).collect());
+        let words: Vec<Vec<u8>> = words.collect();
+        let reply = self.0.call(&words).expect("the server answers");
+        fold_reply(&mut &reply[..], DEPTH_MAX, to_json).expect("a RESP3 reply")
     }
 
     /// The text of `INFO everything`.
@@ -52,43 +51,30 @@ impl Client {
         let field = fields.find(|field| field.0 == name);
         field.expect("INFO has the field").1.to_owned()
     }
+}
 
-    fn read(&mut self) -> Json {
-        let mut line = Vec::new();
-        let read = self.0.read_until(b'\n', &mut line);
-        read.expect("the server answers");
-        let [kind, rest @ .., b'\r', b'\n'] = line.as_slice() else {
-            panic!("the server closed the connection");
-        };
-        let rest = characters(rest);
-        let count = || rest.parse::<usize>().expect("a length");
-        match kind {
-            b'-' => json!({ "error": rest }),
-            b'+' | b',' | b'(' => json!(rest),
-            b':' => json!(rest.parse::<i64>().expect("an integer")),
-            b'#' => json!(rest == "t"),
-            b'_' => Json::Null,
-            b'$' => json!(self.read_text(count())),
-            b'=' => json!(self.read_text(count())["txt:".len()..]),
-            b'*' => (0..count()).map(|_| self.read()).collect(),
-            b'~' => {
-                let mut members: Vec<_> = (0..count()).map(|_| self.read()).collect();
-                members.sort_by_key(text_of);
-                members.into()
-            }
-            b'%' => {
-                let pairs = (0..count()).map(|_| (text_of(&self.read()), self.read()));
-                pairs.collect::<Map<_, _>>().into()
-            }
-            _ => panic!("not RESP3: {}", characters(&line)),
+fn to_json(token: Token<'_>, mut elements: Vec<Json>) -> Option<Json> {
+    Some(match token {
+        Token::Error(text) => json!({ "error": characters(text) }),
+        Token::Simple(text)
+        | Token::Double(text)
+        | Token::BigNumber(text)
+        | Token::Bulk(text)
+        | Token::Verbatim(_, text) => json!(characters(text)),
+        Token::Integer(value) => json!(value),
+        Token::Boolean(value) => json!(value),
+        Token::Null => Json::Null,
+        Token::Array(_) => elements.into(),
+        Token::Set(_) => {
+            elements.sort_by_key(text_of);
+            elements.into()
         }
-    }
-
-    fn read_text(&mut self, length: usize) -> String {
-        let mut bytes = vec![0; length + 2];
-        self.0.read_exact(&mut bytes).expect("a whole reply");
-        characters(&bytes[..length])
-    }
+        Token::Map(_) => {
+            let entry = |pair: &[Json]| (text_of(&pair[0]), pair[1].clone());
+            elements.chunks(2).map(entry).collect::<Map<_, _>>().into()
+        }
+        _ => return None,
+    })
 }
 
 fn characters(bytes: &[u8]) -> String {

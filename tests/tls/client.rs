@@ -1,6 +1,6 @@
-//! A client that speaks TLS, and waits for each answer.
+//! Connects the RESP client over TLS.
 
-use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{self, Write as _};
 use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +12,7 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use crate::authority::Authority;
 use crate::node::Node;
+use crate::resp_client::RespClient;
 
 /// Whether the server answered a new client's PING.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,9 +22,7 @@ pub(crate) enum Outcome {
 }
 
 /// One connection.
-pub(crate) struct Client {
-    pub(crate) stream: BufReader<StreamOwned<ClientConnection, TcpStream>>,
-}
+pub(crate) struct Client(pub(crate) RespClient<StreamOwned<ClientConnection, TcpStream>>);
 
 impl Client {
     /// Connects to a node's TLS port. The client trusts `authority`, which has signed it if it has a name.
@@ -90,12 +89,9 @@ impl Client {
         let tls = ClientConnection::new(config, server).expect("a configuration");
         let socket = TcpStream::connect(("127.0.0.1", port))?;
         socket.set_read_timeout(Some(Duration::from_secs(30)))?;
-        let mut client = Self {
-            stream: BufReader::new(StreamOwned::new(tls, socket)),
-        };
+        let mut client = Self(RespClient::new(StreamOwned::new(tls, socket)));
         // A rejected client certificate shows only at the first read.
-        client.try_say(&["PING"])?;
-        match client.answer()?.as_slice() {
+        match client.0.call(&["PING"])?.as_slice() {
             b"+PONG\r\n" => Ok(client),
             other => Err(io::Error::other(
                 String::from_utf8_lossy(other).into_owned(),
@@ -103,23 +99,14 @@ impl Client {
         }
     }
 
-    fn try_say(&mut self, words: &[&str]) -> io::Result<()> {
-        let mut command = format!("*{}\r\n", words.len());
-        for word in words {
-            command += &format!("${}\r\n{word}\r\n", word.len());
-        }
-        self.stream.get_mut().write_all(command.as_bytes())
-    }
-
     /// Sends a command.
     pub(crate) fn say(&mut self, words: &[&str]) {
-        self.try_say(words).expect("the server reads");
+        self.0.send(words).expect("the server reads");
     }
 
     /// Sends a command and returns its encoded reply.
     pub(crate) fn ask(&mut self, words: &[&str]) -> Vec<u8> {
-        self.say(words);
-        self.answer().expect("the server answers")
+        self.0.call(words).expect("the server answers")
     }
 
     /// Pipelines a command `count` times, and checks that each reply starts with `answer`.
@@ -128,36 +115,14 @@ impl Client {
             self.say(words);
         }
         for _ in 0..count {
-            let found = self.answer().expect("the server answers");
+            let found = self.0.receive().expect("the server answers");
             assert!(found.starts_with(answer), "{found:?}");
         }
     }
 
-    fn answer(&mut self) -> io::Result<Vec<u8>> {
-        let mut answer = Vec::new();
-        if self.stream.read_until(b'\n', &mut answer)? == 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        let count = String::from_utf8_lossy(&answer[1..]).trim().parse();
-        match (answer[0], count) {
-            (b'$', Ok(length)) => {
-                let mut value = vec![0; usize::saturating_add(length, 2)];
-                self.stream.read_exact(&mut value)?;
-                answer.append(&mut value);
-            }
-            (b'*', Ok(count)) => {
-                for _ in 0..count {
-                    answer.append(&mut self.answer()?);
-                }
-            }
-            _ => {}
-        }
-        Ok(answer)
-    }
-
     /// Half-closes the connection with `close_notify`.
     pub(crate) fn end(&mut self) {
-        let stream = self.stream.get_mut();
+        let stream = self.0.stream.get_mut();
         stream.conn.send_close_notify();
         stream.flush().expect("the server reads");
     }

@@ -39,6 +39,7 @@ fn replies_reach_a_client_that_has_closed_its_side() {
     // `read_to_end` succeeds only if the server sends `close_notify`.
     let mut answer = Vec::new();
     client
+        .0
         .stream
         .read_to_end(&mut answer)
         .expect("close_notify");

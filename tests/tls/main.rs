@@ -5,3 +5,5 @@ mod client;
 mod connections;
 mod node;
 mod openssl_certificates;
+#[path = "../integration/harness/resp_client.rs"]
+mod resp_client;

@@ -1,43 +1,11 @@
 //! How a cluster node drains its clients after SIGTERM.
 
-use std::io::{BufRead as _, BufReader, ErrorKind, Write as _};
-use std::net::{TcpListener, TcpStream};
-use std::time::Duration;
+use std::net::TcpListener;
 
 use crate::harness::{Client, Host, eventually};
 
 /// So long that no test reaches its end, however slow the machine is.
 const LONG_GRACE: [&str; 2] = ["--holdfast-shutdown-grace-ms", "600000"];
-
-/// A TCP connection that is checked for EOF before each use, as the pool of redis-py does.
-struct Pooled(BufReader<TcpStream>);
-
-impl Pooled {
-    fn connect(port: u16) -> Self {
-        let stream = TcpStream::connect(("127.0.0.1", port)).expect("the node listens");
-        let timeout = Some(Duration::from_secs(60));
-        stream.set_read_timeout(timeout).expect("a socket");
-        Self(BufReader::new(stream))
-    }
-
-    fn is_open(&self) -> bool {
-        let stream = self.0.get_ref();
-        stream.set_nonblocking(true).expect("a socket");
-        let peeked = stream.peek(&mut [0]);
-        stream.set_nonblocking(false).expect("a socket");
-        peeked.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
-    }
-
-    /// Returns the first line of the reply, which must come.
-    fn ask(&mut self, line: &str) -> String {
-        let sent = self.0.get_mut().write_all(format!("{line}\r\n").as_bytes());
-        sent.expect("the connection is open");
-        let mut reply = String::new();
-        self.0.read_line(&mut reply).expect("a reply");
-        assert!(!reply.is_empty(), "{line} got no reply");
-        reply.trim_end().to_owned()
-    }
-}
 
 impl Host {
     fn open_port(&self) -> u16 {
@@ -74,13 +42,13 @@ fn a_client_that_checks_for_eof_before_it_sends_gets_every_reply() {
         let mut hosts = ready_cluster(&LONG_GRACE);
         let port = hosts[exiting].open_port();
         let writers = [(); 4].map(|()| {
-            let mut connection = Pooled::connect(port);
-            assert_eq!(connection.ask("PING"), "+PONG");
+            let mut connection = Client::connect_tcp(port);
+            assert_eq!(connection.ask("PING"), "PONG");
             std::thread::spawn(move || {
                 let mut count = 0;
                 while connection.is_open() {
                     let reply = connection.ask("INCR count");
-                    assert!(reply.starts_with(':'), "{reply}");
+                    assert!(reply.parse::<u64>().is_ok(), "{reply}");
                     count += 1;
                 }
                 count

@@ -1,22 +1,18 @@
 //! `cluster-secret` is introduced and rotated by rolling restarts, while a client writes.
 
-use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::harness::{Host, eventually};
+use crate::harness::{Host, RespClient, eventually};
 
 /// Whether a write was acknowledged. On a busy machine an election may fail it, and close its connection.
 fn write(socket: &Path, line: &str) -> bool {
-    let mut reply = String::new();
-    let answered = UnixStream::connect(socket).and_then(|mut stream| {
-        stream.write_all(format!("{line}\r\n").as_bytes())?;
-        BufReader::new(stream).read_line(&mut reply)
-    });
-    answered.is_ok() && reply.starts_with(':')
+    let words: Vec<_> = line.split(' ').collect();
+    let reply = UnixStream::connect(socket).and_then(|stream| RespClient::new(stream).call(&words));
+    reply.is_ok_and(|reply| reply.starts_with(b":"))
 }
 
 /// Restarts `hosts[at]` with these options, while the next node takes writes. Returns how many were acknowledged.

@@ -1,17 +1,18 @@
 //! What Redis replicas are sent. The tests speak the replica's side of the protocol.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{BufRead as _, Read as _};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use holdfast_formats::rdb::{RdbReader, Record};
+use holdfast_resp::read_command;
 
 use crate::atomic::transact;
-use crate::harness::{Client, Host, eventually};
+use crate::harness::{Client, Host, RespClient, eventually};
 
 const FAR: &str = "4000000000000";
 
-struct Replica(BufReader<UnixStream>);
+struct Replica(RespClient<UnixStream>);
 
 impl Replica {
     /// Sends each of `options` with REPLCONF, and then PSYNC.
@@ -20,44 +21,37 @@ impl Replica {
         stream
             .set_read_timeout(Some(Duration::from_secs(60)))
             .expect("a socket");
-        let mut replica = Self(BufReader::new(stream));
+        let mut replica = Self(RespClient::new(stream));
         for option in options {
-            write!(replica.0.get_mut(), "REPLCONF {option}\r\n").expect("sent");
-            assert_eq!(replica.line(), "+OK", "{option}");
+            let words: Vec<_> = ["REPLCONF"].into_iter().chain(option.split(' ')).collect();
+            let reply = replica.0.call(&words).expect("a reply");
+            assert_eq!(reply, b"+OK\r\n", "{option}");
         }
-        write!(replica.0.get_mut(), "PSYNC ? -1\r\n").expect("sent");
+        replica.0.send(&["PSYNC", "?", "-1"]).expect("sent");
         replica
     }
 
     fn line(&mut self) -> String {
         let mut line = String::new();
-        assert_ne!(self.0.read_line(&mut line).expect("a line"), 0);
+        assert_ne!(self.0.stream.read_line(&mut line).expect("a line"), 0);
         line.trim_end().to_owned()
     }
 
-    /// The number after `prefix` in the next line that is no keepalive.
-    fn length(&mut self, prefix: char) -> usize {
-        loop {
-            let line = self.line();
-            if !line.is_empty() && !line.starts_with("+FULLRESYNC") {
-                return line
-                    .strip_prefix(prefix)
-                    .expect(&line)
-                    .parse()
-                    .expect("a length");
-            }
+    /// The RDB file. It is not a RESP reply: keepalives precede it, and no line end follows it.
+    fn file(&mut self) -> Vec<u8> {
+        let mut header = self.line();
+        while header.is_empty() || header.starts_with("+FULLRESYNC") {
+            header = self.line();
         }
-    }
-
-    fn bulk(&mut self) -> Vec<u8> {
-        let mut bytes = vec![0; self.length('$')];
-        self.0.read_exact(&mut bytes).expect("all of it");
+        let size = header.strip_prefix('$').and_then(|size| size.parse().ok());
+        let mut bytes = vec![0; size.expect(&header)];
+        self.0.stream.read_exact(&mut bytes).expect("all of it");
         bytes
     }
 
     /// The snapshot's magic string, and then its keys in order.
     fn snapshot(&mut self) -> String {
-        let file = self.bulk();
+        let file = self.file();
         let mut reader = RdbReader::new(&file[..], None).expect("an RDB file");
         let mut keys = Vec::new();
         while let Some(record) = reader.next_record().expect("a record") {
@@ -71,12 +65,10 @@ impl Replica {
     }
 
     fn command(&mut self) -> Vec<Vec<u8>> {
-        let word = |replica: &mut Self| {
-            let word = replica.bulk();
-            replica.line();
-            word
-        };
-        (0..self.length('*')).map(|_| word(self)).collect()
+        let command = self.0.receive().expect("the stream continues");
+        let mut words = Vec::new();
+        read_command(&command, &mut words).expect("a command");
+        words.into_iter().map(<[u8]>::to_vec).collect()
     }
 
     /// The writes before `SET end 1`.
