@@ -17,8 +17,9 @@ use thiserror::Error;
 
 pub use token::Token;
 
-/// The longest line that [`read_reply`] accepts, outside the contents of a bulk string.
-const LINE_BYTES_MAX: usize = 1 << 20;
+/// The longest line that [`read_reply`] accepts, outside the contents of a bulk string. The error
+/// of a script can be slightly longer than 1 MiB.
+const LINE_BYTES_MAX: usize = 2 << 20;
 
 /// Why a reply cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
