@@ -1,5 +1,6 @@
 //! The text rules, one per file. `verify` runs them all.
 
+mod cycles;
 mod imports;
 mod layers;
 mod places;
@@ -14,6 +15,7 @@ use crate::tree::Tree;
 /// Every finding, in the order of the files.
 pub(crate) fn all(tree: &Tree) -> Vec<Finding> {
     let mut findings = Vec::new();
+    cycles::check(tree, &mut findings);
     imports::check(tree, &mut findings);
     layers::check(tree, &mut findings);
     places::check(tree, &mut findings);

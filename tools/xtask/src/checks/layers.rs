@@ -80,7 +80,7 @@ fn check_crate(tree: &Tree, (directory, order): Layers, findings: &mut Vec<Findi
 }
 
 /// The crate's files other than its roots, each with its module path, which is never empty.
-fn modules<'a>(tree: &'a Tree, directory: &str) -> Vec<(&'a File, Vec<&'a str>)> {
+pub(super) fn modules<'a>(tree: &'a Tree, directory: &str) -> Vec<(&'a File, Vec<&'a str>)> {
     let prefix = format!("{directory}/");
     let mut nested = tree.packages();
     nested.retain(|package| package.folder.starts_with(&prefix));
