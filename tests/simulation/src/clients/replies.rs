@@ -3,6 +3,7 @@
 use std::fmt;
 
 use bytes::{Buf as _, BytesMut};
+use holdfast_resp::{ReplyError, Token, fold_reply};
 
 use super::Request;
 use crate::history::{Act, Answer};
@@ -10,6 +11,8 @@ use crate::network::node_of;
 
 /// The error codes which promise that a command was not executed.
 const DEFINITE_ERRORS: &[&str] = &["CLUSTERDOWN", "LOADING", "UNBLOCKED", "EXECABORT", "MOVED"];
+/// The deepest nesting of a reply.
+const DEPTH_MAX: usize = 16;
 
 /// One reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,47 +29,26 @@ impl Reply {
     /// Removes the first reply from the input, if it is complete.
     pub(super) fn take(input: &mut BytesMut) -> Result<Option<Self>, String> {
         let mut rest = &input[..];
-        let reply = Self::parse(&mut rest)?;
-        if reply.is_some() {
-            input.advance(input.len() - rest.len());
+        match fold_reply(&mut rest, DEPTH_MAX, Self::from_token) {
+            Ok(reply) => {
+                input.advance(input.len() - rest.len());
+                Ok(Some(reply))
+            }
+            Err(ReplyError::Incomplete) => Ok(None),
+            Err(error) => Err(format!("{error}: {}", input.escape_ascii())),
         }
-        Ok(reply)
     }
 
-    fn parse(input: &mut &[u8]) -> Result<Option<Self>, String> {
-        let Some(end) = input.windows(2).position(|pair| pair == b"\r\n") else {
-            return Ok(None);
-        };
-        let line = String::from_utf8_lossy(&input[..end]).into_owned();
-        input.advance(end + 2);
-        let malformed = || format!("the reply {line:?} is malformed");
-        let (mark, text) = line.split_at_checked(1).ok_or_else(malformed)?;
-        let length = || text.parse::<usize>().map_err(|_| malformed());
-        Ok(Some(match mark {
-            "+" => Self::Status(text.to_owned()),
-            "-" => Self::Error(text.to_owned()),
-            ":" => Self::Number(text.parse().map_err(|_| malformed())?),
-            "$" | "*" if text == "-1" => Self::Value(None),
-            "$" => {
-                let Some((value, rest)) = input.split_at_checked(length()? + 2) else {
-                    return Ok(None);
-                };
-                *input = rest;
-                let value = value.strip_suffix(b"\r\n").ok_or_else(malformed)?;
-                Self::Value(Some(value.to_vec()))
-            }
-            "*" => {
-                let mut elements = Vec::new();
-                for _ in 0..length()? {
-                    let Some(element) = Self::parse(input)? else {
-                        return Ok(None);
-                    };
-                    elements.push(element);
-                }
-                Self::Array(elements)
-            }
-            _ => return Err(malformed()),
-        }))
+    fn from_token(token: Token<'_>, elements: Vec<Self>) -> Option<Self> {
+        Some(match token {
+            Token::Simple(text) => Self::Status(String::from_utf8_lossy(text).into_owned()),
+            Token::Error(text) => Self::Error(String::from_utf8_lossy(text).into_owned()),
+            Token::Integer(number) => Self::Number(number),
+            Token::NullBulk | Token::NullArray => Self::Value(None),
+            Token::Bulk(value) => Self::Value(Some(value.to_vec())),
+            Token::Array(_) => Self::Array(elements),
+            _ => return None,
+        })
     }
 
     /// The node that a MOVED names.

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use holdfast::server::simulation::{Batch, batch_of};
 use holdfast_raft::{EntryKind, Event};
+use holdfast_resp::read_command;
 
 use crate::hosts::member_of;
 
@@ -233,20 +234,8 @@ fn words_of(kind: &EntryKind) -> String {
 
 /// Parses one RESP command. Returns its arguments and the remaining input.
 fn words_at(bytes: &[u8]) -> Option<(Vec<Vec<u8>>, &[u8])> {
-    let (count, mut rest) = number_at(bytes, b'*')?;
     let mut words = Vec::new();
-    for _ in 0..count {
-        let (length, after) = number_at(rest, b'$')?;
-        words.push(after.get(..length)?.to_vec());
-        rest = after.get(length + 2..)?;
-    }
-    Some((words, rest))
-}
-
-/// Parses a RESP length line with the type byte `mark`.
-fn number_at(bytes: &[u8], mark: u8) -> Option<(usize, &[u8])> {
-    let rest = bytes.strip_prefix(&[mark])?;
-    let end = rest.windows(2).position(|pair| pair == b"\r\n")?;
-    let text = std::str::from_utf8(rest.get(..end)?).ok()?;
-    Some((text.parse().ok()?, rest.get(end + 2..)?))
+    let size = read_command(bytes, &mut words).ok()?;
+    let words = words.into_iter().map(<[u8]>::to_vec).collect();
+    Some((words, &bytes[size..]))
 }
