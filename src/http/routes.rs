@@ -7,8 +7,8 @@ use hyper::{Method, Request, StatusCode};
 use prometheus_client::encoding::prometheus_text;
 
 use crate::access::{Denial, Peer};
-use crate::board::Board;
-use crate::report::NotReady;
+use crate::board::{Board, View};
+use crate::report::{NotReady, Role};
 use crate::server::Settings;
 use crate::{metrics, page};
 
@@ -33,7 +33,7 @@ pub(crate) fn respond<Body>(
     let path = request.uri().path();
     match path {
         "/health" => return text(StatusCode::OK, "ok"),
-        "/ready" => return readiness(view().not_ready),
+        "/ready" => return readiness(view(), request.uri().query()),
         _ => {}
     }
     let authorization = request.headers().get(header::AUTHORIZATION);
@@ -62,8 +62,12 @@ pub(crate) fn respond<Body>(
     }
 }
 
-fn readiness(not_ready: Option<NotReady>) -> Response {
-    match not_ready {
+fn readiness(view: View, query: Option<&str>) -> Response {
+    let must_vote = query.is_some_and(|query| query.split('&').any(|word| word == "voter"));
+    let is_learner = view.report.is_some_and(|it| it.raft.role == Role::Learner);
+    let lacks_vote = (must_vote && is_learner)
+        .then(|| NotReady::new("learner", "the node has no vote until RAFT PROMOTE"));
+    match view.not_ready.or(lacks_vote) {
         None => text(StatusCode::OK, "ready"),
         Some(NotReady { code, message }) => text(
             StatusCode::SERVICE_UNAVAILABLE,

@@ -4,8 +4,10 @@
 //! - `report`: counters and state
 //! - `cluster`: the members and shards
 //! - `readiness`: whether this node can serve
+//! - `lag`: whether it has caught up
 
 mod cluster;
+mod lag;
 mod readiness;
 mod report;
 
@@ -60,10 +62,11 @@ pub(crate) async fn run(shared: Shared) {
     let Some(http) = shared.borrow().process.http().cloned() else {
         return;
     };
+    let mut lag = lag::Lag::default();
     loop {
         http.set_change_streams(report::change_streams(&shared.borrow().group));
         http.set_history_forecast(report::history_forecast(&shared.borrow().group));
-        http.publish(report::build(&mut shared.borrow_mut()));
+        http.publish(report::build(&mut shared.borrow_mut(), &mut lag));
         tokio::time::sleep(REPORT_INTERVAL).await;
     }
 }

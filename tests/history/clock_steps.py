@@ -1,5 +1,8 @@
 """Times mean wall time after the system clock has stepped. It needs Debian's libfaketime."""
 
+import contextlib
+import http.client
+import json
 import os
 import time
 from pathlib import Path
@@ -13,6 +16,7 @@ from servers.shards import wait_for
 STEP_SECONDS = 500
 # More than the error that a clock record may have.
 MARGIN_SECONDS = 0.05
+HTTP_OFFSET = 40
 
 
 class SteppingCluster(QuietCluster):
@@ -34,7 +38,7 @@ class SteppingCluster(QuietCluster):
             "FAKETIME_DONT_FAKE_MONOTONIC": "1",
         }
         with patch.dict(os.environ, environment):
-            super().start(node, *once)
+            super().start(node, *once, "--http-port", str(self.ports[node] + HTTP_OFFSET))
 
     def add_key(self, key: str) -> int:
         """Writes a new key, and returns a true time at which it was the newest."""
@@ -66,6 +70,7 @@ def run(binary: str, doctor: Doctor, _seed: int) -> str:
                 assert changes[0]["keys"] == ["early" if offset_seconds > 0 else "failover"], changes
                 # A slow clock skipped the true time, and a fast one shows its own time twice.
                 check_is_ambiguous(doctor, source, times_ms["early"] + max(offset_seconds, 0) * 1000)
+            check_status_page(cluster)
     return "true times restore after steps in both directions, and ambiguous ones are refused"
 
 
@@ -105,6 +110,20 @@ def check_times_after_the_step(doctor: Doctor, source: Path, times_ms: dict[str,
     assert restored["keys"] == keys.index("flushed"), restored
     latest_ms = doctor.report("check", source)["restorable"]["latest"]["time_ms"]
     assert times_ms["flushed"] < latest_ms < (time.time() + MARGIN_SECONDS) * 1000, latest_ms
+
+
+def check_status_page(cluster: SteppingCluster) -> None:
+    """A history that begins after the step begins at the true time."""
+    node, began_ms = cluster.leader(), (time.time() - MARGIN_SECONDS) * 1000
+    cluster.client(node).execute_command("HOLDFAST", "HISTORY", "PURGE")
+
+    def begins_now() -> bool:
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", cluster.ports[node] + HTTP_OFFSET)) as connection:
+            connection.request("GET", "/status.json")
+            history = json.load(connection.getresponse())["report"]["history"]
+        return all(began_ms <= (history[name] or 0) <= time.time() * 1000 for name in ("earliest_ms", "gapless_from_ms"))
+
+    wait_for(begins_now, "the true time on the status page")
 
 
 def check_is_ambiguous(doctor: Doctor, source: Path, time_ms: int) -> None:

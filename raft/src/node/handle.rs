@@ -418,6 +418,19 @@ impl Raft {
         self.shared.leader_contact.silence()
     }
 
+    /// The index after the last entry that a leader has reported as committed since this node
+    /// started. It may lie far beyond this node's log.
+    #[must_use]
+    pub fn leader_committed_end(&self) -> Option<u64> {
+        self.shared.leader_contact.committed_end()
+    }
+
+    /// Whether the leader is sending this node a snapshot.
+    #[must_use]
+    pub fn is_receiving_snapshot(&self) -> bool {
+        self.shared.leader_contact.is_receiving_snapshot()
+    }
+
     /// How long a leader or a follower may be silent before it counts as gone: the election timeout.
     #[must_use]
     pub fn leader_timeout(&self) -> std::time::Duration {

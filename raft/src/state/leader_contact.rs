@@ -1,9 +1,10 @@
-//! When this node last heard from the leader, and whether the leader has closed a connection since.
+//! When this node last heard from the leader, what it heard, and whether the leader has closed a
+//! connection since.
 //!
 //! openraft keeps naming a leader that has long been silent, so the server needs this as well.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -24,6 +25,8 @@ pub(crate) struct LeaderContact {
 struct Shared {
     at_ms: AtomicU64,
     leader: AtomicU64,
+    committed_end: AtomicU64,
+    is_receiving_snapshot: AtomicBool,
     disconnected_at_ms: AtomicU64,
     disconnected: Notify,
 }
@@ -33,6 +36,8 @@ impl LeaderContact {
         let shared = Shared {
             at_ms: AtomicU64::new(0),
             leader: AtomicU64::new(0),
+            committed_end: AtomicU64::new(0),
+            is_receiving_snapshot: AtomicBool::new(false),
             disconnected_at_ms: AtomicU64::new(CONNECTED),
             disconnected: Notify::new(),
         };
@@ -54,6 +59,31 @@ impl LeaderContact {
         shared
             .disconnected_at_ms
             .store(CONNECTED, Ordering::Relaxed);
+    }
+
+    /// Records the commit index in a message from the leader. Its connections can overtake each
+    /// other.
+    pub(crate) fn note_commit(&self, index: u64) {
+        let end = index.saturating_add(1);
+        self.shared.committed_end.fetch_max(end, Ordering::Relaxed);
+    }
+
+    /// The index after the highest that [`Self::note_commit`] has recorded.
+    pub(crate) fn committed_end(&self) -> Option<u64> {
+        Some(self.shared.committed_end.load(Ordering::Relaxed)).filter(|end| *end > 0)
+    }
+
+    /// Runs the transfer of a snapshot to this node.
+    pub(crate) async fn receiving_snapshot<T>(&self, transfer: impl Future<Output = T>) -> T {
+        let flag = &self.shared.is_receiving_snapshot;
+        flag.store(true, Ordering::Relaxed);
+        let result = transfer.await;
+        flag.store(false, Ordering::Relaxed);
+        result
+    }
+
+    pub(crate) fn is_receiving_snapshot(&self) -> bool {
+        self.shared.is_receiving_snapshot.load(Ordering::Relaxed)
     }
 
     /// The leader of the last contact; 0 if there was none.

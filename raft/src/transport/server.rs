@@ -201,16 +201,15 @@ impl Service {
             let Ok(_guard) = self.receiving.try_lock() else {
                 return Err(unavailable(&mut link, 0, "another snapshot is being received").await);
             };
-            let received = snapshot::receive(
+            let transfer = snapshot::receive(
                 &mut link,
                 offered,
                 &self.local,
                 &self.raft,
                 &self.admission,
                 caller,
-            )
-            .await;
-            if let Err(error) = received {
+            );
+            if let Err(error) = self.leader_contact.receiving_snapshot(transfer).await {
                 return Err(unavailable(&mut link, 0, &error.to_string()).await);
             }
         }
@@ -285,6 +284,12 @@ impl Service {
                 }
                 // Record the contact now: the response waits for the disk, and clients should not.
                 if self.admission.is_current(&request.vote) {
+                    // A leader's commit index may be stale until it has committed in its own term.
+                    if let Some(committed) = request.leader_commit
+                        && committed.leader_id.term == request.vote.leader_id.term
+                    {
+                        self.leader_contact.note_commit(committed.index);
+                    }
                     self.leader_contact.note(caller.id);
                     let is_assumed = link.announced().election_timeout_ms.is_none();
                     if is_assumed && self.local.election_timeout < ElectionTimeout::DEFAULT {

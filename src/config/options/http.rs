@@ -20,6 +20,8 @@ pub struct HttpOptions {
     pub timeout: Duration,
     /// `http-stall-ms`.
     pub stall_max: Duration,
+    /// `http-lag-ms`.
+    pub lag_max: Duration,
 }
 
 pub(super) const OPTIONS: &[Definition] = &[
@@ -59,6 +61,13 @@ pub(super) const OPTIONS: &[Definition] = &[
         "Milliseconds for which a command, a script or the leader's fsync may hold the node up before `/ready` fails.",
         |config, value| {
             config.http.stall_max = Duration::from_millis(value.unsigned(u64::MAX));
+            Ok(())
+        },
+    ),
+    integer("http-lag-ms", 1000, 3_600_000, "5000").sets(
+        "Milliseconds by which a follower may trail the leader before `/ready` fails. It is ready again within a fifth of that.",
+        |config, value| {
+            config.http.lag_max = Duration::from_millis(value.unsigned(u64::MAX));
             Ok(())
         },
     ),

@@ -1,4 +1,5 @@
-//! Decides `/ready`: whether a read that a client sends now would be answered.
+//! Decides `/ready`: whether a read that a client sends now would be answered, and whether this
+//! node has caught up, so that a rolling restart may stop the next one.
 //!
 //! A node that only refuses writes stays ready, because clients must reach it to read, and to
 //! delete. The HTTP thread adds the case in which this thread is stuck.
@@ -6,18 +7,31 @@
 use holdfast_http::report::{NotReady, RaftState, Role};
 use holdfast_raft::Status;
 
+use super::lag::{Lag, Positions};
 use crate::node::core::Core;
 use crate::node::sharding;
-use crate::raft_group::loading;
+use crate::platform::clock;
 use crate::raft_group::replication::Phase;
+use crate::raft_group::{RaftGroup, loading};
 
 /// Checks that this node can serve.
-pub(super) fn check(core: &Core, status: &Status, raft: &RaftState) -> Result<(), NotReady> {
+pub(super) fn check(
+    core: &Core,
+    status: &Status,
+    raft: &RaftState,
+    lag: &mut Lag,
+) -> Result<(), NotReady> {
+    lag.update(
+        positions(&core.group),
+        core.config.http.lag_max,
+        clock::now(),
+    );
     let fail = |code, message: &str| Err(NotReady::new(code, message));
     if core.process.shutdown().is_some() {
         return fail("stopping", "the node is shutting down");
     }
     check_replication(core, status, raft)?;
+    check_caught_up(core, status, lag)?;
     if core.jobs.is_loading_import() {
         fail(
             "loading",
@@ -105,4 +119,42 @@ fn check_replication(core: &Core, status: &Status, raft: &RaftState) -> Result<(
             )
         }
     }
+}
+
+fn check_caught_up(core: &Core, status: &Status, lag: &Lag) -> Result<(), NotReady> {
+    // A follower applies what the others have committed, whether or not its own disk works.
+    let fsync = status.wal.sync_running;
+    let message = if core.group.phase() == Phase::Leading {
+        return Ok(());
+    } else if fsync > core.config.http.lag_max {
+        let seconds = fsync.as_secs_f64();
+        format!("a write to the log has not finished in {seconds:.1} s")
+    } else if lag.is_caught_up() {
+        return Ok(());
+    } else if core.group.raft().is_receiving_snapshot() {
+        "the node is receiving a snapshot".to_owned()
+    } else if let Some(at) = positions(&core.group) {
+        let (applied, committed) = (at.applied_end, at.committed_end);
+        format!("the node has applied {applied} of {committed} committed entries")
+    } else {
+        "the leader has not yet reported its commit index".to_owned()
+    };
+    Err(NotReady::new("catching-up", message))
+}
+
+/// `None` unless this node leads, or follows the log of a live leader.
+fn positions(group: &RaftGroup) -> Option<Positions> {
+    let (raft, replication) = (group.raft(), group.replication());
+    let applied_end = replication.applied_end();
+    let committed_end = match group.phase() {
+        Phase::Leading => applied_end,
+        Phase::Following if !raft.is_receiving_snapshot() => {
+            replication.live_leader().and(raft.leader_committed_end())?
+        }
+        Phase::Following | Phase::Loading | Phase::Frozen => return None,
+    };
+    Some(Positions {
+        committed_end,
+        applied_end,
+    })
 }

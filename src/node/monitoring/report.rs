@@ -13,6 +13,7 @@ use holdfast_http::report::{
 use holdfast_raft::Status;
 use holdfast_wal::Durations;
 
+use super::lag::Lag;
 use super::{cluster, readiness};
 use crate::client::stats::Stats;
 use crate::node::core::Core;
@@ -50,12 +51,12 @@ const ERROR_CODES: &[&str] = &[
     "WRONGTYPE",
 ];
 
-pub(super) fn build(core: &mut Core) -> Report {
+pub(super) fn build(core: &mut Core, lag: &mut Lag) -> Report {
     let write_refusal = write_refusal(core);
     let status = core.group.raft().status();
     let raft = cluster::raft(core, &status);
     Report {
-        not_ready: readiness::check(core, &status, &raft).err(),
+        not_ready: readiness::check(core, &status, &raft, lag).err(),
         write_refusal,
         raft,
         clients: clients(core),
@@ -153,11 +154,12 @@ fn storage(group: &RaftGroup, status: &Status) -> Storage {
 
 fn history(core: &Core) -> History {
     let status = core.group.snapshots().history_status();
+    let wall_ms = |log_ms| core.group.keyspace().clock_records.wall_ms_at(log_ms);
     History {
         state: status.state.name(),
         target_seconds: core.config.history.window.as_secs(),
-        earliest_ms: status.earliest.map(|it| it.time_ms),
-        gapless_from_ms: status.gapless_from.map(|it| it.time_ms),
+        earliest_ms: status.earliest.map(|it| wall_ms(it.time_ms)),
+        gapless_from_ms: status.gapless_from.map(|it| wall_ms(it.time_ms)),
         bytes: status.bytes,
     }
 }
