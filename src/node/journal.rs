@@ -56,6 +56,17 @@ impl Journal {
         self.push(Entry::now(&text));
     }
 
+    /// Keeps a warning without logging it. It replaces an equal one, so that retries cannot push
+    /// other events out.
+    pub(crate) fn keep_warning(&mut self, text: &str) {
+        let entry = Entry {
+            is_warning: true,
+            ..Entry::now(text)
+        };
+        self.0.retain(|kept| kept.text != entry.text);
+        self.push(entry);
+    }
+
     pub(crate) fn recent(&self) -> impl DoubleEndedIterator<Item = &Entry> {
         self.0.iter()
     }

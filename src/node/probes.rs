@@ -4,6 +4,7 @@
 
 mod alarm;
 mod reports;
+mod shard_events;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

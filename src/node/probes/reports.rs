@@ -8,8 +8,10 @@ use holdfast_raft::Status;
 
 use super::MemberHealth;
 use super::alarm::{Alarm, Edge};
+use super::shard_events::ShardEvents;
 use crate::node::core::Core;
 use crate::node::journal::Journal;
+use crate::node::sharding;
 use crate::raft_group::replication::Phase;
 
 /// How long a member must be down, after the failure detector has said so.
@@ -34,6 +36,7 @@ pub(super) struct Reports {
     was_ready: bool,
     /// The commit index at the previous update.
     committed_index: Option<u64>,
+    shards: ShardEvents,
 }
 
 #[derive(Debug, Default)]
@@ -80,6 +83,13 @@ impl Reports {
         self.report_quorum(&view, journal);
         self.report_leader(&view, journal);
         self.report_sole_voter(&view, journal);
+        // The maps that a starting node replays are not news.
+        if self.was_ready
+            && core.group.phase() != Phase::Loading
+            && let Some(map) = sharding::slot_map(core)
+        {
+            self.shards.update(&map, view.now, journal);
+        }
         self.committed_index = status.committed_index;
     }
 

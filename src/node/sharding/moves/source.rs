@@ -79,6 +79,11 @@ pub(super) fn abort(core: &mut Core, id: u64, error: MoveError) {
         _ => format!("{error} ({ABORTED_AT} {stage})"),
     });
     moves.counts.aborted += 1;
+    // The error is left out, because it may quote a key.
+    core.process.topology_mut().journal.keep_warning(&format!(
+        "a slot move to shard {} failed at stage {stage}, and the slots stay here; see SHARD STATUS",
+        open.peer
+    ));
     core.group.replication_mut().effects.end_tap();
     clients::resume(core);
 }
