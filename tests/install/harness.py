@@ -39,6 +39,12 @@ def package_in(directory, suffix):
     return found[0]
 
 
+def await_backup(doctor: Path, backup: Path, key: str) -> None:
+    """Waits until a backup has a SET of the key."""
+    command = [doctor, "history", backup, key]
+    eventually(f"the backup has {key}", lambda: b" SET " in subprocess.run(command, capture_output=True, check=False).stdout)
+
+
 def child_of(pid):
     """The id of a process's only child."""
 

@@ -8,11 +8,13 @@ import subprocess
 from pathlib import Path
 
 import redis
-from harness import ROOT, VERSION, eventually, package_in, run
+from harness import ROOT, VERSION, await_backup, eventually, package_in, run
 from unit import Service, Unit
 
 CONFIGURATION = Path("/etc/holdfast/holdfast.conf")
 DATA = Path("/var/lib/holdfast")
+LOG = Path("/var/log/holdfast/holdfast.log")
+LOG_SCRIPT = "redis.log(redis.LOG_WARNING, 'rotated') return 1"
 # On the scale of `systemd-analyze security`, where 100 is an unconfined service.
 EXPOSURE_MAX = 20
 
@@ -25,7 +27,12 @@ def check_tarball(packages, scratch):
     unit = _check_files(Path("/usr/local"))
     service = Service(unit, scratch)
     assert _client().set("greeting", "hello")
+    _check_backup(Path("/usr/local"), scratch)
     service.stop()
+
+
+def check_lintian(packages: Path, _scratch: Path) -> None:
+    run("lintian", "--allow-root", "--fail-on", "error", package_in(packages, ".deb"))
 
 
 def check_deb(packages, scratch):
@@ -59,10 +66,28 @@ def check_deb(packages, scratch):
 
     _dpkg("--install", deb)
     _check_configuration_is_private()
+    Path("/etc/default/holdfast").write_text(f"HOLDFAST_LOGFILE={LOG}\n")
     service = Service(unit, scratch)
     assert _client().mget(written) == list(written.values())
+    run("logrotate", "--force", "/etc/logrotate.d/holdfast")
+    assert Path(f"{LOG}.1").read_text()
+    eventually("the node writes a new server log", lambda: _client().eval(LOG_SCRIPT, 0) and "rotated" in LOG.read_text())
     service.stop()
     _dpkg("--purge", "holdfast")
+
+    run("dpkg-statoverride", "--add", "root", "holdfast", "440", CONFIGURATION)
+    _dpkg("--install", deb)
+    assert (CONFIGURATION.owner(), stat.S_IMODE(CONFIGURATION.stat().st_mode)) == ("root", 0o440)
+
+
+def _check_backup(prefix: Path, scratch: Path) -> None:
+    backup = Path("/var/backups/holdfast")
+    run("install", "-d", "-o", "holdfast", backup)
+    Path("/etc/default/holdfast-backup").write_text(f'BACKUP_TO={backup}\nBACKUP_FLAGS="--keep 30d"\n')
+    service = Service(_check_unit(prefix, "holdfast-backup"), scratch)
+    assert _client().set("backed-up", "yes")
+    await_backup(prefix / "bin/holdfast-doctor", backup, "backed-up")
+    service.stop()
 
 
 def _isolate(package, scratch):
@@ -112,11 +137,27 @@ def _check_files(prefix):
         assert _complete(prefix, line.split()) == offered, line
 
     _check_configuration_is_private()
-    path = prefix / "lib/systemd/system/holdfast.service"
+    _check_notices(prefix / "share/doc/holdfast")
+    return _check_unit(prefix, "holdfast")
+
+
+def _check_notices(directory: Path) -> None:
+    notices = (directory / "third-party-notices.txt").read_text()
+    crates = {line.partition(":")[0] for line in (directory / "linked-crates.txt").read_text().splitlines()}
+    assert crates and crates <= set(notices.splitlines())
+    # A crate, a C library inside a crate, and Lua.
+    for holder in ("Tokio Contributors", "Meta Platforms", "PUC-Rio"):
+        assert re.search(f"Copyright .*{holder}", notices), holder
+
+
+def _check_unit(prefix: Path, name: str) -> Unit:
+    path = prefix / f"lib/systemd/system/{name}.service"
     verified = subprocess.run(["systemd-analyze", "verify", path], capture_output=True, text=True, check=True)
     assert "holdfast" not in verified.stderr, verified.stderr
     run("systemd-analyze", "security", "--offline=true", f"--threshold={EXPOSURE_MAX}", path)
-    return Unit(path)
+    unit = Unit(path)
+    assert unit["StartLimitIntervalSec"] == "0"
+    return unit
 
 
 def _complete(prefix, words):

@@ -13,7 +13,6 @@ from pathlib import Path
 from harness import WAIT_SECONDS_MAX, child_of, run
 
 _DIRECTORIES = {"StateDirectory": "/var/lib", "LogsDirectory": "/var/log", "RuntimeDirectory": "/run"}
-_NOTIFY_SOCKET = "/run/notify"
 
 # Gives the service a read-only view of the system, except for the directories before `--`.
 _CONFINE = """
@@ -37,17 +36,28 @@ class Unit:
 
     def writable_directories(self):
         """Creates those that systemd would, and returns all."""
-        paths = self["ReadWritePaths"].split()
+        paths = [path.removeprefix("-") for path in self["ReadWritePaths"].split()]
         for setting, parent in _DIRECTORIES.items():
+            if not self._settings[setting]:
+                continue
             [mode] = self._settings[f"{setting}Mode"] or ["0755"]
             paths.append(f"{parent}/{self[setting]}")
             run("install", "-d", "-o", self["User"], "-g", self["Group"], "-m", mode, paths[-1])
         return paths
 
+    def environment(self) -> dict[str, str]:
+        name = self["EnvironmentFile"]
+        path = Path(name.removeprefix("-"))
+        text = "" if name.startswith("-") and not path.exists() else path.read_text()
+        return dict(word.split("=", 1) for word in shlex.split(text))
+
     def command_line(self, environment):
         words = []
         for word in shlex.split(self["ExecStart"]):
-            words += environment.get(word[1:], "").split() if word.startswith("$") else [word]
+            if word.startswith("${"):
+                words.append(environment.get(word[2:-1], ""))
+            else:
+                words += environment.get(word[1:], "").split() if word.startswith("$") else [word]
         return words
 
     def allowed_system_calls(self):
@@ -67,17 +77,18 @@ class Unit:
 
 
 class Service:
-    """One run of a unit's process, under strace. It is ready when the constructor returns."""
+    """One run of a unit's process, under strace. One that notifies is ready when the constructor returns."""
 
     def __init__(self, unit, scratch):
-        assert unit["Type"] == "notify"
-        self._unit, self._trace = unit, scratch / "trace"
-        Path(_NOTIFY_SOCKET).unlink(missing_ok=True)
+        program = Path(unit.command_line({})[0]).name
+        self._unit, self._trace = unit, scratch / f"{program}.trace"
+        notify_socket = f"/run/{program}.notify"
+        Path(notify_socket).unlink(missing_ok=True)
         self._notices = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-        self._notices.bind(_NOTIFY_SOCKET)
+        self._notices.bind(notify_socket)
         self._notices.settimeout(WAIT_SECONDS_MAX)
-        os.chmod(_NOTIFY_SOCKET, 0o777)
-        environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "NOTIFY_SOCKET": _NOTIFY_SOCKET}
+        os.chmod(notify_socket, 0o777)
+        environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "NOTIFY_SOCKET": notify_socket, **unit.environment()}
         command = ["unshare", "--mount", "sh", "-c", _CONFINE, "sh", *unit.writable_directories(), "--"]
         command += ["strace", "--follow-forks", "--output", f"/proc/1/root{self._trace}"]
         command += ["setpriv", "--reuid", unit["User"], "--regid", unit["Group"], "--init-groups"]
@@ -93,20 +104,23 @@ class Service:
                 stderr=log,
             )
         self._await("READY=1")
-        self._pid = child_of(self._process.pid)
-        status = Path(f"/proc/{self._pid}/status").read_text()
-        assert f"\nUid:\t{pwd.getpwnam(unit['User']).pw_uid}\t" in status, status
+
+    def _signal(self, number: int) -> None:
+        pid = child_of(self._process.pid)
+        status = Path(f"/proc/{pid}/status").read_text()
+        assert f"\nUid:\t{pwd.getpwnam(self._unit['User']).pw_uid}\t" in status, status
+        os.kill(pid, number)
 
     def _await(self, notice):
-        while notice not in self._notices.recv(4096).decode().splitlines():
+        while self._unit["Type"] == "notify" and notice not in self._notices.recv(4096).decode().splitlines():
             pass
 
     def kill(self):
-        os.kill(self._pid, signal.SIGKILL)
+        self._signal(signal.SIGKILL)
         self._finish()
 
     def stop(self):
-        os.kill(self._pid, signal.SIGTERM)
+        self._signal(signal.SIGTERM)
         self._await("STOPPING=1")
         assert self._finish() == 0
 

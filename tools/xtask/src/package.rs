@@ -5,6 +5,7 @@
 
 mod contents;
 mod debian;
+mod notices;
 mod programs;
 
 use std::fs;

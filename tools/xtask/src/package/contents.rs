@@ -1,14 +1,12 @@
 //! The files that the tarball and the Debian package share, laid out as below `/usr`.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::Path;
 use std::process::Command;
 
-use super::Release;
 use super::programs::{at, compress, output, put, set_mode, walk};
-use crate::steps;
+use super::{Release, notices};
 
 /// The line of the sample configuration that the service needs changed, and its replacement.
 const DIR_LINES: (&str, &str) = ("\n#dir data\n", "\ndir /var/lib/holdfast\n");
@@ -25,9 +23,11 @@ pub(super) fn write(release: &Release, top: &Path, prefix: &str) -> io::Result<(
         )?;
         set_mode(&path, 0o755)?;
     }
-    let unit = release.source("tools/package/holdfast.service")?;
-    let unit = unit.replace("=/usr/bin/", &format!("={prefix}/bin/"));
-    put(&top.join("lib/systemd/system/holdfast.service"), unit)?;
+    for name in ["holdfast.service", "holdfast-backup.service"] {
+        let unit = release.source(&format!("tools/package/{name}"))?;
+        let unit = unit.replace("=/usr/bin/", &format!("={prefix}/bin/"));
+        put(&top.join("lib/systemd/system").join(name), unit)?;
+    }
     let user = release.source("tools/package/holdfast.sysusers")?;
     put(&top.join("lib/sysusers.d/holdfast.conf"), user)?;
     man_pages(release, &top.join("share/man/man1"))?;
@@ -88,31 +88,5 @@ fn documents(release: &Release, directory: &Path) -> io::Result<()> {
     for name in ["LICENSE-MIT", "LICENSE-APACHE"] {
         put(&directory.join(name), release.source(name)?)?;
     }
-    put(
-        &directory.join("linked-crates.txt"),
-        linked_crates(release)?,
-    )
-}
-
-/// The crates of other projects that are linked into the binaries, each with its licence.
-fn linked_crates(release: &Release) -> io::Result<String> {
-    let mut tree = steps::cargo_command(&release.root);
-    tree.args([
-        "tree",
-        "--locked",
-        "-p",
-        "holdfast",
-        "-p",
-        "holdfast-doctor",
-    ])
-    .args(["--edges", "normal,no-proc-macro", "--prefix", "none"])
-    .args(["--format", "{p}: {l}"]);
-    let tree = output(&mut tree)?;
-    // A crate of the workspace is shown with its path, and a repeated one with a star.
-    let crates: BTreeSet<&str> = tree
-        .lines()
-        .filter(|line| !line.is_empty() && !line.contains(" (/"))
-        .map(|line| line.trim_end_matches(" (*)"))
-        .collect();
-    Ok(Vec::from_iter(crates).join("\n") + "\n")
+    notices::write(release, directory)
 }

@@ -1,4 +1,4 @@
-//! The Debian package: the shared files below `/usr`, the conffile, and the control files of
+//! The Debian package: the shared files below `/usr`, the conffiles, and the control files of
 //! `tools/package/debian`.
 
 use std::fs;
@@ -9,7 +9,6 @@ use std::process::Command;
 use super::programs::{at, compress, normalize, output, put, set_mode, walk};
 use super::{Release, contents};
 
-const CONFFILE: &str = "/etc/holdfast/holdfast.conf";
 const SOURCES: &str = "tools/package/debian";
 
 /// Builds the package in `scratch`, and returns its path.
@@ -17,9 +16,20 @@ pub(super) fn package(release: &Release, scratch: &Path) -> io::Result<PathBuf> 
     let architecture = output(Command::new("dpkg").arg("--print-architecture"))
         .map_err(|error| io::Error::other(format!("{error} (--no-deb makes only the tarball)")))?;
     let top = scratch.join("debian/holdfast");
-    let conffile = top.join(CONFFILE.trim_start_matches('/'));
     contents::write(release, &top.join("usr"), "/usr")?;
-    put(&conffile, contents::configuration(release)?)?;
+    let conffiles = [
+        (
+            "etc/holdfast/holdfast.conf",
+            contents::configuration(release)?,
+        ),
+        (
+            "etc/logrotate.d/holdfast",
+            release.source(&format!("{SOURCES}/logrotate"))?,
+        ),
+    ];
+    for (path, text) in &conffiles {
+        put(&top.join(path), text)?;
+    }
     documents(release, &top.join("usr/share/doc/holdfast"))?;
     let fields = [
         ("@VERSION@", version()),
@@ -34,7 +44,8 @@ pub(super) fn package(release: &Release, scratch: &Path) -> io::Result<PathBuf> 
     }
     put(&top.join("DEBIAN/md5sums"), checksums(&top)?)?;
     put(&top.join("DEBIAN/control"), control)?;
-    put(&top.join("DEBIAN/conffiles"), format!("{CONFFILE}\n"))?;
+    let conffiles = conffiles.map(|(path, _)| format!("/{path}\n"));
+    put(&top.join("DEBIAN/conffiles"), conffiles.concat())?;
     for name in ["postinst", "prerm", "postrm"] {
         let path = top.join("DEBIAN").join(name);
         put(&path, release.source(&format!("{SOURCES}/{name}"))?)?;
