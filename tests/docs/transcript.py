@@ -50,7 +50,7 @@ def _imitate_checkout(directory: Path, programs: Programs) -> Path:
     (release / "holdfast").symlink_to(programs.server)
     (release / "holdfast-doctor").symlink_to(programs.doctor)
     (directory / "tools").mkdir()
-    for script in ("three-nodes", "three-shards"):
+    for script in ("three-nodes", "three-shards", "slow-link"):
         (directory / "tools" / script).symlink_to(ROOT / "tools" / script)
     return release
 
