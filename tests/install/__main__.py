@@ -3,8 +3,8 @@
     cargo xtask package [--binaries SERVER DOCTOR]
     python3 tests/install [--packages DIRECTORY] [--only NAME]
 
-Needs root, git, curl, ip, strace, man, systemd-analyze, redis-py and PyYAML. Whatever is installed or started is
-in private mount, network and process namespaces, so the machine stays as it is.
+Needs root, git, curl, ip, strace, man, lintian, logrotate, systemd-analyze, redis-py and PyYAML. Whatever is
+installed or started is in private mount, network and process namespaces, so the machine stays as it is.
 """
 
 import argparse
@@ -18,6 +18,7 @@ from pathlib import Path
 
 import commits
 import containers
+import control_plane
 import crates
 import packages
 from harness import ROOT, run
@@ -31,9 +32,13 @@ WITH_CARGO = {
 ISOLATED = {
     "tarball": packages.check_tarball,
     "deb": packages.check_deb,
+    "lintian": packages.check_lintian,
     "compose": containers.check_compose,
     "kubernetes": containers.check_kubernetes,
+    "control-plane": control_plane.check_rollouts,
 }
+# These need more programs, and run only with --only.
+LONG = {"control-plane"}
 UNSHARE = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
 SECONDS_MAX = 600
 CHECKS_AT_ONCE = 2
@@ -75,8 +80,9 @@ def main():
     if options.scratch:
         check(options.only[0], options.packages, options.scratch)
         return 0
+    chosen = options.only or [name for name in names if name not in LONG]
     with ThreadPoolExecutor(CHECKS_AT_ONCE) as pool:
-        passed = list(pool.map(lambda name: attempt(name, options.packages.resolve()), options.only or names))
+        passed = list(pool.map(lambda name: attempt(name, options.packages.resolve()), chosen))
     return 0 if all(passed) else 1
 
 

@@ -5,7 +5,7 @@ import shutil
 import threading
 
 import redis
-from harness import eventually
+from harness import await_backup, eventually
 from manifests import SECRETS, Compose, Kubernetes
 
 from engine import Engine
@@ -14,7 +14,7 @@ from engine import Engine
 def check_compose(packages, scratch):
     engine = Engine(packages, scratch)
     compose = Compose(engine)
-    first, *others = compose.services
+    first, *others = (name for name in compose.services if name != "backup")
     nodes = {first: compose.start(first)}
     eventually("the first node looks for the others", lambda: engine.dns.denied >= set(others))
     assert not compose.is_healthy(first, nodes[first])
@@ -30,6 +30,12 @@ def check_compose(packages, scratch):
         assert set(ports) <= engine.image.ports
         _check_identity(node, ports[0], number)
         eventually("a write succeeds", lambda name=name, node=node, port=ports[0]: _client(node, port).set(name, "kept"))
+
+    assert compose.services["backup"]["mem_limit"]
+    backup = compose.start("backup")
+    eventually("a write succeeds", lambda: _client(nodes[first], 6379).set("backed-up", "yes"))
+    await_backup(engine.image.programs / "holdfast-doctor", scratch / "volume-backup", "backed-up")
+    backup.stop()
 
     # `down`, then `up`: every address changes at once.
     for node in nodes.values():
@@ -48,7 +54,7 @@ def check_kubernetes(packages, scratch):
     pods = Pods(kubernetes)
     pods.bootstrap(engine.dns)
     writer = Writer(pods)
-    for event in (pods.restart_one_by_one, pods.lose_the_leaders_machine, pods.lose_a_volume):
+    for event in (pods.restart_one_by_one, pods.lose_the_leaders_machine, pods.lose_a_volume, pods.restart_all):
         event()
         writer.await_progress()
     keys = writer.finish()
@@ -56,6 +62,33 @@ def check_kubernetes(packages, scratch):
         own_copy = pods.client(name, single_connection_client=True)
         own_copy.readonly()
         eventually(f"{name} has every acknowledged write", lambda client=own_copy: client.exists(*keys) == len(keys))
+    _check_sidecar(engine, kubernetes, pods)
+
+
+def _check_sidecar(engine: Engine, kubernetes: Kubernetes, pods: "Pods") -> None:
+    """It outlives a missing and a wrong Secret, takes up a right one, and uploads the last write when it stops."""
+    assert kubernetes.sidecar["restartPolicy"] == "Always"
+    assert kubernetes.sidecar["resources"]["limits"]["memory"]
+    name = kubernetes.pod_names[0]
+    log, backup = engine.scratch / f"{name}.log", kubernetes.volume(name, "data") / "copy"
+    sidecar = kubernetes.start_sidecar(name)
+    eventually("the sidecar is idle", lambda: "there is no backup" in log.read_text())
+
+    def configure(flags: str) -> None:
+        kubernetes.secrets["holdfast-backup"] = {"backup.env": f'BACKUP_TO=/data/copy\r\nBACKUP_FLAGS="{flags}"\r\n'}
+        kubernetes.volume(name, "backup")
+
+    configure("--mistyped")
+    eventually("the doctor fails", lambda: "--mistyped" in log.read_text())
+    eventually("a write succeeds", lambda: pods.client(name).set("first", "kept"))
+    configure("--interval 1h")
+    doctor = engine.image.programs / "holdfast-doctor"
+    await_backup(doctor, backup, "first")
+    eventually("a write succeeds", lambda: pods.client(name).set("last", "kept"))
+    await_backup(doctor, backup.parent, "last")
+    pods.running[name].stop()
+    sidecar.stop()
+    await_backup(doctor, backup, "last")
 
 
 def _check_objects(kubernetes, image):
@@ -64,6 +97,7 @@ def _check_objects(kubernetes, image):
     labels = stateful_set["template"]["metadata"]["labels"]
     assert stateful_set["selector"] == {"matchLabels": labels}
     assert stateful_set["podManagementPolicy"] == "Parallel"
+    assert stateful_set["updateStrategy"] == {"type": "OnDelete"}
     budget = kubernetes.objects["PodDisruptionBudget", "holdfast"]
     assert budget == {"maxUnavailable": (stateful_set["replicas"] - 1) // 2, "selector": {"matchLabels": labels}}
     headless = kubernetes.objects["Service", stateful_set["serviceName"]]
@@ -115,6 +149,14 @@ class Pods:
         for name in reversed(self._kubernetes.pod_names):
             self.running[name].stop()
             self._recreate(name)
+            self._await(name, "readiness")
+
+    def restart_all(self) -> None:
+        for pod in self.running.values():
+            pod.vanish()
+        for name in self._kubernetes.pod_names:
+            self._recreate(name)
+        for name in self.running:
             self._await(name, "readiness")
 
     def lose_the_leaders_machine(self):

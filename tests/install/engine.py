@@ -31,6 +31,7 @@ class Image:
         assert f"\nFROM rust:{WORKSPACE['workspace']['package']['rust-version']}-" in text
         self.environment = dict(word.split("=", 1) for word in shlex.split(final["ENV"]))
         self.user, self.directory, self.volume = final["USER"], final["WORKDIR"], final["VOLUME"]
+        self.owned_directories = final["RUN"].rpartition("-m 750")[2].split()
         self.entrypoint = json.loads(final["ENTRYPOINT"])
         self.ports = {int(port) for port in final["EXPOSE"].split()}
 

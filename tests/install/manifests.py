@@ -5,7 +5,7 @@ import re
 
 import yaml
 
-from engine import FILES, Spec
+from engine import FILES, Container, Spec
 
 SECRETS = {"cluster-secret": "between-nodes", "password": "for-clients"}
 
@@ -22,18 +22,18 @@ class Compose:
         mounts = {path: engine.directory(f"{name}-tmpfs", "0:0", 0o1777) for path in service["tmpfs"]}
         for volume, path in (entry.split(":") for entry in service["volumes"]):
             assert volume in self._file["volumes"]
-            assert path == engine.image.volume
+            assert path in engine.image.owned_directories
             mounts[path] = engine.directory(f"volume-{volume}", engine.image.user, 0o750)
-        for secret in service["secrets"]:
+        for secret in service.get("secrets", []):
             file = engine.scratch / self._file["secrets"][secret]["file"]
             file.parent.mkdir(0o700, exist_ok=True)
             if not file.exists():
                 file.write_text(f"{SECRETS[secret]}\n")
                 file.chmod(0o644)
             mounts[f"/run/secrets/{secret}"] = file
-        command = engine.image.entrypoint + service.get("command", [])
+        command = service.get("entrypoint", engine.image.entrypoint) + service.get("command", [])
         grace_seconds = int(service["stop_grace_period"].removesuffix("s"))
-        spec = Spec(service["hostname"], command, service["environment"], engine.image.user, mounts, grace_seconds)
+        spec = Spec(service["hostname"], command, service.get("environment", {}), engine.image.user, mounts, grace_seconds)
         container = engine.start(spec)
         engine.dns.records[name] = container.address
         return container
@@ -59,25 +59,34 @@ class Kubernetes:
         self.stateful_set = self.objects["StatefulSet", "holdfast"]
         self._pod = self.stateful_set["template"]["spec"]
         [self._container] = self._pod["containers"]
-        assert self._container["image"] == engine.image.name
+        [self.sidecar] = self._pod["initContainers"]
+        assert self._container["image"] == self.sidecar["image"] == engine.image.name
         self.ports = {port["name"]: port["containerPort"] for port in self._container["ports"]}
         self.pod_names = [f"holdfast-{ordinal}" for ordinal in range(self.stateful_set["replicas"])]
         self.config_maps = {}
+        self.secrets = {"holdfast": SECRETS}
 
     def start(self, name):
         """Starts a pod. Its name does not resolve, or has its old address, until `publish`."""
+        return self._start(name, self._container)
+
+    def start_sidecar(self, name: str) -> Container:
+        """It shares the pod's volumes, but here not its network."""
+        return self._start(name, self.sidecar)
+
+    def _start(self, name: str, container: dict) -> Container:
         fields = {"metadata.name": name, "metadata.namespace": self.NAMESPACE}
         # What a kubelet adds for the Service `holdfast`, should service links be turned on.
         environment = {"HOLDFAST_PORT": "tcp://10.96.0.7:6379", "HOLDFAST_SERVICE_HOST": "10.96.0.7"}
-        for variable in self._container["env"]:
+        for variable in container.get("env", []):
             if "value" in variable:
                 environment[variable["name"]] = _expand(variable["value"], environment)
             else:
                 environment[variable["name"]] = fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
-        command = [_expand(word, environment) for word in self._container["command"]]
+        command = [_expand(word, environment) for word in container["command"]]
         security = self._pod["securityContext"]
         user = f"{security['runAsUser']}:{security['runAsGroup']}"
-        mounts = {it["mountPath"]: self.volume(name, it["name"]) for it in self._container["volumeMounts"]}
+        mounts = {it["mountPath"]: self.volume(name, it["name"]) for it in container["volumeMounts"]}
         search = [f"{self.NAMESPACE}.svc.{self._DOMAIN}", f"svc.{self._DOMAIN}", self._DOMAIN]
         grace_seconds = self._pod["terminationGracePeriodSeconds"]
         return self._engine.start(Spec(name, command, environment, user, mounts, grace_seconds, search))
@@ -91,7 +100,9 @@ class Kubernetes:
         [volume] = (it for it in self._pod["volumes"] if it["name"] == name)
         files, mode = {}, 0o644
         if "secret" in volume:
-            files, mode = SECRETS, volume["secret"]["defaultMode"]
+            secret = volume["secret"]
+            assert secret["secretName"] in self.secrets or secret["optional"]
+            files, mode = self.secrets.get(secret["secretName"], {}), secret["defaultMode"]
         elif "configMap" in volume:
             assert volume["configMap"]["optional"]
             files = self.config_maps.get(volume["configMap"]["name"], {})

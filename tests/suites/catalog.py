@@ -47,6 +47,7 @@ def ci(server: Path) -> list[Suite]:
         Suite("scripts", run("scripts"), 1),
         Suite("BullMQ and Redlock", run("compat/bullmq --short"), 1),
         Suite("monitoring", run("monitoring"), 1),
+        Suite("readiness and events", run("rollout"), 1),
         Suite("three nodes against Redis", run("cluster_differential --seconds 20"), 1),
         Suite("following Redis and Valkey", run("follow"), 1),
         Suite("tcl with io-threads", "HOLDFAST_IO_THREADS=2 " + run(f"compat/tcl --units {io_units}"), 1),
@@ -67,6 +68,11 @@ def long_checks(server: Path) -> list[Suite]:
     mutants = target_directory().resolve() / "mutants"
     build_mutants = f"cargo build --features mutants --target-dir {shlex.quote(str(mutants))}"
     convict = _commands_for(mutants / "debug" / "holdfast")("faults --mutant all")
+    kubernetes = shlex.quote(str(target_directory().resolve() / "kubernetes"))
+    rollouts = (
+        f"micromamba create --quiet --yes --prefix {kubernetes} --override-channels --channel conda-forge"
+        f' kubernetes-server kubernetes-client etcd; PATH={kubernetes}/bin:"$PATH" python3 tests/install --only control-plane'
+    )
     return [
         Suite("faults", run("faults --mode long --minutes 10"), 1, _HOUR),
         Suite("resharding under faults", run("resharding --runs 4 --seconds 60"), 1, _HOUR),
@@ -80,6 +86,7 @@ def long_checks(server: Path) -> list[Suite]:
         Suite("snapshots", run("snapshots"), 1, _HOUR),
         Suite("moving a large set", run("large_move"), 1, _HOUR),
         Suite("rolling upgrades", run("upgrade"), 2, _HOUR, is_online=True),
+        Suite("Kubernetes rollouts", rollouts, 1, _HOUR, is_online=True),
         Suite("Rust API", "python3 tests/api", 2, _HOUR, is_online=True),
         Suite("mutants", f"{build_mutants}; {convict}", 2, _HOUR, is_online=True),
         Suite("simulation", "cargo simulate --seeds 1000; cargo simulate --seeds 100 --shards 3", 2, _HOUR, is_online=True),

@@ -1,8 +1,16 @@
 # Three nodes on one machine, for development. docs/install.md says how to create the two secrets.
 name: holdfast
 
-x-node: &node
+x-container: &container
   image: holdfast:0.3.0
+  restart: unless-stopped
+  read_only: true
+  tmpfs: [/tmp]
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+
+x-node: &node
+  <<: *container
   environment:
     HOLDFAST_CLUSTER: 1=node1:6379 2=node2:6379 3=node3:6379
     HOLDFAST_NODE_ID_FROM_HOSTNAME: "yes"
@@ -14,12 +22,7 @@ x-node: &node
     interval: 5s
     timeout: 3s
     start_period: 60s
-  restart: unless-stopped
   stop_grace_period: 30s
-  read_only: true
-  tmpfs: [/tmp]
-  cap_drop: [ALL]
-  security_opt: ["no-new-privileges:true"]
 
 services:
   node1:
@@ -37,8 +40,21 @@ services:
     hostname: node3
     ports: ["127.0.0.1:7003:6379", "127.0.0.1:8003:7379"]
     volumes: ["node3:/data"]
+  # For S3, change --to and add the AWS_* variables. HOLDFAST_BACKUP_KEY_FILE turns encryption on.
+  backup:
+    <<: *container
+    hostname: backup
+    entrypoint: [holdfast-doctor]
+    command: [backup, /data, --follow, --to, /backup]
+    depends_on:
+      node1: {condition: service_healthy}
+    # It leaves its status in /data, for the node's metrics.
+    volumes: ["node1:/data", "backup:/backup"]
+    mem_limit: 256m
+    stop_grace_period: 60s
 
 volumes:
+  backup: {}
   node1: {}
   node2: {}
   node3: {}

@@ -1,5 +1,5 @@
-# A cluster of three nodes. It needs a Secret `holdfast` with the keys `cluster-secret` and `password`,
-# and the image in a registry of yours. docs/install.md has the commands.
+# A cluster of three nodes. It needs Kubernetes 1.29 or later, a Secret `holdfast` with the keys
+# `cluster-secret` and `password`, and the image in a registry of yours. See docs/install.md.
 
 # For clients. Any ready node serves every command.
 apiVersion: v1
@@ -46,11 +46,12 @@ spec:
   # Membership does not follow this number: add or remove a node as docs/cluster.md describes.
   replicas: 3
   serviceName: holdfast-peers
-  # The first pod cannot become ready without the others.
+  # The first pod cannot become ready without the others, at bootstrap or after all have stopped.
   podManagementPolicy: Parallel
+  # With Parallel, RollingUpdate deletes a pod even while one with a lower ordinal is down, and ignores
+  # the disruption budget. After a change, run `roll-out`, which evicts the pods within the budget.
   updateStrategy:
-    type: RollingUpdate
-  minReadySeconds: 10
+    type: OnDelete
   selector:
     matchLabels:
       app.kubernetes.io/name: holdfast
@@ -61,7 +62,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
+      # For the node, and then for the last upload of the backup.
+      terminationGracePeriodSeconds: 90
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -78,6 +80,41 @@ spec:
               labelSelector:
                 matchLabels:
                   app.kubernetes.io/name: holdfast
+      initContainers:
+        # A sidecar, which stops after the node. It is idle until the Secret `holdfast-backup` exists.
+        - name: backup
+          image: holdfast:0.3.0
+          restartPolicy: Always
+          # A container that exits makes its pod unready, so one expired token would take all nodes out
+          # of the Service. The loop prevents that, and picks up a changed Secret.
+          command:
+            - sh
+            - -c
+            - |
+              trap 'kill $!; wait; exit 0' TERM
+              settings=/run/secrets/backup/backup.env
+              [ -e $settings ] || echo "there is no backup until the Secret holdfast-backup has the key backup.env"
+              while true; do
+                if [ -e $settings ]; then
+                  (set -ae; eval "$$(tr -d '\r' <$settings)"
+                   exec holdfast-doctor backup /data --follow --to "${BACKUP_TO:?}" $BACKUP_FLAGS) &
+                  wait $!
+                fi
+                sleep 5 &
+                wait $!
+              done
+          resources:
+            requests: {cpu: 100m, memory: 256Mi}
+            limits: {memory: 256Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            # It leaves its status there, for the node's metrics.
+            - {name: data, mountPath: /data}
+            - {name: backup, mountPath: /run/secrets/backup, readOnly: true}
       containers:
         - name: holdfast
           image: holdfast:0.3.0
@@ -109,7 +146,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /ready, port: http}
+            httpGet: {path: "/ready?voter", port: http}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3
@@ -134,6 +171,8 @@ spec:
       volumes:
         - name: secrets
           secret: {secretName: holdfast, defaultMode: 0440}
+        - name: backup
+          secret: {secretName: holdfast-backup, defaultMode: 0440, optional: true}
         - name: flags
           configMap: {name: holdfast-flags, optional: true}
         - name: tmp
