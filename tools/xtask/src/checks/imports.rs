@@ -14,7 +14,11 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("holdfast-raft", &["holdfast-wal", "holdfast-net"]),
     ("holdfast-formats", &["holdfast-resp"]),
     ("holdfast-files", &["holdfast-formats"]),
-    ("holdfast-engine", &["holdfast-resp", "holdfast-formats"]),
+    ("holdfast-search", &[]),
+    (
+        "holdfast-engine",
+        &["holdfast-resp", "holdfast-formats", "holdfast-search"],
+    ),
     ("holdfast-lua", &["holdfast-resp", "holdfast-engine"]),
     ("holdfast-http", &["holdfast-net"]),
     ("holdfast-config", BELOW_THE_CONFIG),

@@ -1,0 +1,93 @@
+//! The documents of an index: their ids, keys and expiry times.
+
+use std::collections::BTreeSet;
+
+use hashbrown::HashTable;
+
+use super::paged::Paged;
+use super::{Bytes, Id};
+
+/// The key of a document.
+#[derive(Clone, Copy, Debug)]
+pub struct DocumentKey<'a> {
+    name: &'a [u8],
+    hash: u32,
+}
+
+impl<'a> DocumentKey<'a> {
+    /// `hash` is a well-mixed hash of `name`, which the caller has computed anyway.
+    #[must_use]
+    pub const fn new(name: &'a [u8], hash: u64) -> Self {
+        Self {
+            name,
+            hash: (hash ^ hash >> 32) as u32,
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Documents {
+    /// Each id with the hash of its key, so that the table grows without reading the keys.
+    ids: HashTable<(u32, Id)>,
+    /// Ids to reuse, which keeps the bitmaps and columns dense.
+    free: Vec<Id>,
+    keys: Paged<Bytes>,
+    expires_at_ms: Paged<Option<i64>>,
+    by_expiry: BTreeSet<(i64, Id)>,
+}
+
+impl Documents {
+    pub(crate) fn key(&self, id: Id) -> &[u8] {
+        self.keys.get(id)
+    }
+
+    pub(super) fn find(&self, key: DocumentKey<'_>) -> Option<Id> {
+        let is_key = |&(hash, id): &(u32, Id)| hash == key.hash && self.key(id) == key.name;
+        self.ids.find(widen(key.hash), is_key).map(|it| it.1)
+    }
+
+    pub(super) fn find_or_add(&mut self, key: DocumentKey<'_>) -> Id {
+        if let Some(id) = self.find(key) {
+            return id;
+        }
+        let unused = Id::try_from(self.ids.len()).expect("memory ends before 2^32 documents");
+        let id = self.free.pop().unwrap_or(unused);
+        self.ids
+            .insert_unique(widen(key.hash), (key.hash, id), |it| widen(it.0));
+        self.keys.replace(id, Bytes::from_slice(key.name));
+        id
+    }
+
+    pub(super) fn remove(&mut self, key: DocumentKey<'_>) -> Option<Id> {
+        let id = self.find(key)?;
+        self.ids
+            .find_entry(widen(key.hash), |it| it.1 == id)
+            .ok()?
+            .remove();
+        self.keys.replace(id, Bytes::new());
+        self.set_expiry(id, None);
+        self.free.push(id);
+        Some(id)
+    }
+
+    pub(super) fn set_expiry(&mut self, id: Id, expires_at_ms: Option<i64>) {
+        if *self.expires_at_ms.get(id) == expires_at_ms {
+            return;
+        }
+        if let Some(before_ms) = self.expires_at_ms.replace(id, expires_at_ms) {
+            self.by_expiry.remove(&(before_ms, id));
+        }
+        self.by_expiry
+            .extend(expires_at_ms.map(|at_ms| (at_ms, id)));
+    }
+
+    pub(super) fn overdue(&self, now_ms: i64) -> impl Iterator<Item = &[u8]> {
+        let due = self.by_expiry.iter().take_while(move |it| it.0 <= now_ms);
+        due.map(|&(_, id)| self.key(id))
+    }
+}
+
+/// The table uses both the highest and the lowest bits.
+fn widen(hash: u32) -> u64 {
+    u64::from(hash) << 32 | u64::from(hash)
+}

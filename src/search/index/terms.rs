@@ -1,0 +1,157 @@
+//! The column of a TAG or TEXT field: an inverted index from terms, which are tags or words, to
+//! documents. It keeps each document's value, to sort by it and to find its terms again.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use super::paged::Paged;
+use super::postings::Postings;
+use super::{Bytes, Id};
+use crate::schema::{Field, FieldKind, Flag, Schema};
+use crate::text;
+use crate::value::strings;
+
+/// Stands between the strings of a JSON array, so that no phrase spans two. No term has this number.
+const GAP: u32 = u32::MAX;
+
+#[derive(Debug, Default)]
+pub(crate) struct Terms {
+    values: Paged<Bytes>,
+    dictionary: BTreeMap<Bytes, Term>,
+    free_numbers: Vec<u32>,
+    /// The stem and the word, for each word that differs from its stem.
+    inflections: BTreeSet<(Bytes, Bytes)>,
+    /// In a TEXT field, the numbers of each document's words, for phrases and scores.
+    sequences: Paged<Box<[u32]>>,
+    /// The sum of the lengths of the sequences.
+    pub(crate) words_count: usize,
+}
+
+#[derive(Debug)]
+pub(crate) struct Term {
+    pub(crate) number: u32,
+    pub(crate) postings: Postings,
+}
+
+impl Terms {
+    pub(super) fn set(&mut self, id: Id, encoded: &[u8], schema: &Schema, field: &Field) {
+        if self.value(id) == encoded {
+            return;
+        }
+        let before = self.values.replace(id, Bytes::from_slice(encoded));
+        if field.has(Flag::NoIndex) {
+            return;
+        }
+        for string in strings(&before, schema.key_type) {
+            for_each_term(string, schema, field, |term| self.remove(id, term, field));
+        }
+        let mut sequence = Vec::new();
+        for string in strings(encoded, schema.key_type) {
+            if !sequence.is_empty() {
+                sequence.push(GAP);
+            }
+            for_each_term(string, schema, field, |term| {
+                let number = self.add(id, term, field);
+                sequence.extend(field.is_text().then_some(number));
+            });
+        }
+        if field.is_text() {
+            self.words_count += sequence.len();
+            self.words_count -= self.sequences.replace(id, sequence.into()).len();
+        }
+    }
+
+    /// Returns the number of the term.
+    fn add(&mut self, id: Id, term: &[u8], field: &Field) -> u32 {
+        if let Some(known) = self.dictionary.get_mut(term) {
+            known.postings.insert(id);
+            return known.number;
+        }
+        let unused = u32::try_from(self.dictionary.len()).expect("memory ends before 2^32 terms");
+        let number = self.free_numbers.pop().unwrap_or(unused);
+        let postings = Postings::One(id);
+        self.dictionary
+            .insert(Bytes::from_slice(term), Term { number, postings });
+        self.inflections.extend(inflection(term, field));
+        number
+    }
+
+    fn remove(&mut self, id: Id, term: &[u8], field: &Field) {
+        if let Some(known) = self.dictionary.get_mut(term)
+            && known.postings.remove(id)
+        {
+            self.free_numbers.push(known.number);
+            self.dictionary.remove(term);
+            if let Some(inflection) = inflection(term, field) {
+                self.inflections.remove(&inflection);
+            }
+        }
+    }
+
+    /// A document's encoded value.
+    pub(crate) fn value(&self, id: Id) -> &[u8] {
+        self.values.get(id)
+    }
+
+    pub(crate) fn sequence(&self, id: Id) -> &[u32] {
+        self.sequences.get(id)
+    }
+
+    pub(crate) fn get(&self, term: &[u8]) -> Option<&Term> {
+        self.dictionary.get(term)
+    }
+
+    pub(crate) fn starting_with<'a>(
+        &'a self,
+        prefix: &[u8],
+    ) -> impl Iterator<Item = (&'a [u8], &'a Term)> {
+        let from_prefix = (Bound::Included(prefix), Bound::Unbounded);
+        let terms = self.dictionary.range::<[u8], _>(from_prefix);
+        terms
+            .map(|(text, term)| (&text[..], term))
+            .take_while(move |it| it.0.starts_with(prefix))
+    }
+
+    /// The words that have this stem and differ from it.
+    pub(crate) fn inflections_of<'a>(&'a self, stem: &[u8]) -> impl Iterator<Item = &'a Term> {
+        let from_stem = self
+            .inflections
+            .range((Bytes::from_slice(stem), Bytes::new())..);
+        from_stem
+            .take_while(move |it| it.0[..] == *stem)
+            .filter_map(|(_, word)| self.get(word))
+    }
+}
+
+fn for_each_term(string: &[u8], schema: &Schema, field: &Field, mut visit: impl FnMut(&[u8])) {
+    let mut visit = |term: Cow<'_, [u8]>| {
+        if !term.is_empty() || field.has(Flag::IndexEmpty) {
+            visit(&term);
+        }
+    };
+    match field.kind {
+        _ if string.is_empty() => visit(Cow::Borrowed(string)),
+        FieldKind::Tag { separator: None } => visit(field.normalize(string)),
+        FieldKind::Tag {
+            separator: Some(separator),
+        } => {
+            let tags = string.split(|&byte| byte == separator);
+            tags.map(|tag| field.normalize(tag.trim_ascii()))
+                .for_each(visit);
+        }
+        _ => text::words(string)
+            .filter(|word| !schema.is_stopword(word))
+            .for_each(visit),
+    }
+}
+
+fn inflection(word: &[u8], field: &Field) -> Option<(Bytes, Bytes)> {
+    if !field.is_stemmed() {
+        return None;
+    }
+    Some((
+        Bytes::from_slice(&text::stem(word)?),
+        Bytes::from_slice(word),
+    ))
+}

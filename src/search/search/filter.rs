@@ -1,0 +1,133 @@
+//! Finds the documents that match a plan. Each step looks only among the candidates that the steps
+//! before it have left, so a selective query costs little in a large index.
+
+use std::borrow::Cow;
+use std::ops::RangeInclusive;
+
+use roaring::RoaringBitmap;
+
+use super::Search;
+use super::plan::{Plan, Step};
+use crate::error::SearchError;
+use crate::index::{Id, Term};
+
+type Matches = Result<RoaringBitmap, SearchError>;
+
+/// Copying or combining this many bytes of bitmaps costs one step.
+const STEP_BYTES: usize = 16;
+
+impl Search<'_, '_> {
+    pub(super) fn filter(&mut self, plan: &Plan<'_>, within: &RoaringBitmap) -> Matches {
+        let mut found = RoaringBitmap::new();
+        match &plan.step {
+            _ if within.is_empty() => {}
+            Step::And(operands) => {
+                let mut left = Cow::Borrowed(within);
+                for operand in operands {
+                    left = Cow::Owned(self.filter(operand, &left)?);
+                }
+                self.spend_on(&left)?;
+                found = left.into_owned();
+            }
+            Step::Or(operands) => {
+                for operand in operands {
+                    if let Step::Terms(groups) = &operand.step {
+                        self.collect(groups.iter().flatten(), within, &mut found)?;
+                    } else {
+                        found |= self.filter(operand, within)?;
+                        self.spend_on(&found)?;
+                    }
+                }
+            }
+            Step::Not(operand) => {
+                self.spend_on(within)?;
+                found = within - self.filter(operand, within)?;
+            }
+            Step::Missing { field } => {
+                self.spend_on(within)?;
+                found = within - &self.index.present[*field];
+            }
+            Step::Terms(groups) => self.collect(groups.iter().flatten(), within, &mut found)?,
+            Step::Phrase { field, words } => found = self.with_phrase(*field, words, within)?,
+            Step::Range { field, ordinals } => found = self.in_range(*field, ordinals, within)?,
+            Step::Near { probe, radius } => {
+                self.scan(&self.probes[*probe], within, |id, distance| {
+                    if distance <= *radius {
+                        found.insert(id);
+                    }
+                })?
+            }
+        }
+        Ok(found)
+    }
+
+    fn spend_on(&mut self, ids: &RoaringBitmap) -> Result<(), SearchError> {
+        self.budget.spend(ids.serialized_size() / STEP_BYTES)
+    }
+
+    /// Adds the candidates that have any of the terms to `found`.
+    pub(super) fn collect<'t>(
+        &mut self,
+        terms: impl IntoIterator<Item = &'t (usize, &'t Term)>,
+        within: &RoaringBitmap,
+        found: &mut RoaringBitmap,
+    ) -> Result<(), SearchError> {
+        for (_, term) in terms {
+            self.budget.spend(term.postings.collect(within, found))?;
+        }
+        Ok(())
+    }
+
+    fn with_phrase(&mut self, field: usize, words: &[&Term], within: &RoaringBitmap) -> Matches {
+        let mut rarest_first = words.to_vec();
+        rarest_first.sort_by_key(|it| it.postings.len());
+        let mut candidates = Cow::Borrowed(within);
+        for word in rarest_first {
+            let mut left = RoaringBitmap::new();
+            self.collect(&[(field, word)], &candidates, &mut left)?;
+            candidates = Cow::Owned(left);
+        }
+        let phrase: Vec<u32> = words.iter().map(|it| it.number).collect();
+        let mut found = RoaringBitmap::new();
+        for id in &*candidates {
+            let sequence = self.terms(field).sequence(id);
+            self.budget
+                .spend(10 + sequence.len() * phrase.len().div_ceil(16) / 2)?;
+            if sequence
+                .windows(phrase.len())
+                .any(|it| it[0] == phrase[0] && it == phrase)
+            {
+                found.insert(id);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Reads the range if that is clearly shorter than the list of candidates, and otherwise
+    /// checks each candidate.
+    fn in_range(
+        &mut self,
+        field: usize,
+        ordinals: &RangeInclusive<i64>,
+        within: &RoaringBitmap,
+    ) -> Matches {
+        let numbers = self.numbers(field);
+        let listed_max = within.len() as usize / 8;
+        let mut ids: Vec<Id> = Vec::new();
+        for id in numbers.between(ordinals).take(listed_max) {
+            self.budget.spend(6)?;
+            ids.push(id);
+        }
+        if ids.len() < listed_max {
+            ids.sort_unstable();
+            return Ok(ids.into_iter().filter(|&id| within.contains(id)).collect());
+        }
+        ids.clear();
+        for id in within {
+            let mut own = numbers.of(id);
+            self.budget.spend(1 + own.size_hint().0)?;
+            ids.extend(own.any(|it| ordinals.contains(&it)).then_some(id));
+        }
+        Ok(ids.into_iter().collect())
+    }
+}

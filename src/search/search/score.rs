@@ -1,0 +1,122 @@
+//! Okapi BM25, which Redis calls BM25STD. Only words score. An occurrence counts with the weight of
+//! its field, both in a word's frequency and in a document's length.
+
+use roaring::RoaringBitmap;
+
+use super::Search;
+use super::plan::{Plan, Step};
+use crate::error::SearchError;
+use crate::index::{Id, Term, Terms};
+
+/// How quickly repeating a word stops raising the score.
+const K1: f64 = 1.2;
+/// How much the length of a document lowers its score.
+const B: f64 = 0.75;
+
+/// Scores in the order of their ids. It is empty for a query without words.
+#[derive(Default)]
+pub(super) struct Scores(Vec<(Id, f64)>);
+
+impl Scores {
+    pub(super) fn of(&self, id: Id) -> f64 {
+        self.position(id).map_or(0.0, |at| self.0[at].1)
+    }
+
+    fn position(&self, id: Id) -> Option<usize> {
+        self.0.binary_search_by_key(&id, |it| it.0).ok()
+    }
+}
+
+impl Search<'_, '_> {
+    pub(super) fn scores(
+        &mut self,
+        plan: &Plan<'_>,
+        matches: &RoaringBitmap,
+    ) -> Result<Scores, SearchError> {
+        let mut scores = Scores::default();
+        if self.has_words(plan) {
+            self.budget.spend_each(matches.len(), 4)?;
+            scores.0.extend(matches.iter().map(|id| (id, 0.0)));
+            self.add_plan(plan, matches, &mut scores)?;
+        }
+        Ok(scores)
+    }
+
+    fn has_words(&self, plan: &Plan<'_>) -> bool {
+        match &plan.step {
+            Step::And(operands) | Step::Or(operands) => {
+                operands.iter().any(|it| self.has_words(it))
+            }
+            Step::Terms(groups) => {
+                let first = groups.iter().flatten().next();
+                first.is_some_and(|it| self.index.schema.fields[it.0].is_text())
+            }
+            step => matches!(step, Step::Phrase { .. }),
+        }
+    }
+
+    /// Adds what `plan` contributes to the scores of documents that match it.
+    fn add_plan(
+        &mut self,
+        plan: &Plan<'_>,
+        matches: &RoaringBitmap,
+        scores: &mut Scores,
+    ) -> Result<(), SearchError> {
+        match &plan.step {
+            _ if !self.has_words(plan) => Ok(()),
+            Step::And(operands) => operands
+                .iter()
+                .try_for_each(|it| self.add_plan(it, matches, scores)),
+            Step::Or(operands) => operands.iter().try_for_each(|operand| {
+                let own = self.filter(operand, matches)?;
+                self.add_plan(operand, &own, scores)
+            }),
+            Step::Terms(groups) => groups
+                .iter()
+                .try_for_each(|it| self.add_group(it, matches, scores)),
+            Step::Phrase { field, words } => words
+                .iter()
+                .try_for_each(|&word| self.add_group(&[(*field, word)], matches, scores)),
+            _ => Ok(()),
+        }
+    }
+
+    fn add_group(
+        &mut self,
+        group: &[(usize, &Term)],
+        matches: &RoaringBitmap,
+        scores: &mut Scores,
+    ) -> Result<(), SearchError> {
+        let index = self.index;
+        let mut holders = RoaringBitmap::new();
+        self.collect(group, &index.live, &mut holders)?;
+        let (all_count, holders_count) = (index.live.len() as f64, holders.len() as f64);
+        let rarity = ((all_count - holders_count + 0.5) / (holders_count + 0.5)).ln_1p();
+        let mean_length = self.weighted_sum(|terms| terms.words_count) / all_count;
+        for id in holders & matches {
+            let mut frequency = 0.0;
+            for &(field, term) in group {
+                let sequence = self.terms(field).sequence(id);
+                self.budget.spend(10 + sequence.len() / 16)?;
+                let count = sequence.iter().filter(|&&it| it == term.number).count();
+                frequency += count as f64 * index.schema.fields[field].weight();
+            }
+            self.budget.spend(index.columns.len())?;
+            let length = self.weighted_sum(|terms| terms.sequence(id).len());
+            if let Some(at) = scores.position(id).filter(|_| frequency > 0.0) {
+                let damping = K1 * (1.0 - B + B * length / mean_length);
+                scores.0[at].1 += rarity * frequency * (K1 + 1.0) / (frequency + damping);
+            }
+        }
+        Ok(())
+    }
+
+    /// Sums a number of words over the TEXT fields.
+    fn weighted_sum(&self, count: impl Fn(&Terms) -> usize) -> f64 {
+        let fields = self.index.schema.fields.iter().enumerate();
+        let texts = fields.filter(|(_, field)| field.is_text());
+        texts
+            .map(|(at, field)| count(self.terms(at)) as f64 * field.weight())
+            .sum()
+    }
+}

@@ -1,0 +1,225 @@
+//! The query language: examples, and the properties of the fuzz targets on random input.
+
+#[path = "../fuzz/properties.rs"]
+mod properties;
+
+use holdfast_search::{Schema, SearchError};
+use properties::{Sample, key, words};
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+/// The keys in order, or the error.
+fn found(sample: &Sample, query: &str, options: &str) -> String {
+    match sample.search(query.as_bytes(), options) {
+        Ok(found) => found
+            .hits
+            .iter()
+            .map(|it| String::from_utf8_lossy(it.key))
+            .collect(),
+        Err(error) => error.to_string(),
+    }
+}
+
+#[test]
+fn conditions_mean_the_same_in_both_dialects() {
+    let sample = Sample::filled();
+    for (query, keys) in [
+        ("*", "cabd"),
+        ("", ""),
+        ("@t:{ $w }", "ab"),
+        (r"@t:{big cat | a\@b\.c}", "ab"),
+        (r#"@t:{"a@b.c"|""}"#, "cb"),
+        ("@t:{bi*} @t:{*cat} @t:{*g\\ c*}", "a"),
+        ("-@t:{red}", "cd"),
+        ("ismissing(@t)", "d"),
+        ("@n:[-inf (1]", "c"),
+        ("@n:[(-$k inf]", "ab"),
+        ("@n:[3 1]", ""),
+        ("@n >= 2.5 | @n==-3", "cb"),
+        ("runs", "cab"),
+        ("\"runs\"", "a"),
+        ("dog", "b"),
+        ("the", ""),
+        ("the ÉTÉ", "d"),
+        ("\"red fox\"", "a"),
+        ("@x:(\"red and running\")", "b"),
+        ("@x|y:fox", "cab"),
+        (r"@x:user\.* *\.7", "c"),
+        ("fox-7", ""),
+        ("@v:[VECTOR_RANGE 1 $p]", "ab"),
+        ("(-@n:[2.5])=>[KNN 1 @v $p]", "a"),
+    ] {
+        for options in ["SORTBY n", "SORTBY n DIALECT 2"] {
+            assert_eq!(found(&sample, query, options), keys, "{query} {options}");
+        }
+    }
+}
+
+#[test]
+fn the_dialects_differ_in_precedence_and_quotes() {
+    let sample = Sample::filled();
+    for (query, keys) in [
+        ("-red fox", ["cd", "c"]),
+        ("@y:dog red", ["", "b"]),
+        ("@t:{red} @n:[1] | @n:[-3]", ["a", "ca"]),
+        ("@x:'red fox'", ["ab", "a"]),
+    ] {
+        let in_dialect = |it| found(&sample, query, &format!("SORTBY n DIALECT {it}"));
+        assert_eq!([1, 2].map(in_dialect), keys, "{query}");
+    }
+}
+
+#[test]
+fn results_are_ordered_and_then_paged() {
+    let sample = Sample::filled();
+    for (query, options, keys) in [
+        ("*", "LIMIT 1 2", "bc"),
+        ("*", "SORTBY n DESC", "bacd"),
+        ("*", "SORTBY y DESC", "cabd"),
+        ("fox", "", "cab"),
+        ("run", "VERBATIM", "c"),
+        ("*=>[KNN 9 @v $p]", "", "bac"),
+        ("*=>[KNN $k @v $p EF_RUNTIME 9 AS d]", "SORTBY d DESC", "ab"),
+        (
+            "@v:[VECTOR_RANGE 99 $p]=>{$YIELD_DISTANCE_AS: d} red",
+            "SORTBY d",
+            "ba",
+        ),
+    ] {
+        assert_eq!(found(&sample, query, options), keys, "{query} {options}");
+    }
+}
+
+#[test]
+fn a_score_is_bm25_with_weighted_counts() {
+    // One of four documents has the word, with weight 2. Its length is 5, and all have 15.
+    let want = (1.0_f64 + 3.5 / 1.5).ln() * 2.0 * 2.2 / (2.0 + 1.2 * (0.25 + 0.75 * 5.0 / 3.75));
+    let score = Sample::filled().search(b"dog", "WITHSCORES").unwrap().hits[0].score;
+    assert!((score - want).abs() < 1e-12, "{score} {want}");
+}
+
+#[test]
+fn errors_name_what_is_wrong() {
+    let sample = Sample::filled();
+    for (query, options, part) in [
+        ("(red", "", "Syntax error at offset 4 near the end"),
+        ("@t:{}", "", "Syntax error at offset 4 near }"),
+        ("a @z:b", "", "Unknown field at offset 2 near z"),
+        ("$z", "", "No such parameter `z`"),
+        ("@n:{1}", "", "'n' to be defined with TAG"),
+        ("ismissing(@n)", "", "INDEXMISSING"),
+        ("@n:[nan 1]", "", "numeric range"),
+        ("*=>[KNN 1 @v $w]", "", "query vector"),
+        ("%red%", "", "fuzzy matching (%) is not supported"),
+        ("red=>{$slop: 1}", "", "slop is not supported"),
+        ("*", "highlight", "HIGHLIGHT is not supported"),
+        ("*", "DIALECT 3", "DIALECT 3 is not supported"),
+        ("*", "LIMIT -1 1", "value for LIMIT"),
+        (
+            "-(".repeat(10_000).as_str(),
+            "",
+            "holdfast-search-depth-max",
+        ),
+        (
+            "x ".repeat(100_000).as_str(),
+            "",
+            "holdfast-search-steps-max",
+        ),
+        ("x ".repeat(10_000).as_str(), "TIMEOUT 1", "TIMEOUT"),
+    ] {
+        let error = found(&sample, query, options);
+        assert!(error.contains(part), "{part}: {error}");
+    }
+    for (line, part) in [
+        ("FILTER x SCHEMA a TAG", "FILTER is not"),
+        ("LANGUAGE german SCHEMA a TAG", "LANGUAGE german is not"),
+        ("SCHEMA a GEO", "GEO is not"),
+        ("SCHEMA a TEXT PHONETIC dm:en", "PHONETIC is not"),
+        ("SCHEMA a VECTOR FLAT 2 TYPE FLOAT64", "FLOAT64 is not"),
+        ("SCHEMA a TAG b AS a TEXT", "Duplicate field"),
+        ("PREFIX 9 a SCHEMA a TAG", "value for PREFIX"),
+        ("ON HASH", "value for SCHEMA"),
+    ] {
+        let error = Schema::parse(&words(line.as_bytes()))
+            .unwrap_err()
+            .to_string();
+        assert!(error.contains(part), "{part}: {error}");
+    }
+}
+
+fn put_numbered(sample: &mut Sample, name: u32, value: u32) {
+    let (tags, text) = (format!("all,t{value}"), format!("runs w{} run", value % 7));
+    sample.put(
+        &format!("{name:04},"),
+        [&tags, &value.to_string(), &text, "-"],
+    );
+}
+
+#[test]
+fn a_maintained_index_equals_a_rebuilt_one() {
+    let (mut maintained, mut rebuilt) = (Sample::empty(), Sample::empty());
+    for number in (0..3000).rev() {
+        put_numbered(&mut maintained, number, number * 7 % 500);
+    }
+    for number in 0..3000 {
+        if number % 3 > 0 {
+            maintained.index.remove(key(&format!("{number:04},")));
+        }
+        if number % 3 < 2 {
+            put_numbered(&mut maintained, number, number / 2);
+            put_numbered(&mut rebuilt, number, number / 2);
+        }
+    }
+    for (query, total) in [
+        ("@t:{all}", 2000),
+        ("running w3|w4", 571),
+        ("@n:[0 (30]", 40),
+        ("@n:[30 inf]", 1960),
+        ("*=>[KNN 99 @v $p]", 99),
+    ] {
+        let [one, other] = [&maintained, &rebuilt].map(|it| {
+            it.search(query.as_bytes(), "WITHSCORES LIMIT 5 90")
+                .unwrap()
+        });
+        assert_eq!(one, other, "{query}");
+        assert_eq!(one.total, total, "{query}");
+    }
+    assert_eq!(
+        found(&maintained, "*=>[KNN 3 @v $p]", ""),
+        "0004,0003,0006,"
+    );
+}
+
+#[test]
+fn a_selective_search_takes_few_steps_in_a_large_index() {
+    let mut sample = Sample::empty();
+    (0..20_000).for_each(|number| put_numbered(&mut sample, number, number));
+    sample.limits.steps_max = 2000;
+    for query in ["@n:[0 inf] @t:{all} @t:{t77}", "@t:{all} @n:[77 77]"] {
+        assert_eq!(found(&sample, query, ""), "0077,");
+    }
+    assert!(matches!(
+        sample.search(b"*", ""),
+        Err(SearchError::TooManySteps(_))
+    ));
+}
+
+const QUERY_PARTS: &str = "( ) ( ) | - * \" ' \\ { } [ ] : @ $ , \t \t \t red fox run the é 1 inf $w $p \
+    @t: @n: @x: @t:{ @n:[ @t:{red} @n:[1,3] @n> ismissing(@t) => =>[KNN\t2\t@v\t$p] @v:[VECTOR_RANGE\t1\t$p]";
+const SCHEMA_PARTS: &str =
+    "a b AS TAG TEXT NUMERIC VECTOR FLAT SEPARATOR WEIGHT 1 SORTABLE INDEXEMPTY ,";
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 4000, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn random_queries(parts in vec(select(words(QUERY_PARTS.as_bytes())), 0..9)) {
+        properties::a_query_and_its_negation_split_the_documents(&parts.concat());
+    }
+
+    #[test]
+    fn random_schemas(parts in vec(select(words(SCHEMA_PARTS.as_bytes())), 0..6)) {
+        properties::any_schema_takes_any_value(&[&b"SCHEMA f "[..], &parts.join(&b' ')].concat());
+    }
+}
