@@ -99,6 +99,12 @@ impl Registered {
         self.flags.get().has(flags)
     }
 
+    /// Whether a follower can run it on its own copy of the data.
+    pub(crate) const fn only_reads(&self) -> bool {
+        matches!(self.run, Run::Engine(Handler::Read(_)))
+            || self.spec.categories.has(Categories::SEARCH) && self.has(Flags::READONLY)
+    }
+
     /// How many arguments it takes.
     pub(crate) const fn arity(&self) -> Arity {
         self.arity.get()

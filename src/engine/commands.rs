@@ -26,6 +26,7 @@ mod output_budget;
 mod random_tests;
 mod scan_options;
 pub mod scripts;
+pub mod search;
 pub mod set;
 pub mod sorted_set;
 pub mod stream;
@@ -60,6 +61,7 @@ pub const FAMILIES: &[&[Command<Handler>]] = &[
     bloom::COMMANDS,
     time_series::COMMANDS,
     json::COMMANDS,
+    search::COMMANDS,
 ];
 
 /// Longest name that is looked up, in bytes.

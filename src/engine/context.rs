@@ -240,6 +240,11 @@ impl<'a> WriteContext<'a> {
             .expire_if_due(self.effects, self.database, key)
     }
 
+    /// Handles the first key of a search index that has expired. See [`Keyspace::expire_indexed`].
+    pub(crate) fn expire_indexed(&mut self, name: &[u8]) {
+        self.keyspace.expire_indexed(self.effects, name, 1);
+    }
+
     /// The entry of a key; one that has expired is removed first.
     pub fn entry(&mut self, key: Key<'_>) -> Option<&Entry> {
         self.expire_if_due(key);

@@ -10,6 +10,7 @@ use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
 use crate::level::{FormatLevel, NewerFormat};
 use crate::replay::ReplayError;
+use crate::search;
 use crate::settings::Change;
 use crate::slots::SlotMap;
 use crate::slots::moves::{self, OpenMove, Step};
@@ -31,6 +32,8 @@ pub const PURGE: &[u8] = b"HOLDFAST.PURGE";
 pub const SLOTS: &[u8] = b"HOLDFAST.SLOTS";
 /// A [`Step`] of a slot move. Unlike the others, it may change keys. Since format level 2.
 pub const MOVE: &[u8] = b"HOLDFAST.MOVE";
+/// Creates or drops a search index. Since format level 4.
+pub const INDEX: &[u8] = b"HOLDFAST.INDEX";
 /// Adds a [`ClockRecord`]. Since format level 4.
 pub const CLOCK: &[u8] = b"HOLDFAST.CLOCK";
 /// Replaces the [`Rules`] of change streams. Since format level 4.
@@ -46,6 +49,7 @@ const NAMES: &[&[u8]] = &[
     PURGE,
     SLOTS,
     MOVE,
+    INDEX,
     CLOCK,
     CHANGES,
 ];
@@ -83,6 +87,7 @@ pub(crate) fn check(words: &[&[u8]]) -> Result<(), ReplayError> {
         [SOURCE, arguments @ ..] => source_of(arguments).map(drop),
         [SLOTS, arguments @ ..] => slots_of(arguments).map(drop),
         [MOVE, arguments @ ..] => step_of(arguments).map(drop),
+        [INDEX, arguments @ ..] => index_change_of(arguments).map(drop),
         [CLOCK, arguments @ ..] => clock_of(arguments).map(drop),
         [CHANGES, arguments @ ..] => rules_of(arguments).map(drop),
         _ => Ok(()),
@@ -106,6 +111,7 @@ pub(crate) fn apply(
             let (step, open) = step_of(arguments)?;
             moves::apply(keyspace, step, open);
         }
+        [INDEX, arguments @ ..] => index_change_of(arguments)?.apply(keyspace),
         [CLOCK, arguments @ ..] => keyspace.clock_records.apply(clock_of(arguments)?),
         [CHANGES, arguments @ ..] => keyspace.change_rules = rules_of(arguments)?,
         _ => {}
@@ -128,6 +134,12 @@ fn purge_time_of(arguments: &[&[u8]]) -> Result<i64, ReplayError> {
 fn change_of(arguments: &[&[u8]]) -> Result<Change, ReplayError> {
     Change::parse(arguments).ok_or_else(|| ReplayError::Unknown {
         name: String::from_utf8_lossy(CONFIG).into_owned(),
+    })
+}
+
+fn index_change_of<'a>(arguments: &[&'a [u8]]) -> Result<search::Change<'a>, ReplayError> {
+    search::Change::parse(arguments).ok_or_else(|| ReplayError::Unknown {
+        name: String::from_utf8_lossy(INDEX).into_owned(),
     })
 }
 

@@ -118,6 +118,7 @@ impl Engine<'_> {
             self.expire_fields(&met);
             self.settle_unseen();
         }
+        self.keyspace.update_indexes();
         if self.keyspace.notices_fields() {
             let after_key = arguments.get(skip + 1..).unwrap_or_default();
             self.keyspace

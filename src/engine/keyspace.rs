@@ -15,7 +15,7 @@
 //! | `change_capture` | noting changes for change streams |
 //! | `discarded` | removed data that another thread frees |
 //! | `staging` | keys that leave or arrive with their hash slots |
-//! | `series_index` | the label index of time series |
+//! | `series_index`, `indexing` | the label index of time series; search indexes |
 //! | `warming` | prefetching keys into the CPU caches |
 
 mod access;
@@ -29,6 +29,7 @@ mod discarded;
 mod entry;
 mod evict;
 mod expiry;
+mod indexing;
 mod interest;
 mod notices;
 mod observed;
@@ -202,6 +203,7 @@ pub struct Keyspace {
     /// Counters for INFO.
     pub stats: KeyspaceStats,
     eviction_pool: evict::EvictionPool,
+    indexes: indexing::Indexes,
     next_to_expire: expiry::Queue,
     /// The snapshot that is being taken.
     capture: Option<Box<Capture>>,
@@ -248,6 +250,7 @@ impl Keyspace {
             source: None,
             slots: None,
             eviction_pool: evict::EvictionPool::default(),
+            indexes: indexing::Indexes::default(),
             next_to_expire: expiry::Queue::FIRST,
             last_purge_ms: 0,
             clock_records: ClockRecords::default(),
@@ -523,16 +526,22 @@ impl Keyspace {
 
     // ---- changing ------------------------------------------------------------------------------
 
-    /// Every change of a key passes here first, for a running snapshot, the undo log and change streams.
+    /// Every change of a key passes here first, for a running snapshot, the undo log, change streams
+    /// and search indexes.
     #[inline(always)] // So that `part` is built only on the rare path.
     fn before_change(&mut self, index: DatabaseIndex, key: Key<'_>, part: Part<'_, '_>) {
-        if self.capture.is_some() | self.undo_log.is_some() | !self.change_rules.is_empty() {
+        if self.capture.is_some()
+            | self.undo_log.is_some()
+            | !self.change_rules.is_empty()
+            | self.has_indexes()
+        {
             self.save_before_change(index, key, part);
         }
     }
 
     #[cold]
     fn save_before_change(&mut self, index: DatabaseIndex, key: Key<'_>, part: Part<'_, '_>) {
+        self.note_for_indexes(index, key, &part);
         self.capture_before_change(index, key);
         self.note_change(index, key, &part);
         self.save_for_undo(index, key, part);
@@ -752,6 +761,9 @@ impl Keyspace {
         let empty = Database::new(self.seed);
         let old = std::mem::replace(self.database_mut(index), empty);
         let count = old.len();
+        if index == crate::search::DATABASE {
+            self.replace_indexes(indexing::Indexes::default());
+        }
         self.let_go(index, old);
         count
     }

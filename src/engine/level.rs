@@ -21,7 +21,7 @@ impl FormatLevel {
     pub const TWO: Self = Self(2);
     /// Adds JSON, the stream state of Redis 8, and ACL rules per database.
     pub const THREE: Self = Self(3);
-    /// Adds ACL rules that name ATOMIC or ASSERT, clock records and change streams.
+    /// Adds ACL rules that name ATOMIC or ASSERT, clock records, change streams and search indexes.
     pub const FOUR: Self = Self(4);
     /// The newest level that this version supports.
     pub const NEWEST: Self = Self::FOUR;

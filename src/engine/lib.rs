@@ -20,6 +20,7 @@
 //! | `table/`, `packed`, `hashing` | the hash tables and allocations behind them |
 //! | `notify`, `number`, `pattern` | keyspace notifications, number parsing, glob patterns |
 //! | `scripts`, `users` | replicated scripts, function libraries and ACL users |
+//! | `search` | the definitions of search indexes, and how they read keys |
 //! | `digest`, `comparison` | content digests, and the consistency check between nodes |
 //! | `origin`, `newer` | translate the logged commands of other servers |
 //! | `saved`, `captured` | values in RDB form, and keys copied for a snapshot |
@@ -52,6 +53,7 @@ pub mod pattern;
 pub mod replay;
 pub mod saved;
 pub mod scripts;
+pub mod search;
 pub mod settings;
 pub mod slots;
 pub mod source;

@@ -53,6 +53,8 @@ pub struct Options {
     pub compatibility: Compatibility,
     /// The `holdfast-json-*` options.
     pub json: json::Limits,
+    /// The `holdfast-search-*` options.
+    pub search: holdfast_search::Limits,
     /// `holdfast-import-json-module`, unless it is `auto`.
     pub source_json: Option<JsonModule>,
     /// The `holdfast-changes-*` options.

@@ -20,6 +20,7 @@ mod dry_run;
 mod execute;
 mod files;
 mod identity;
+mod indexes;
 pub(crate) mod initial;
 mod libraries;
 pub(crate) mod modules;

@@ -8,6 +8,7 @@ use crate::node::listeners::Listening;
 use crate::node::settings::Settings;
 use crate::node::tasks::eviction::Eviction;
 use crate::node::tasks::expiry::Expiry;
+use crate::node::tasks::indexing::Indexing;
 use crate::node::topology::TopologyCache;
 use crate::platform::latency::LatencyMonitor;
 use crate::platform::lazy_free::LazyFree;
@@ -28,6 +29,7 @@ pub(crate) struct Process {
     lazy_free: LazyFree,
     eviction: Eviction,
     expiry: Expiry,
+    indexing: Indexing,
     debug: DebugSwitches,
     topology: TopologyCache,
     settings: Settings,
@@ -66,6 +68,7 @@ impl Process {
             latency: LatencyMonitor::default(),
             eviction: Eviction::default(),
             expiry: Expiry::default(),
+            indexing: Indexing::default(),
             debug: DebugSwitches::default(),
             topology: TopologyCache::default(),
             settings: Settings::new(config),
@@ -195,6 +198,14 @@ impl Process {
 
     pub(crate) const fn expiry_mut(&mut self) -> &mut Expiry {
         &mut self.expiry
+    }
+
+    pub(crate) const fn indexing(&self) -> &Indexing {
+        &self.indexing
+    }
+
+    pub(crate) const fn indexing_mut(&mut self) -> &mut Indexing {
+        &mut self.indexing
     }
 
     pub(crate) const fn debug(&self) -> &DebugSwitches {

@@ -7,6 +7,7 @@
 //! | `load`, `snapshot` | load snapshots; take them |
 //! | `history` | starts the history's thread; purges the history |
 //! | `expiry`, `eviction` | remove keys by TTL; by `maxmemory` |
+//! | `indexing` | builds search indexes |
 //! | `admin`, `wait` | leadership transfers and membership changes; WAIT |
 
 pub(crate) mod admin;
@@ -15,6 +16,7 @@ pub(crate) mod events;
 pub mod eviction;
 pub(crate) mod expiry;
 pub(crate) mod history;
+pub(crate) mod indexing;
 pub(crate) mod load;
 pub(crate) mod snapshot;
 pub(crate) mod wait;

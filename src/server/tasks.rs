@@ -14,7 +14,9 @@ use crate::node::connection::survey;
 use crate::node::core::Shared;
 use crate::node::exec::scripts::suspended;
 use crate::node::tasks::load::StartupLoad;
-use crate::node::tasks::{admin, commit, events, eviction, expiry, history, snapshot, wait};
+use crate::node::tasks::{
+    admin, commit, events, eviction, expiry, history, indexing, snapshot, wait,
+};
 use crate::node::{routing, sharding};
 
 /// Spawns the tasks that serve other nodes, or wait for them.
@@ -45,6 +47,7 @@ pub(super) fn spawn_node_tasks(
     timed::spawn(shared, cron::run);
     timed::spawn(shared, expiry::run);
     timed::spawn(shared, eviction::run);
+    timed::spawn(shared, indexing::run);
     let is_single_node = config.cluster.is_empty();
     if is_single_node && (config.once.import.is_some() || import::is_unfinished(&config.dir)) {
         shared.borrow_mut().jobs.set_loading_import(true);

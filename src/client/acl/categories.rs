@@ -6,7 +6,7 @@ use crate::client::registry::{Registered, Registry};
 
 /// The categories of Redis 8 for data types that Holdfast lacks. Rules may name them, so that ACL
 /// files load, and are kept for the day when they have commands.
-pub(crate) const EMPTY: [&str; 6] = ["array", "search", "cuckoo", "topk", "cms", "tdigest"];
+pub(crate) const EMPTY: [&str; 5] = ["array", "cuckoo", "topk", "cms", "tdigest"];
 
 /// The categories that consist of all commands with a prefix.
 pub(crate) const BY_PREFIX: [(&str, &str); 2] = [("bloom", "bf."), ("timeseries", "ts.")];

@@ -39,6 +39,7 @@ const TWO: &[&str] = &[
 const THREE: &[&str] = &[
     "@bloom",
     "@json",
+    "@search",
     "@timeseries",
     "client|capa",
     "client|import-source",
@@ -60,7 +61,7 @@ const THREE: &[&str] = &[
     "xnack",
 ];
 
-const FOUR: &[&str] = &["assert", "atomic", "changes"];
+const FOUR: &[&str] = &["assert", "atomic", "changes", "ft."];
 
 /// A user's rules as they are stored at `level`: unchanged if every member can parse them, and
 /// otherwise with the same meaning in older words, as far as there are any.

@@ -2,7 +2,7 @@
 //! and formatted as rules again for `ACL LIST`, the Raft log and snapshots.
 
 use holdfast_config::ChannelDefault;
-use holdfast_engine::command::LinkedKey;
+use holdfast_engine::command::{KeyAccess, LinkedKey};
 use holdfast_engine::options::Compatibility;
 
 use super::check::Denied;
@@ -183,6 +183,23 @@ impl Permissions {
             let is_allowed =
                 |key: &LinkedKey| selector.allows_key(&key.name, Access::of(key.access));
             linked.iter().all(is_allowed)
+                && super::check::check(selector, command, arguments, scope).is_ok()
+        })
+    }
+
+    /// Whether one selector allows both the command line and all keys with these prefixes.
+    pub(crate) fn allows_prefixes(
+        &self,
+        command: &Registered,
+        arguments: &[&[u8]],
+        scope: DatabaseScope,
+        prefixes: &[Vec<u8>],
+        access: KeyAccess,
+    ) -> bool {
+        self.all_selectors().any(|selector| {
+            prefixes
+                .iter()
+                .all(|prefix| selector.allows_prefix(prefix, Access::of(access)))
                 && super::check::check(selector, command, arguments, scope).is_ok()
         })
     }

@@ -324,6 +324,23 @@ impl Selector {
         self.all_keys || self.keys.iter().any(covers)
     }
 
+    /// Whether one pattern allows every key that starts with `prefix`.
+    pub(super) fn allows_prefix(&self, prefix: &[u8], wanted: Access) -> bool {
+        let covers = |known: &KeyPattern| match &*known.pattern {
+            b"*" => true,
+            // The star must be a wildcard: not escaped, and not in a class that is left open.
+            [start @ .., b'*'] if !start.ends_with(b"\\") && !start.contains(&b'[') => {
+                pattern::matches(&known.pattern, prefix)
+            }
+            _ => false,
+        };
+        self.all_keys
+            || self
+                .keys
+                .iter()
+                .any(|it| it.access.covers(wanted) && covers(it))
+    }
+
     /// Whether every key may be read.
     pub(super) fn reads_all_keys(&self) -> bool {
         self.all_keys

@@ -101,6 +101,7 @@ fn prepared_map(core: &mut Core) -> Result<SlotMap, ClusterError> {
     check_may_log(core)?;
     let keyspace = core.group.keyspace();
     keyspace.observe_all();
+    join::check_no_indexes(keyspace)?;
     let logged = keyspace.slots.clone();
     let mut map = logged.unwrap_or_else(|| sharding::first_map(&core.group));
     if map.mode == SlotMode::Open && keyspace.keys_count() > 0 {

@@ -7,6 +7,7 @@ use std::cmp::Ordering;
 
 use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::error::ClusterError;
+use holdfast_engine::search::SearchError;
 use holdfast_engine::slots::members::{ShardRecord, ShardState};
 use holdfast_engine::slots::{LAST_SLOT, SlotMap};
 use holdfast_engine::{Args, CommandError, Keyspace};
@@ -68,9 +69,18 @@ fn check_may_join(core: &mut Core) -> Result<(), ClusterError> {
         );
         return Err(ClusterError::Refused(text.into()));
     }
+    check_no_indexes(keyspace)?;
     match keyspace.keys_count() {
         0 => Ok(()),
         count => Err(ClusterError::GroupNotEmpty(count)),
+    }
+}
+
+/// A search would miss the keys of other shards. FT.CREATE checks the reverse.
+pub(super) fn check_no_indexes(keyspace: &Keyspace) -> Result<(), SearchError> {
+    match keyspace.has_indexes() {
+        true => Err(SearchError::Sharded),
+        false => Ok(()),
     }
 }
 
@@ -103,6 +113,7 @@ pub(super) fn enroll(
     let record = text.and_then(ShardRecord::parse);
     let record = record.ok_or(CommandError::Syntax)?;
     check_may_log(core)?;
+    check_no_indexes(core.group.keyspace())?;
     let map = core.group.keyspace().slots.clone();
     let mut map = map.ok_or(ClusterError::NoShard)?;
     if sharding::is_fenced(core) {

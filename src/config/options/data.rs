@@ -71,6 +71,34 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    integer("holdfast-search-depth-max", 1, 128, "64").sets(
+        "Maximum nesting of a search query.",
+        |config, value| {
+            config.engine.search.depth_max = value.size();
+            Ok(())
+        },
+    ),
+    integer("holdfast-search-fields-max", 1, 1024, "50").sets(
+        "Maximum number of fields, and of prefixes, of a new search index.",
+        |config, value| {
+            config.engine.search.fields_max = value.size();
+            Ok(())
+        },
+    ),
+    integer("holdfast-search-indexes-max", 0, 1024, "32").sets(
+        "Maximum number of search indexes. It applies to FT.CREATE.",
+        |config, value| {
+            config.engine.search.indexes_max = value.size();
+            Ok(())
+        },
+    ),
+    integer("holdfast-search-steps-max", 200_000, LONG_MAX, "10000000").sets(
+        "Maximum work of one search. 200,000 steps take roughly a millisecond.",
+        |config, value| {
+            config.engine.search.steps_max = value.size();
+            Ok(())
+        },
+    ),
     memory("maxmemory", 0, LONG_MAX, "0").sets(
         "Memory limit. Above it, keys are evicted or writes are refused, as `maxmemory-policy` says; 0 means no limit.",
         |config, value| {

@@ -31,6 +31,10 @@ pub(super) const NAMES: &[&str] = &[
     "holdfast-script-growth-max",
     "holdfast-script-memory-max",
     "holdfast-script-steps-max",
+    "holdfast-search-depth-max",
+    "holdfast-search-fields-max",
+    "holdfast-search-indexes-max",
+    "holdfast-search-steps-max",
     "holdfast-series-queries-per-shard",
     "holdfast-transaction-bytes-max",
     "holdfast-transaction-effects-max",
@@ -73,6 +77,7 @@ pub fn level_of_value(name: &[u8], value: &[u8]) -> FormatLevel {
         b"holdfast-dump-format" | b"holdfast-import-json-module" => return FormatLevel::FOUR,
         _ if name.starts_with(b"holdfast-changes-") => return FormatLevel::FOUR,
         b"maxmemory-policy" => value.ends_with(b"-lrm"),
+        _ if name.starts_with(b"holdfast-search-") => return FormatLevel::FOUR,
         b"notify-keyspace-events" => value.iter().any(|letter| b"aocSTIV".contains(letter)),
         _ => false,
     };

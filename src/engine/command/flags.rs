@@ -207,6 +207,8 @@ impl Categories {
     pub const SCRIPTING: Self = Self(1 << 20);
     /// JSON documents.
     pub const JSON: Self = Self(1 << 21);
+    /// Search indexes.
+    pub const SEARCH: Self = Self(1 << 22);
 
     /// Every category with its name, in the order of `ACL CAT`.
     pub const NAMES: &[(Self, &'static str)] = &[
@@ -232,6 +234,7 @@ impl Categories {
         (Self::TRANSACTION, "transaction"),
         (Self::SCRIPTING, "scripting"),
         (Self::JSON, "json"),
+        (Self::SEARCH, "search"),
     ];
 
     /// The union of both sets.

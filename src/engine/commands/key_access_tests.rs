@@ -37,6 +37,14 @@ const WHOLE_DATABASE: &[&str] = &[
     "scan",
     "swapdb",
 ];
+/// These need permission for the prefixes of their index, which the server checks.
+const SEARCH: &[&str] = &[
+    "ft._list",
+    "ft.create",
+    "ft.dropindex",
+    "ft.info",
+    "ft.search",
+];
 /// BY and GET read any key. A user who may not read all keys cannot use them.
 const PATTERNS: &[&str] = &["sort", "sort_ro"];
 /// These find series by label. A user who may not read all keys gets no contents. TS.QUERYINDEX
@@ -83,7 +91,7 @@ fn handlers_use_only_the_keys_that_extraction_reports() {
     let mut failures = Vec::new();
     for (name, spec) in all_commands() {
         // PFSELFTEST has no arguments and takes seconds.
-        if name != "pfselftest" && !WHOLE_DATABASE.contains(&name.as_str()) {
+        if name != "pfselftest" && ![WHOLE_DATABASE, SEARCH].concat().contains(&name.as_str()) {
             let checked = check_command(&mut world, &name, spec);
             failures.extend(checked.err().map(|failure| format!("{name}: {failure}")));
         }
@@ -128,7 +136,7 @@ fn commands_declare_the_keys_that_they_do_not_name() {
             let uses_data = spec.flags.has(Flags::READONLY) || spec.flags.has(Flags::WRITE);
             uses_data && spec.keys.is_empty()
         }),
-        listed(&[WHOLE_DATABASE, FILTERS])
+        listed(&[WHOLE_DATABASE, FILTERS, SEARCH])
     );
 }
 

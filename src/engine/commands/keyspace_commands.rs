@@ -10,6 +10,7 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::DatabaseIndex;
 use crate::number;
+use crate::search::{self, SearchError};
 
 /// The commands on whole databases.
 pub const COMMANDS: &[Command<Handler>] = &[DBSIZE, FLUSHDB, FLUSHALL, SWAPDB];
@@ -87,7 +88,7 @@ fn flushdb(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     read_mode(args)?;
-    if context.keyspace.len(context.database) > 0 {
+    if context.keyspace.has_contents(context.database) {
         context.keyspace.flush(context.database);
     }
     context.keyspace.note_flush();
@@ -110,7 +111,7 @@ fn flushall(
     read_mode(args)?;
     for number in 0..context.keyspace.databases_count() {
         let database = DatabaseIndex(number);
-        if context.keyspace.len(database) > 0 {
+        if context.keyspace.has_contents(database) {
             context.keyspace.flush(database);
         }
     }
@@ -146,6 +147,10 @@ fn swapdb(
     };
     let (one, other) = (existing(one)?, existing(other)?);
     if one != other {
+        if [one, other].contains(&search::DATABASE) && context.keyspace.has_indexes() {
+            context.keyspace.observe_indexes();
+            return Err(SearchError::Swap.into());
+        }
         context.keyspace.swap(one, other);
         context.log_as_given();
     }

@@ -52,7 +52,7 @@ impl OutputBudget {
         Ok(item)
     }
 
-    fn spend(&mut self, bytes: usize) -> Result<(), CommandError> {
+    pub(super) fn spend(&mut self, bytes: usize) -> Result<(), CommandError> {
         let left_bytes = self.left_bytes.checked_sub(bytes);
         self.left_bytes = left_bytes.ok_or(CommandError::OutputTooLarge)?;
         Ok(())

@@ -3,6 +3,7 @@
 //! command of the engine must succeed repeatedly. A failure prints its seed.
 
 mod rollback;
+mod search;
 mod templates;
 
 use std::collections::{BTreeMap, BTreeSet};

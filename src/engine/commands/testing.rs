@@ -27,7 +27,7 @@ const REPLICA_AHEAD_MS: i64 = 86_400_123;
 /// A keyspace with a client, and a replica of it.
 pub(crate) struct Harness {
     pub(crate) keyspace: Keyspace,
-    replica: Keyspace,
+    pub(crate) replica: Keyspace,
     pub(crate) effects: Effects,
     commands_count: u32,
     table: CommandTable,
@@ -161,6 +161,11 @@ impl Harness {
             "the replica has other contents after {:?} {}",
             self.logged,
             self.note
+        );
+        assert!(
+            self.keyspace
+                .index_definitions()
+                .eq(self.replica.index_definitions())
         );
         let (own, replicas) = (stream_states(&self.keyspace), stream_states(&self.replica));
         assert_eq!(own, replicas, "{} {}", self.logged, self.note);

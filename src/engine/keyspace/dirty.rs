@@ -25,6 +25,8 @@ pub struct DirtyTable {
     users: u64,
     /// The last batch that changed the state of cluster mode.
     slots: u64,
+    /// The last batch that changed a search index or one of its keys.
+    indexes: u64,
     /// The open batch, which receives the effects of commands that run now.
     filling: u64,
     /// The newest batch that holds a change.
@@ -42,6 +44,7 @@ impl Default for DirtyTable {
             libraries: 0,
             users: 0,
             slots: 0,
+            indexes: 0,
             filling: 1,
             newest: 0,
             committed: 0,
@@ -81,6 +84,7 @@ impl DirtyTable {
         self.libraries = 0;
         self.users = 0;
         self.slots = 0;
+        self.indexes = 0;
         self.newest = 0;
         self.committed = self.filling - 1;
     }
@@ -128,6 +132,22 @@ impl DirtyTable {
     pub(crate) const fn mark_slots(&mut self) {
         self.newest = self.filling;
         self.slots = self.filling;
+    }
+
+    /// Marks the definitions of the search indexes.
+    pub(super) const fn mark_indexes(&mut self) {
+        self.newest = self.filling;
+        self.indexes = self.filling;
+    }
+
+    /// Notes that a search index shows a change of this batch.
+    pub(super) fn raise_indexes_to(&mut self, batch: u64) {
+        self.indexes = self.indexes.max(batch);
+    }
+
+    /// The batch that a search depends on.
+    pub(super) fn need_of_indexes(&self) -> u64 {
+        self.indexes.max(self.all)
     }
 
     /// The batch that the state of cluster mode depends on.

@@ -2,6 +2,7 @@
 
 use super::Entry;
 use super::database::Database;
+use crate::search::Maintained;
 use crate::table::Table;
 use crate::value::Value;
 
@@ -22,10 +23,15 @@ impl Discarded {
         Self(Garbage::Slots(tables))
     }
 
+    pub(super) fn index(index: Maintained) -> Self {
+        Self(Garbage::Index(Box::new(index)))
+    }
+
     /// How many values it holds.
     pub fn objects_count(&self) -> u64 {
         match &self.0 {
             Garbage::Value(_) => 1,
+            Garbage::Index(it) => it.index.documents_count() as u64,
             Garbage::Database(database) => database.len() as u64,
             Garbage::Slots(tables) => tables.iter().map(|table| table.len() as u64).sum(),
         }
@@ -41,4 +47,5 @@ enum Garbage {
     Value(Value),
     Database(Box<Database>),
     Slots(Vec<Table<Entry>>),
+    Index(Box<Maintained>),
 }

@@ -86,6 +86,8 @@ impl Keyspace {
         effects.push(database, &[b"DEL", &name]);
         self.notice(database, NotifyClasses::EVICTED, "evicted", &name);
         self.stats.evicted += 1;
+        // The caller measures the memory that this has freed.
+        self.update_indexes();
         Some((database, name))
     }
 

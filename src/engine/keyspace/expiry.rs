@@ -228,6 +228,7 @@ impl Keyspace {
         if removed < count_max {
             self.next_to_expire = Queue::FIRST;
         }
+        self.update_indexes();
         removed
     }
 

@@ -11,6 +11,7 @@ use crate::clock::ClockRecords;
 use crate::digest::{self, Digest};
 use crate::level::FormatLevel;
 use crate::scripts::ScriptStore;
+use crate::search::Definition;
 use crate::settings::SettingStore;
 use crate::slots::SlotMap;
 use crate::source::Source;
@@ -92,6 +93,11 @@ impl Replacement {
     /// Sets the scripts and function libraries.
     pub fn put_scripts(&mut self, scripts: ScriptStore) {
         self.0.scripts = scripts;
+    }
+
+    /// Adds a search index, which is empty until it is built.
+    pub fn put_index(&mut self, definition: Definition) {
+        self.0.create_index(definition);
     }
 
     /// Sets the ACL users.
@@ -186,6 +192,7 @@ impl Keyspace {
         let Replacement(mut fresh) = replacement;
         self.close_undo_log();
         std::mem::swap(&mut self.databases, &mut fresh.databases);
+        self.replace_indexes(fresh.indexes);
         self.format_level = fresh.format_level;
         self.last_purge_ms = fresh.last_purge_ms;
         self.clock_records = fresh.clock_records;

@@ -11,6 +11,7 @@ use holdfast_lua::Limits;
 use holdfast_resp::{Protocol, Reply};
 
 use super::ImportError;
+use super::indexes;
 use super::libraries::LibraryCheck;
 use super::modules::{ModulePolicy, Omissions, Unsupported};
 use super::source::Settings;
@@ -49,6 +50,14 @@ impl Replayer {
         database: DatabaseIndex,
         command: &[&[u8]],
     ) -> Result<(), ImportError> {
+        if let Some(definition) = indexes::definition_in(command) {
+            return indexes::create(engine, table, &definition).or_else(|error| {
+                let what = format!("a search index ({error})");
+                self.omissions
+                    .note_keyless(self.policy, &what)
+                    .map_err(|_| error)
+            });
+        }
         let translation = translated(
             self.origin(),
             engine.keyspace,

@@ -203,7 +203,12 @@ impl<'a> DryRun<'a> {
                     self.restore(DatabaseIndex(*database), key, payload, *expires_at_ms)?;
                 }
             }
-            Item::Command { .. } if self.keys == Keys::Dropped => return Ok(false),
+            Item::Command { arguments, .. }
+                if self.keys == Keys::Dropped
+                    && super::indexes::definition_in(arguments).is_none() =>
+            {
+                return Ok(false);
+            }
             Item::Command {
                 database,
                 arguments,

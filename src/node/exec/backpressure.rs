@@ -12,7 +12,7 @@ use crate::node::exec::pause;
 use crate::node::log_space;
 use crate::node::routing::settings;
 use crate::node::tasks::eviction::Headroom;
-use crate::node::tasks::expiry;
+use crate::node::tasks::{expiry, indexing};
 
 /// Whether the command must wait before it is forwarded, queued or executed.
 #[inline]
@@ -51,6 +51,7 @@ pub(super) fn holds_before_execution(
         return true;
     }
     expiry::holds(core, session, command, arguments)
+        || core.group.keyspace().has_indexes() && indexing::holds(core, session, command, arguments)
 }
 
 #[inline]

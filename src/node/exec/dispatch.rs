@@ -201,7 +201,7 @@ fn run_admitted(
         return finish(core, session, reply_start, 0);
     }
 
-    // 5. Wait for the leader lease, or for the removal of many expired hash fields.
+    // 5. Wait for the leader lease, a search index, or the removal of many expired hash fields.
     if backpressure::holds_before_execution(core, session, command, arguments) {
         return Flow::Park;
     }

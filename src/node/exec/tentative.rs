@@ -3,6 +3,7 @@
 
 use holdfast_engine::Outcome;
 use holdfast_engine::command::{Flags, Group};
+use holdfast_engine::commands::search;
 
 use super::atomic::{self, Scope};
 use crate::client::registry::Registered;
@@ -17,11 +18,21 @@ use crate::node::push::publish;
 pub(super) fn run(
     core: &mut Core,
     session: &mut Session,
-    command: &Registered,
+    (command, arguments): (&Registered, &[&[u8]]),
     execute: impl FnOnce(&mut Core, &mut Session) -> Outcome,
 ) -> Outcome {
     if !command.has(Flags::WRITE) {
         return read(core, |core| execute(core, session));
+    }
+    // FT.DROPINDEX cannot be rolled back, but the size of its effects is known.
+    let deletion_bytes = search::deletion_bytes(core.group.keyspace(), arguments);
+    if let Err(text) = log_space::check_room(core, deletion_bytes) {
+        session.out.reply.error(text);
+        let error = Some(log_space::error(text));
+        return Outcome {
+            error,
+            ..Outcome::default()
+        };
     }
     // The entries of a change stream hold whole values.
     let may_be_captured = changes::are_captured(core) && !command.has(Flags::IRREVERSIBLE);

@@ -2,7 +2,6 @@
 //! every command on a node that does not lead, and for every command of a session that is forwarded
 //! or has had a link to a leader.
 
-use holdfast_engine::Handler;
 use holdfast_engine::command::Flags;
 use holdfast_engine::error::ClusterError;
 
@@ -16,7 +15,7 @@ use super::{retry, settings, step_down};
 use crate::client::blocked_timeout;
 use crate::client::forwarding::upstream::Upstream;
 use crate::client::refusal::Refusal;
-use crate::client::registry::{Found, Registered, Registry, Run};
+use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{OwnedCommand, Reads, Session, Transaction};
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
@@ -149,16 +148,14 @@ fn route_data_command(
 ) -> Option<Flow> {
     let upstream = session.upstream.as_ref();
     let is_observed = upstream.is_some_and(|upstream| upstream.watches() || upstream.is_tracking);
-    match (session.reads, command.run) {
+    match session.reads {
         // WATCH does not notice writes that the leader executed before it, committed or not, so
         // reads must see those writes. And the leader sends invalidations only for keys that were
         // read there.
-        _ if is_observed => {}
+        _ if is_observed || !command.only_reads() => {}
         // The keyspace may hold writes that will be rolled back.
         _ if core.group.phase() == Phase::Frozen => {}
-        (Reads::Stale, Run::Engine(Handler::Read(_)))
-            if !core.group.replication().has_replayed_log() =>
-        {
+        Reads::Stale if !core.group.replication().has_replayed_log() => {
             let refusal = match core.group.replication().live_leader() {
                 Some(_) => Refusal::Loading,
                 None => Refusal::NoLeader,
@@ -168,12 +165,12 @@ fn route_data_command(
                 false => dispatch::refuse(core, session, &refusal),
             });
         }
-        (Reads::Stale, Run::Engine(Handler::Read(_))) => {
+        Reads::Stale => {
             core.group.keyspace_mut().hides_only = true;
             return has_pending.then_some(Flow::Park);
         }
         // A retried read is forwarded again: a read index would wait for the commands behind it.
-        (Reads::Linearizable, Run::Engine(Handler::Read(_)))
+        Reads::Linearizable
             if !session.progress.is_retrying()
                 && !read_index::is_stalled(&core.group)
                 && !depends_on_time(

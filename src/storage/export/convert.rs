@@ -129,6 +129,9 @@ fn write_all(job: Job) -> Result<Exported, ExportError> {
     written
         .losses
         .add_items("loaded scripts", written.scripts_count);
+    written
+        .losses
+        .add_items("search indexes", written.indexes_count);
     written.losses.add_items("ACL users", written.users_count);
     written
         .losses
@@ -199,8 +202,9 @@ struct Written {
     bytes: u64,
     /// The keys that the target cannot store whole.
     losses: Losses,
-    /// Loaded scripts, users and the rules of change streams are not written.
+    /// Loaded scripts, users, search indexes and the rules of change streams are not written.
     scripts_count: u64,
+    indexes_count: u64,
     users_count: u64,
     rules_count: u64,
 }
@@ -259,6 +263,7 @@ impl<'a> Converter<'a> {
         let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
         Ok(Written {
             index: read.position.position.index,
+            indexes_count: count(read.aux.indexes.len()),
             scripts_count: count(read.aux.scripts.scripts().count()),
             users_count: count(read.aux.users.iter().count()),
             rules_count: count(read.aux.change_rules.iter().len()),

@@ -10,6 +10,7 @@ use holdfast_engine::clock::{self, ClockRecords};
 use holdfast_engine::keyspace::Replacement;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::scripts::ScriptStore;
+use holdfast_engine::search::{self, Definition};
 use holdfast_engine::settings::SettingStore;
 use holdfast_engine::slots::{self, SlotMap};
 use holdfast_engine::source::{self, Source};
@@ -36,6 +37,7 @@ pub(crate) struct AuxFields {
     pub(crate) change_rules: Rules,
     pub(crate) source: Option<Source>,
     pub(crate) slots: Option<SlotMap>,
+    pub(crate) indexes: Vec<Definition>,
     /// The backup of all shards that the snapshot is taken for. It is written, but not loaded.
     pub(crate) backup: Option<Vec<u8>>,
     /// Stored with the log position, so an image has none.
@@ -54,6 +56,7 @@ impl AuxFields {
             change_rules: keyspace.change_rules.clone(),
             source: keyspace.source.clone(),
             slots: keyspace.slots.clone(),
+            indexes: keyspace.index_definitions().cloned().collect(),
             backup: None,
             format_level: keyspace.format_level(),
             last_purge_ms: keyspace.last_purge_ms,
@@ -79,6 +82,9 @@ impl AuxFields {
         }
         for (name, rules) in self.users.iter() {
             writer.aux(USER_FIELD, &[name, rules].join(&b' '))?;
+        }
+        for definition in &self.indexes {
+            writer.aux(search::FIELD.as_bytes(), &definition.encode())?;
         }
         for digest in self.users.seeded() {
             writer.aux(SEEDED_FIELD, digest)?;
@@ -122,6 +128,11 @@ impl AuxFields {
                 let (name, rules) = split_user(&value).ok_or(InstallError::Field("hf-acl-user"))?;
                 self.users.set(name, rules);
             }
+            Record::Aux { name, value } if name == search::FIELD.as_bytes() => {
+                let definition = Definition::decode(&value);
+                self.indexes
+                    .push(definition.ok_or(InstallError::Field(search::FIELD))?);
+            }
             Record::Aux { name, value } if name == PURGE_FIELD => {
                 let time_ms = String::from_utf8_lossy(&value).parse();
                 self.last_purge_ms = time_ms.map_err(|_| InstallError::Field("hf-purge"))?;
@@ -163,6 +174,9 @@ impl AuxFields {
         if !self.users.holds_the_same(&other.users) {
             return Err(InstallError::Field("hf-acl-user"));
         }
+        if self.indexes != other.indexes {
+            return Err(InstallError::Field(search::FIELD));
+        }
         if self.last_purge_ms != other.last_purge_ms {
             return Err(InstallError::Field("hf-purge"));
         }
@@ -197,6 +211,9 @@ impl AuxFields {
         into.put_change_rules(self.change_rules);
         into.put_source(self.source);
         into.put_slots(self.slots);
+        for definition in self.indexes {
+            into.put_index(definition);
+        }
         match into.surplus_database() {
             Some(database) => Err(InstallError::Database(database.0.into())),
             None => Ok(()),

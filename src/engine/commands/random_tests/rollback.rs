@@ -52,7 +52,10 @@ fn run_all(encoding: Encoding, seed: u64) {
         covered.extend(Run::new(encoding, seed).until_covered(templates));
     }
     let missing: Vec<_> = write_commands().difference(&covered).cloned().collect();
-    assert_eq!(missing, ["flushall", "flushdb", "swapdb"]);
+    assert_eq!(
+        missing,
+        ["flushall", "flushdb", "ft.create", "ft.dropindex", "swapdb"]
+    );
 }
 
 fn is_irreversible(template: &str) -> bool {

@@ -335,6 +335,8 @@ pub(super) const JSON: &[&str] = &[
     "COPY J J REPLACE",
     "PEXPIRE J t",
     "FLUSHDB",
+    "FT.CREATE c ON JSON PREFIX 1 J SCHEMA $..a NUMERIC",
+    "FT.DROPINDEX c DD",
 ];
 
 /// Among them are paths whose matches nest or repeat.

@@ -10,6 +10,7 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::level::{FormatLevel, NewerFormat};
 use holdfast_engine::newer::{Omitted, reduce_stream};
 use holdfast_engine::saved::{self, KeyPrefix, ValueBuilder};
+use holdfast_engine::search::{self, Definition};
 use holdfast_engine::slots::{self, SlotMap, SlotMode};
 use holdfast_engine::source::{self, Source};
 use holdfast_engine::value::Value;
@@ -22,7 +23,7 @@ use tracing::warn;
 
 use super::{Item, Reader, SourceError, format_error};
 use crate::migration::import::modules::{KEY_METADATA, ModuleFilter, ModulePolicy};
-use crate::migration::import::shards;
+use crate::migration::import::{indexes, shards};
 use crate::storage::snapshot::aux_fields::{SCRIPT_FIELD, USER_FIELD, split_user};
 
 /// After a key, KeyDB writes these two fields for each of its members that has a TTL.
@@ -96,6 +97,11 @@ impl Reader<'_> {
                         let (name, rules) = split_user(&value)
                             .ok_or_else(|| unsupported("a user without rules"))?;
                         self.push(Item::User(name.to_vec(), rules.to_vec()))?;
+                    }
+                    name if name == search::FIELD.as_bytes() => {
+                        let index = Definition::decode(&value);
+                        let index = index.ok_or_else(|| unsupported("an invalid search index"))?;
+                        self.push(indexes::item(&index))?;
                     }
                     name if name == SCRIPT_FIELD => self.push(Item::Script(value))?,
                     // A compressed snapshot has not been checked for this before.

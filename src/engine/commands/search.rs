@@ -1,0 +1,121 @@
+//! The commands on search indexes. Those that only read still have write handlers, because they
+//! first remove the expired keys of their index.
+//!
+//! | file | job |
+//! |---|---|
+//! | `define` | FT.CREATE, FT.DROPINDEX and FT._LIST |
+//! | `find`, `content` | FT.SEARCH, and what its reply has of each document |
+//! | `info` | FT.INFO |
+
+mod content;
+mod define;
+mod find;
+mod info;
+#[cfg(test)]
+mod tests;
+
+use holdfast_search::{Budget, SearchError};
+
+use crate::command::{Categories, Command, Flags, Group};
+use crate::context::WriteContext;
+use crate::execute::Handler;
+use crate::keyspace::Keyspace;
+use crate::search::{DATABASE, Definition, Maintained};
+
+pub(super) const COMMANDS: &[Command<Handler>] = &[
+    define::CREATE,
+    define::DROPINDEX,
+    define::LIST,
+    find::SEARCH,
+    info::INFO,
+];
+
+/// What it costs to remove an expired key.
+const EXPIRY_STEPS: usize = 400;
+/// The size of a logged DEL, without its key.
+const DEL_BYTES: usize = 32;
+
+/// What a command line does with the index that it names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Usage {
+    /// It creates or drops the index.
+    Defines,
+    /// It counts the documents, also during the build.
+    Counts,
+    /// It reads documents.
+    Searches,
+    /// It deletes all documents.
+    Deletes,
+}
+
+/// The index that a command line uses, and how. `None` for other commands, and for an index that
+/// neither exists nor could be created.
+#[must_use]
+pub fn usage(keyspace: &Keyspace, words: &[&[u8]]) -> Option<(Definition, Usage)> {
+    let is =
+        |command: &Command<Handler>| words[0].eq_ignore_ascii_case(command.spec.name.as_bytes());
+    let usage = match words.len() {
+        0 | 1 => return None,
+        _ if is(&define::CREATE) => {
+            return Some((Definition::parse(&words[1..]).ok()?, Usage::Defines));
+        }
+        _ if is(&find::SEARCH) => Usage::Searches,
+        _ if is(&info::INFO) => Usage::Counts,
+        _ if !is(&define::DROPINDEX) => return None,
+        3 if words[2].eq_ignore_ascii_case(b"DD") => Usage::Deletes,
+        _ => Usage::Defines,
+    };
+    Some((keyspace.index(words[1])?.definition.clone(), usage))
+}
+
+/// About how many bytes a command line logs for the documents that it deletes.
+#[must_use]
+pub fn deletion_bytes(keyspace: &Keyspace, words: &[&[u8]]) -> usize {
+    let deleting = usage(keyspace, words).filter(|it| it.1 == Usage::Deletes);
+    let index = deleting.and_then(|(definition, _)| keyspace.index(definition.name()));
+    let keys = index.into_iter().flat_map(|it| it.index.keys());
+    let entries = keys.filter_map(|key| keyspace.stored(DATABASE, keyspace.key(key)));
+    entries
+        .map(|it| it.key().len() + DEL_BYTES + keyspace.deletion_entries_bytes(DATABASE, it))
+        .sum()
+}
+
+const fn command(name: &'static str, handler: Handler, flags: Flags) -> Command<Handler> {
+    Command::new(name, Group::Module, handler)
+        .flags(flags)
+        .categories(Categories::SEARCH)
+}
+
+/// The index that a command names, if the caller may use it.
+fn named<'c>(
+    context: &'c mut WriteContext<'_>,
+    name: &[u8],
+) -> Result<Option<&'c Maintained>, SearchError> {
+    if context.database != DATABASE {
+        return Err(SearchError::OtherDatabase);
+    }
+    context.keyspace.observe_indexes();
+    if context.caller.is_confined {
+        return Err(SearchError::Denied);
+    }
+    Ok(context.keyspace.index(name))
+}
+
+const fn require_built(index: &Maintained) -> Result<(), SearchError> {
+    match index.build_position {
+        Some(_) => Err(SearchError::Building),
+        None => Ok(()),
+    }
+}
+
+/// Takes everything that has expired out of an index. The server has left only a few keys to do,
+/// unless a script is the caller.
+fn expire_overdue(context: &mut WriteContext<'_>, name: &[u8]) -> Result<(), SearchError> {
+    let mut budget = Budget::new(context.keyspace.options.search);
+    while context.keyspace.overdue_in_index(name).next().is_some() {
+        budget.spend(EXPIRY_STEPS)?;
+        context.expire_indexed(name);
+    }
+    Ok(())
+}

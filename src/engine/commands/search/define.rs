@@ -1,0 +1,198 @@
+//! FT.CREATE, FT.DROPINDEX and FT._LIST.
+
+use holdfast_resp::Reply;
+use holdfast_search::SearchError;
+
+use super::{command, named, require_built};
+use crate::args::Args;
+use crate::command::Arity::{AtLeast, Exactly};
+use crate::command::{Argument, Categories, Command, Flags};
+use crate::context::WriteContext;
+use crate::control::INDEX;
+use crate::error::CommandError;
+use crate::execute::Handler;
+use crate::level::FormatLevel;
+use crate::notify::NotifyClasses;
+use crate::search::{DATABASE, Definition};
+use crate::slots::SlotMap;
+use crate::slots::members::ShardState;
+
+/// FT.CREATE itself looks at this many keys, so an index of a small database is ready at once.
+const FIRST_KEYS_COUNT: usize = 256;
+
+const DEFINES: Flags = Flags::WRITE.with(Flags::IRREVERSIBLE);
+
+pub(super) const CREATE: Command<Handler> = command("ft.create", Handler::Write(create), DEFINES)
+    .flags(Flags::DENY_OOM)
+    .arity(AtLeast(5))
+    .doc(
+        "1.0.0",
+        "O(N) where N is the number of fields; existing keys are indexed in the background",
+        "Creates a search index of hashes or JSON documents.",
+        &[
+            Argument::string("index"),
+            Argument::one_of(
+                "type",
+                &[
+                    Argument::word("hash", "HASH"),
+                    Argument::word("json", "JSON"),
+                ],
+            )
+            .token("ON")
+            .optional(),
+            Argument::block(
+                "prefixes",
+                &[
+                    Argument::integer("count"),
+                    Argument::string("prefix").multiple(),
+                ],
+            )
+            .token("PREFIX")
+            .optional(),
+            Argument::block(
+                "stopwords",
+                &[
+                    Argument::integer("count"),
+                    Argument::string("word").multiple(),
+                ],
+            )
+            .token("STOPWORDS")
+            .optional(),
+            Argument::word("schema", "SCHEMA"),
+            Argument::block("field", FIELD).multiple(),
+        ],
+    );
+
+const FIELD: &[Argument] = &[
+    Argument::string("identifier"),
+    Argument::string("name").token("AS").optional(),
+    Argument::one_of(
+        "type",
+        &[
+            Argument::word("tag", "TAG"),
+            Argument::word("text", "TEXT"),
+            Argument::word("numeric", "NUMERIC"),
+            Argument::word("vector", "VECTOR"),
+        ],
+    ),
+    Argument::string("option").multiple().optional(),
+];
+
+pub(super) const DROPINDEX: Command<Handler> =
+    command("ft.dropindex", Handler::Write(dropindex), DEFINES)
+        .categories(Categories::DANGEROUS)
+        .arity(AtLeast(2))
+        .doc(
+            "2.0.0",
+            "O(1), or with DD O(N) where N is the number of documents",
+            "Removes a search index, and with DD its documents.",
+            &[
+                Argument::string("index"),
+                Argument::word("dd", "DD").optional(),
+            ],
+        );
+
+pub(super) const LIST: Command<Handler> =
+    command("ft._list", Handler::Write(list), Flags::READONLY)
+        .arity(Exactly(1))
+        .doc(
+            "2.0.0",
+            "O(N) where N is the number of indexes",
+            "Returns the names of the search indexes.",
+            &[],
+        );
+
+fn create(
+    context: &mut WriteContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    context.keyspace.format_level().require(FormatLevel::FOUR)?;
+    let words = args.take_rest();
+    let definition = Definition::parse(words)?;
+    check_may_create(context, &definition)?;
+    context.keyspace.create_index(definition.clone());
+    context.log(&[&[INDEX, b"CREATE"], words].concat());
+    context
+        .keyspace
+        .build_index(definition.name(), FIRST_KEYS_COUNT);
+    reply.ok();
+    Ok(())
+}
+
+fn check_may_create(
+    context: &mut WriteContext<'_>,
+    definition: &Definition,
+) -> Result<(), SearchError> {
+    let (limits, schema) = (context.keyspace.options.search, definition.schema());
+    if context.database != DATABASE {
+        Err(SearchError::CreateInOtherDatabase)
+    } else if context
+        .keyspace
+        .slots
+        .as_ref()
+        .is_some_and(has_other_shards)
+    {
+        Err(SearchError::Sharded)
+    } else if named(context, definition.name())?.is_some() {
+        Err(SearchError::IndexExists)
+    } else if context.keyspace.index_definitions().len() >= limits.indexes_max {
+        Err(SearchError::TooManyIndexes)
+    } else if schema.fields.len().max(schema.prefixes.len()) > limits.fields_max {
+        Err(SearchError::TooManyFields)
+    } else {
+        Ok(())
+    }
+}
+
+/// Whether another shard owns slots, or may come to own some.
+fn has_other_shards(map: &SlotMap) -> bool {
+    let mut others = map.shards.iter().filter(|it| it.0 != map.shard);
+    map.ranges().iter().any(|range| range.owner != map.shard)
+        || others.any(|(_, record)| record.state != ShardState::Retired)
+}
+
+fn dropindex(
+    context: &mut WriteContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    let name = args.next()?;
+    // Older versions of redis-py send an empty argument in place of DD.
+    let deletes = !args.accept("") && args.accept("DD");
+    args.finish()?;
+    let index = named(context, name)?.ok_or(SearchError::UnknownIndex)?;
+    let mut documents: Vec<Box<[u8]>> = Vec::new();
+    if deletes {
+        require_built(index)?;
+        documents.extend(index.index.keys().map(Box::from));
+    }
+    context.keyspace.drop_index(name);
+    context.log(&[INDEX, b"DROP", name]);
+    for document in &documents {
+        let key = context.key(document);
+        if context.remove(key) {
+            context.changed(key, NotifyClasses::GENERIC, "del");
+            context.log(&[b"DEL", key.bytes]);
+        }
+    }
+    reply.ok();
+    Ok(())
+}
+
+fn list(
+    context: &mut WriteContext<'_>,
+    _args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    context.keyspace.observe_indexes();
+    let definitions = context.keyspace.index_definitions();
+    let visible: Vec<_> = definitions
+        .filter(|_| context.database == DATABASE)
+        .collect();
+    reply.set(visible.len());
+    for definition in visible {
+        reply.bulk(definition.name());
+    }
+    Ok(())
+}

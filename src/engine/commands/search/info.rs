@@ -1,0 +1,162 @@
+//! FT.INFO. It has those fields of Redis's reply that mean something here. Clients rebuild a schema
+//! from it, and some rely on the order within an attribute.
+
+use holdfast_resp::{Protocol, Reply};
+use holdfast_search::{Field, FieldKind, Index, Schema, SearchError};
+
+use super::{command, expire_overdue, named};
+use crate::args::Args;
+use crate::command::Arity::Exactly;
+use crate::command::{Argument, Command, Flags};
+use crate::context::WriteContext;
+use crate::error::CommandError;
+use crate::execute::Handler;
+
+/// A SCAN position has 53 bits.
+const SCAN_END: f64 = (1_u64 << 53) as f64;
+
+pub(super) const INFO: Command<Handler> = command("ft.info", Handler::Write(info), Flags::READONLY)
+    .arity(Exactly(2))
+    .doc(
+        "1.0.0",
+        "O(N) where N is the number of fields",
+        "Returns the definition and the state of a search index.",
+        &[Argument::string("index")],
+    );
+
+fn info(
+    context: &mut WriteContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    let name = args.next()?;
+    named(context, name)?;
+    expire_overdue(context, name)?;
+    let maintained = context
+        .keyspace
+        .index(name)
+        .ok_or(SearchError::UnknownIndex)?;
+    let (schema, index) = (maintained.definition.schema(), &maintained.index);
+    reply.map(9 + usize::from(schema.stopwords.is_some()));
+    text(reply, "index_name", name);
+    reply.simple("index_options");
+    reply.array(0);
+    reply.simple("index_definition");
+    write_definition(reply, schema);
+    reply.simple("attributes");
+    reply.array(schema.fields.len());
+    for field in &schema.fields {
+        write_attribute(reply, field);
+    }
+    count(reply, "num_docs", index.documents_count());
+    count(reply, "hash_indexing_failures", index.failures().len());
+    count(
+        reply,
+        "indexing",
+        maintained.build_position.is_some().into(),
+    );
+    reply.simple("percent_indexed");
+    reply.double(
+        maintained
+            .build_position
+            .map_or(1.0, |at| at as f64 / SCAN_END),
+    );
+    if let Some(stopwords) = &schema.stopwords {
+        list(reply, "stopwords_list", stopwords.iter());
+    }
+    reply.simple("Index Errors");
+    write_errors(reply, index);
+    Ok(())
+}
+
+fn write_definition(reply: &mut Reply, schema: &Schema) {
+    reply.map(3);
+    text(reply, "key_type", schema.key_type.name());
+    list(reply, "prefixes", schema.prefixes.iter());
+    reply.simple("default_score");
+    reply.double(1.0);
+}
+
+fn write_attribute(reply: &mut Reply, field: &Field) {
+    let flags = field.flags.iter().map(|flag| flag.name());
+    match reply.protocol() {
+        Protocol::Resp2 => reply.array_of(|reply| {
+            let pairs_count = write_properties(reply, field);
+            flags.for_each(|flag| reply.simple(flag));
+            2 * pairs_count + field.flags.len()
+        }),
+        Protocol::Resp3 => reply.map_of(|reply| {
+            let pairs_count = write_properties(reply, field);
+            list(reply, "flags", flags);
+            pairs_count + 1
+        }),
+    };
+}
+
+/// Returns the number of pairs.
+fn write_properties(reply: &mut Reply, field: &Field) -> usize {
+    text(reply, "identifier", &field.identifier);
+    text(reply, "attribute", &field.name);
+    text(reply, "type", field.kind.name());
+    3 + match &field.kind {
+        FieldKind::Tag { separator } => {
+            text(reply, "SEPARATOR", separator.as_slice());
+            1
+        }
+        FieldKind::Text { weight } => {
+            reply.simple("WEIGHT");
+            reply.double(*weight);
+            1
+        }
+        FieldKind::Vector(options) => {
+            text(reply, "algorithm", options.algorithm);
+            text(reply, "data_type", "FLOAT32");
+            count(reply, "dim", options.dimensions);
+            text(reply, "distance_metric", options.metric.name());
+            for &(name, value) in &options.tuning {
+                count(reply, name, value);
+            }
+            4 + options.tuning.len()
+        }
+        _ => 0,
+    }
+}
+
+fn write_errors(reply: &mut Reply, index: &Index) {
+    let example = index.failures().next();
+    let reason = example.map(|(_, field)| {
+        format!(
+            "the value of '{}' does not fit its {} field",
+            field.name.escape_ascii(),
+            field.kind.name()
+        )
+    });
+    reply.map(3);
+    count(reply, "indexing failures", index.failures().len());
+    text(
+        reply,
+        "last indexing error",
+        reason.as_deref().unwrap_or("N/A"),
+    );
+    text(
+        reply,
+        "last indexing error key",
+        example.map_or(&b"N/A"[..], |it| it.0),
+    );
+}
+
+fn text(reply: &mut Reply, name: &str, value: impl AsRef<[u8]>) {
+    reply.simple(name);
+    reply.bulk(value.as_ref());
+}
+
+fn count(reply: &mut Reply, name: &str, value: usize) {
+    reply.simple(name);
+    reply.integer(i64::try_from(value).unwrap_or(i64::MAX));
+}
+
+fn list(reply: &mut Reply, name: &str, values: impl ExactSizeIterator<Item: AsRef<[u8]>>) {
+    reply.simple(name);
+    reply.array(values.len());
+    values.for_each(|value| reply.bulk(value.as_ref()));
+}

@@ -1,0 +1,178 @@
+//! The replies and effects of the search commands. `holdfast-search` tests the query language.
+
+use holdfast_resp::Protocol;
+
+use crate::commands::testing::Harness;
+use crate::keyspace::DatabaseIndex;
+use crate::level::FormatLevel;
+
+const CREATE: &str = "FT.CREATE i PREFIX 1 s: SCHEMA user AS u TAG n NUMERIC SORTABLE";
+
+fn with_sessions() -> Harness {
+    let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+    for line in [
+        "HSET s:1 user ann n 2",
+        "HSET other user ann",
+        CREATE,
+        "HSET s:2 user ann n 1",
+    ] {
+        assert!(harness.changes(line));
+    }
+    harness
+}
+
+/// The reply without the lengths of its strings.
+fn short(harness: &mut Harness, line: &str) -> String {
+    let reply = harness.run(line);
+    let is_length = |part: &str| {
+        part.strip_prefix('$')
+            .is_some_and(|it| it.parse::<u32>().is_ok())
+    };
+    reply
+        .split('|')
+        .filter(|it| !is_length(it))
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
+#[test]
+fn a_search_replies_with_an_array_or_a_map() {
+    let mut harness = with_sessions();
+    for (options, reply) in [
+        ("", "*5 :2 s:1 *4 user ann n 2 s:2 *4 user ann n 1"),
+        ("SORTBY n LIMIT 0 1", "*3 :2 s:2 *4 n 1 user ann"),
+        ("LIMIT 1 5 RETURN 5 u none n AS m", "*3 :2 s:2 *4 u ann m 1"),
+        ("RETURN 0 WITHSCORES", "*5 :2 s:1 0 s:2 0"),
+        ("LIMIT 0 0", "*1 :2"),
+    ] {
+        assert_eq!(
+            short(&mut harness, &format!("FT.SEARCH i @u:{{ann}} {options}")),
+            reply
+        );
+    }
+    harness.protocol = Protocol::Resp3;
+    assert_eq!(
+        short(&mut harness, "FT.SEARCH i @n:[1] RETURN 1 n WITHSCORES"),
+        "%5 +attributes *0 +format +STRING +results *1 %4 +id s:2 +score ,0 \
+         +extra_attributes %1 n 1 +values *0 +total_results :1 +warning *0"
+    );
+}
+
+#[test]
+fn json_is_returned_whole_or_by_paths_with_its_distance() {
+    let mut harness = with_sessions();
+    harness.changes(
+        "FT.CREATE j ON JSON SCHEMA $.v AS v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2",
+    );
+    harness.changes(r#"JSON.SET d $ '{"v":[0.1],"s":"x","b":true}'"#);
+    let knn = r#"FT.SEARCH j "*=>[KNN 1 @v $p]" PARAMS 2 p "\x00\x00\x00\x00""#;
+    assert_eq!(
+        short(&mut harness, knn),
+        r#"*3 :1 d *4 __v_score 0.0100000007078 $ {"v":[0.1],"s":"x","b":true}"#
+    );
+    assert_eq!(
+        short(&mut harness, &format!("{knn} RETURN 4 v $.s $.b $.no")),
+        "*3 :1 d *6 v [0.1] $.s x $.b 1"
+    );
+}
+
+#[test]
+fn info_names_a_value_that_does_not_fit() {
+    let mut harness = with_sessions();
+    harness.expect(&[("HSET s:1 n many", ":0")]);
+    assert_eq!(
+        short(&mut harness, "FT.INFO i"),
+        "*18 +index_name i +index_options *0 +index_definition *6 +key_type HASH +prefixes *1 s: \
+         +default_score 1 +attributes *2 *8 +identifier user +attribute u +type TAG +SEPARATOR , \
+         *7 +identifier n +attribute n +type NUMERIC +SORTABLE +num_docs :1 \
+         +hash_indexing_failures :1 +indexing :0 +percent_indexed 1 +Index Errors *6 \
+         +indexing failures :1 +last indexing error the value of 'n' does not fit its NUMERIC field \
+         +last indexing error key s:1"
+    );
+}
+
+#[test]
+fn a_search_logs_the_expiry_that_it_shows_also_after_hiding_it() {
+    let mut harness = with_sessions();
+    harness.run("PEXPIRE s:1 5");
+    harness.run("HPEXPIRE s:2 6 FIELDS 1 user");
+    harness.wait_ms(10);
+    harness.keyspace.hides_only = true;
+    harness.expect_logged(&[("FT.SEARCH i @u:{ann}", "*1|:0", "")]);
+    harness.keyspace.hides_only = false;
+    harness.expect_logged(&[
+        ("FT.SEARCH i @u:{ann}", "*1|:0", "DEL s:1; HDEL s:2 user"),
+        ("FT.DROPINDEX i DD", "+OK", "HOLDFAST.INDEX DROP i; DEL s:2"),
+    ]);
+}
+
+#[test]
+fn a_search_waits_only_for_changes_of_indexed_keys() {
+    let mut harness = with_sessions();
+    for (batch, write, need) in [
+        (2, "HSET other n 1", 1),
+        (3, "HDEL s:1 none", 1),
+        (4, "DEL s:1", 4),
+        (5, "FT.DROPINDEX i", 5),
+    ] {
+        harness.keyspace.dirty.fill(batch);
+        harness.run(write);
+        harness.run("FT.SEARCH i @u:{bob}");
+        assert_eq!(harness.outcome.need, need, "{write}");
+    }
+}
+
+#[test]
+fn indexes_belong_to_database_0() {
+    let mut harness = with_sessions();
+    harness.database = DatabaseIndex(1);
+    harness.expect(&[
+        (CREATE, "-Cannot create index on db != 0"),
+        (
+            "FT.SEARCH i *",
+            "-ERR search indexes exist only in database 0",
+        ),
+        (
+            "SWAPDB 1 0",
+            "-ERR database 0 has search indexes, so it cannot be swapped",
+        ),
+        ("FLUSHDB", "+OK"),
+    ]);
+    harness.database = DatabaseIndex(0);
+    harness.expect(&[
+        (CREATE, "-Index already exists"),
+        ("DEL s:1 s:2 other", ":3"),
+        ("FLUSHDB", "+OK"),
+        ("FT._LIST", "*0"),
+        ("FT.DROPINDEX i", "-Unknown index name"),
+        ("FT.SEARCH i *", "-ERR no such index"),
+    ]);
+}
+
+#[test]
+fn limits_refuse_with_their_names() {
+    assert!(
+        Harness::new()
+            .at_level(FormatLevel::THREE)
+            .run(CREATE)
+            .contains("level 4")
+    );
+    let mut harness = with_sessions();
+    let create = "FT.CREATE j SCHEMA a TAG b TAG";
+    harness.keyspace.options.search.fields_max = 1;
+    assert!(harness.run(create).contains("holdfast-search-fields-max"));
+    harness.keyspace.options.search.indexes_max = 1;
+    assert!(harness.run(create).contains("holdfast-search-indexes-max"));
+    harness.keyspace.output_bytes_max = 10;
+    assert!(
+        harness
+            .run("FT.SEARCH i *")
+            .contains("holdfast-command-output-max")
+    );
+    harness.keyspace.options.search.steps_max = 10;
+    assert!(
+        harness
+            .run("FT.SEARCH i *")
+            .contains("holdfast-search-steps-max")
+    );
+}

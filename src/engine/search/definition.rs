@@ -1,0 +1,100 @@
+//! The definition of an index. The log and snapshots store it as the arguments of FT.CREATE.
+
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use holdfast_search::{KeyType, Schema, SearchError};
+
+use crate::values::json::{Budget, Limits, Path};
+
+/// The auxiliary field of a snapshot that holds one definition. Since format level 4.
+pub const FIELD: &str = "hf-index";
+
+/// The name and the schema of an index. Clones share them.
+#[derive(Clone, Debug)]
+pub struct Definition(Arc<Parsed>);
+
+#[derive(Debug)]
+struct Parsed {
+    words: Vec<Vec<u8>>,
+    schema: Schema,
+    /// For JSON, the path of each field.
+    paths: Vec<Path>,
+}
+
+impl Definition {
+    /// Parses the arguments of FT.CREATE, starting with the name. No configured limit applies.
+    ///
+    /// # Errors
+    /// They are malformed, or ask for something that is not supported.
+    pub fn parse(words: &[&[u8]]) -> Result<Self, SearchError> {
+        let schema = Schema::parse(words.get(1..).unwrap_or_default())?;
+        let fields = schema
+            .fields
+            .iter()
+            .filter(|_| schema.key_type == KeyType::Json);
+        let paths = fields
+            .map(|field| parse_path(&field.identifier))
+            .collect::<Result<_, _>>()?;
+        let words = words.iter().map(|word| word.to_vec()).collect();
+        Ok(Self(Arc::new(Parsed {
+            words,
+            schema,
+            paths,
+        })))
+    }
+
+    /// Reads the value of [`FIELD`].
+    #[must_use]
+    pub fn decode(value: &[u8]) -> Option<Self> {
+        let mut words = Vec::new();
+        let len = holdfast_resp::read_command(value, &mut words).ok()?;
+        Self::parse(&words).ok().filter(|_| len == value.len())
+    }
+
+    /// The value of [`FIELD`]: the arguments as a RESP array.
+    #[must_use]
+    pub fn encode(&self) -> BytesMut {
+        let mut value = BytesMut::new();
+        holdfast_resp::encode_command(&self.0.words, &mut value);
+        value
+    }
+
+    /// The FT.CREATE command that makes this index.
+    #[must_use]
+    pub fn to_command(&self) -> Vec<Vec<u8>> {
+        [&[b"FT.CREATE".to_vec()], &self.0.words[..]].concat()
+    }
+
+    /// The name of the index.
+    #[must_use]
+    pub fn name(&self) -> &[u8] {
+        &self.0.words[0]
+    }
+
+    /// The prefixes of its keys.
+    #[must_use]
+    pub fn prefixes(&self) -> &[Vec<u8>] {
+        &self.0.schema.prefixes
+    }
+
+    pub(crate) fn schema(&self) -> &Schema {
+        &self.0.schema
+    }
+
+    pub(super) fn path(&self, position: usize) -> &Path {
+        &self.0.paths[position]
+    }
+}
+
+impl PartialEq for Definition {
+    fn eq(&self, other: &Self) -> bool {
+        self.name() == other.name() && self.schema() == other.schema()
+    }
+}
+
+fn parse_path(text: &[u8]) -> Result<Path, SearchError> {
+    let is_path = text.starts_with(b"$") && std::str::from_utf8(text).is_ok();
+    let path = is_path.then(|| Path::parse(text, &mut Budget::new(Limits::WIDEST)).ok());
+    path.flatten().ok_or_else(|| SearchError::bad_path(text))
+}

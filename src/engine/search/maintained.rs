@@ -1,0 +1,134 @@
+//! One index on this node, and how it reads a hash or a JSON document.
+
+use std::collections::BTreeSet;
+
+use holdfast_formats::DecimalBuffer;
+use holdfast_search::{DocumentKey, FieldValue, Index, KeyType, Scalar};
+
+use super::Definition;
+use crate::keyspace::{Entry, Key};
+use crate::value::ValueRef;
+use crate::values::hash::UnexpiredFields;
+use crate::values::json::{Budget, Limits, Node, Path};
+
+/// A time at which nothing has expired.
+const AS_STORED_MS: i64 = i64::MIN;
+
+#[derive(Debug)]
+pub(crate) struct Maintained {
+    pub(crate) definition: Definition,
+    pub(crate) index: Index,
+    /// The SCAN position at which the build continues; `None` once it is complete.
+    pub(crate) build_position: Option<u64>,
+    /// The keys that are indexed without their expired parts, whose removal is not logged yet.
+    pub(crate) hidden: BTreeSet<Box<[u8]>>,
+}
+
+impl Maintained {
+    pub(crate) fn new(definition: Definition) -> Self {
+        Self {
+            index: Index::new(definition.schema().clone()),
+            definition,
+            build_position: Some(0),
+            hidden: BTreeSet::new(),
+        }
+    }
+
+    /// Whether a change of this key concerns the index. Before its build starts none does, so a
+    /// replay that nobody searches, such as the doctor's, indexes nothing.
+    pub(crate) fn follows(&self, key: &[u8]) -> bool {
+        self.build_position != Some(0) && self.definition.schema().covers(key)
+    }
+
+    /// Indexes a key as it is stored.
+    pub(crate) fn update(&mut self, key: Key<'_>, entry: Option<&Entry>) {
+        self.hidden.remove(key.bytes);
+        self.index_at(key, entry, AS_STORED_MS);
+    }
+
+    /// Like [`Self::update`], if only the key's TTL has changed.
+    pub(crate) fn update_ttl(&mut self, key: Key<'_>, entry: Option<&Entry>) {
+        match entry {
+            Some(entry) if !self.hidden.contains(key.bytes) => {
+                self.index
+                    .set_expiry(document_key(key), next_expiry_ms(entry, AS_STORED_MS));
+            }
+            _ => self.update(key, entry),
+        }
+    }
+
+    /// Indexes only what has not expired of a key.
+    pub(crate) fn hide_expired(&mut self, key: Key<'_>, entry: Option<&Entry>, now_ms: i64) {
+        self.hidden.insert(key.bytes.into());
+        self.index_at(key, entry, now_ms);
+    }
+
+    fn index_at(&mut self, key: Key<'_>, entry: Option<&Entry>, now_ms: i64) {
+        let (key, definition) = (document_key(key), &self.definition);
+        let Some(entry) = entry.filter(|it| !it.is_expired(now_ms)) else {
+            return self.index.remove(key);
+        };
+        let expires_at_ms = next_expiry_ms(entry, now_ms);
+        match (definition.schema().key_type, entry.value()) {
+            (KeyType::Hash, ValueRef::Hash(hash)) if !hash.is_all_due(now_ms) => {
+                let fields = UnexpiredFields::new(hash, now_ms);
+                self.index.put(key, expires_at_ms, &mut |position, value| {
+                    if let Some(found) =
+                        fields.get(&definition.schema().fields[position].identifier)
+                    {
+                        value.push(Scalar::Untyped(found.to_bytes(&mut DecimalBuffer::new())));
+                    }
+                });
+            }
+            (KeyType::Json, ValueRef::Json(document)) => {
+                self.index.put(key, expires_at_ms, &mut |position, value| {
+                    read_json(definition.path(position), &document.root, value);
+                });
+            }
+            _ => self.index.remove(key),
+        }
+    }
+}
+
+const fn document_key(key: Key<'_>) -> DocumentKey<'_> {
+    DocumentKey::new(key.bytes, key.place.hash)
+}
+
+/// When the key expires, or the first of its fields that is left at `now_ms`.
+fn next_expiry_ms(entry: &Entry, now_ms: i64) -> Option<i64> {
+    let of_field = match entry.value() {
+        ValueRef::Hash(hash) => match hash.first_deadline() {
+            Some(at_ms) if at_ms <= now_ms => hash
+                .deadlines()
+                .map(|it| it.1)
+                .filter(|&at_ms| at_ms > now_ms)
+                .min(),
+            first => first,
+        },
+        _ => None,
+    };
+    of_field.into_iter().chain(entry.expires_at_ms()).min()
+}
+
+fn read_json(path: &Path, root: &Node, value: &mut FieldValue<'_>) {
+    // Not the configured limits, which may differ between nodes.
+    let Ok(nodes) = path.select(root, &mut Budget::new(Limits::default())) else {
+        return value.push(Scalar::Other);
+    };
+    for node in nodes {
+        match node {
+            Node::Array(array) if array.len() == 0 => value.push(Scalar::Null),
+            Node::Array(array) => array.iter().for_each(|it| value.push(scalar(it))),
+            _ => value.push(scalar(node)),
+        }
+    }
+}
+
+fn scalar(node: &Node) -> Scalar<'_> {
+    match node {
+        Node::Null => Scalar::Null,
+        Node::Bool(value) => Scalar::Boolean(*value),
+        Node::String(text) => Scalar::String(text.as_bytes()),
+        _ => node.as_f64().map_or(Scalar::Other, Scalar::Number),
+    }
+}
