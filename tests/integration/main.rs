@@ -14,5 +14,6 @@ mod monitoring;
 mod once;
 mod process;
 mod scripts;
+mod search;
 mod sharding;
 mod storage;
