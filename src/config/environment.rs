@@ -18,6 +18,7 @@ const PREFIX: &str = "HOLDFAST_";
 /// How the variables of the other programs and the test suites begin, after the prefix.
 const NOT_OPTIONS: &[&str] = &[
     "AS_REDIS",
+    "BACKUP_KEY_FILE",
     "BUILD_COMMIT",
     "COMPAT_CACHE",
     "DOCTOR",
@@ -26,6 +27,7 @@ const NOT_OPTIONS: &[&str] = &[
     "LUA_LIST_INTO",
     "MUTANT",
     "PROOF_PORT",
+    "S3_RETRY_TIME",
     "SAMPLES",
     "SEED",
 ];

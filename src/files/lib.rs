@@ -10,7 +10,9 @@
 //! | `open` | reads a file through gzip, zstd or an undone CRLF conversion |
 //! | `cause` | names what happened to a file that no server can load |
 //! | `tail` | what follows the end of RDB data |
+//! | `backup_status` | what the doctor's continuous backup reports to a Holdfast node |
 
+mod backup_status;
 mod cause;
 mod dumps;
 mod error;
@@ -20,6 +22,7 @@ mod parts;
 mod scan;
 mod tail;
 
+pub use backup_status::BackupStatus;
 pub use cause::Cause;
 pub use dumps::{dumps_in, is_shard_file, leading_fields, shard_file_name};
 pub use error::FilesError;

@@ -2,7 +2,7 @@
 //! `holdfast-doctor restore` writes one as an RDB file into a temporary folder of the data directory.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
@@ -20,6 +20,8 @@ const BACKUP_FILE: &str = "holdfast-backup";
 const URL_PREFIX: &[u8] = b"s3://";
 /// How often to check whether the doctor has exited.
 const EXIT_INTERVAL: Duration = Duration::from_millis(20);
+/// Begins the lines in which the doctor says why it makes no progress.
+const WAITING_PREFIX: &[u8] = b"waiting for ";
 /// How many of the doctor's last lines are quoted.
 const QUOTED_LINES_MAX: usize = 10;
 
@@ -46,7 +48,7 @@ impl Input {
         let log = File::create(&messages).map_err(ImportError::Mark)?;
         command.stdout(log.try_clone().map_err(ImportError::Mark)?);
         info!(source = %source.display(), "restoring the backup with {DOCTOR}");
-        let status = run(command.stderr(log)).await.map_err(|error| {
+        let status = run(command.stderr(log), &messages).await.map_err(|error| {
             ImportError::Backup(format!(
                 "cannot run {DOCTOR}: {error}; install it beside the server or on the PATH"
             ))
@@ -103,9 +105,21 @@ fn restore_command(config: &Config, source: &Path, output: &Path) -> Command {
     command
 }
 
-async fn run(command: &mut Command) -> io::Result<ExitStatus> {
+/// Runs the doctor, and logs what it waits for. `messages` is the file that has its output.
+async fn run(command: &mut Command, messages: &Path) -> io::Result<ExitStatus> {
+    let (mut messages, mut line) = (BufReader::new(File::open(messages)?), Vec::new());
     let mut running = Running(command.spawn()?);
     loop {
+        while messages.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
+            if line.starts_with(WAITING_PREFIX) {
+                let reason = String::from_utf8_lossy(&line);
+                warn!(
+                    reason = reason.trim(),
+                    "the restore of the backup is delayed"
+                );
+            }
+            line.clear();
+        }
         if let Some(status) = running.0.try_wait()? {
             return Ok(status);
         }

@@ -9,6 +9,7 @@ mod convert;
 mod diff;
 mod history;
 mod inspect;
+mod keys;
 mod man;
 mod memory;
 mod merge;
@@ -17,7 +18,7 @@ mod repair;
 mod restore;
 mod staging;
 
-use clap::{Parser, Subcommand};
+use clap::{ArgMatches, CommandFactory as _, FromArgMatches, Parser, Subcommand};
 
 use crate::base::error::DoctorError;
 pub use crate::base::outcome::Outcome;
@@ -81,6 +82,27 @@ pub enum Command {
     Backup(backup::BackupArguments),
 }
 
+/// The whole command line. [`Command`] is exhaustive, so newer subcommands are added here.
+#[must_use]
+pub fn command() -> clap::Command {
+    Cli::command().subcommand(keys::KeygenArguments::command())
+}
+
+/// Runs what [`command`] has parsed.
+///
+/// # Errors
+/// If it could not do its work at all.
+pub fn run_matches(matches: &ArgMatches) -> Result<Outcome, DoctorError> {
+    match matches.subcommand() {
+        Some((keys::KEYGEN, matches)) => keys::keygen(&arguments_of(matches)?),
+        _ => run(&arguments_of(matches)?),
+    }
+}
+
+fn arguments_of<T: FromArgMatches>(matches: &ArgMatches) -> Result<T, DoctorError> {
+    T::from_arg_matches(matches).map_err(|error| DoctorError::Usage(error.to_string()))
+}
+
 /// Runs one command.
 ///
 /// # Errors
@@ -107,10 +129,9 @@ pub fn run(cli: &Cli) -> Result<Outcome, DoctorError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory as _;
 
     #[test]
     fn the_definitions_are_consistent() {
-        Cli::command().debug_assert();
+        command().debug_assert();
     }
 }

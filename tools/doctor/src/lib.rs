@@ -4,6 +4,7 @@
 //! Inputs are opened read-only. An output is written under a temporary name, fsynced and renamed,
 //! and never replaces an existing file. Data that cannot be verified is reported as suspect.
 //! `restore --into` adds one empty file to a running node's history, to keep its source there.
+//! `backup --follow` keeps a status file in the data directory.
 //!
 //! A folder may import only the folders above it in this table.
 //!

@@ -2,10 +2,10 @@
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory as _, FromArgMatches as _};
+use clap::ArgMatches;
 use holdfast_doctor::base::os_memory::Counting;
 use holdfast_doctor::base::stdio::note;
-use holdfast_doctor::cli::Cli;
+use holdfast_doctor::cli;
 
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
@@ -17,8 +17,7 @@ const PANIC_STATUS: i32 = 101;
 
 fn main() -> ExitCode {
     exit_on_panic();
-    let cli = parse_command_line();
-    match holdfast_doctor::run(&cli) {
+    match cli::run_matches(&parse_command_line()) {
         Ok(outcome) => outcome.into(),
         Err(error) => {
             note(&format!("holdfast-doctor: {}", error.with_causes()));
@@ -39,13 +38,12 @@ fn exit_on_panic() {
     }));
 }
 
-/// Like `Cli::parse`, with the commit in `--version`.
-fn parse_command_line() -> Cli {
-    let mut command = Cli::command();
+/// Also puts the commit into `--version`.
+fn parse_command_line() -> ArgMatches {
+    let mut command = cli::command();
     if let Some(commit) = COMMIT {
         let version = format!("{} commit {commit}", env!("CARGO_PKG_VERSION"));
         command = command.version(&*version.leak());
     }
-    let matches = command.get_matches_mut();
-    Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit())
+    command.get_matches()
 }

@@ -52,6 +52,11 @@ impl OutputFile {
         Self::create_with_mode(path, 0o666)
     }
 
+    /// Like `create`, but only the owner can read it.
+    pub(crate) fn create_private(path: &Path) -> Result<Self, DoctorError> {
+        Self::create_with_mode(path, 0o600)
+    }
+
     fn create_with_mode(path: &Path, mode: u32) -> Result<Self, DoctorError> {
         refuse_existing(path)?;
         let temporary = tempfile::Builder::new()

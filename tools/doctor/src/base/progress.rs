@@ -7,6 +7,8 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
@@ -16,6 +18,7 @@ use super::error::DoctorError;
 
 /// The status of a program that SIGINT has ended.
 const STATUS_INTERRUPTED: i32 = 130;
+const SIGNAL_POLL: Duration = Duration::from_millis(50);
 
 /// A flag that a termination signal sets.
 #[derive(Clone, Debug, Default)]
@@ -49,6 +52,18 @@ impl Interrupt {
             Err(DoctorError::Interrupted)
         } else {
             Ok(())
+        }
+    }
+
+    /// Sleeps, unless a signal arrives.
+    pub(crate) fn sleep(&self, time: Duration) -> Result<(), DoctorError> {
+        let began = Instant::now();
+        loop {
+            self.check()?;
+            match time.checked_sub(began.elapsed()) {
+                Some(left) if !left.is_zero() => thread::sleep(left.min(SIGNAL_POLL)),
+                _ => return Ok(()),
+            }
         }
     }
 }

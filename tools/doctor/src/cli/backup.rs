@@ -5,10 +5,13 @@ use std::time::Duration;
 
 use clap::Args;
 
+use super::keys::KeyFile;
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
 use crate::base::stdio::{note, print};
+use crate::inputs::backup::keys::{self, KEY_FILE_VARIABLE};
+use crate::inputs::backup::store::Access;
 use crate::ops::backup::{self, BackupOptions};
 
 const EXAMPLES: &str = "\
@@ -16,15 +19,19 @@ Uploads the base snapshots and committed log entries that the backup lacks, read
 deletes what --keep no longer needs. The node keeps running. Any node of the same cluster can
 continue a backup. `check`, `restore` and `history` take the same path or URL.
 
+With a key from `keygen`, a new backup is encrypted. With --follow, the node's metrics and status
+page show the backup, through the file backup-status in the data directory.
+
 S3 is configured by the environment:
   AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN  credentials
   AWS_REGION                         the bucket's region (default us-east-1)
   AWS_ENDPOINT_URL                   another S3 server, such as http://127.0.0.1:8333
   HOLDFAST_INSTANCE_CREDENTIALS=yes  use the role of the EC2 instance
+  HOLDFAST_S3_RETRY_TIME             how long a read outlasts an outage (default 15m)
 
 Examples:
   holdfast-doctor backup /var/lib/holdfast --to /mnt/backup/holdfast
-  holdfast-doctor backup /var/lib/holdfast --to s3://backups/ledger --follow --keep 30d";
+  holdfast-doctor backup /var/lib/holdfast --to s3://backups/ledger --follow --keep 30d --key-file backup.key";
 
 /// Arguments of `backup`.
 #[derive(Args, Debug)]
@@ -51,6 +58,14 @@ pub struct BackupArguments {
     /// The size at which a chunk of the log is complete; smaller ones are merged
     #[arg(long, value_name = "BYTES", default_value_t = 4 << 20, value_parser = clap::value_parser!(u64).range(1..=1 << 30))]
     chunk_bytes: u64,
+    #[command(flatten)]
+    key_file: KeyFile,
+    /// A further public key that can decrypt, such as a recovery key; repeatable
+    #[arg(long, value_name = "KEY")]
+    recipient: Vec<String>,
+    /// Stop encrypting to this public key, or to the one with this fingerprint; repeatable
+    #[arg(long, value_name = "KEY")]
+    drop_recipient: Vec<String>,
     /// The log archive, if the data directory does not name it
     #[arg(long, value_name = "DIRECTORY")]
     archive: Option<PathBuf>,
@@ -72,7 +87,22 @@ pub(crate) fn run(
     arguments: &BackupArguments,
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
+    let access = Access {
+        recipients: arguments.recipient.clone(),
+        outlasts_outages: !arguments.follow,
+        ..arguments.key_file.access(interrupt)
+    };
+    let names_recipients = !arguments.recipient.is_empty() || !arguments.drop_recipient.is_empty();
+    if names_recipients && access.key_file.is_none() {
+        return Err(DoctorError::Usage(format!(
+            "--recipient and --drop-recipient need --key-file or {KEY_FILE_VARIABLE}, because a run reads its uploads back"
+        )));
+    }
+    let dropped = arguments.drop_recipient.iter();
+    let dropped = dropped.map(|text| keys::parse_fingerprint("--drop-recipient", text));
     let options = BackupOptions {
+        access,
+        dropped_recipients: dropped.collect::<Result<_, _>>()?,
         source: arguments.input.clone(),
         archive: arguments.archive.clone(),
         to: arguments.to.clone(),

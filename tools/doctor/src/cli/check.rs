@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::Serialize;
 
+use super::keys::KeyFile;
 use super::next_step;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
@@ -13,6 +14,7 @@ use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, LostKeys, Report, Severity, shown_path};
 use crate::base::stdio::print;
 use crate::base::target::{Action, Target};
+use crate::inputs::backup::keys::KeyUsage;
 use crate::inputs::backup::reader::Backup;
 use crate::inputs::detect::{InputKind, RDB_NAME};
 use crate::inputs::open::Input;
@@ -38,6 +40,8 @@ pub struct CheckArguments {
     /// A snapshot from which a data directory or an archive can be replayed; repeatable
     #[arg(long, value_name = "FILE")]
     snapshot: Vec<PathBuf>,
+    #[command(flatten)]
+    key_file: KeyFile,
     /// Print the report as JSON
     #[arg(long)]
     pub json: bool,
@@ -55,6 +59,8 @@ struct Checked<'r> {
     may_lack_more: LostKeys,
     #[serde(skip_serializing_if = "Option::is_none")]
     restorable: Option<&'r Restorable>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    encryption_keys: &'r [KeyUsage],
 }
 
 pub(crate) fn run(
@@ -66,7 +72,7 @@ pub(crate) fn run(
     }
     if let Some(files) = shards::files_of(&arguments.input) {
         let (report, lost_keys) = shards::assess(&arguments.input, &files, interrupt)?;
-        print(&render(arguments, &report, lost_keys, None))?;
+        print(&render(arguments, &report, lost_keys, None, &[]))?;
         return Ok(report.outcome());
     }
     let input = Input::open(&arguments.input)?;
@@ -104,7 +110,13 @@ pub(crate) fn run(
     if kind == InputKind::AofDirectory {
         report.findings.extend(image_beside(path));
     }
-    print(&render(arguments, &report, lost_keys, restorable.as_ref()))?;
+    print(&render(
+        arguments,
+        &report,
+        lost_keys,
+        restorable.as_ref(),
+        &[],
+    ))?;
     let can_be_repaired = match kind {
         _ if kind.is_of_log() => has_repairable_damage(&report, kind, restorable.as_ref()),
         _ => kind != InputKind::DumpPayload && report.outcome() == Outcome::Damaged,
@@ -122,14 +134,16 @@ fn check_backup(arguments: &CheckArguments, interrupt: &Interrupt) -> Result<Out
         &arguments.input,
         arguments.archive.as_deref(),
         &arguments.snapshot,
+        &arguments.key_file.access(interrupt),
     )?;
-    let (report, ranges) = backup::check::check(&backup, interrupt)?;
+    let (report, ranges, usage) = backup::check::check(&backup, interrupt)?;
     let is_damaged = report.has(Severity::Damage);
     print(&render(
         arguments,
         &report,
         is_damaged.into(),
         Some(&ranges.into()),
+        &usage,
     ))?;
     if is_damaged && !arguments.json {
         print(ADVICE)?;
@@ -143,6 +157,7 @@ fn render(
     report: &Report,
     lost_keys: LostKeys,
     restorable: Option<&Restorable>,
+    encryption_keys: &[KeyUsage],
 ) -> String {
     let (verdict, explanation) = match report.outcome() {
         Outcome::Good => ("intact", ""),
@@ -158,13 +173,21 @@ fn render(
             report,
             may_lack_more: lost_keys,
             restorable,
+            encryption_keys,
         };
         return serde_json::to_string_pretty(&checked).expect("a report has no odd keys") + "\n";
     }
     let input = shown_path(&report.input);
     let findings = report.text_with(lost_keys);
     let ranges = restorable.map(Restorable::to_string).unwrap_or_default();
-    format!("{input} is {verdict}{explanation}\n{findings}{ranges}")
+    let key_line = |key: &KeyUsage| {
+        format!(
+            "objects that need the key {}: {}\n",
+            key.public_key, key.objects
+        )
+    };
+    let keys: String = encryption_keys.iter().map(key_line).collect();
+    format!("{input} is {verdict}{explanation}\n{findings}{keys}{ranges}")
 }
 
 /// Whether a log has damage that `repair` can help with. Damage in a data directory's history loses

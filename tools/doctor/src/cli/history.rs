@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::keys::KeyFile;
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
@@ -53,6 +54,8 @@ pub struct HistoryArguments {
     /// A log archive that the data directory does not name
     #[arg(long, value_name = "DIRECTORY")]
     archive: Option<PathBuf>,
+    #[command(flatten)]
+    key_file: KeyFile,
     /// Do not shorten long commands and values
     #[arg(long)]
     full: bool,
@@ -68,7 +71,8 @@ pub(crate) fn run(
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
     let mut query = query_of(arguments)?;
-    let timeline = timeline::open(&arguments.input, arguments.archive.as_deref(), &[])?;
+    let access = arguments.key_file.access(interrupt);
+    let timeline = timeline::open(&arguments.input, arguments.archive.as_deref(), &[], &access)?;
     let clock = WallClock::of(&*timeline, interrupt)?;
     query.window.since_ms = arguments.since.map(|since| clock.first_log_ms(since));
     query.window.until_ms = arguments.until.map(|until| clock.last_log_ms(until));

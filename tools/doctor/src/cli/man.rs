@@ -4,10 +4,10 @@ use std::fs;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 
-use clap::{Args, CommandFactory as _};
+use clap::Args;
 use clap_complete::Shell;
 
-use super::Cli;
+use super::command;
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
 use crate::base::output_file::{OutputFile, refuse_existing};
@@ -46,7 +46,7 @@ pub struct CompletionsArguments {
 pub(crate) fn man(arguments: &ManArguments) -> Result<Outcome, DoctorError> {
     let folder = &arguments.output;
     let made = tempfile::tempdir().map_err(DoctorError::io("write pages for", folder))?;
-    clap_mangen::generate_to(Cli::command(), made.path())
+    clap_mangen::generate_to(command(), made.path())
         .map_err(DoctorError::io("write pages for", folder))?;
     let pages = fs::read_dir(made.path())
         .and_then(|pages| {
@@ -74,7 +74,7 @@ pub(crate) fn man(arguments: &ManArguments) -> Result<Outcome, DoctorError> {
 
 pub(crate) fn completions(arguments: &CompletionsArguments) -> Result<Outcome, DoctorError> {
     let mut text = Vec::new();
-    clap_complete::generate(arguments.shell, &mut Cli::command(), NAME, &mut text);
+    clap_complete::generate(arguments.shell, &mut command(), NAME, &mut text);
     print(&String::from_utf8_lossy(&text))?;
     Ok(Outcome::Good)
 }

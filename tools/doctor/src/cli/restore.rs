@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use serde::Serialize;
 
+use super::keys::KeyFile;
 use crate::base::clock::{now_ms, utc_text};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
@@ -58,6 +59,8 @@ pub struct RestoreArguments {
     /// A snapshot to start from, in addition to those in the data directory; repeatable
     #[arg(long, value_name = "FILE")]
     pub snapshot: Vec<PathBuf>,
+    #[command(flatten)]
+    key_file: KeyFile,
     /// The index of the last log entry to replay
     #[arg(long, value_name = "INDEX", conflicts_with = "to_time")]
     pub to_index: Option<u64>,
@@ -132,6 +135,7 @@ pub(crate) fn run(
         &arguments.input,
         arguments.archive.as_deref(),
         &arguments.snapshot,
+        &arguments.key_file.access(interrupt),
     )?;
     let log_time = |wall_ms| wall_clock::log_time(&*timeline, wall_ms, interrupt);
     let until = match (arguments.to_index, arguments.to_time) {
@@ -270,7 +274,10 @@ impl<'r> Run<'r> {
         let arguments = self.arguments;
         let named = Named::new(
             &arguments.input,
-            arguments.archive.as_deref(),
+            &[
+                ("--archive", arguments.archive.as_deref()),
+                ("--key-file", arguments.key_file.given()),
+            ],
             arguments.keys_file.as_deref(),
         )?;
         let (mut state, selection) = self.rebuild_for(endpoint)?;

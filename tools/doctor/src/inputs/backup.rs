@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `store` | named objects in a directory or a bucket |
 //! | `manifest`, `chunk`, `base_object` | the kinds of object |
+//! | `keys` | the keys of an encrypted backup |
 //! | `trailer` | the checksum that ends a chunk or a base |
 //! | `catalog` | lists a backup, and finds what it can restore and what it lacks |
 //! | `reader` | a backup as a `Timeline` |
@@ -15,6 +16,7 @@ pub(crate) mod catalog;
 pub(crate) mod check;
 pub(crate) mod chunk;
 pub(crate) mod error;
+pub(crate) mod keys;
 pub(crate) mod manifest;
 pub(crate) mod reader;
 pub(crate) mod store;

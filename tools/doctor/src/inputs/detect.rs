@@ -36,6 +36,8 @@ const PACKED_MAGICS: [&[u8]; 5] = [
 ];
 /// The magic bytes of a Holdfast log segment.
 const SEGMENT_MAGIC: &[u8] = b"HFWAL\0\0";
+/// The beginning of a file in the age format.
+const AGE_MAGIC: &[u8] = b"age-encryption.org/";
 /// The length of the hexadecimal log id that names an archive directory.
 const LOG_ID_DIGITS: usize = 32;
 /// The lowest RDB opcode of a non-key record.
@@ -187,6 +189,12 @@ fn recognise_any_version(path: &Path) -> Result<InputKind, DoctorError> {
         .take(BEGINNING_BYTES as u64)
         .read_to_end(&mut beginning)
         .map_err(DoctorError::io("read", path))?;
+    if beginning.starts_with(AGE_MAGIC) {
+        return Err(DoctorError::Unsupported {
+            path: path.to_path_buf(),
+            what: "this file is encrypted; give the whole backup with --key-file, or decrypt a base with `age -d -i KEY_FILE FILE | zstd -d > base.rdb`".to_owned(),
+        });
+    }
     if let Some(kind) = by_beginning(&beginning) {
         return Ok(kind);
     }

@@ -27,6 +27,7 @@ use tempfile::TempPath;
 
 use super::backup::is_backup;
 use super::backup::reader::Backup;
+use super::backup::store::Access;
 use super::log::Origin;
 use super::log::snapshot_position::{SnapshotPosition, position_in};
 use crate::base::error::DoctorError;
@@ -34,14 +35,17 @@ use crate::base::progress::Interrupt;
 use crate::base::report::Finding;
 
 /// Opens a data directory, an archive or a backup. `archive` and `snapshots` add to what it finds
-/// by itself.
+/// by itself. `access` applies only to a backup.
 pub(crate) fn open(
     location: &Path,
     archive: Option<&Path>,
     snapshots: &[PathBuf],
+    access: &Access,
 ) -> Result<Box<dyn Timeline>, DoctorError> {
     if is_backup(location) {
-        return Ok(Box::new(Backup::open_alone(location, archive, snapshots)?));
+        return Ok(Box::new(Backup::open_alone(
+            location, archive, snapshots, access,
+        )?));
     }
     Ok(Box::new(Origin::open(location, archive, snapshots)?))
 }

@@ -7,21 +7,24 @@
 //! |---|---|
 //! | `destination` | the backup as a session knows it, and the order of writes to it |
 //! | `agreement` | refuses another cluster's log, or a diverged one |
+//! | `recipients` | refuses keys that do not fit the backup |
 //! | `copier` | uploads new entries, and the base after a gap |
 //! | `plan`, `upkeep` | choose and run further bases, merges and retention |
 //! | `report` | what a run has done |
+//! | `status` | tells the node how the run is doing |
 
 mod agreement;
 mod copier;
 mod destination;
 mod plan;
+mod recipients;
 mod report;
+mod status;
 mod upkeep;
 
 use std::cell::Cell;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use self::agreement::Agreement;
@@ -29,17 +32,19 @@ use self::copier::{Copier, Goal};
 use self::destination::Destination;
 pub(crate) use self::report::BackupReport;
 use self::upkeep::Upkeep;
+use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::inputs::backup::error::BackupError;
-use crate::inputs::backup::store::{self, Store};
+use crate::inputs::backup::store::{self, Access, Store};
 use crate::inputs::timeline::wall_clock::WallClock;
 use crate::inputs::timeline::{self, Timeline};
 
 /// A single run gives up after this many sessions that a concurrent run has disturbed.
 const RACES_MAX: u32 = 30;
-/// A run that follows and loses this often in a row tries only once per interval.
-const RACES_BEFORE_STANDBY: u32 = 3;
+/// A run that stands by takes over when the other is late by this many intervals, or by this time.
+const TAKEOVER_INTERVALS: u32 = 4;
+const TAKEOVER_TIME_MAX: Duration = Duration::from_secs(4);
 const RACE_PAUSE: Duration = Duration::from_millis(20);
 /// The pause after a failure doubles from the interval up to this.
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
@@ -47,7 +52,6 @@ const BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// because a cursor does not notice that its directory was replaced.
 const IDLE_ROUNDS_MAX: u32 = 10;
 const IDLE_TIME_MAX: Duration = Duration::from_secs(10);
-const SIGNAL_POLL: Duration = Duration::from_millis(50);
 
 /// What to copy, and how.
 #[derive(Clone, Debug)]
@@ -55,6 +59,9 @@ pub(crate) struct BackupOptions {
     pub(crate) source: PathBuf,
     pub(crate) archive: Option<PathBuf>,
     pub(crate) to: PathBuf,
+    pub(crate) access: Access,
+    /// The fingerprints of recipients that new objects may lack.
+    pub(crate) dropped_recipients: Vec<String>,
     /// The time between uploads; `None` for a single run.
     pub(crate) follow: Option<Duration>,
     /// `None` for the retention that the backup has.
@@ -65,7 +72,7 @@ pub(crate) struct BackupOptions {
 
 impl BackupOptions {
     fn open_source(&self) -> Result<Box<dyn Timeline>, DoctorError> {
-        timeline::open(&self.source, self.archive.as_deref(), &[])
+        timeline::open(&self.source, self.archive.as_deref(), &[], &self.access)
     }
 
     /// Later on, a source that is not recognized may be a node that is rejoining its cluster.
@@ -82,7 +89,7 @@ pub(crate) fn backup(
     options: &BackupOptions,
     interrupt: &Interrupt,
 ) -> Result<BackupReport, DoctorError> {
-    let store = store::open(&options.to)?;
+    let store = store::open(&options.to, &options.access)?;
     // A mistyped source is an error at once, also with `follow`.
     options.open_source()?;
     if options.to.join("identity").exists() && options.to.join("wal").exists() {
@@ -99,6 +106,7 @@ pub(crate) fn backup(
         report: BackupReport::new(options),
         failures: 0,
         races: 0,
+        is_standing_by: false,
         goal: None,
         has_root: &has_root,
     };
@@ -112,7 +120,10 @@ pub(crate) fn backup(
             path: options.to.clone(),
             what: "interrupted; the backup is valid, and the next run completes it".to_owned(),
         }),
-        Err(error) => Err(error.into()),
+        Err(error) => {
+            run.report.publish_error(&error.to_string());
+            Err(error.into())
+        }
     }
 }
 
@@ -125,17 +136,19 @@ struct Run<'o> {
     failures: u32,
     /// Sessions in a row that a concurrent run has disturbed.
     races: u32,
+    /// Whether another run seems to keep the backup up to date.
+    is_standing_by: bool,
     /// Of a single run. It stays over all attempts, so a faster concurrent run only helps.
     goal: Option<Goal>,
     /// Whether any session has seen the backup's root object.
     has_root: &'o Cell<bool>,
 }
 
-impl Run<'_> {
+impl<'o> Run<'o> {
     fn once(&mut self, interrupt: &Interrupt) -> Result<(), BackupError> {
         for races in 0..RACES_MAX {
             match self.complete_session(interrupt) {
-                Err(error) if error.is_race() => pause(RACE_PAUSE * races, interrupt)?,
+                Err(error) if error.is_race() => interrupt.sleep(RACE_PAUSE * races)?,
                 result => return result,
             }
         }
@@ -148,16 +161,16 @@ impl Run<'_> {
             let wait = match error {
                 BackupError::Doctor(DoctorError::Interrupted) => break,
                 BackupError::Refused { .. }
+                | BackupError::WrongKey { .. }
                 | BackupError::Doctor(DoctorError::Unsupported { .. }) => return Err(error),
-                _ if error.is_race() => {
-                    self.races = self.races.saturating_add(1);
-                    if self.races == RACES_BEFORE_STANDBY {
-                        self.report.note_failure(&format!("{error}; standing by"));
-                    }
-                    match self.races < RACES_BEFORE_STANDBY {
-                        true => RACE_PAUSE,
-                        false => interval,
-                    }
+                BackupError::Conflict { .. } => {
+                    self.is_standing_by = true;
+                    self.report.note_pause(&format!("{error}; standing by"));
+                    RACE_PAUSE
+                }
+                BackupError::Missing { .. } if self.races < RACES_MAX => {
+                    self.races += 1;
+                    RACE_PAUSE * self.races
                 }
                 _ => {
                     let backoff = interval.saturating_mul(1 << self.failures.min(16));
@@ -165,11 +178,11 @@ impl Run<'_> {
                     self.failures += 1;
                     let text = humantime::format_duration(backoff);
                     self.report
-                        .note_failure(&format!("{error}; retrying in {text}"));
+                        .note_error(&format!("{error}; retrying in {text}"));
                     backoff
                 }
             };
-            drop(pause(wait, interrupt));
+            drop(interrupt.sleep(wait));
         }
         self.report.log("stopping after a last upload");
         self.upkeep.stop();
@@ -180,13 +193,7 @@ impl Run<'_> {
     /// Copies everything that the source has now, and finishes the upkeep.
     fn complete_session(&mut self, interrupt: &Interrupt) -> Result<(), BackupError> {
         let source = self.options.reopen_source()?;
-        let mut destination = Destination::open(
-            &self.store,
-            self.has_root,
-            self.options,
-            &*source,
-            interrupt,
-        )?;
+        let mut destination = self.open_destination(&*source, interrupt)?;
         let goal = self
             .goal
             .map_or_else(|| Goal::all(&*source, interrupt), Ok)?;
@@ -228,14 +235,11 @@ impl Run<'_> {
         interval: Duration,
         interrupt: &Interrupt,
     ) -> Result<std::convert::Infallible, BackupError> {
+        while self.is_standing_by {
+            self.is_standing_by = self.is_kept_current(interval, interrupt)?;
+        }
         let source = self.options.reopen_source()?;
-        let mut destination = Destination::open(
-            &self.store,
-            self.has_root,
-            self.options,
-            &*source,
-            interrupt,
-        )?;
+        let mut destination = self.open_destination(&*source, interrupt)?;
         drop(source);
         let (mut rounds_behind, mut bases_cleared) = (0, None);
         loop {
@@ -246,6 +250,8 @@ impl Run<'_> {
                 rounds_behind = 0;
                 let round = (&*source, interval);
                 self.copy_until_idle(round, &mut destination, &mut bases_cleared, interrupt)?;
+                // Otherwise an idle run would not notice that the backup is gone or unreachable.
+                destination.check_manifest()?;
                 continue;
             }
             // Between two runs that follow, each is often behind for a moment.
@@ -253,8 +259,33 @@ impl Run<'_> {
             if rounds_behind == u64::from(IDLE_ROUNDS_MAX) {
                 self.report.note_behind();
             }
-            pause(interval, interrupt)?;
+            interrupt.sleep(interval)?;
         }
+    }
+
+    /// Waits to see whether another run uploads what the source has now.
+    fn is_kept_current(
+        &mut self,
+        interval: Duration,
+        interrupt: &Interrupt,
+    ) -> Result<bool, BackupError> {
+        let began_ms = now_ms();
+        let wanted = self.options.reopen_source()?.horizon(interrupt)?;
+        let grace = TAKEOVER_TIME_MAX.min(interval.saturating_mul(TAKEOVER_INTERVALS));
+        interrupt.sleep(interval.saturating_add(grace))?;
+        let source = self.options.reopen_source()?;
+        let mut destination = self.open_destination(&*source, interrupt)?;
+        agreement::compare(&*source, &mut destination, interrupt)?;
+        self.report.note_source(&*source);
+        let catalog = destination.catalog();
+        let reached = catalog.ranges().last().map(|range| range.latest.index);
+        if reached < Some(wanted) {
+            self.report.note_pause("no other run keeps up; taking over");
+            return Ok(false);
+        }
+        (self.failures, self.races) = (0, 0);
+        self.report.note_current(catalog, began_ms);
+        Ok(true)
     }
 
     /// `bases_cleared` is the count of uploaded bases when leftovers were last cleared.
@@ -270,13 +301,16 @@ impl Run<'_> {
         while idle_rounds < IDLE_ROUNDS_MAX && interval.saturating_mul(idle_rounds) < IDLE_TIME_MAX
         {
             let (began, chunks) = (Instant::now(), self.report.chunks_uploaded);
+            let began_ms = now_ms();
             copier.copy(destination, Goal::READY, &mut self.report, interrupt)?;
             let context = (source, self.options);
             self.upkeep.step(context, destination, &mut self.report)?;
             if self.report.chunks_uploaded == chunks {
                 idle_rounds += 1;
                 // Under steady writes the next upload does this.
-                destination.write_manifest()?;
+                if destination.is_manifest_due() {
+                    destination.write_manifest()?;
+                }
             } else {
                 idle_rounds = 0;
             }
@@ -285,21 +319,19 @@ impl Run<'_> {
                 self.report.leftovers_removed += destination.clear_leftovers()?;
             }
             (self.failures, self.races) = (0, 0);
-            self.report.note_current(destination.catalog());
-            pause(interval.saturating_sub(began.elapsed()), interrupt)?;
+            if !copier.is_blocked() {
+                self.report.note_current(destination.catalog(), began_ms);
+            }
+            interrupt.sleep(interval.saturating_sub(began.elapsed()))?;
         }
         Ok(())
     }
-}
 
-/// Sleeps, unless a signal arrives.
-fn pause(time: Duration, interrupt: &Interrupt) -> Result<(), DoctorError> {
-    let began = Instant::now();
-    loop {
-        interrupt.check()?;
-        match time.checked_sub(began.elapsed()) {
-            Some(left) if !left.is_zero() => thread::sleep(left.min(SIGNAL_POLL)),
-            _ => return Ok(()),
-        }
+    fn open_destination(
+        &self,
+        source: &dyn Timeline,
+        interrupt: &Interrupt,
+    ) -> Result<Destination<'o>, BackupError> {
+        Destination::open(&self.store, self.has_root, self.options, source, interrupt)
     }
 }

@@ -390,7 +390,7 @@ fn a_newer_format_is_reported_as_newer() {
     let scene = Scene::new();
     scene.node("node", 5);
     scene.backup("node", &[]);
-    fs::write(scene.path("backup/holdfast-backup"), "holdfast-backup 2\n").expect("written");
+    fs::write(scene.path("backup/holdfast-backup"), "holdfast-backup 3\n").expect("written");
     let backup = ["backup", "node/data", "--to", "backup", "--follow"];
     for arguments in [
         &["check", "backup"][..],
@@ -409,6 +409,28 @@ fn a_backup_of_format_1_restores() {
     let scene = Scene::new();
     scene.run(&["check", &path("backup")], 0);
     let restored = scene.json(&["restore", &path("backup"), "--output", "out.rdb"], 0);
+    assert!(restored["snapshot"].is_object() && restored["batches"].as_u64() > Some(0));
+    scene.run(&["diff", "out.rdb", &path("expected.rdb")], 0);
+}
+
+#[test]
+fn a_backup_of_format_2_restores_only_with_its_key() {
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/backup-2");
+    let path = |name| fixture.join(name).to_string_lossy().into_owned();
+    let (scene, backup, key) = (Scene::new(), path("backup"), path("test.key"));
+    assert!(scene.run(&["check", &backup], 4).contains("is encrypted"));
+    scene.run(&["check", &backup, "--key-file", &key], 0);
+    let restored = scene.json(
+        &[
+            "restore",
+            &backup,
+            "--key-file",
+            &key,
+            "--output",
+            "out.rdb",
+        ],
+        0,
+    );
     assert!(restored["snapshot"].is_object() && restored["batches"].as_u64() > Some(0));
     scene.run(&["diff", "out.rdb", &path("expected.rdb")], 0);
 }

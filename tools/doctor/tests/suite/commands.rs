@@ -262,6 +262,7 @@ fn help_has_examples_and_explains_the_json_byte_encoding() {
         "memory",
         "man",
         "completions",
+        "keygen",
         "repair",
         "restore",
     ] {

@@ -20,7 +20,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         &["holdfast-resp", "holdfast-formats", "holdfast-search"],
     ),
     ("holdfast-lua", &["holdfast-resp", "holdfast-engine"]),
-    ("holdfast-http", &["holdfast-net"]),
+    ("holdfast-http", &["holdfast-files", "holdfast-net"]),
     ("holdfast-config", BELOW_THE_CONFIG),
     ("holdfast", SERVER),
     ("holdfast-doctor", BELOW_THE_SERVER),

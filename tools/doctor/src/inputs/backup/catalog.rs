@@ -49,16 +49,18 @@ impl fmt::Display for Lack {
 
 impl Catalog {
     /// Lists a backup. A listing is not atomic, and can miss both a merged chunk and its parts, so
-    /// something counts as lacking only if two listings agree on it.
+    /// a gap or a lack counts only if two listings agree on it.
     pub(crate) fn load(store: &dyn Store) -> Result<Self, BackupError> {
-        let mut before = Vec::new();
+        let mut before = (Vec::new(), Vec::new());
         for _ in 0..LISTINGS_MAX {
             let catalog = Self::list(store)?;
-            let lacks = catalog.lacks();
-            if lacks.is_empty() || lacks == before {
+            // The manifest does not name the newest entries yet.
+            let gaps: Vec<u64> = catalog.runs().iter().skip(1).map(|run| run.0).collect();
+            let flaws = (catalog.lacks(), gaps);
+            if (flaws.0.is_empty() && flaws.1.is_empty()) || flaws == before {
                 return Ok(catalog);
             }
-            before = lacks;
+            before = flaws;
         }
         let path = store.location().to_path_buf();
         Err(BackupError::Conflict { path })
@@ -87,6 +89,11 @@ impl Catalog {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.bases.is_empty() && self.chunks.is_empty()
+    }
+
+    /// The chunk that reaches furthest.
+    pub(crate) fn newest_chunk(&self) -> Option<Chunk> {
+        self.chunks.keys().copied().max_by_key(|chunk| chunk.last)
     }
 
     /// The first and last index of each unbroken run of entries.

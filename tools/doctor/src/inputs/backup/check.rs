@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use super::base_object;
 use super::catalog::Catalog;
 use super::error::BackupError;
+use super::keys::{KeyUsage, Keys};
 use super::manifest::{MANIFEST_NAME, ROOT_NAME};
 use super::reader::Backup;
 use crate::base::error::DoctorError;
@@ -24,20 +25,24 @@ const MISSING: &str = "that the object is missing";
 /// The damage of each object that was read, by name; `None` if it is intact.
 type Verdicts = HashMap<String, Option<String>>;
 
-/// Returns the findings, and the ranges that can be restored.
+/// Returns the findings, the ranges that can be restored, and the keys that the objects need.
 pub(crate) fn check(
     backup: &Backup,
     interrupt: &Interrupt,
-) -> Result<(Report, Vec<Range>), DoctorError> {
+) -> Result<(Report, Vec<Range>, Vec<KeyUsage>), DoctorError> {
+    let take_usage = || backup.store.keys().map(Keys::take_usage);
+    // Only the reads of `verify_all` count: it opens each object once.
+    take_usage();
     let mut verdicts = Verdicts::new();
     for _ in 0..PASSES_MAX {
         let catalog = Catalog::load(&*backup.store)?;
         if verify_all(backup, &catalog, &mut verdicts, interrupt)? {
+            let usage = take_usage().unwrap_or_default();
             let (report, mut ranges) = report(backup, catalog, &verdicts);
             for range in &mut ranges {
                 range.convert_to_wall_time(WallClock::of(backup, interrupt)?);
             }
-            return Ok((report, ranges));
+            return Ok((report, ranges, usage));
         }
     }
     let path = backup.store.location().to_path_buf();

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use crate::base::error::DoctorError;
 use crate::base::report::shown_path;
 
+const WRONG_KEY: &str = "no given key opens this object; add the key that it was encrypted to, or a recovery key, to the key file";
+
 /// Why an operation on a backup failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BackupError {
@@ -15,10 +17,13 @@ pub(crate) enum BackupError {
     /// An object is truncated or corrupt.
     #[error("{} is damaged: {what}", shown_path(path))]
     Damaged { path: PathBuf, what: String },
+    /// An object is encrypted to other keys. It must never be treated as damaged.
+    #[error("{}: {WRONG_KEY}", shown_path(path))]
+    WrongKey { path: PathBuf },
     /// A concurrent run replaced an object.
     #[error("{} was changed by another run", shown_path(path))]
     Conflict { path: PathBuf },
-    /// The destination must not take this log. Trying again does not help.
+    /// The backup does not accept this log, these keys or these credentials. Trying again does not help.
     #[error("{}: {what}", shown_path(path))]
     Refused { path: PathBuf, what: String },
     /// Any other failure, such as an outage of the store.
@@ -68,6 +73,7 @@ impl From<BackupError> for DoctorError {
             BackupError::Missing { path } => (path, "the object is missing".to_owned()),
             BackupError::Damaged { path, what } => (path, format!("the object is damaged: {what}")),
             BackupError::Conflict { path } => (path, "another run keeps changing it".to_owned()),
+            BackupError::WrongKey { path } => (path, WRONG_KEY.to_owned()),
             BackupError::Refused { path, what } => (path, what),
         };
         Self::NothingDone { path, what }

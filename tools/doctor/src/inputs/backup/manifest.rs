@@ -4,26 +4,76 @@
 //! the backup should hold, so that a missing object is noticed. Runs replace it by compare-and-swap,
 //! which is how they notice each other. A restore needs neither.
 
+use std::collections::BTreeSet;
+
 use holdfast_engine::level::NewerFormat;
 use holdfast_wal::Entry;
 use holdfast_wal::archive::Base;
 use serde::{Deserialize, Serialize};
 
+use super::base_object;
+use super::chunk::{self, Chunk};
 use super::error::BackupError;
-use super::store::Store;
+use super::keys::KEY_FILE_VARIABLE;
+use super::store::{ENCRYPTED_SUFFIX, Store};
 use crate::base::error::DoctorError;
 
 pub(crate) const ROOT_NAME: &str = "holdfast-backup";
 pub(crate) const MANIFEST_NAME: &str = "holdfast-manifest";
-const VERSION: u32 = 1;
+const VERSION_PLAIN: u32 = 1;
+const VERSION_ENCRYPTED: u32 = 2;
 
-/// The root object for the log of a cluster or a single node.
-pub(crate) fn root_text(log_id: &str) -> String {
-    sealed(&format!("{ROOT_NAME} {VERSION}\nlog-id {log_id}\n"))
+struct Root {
+    log_id: String,
+    is_encrypted: bool,
 }
 
-/// Reads the log id from the root object. `None` if there is no such object.
+/// The root object for the log of a cluster or a single node.
+pub(crate) fn root_text(store: &dyn Store, log_id: &str) -> String {
+    sealed(&match store.keys() {
+        None => format!("{ROOT_NAME} {VERSION_PLAIN}\nlog-id {log_id}\n"),
+        Some(_) => format!("{ROOT_NAME} {VERSION_ENCRYPTED}\nlog-id {log_id}\nencryption age\n"),
+    })
+}
+
+/// Reads the log id from the root object. `None` if there is no such object. Refuses an encrypted
+/// backup if the store has no keys, and a plain one if it has.
 pub(crate) fn read_root(store: &dyn Store) -> Result<Option<String>, BackupError> {
+    let root = fetch_root(store);
+    let is_encrypted = match &root {
+        Ok(Some(root)) => Some(root.is_encrypted),
+        Ok(None) | Err(BackupError::Damaged { .. }) => has_encrypted_objects(store)?,
+        Err(_) => None,
+    };
+    let what = match (is_encrypted, store.keys()) {
+        (Some(true), None) => {
+            format!("this backup is encrypted; give its key with --key-file or {KEY_FILE_VARIABLE}")
+        }
+        (Some(false), Some(_)) => format!(
+            "this backup is not encrypted; leave out --key-file and {KEY_FILE_VARIABLE}, or begin an encrypted backup in a new directory or prefix"
+        ),
+        _ => return Ok(root?.map(|root| root.log_id)),
+    };
+    let path = store.location().to_path_buf();
+    Err(BackupError::Refused { path, what })
+}
+
+/// Whether any base or chunk is encrypted. `None` if there are none at all.
+fn has_encrypted_objects(store: &dyn Store) -> Result<Option<bool>, BackupError> {
+    let mut found = None;
+    for folder in [base_object::FOLDER, chunk::FOLDER] {
+        for object in store.list_as_stored(folder)? {
+            let stem = object.name.strip_suffix(ENCRYPTED_SUFFIX);
+            let name = format!("{folder}/{}", stem.unwrap_or(&object.name));
+            if base_object::of_name(&name).is_some() || Chunk::of_name(&name).is_some() {
+                found = found.max(Some(stem.is_some()));
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn fetch_root(store: &dyn Store) -> Result<Option<Root>, BackupError> {
     let Some((bytes, _)) = store.get(ROOT_NAME)? else {
         return Ok(None);
     };
@@ -33,7 +83,7 @@ pub(crate) fn read_root(store: &dyn Store) -> Result<Option<String>, BackupError
         text.lines().find_map(value)
     };
     let version = field(&text, ROOT_NAME).and_then(|version| version.parse().ok());
-    if let Some(version) = version.filter(|version| *version > VERSION) {
+    if let Some(version) = version.filter(|version| *version > VERSION_ENCRYPTED) {
         return Err(BackupError::Doctor(DoctorError::Unsupported {
             path: store.location().to_path_buf(),
             what: NewerFormat::new("backup format version", version).to_string(),
@@ -43,15 +93,19 @@ pub(crate) fn read_root(store: &dyn Store) -> Result<Option<String>, BackupError
     let log_id = log_id.ok_or_else(|| BackupError::Damaged {
         path: store.path_of(ROOT_NAME),
         what: "its checksum does not match".to_owned(),
-    });
-    log_id.map(Some)
+    })?;
+    let is_encrypted = field(&text, "encryption").is_some();
+    Ok(Some(Root {
+        log_id,
+        is_encrypted,
+    }))
 }
 
 /// What a backup should hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Manifest {
-    /// The newest position that any run has begun to upload. Only a log that agrees with it may
-    /// continue the backup.
+    /// The newest position that any run has announced. Only a log that agrees with it, and with any
+    /// newer chunk, may continue the backup.
     pub(crate) tip: Option<Tip>,
     /// States before this index have expired under the retention policy. It never decreases.
     pub(crate) floor: u64,
@@ -61,6 +115,9 @@ pub(crate) struct Manifest {
     /// The log ids of data directories that were refused as diverged.
     #[serde(default)]
     pub(crate) diverged: Vec<String>,
+    /// The fingerprints of the public keys that new objects must be encrypted to.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) keys: BTreeSet<String>,
     /// The index and log time of each base, in order.
     bases: Vec<(u64, i64)>,
     /// The first and last index of each unbroken run of entries, in order.

@@ -16,7 +16,7 @@ use super::catalog::{Catalog, Lack};
 use super::chunk::{Chunk, ChunkReader};
 use super::error::BackupError;
 use super::manifest::{self, ROOT_NAME};
-use super::store::{self, Store};
+use super::store::{self, Access, Store};
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::inputs::log::snapshot_position::SnapshotPosition;
@@ -41,8 +41,9 @@ impl Backup {
         location: &Path,
         archive: Option<&Path>,
         snapshots: &[PathBuf],
+        access: &Access,
     ) -> Result<Self, DoctorError> {
-        let backup = Self::open(location)?;
+        let backup = Self::open(location, access)?;
         if archive.is_some() || !snapshots.is_empty() {
             return Err(DoctorError::WrongOption {
                 option: "--archive or --snapshot",
@@ -53,8 +54,8 @@ impl Backup {
         Ok(backup)
     }
 
-    fn open(location: &Path) -> Result<Self, DoctorError> {
-        let store = store::open(location)?;
+    fn open(location: &Path, access: &Access) -> Result<Self, DoctorError> {
+        let store = store::open(location, access)?;
         let root = match manifest::read_root(&*store) {
             Ok(log_id) => log_id.ok_or_else(|| BackupError::Missing {
                 path: store.path_of(ROOT_NAME),

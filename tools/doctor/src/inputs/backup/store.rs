@@ -2,8 +2,10 @@
 //!
 //! An object appears under its name only when it is complete and durable.
 
+mod encrypted;
 mod local;
 mod s3;
+mod s3_retry;
 mod s3_settings;
 
 use std::io::Read;
@@ -11,9 +13,25 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::error::BackupError;
+use super::keys::Keys;
 use crate::base::error::DoctorError;
+use crate::base::progress::Interrupt;
 
 const S3_SCHEME: &str = "s3://";
+pub(super) const ENCRYPTED_SUFFIX: &str = ".age";
+
+/// How to open a store.
+#[derive(Clone, Debug)]
+pub(crate) struct Access {
+    /// `None` for a backup that is not encrypted.
+    pub(crate) key_file: Option<PathBuf>,
+    /// Further public keys for new objects.
+    pub(crate) recipients: Vec<String>,
+    /// Whether reads from S3 wait for an outage to end. Otherwise the caller retries.
+    pub(crate) outlasts_outages: bool,
+    /// Ends such a wait.
+    pub(crate) interrupt: Interrupt,
+}
 
 /// An object in a listing.
 pub(crate) struct Listed {
@@ -34,7 +52,17 @@ pub(crate) trait Store: Send + Sync {
     /// The objects directly in a folder, in any order.
     fn list(&self, folder: &str) -> Result<Vec<Listed>, BackupError>;
 
-    /// Streams an object. The reader's errors wrap a `BackupError`.
+    /// Like `list`, with both encrypted and plain objects, under their real names.
+    fn list_as_stored(&self, folder: &str) -> Result<Vec<Listed>, BackupError> {
+        self.list(folder)
+    }
+
+    /// The keys, if it encrypts.
+    fn keys(&self) -> Option<&Keys> {
+        None
+    }
+
+    /// Streams an object. The reader's errors are for `BackupError::of_stream`.
     fn open(&self, name: &str) -> Result<Box<dyn Read + '_>, BackupError>;
 
     /// Writes or replaces an object of about `bytes` bytes, in bounded memory. If `content` fails,
@@ -68,15 +96,26 @@ pub(crate) fn is_s3(location: &Path) -> bool {
 }
 
 /// Opens a directory or an S3 URL without touching it.
-pub(crate) fn open(location: &Path) -> Result<Arc<dyn Store>, DoctorError> {
+pub(crate) fn open(location: &Path, access: &Access) -> Result<Arc<dyn Store>, DoctorError> {
+    let inner = open_plain(location, access)?;
+    let Some(key_file) = &access.key_file else {
+        return Ok(inner.into());
+    };
+    let keys = Keys::load(key_file, &access.recipients)?;
+    Ok(Arc::new(encrypted::EncryptedStore { inner, keys }))
+}
+
+fn open_plain(location: &Path, access: &Access) -> Result<Box<dyn Store>, DoctorError> {
     let text = location.to_string_lossy();
     match text.split_once("://") {
-        Some((_, rest)) if is_s3(location) => Ok(Arc::new(s3::S3Store::new(location, rest)?)),
+        Some((_, rest)) if is_s3(location) => {
+            Ok(Box::new(s3::S3Store::new(location, rest, access)?))
+        }
         // The rest of such a URL may hold a password.
         Some((scheme, _)) if !scheme.contains('/') => Err(DoctorError::Unsupported {
             path: format!("{scheme}://").into(),
             what: "a backup is in a directory or at s3://bucket/prefix".to_owned(),
         }),
-        _ => Ok(Arc::new(local::LocalStore::new(location))),
+        _ => Ok(Box::new(local::LocalStore::new(location))),
     }
 }

@@ -58,6 +58,8 @@ pub(super) struct Copier<'s> {
     gap_until: Option<u64>,
     /// At the entry after `at`.
     cursor: Option<Box<dyn Entries + 's>>,
+    /// Damage in the source has stopped the walk at this index.
+    damaged_at: Option<u64>,
 }
 
 impl<'s> Copier<'s> {
@@ -81,6 +83,7 @@ impl<'s> Copier<'s> {
             at: start.saturating_sub(1),
             gap_until: (start > 0).then_some(start),
             cursor: None,
+            damaged_at: None,
         })
     }
 
@@ -111,6 +114,11 @@ impl<'s> Copier<'s> {
                 Stop::End => return Ok(()),
             };
         }
+    }
+
+    /// Whether damage keeps it from reaching the end of the source.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.damaged_at == Some(self.at)
     }
 
     fn move_to(&mut self, index: u64) {
@@ -151,6 +159,7 @@ impl<'s> Copier<'s> {
                 }
                 Next::Damaged(what) => {
                     report.note_damage(&what);
+                    self.damaged_at = Some(last.as_ref().map_or(self.at, |entry| entry.index));
                     break Stop::End;
                 }
                 Next::End => break Stop::End,

@@ -6,15 +6,18 @@
 //!    that compare-and-swap, and the others must first compare their log with the new tip.
 //! 2. The object is uploaded and read back.
 //! 3. A later manifest names it. Retention drops an object from the manifest before deleting it.
+//!
+//! A versioned bucket keeps every manifest. So for a while after it has won step 1, a run that follows
+//! only checks that the manifest is still its own. Other runs find its newer chunks in the listing.
 
 use std::cell::Cell;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use holdfast_wal::archive::Base;
 
-use super::{BackupOptions, agreement};
+use super::{BackupOptions, agreement, recipients};
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::inputs::backup::base_object;
@@ -26,6 +29,9 @@ use crate::inputs::backup::store::Store;
 use crate::inputs::timeline::{BaseFile, Timeline};
 
 const KEEP_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
+/// A run that follows writes the manifest once in this many intervals, or in this time if it is shorter.
+const MANIFEST_INTERVALS: u32 = 60;
+const MANIFEST_PERIOD_MAX: Duration = Duration::from_secs(60);
 
 pub(super) struct Destination<'o> {
     pub(super) store: Arc<dyn Store>,
@@ -36,6 +42,8 @@ pub(super) struct Destination<'o> {
     catalog: Catalog,
     /// The manifest to write next.
     manifest: Manifest,
+    /// When this session last wrote the manifest.
+    written_at: Option<Instant>,
 }
 
 impl<'o> Destination<'o> {
@@ -57,8 +65,11 @@ impl<'o> Destination<'o> {
                 what: "the backup has disappeared, as if its volume were unmounted; start the command again to begin a new one".to_owned(),
             }));
         }
-        has_root.set(root.is_some());
         let catalog = Catalog::load(&**store)?;
+        if store.keys().is_some() && !has_root.get() {
+            recipients::check_identities(&**store, &catalog)?;
+        }
+        has_root.set(root.is_some());
         let mut destination = Self {
             store: Arc::clone(store),
             log_id: source.data_set_id(),
@@ -66,6 +77,7 @@ impl<'o> Destination<'o> {
             has_root,
             manifest: catalog.manifest.clone().unwrap_or_default(),
             catalog,
+            written_at: None,
         };
         match root {
             Some(log_id) if log_id != destination.log_id => {
@@ -89,14 +101,16 @@ impl<'o> Destination<'o> {
             let keep_ms = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
             destination.manifest.keep_ms = Some(keep_ms);
         }
+        let keys = &mut destination.manifest.keys;
+        *keys = recipients::update(&**store, keys, &options.dropped_recipients)?;
         destination.expect_listed();
         destination.recover_tip()?;
         Ok(destination)
     }
 
-    /// Takes the tip from the newest chunk, if the manifest was lost.
+    /// Takes the tip from the newest chunk, if the manifest is older or was lost.
     fn recover_tip(&mut self) -> Result<(), BackupError> {
-        let newest = self.catalog.chunks.keys().max_by_key(|chunk| chunk.last);
+        let newest = self.catalog.newest_chunk();
         if let Some(chunk) =
             newest.filter(|chunk| self.tip().is_none_or(|tip| tip.index < chunk.last))
         {
@@ -153,6 +167,7 @@ impl<'o> Destination<'o> {
     /// Announces an upload that ends at `position`.
     pub(super) fn claim(&mut self, position: Tip) -> Result<(), BackupError> {
         self.check_source()?;
+        let is_in_same_term = self.tip().is_some_and(|tip| tip.term == position.term);
         match self.tip() {
             Some(tip) if !tip.agrees_with(position) => {
                 return Err(agreement::diverged(&*self.store, tip, position));
@@ -160,7 +175,36 @@ impl<'o> Destination<'o> {
             Some(tip) if (tip.index, tip.checksum) >= (position.index, position.checksum) => {}
             _ => self.manifest.tip = Some(position),
         }
-        self.write_manifest()
+        // `recover_tip` finds only chunks, and a base has no checksum.
+        match is_in_same_term && position.checksum.is_some() && !self.is_manifest_due() {
+            true => self.check_manifest(),
+            false => self.write_manifest(),
+        }
+    }
+
+    /// Whether it is time to store the changes of the manifest.
+    pub(super) fn is_manifest_due(&self) -> bool {
+        let interval = self.options.follow.unwrap_or_default();
+        let period = MANIFEST_PERIOD_MAX.min(interval.saturating_mul(MANIFEST_INTERVALS));
+        self.written_at.is_none_or(|at| at.elapsed() >= period)
+    }
+
+    /// Ends the session if the manifest was replaced or removed.
+    pub(super) fn check_manifest(&self) -> Result<(), BackupError> {
+        let (_, version) = self.store.get(MANIFEST_NAME)?.unzip();
+        match version == self.catalog.version {
+            true => Ok(()),
+            false => Err(self.conflict()),
+        }
+    }
+
+    /// Ends the session if another run has appended entries since the backup was listed.
+    fn check_listing(&self) -> Result<(), BackupError> {
+        let end = |catalog: &Catalog| catalog.newest_chunk().map(|chunk| chunk.last);
+        match end(&Catalog::load(&*self.store)?) <= end(&self.catalog) {
+            true => Ok(()),
+            false => Err(self.conflict()),
+        }
     }
 
     /// Gives up the states before the base at `index`.
@@ -188,13 +232,17 @@ impl<'o> Destination<'o> {
             return Ok(());
         }
         if !self.has_root.get() {
-            let root = manifest::root_text(&self.log_id);
+            let root = manifest::root_text(&*self.store, &self.log_id);
             self.store.swap(ROOT_NAME, None, root.as_bytes())?;
             self.has_root.set(true);
+        }
+        if self.written_at.is_none() {
+            self.check_listing()?;
         }
         let (old, text) = (self.catalog.version.as_ref(), self.manifest.to_text());
         self.catalog.version = Some(self.store.swap(MANIFEST_NAME, old, text.as_bytes())?);
         self.catalog.manifest = Some(self.manifest.clone());
+        self.written_at = Some(Instant::now());
         Ok(())
     }
 

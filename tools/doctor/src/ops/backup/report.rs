@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use super::BackupOptions;
+use super::status::StatusFile;
 use crate::base::clock::{now_ms, utc_text};
 use crate::base::outcome::Outcome;
 use crate::base::report::{FINDINGS_MAX, shown_path};
@@ -41,6 +42,8 @@ pub(crate) struct BackupReport {
     /// When a log line said that the backup is up to date, unless it has failed since.
     #[serde(skip)]
     status_at: Option<Instant>,
+    #[serde(skip)]
+    status_file: Option<StatusFile>,
 }
 
 /// The states between two indexes, which cannot be restored.
@@ -69,6 +72,7 @@ impl BackupReport {
         Self {
             destination: shown_path(&options.to),
             is_following: options.follow.is_some(),
+            status_file: StatusFile::new(options),
             ..Self::default()
         }
     }
@@ -111,14 +115,14 @@ impl BackupReport {
 
     pub(super) fn note_damage(&mut self, what: &str) {
         if self.damage.len() < FINDINGS_MAX && !self.damage.iter().any(|known| known == what) {
-            self.log(&format!("damage: {what}"));
+            self.note_error(&format!("damage: {what}"));
             self.damage.push(what.to_owned());
         }
     }
 
     pub(super) fn note_behind(&mut self) {
         self.source_is_behind = true;
-        self.note_failure(BEHIND);
+        self.note_pause(BEHIND);
     }
 
     /// Warns when the node stops, because its cluster may go on without it.
@@ -133,13 +137,30 @@ impl BackupReport {
         }
     }
 
-    pub(super) fn note_failure(&mut self, what: &str) {
+    /// Logs why the run uploads nothing for now.
+    pub(super) fn note_pause(&mut self, why: &str) {
         self.status_at = None;
-        self.log(what);
+        self.log(why);
     }
 
-    /// Logs how far the backup reaches: at first, after each failure, and now and then.
-    pub(super) fn note_current(&mut self, catalog: &Catalog) {
+    /// Logs and publishes an error that the run survives.
+    pub(super) fn note_error(&mut self, what: &str) {
+        self.note_pause(what);
+        self.publish_error(what);
+    }
+
+    pub(super) fn publish_error(&mut self, what: &str) {
+        if let Some(file) = &mut self.status_file {
+            file.note_error(what);
+        }
+    }
+
+    /// Publishes that the backup has all that the node had committed at `at_ms`. Logs that at first,
+    /// after each failure, and now and then.
+    pub(super) fn note_current(&mut self, catalog: &Catalog, at_ms: i64) {
+        if let Some(file) = &mut self.status_file {
+            file.note_current(catalog, at_ms, self.damage.last().map(String::as_str));
+        }
         if self
             .status_at
             .is_none_or(|at| at.elapsed() >= STATUS_PERIOD)

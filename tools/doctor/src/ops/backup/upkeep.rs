@@ -54,8 +54,8 @@ pub(super) struct Upkeep {
     interrupt: Interrupt,
     running: Option<JoinHandle<Result<Done, BackupError>>>,
     finished: Option<Result<Done, BackupError>>,
-    /// Files and objects that turned out to be damaged.
-    damaged: HashSet<PathBuf>,
+    /// Files and objects that turned out to be damaged, or to need another key.
+    unreadable: HashSet<PathBuf>,
     failed_at: Option<Instant>,
     is_stopped: bool,
 }
@@ -67,7 +67,7 @@ impl Upkeep {
             interrupt: interrupt.clone(),
             running: None,
             finished: None,
-            damaged: HashSet::new(),
+            unreadable: HashSet::new(),
             failed_at: None,
             is_stopped: false,
         }
@@ -130,12 +130,16 @@ impl Upkeep {
         match &error {
             BackupError::Damaged { path, .. } => {
                 report.note_damage(&error.to_string());
-                self.damaged.insert(path.clone());
+                self.unreadable.insert(path.clone());
+            }
+            BackupError::WrongKey { path } if options.follow.is_some() => {
+                report.note_error(&error.to_string());
+                self.unreadable.insert(path.clone());
             }
             _ if self.is_stopped => {}
             BackupError::Doctor(DoctorError::Interrupted) => return Err(error),
             BackupError::Doctor(_) if options.follow.is_some() => {
-                report.log(&format!(
+                report.note_error(&format!(
                     "{error}; bases, merges and retention are postponed"
                 ));
                 self.failed_at = Some(Instant::now());
@@ -155,14 +159,14 @@ impl Upkeep {
         let keep = Duration::from_millis(keep_ms.unsigned_abs());
         let interval = options.base_interval.min(keep / BASES_PER_PERIOD_MIN);
         for base in source.bases()? {
-            if !self.damaged.contains(&base.location)
+            if !self.unreadable.contains(&base.location)
                 && plan::is_due(catalog, stored(&base), interval)
                 && let Some(file) = source.fetch(&base, &self.interrupt)?
             {
                 return Ok(Some(Job::Upload(stored(&base), file)));
             }
         }
-        let is_intact = |name: String| !self.damaged.contains(&self.store.path_of(&name));
+        let is_intact = |name: String| !self.unreadable.contains(&self.store.path_of(&name));
         let cutoff_ms = plan::cutoff_ms(catalog, now_ms(), keep_ms);
         let oldest = catalog.bases.keys().rfind(|base| {
             (base.log_time_ms <= cutoff_ms || base.index == manifest.floor)
@@ -181,7 +185,7 @@ impl Upkeep {
             .iter()
             .map(|(c, bytes)| (*c, *bytes))
             .collect();
-        if !self.damaged.is_empty() {
+        if !self.unreadable.is_empty() {
             chunks.retain(|(chunk, _)| is_intact(chunk.name()));
         }
         if let Some((larger, parts)) = plan::superseded(&chunks) {

@@ -6,6 +6,7 @@
 
 use std::io::{self, Cursor, Read};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use object_store::aws::AmazonS3;
 use object_store::multipart::MultipartStore as _;
@@ -16,8 +17,9 @@ use object_store::{
 };
 use tokio::runtime::Runtime;
 
+use super::s3_retry::Retry;
 use super::s3_settings::S3Settings;
-use super::{Listed, S3_SCHEME, Store, Version};
+use super::{Access, Listed, S3_SCHEME, Store, Version};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::inputs::backup::error::BackupError;
@@ -36,12 +38,17 @@ pub(super) struct S3Store {
     prefix: Key,
     client: AmazonS3,
     settings: S3Settings,
+    retry: Retry,
     runtime: Runtime,
 }
 
 impl S3Store {
     /// `address` is the URL without its scheme.
-    pub(super) fn new(location: &Path, address: &str) -> Result<Self, DoctorError> {
+    pub(super) fn new(
+        location: &Path,
+        address: &str,
+        access: &Access,
+    ) -> Result<Self, DoctorError> {
         let (bucket, prefix) = address.split_once('/').unwrap_or((address, ""));
         let is_of_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
         let is_bucket = bucket.starts_with(char::is_alphanumeric) && bucket.bytes().all(is_of_name);
@@ -54,10 +61,15 @@ impl S3Store {
         };
         let location = location.to_path_buf();
         let settings = S3Settings::from_environment();
-        let client = settings.client(bucket).map_err(|what| {
+        let invalid = |what| {
             let path = location.clone();
             DoctorError::NothingDone { path, what }
-        })?;
+        };
+        let client = settings.client(bucket).map_err(invalid)?;
+        let retry_time = match access.outlasts_outages {
+            true => settings.retry_time().map_err(invalid)?,
+            false => Duration::ZERO,
+        };
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
@@ -67,6 +79,7 @@ impl S3Store {
             prefix,
             client,
             settings,
+            retry: Retry::new(retry_time, &access.interrupt),
             runtime,
         })
     }
@@ -83,24 +96,80 @@ impl S3Store {
         name: &str,
         request: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, BackupError> {
-        self.runtime.block_on(request).map_err(|error| {
-            let (path, what) = (self.path_of(name), self.settings.describe(&error));
-            match error {
-                Error::NotFound { .. } if !what.contains("NoSuchBucket") => {
-                    BackupError::Missing { path }
+        let result = self.runtime.block_on(request);
+        result.map_err(|error| self.failure(doing, name, &error))
+    }
+
+    /// Like `call`, for a request that changes nothing. It outlasts throttling and outages.
+    fn read<T>(
+        &self,
+        doing: &'static str,
+        name: &str,
+        request: impl AsyncFn() -> Result<T, Error>,
+    ) -> Result<T, BackupError> {
+        let began = Instant::now();
+        loop {
+            match self.runtime.block_on(request()) {
+                Ok(value) => {
+                    self.retry.note_connected();
+                    return Ok(value);
                 }
-                Error::Precondition { .. } | Error::AlreadyExists { .. } => {
-                    BackupError::Conflict { path }
+                Err(error) if self.retry.is_due(&error, began) => {
+                    self.retry.wait(&self.failure(doing, name, &error), began)?;
                 }
-                _ => BackupError::io(doing, &path)(io::Error::other(what)),
+                Err(error) => return Err(self.failure(doing, name, &error)),
             }
-        })
+        }
+    }
+
+    fn failure(&self, doing: &'static str, name: &str, error: &Error) -> BackupError {
+        let (path, what) = (self.path_of(name), self.settings.describe(error));
+        match error {
+            Error::NotFound { .. } if !what.contains("NoSuchBucket") => {
+                BackupError::Missing { path }
+            }
+            Error::Precondition { .. } | Error::AlreadyExists { .. } => {
+                BackupError::Conflict { path }
+            }
+            _ if self.settings.has_token_expired(error) => BackupError::Refused {
+                path: self.location.clone(),
+                what: format!(
+                    "AWS_SESSION_TOKEN has expired ({what}). Start again with new credentials, or use a role, whose tokens are renewed"
+                ),
+            },
+            _ => BackupError::io(doing, &path)(io::Error::other(what)),
+        }
     }
 
     fn objects(&self, folder: &str) -> Result<Vec<ObjectMeta>, BackupError> {
         let key = self.key(folder);
-        let listing = self.client.list_with_delimiter(Some(&key));
-        Ok(self.call("list", folder, listing)?.objects)
+        let listing = async || self.client.list_with_delimiter(Some(&key)).await;
+        Ok(self.read("list", folder, listing)?.objects)
+    }
+
+    /// Downloads the part of an object that begins at `offset`.
+    fn get_part(
+        &self,
+        name: &str,
+        offset: u64,
+        e_tag: Option<String>,
+    ) -> Result<(ObjectMeta, Vec<u8>), BackupError> {
+        let key = self.key(name);
+        let options = GetOptions {
+            range: Some(GetRange::Bounded(offset..offset + PART_BYTES_MIN)),
+            // Parts of two versions of the object would look like damage.
+            if_match: e_tag,
+            ..GetOptions::default()
+        };
+        self.read("read", name, async || {
+            let response = self.client.get_opts(&key, options.clone()).await?;
+            Ok((response.meta.clone(), response.bytes().await?.into()))
+        })
+    }
+
+    fn is_empty(&self, name: &str) -> bool {
+        let object = self.call("read", name, self.client.head(&self.key(name)));
+        object.is_ok_and(|object| object.size == 0)
     }
 
     fn put_whole(&self, name: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
@@ -168,14 +237,19 @@ impl Store for S3Store {
     }
 
     fn open(&self, name: &str) -> Result<Box<dyn Read + '_>, BackupError> {
-        let key = self.key(name);
-        let object = self.call("read", name, self.client.head(&key))?;
+        let (object, part) = match self.get_part(name, 0, None) {
+            // No range of an empty object is valid.
+            Err(BackupError::Doctor(DoctorError::Io { .. })) if self.is_empty(name) => {
+                return Ok(Box::new(io::empty()));
+            }
+            first => first?,
+        };
         Ok(Box::new(Download {
             store: self,
             name: name.to_owned(),
             object,
-            fetched_bytes: 0,
-            part: Cursor::default(),
+            fetched_bytes: part.len() as u64,
+            part: Cursor::new(part),
         }))
     }
 
@@ -196,12 +270,12 @@ impl Store for S3Store {
     }
 
     fn get(&self, name: &str) -> Result<Option<(Vec<u8>, Version)>, BackupError> {
-        let request = async {
+        let request = async || {
             let response = self.client.get(&self.key(name)).await?;
             let version = version_of(response.meta.e_tag.clone());
             Ok((response.bytes().await?.to_vec(), version))
         };
-        match self.call("read", name, request) {
+        match self.read("read", name, request) {
             Err(BackupError::Missing { .. }) => Ok(None),
             result => result.map(Some),
         }
@@ -278,20 +352,11 @@ impl Read for Download<'_> {
         if count > 0 || buffer.is_empty() || self.fetched_bytes >= self.object.size {
             return Ok(count);
         }
-        let end = self.object.size.min(self.fetched_bytes + PART_BYTES_MIN);
-        let options = GetOptions {
-            range: Some(GetRange::Bounded(self.fetched_bytes..end)),
-            // Parts of two versions of the object would look like damage.
-            if_match: self.object.e_tag.clone(),
-            ..GetOptions::default()
-        };
-        let request = async {
-            let response = self.store.client.get_opts(&self.object.location, options);
-            response.await?.bytes().await
-        };
-        let part = self.store.call("read", &self.name, request);
-        self.part = Cursor::new(part.map_err(BackupError::into_io)?.into());
-        self.fetched_bytes = end;
+        let e_tag = self.object.e_tag.clone();
+        let next = self.store.get_part(&self.name, self.fetched_bytes, e_tag);
+        let (_, part) = next.map_err(BackupError::into_io)?;
+        self.fetched_bytes += part.len() as u64;
+        self.part = Cursor::new(part);
         self.part.read(buffer)
     }
 }

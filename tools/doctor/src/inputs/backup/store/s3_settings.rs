@@ -8,8 +8,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use std::{env, fs};
 
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::{Certificate, ClientOptions, RetryConfig};
+
+use super::s3_retry::{RETRY_TIME_DEFAULT, RETRY_TIME_VARIABLE};
 
 const INSTANCE_CREDENTIALS: &str = "HOLDFAST_INSTANCE_CREDENTIALS";
 /// Each of these sets of variables selects a source of credentials.
@@ -28,7 +30,10 @@ const SECRET_WORDS: [&str; 3] = ["SECRET", "TOKEN", "KEY"];
 /// A shorter value is no secret, and hiding it would garble messages.
 const SECRET_BYTES_MIN: usize = 6;
 
-/// Retries of one request. `backup --follow` has its own backoff for longer outages.
+/// S3's error codes for a session token that has expired.
+const EXPIRED_CODES: [&str; 2] = ["ExpiredToken", "TokenRefreshRequired"];
+
+/// Quick retries of one request. `s3_retry` and `backup --follow` handle longer outages.
 const RETRIES_MAX: usize = 5;
 const RETRY_TIME_MAX: Duration = Duration::from_secs(15);
 
@@ -45,7 +50,9 @@ impl S3Settings {
 
     fn new(variables: impl Iterator<Item = (String, String)>) -> Self {
         let counts = |(name, value): &(String, String)| {
-            (name.starts_with("AWS_") || name == INSTANCE_CREDENTIALS) && !value.is_empty()
+            (name.starts_with("AWS_")
+                || [INSTANCE_CREDENTIALS, RETRY_TIME_VARIABLE].contains(&name.as_str()))
+                && !value.is_empty()
         };
         Self(variables.filter(counts).collect())
     }
@@ -69,6 +76,11 @@ impl S3Settings {
                 retry_timeout: RETRY_TIME_MAX,
                 ..RetryConfig::default()
             });
+        // A bucket with Object Lock refuses an upload without a checksum.
+        let checksums = self.0.get("AWS_REQUEST_CHECKSUM_CALCULATION");
+        if checksums.is_none_or(|when| !when.eq_ignore_ascii_case("when_required")) {
+            builder = builder.with_checksum_algorithm(Checksum::SHA256);
+        }
         for (name, value) in &self.0 {
             if let Ok(key) = name.to_ascii_lowercase().parse::<AmazonS3ConfigKey>() {
                 builder = builder.with_config(key, value);
@@ -76,6 +88,20 @@ impl S3Settings {
         }
         let built = builder.with_bucket_name(bucket).build();
         built.map_err(|error| self.describe(&error))
+    }
+
+    /// How long one read may be retried.
+    pub(super) fn retry_time(&self) -> Result<Duration, String> {
+        let given = self.0.get(RETRY_TIME_VARIABLE);
+        let parsed = given.map_or(Ok(RETRY_TIME_DEFAULT), |it| humantime::parse_duration(it));
+        parsed.map_err(|_| format!("{RETRY_TIME_VARIABLE} must be a duration such as 90s or 1h"))
+    }
+
+    /// Whether the token in the environment has expired. Unlike a role's token, it is never renewed.
+    pub(super) fn has_token_expired(&self, error: &object_store::Error) -> bool {
+        let text = error.to_string();
+        self.0.contains_key("AWS_ACCESS_KEY_ID")
+            && element(&text, "Code").is_some_and(|code| EXPIRED_CODES.contains(&code))
     }
 
     fn check_credentials(&self) -> Result<(), String> {

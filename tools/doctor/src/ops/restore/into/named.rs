@@ -95,17 +95,20 @@ pub(crate) struct Named {
 }
 
 impl Named {
-    /// For keys of the timeline at `input`. Without `file`, a long list goes to the temporary directory.
+    /// For keys of the timeline that `input` and `flags` open. Without `file`, a long list goes to
+    /// the temporary directory.
     pub(crate) fn new(
         input: &Path,
-        archive: Option<&Path>,
+        flags: &[(&str, Option<&Path>)],
         file: Option<&Path>,
     ) -> Result<Self, DoctorError> {
-        let archive = archive.map(|path| format!(" --archive {}", quoted(path, "")));
+        let flags = flags
+            .iter()
+            .filter_map(|&(flag, path)| Some(format!(" {flag} {}", quoted(path?, ""))));
         let history = format!(
             "holdfast-doctor history {}{}",
             quoted(input, ""),
-            archive.unwrap_or_default()
+            flags.collect::<String>()
         );
         let mut named = Self {
             history: Some(history),

@@ -1,0 +1,58 @@
+//! The file in a data directory through which `holdfast-doctor backup --follow` reports to the node.
+
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+const FILE_BYTES: usize = 4096;
+
+/// The state of a continuous backup. Times are Unix milliseconds.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct BackupStatus {
+    /// The path or URL of the backup.
+    pub destination: String,
+    /// Whether the uploader has a key.
+    pub is_encrypted: bool,
+    /// Everything that the node had committed at this time is in the backup.
+    pub current_at_ms: Option<i64>,
+    /// The backup is stale when `current_at_ms` is older than this.
+    pub lag_ms_max: u64,
+    /// Every moment from this one to `latest_ms` can be restored.
+    pub earliest_ms: Option<i64>,
+    /// The time of the newest write in the backup.
+    pub latest_ms: Option<i64>,
+    /// Failures so far, also of earlier runs.
+    pub errors_count: u64,
+    /// The failure since the last success, or damage that the run has found.
+    pub error: Option<String>,
+}
+
+impl BackupStatus {
+    /// The file's name in the data directory.
+    pub const FILE_NAME: &str = "backup-status";
+
+    /// Reads the file of a data directory. `None` if it has none.
+    ///
+    /// # Errors
+    /// The file cannot be read or parsed, as while it is being written.
+    pub fn read(directory: &Path) -> io::Result<Option<Self>> {
+        let mut bytes = [0; FILE_BYTES];
+        match File::open(directory.join(Self::FILE_NAME)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            file => file?.read_exact(&mut bytes)?,
+        }
+        Ok(Some(serde_json::from_slice(&bytes)?))
+    }
+
+    /// The file's contents: JSON, padded with spaces to a fixed size.
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let mut bytes = serde_json::to_vec(self).expect("texts and numbers always serialize");
+        bytes.resize(FILE_BYTES - 1, b' ');
+        bytes.push(b'\n');
+        bytes
+    }
+}

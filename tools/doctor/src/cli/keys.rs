@@ -1,0 +1,70 @@
+//! `keygen`, which makes a key for encrypted backups, and the flag that takes one.
+
+use std::env;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Parser};
+
+use crate::base::error::DoctorError;
+use crate::base::outcome::Outcome;
+use crate::base::output_file::OutputFile;
+use crate::base::progress::Interrupt;
+use crate::base::report::shown_path;
+use crate::base::stdio::{note, print};
+use crate::inputs::backup::keys::{self, KEY_FILE_VARIABLE};
+use crate::inputs::backup::store::Access;
+
+pub(super) const KEYGEN: &str = "keygen";
+
+const EXAMPLES: &str = "\
+Writes an age identity file with mode 0600, and prints its public key.
+
+Examples:
+  holdfast-doctor keygen --output backup.key
+  holdfast-doctor keygen --output recovery.key > recovery.pub";
+
+/// Make a key for encrypted backups
+#[derive(Debug, Parser)]
+#[command(name = KEYGEN, after_help = EXAMPLES)]
+pub(super) struct KeygenArguments {
+    /// The key file to write; it must not exist
+    #[arg(long, value_name = "FILE")]
+    output: PathBuf,
+}
+
+pub(super) fn keygen(arguments: &KeygenArguments) -> Result<Outcome, DoctorError> {
+    let path = &arguments.output;
+    let mut file = OutputFile::create_private(path)?;
+    let public_key = keys::generate(&mut file).map_err(DoctorError::io("write", path))?;
+    file.finish()?;
+    print(&format!("{public_key}\n"))?;
+    note(&format!(
+        "keep a copy of {} off this machine: without a key, an encrypted backup is lost",
+        shown_path(path)
+    ));
+    Ok(Outcome::Good)
+}
+
+#[derive(Args, Debug)]
+pub(super) struct KeyFile {
+    /// The age identity file of an encrypted backup; by default $HOLDFAST_BACKUP_KEY_FILE
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
+}
+
+impl KeyFile {
+    /// The value of the flag.
+    pub(super) fn given(&self) -> Option<&Path> {
+        self.key_file.as_deref()
+    }
+
+    pub(super) fn access(&self, interrupt: &Interrupt) -> Access {
+        let of_environment = env::var_os(KEY_FILE_VARIABLE).filter(|path| !path.is_empty());
+        Access {
+            key_file: self.key_file.clone().or(of_environment.map(PathBuf::from)),
+            recipients: Vec::new(),
+            outlasts_outages: true,
+            interrupt: interrupt.clone(),
+        }
+    }
+}
