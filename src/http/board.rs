@@ -2,10 +2,14 @@
 //!
 //! Locks are held only to swap or copy a value, so neither thread can hold the other up.
 
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use holdfast_files::BackupStatus;
+
+use crate::backup::Backup;
 use crate::report::{ChangeStreams, HistoryForecast, NotReady, Report, Resources};
 use crate::series::{Point, Series};
 
@@ -19,6 +23,8 @@ pub(crate) struct Board {
     resources: Mutex<Option<Resources>>,
     history_forecast: Mutex<HistoryForecast>,
     change_streams: Mutex<ChangeStreams>,
+    data_directory: Mutex<Option<PathBuf>>,
+    backup: Mutex<Option<BackupStatus>>,
     series: Mutex<Series>,
     login_failures_count: AtomicU64,
 }
@@ -36,6 +42,7 @@ pub(crate) struct View {
     pub(crate) resources: Option<Resources>,
     pub(crate) history_forecast: HistoryForecast,
     pub(crate) change_streams: ChangeStreams,
+    pub(crate) backup: Option<Backup>,
     pub(crate) started_ms: i64,
     pub(crate) now_ms: i64,
     pub(crate) login_failures_count: u64,
@@ -51,6 +58,8 @@ impl Board {
             resources: Mutex::default(),
             history_forecast: Mutex::default(),
             change_streams: Mutex::default(),
+            data_directory: Mutex::default(),
+            backup: Mutex::default(),
             series: Mutex::default(),
             login_failures_count: AtomicU64::new(0),
         }
@@ -70,6 +79,18 @@ impl Board {
 
     pub(crate) fn set_change_streams(&self, streams: ChangeStreams) {
         *lock(&self.change_streams) = streams;
+    }
+
+    pub(crate) fn set_data_directory(&self, directory: PathBuf) {
+        *lock(&self.data_directory) = Some(directory);
+    }
+
+    /// Reads the uploader's report, and may block. If that fails, the last one stays and grows stale.
+    pub(crate) fn read_backup_status(&self) {
+        let directory = lock(&self.data_directory).clone();
+        if let Some(Ok(status)) = directory.as_deref().map(BackupStatus::read) {
+            *lock(&self.backup) = status;
+        }
     }
 
     pub(crate) fn count_login_failure(&self) {
@@ -100,6 +121,7 @@ impl Board {
                 .clone()
                 .or_else(|| (report_age > stall_max).then(|| stalled(report_age))),
         };
+        let backup = lock(&self.backup).clone();
         View {
             commit: self.commit,
             report,
@@ -108,6 +130,7 @@ impl Board {
             resources: *lock(&self.resources),
             history_forecast: *lock(&self.history_forecast),
             change_streams: *lock(&self.change_streams),
+            backup: backup.map(|status| Backup::new(status, wall_ms())),
             started_ms: self.started_ms,
             now_ms: wall_ms(),
             login_failures_count: self.login_failures_count.load(Ordering::Relaxed),

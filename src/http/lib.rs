@@ -8,10 +8,12 @@
 //! - `access`   passwords, client certificates and protected mode
 //! - `report`   what the command thread publishes
 //! - `board`    the last report, and whether it is too old
+//! - `backup`   the backup beside this node, and whether it is stale
 //! - `metrics`  `/metrics`
 //! - `page`, `series`  the status page, and the data of its charts
 
 mod access;
+mod backup;
 mod board;
 mod metrics;
 mod page;

@@ -58,6 +58,7 @@ impl Collector for Scrape {
         storage(out, &report.storage)?;
         history(out, &report.history, self.view.now_ms)?;
         history_forecast(out, &self.view.history_forecast)?;
+        backup(out, &self.view)?;
         report.sharding.iter().try_for_each(|it| sharding(out, it))
     }
 }
@@ -341,6 +342,41 @@ fn history_forecast(out: &mut Writer<'_>, forecast: &HistoryForecast) -> fmt::Re
         "Space that the history can keep.",
     )
     .is(forecast.available_bytes)
+}
+
+fn backup(out: &mut Writer<'_>, view: &View) -> fmt::Result {
+    let backup = view.backup.as_ref();
+    let status = backup.map(|it| &it.status);
+    let latest_ms = status.and_then(|it| it.latest_ms);
+    out.gauge(
+        "holdfast_backup_lag_seconds",
+        "Time since the backup last had all of this node's writes.",
+    )
+    .is(backup.and_then(|it| it.lag_ms).map(Duration::from_millis))?;
+    out.gauge("holdfast_backup_stale", "Whether the uploader is overdue.")
+        .is(backup.map(|it| it.is_stale))?;
+    out.gauge(
+        "holdfast_backup_failing",
+        "Whether the last upload failed, or damage was found.",
+    )
+    .is(status.map(|it| it.error.is_some()))?;
+    out.counter("holdfast_backup_errors", "Failures of the uploader.")
+        .is(status.map(|it| it.errors_count))?;
+    out.gauge(
+        "holdfast_backup_newest_entry_age_seconds",
+        "Age of the newest verified write in the backup.",
+    )
+    .is(latest_ms.map(|ms| seconds(view.now_ms.saturating_sub(ms).max(0))))?;
+    out.gauge(
+        "holdfast_backup_earliest_timestamp_seconds",
+        "Start of the newest range that the backup can restore.",
+    )
+    .is(status.and_then(|it| it.earliest_ms).map(seconds))?;
+    out.gauge(
+        "holdfast_backup_latest_timestamp_seconds",
+        "End of the newest range that the backup can restore.",
+    )
+    .is(latest_ms.map(seconds))
 }
 
 fn sharding(out: &mut Writer<'_>, sharding: &Sharding) -> fmt::Result {

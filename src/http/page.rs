@@ -5,6 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
+use crate::backup::Backup;
 use crate::board::View;
 use crate::report::{HistoryForecast, NotReady, Report, Resources};
 use crate::series::Point;
@@ -23,6 +24,7 @@ struct Status<'a> {
     resources: Option<Resources>,
     report: Option<&'a Report>,
     history_forecast: HistoryForecast,
+    backup: Option<&'a Backup>,
     points: &'a [Point],
 }
 
@@ -50,6 +52,7 @@ pub(crate) fn status(view: &View, points: &[Point]) -> String {
         resources: view.resources,
         report: view.report.as_deref(),
         history_forecast: view.history_forecast,
+        backup: view.backup.as_ref(),
         points,
     };
     serde_json::to_string(&status).expect("texts and numbers always serialize")

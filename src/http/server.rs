@@ -6,6 +6,7 @@ use std::convert::Infallible;
 use std::future::{poll_fn, ready};
 use std::io;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
@@ -130,6 +131,11 @@ impl HttpServer {
         self.board.set_change_streams(streams);
     }
 
+    /// Shows the backup that reports to this data directory.
+    pub fn watch_backup(&self, data_directory: PathBuf) {
+        self.board.set_data_directory(data_directory);
+    }
+
     /// Replaces the settings, from the next request on.
     pub fn configure(&self, settings: Settings) {
         self.settings.send_replace(Arc::new(settings));
@@ -147,7 +153,7 @@ fn listen(settings: &Settings, bind: &[String]) -> Result<Vec<TcpListener>, Bind
     sockets.into_iter().map(register).collect()
 }
 
-/// Feeds the charts, and reads the figures of the operating system on another thread.
+/// Feeds the charts, and reads the figures of the operating system and the backup on another thread.
 async fn sample(board: Arc<Board>, measure: impl Fn() -> Resources + Clone + Send + 'static) {
     let mut ticks = tokio::time::interval(series::INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -157,7 +163,10 @@ async fn sample(board: Arc<Board>, measure: impl Fn() -> Resources + Clone + Sen
         board.sample();
         if measuring.as_ref().is_none_or(JoinHandle::is_finished) {
             let (board, measure) = (Arc::clone(&board), measure.clone());
-            measuring = Some(spawn_blocking(move || board.set_resources(measure())));
+            measuring = Some(spawn_blocking(move || {
+                board.set_resources(measure());
+                board.read_backup_status();
+            }));
         }
     }
 }

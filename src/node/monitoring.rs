@@ -63,6 +63,7 @@ pub(crate) async fn run(shared: Shared) {
         return;
     };
     let mut lag = lag::Lag::default();
+    http.watch_backup(shared.borrow().config.dir.clone());
     loop {
         http.set_change_streams(report::change_streams(&shared.borrow().group));
         http.set_history_forecast(report::history_forecast(&shared.borrow().group));

@@ -176,6 +176,19 @@ def check_short_history(browser: Browser, query: Callable[[str], object], port: 
     eventually("so does an alert", lambda: query('ALERTS{alertname="HoldfastHistoryShort"}'))
 
 
+def check_stale_backup(browser: Browser, query: Callable[[str], object], directory: Path) -> None:
+    """Writes the file that a dead uploader leaves. tests/backup has a real one."""
+    eventually("an alert for the absent backup", lambda: query('ALERTS{alertname="HoldfastBackupAbsent"}'))
+    assert browser.texts("#backup .figure") == ["None on this node"]
+    at_ms = int(time.time() - 3600) * 1000
+    status = {"destination": "s3://backups/<b>ledger", "is_encrypted": True, "lag_ms_max": 62000, "errors_count": 0}
+    times = {"current_at_ms": at_ms, "earliest_ms": at_ms - 86_400_000, "latest_ms": at_ms}
+    (directory / "backup-status").write_text(json.dumps(status | times).ljust(4096))
+    eventually("the page warns of a stale backup", lambda: "backup is stale" in "".join(browser.texts("#notices")))
+    assert browser.texts("#backup small") == ["s3://backups/<b>ledger · encrypted"]
+    eventually("so does an alert", lambda: query('ALERTS{alertname="HoldfastBackupStale"}'))
+
+
 def run(stack, server, screenshots):
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
     ports = free_ports(10)
@@ -195,6 +208,7 @@ def run(stack, server, screenshots):
     eventually("Prometheus scrapes all nodes", lambda: query("sum(up) == 3"))
     check_names(get(cluster.http[watched], "/metrics"))
     check_short_history(browser, query, cluster.ports[watched])
+    check_stale_backup(browser, query, folder / f"node{watched}")
     cluster.processes[dead].kill()
     check_prometheus(query, dead + 1)
     check_page(browser, dead + 1, screenshots)

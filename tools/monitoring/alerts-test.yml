@@ -274,3 +274,53 @@ tests:
             exp_annotations:
               summary: "A change on bad has waited over five minutes for a consumer"
               description: "The stream grows until writes fail. CHANGES LIST names it: docs/changes.md#a-stalled-consumer."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_raft_node_id{job="holdfast", instance="good", group="good"}', values: "1x60"}
+      - {series: 'holdfast_backup_stale{job="holdfast", instance="good"}', values: "0x60"}
+      - {series: 'holdfast_ready{job="holdfast", instance="good"}', values: "1x60"}
+      - {series: 'holdfast_raft_node_id{job="holdfast", instance="no-uploader", group="good"}', values: "1x60"}
+      - {series: 'holdfast_raft_node_id{job="holdfast", instance="second-uploader", group="good"}', values: "1x60"}
+      - {series: 'holdfast_backup_stale{job="holdfast", instance="second-uploader"}', values: "1x60"}
+      - {series: 'holdfast_ready{job="holdfast", instance="second-uploader"}', values: "1x60"}
+      - {series: 'holdfast_raft_node_id{job="holdfast", instance="bare", group="bare"}', values: "1x60"}
+      - {series: 'holdfast_raft_node_id{job="holdfast", instance="bad", group="bad"}', values: "1x60"}
+      - {series: 'holdfast_backup_stale{job="holdfast", instance="bad"}', values: "1x60"}
+      - {series: 'holdfast_ready{job="holdfast", instance="bad"}', values: "1x60"}
+      - {series: 'holdfast_raft_node_id{job="holdfast", instance="cut-off", group="cut-off"}', values: "1x60"}
+      - {series: 'holdfast_backup_stale{job="holdfast", instance="cut-off"}', values: "0x60"}
+      - {series: 'holdfast_ready{job="holdfast", instance="cut-off"}', values: "0x60"}
+      - {series: 'holdfast_backup_failing{job="holdfast", instance="bad"}', values: "1x60"}
+      - {series: 'holdfast_backup_failing{job="holdfast", instance="good"}', values: "0x60"}
+      - {series: 'holdfast_backup_errors_total{job="holdfast", instance="good"}', values: "3x60"}
+      - {series: 'holdfast_backup_errors_total{job="holdfast", instance="second-uploader"}', values: "0+2x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastBackupAbsent
+        exp_alerts:
+          - exp_labels: {job: "holdfast", group: "bare", severity: "warning"}
+            exp_annotations:
+              summary: "Raft group bare has no backup"
+              description: "Run holdfast-doctor backup --follow beside one of its nodes: docs/backup.md#backups-off-the-machine."
+      - eval_time: 30m
+        alertname: HoldfastBackupStale
+        exp_alerts:
+          - exp_labels: {job: "holdfast", group: "bad", severity: "critical"}
+            exp_annotations:
+              summary: "The backup of Raft group bad is stale"
+              description: "Check that its uploader runs beside a ready node: docs/backup.md#monitor-the-backup."
+          - exp_labels: {job: "holdfast", group: "cut-off", severity: "critical"}
+            exp_annotations:
+              summary: "The backup of Raft group cut-off is stale"
+              description: "Check that its uploader runs beside a ready node: docs/backup.md#monitor-the-backup."
+      - eval_time: 30m
+        alertname: HoldfastBackupFailing
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "The backup beside bad is failing"
+              description: "The status page and the uploader's log give the reason."
+          - exp_labels: {job: "holdfast", instance: "second-uploader", severity: "warning"}
+            exp_annotations:
+              summary: "The backup beside second-uploader is failing"
+              description: "The status page and the uploader's log give the reason."

@@ -108,6 +108,34 @@ groups:
         annotations:
           summary: "The history of {{ $labels.instance }} is, or will be, shorter than its target"
           description: "It needs {{ $value | humanize1024 }}B at the current write rate. Give it that space, or lower the target: docs/backup.md#size-the-history."
+      # One uploader is enough for a group.
+      - alert: HoldfastBackupAbsent
+        expr: >-
+          count by (job, group) (holdfast_raft_node_id)
+          unless count by (job, group) (holdfast_raft_node_id and on (job, instance) holdfast_backup_stale)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Raft group {{ $labels.group }} has no backup"
+          description: "Run holdfast-doctor backup --follow beside one of its nodes: docs/backup.md#backups-off-the-machine."
+      # A node that is cut off lacks writes, and so does its backup.
+      - alert: HoldfastBackupStale
+        expr: >-
+          count by (job, group) (holdfast_raft_node_id and on (job, instance) holdfast_backup_stale)
+          unless count by (job, group) (holdfast_raft_node_id and on (job, instance) (holdfast_backup_stale == 0 and holdfast_ready == 1))
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The backup of Raft group {{ $labels.group }} is stale"
+          description: "Check that its uploader runs beside a ready node: docs/backup.md#monitor-the-backup."
+      # The counter also covers bases and retention, which can fail while new entries are uploaded.
+      - alert: HoldfastBackupFailing
+        expr: holdfast_backup_failing == 1 or increase(holdfast_backup_errors_total[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup beside {{ $labels.instance }} is failing"
+          description: "The status page and the uploader's log give the reason."
       - alert: HoldfastShardDown
         expr: holdfast_shard_up == 0
         for: 1m

@@ -63,8 +63,12 @@ function historyNeeds(history, forecast) {
   return `At the current write rate, ${needs}. There is room for ${bytes(forecast.available_bytes)}${fits}.`;
 }
 
+function backupLag({ lag_ms: lagMs }) {
+  return lagMs === null ? "Its first upload is not complete." : `It last had all of this node's writes ${duration(lagMs)} ago.`;
+}
+
 // Everything that needs attention, as [tone, headline, detail].
-function problems({ not_ready: notReady, report, history_forecast: forecast }) {
+function problems({ not_ready: notReady, report, history_forecast: forecast, backup }) {
   const found = notReady ? [["bad", "This node cannot serve.", `${capitalized(notReady.message)}.`]] : [];
   if (!report) {
     return found;
@@ -98,6 +102,12 @@ function problems({ not_ready: notReady, report, history_forecast: forecast }) {
     found.push(["warn", "The history is suspended.", `Earlier moments cannot be restored. ${historyNeeds(report.history, forecast)}`]);
   } else if (forecast.outlook === "short") {
     found.push(["warn", "The history is shorter than its target.", historyNeeds(report.history, forecast)]);
+  }
+  if (backup?.error) {
+    found.push(["warn", "The backup is failing.", backup.error]);
+  }
+  if (backup?.is_stale) {
+    found.push(["warn", "The backup is stale.", `${backupLag(backup)} Check that its uploader runs.`]);
   }
   return found;
 }
@@ -319,6 +329,22 @@ function drawHistory({ report: { history }, history_forecast: forecast, now_ms: 
   ]);
 }
 
+function drawBackup({ backup, now_ms: nowMs }) {
+  fill(select("#backup small"), backup ? [`${backup.destination} · ${backup.is_encrypted ? "encrypted" : "not encrypted"}`] : []);
+  if (!backup) {
+    const advice = "Run holdfast-doctor backup --follow beside at least one node of each Raft group.";
+    fill(select("#backup div"), [element("p", "figure", "None on this node"), element("p", "muted", advice)]);
+    return;
+  }
+  const { earliest_ms: earliest, latest_ms: newest } = backup;
+  const range = newest === null ? "" : `Any moment from ${moment(earliest ?? newest, nowMs)} to its newest write at ${moment(newest, nowMs)} can be restored.`;
+  fill(select("#backup div"), [
+    element("p", "figure", backup.error ? "Failing" : backup.is_stale ? "Stale" : "Up to date"),
+    element("p", "", range),
+    element("p", "muted", `${backupLag(backup)} ${counted(backup.errors_count, "error")} so far.`),
+  ]);
+}
+
 function drawEvents({ report: { events }, now_ms: nowMs }) {
   const line = (event) =>
     element("li", "", element("time", `dot ${event.is_warning ? "warn" : "good"}`, moment(event.at_ms, nowMs)), element("span", "", capitalized(event.text)));
@@ -331,7 +357,7 @@ function draw() {
   drawHeader(latest);
   Object.assign(select("main"), { hidden: !latest.report, className: "" });
   if (latest.report) {
-    [drawTiles, drawNodes, drawCharts, drawHistory, drawEvents].forEach((part) => part(latest));
+    [drawTiles, drawNodes, drawCharts, drawHistory, drawBackup, drawEvents].forEach((part) => part(latest));
   }
 }
 
