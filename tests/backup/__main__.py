@@ -1,8 +1,8 @@
 """Checks backups against a real S3 server on loopback, and the loss of a whole cluster.
 
-    python3 tests/backup [--server PATH] [--only TEXT] [--rounds N]
+    python3 tests/backup [--server PATH] [--only TEXT] [--rounds N] [--encrypted]
 
-Needs SeaweedFS (`weed`), openssl and redis-py. HOLDFAST_DOCTOR names the doctor; without it, one is built.
+Needs SeaweedFS (`weed`), age, zstd, openssl and redis-py. HOLDFAST_DOCTOR names the doctor; without it, one is built.
 """
 
 import argparse
@@ -16,6 +16,8 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
+import encryption
+import operations
 import redis
 from checks import CHECKS
 from harness import Failure
@@ -47,8 +49,10 @@ def main():
     parser.add_argument("--server", type=Path, default=target_directory() / "release" / "holdfast")
     parser.add_argument("--only", default="", help="run only the checks whose name contains this text")
     parser.add_argument("--rounds", type=int, default=1, help="run each check this many times")
+    parser.add_argument("--encrypted", action="store_true", help="run the checks of plain backups with a key")
     options = parser.parse_args()
-    checks = [check for check in CHECKS if options.only in check.__name__] * options.rounds
+    known = operations.CHECKS + CHECKS + ([] if options.encrypted else encryption.CHECKS)
+    checks = [check for check in known if options.only in check.__name__] * options.rounds
     if not checks:
         parser.error(f"no check has {options.only!r} in its name")
     server, doctor = options.server.resolve(), doctor_program()
@@ -58,6 +62,9 @@ def main():
     try:
         s3.wait_until_ready()
         scenes = [Scene(directory / f"check-{number}", s3, server, doctor) for number in range(len(checks))]
+        if options.encrypted:
+            for scene in scenes:
+                scene.encrypt()
         with ThreadPoolExecutor(CHECKS_AT_ONCE) as pool:
             passed = list(pool.map(attempt, checks, scenes))
     finally:

@@ -6,9 +6,12 @@ import signal
 import subprocess
 
 import redis
+from gateway import Gateway
 from harness import WAIT_SECONDS_MAX, expect, next_port, wait_for
 from proxy import Proxy
 from seaweedfs import BUCKET, KEY_ID, REGION, SECRET
+
+KEY_FILE = "HOLDFAST_BACKUP_KEY_FILE"
 
 
 class Node:
@@ -47,6 +50,7 @@ class Scene:
         self.prefix = f"{directory.name}/"
         self.url = f"s3://{BUCKET}/{directory.name}"
         self.proxy = Proxy(s3.port)
+        self.gateway = Gateway(s3.port)
         self.processes = []
         self.environment = {
             "AWS_ACCESS_KEY_ID": KEY_ID,
@@ -64,6 +68,17 @@ class Scene:
             process.kill()
             process.wait()
         self.proxy.close()
+        self.gateway.close()
+
+    def keygen(self, name: str) -> str:
+        """Makes a key file, and returns its public key."""
+        return self.run("keygen", "--output", name).split()[0]
+
+    def encrypt(self) -> None:
+        """Gives `backup.key` to all processes that start from now on."""
+        if KEY_FILE not in self.environment:
+            self.keygen("backup.key")
+            self.environment[KEY_FILE] = "backup.key"
 
     def spawn(self, command, log_name, variables=None):
         environment = {**self.environment, **(variables or {})}
@@ -74,6 +89,9 @@ class Scene:
 
     def log(self, name):
         return (self.directory / name).read_text(errors="replace")
+
+    def wait_for_line(self, name: str, pattern: str) -> None:
+        wait_for(f"{pattern!r} in {name}", lambda: re.search(pattern, self.log(name)))
 
     def node(self, *options):
         return Node(self, "node", next_port(), options).wait_until_serving()
@@ -88,7 +106,7 @@ class Scene:
         return [node.wait_until_serving() for node in nodes]
 
     def run(self, *arguments, status=0, variables=None):
-        """Runs the doctor, and returns all that it printed."""
+        """Runs the doctor, and returns all that it printed. `status` may be a tuple of several."""
         done = subprocess.run(
             [self.doctor, *arguments],
             cwd=self.directory,
@@ -99,7 +117,8 @@ class Scene:
             check=False,
         )
         output = done.stdout + done.stderr
-        expect(done.returncode == status, f"{arguments} ended with {done.returncode}, not {status}:\n{output}")
+        statuses = status if isinstance(status, tuple) else (status,)
+        expect(done.returncode in statuses, f"{arguments} ended with {done.returncode}, not {status}:\n{output}")
         expect(SECRET not in output, f"{arguments} printed the secret")
         return output
 
@@ -108,9 +127,10 @@ class Scene:
 
     def follow(self, node, *options, variables=None):
         command = [self.doctor, "backup", node.name, "--to", self.url, "--follow", *options]
-        process = self.spawn(command, f"follow-{node.name}.log", variables)
-        started = re.compile("up to date|standing by")
-        wait_for("the first upload", lambda: started.search(self.log(f"follow-{node.name}.log")))
+        log = f"follow-{node.name}.log"
+        (self.directory / log).unlink(missing_ok=True)
+        process = self.spawn(command, log, variables)
+        self.wait_for_line(log, "up to date|standing by")
         return process
 
     def stop(self, follower):

@@ -77,6 +77,7 @@ def long_checks(server: Path) -> list[Suite]:
         Suite("faults", run("faults --mode long --minutes 10"), 1, _HOUR),
         Suite("resharding under faults", run("resharding --runs 4 --seconds 60"), 1, _HOUR),
         Suite("recovery drill", run("drill --runs 24"), 1, _HOUR),
+        Suite("encrypted backups", run("backup --encrypted"), 1, _HOUR),
         Suite("power cuts", run("audit --mode long"), 1, _HOUR),
         Suite("tcl", run("compat/tcl --all"), 1, _HOUR),
         Suite("tcl at a follower", run("compat/tcl --all --follower"), 1, _HOUR),

@@ -1,0 +1,157 @@
+"""Checks of a backup that runs unattended: outages, its requests, and what the node reports about it."""
+
+import base64
+import hashlib
+import random
+import re
+import shutil
+import urllib.request
+
+from checks import MIB, write
+from gateway import HALF_A_BODY, SLOW_DOWN, STALL, Fault, Request
+from harness import WAIT_SECONDS_MAX, expect, next_port, wait_for
+from scene import Node, Scene
+
+OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+def reads_outlast_throttling_and_stalls(scene: Scene) -> None:
+    node, gateway = scene.node(), scene.gateway
+    write(node, 3)
+    scene.backup(node)
+    variables = {**gateway.variables, "AWS_TIMEOUT": "300ms"}
+    for number, (fault, target, reason) in enumerate(
+        [(SLOW_DOWN, "list-type", "SlowDown"), (STALL, "manifest", "timed out"), (HALF_A_BODY, "/log/", "/log/")]
+    ):
+        gateway.fault = lambda request, fault=fault, target=target: fault if target in request.path else None
+        log = f"restore-{number}.log"
+        restore = scene.spawn([scene.doctor, "restore", scene.url], log, variables)
+        scene.wait_for_line(log, f"waiting for S3 .*{reason}")
+        gateway.fault = lambda _: None
+        expect(restore.wait(WAIT_SECONDS_MAX) == 0, f"the restore did not outlast {fault}")
+
+    gateway.fault = lambda request: SLOW_DOWN if "/log/" in request.path else None
+    scene.environment.update(gateway.variables)
+    restore = scene.spawn([scene.doctor, "restore", scene.url], "stopped.log")
+    importer = Node(scene, "importer", next_port(), ["--import", scene.url])
+    scene.wait_for_line("stopped.log", "waiting for S3")
+    restore.terminate()
+    expect(restore.wait(WAIT_SECONDS_MAX) == 4, "a signal did not end the wait")
+    scene.wait_for_line("importer.log", "waiting for S3 .*SlowDown")
+    gateway.fault = lambda _: None
+    expect(importer.wait_until_serving().client.llen("list") == 3, "the import did not outlast the throttling")
+
+
+def large_objects_have_checksums_and_an_outage_is_no_damage(scene: Scene) -> None:
+    def object_lock(request: Request) -> Fault | None:
+        checksum = base64.b64encode(hashlib.sha256(request.body).digest()).decode()
+        is_refused = request.method == "PUT" and request.headers["x-amz-checksum-sha256"] != checksum
+        return (400, "InvalidRequest") if is_refused else None
+
+    node, gateway = scene.node(), scene.gateway
+    node.client.set("large", random.randbytes(9 * MIB))
+    node.client.save()
+    gateway.fault = object_lock
+    without = {**gateway.variables, "AWS_REQUEST_CHECKSUM_CALCULATION": "when_required"}
+    output = scene.run("backup", node.name, "--to", scene.url, status=4, variables=without)
+    expect("InvalidRequest" in output, output)
+    scene.backup(node, "--keep", "1ms", variables=gateway.variables)
+    expect(gateway.count("PUT", "partNumber=2") > 0, "there was no multipart upload")
+
+    gateway.fault = lambda request: SLOW_DOWN if f"={8 * MIB}-" in request.headers.get("range", "") else None
+    output = scene.run("check", scene.url, status=4, variables={**gateway.variables, "HOLDFAST_S3_RETRY_TIME": "0s"})
+    expect("SlowDown" in output and "damage" not in output, output)
+
+
+def one_run_uploads_and_seldom_writes_the_manifest(scene: Scene) -> None:
+    nodes, gateway = scene.cluster("node"), scene.gateway
+    write(nodes[0], 1)
+    runs = {node: scene.follow(node, "--interval", "200ms", variables=gateway.variables) for node in nodes[:2]}
+
+    def last_uploads() -> list[str]:
+        write(nodes[0], 1)
+        return [request.path for request in gateway.requests if request.method == "PUT"][-12:]
+
+    def standing_by() -> list[Node]:
+        logs = {node: scene.log(f"follow-{node.name}.log") for node in runs}
+        return [node for node, log in logs.items() if log.rfind("standing by") > log.rfind("taking over")]
+
+    wait_for("twelve chunks without a manifest", lambda: all("/log/" in path for path in last_uploads()))
+    standby = runs.pop(wait_for("a run that stands by", standing_by)[0])
+    runs.popitem()[1].kill()
+    nodes[0].client.set("after", "the takeover")
+    wait_for("the takeover", lambda: "the takeover" in scene.run("history", scene.url, "after"))
+    scene.stop(standby)
+    scene.expect_backup_equals(nodes[0])
+
+
+def a_log_that_diverges_after_the_last_manifest_is_refused(scene: Scene) -> None:
+    node = scene.node()
+    write(node, 1)
+    node.kill()
+    shutil.copytree(node.directory, scene.directory / "copy")
+    node.start()
+    copy = Node(scene, "copy", next_port(), []).wait_until_serving()
+    follower = scene.follow(node.wait_until_serving())
+    node.client.set("side", "original")
+    wait_for("the upload", lambda: "original" in scene.run("history", scene.url, "side"))
+    follower.kill()
+    write(copy, 3)
+    expect("diverged" in scene.run("backup", copy.name, "--to", scene.url, status=4), "the copy was accepted")
+
+
+def the_node_publishes_the_state_of_its_backup(scene: Scene) -> None:
+    port, gateway = next_port(), scene.gateway
+    node = scene.node("--http-port", str(port))
+
+    def get(path: str) -> str:
+        with OPENER.open(f"http://127.0.0.1:{port}/{path}", timeout=WAIT_SECONDS_MAX) as response:
+            return response.read().decode()
+
+    def metrics() -> dict[str, float]:
+        samples = re.findall(r"^holdfast_backup_(\w+) (\S+)", get("metrics"), re.MULTILINE)
+        return {name: float(value) for name, value in samples}
+
+    def is_idle_and_current() -> bool:
+        now = metrics()
+        return now.get("stale") == 0 and now.get("newest_entry_age_seconds", 0) > now["lag_seconds"] + 1
+
+    write(node, 3)
+    expect(not metrics(), "a node without a backup reports one")
+    follower = scene.follow(node, "--interval", "50ms", variables=gateway.variables)
+    wait_for("an idle node's backup to be current", is_idle_and_current)
+    expect(0 < metrics()["earliest_timestamp_seconds"] <= metrics()["latest_timestamp_seconds"], "there is no range")
+    gateway.fault = lambda _: (403, "AccessDenied")
+    wait_for("the failure", lambda: metrics()["failing"] == 1)
+    gateway.fault = lambda _: None
+    wait_for("the recovery", lambda: metrics()["failing"] == 0)
+
+    gateway.fault = lambda _: (400, "ExpiredToken")
+    expect(follower.wait(WAIT_SECONDS_MAX) == 4, "an expired token did not end the run")
+    wait_for("the reason", lambda: "AWS_SESSION_TOKEN has expired" in get("status.json"))
+    before = metrics()
+    wait_for("the lag to grow", lambda: metrics()["lag_seconds"] > before["lag_seconds"])
+    follower = scene.follow(node, "--interval", "50ms")
+    wait_for("the next run", lambda: metrics()["failing"] == 0)
+    expect(metrics()["errors_total"] >= before["errors_total"] >= 2, "the errors were not counted")
+    scene.stop(follower)
+    scene.run("check", node.name)
+
+    status = node.directory / "backup-status"
+    status.unlink()
+    wait_for("the node to forget the backup", lambda: not metrics())
+    status.mkdir()
+    write(node, 1)
+    follower = scene.follow(node)
+    scene.wait_for_line("follow-node.log", "metrics do not show this backup")
+    scene.stop(follower)
+    scene.expect_backup_equals(node)
+
+
+CHECKS = [
+    reads_outlast_throttling_and_stalls,
+    large_objects_have_checksums_and_an_outage_is_no_damage,
+    one_run_uploads_and_seldom_writes_the_manifest,
+    a_log_that_diverges_after_the_last_manifest_is_refused,
+    the_node_publishes_the_state_of_its_backup,
+]
