@@ -49,9 +49,9 @@ def main():
     parser.add_argument("--server", type=Path, default=target_directory() / "release" / "holdfast")
     parser.add_argument("--only", default="", help="run only the checks whose name contains this text")
     parser.add_argument("--rounds", type=int, default=1, help="run each check this many times")
-    parser.add_argument("--encrypted", action="store_true", help="run the checks of plain backups with a key")
+    parser.add_argument("--encrypted", action="store_true", help="run the plain checks with a key, and the long ones")
     options = parser.parse_args()
-    known = operations.CHECKS + CHECKS + ([] if options.encrypted else encryption.CHECKS)
+    known = operations.CHECKS + CHECKS + (encryption.LONG_CHECKS if options.encrypted else encryption.CHECKS)
     checks = [check for check in known if options.only in check.__name__] * options.rounds
     if not checks:
         parser.error(f"no check has {options.only!r} in its name")

@@ -193,9 +193,9 @@ def keys_rotate_while_the_backup_follows(scene: Scene) -> None:
 CHECKS = [
     age_and_the_doctor_read_each_others_files,
     no_plaintext_leaves_the_machine,
-    every_flipped_byte_is_noticed,
     a_cut_or_swapped_object_is_noticed,
     a_wrong_key_is_no_damage_and_changes_nothing,
     key_files_are_private_and_mistakes_reveal_no_key,
     keys_rotate_while_the_backup_follows,
 ]
+LONG_CHECKS = [every_flipped_byte_is_noticed]
