@@ -14,7 +14,7 @@
 - renewed    keys that had a new deadline behind the old one are imported, overdue ones are not
 - skipped    what is of a module that is not here ends an import, or is left out where that is wished
 - archived   files of the log that it lets go of are kept
-- restored   holdfast-doctor rebuilds the states that were, from snapshots, the archive and the log
+- restored   holdfast-doctor rebuilds the states that were, from snapshots, the archive and the log; also with change streams
 - spoiled    a snapshot in which a byte changes before it is read back is refused, and the log kept
 - lossy      --accept-data-loss goes on with what is before the damage, or with the newest snapshot
 - forged     RESTORE of 10,000 mutated payloads harms nothing
@@ -39,6 +39,7 @@ import traceback
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
+import change_streams  # noqa: E402
 import checks  # noqa: E402
 import full  # noqa: E402
 import later  # noqa: E402
@@ -47,6 +48,7 @@ import ways  # noqa: E402
 from servers import flavour_of, target_directory  # noqa: E402
 
 CHECKS = [checks.equal, checks.redis_, checks.bounded, checks.damage, checks.imported, *ways.CHECKS, *proofs.CHECKS, full.full]
+CHECKS.append(change_streams.restored_change_streams)
 
 
 def main():

@@ -1,5 +1,5 @@
 //! Data that RDB files keep in auxiliary fields: cached scripts (Holdfast, and Redis before 7.0),
-//! and Holdfast's ACL users, hash field TTLs and stream state.
+//! and Holdfast's ACL users, rules of change streams, hash field TTLs and stream state.
 //!
 //! Conversions to RDB keep these fields. They drop fields that describe the file itself, such as
 //! its log position and digest, because those do not hold for another file.
@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 
 use holdfast_engine::Keyspace;
+use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::saved::{StreamState, field_deadlines};
 
 use super::value::Value;
@@ -27,10 +28,10 @@ pub struct AuxField {
 impl AuxField {
     /// Whether a field of this name is data.
     pub(crate) fn is_one(name: &[u8]) -> bool {
-        [SCRIPT, USER, SEEDED].contains(&name)
+        [SCRIPT, USER, SEEDED, changes::FIELD].contains(&name)
     }
 
-    /// The scripts, users and ACL seed digests of a keyspace, as auxiliary fields.
+    /// The scripts, users, ACL seed digests and change rules of a keyspace, as auxiliary fields.
     pub(crate) fn all_of(keyspace: &Keyspace) -> Vec<Self> {
         let of = |name: &[u8], value: Vec<u8>| Self {
             name: name.to_vec(),
@@ -42,7 +43,9 @@ impl AuxField {
         let users = users.map(|(name, rules)| of(USER, [name, rules].join(&b' ')));
         let seeded = keyspace.users.seeded();
         let seeded = seeded.map(|digest| of(SEEDED, digest.to_vec()));
-        scripts.chain(users).chain(seeded).collect()
+        let rules = &keyspace.change_rules;
+        let rules = (!rules.is_empty()).then(|| of(changes::FIELD, rules.encode()));
+        scripts.chain(users).chain(seeded).chain(rules).collect()
     }
 
     /// Loads this field into a keyspace.
@@ -57,6 +60,9 @@ impl AuxField {
                 let name = name.unwrap_or_default();
                 keyspace.users.set(name, rules.unwrap_or_default());
             }
+            changes::FIELD => {
+                keyspace.change_rules = Rules::decode(&self.value).unwrap_or_default()
+            }
             _ => {
                 keyspace.users.note_seeded(&self.value);
             }
@@ -67,6 +73,7 @@ impl AuxField {
     pub(crate) fn full_name(&self) -> Vec<u8> {
         let value = match self.name.as_slice() {
             USER => self.value.split(|byte| *byte == b' ').next(),
+            changes::FIELD => None,
             _ => Some(self.value.as_slice()),
         };
         [&self.name, value.unwrap_or_default()].concat()
@@ -78,6 +85,7 @@ impl AuxField {
         match self.name.as_slice() {
             SCRIPT => "a loaded script",
             USER => "a user with its rights (ACL): a server without users lets everybody in",
+            changes::FIELD => "the rules of change streams",
             _ => "the note that a definition of users was taken over",
         }
     }

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use holdfast_engine::command::{KeySpec, Spec};
 use holdfast_engine::commands::CommandTable;
-use holdfast_engine::control::MOVE;
+use holdfast_engine::control::{CHANGES, MOVE};
 use holdfast_engine::origin::is_search_command;
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::{JSON_TYPE, module_version};
@@ -306,6 +306,7 @@ pub(super) fn is_for_all(name: &[u8]) -> bool {
         b"cluster",
         b"trimslots",
         MOVE,
+        CHANGES,
     ];
     is_flush(name) || others.iter().any(|known| name.eq_ignore_ascii_case(known))
 }
@@ -442,6 +443,7 @@ pub(crate) fn keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
             b"script",
             b"trimslots",
             MOVE,
+            CHANGES,
         ]
         .iter()
         .any(|known| name.eq_ignore_ascii_case(known));

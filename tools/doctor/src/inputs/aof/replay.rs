@@ -373,6 +373,8 @@ impl Replay {
         if let Some(now_ms) = clock::needed_ms(&self.keyspace, database, words) {
             self.keyspace.set_now_ms(now_ms);
         }
+        // The input has the entries of change streams already, so nothing is captured here.
+        let rules = std::mem::take(&mut self.keyspace.change_rules);
         let mut engine = Engine {
             keyspace: &mut self.keyspace,
             effects: &mut self.effects,
@@ -385,6 +387,7 @@ impl Replay {
             Caller::default(),
             &mut self.reply,
         );
+        self.keyspace.change_rules = rules;
         self.keyspace.go_back_to_ms(before_ms);
         drop(self.effects.take());
         self.keyspace.discarded.clear();
@@ -486,7 +489,13 @@ impl Replay {
         &self.skipped
     }
 
-    /// The scripts and users, as RDB auxiliary fields.
+    /// Whether a key is the stream of a change rule.
+    pub(crate) fn is_change_stream(&self, database: u64, name: &[u8]) -> bool {
+        let rules = &self.keyspace.change_rules;
+        u32::try_from(database).is_ok_and(|number| rules.is_stream(DatabaseIndex(number), name))
+    }
+
+    /// The scripts, users and rules of change streams, as RDB auxiliary fields.
     #[must_use]
     pub fn fields(&self) -> Vec<AuxField> {
         AuxField::all_of(&self.keyspace)

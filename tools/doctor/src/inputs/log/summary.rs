@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use holdfast_engine::comparison;
-use holdfast_engine::control::{MOVE, is_control};
+use holdfast_engine::control::{CHANGES, MOVE, is_control};
 use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_wal::archive::{FrameCursor, Step};
 use holdfast_wal::scan::{Later, Scan, ScanEnd};
@@ -233,10 +233,10 @@ fn scan(
     Ok(summary)
 }
 
-/// Whether reports show an effect. Of the control effects they show the consistency check and the
-/// steps of slot moves.
+/// Whether reports show an effect. Of the control effects they show the consistency check, the
+/// steps of slot moves and the rules of change streams.
 pub(super) fn is_shown(words: &[&[u8]]) -> bool {
-    !is_control(words) || matches!(words, [comparison::EFFECT | MOVE, ..])
+    !is_control(words) || matches!(words, [comparison::EFFECT | MOVE | CHANGES, ..])
 }
 
 /// Whether a record may be in a frame that only seals those before it.

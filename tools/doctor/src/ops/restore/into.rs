@@ -61,7 +61,15 @@ pub(crate) fn put_selected(
         let (progress, mut seen) = (Progress::of_keys("Restoring", part.len(), interrupt), 0);
         part.for_each_key(&mut |key| {
             if selection.wants(&key) {
-                restorer.put(key, on_existing.clone());
+                let is_stream = part.is_change_stream(key.database, &key.name);
+                restorer.put(
+                    key,
+                    if is_stream {
+                        OnExisting::Skip
+                    } else {
+                        on_existing.clone()
+                    },
+                );
             }
             seen += 1;
             progress.at(seen)

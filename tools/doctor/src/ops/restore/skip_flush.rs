@@ -65,6 +65,10 @@ impl<'t> Repair<'t> {
         let (mut merge, mut bytes) = (Merge::new(removed), 0);
         state.for_each_part(&mut |part, _| {
             part.for_each_key(&mut |key| {
+                if part.is_change_stream(key.database, &key.name) {
+                    merge.change_streams.insert((key.database, key.name));
+                    return Ok(());
+                }
                 bytes += if removed.wants(&key) {
                     memory_of(&key)
                 } else {

@@ -161,7 +161,8 @@ impl Rebuilt<'_> {
         let mut is_found = false;
         let visit = self.for_each_part(&mut |part, _| {
             part.for_each_key(&mut |key| {
-                is_found = is_wanted(&key);
+                // A change stream is back after each flush, so it does not show that one removed anything.
+                is_found = is_wanted(&key) && !part.is_change_stream(key.database, &key.name);
                 // Only an error ends a visit.
                 if is_found {
                     Err(DoctorError::Interrupted)

@@ -2,7 +2,7 @@
 //! keyspace with more databases.
 
 use holdfast_engine::Keyspace;
-use holdfast_engine::control::MOVE;
+use holdfast_engine::control::{CHANGES, MOVE};
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 use holdfast_engine::saved;
 use holdfast_formats::parse_i64;
@@ -34,6 +34,7 @@ impl Replay {
         let mut more = keyspace(self.keyspace.encodings.seed, count);
         std::mem::swap(&mut more.scripts, &mut self.keyspace.scripts);
         std::mem::swap(&mut more.users, &mut self.keyspace.users);
+        more.change_rules = self.keyspace.change_rules.clone();
         let before = std::mem::replace(&mut self.keyspace, more);
         let selected = self.database;
         let moved = restore_all(&before, &mut |database, words| {
@@ -94,7 +95,7 @@ impl Replay {
                 self.skip(name, Fate::of_words(tag, text), count.unwrap_or(0));
                 return;
             }
-            [MOVE, ..] => return self.execute_move(words),
+            [MOVE | CHANGES, ..] => return self.execute_control(words),
             _ => {}
         }
         let number = u32::try_from(database).ok();
@@ -115,8 +116,8 @@ impl Replay {
         }
     }
 
-    /// Applies a step of a slot move to the keys of this partition.
-    fn execute_move(&mut self, words: &[&[u8]]) {
+    /// Applies a step of a slot move, or new rules of change streams, to this partition.
+    fn execute_control(&mut self, words: &[&[u8]]) {
         self.effects.push(DatabaseIndex(0), words);
         let body = self.effects.take();
         if let Err(error) = self.execute_batch(&body, self.keyspace.now_ms()) {

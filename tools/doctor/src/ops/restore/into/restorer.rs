@@ -39,6 +39,8 @@ pub(crate) struct Plan<'p> {
 #[derive(Clone)]
 pub(crate) enum OnExisting {
     Keep,
+    /// Keep it without a comparison: it is a change stream, which the server fills.
+    Skip,
     Replace,
     /// Write only if the server has exactly this: a key, or none.
     Expect(Option<Box<Key>>),
@@ -194,9 +196,12 @@ impl<'p> Restorer<'p> {
     /// If not, the key is counted here.
     fn needs_write(&mut self, Job { key, on_existing }: &Job, live: &Live) -> bool {
         match (on_existing, live) {
-            (OnExisting::Replace, _) | (OnExisting::Keep, Live::Absent | Live::Unknown(_)) => {
+            (OnExisting::Replace, _)
+            | (OnExisting::Keep, Live::Absent | Live::Unknown(_))
+            | (OnExisting::Skip, Live::Absent) => {
                 return true;
             }
+            (OnExisting::Skip, _) => self.tally.kept += 1,
             (OnExisting::Keep, Live::Present(live)) if is_same(key, &live.key) => {
                 self.tally.kept += 1;
             }

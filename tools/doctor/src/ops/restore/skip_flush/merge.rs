@@ -1,8 +1,10 @@
 //! `Merge`: runs each effect after a flush twice, on what the server had and on the old values.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
+use holdfast_engine::changes::Rules;
+use holdfast_engine::control::CHANGES;
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::slots::moves::{OpenMove, Step};
 use holdfast_resp::{Token, tokens};
@@ -34,6 +36,8 @@ pub(super) struct Merge {
     pub(super) conflicts: BTreeMap<KeyId, Reason>,
     /// The keys that an earlier restore has made right.
     pub(super) already_restored_count: u64,
+    /// The server fills these, so they are left alone.
+    pub(super) change_streams: BTreeSet<KeyId>,
     once: OnceKeys,
     unselected_records_count: u64,
     /// What the batch has changed since its last ONCE record. The log marks only the end of a request.
@@ -108,6 +112,14 @@ impl Merge {
             self.add_move(effect, step, open);
             return Ok(());
         }
+        if let [CHANGES, rules] = words {
+            let rules = Rules::decode(rules).ok_or("is malformed")?;
+            let streams = rules
+                .streams()
+                .map(|(database, key)| (database.0.into(), key.to_vec()));
+            self.change_streams.extend(streams);
+            return Ok(());
+        }
         let other = other_database(words);
         let is_derived = other.is_some() || keys(words).len() > 1;
         let databases = match other {
@@ -120,6 +132,7 @@ impl Merge {
                 if !self.selection.wants_database(id.0)
                     || !self.selection.wants_name(name)
                     || self.conflicts.contains_key(&id)
+                    || self.change_streams.contains(&id)
                 {
                     continue;
                 }
