@@ -22,7 +22,7 @@ READS = [
     (["CONFIG", "GET", "maxmemory-policy"], {"maxmemory-policy": "volatile-ttl"}),
     (["CONFIG", "GET", "set-max-intset-entries"], {"set-max-intset-entries": "7"}),
     (["CONFIG", "GET", "holdfast-json-depth-max"], {"holdfast-json-depth-max": "64"}),
-    (["DBSIZE"], 9),
+    (["DBSIZE"], 11),
     (["MGET", "in-snapshot", "in-both"], ["one", "2"]),
     (["LRANGE", "in-log", "0", "-1"], ["a", "b"]),
 ]
@@ -32,6 +32,7 @@ CONTINUATION = [(["INCR", "in-both"], 3)]
 FAR = 4_102_444_800_000
 # Every effect of levels 3 and 4. They run twice, with `@` as `saved` before the snapshot and as `logged` after it.
 NEWER_WRITES = f"""
+CHANGES CREATE @:changes PREFIX @:doc PREFIX @:later OPS put,del VALUES BOTH MAXLEN 5
 JSON.SET @:doc $ {{"z":[1,2.0,3,4,5,6],"a":"text","gone":null,"n":1}}
 JSON.SET @:doc $.new true
 JSON.MERGE @:doc $ {{"m":{{"k":1e100}}}}
@@ -71,12 +72,16 @@ ACL SETUSER @-teller on nopass ~* +@transaction -assert (~account:* +atomic)
 # Their replies contain times, so they are recorded from the leader.
 NEWER_READS = """
 JSON.GET @:doc
+XRANGE @:changes - +
 XINFO STREAM @:producers FULL
 XINFO STREAM @:groups FULL
 ACL GETUSER @-user
 ACL GETUSER @-teller
 """
 NEWER_CONTINUATION = [
+    ("XTRIM @:changes MAXLEN 0", 5),
+    ("INCR @:later", 1),
+    ("XLEN @:changes", 1),
     ("XADD @:producers IDMP p kept * f 1", f"{FAR}-1"),
     ("XADD @:producers IDMPAUTO q * f 2", f"{FAR}-2"),
     ("XADD @:producers IDMP p forgotten * f 3", f"{FAR}-4"),
