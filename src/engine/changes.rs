@@ -15,6 +15,8 @@ mod pending;
 mod rule;
 mod state;
 mod streams;
+#[cfg(test)]
+pub(crate) mod tests;
 
 pub use entries::append_entries;
 pub(crate) use pending::Pending;

@@ -2,6 +2,7 @@
 
 mod acl;
 mod atomic;
+mod changes;
 mod cluster;
 mod commands;
 mod config;

@@ -2,6 +2,7 @@
 //! The replica has a different hash seed, encoding thresholds, clock and random source. Every write
 //! command of the engine must succeed repeatedly. A failure prints its seed.
 
+mod mirror;
 mod rollback;
 mod search;
 mod templates;

@@ -131,11 +131,20 @@ impl Harness {
             effects: &mut self.effects,
         };
         self.outcome = engine.execute(handler, words, skip, self.database, self.caller, &mut reply);
+        self.keyspace.attribute_changes(None);
         reply
+    }
+
+    pub(crate) const fn engine(&mut self) -> Engine<'_> {
+        Engine {
+            keyspace: &mut self.keyspace,
+            effects: &mut self.effects,
+        }
     }
 
     /// Replays the open batch on the replica.
     pub(crate) fn follow(&mut self) {
+        crate::changes::append_entries(&mut self.engine());
         let body = self.effects.take();
         self.logged = describe(&body);
         replay(
@@ -171,6 +180,7 @@ impl Harness {
         assert_eq!(own, replicas, "{} {}", self.logged, self.note);
         let (own, replicas) = (&self.keyspace.scripts, &self.replica.scripts);
         assert!(own.holds_the_same(replicas), "{}", self.logged);
+        assert_eq!(self.keyspace.change_rules, self.replica.change_rules);
         let (own, replicas) = (&self.keyspace.users, &self.replica.users);
         assert!(own.holds_the_same(replicas), "{}", self.logged);
     }

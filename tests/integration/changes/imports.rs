@@ -1,0 +1,105 @@
+//! Change streams in imports, exports and REPLICAOF.
+
+use std::fs;
+
+use super::{CREATE, entries, expect_entries};
+use crate::harness::{Client, Host, Node, eventually, expect, free_ports, names_in};
+
+/// Gives `hosts` the file `files/in.rdb`, with a rule, one entry and a group.
+fn give_snapshot(hosts: &[Host]) {
+    let mut source = Host::new("true");
+    expect(
+        &mut source.start(&[]),
+        &[
+            CREATE,
+            ("INCR a", "1"),
+            ("XGROUP CREATE log g 0", "OK"),
+            ("SAVE", "OK"),
+        ],
+    );
+    let data = source.path("data");
+    let name = names_in(&data)
+        .into_iter()
+        .rfind(|it| it.starts_with("snapshot-"));
+    let bytes = fs::read(data.join(name.expect("a snapshot"))).expect("read");
+    for host in hosts {
+        host.put("files/in.rdb", "");
+        fs::write(host.path("files/in.rdb"), &bytes).expect("written");
+    }
+}
+
+fn await_info(client: &mut Client, text: &str) {
+    eventually(text, || client.ask("INFO").contains(text));
+}
+
+#[test]
+fn an_initial_import_restores_the_rules_and_adds_no_entries() {
+    for mut hosts in [vec![Host::new("true")], Host::members("true", &[]).into()] {
+        give_snapshot(&hosts);
+        for host in &mut hosts {
+            host.spawn(&["--import", "files/in.rdb"]);
+        }
+        let mut client = hosts[0].client();
+        eventually("it serves", || client.ask("GET a") == "1");
+        expect(&mut client, &[("INCR a", "2")]);
+        assert!(client.ask("CHANGES LIST").contains("groups 1"));
+        expect_entries(&mut client, &["put a 1 0", "put a 1 2 0"]);
+    }
+}
+
+#[test]
+fn an_online_import_is_captured_and_an_export_loses_the_rules() {
+    let mut hosts = [Host::new("true")];
+    give_snapshot(&hosts);
+    let mut client = hosts[0].start(&["--holdfast-files-dir", "../files"]);
+    expect(
+        &mut client,
+        &[
+            CREATE,
+            ("HOLDFAST IMPORT in.rdb", "Background import started"),
+        ],
+    );
+    await_info(&mut client, "import_last_status:ok");
+    assert_eq!(entries(&mut client, "log", "op key user new"), ["put a 1"]);
+    expect(
+        &mut client,
+        &[
+            ("XINFO GROUPS log", "[]"),
+            ("HOLDFAST EXPORT out.rdb", "Background export started"),
+        ],
+    );
+    await_info(&mut client, "rules of change streams=1");
+}
+
+#[test]
+fn a_replica_copies_the_streams_of_its_primary_but_fills_its_own() {
+    let [port] = free_ports().map(|port: u16| port.to_string());
+    let (primary, replica) = (
+        Node::start_with(&["--bind", "127.0.0.1", "--port", &port]),
+        Node::start(),
+    );
+    let (mut writer, mut client) = (primary.client(), replica.client());
+    expect(&mut writer, &[CREATE, ("INCR a", "1")]);
+    expect(
+        &mut client,
+        &[CREATE, (&format!("REPLICAOF 127.0.0.1 {port}"), "OK")],
+    );
+    await_info(&mut client, "master_link_status:up");
+    expect(
+        &mut writer,
+        &[
+            ("CHANGES CREATE theirs PREFIX a", "OK"),
+            ("XTRIM log MAXLEN 0", "1"),
+            ("INCR a", "2"),
+        ],
+    );
+    eventually("it arrives", || client.ask("GET a") == "2");
+    assert_eq!(
+        entries(&mut client, "log", "op user new"),
+        ["flush", "put 1", "put 2"]
+    );
+    assert_eq!(
+        entries(&mut client, "theirs", "op user new"),
+        ["put default 2"]
+    );
+}
