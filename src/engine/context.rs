@@ -94,7 +94,7 @@ impl<'a> ReadContext<'a> {
     /// `WRONGTYPE` if the key holds another type.
     pub(crate) fn fields(&self, key: Key<'_>) -> Result<Option<UnexpiredFields<'a>>, CommandError> {
         let hash = self.get::<HashValue>(key)?;
-        Ok(hash.map(|hash| UnexpiredFields::new(hash, self.now_ms())))
+        Ok(hash.map(|hash| UnexpiredFields::new(hash, self.keyspace.expiry_ms())))
     }
 
     /// The leader's time in milliseconds since 1970.
@@ -419,7 +419,7 @@ impl<'a> WriteContext<'a> {
             return None;
         }
         let entry = self.keyspace.stored(self.database, key)?;
-        (!entry.is_expired(self.now_ms())).then(|| entry.value().type_name())
+        (!entry.is_expired(self.keyspace.expiry_ms())).then(|| entry.value().type_name())
     }
 
     /// Emits `overwritten` if the key had a value, and `type_changed` if the new type differs.

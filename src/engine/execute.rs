@@ -162,7 +162,7 @@ impl Engine<'_> {
                     let key = self.keyspace.key(&met.key);
                     // The command may have stored a new value there since (SORT with STORE).
                     let stored = self.keyspace.stored(met.database, key);
-                    if stored.is_some_and(|entry| entry.is_expired(self.keyspace.now_ms())) {
+                    if stored.is_some_and(|entry| entry.is_expired(self.keyspace.expiry_ms())) {
                         self.keyspace.expire(self.effects, met.database, key);
                     }
                 }

@@ -154,6 +154,7 @@ pub struct Keyspace {
     seed: HashSeed,
     random: Cell<u64>,
     now_ms: i64,
+    is_expiry_paused: bool,
     mode: Mode,
     format_level: FormatLevel,
     /// Reads hide expired keys and hash fields but do not remove them. Set on a follower, during a
@@ -227,6 +228,7 @@ impl Keyspace {
             seed,
             random: Cell::new(random | 1),
             now_ms: 0,
+            is_expiry_paused: false,
             mode: Mode::Execute,
             format_level: FormatLevel::ONE,
             hides_only: false,
@@ -274,8 +276,7 @@ impl Keyspace {
         self.access.set_now_ms(self.now_ms);
     }
 
-    /// Moves the clock back until the next [`Keyspace::set_now_ms`], so that commands from another
-    /// server see the keys that had not yet expired there. At time 0, no key has expired.
+    /// Moves the clock back until the next [`Keyspace::set_now_ms`].
     pub fn go_back_to_ms(&mut self, then_ms: i64) {
         self.now_ms = self.now_ms.min(then_ms);
     }
@@ -385,7 +386,7 @@ impl Keyspace {
         self.observed
             .depend_on(self.dirty.need(index, key.place.hash));
         let entry = self.database(index).find(key)?;
-        if self.mode == Mode::Execute && entry.is_expired(self.now_ms) {
+        if self.mode == Mode::Execute && entry.is_expired(self.expiry_ms()) {
             self.observed.hide(index, key.bytes);
             return None;
         }
@@ -404,7 +405,7 @@ impl Keyspace {
     pub(crate) fn hides_all_fields(&self, entry: &Entry) -> bool {
         self.hides_only
             && self.mode == Mode::Execute
-            && matches!(entry.value(), ValueRef::Hash(hash) if hash.is_all_due(self.now_ms))
+            && matches!(entry.value(), ValueRef::Hash(hash) if hash.is_all_due(self.expiry_ms()))
     }
 
     /// Whether the entry is a hash with an expired field.
@@ -412,7 +413,7 @@ impl Keyspace {
         match entry.value() {
             ValueRef::Hash(hash) if self.mode == Mode::Execute => hash
                 .first_deadline()
-                .is_some_and(|at_ms| at_ms <= self.now_ms),
+                .is_some_and(|at_ms| at_ms <= self.expiry_ms()),
             _ => false,
         }
     }
@@ -695,8 +696,8 @@ impl Keyspace {
         self.count_change(index, key);
         if self.mode == Mode::Execute {
             self.dirty.mark(index, key.place.hash);
-            let touch =
-                || Touch::of_change(self.databases[index.0 as usize].find(key), self.now_ms);
+            let expiry_ms = self.expiry_ms();
+            let touch = || Touch::of_change(self.databases[index.0 as usize].find(key), expiry_ms);
             self.interest.touch(index, key.bytes, touch);
             self.changed.note(key.bytes);
             self.confirm_change(index, key);

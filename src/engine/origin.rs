@@ -4,6 +4,7 @@
 //!
 //! | file | job |
 //! |---|---|
+//! | `execute` | runs a logged command |
 //! | `module` | the versions of the JSON modules, and how they differ |
 //! | `json` | finds the meaning on which all possible versions agree |
 //! | `edits` | what one version does to a document |
@@ -11,11 +12,13 @@
 //! | `search` | the commands of the search modules |
 
 mod edits;
+mod execute;
 mod json;
 mod lenient;
 mod module;
 mod search;
 
+pub use execute::is_script_call;
 pub use module::JsonModule;
 
 use crate::keyspace::{DatabaseIndex, Entry, Keyspace};

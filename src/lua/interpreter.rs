@@ -88,7 +88,7 @@ fn try_run(
 fn natives(lua: &Lua, mailbox: &Rc<Mailbox>, redis_version: &str) -> mlua::Result<Table> {
     let table = lua.create_table()?;
     string::register(lua, &table)?;
-    random::register(lua, &table)?;
+    random::register(lua, &table, Rc::clone(&mailbox.random))?;
     redis::register(lua, &table, mailbox, redis_version)?;
     table.raw_set("bit", bit::table(lua)?)?;
     table.raw_set("struct", structs::table(lua)?)?;
@@ -312,6 +312,7 @@ impl<'l> Interpreter<'l> {
         let called = self.entry.call(&function, &argv, keys);
         self.mailbox.argv.replace(argv);
         let (returned, value) = called?;
+        self.mailbox.has_returned.set(returned);
         if let Some(reason) = self.mailbox.abort_reason.get() {
             return Ok(Outcome::failed(self.located(reason)));
         }

@@ -17,6 +17,7 @@ use holdfast_engine::scripts::ScriptSha;
 use holdfast_resp::{Protocol, Reply};
 
 use crate::hook::Interval;
+use crate::stdlib::random;
 use crate::{Argv, Dialect, FunctionInfo, Limits, interpreter};
 
 /// Room for Lua's nested C calls and the libraries' recursion, both of which are bounded. Untouched
@@ -195,6 +196,17 @@ impl Vm {
         mailbox.steps_left.set((steps_max > 0).then_some(steps_max));
     }
 
+    /// Seeds `math.random` with 0. The versions of Redis that log script calls do so before each one.
+    pub fn reset_random(&self) {
+        self.mailbox.random.set(random::SEED_ZERO);
+    }
+
+    /// Whether the script ran to its end, even if it returned an error reply.
+    #[must_use]
+    pub fn has_returned(&self) -> bool {
+        self.mailbox.has_returned.get()
+    }
+
     /// Runs the job until it needs the server.
     pub fn resume(&mut self) -> Request {
         if self.coroutine.done() {
@@ -285,6 +297,7 @@ impl Vm {
 
     fn submit(&self, job: Job) {
         self.mailbox.abort_reason.set(None);
+        self.mailbox.has_returned.set(false);
         self.mailbox.deadline.set(None);
         self.mailbox.steps_left.set(None);
         self.mailbox.outcome.replace(None);
@@ -329,6 +342,9 @@ pub(crate) struct Mailbox {
     pub position: RefCell<Option<(String, i32)>>,
     /// Set whenever the instruction hook runs.
     pub has_computed: Cell<bool>,
+    pub has_returned: Cell<bool>,
+    /// The state of `math.random`.
+    pub random: Rc<Cell<u64>>,
     pub used_bytes: Cell<usize>,
 }
 
@@ -352,6 +368,8 @@ impl Mailbox {
             abort_reason: Cell::new(None),
             position: RefCell::default(),
             has_computed: Cell::new(false),
+            has_returned: Cell::new(false),
+            random: Rc::new(Cell::new(random::UNSEEDED)),
             used_bytes: Cell::new(0),
         }
     }

@@ -268,8 +268,9 @@ fn set_deadline(
     if !sets {
         return Ok(());
     }
+    let is_past = time <= 0 || deadline <= context.keyspace.expiry_ms();
     // Replay never expires a key, because the leader logs an explicit DEL.
-    if context.keyspace.mode() == Mode::Execute && deadline <= context.now_ms() {
+    if context.keyspace.mode() == Mode::Execute && is_past {
         context.remove(key);
         context.changed(key, NotifyClasses::GENERIC, "del");
         context.log(&[b"DEL", key.bytes]);

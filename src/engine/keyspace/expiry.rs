@@ -12,6 +12,31 @@ use crate::values::hash::HashValue;
 const FIELDS_IN_ONE_EFFECT_MAX: usize = 256;
 
 impl Keyspace {
+    /// Treats overdue keys and hash fields as present, until [`Self::resume_expiry`]. Another server's
+    /// commands run this way, because a later one may extend a TTL. Relative TTLs and generated ids
+    /// still use the clock.
+    pub const fn pause_expiry(&mut self) {
+        self.is_expiry_paused = true;
+    }
+
+    /// Ends [`Self::pause_expiry`].
+    pub const fn resume_expiry(&mut self) {
+        self.is_expiry_paused = false;
+    }
+
+    pub(crate) const fn is_expiry_paused(&self) -> bool {
+        self.is_expiry_paused
+    }
+
+    /// The time that expiry times are compared with: the clock, or 0 while expiry is paused.
+    pub(crate) const fn expiry_ms(&self) -> i64 {
+        if self.is_expiry_paused {
+            0
+        } else {
+            self.now_ms
+        }
+    }
+
     /// Removes the key if it has expired, or else the expired fields of its hash, and logs the
     /// removal. Returns whether the key had expired.
     #[inline]
@@ -26,7 +51,7 @@ impl Keyspace {
             && self.volatile_len(index) > 0
             && self
                 .stored(index, key)
-                .is_some_and(|entry| entry.is_expired(self.now_ms));
+                .is_some_and(|entry| entry.is_expired(self.expiry_ms()));
         if is_due {
             self.expire(effects, index, key);
         } else {
@@ -94,8 +119,8 @@ impl Keyspace {
         key: Key<'_>,
     ) -> bool {
         let is_all_due = |entry: &Entry| {
-            !entry.is_expired(self.now_ms)
-                && matches!(entry.value(), ValueRef::Hash(hash) if hash.is_all_due(self.now_ms))
+            !entry.is_expired(self.expiry_ms())
+                && matches!(entry.value(), ValueRef::Hash(hash) if hash.is_all_due(self.expiry_ms()))
         };
         let applies = self.mode == Mode::Execute
             && self.may_have_due_fields(index)
@@ -122,7 +147,7 @@ impl Keyspace {
     ) -> (usize, bool) {
         let (count, is_last, names) = match self.stored(index, key).map(Entry::value) {
             Some(ValueRef::Hash(hash))
-                if hash.len() > FIELDS_IN_ONE_EFFECT_MAX && hash.is_all_due(self.now_ms) =>
+                if hash.len() > FIELDS_IN_ONE_EFFECT_MAX && hash.is_all_due(self.expiry_ms()) =>
             {
                 effects.push_expiry(index, &[b"DEL", key.bytes]);
                 let mut names = Vec::new();
@@ -152,7 +177,7 @@ impl Keyspace {
         key: Key<'_>,
         count_max: usize,
     ) -> (Vec<Box<[u8]>>, bool) {
-        let now_ms = self.now_ms;
+        let now_ms = self.expiry_ms();
         let entry = self.entry_mut(index, key);
         let Some(mut hash) = entry.and_then(|entry| entry.collection_mut::<HashValue>()) else {
             return (Vec::new(), false);
@@ -173,7 +198,7 @@ impl Keyspace {
     #[inline]
     #[must_use]
     pub fn may_have_due_fields(&self, index: DatabaseIndex) -> bool {
-        self.database(index).may_have_due_fields(self.now_ms)
+        self.database(index).may_have_due_fields(self.expiry_ms())
     }
 
     /// Whether the key is an unexpired hash with more than `count` expired fields.
@@ -186,9 +211,9 @@ impl Keyspace {
     ) -> bool {
         let entry = self.stored(index, key);
         let value = entry
-            .filter(|entry| !entry.is_expired(self.now_ms))
+            .filter(|entry| !entry.is_expired(self.expiry_ms()))
             .map(Entry::value);
-        matches!(value, Some(ValueRef::Hash(hash)) if hash.has_more_due_than(count, self.now_ms))
+        matches!(value, Some(ValueRef::Hash(hash)) if hash.has_more_due_than(count, self.expiry_ms()))
     }
 
     /// Removes all expired fields of the hash at a key.
@@ -241,7 +266,7 @@ impl Keyspace {
         for removed in 0..count_max {
             let due = self
                 .first_to_expire(index)
-                .filter(|entry| entry.is_expired(self.now_ms()));
+                .filter(|entry| entry.is_expired(self.expiry_ms()));
             let Some(name) = due.map(|entry| Box::<[u8]>::from(entry.key())) else {
                 return removed;
             };
@@ -259,7 +284,7 @@ impl Keyspace {
     ) -> usize {
         let mut removed = 0;
         while removed < count_max {
-            let due = self.database(index).first_with_due_fields(self.now_ms);
+            let due = self.database(index).first_with_due_fields(self.expiry_ms());
             let Some(name) = due.map(|entry| Box::<[u8]>::from(entry.key())) else {
                 break;
             };

@@ -16,6 +16,7 @@ impl Keyspace {
         self.dirty.mark_all();
         self.changed.note_all();
         let (databases, seed) = (&self.databases, self.seed);
+        let expiry_ms = self.expiry_ms();
         // Expired keys count too: a blocked command then finds the key and removes it.
         let touch_of = |name: &[u8]| {
             let key = Key {
@@ -29,7 +30,7 @@ impl Keyspace {
             found
                 .peek()
                 .is_some()
-                .then(|| Touch::of_change(found, self.now_ms))
+                .then(|| Touch::of_change(found, expiry_ms))
         };
         for &index in indexes {
             self.interest.touch_database(index, touch_of);

@@ -138,7 +138,7 @@ pub(super) fn xidmprecord(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     Some(())
 }
 
-/// Records an idempotent id. Logged commands run as if no time had passed, so this first removes
+/// Records an idempotent id. Logged commands run with expiry paused, so this first removes
 /// expired ids. It also removes any earlier use of this id, which the source server dropped without
 /// logging it.
 fn record(out: &mut Output<'_>, key: &[u8], (producer, id): (&[u8], &[u8]), entry: StreamId) {

@@ -24,7 +24,7 @@ pub(super) fn bloom_add(value: Option<ValueRef<'_>>, words: &[&[u8]]) -> Option<
 }
 
 /// Gives TS.INCRBY or TS.DECRBY a timestamp, if it has none. The last sample may be later than
-/// `now_ms`: the source's clock may be ahead, and the doctor's stands still.
+/// `now_ms`, because the source's clock may be ahead.
 pub(super) fn increment(value: Option<ValueRef<'_>>, now_ms: i64, words: &[&[u8]]) -> Option<Line> {
     let (head, options) = words.split_at_checked(3)?;
     let mut options = options.to_vec();

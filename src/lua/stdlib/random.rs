@@ -12,12 +12,13 @@ const MASK: u64 = (1 << 48) - 1;
 const FACTOR: u64 = 0x5_deec_e66d;
 const STEP: u64 = 0xb;
 /// The state before the first `randomseed`.
-const UNSEEDED: u64 = 0x1234_abcd_330e;
+pub(crate) const UNSEEDED: u64 = 0x1234_abcd_330e;
+/// The state after `randomseed(0)`.
+pub(crate) const SEED_ZERO: u64 = 0x330e;
 const LARGEST: f64 = 2_147_483_647.0;
 
 /// Adds the functions to the table of natives.
-pub(crate) fn register(lua: &Lua, into: &Table) -> mlua::Result<()> {
-    let state = Rc::new(Cell::new(UNSEEDED));
+pub(crate) fn register(lua: &Lua, into: &Table, state: Rc<Cell<u64>>) -> mlua::Result<()> {
     let seeded = Rc::clone(&state);
     let random = move |lua: &Lua, arguments: MultiValue| {
         let share = next(&state);
@@ -26,7 +27,7 @@ pub(crate) fn register(lua: &Lua, into: &Table) -> mlua::Result<()> {
     into.raw_set("random", native::function(lua, &[], random)?)?;
     let seed = move |_: &Lua, seed: f64| {
         let low = u64::from(native::int(seed).cast_unsigned());
-        seeded.set((low << 16) + 0x330e);
+        seeded.set((low << 16) + SEED_ZERO);
         Ok(())
     };
     into.raw_set(

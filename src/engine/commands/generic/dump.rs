@@ -96,7 +96,7 @@ fn without_expired_fields(context: &ReadContext<'_>, value: ValueRef<'_>) -> Opt
     let ValueRef::Hash(hash) = value else {
         return None;
     };
-    let fields = UnexpiredFields::new(hash, context.now_ms());
+    let fields = UnexpiredFields::new(hash, context.keyspace.expiry_ms());
     let has_expired = fields.as_stored().is_none();
     has_expired.then(|| Value::Hash(fields.to_value(&context.keyspace.encodings)))
 }
@@ -166,7 +166,7 @@ fn restore(
     if let Value::Json(document) = &value {
         json::admit(context.keyspace, document)?;
     }
-    let is_past = deadline.is_some_and(|deadline| deadline <= context.now_ms());
+    let is_past = deadline.is_some_and(|deadline| deadline <= context.keyspace.expiry_ms());
     if is_past && context.keyspace.mode() == Mode::Execute {
         context.keyspace.count_key_expired_on_write();
         if is_there {
@@ -207,7 +207,8 @@ fn read_payload(context: &WriteContext<'_>, payload: &[u8]) -> Result<Value, Com
     };
     let mut sink = PayloadSink {
         builder: ValueBuilder::new(&context.keyspace.encodings).at_level(level),
-        refuses_ids_at_ms: (!is_replay && level < FormatLevel::THREE).then(|| context.now_ms()),
+        refuses_ids_at_ms: (!is_replay && level < FormatLevel::THREE)
+            .then(|| context.keyspace.expiry_ms()),
         absent: None,
     };
     let restored = rdb::restore(payload, &mut sink);

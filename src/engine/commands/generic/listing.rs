@@ -57,7 +57,8 @@ pub(super) const SCAN: Command<Handler> = Command::read("scan", Group::Generic, 
 
 /// Whether a client may see the key. An expired key is queued for deletion after the command.
 pub(super) fn is_visible(context: &ReadContext<'_>, entry: &Entry) -> bool {
-    let is_expired = context.keyspace.mode() == Mode::Execute && entry.is_expired(context.now_ms());
+    let is_expired =
+        context.keyspace.mode() == Mode::Execute && entry.is_expired(context.keyspace.expiry_ms());
     if is_expired {
         context
             .keyspace

@@ -63,7 +63,7 @@ impl<'a> Pattern<'a> {
                 Some(string.bytes(&mut IntegerText::default()).to_vec())
             }
             (ValueRef::Hash(hash), Some(field)) => {
-                let fields = UnexpiredFields::new(hash, context.now_ms());
+                let fields = UnexpiredFields::new(hash, context.keyspace.expiry_ms());
                 fields.get(field).map(Element::to_vec)
             }
             _ => None,

@@ -3,7 +3,7 @@
 use holdfast_resp::Reply;
 
 use super::expiry::{
-    FIELDS, deadline_of, deadlines_removed, deadlines_set, is_past, log_removed, read_fields,
+    FIELDS, deadlines_removed, deadlines_set, is_past, log_removed, read_deadline, read_fields,
     removed_fields,
 };
 use super::field_list::Form;
@@ -120,7 +120,7 @@ impl Expiration {
             Some(unit) => {
                 let time = args.peek().ok_or(CommandError::ExpireTimeMissing)?;
                 args.next()?;
-                Self::At(deadline_of((unit, time), context.now_ms(), command)?)
+                Self::At(read_deadline(context, (unit, time), command)?)
             }
             None => Self::Word,
         };

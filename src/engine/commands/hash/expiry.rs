@@ -164,7 +164,7 @@ pub(super) const HPERSIST: Command<Handler> = Command::write("hpersist", Group::
     );
 
 /// Converts a time argument to an expiry time in Unix milliseconds. `command` is named in errors.
-pub(super) fn deadline_of(
+fn deadline_of(
     (unit, time): GivenTime<'_>,
     now_ms: i64,
     command: &'static str,
@@ -243,10 +243,23 @@ pub(super) fn deadlines_removed(context: &mut WriteContext<'_>, key: Key<'_>, fi
     log_of_fields(context, &[b"HPERSIST", key.bytes], fields);
 }
 
+/// Parses a command's expiry time. A TTL of zero has passed even while expiry is paused.
+pub(super) fn read_deadline(
+    context: &WriteContext<'_>,
+    (unit, time): GivenTime<'_>,
+    command: &'static str,
+) -> Result<i64, CommandError> {
+    let deadline = deadline_of((unit, time), context.now_ms(), command)?;
+    Ok(match !unit.is_absolute() && deadline == context.now_ms() {
+        true => context.keyspace.expiry_ms(),
+        false => deadline,
+    })
+}
+
 /// Whether the expiry time has passed. Always false in replay, because the leader logs deletions
 /// explicitly.
 pub(super) fn is_past(context: &WriteContext<'_>, deadline: i64) -> bool {
-    context.keyspace.mode() == Mode::Execute && deadline <= context.now_ms()
+    context.keyspace.mode() == Mode::Execute && deadline <= context.keyspace.expiry_ms()
 }
 
 /// The NX, XX, GT or LT option.
@@ -359,7 +372,7 @@ fn set_deadlines(
     const REMOVED: i64 = 2;
     let key = context.key(args.next()?);
     context.get::<HashValue>(key)?;
-    let deadline = deadline_of((unit, args.next()?), context.now_ms(), command)?;
+    let deadline = read_deadline(context, (unit, args.next()?), command)?;
     let (condition, fields) = Condition::read_with_fields(args, context.keyspace.compatibility())?;
     let is_past = is_past(context, deadline);
     let seed = context.encodings().seed;

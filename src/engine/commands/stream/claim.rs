@@ -281,11 +281,16 @@ fn xclaim(
         args.next()?;
     }
     let options = Options::read(args, now_ms)?;
+    let mut clock = Clock::of(context);
+    // The server that logged the command may have a clock that is ahead of this one.
+    if context.keyspace.is_expiry_paused() {
+        clock.now_ms = now_ms.max(options.delivered_ms.unwrap_or(0));
+    }
     // A negative or future time becomes the current time, because clients compute it from their own
     // clocks.
     let delivered_ms = options
         .delivered_ms
-        .filter(|ms| is_replay || (0..=now_ms).contains(ms));
+        .filter(|ms| is_replay || (0..=clock.now_ms).contains(ms));
     let delivered_ms = delivered_ms.unwrap_or(now_ms);
     let active_ms = match options.is_as_logged() {
         true => Some(delivered_ms),
@@ -295,7 +300,7 @@ fn xclaim(
     let claim = Claim {
         consumer,
         idle_ms_min,
-        clock: Clock::of(context),
+        clock,
         active_ms,
         delivered_ms,
         deliveries: options.deliveries,

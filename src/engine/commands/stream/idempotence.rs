@@ -205,7 +205,7 @@ pub(super) fn expire_if_due(context: &mut WriteContext<'_>, key: Key<'_>) {
     if context.keyspace.mode() != Mode::Execute {
         return;
     }
-    let now_ms = context.now_ms();
+    let now_ms = context.keyspace.expiry_ms();
     let through_ms = context
         .keyspace
         .stored(context.database, key)
@@ -271,7 +271,10 @@ fn xidmprecord(
         };
         return Err(StreamError::EmptyArgument(which).into());
     }
-    let (now_ms, is_replay) = (context.now_ms(), context.keyspace.mode() == Mode::Replay);
+    let (now_ms, is_replay) = (
+        context.keyspace.expiry_ms(),
+        context.keyspace.mode() == Mode::Replay,
+    );
     let stream = context.get::<StreamValue>(key)?;
     let stream = stream.ok_or(CommandError::NoSuchKey)?;
     stream.get(entry).ok_or(StreamError::NoSuchEntry)?;

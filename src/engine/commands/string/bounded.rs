@@ -288,7 +288,7 @@ fn add<N: Number>(
 }
 
 fn store<N: Number>(context: &mut WriteContext<'_>, key: Key<'_>, number: N, expiry: Expiry) {
-    if matches!(expiry, Expiry::At(at_ms) if at_ms <= context.now_ms()) {
+    if matches!(expiry, Expiry::At(at_ms) if at_ms <= context.keyspace.expiry_ms()) {
         context.keyspace.count_key_expired_on_write();
         delete(context, key);
         return;

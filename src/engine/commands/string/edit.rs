@@ -109,7 +109,7 @@ fn getex(
         }
         Lifetime::Given(time) => {
             let deadline = options::deadline_of(time, context.now_ms(), "getex")?;
-            if time.0.is_absolute() && deadline <= context.now_ms() {
+            if time.0.is_absolute() && deadline <= context.keyspace.expiry_ms() {
                 remove(context, key);
             } else {
                 context.set_deadline(key, Some(deadline));

@@ -179,7 +179,8 @@ fn set(
             Some((comparison, operand)) => comparison.holds(context.string(key)?, operand)?,
             None => true,
         };
-    let is_past = matches!(expiry, Expiry::At(deadline) if deadline <= context.now_ms());
+    let is_past =
+        matches!(expiry, Expiry::At(deadline) if deadline <= context.keyspace.expiry_ms());
     if meets_condition && is_past && context.keyspace.compatibility().is_eight() {
         context.keyspace.count_key_expired_on_write();
         delete(context, key);

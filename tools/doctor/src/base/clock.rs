@@ -1,5 +1,6 @@
 //! The wall clock, against which TTLs in files are compared, and times as text.
 
+use std::sync::LazyLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use chrono::{DateTime, Local, SecondsFormat};
@@ -10,6 +11,13 @@ pub(crate) fn now_ms() -> i64 {
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+}
+
+/// The time at which append-only files are replayed. It is read once, so that all inputs, passes and
+/// partitions give a relative TTL the same expiry time.
+pub(crate) fn replay_ms() -> i64 {
+    static REPLAY_MS: LazyLock<i64> = LazyLock::new(now_ms);
+    *REPLAY_MS
 }
 
 /// Unix milliseconds as a UTC time that `--to-time` takes, such as `2026-11-25T03:30:00.250Z`.

@@ -5,7 +5,7 @@
 //! | `layout` | finds the files that make up the data set |
 //! | `item`, `scan` | parse a file into commands and damaged ranges |
 //! | `command_names` | which server knows which command, and where its keys are |
-//! | `replay`, `scripts` | execute commands on the engine, and the scripts in files from before Redis 7.0 |
+//! | `replay` | executes commands on the engine, and the scripts in files from before Redis 7.0 |
 //! | `skipped` | counts the commands that a replay could not execute |
 //! | `command_filter` | selects commands by their keys |
 //! | `build`, `spill`, `key_groups` | replay within the memory limit, through temporary files |
@@ -27,7 +27,6 @@ mod repair;
 pub mod replay;
 pub mod salvage;
 pub mod scan;
-mod scripts;
 pub mod server_behavior;
 mod show;
 mod skipped;

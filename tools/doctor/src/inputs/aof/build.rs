@@ -119,7 +119,7 @@ impl Build {
     fn set_origin(&mut self, origin: Origin) {
         self.origin = Some(origin);
         if let Storage::Keys(replay) = &mut self.held {
-            replay.origin = origin;
+            replay.set_origin(origin);
         }
     }
 
@@ -268,7 +268,9 @@ impl Built {
         for file in &parts.files {
             let times_sorted = self.times_sorted + 1;
             let mut build = Build::sorted(self.seed, self.bound, &self.interrupt, times_sorted);
-            build.set_origin(self.origin.unwrap_or(Origin::NATIVE));
+            if let Some(origin) = self.origin {
+                build.set_origin(origin);
+            }
             for item in &parts.everywhere {
                 build.put_item(item.clone())?;
             }

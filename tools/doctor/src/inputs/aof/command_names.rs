@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use holdfast_engine::command::{KeySpec, Spec};
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::control::{CHANGES, MOVE};
-use holdfast_engine::origin::is_search_command;
+use holdfast_engine::origin::{is_script_call, is_search_command};
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::{JSON_TYPE, module_version};
 
@@ -140,14 +140,6 @@ pub(super) fn empties_slots(words: &[&[u8]]) -> bool {
     is(0, b"trimslots") || (is(0, b"cluster") && is(1, b"flushslot"))
 }
 
-/// Whether a command runs a script.
-#[must_use]
-pub(super) fn is_script_call(name: &[u8]) -> bool {
-    [&b"eval"[..], b"evalsha", b"fcall"]
-        .iter()
-        .any(|known| name.eq_ignore_ascii_case(known))
-}
-
 /// Whether a command leaves a key of a type that the engine lacks: an array, a vector set or a
 /// module's value.
 #[must_use]
@@ -276,9 +268,7 @@ pub(crate) fn is_flush(name: &[u8]) -> bool {
 /// Whether a command may read or write keys that it does not name.
 #[must_use]
 pub(crate) fn reads_any_key(name: &[u8]) -> bool {
-    [&b"eval"[..], b"evalsha", b"sort"]
-        .iter()
-        .any(|known| name.eq_ignore_ascii_case(known))
+    is_script_call(name) || name.eq_ignore_ascii_case(b"sort")
 }
 
 /// The highest database number below `end` that a MOVE, SWAPDB or COPY may use. Any numeric

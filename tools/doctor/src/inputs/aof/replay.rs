@@ -1,18 +1,17 @@
-//! Executes the commands of append-only files on the engine, with no sockets, files or clock.
+//! Executes the commands of append-only files on the engine, as an import does.
 //!
 //! Nothing expires, and a transaction runs at its EXEC or not at all. What the engine cannot hold
 //! or execute (module values, some scripts) is stored separately or counted, never skipped
 //! silently.
 
-mod clock;
 mod commands;
 mod foreign;
 mod newer;
+mod scripts;
 
 pub(super) use newer::configured_origin;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::digest::{self, Digest};
@@ -20,9 +19,8 @@ use holdfast_engine::effects::{Effects, Piece, next_piece};
 use holdfast_engine::hashing::HashSeed;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::level::FormatLevel;
-use holdfast_engine::origin::Origin;
+use holdfast_engine::origin::{Origin, is_script_call};
 use holdfast_engine::replay::{ReplayError, replay};
-use holdfast_engine::scripts::ScriptSha;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_engine::values::json;
 use holdfast_engine::{Caller, Engine, Keyspace, control};
@@ -31,8 +29,8 @@ use holdfast_formats::rdb::restore;
 use holdfast_resp::{Protocol, Reply};
 
 use super::command_names;
-use super::scripts::{self, ScriptEnd};
 use super::skipped::{Fate, Skipped, is_rejection};
+use crate::base::clock::replay_ms;
 use crate::model::{AuxField, Item, Key, ValueBuilder};
 
 /// More databases than any server is configured with. A higher index is treated as damage.
@@ -60,7 +58,7 @@ type DatabaseKey = (u64, Vec<u8>);
 pub struct Replay {
     keyspace: Keyspace,
     /// The server that logged the commands.
-    pub(super) origin: Origin,
+    origin: Origin,
     table: CommandTable,
     effects: Effects,
     reply: Reply,
@@ -76,8 +74,7 @@ pub struct Replay {
     skipped: Skipped,
     /// Whether the last error was a syntax or argument error.
     is_rejected: bool,
-    /// Whether a script hit its limits. Later scripts are then skipped, to bound the total time.
-    is_script_stopped: bool,
+    scripts: scripts::Scripts,
     /// The first command that failed while replaying a partition.
     first_failure: Option<String>,
 }
@@ -106,7 +103,7 @@ impl Replay {
             not_executed_count: 0,
             skipped: Skipped::default(),
             is_rejected: false,
-            is_script_stopped: false,
+            scripts: scripts::Scripts::default(),
             first_failure: None,
         }
     }
@@ -135,6 +132,12 @@ impl Replay {
         let count = replay(&mut self.keyspace, &self.table, body, time_ms)?;
         self.keyspace.discarded.clear();
         Ok(count)
+    }
+
+    /// Prepares for the append-only files of a server. Unlike a Raft log, they need the current time.
+    pub(super) fn set_origin(&mut self, origin: Origin) {
+        self.origin = origin;
+        self.keyspace.set_now_ms(replay_ms());
     }
 
     /// Begins a new file: selects database 0 and discards any unfinished transaction.
@@ -195,6 +198,7 @@ impl Replay {
 
     /// Executes one command of a file.
     pub fn execute(&mut self, words: &[&[u8]]) -> Ran {
+        self.keyspace.set_now_ms(replay_ms());
         let name = words.first().copied().unwrap_or_default();
         let is = |other: &[u8]| name.eq_ignore_ascii_case(other);
         if is(b"multi") {
@@ -265,66 +269,44 @@ impl Replay {
         if let Some(ran) = self.execute_on_foreign(words) {
             return ran;
         }
-        let ran = match self.script_of(words) {
-            Some(script) => self.eval(&script, words),
-            None => self.run_translated(words),
-        };
-        if let (Ran::Failed(_), [_, key, ttl, payload, ..]) = (&ran, words)
+        if is_script_call(name) {
+            return self.run_script(words);
+        }
+        let ran = self.run_translated(words);
+        if let (Ran::Failed(_), [_, key, ttl, payload, options @ ..]) = (&ran, words)
             && name.eq_ignore_ascii_case(b"restore")
-            && self.restore_beside(self.database.into(), key, ttl, payload)
+            && self.restore_beside(
+                self.database.into(),
+                key,
+                self.expiry_of(ttl, options),
+                payload,
+            )
         {
             return Ran::Done;
         }
         ran
     }
 
-    /// The script that a command runs, if it is known.
-    fn script_of(&self, words: &[&[u8]]) -> Option<Arc<[u8]>> {
-        let (name, script) = (words.first()?, words.get(1)?);
-        if name.eq_ignore_ascii_case(b"eval") {
-            return Some(Arc::from(*script));
-        }
-        let is_by_digest = name.eq_ignore_ascii_case(b"evalsha");
-        let sha = ScriptSha::read(script).filter(|_| is_by_digest)?;
-        self.keyspace.scripts.script(&sha).cloned()
-    }
-
-    fn eval(&mut self, script: &[u8], words: &[&[u8]]) -> Ran {
-        if self.is_script_stopped {
-            return Ran::NotExecuted;
-        }
-        let database = self.database;
-        let ended = scripts::eval(script, words, &mut |words, reply| {
-            let name = words.first().copied().unwrap_or_default();
-            if name.eq_ignore_ascii_case(b"select") {
-                reply.extend_from_slice(b"+OK\r\n");
-                return self.select(words.get(1).copied().unwrap_or_default());
-            }
-            let selected = DatabaseIndex(self.database);
-            if !self
-                .origin
-                .agrees_in_script(&self.keyspace, selected, words)
-            {
-                return Ran::NotExecuted;
-            }
-            let ran = self.run(words);
-            reply.extend_from_slice(self.reply.joined());
-            ran
-        });
-        // A SELECT inside a script does not affect later commands.
-        self.database = database;
-        match ended {
-            ScriptEnd::Itself(ran) => ran,
-            ScriptEnd::Stopped => {
-                self.is_script_stopped = true;
-                Ran::NotExecuted
-            }
-        }
+    /// The expiry time that the arguments of a RESTORE give.
+    fn expiry_of(&self, ttl: &[u8], options: &[&[u8]]) -> Option<i64> {
+        let ttl = parse_i64(ttl).filter(|ttl| *ttl > 0)?;
+        let is_absolute = options.iter().any(|it| it.eq_ignore_ascii_case(b"absttl"));
+        Some(if is_absolute {
+            ttl
+        } else {
+            ttl.saturating_add(self.keyspace.now_ms())
+        })
     }
 
     /// Stores a value that the engine cannot hold, such as a module's. Returns whether the payload
     /// could be decoded.
-    fn restore_beside(&mut self, database: u64, name: &[u8], ttl: &[u8], payload: &[u8]) -> bool {
+    fn restore_beside(
+        &mut self,
+        database: u64,
+        name: &[u8],
+        expires_at_ms: Option<i64>,
+        payload: &[u8],
+    ) -> bool {
         let mut builder = ValueBuilder::default();
         let is_read = restore(payload, &mut builder).is_ok();
         let Some(value) = builder.finish().filter(|_| is_read) else {
@@ -337,8 +319,7 @@ impl Replay {
         self.keep_beside(Key {
             database,
             name: name.to_vec(),
-            // Logged RESTORE commands have absolute expiry times.
-            expires_at_ms: parse_i64(ttl).filter(|at| *at > 0),
+            expires_at_ms,
             idle_seconds: None,
             frequency: None,
             metadata: Vec::new(),
@@ -360,43 +341,40 @@ impl Replay {
     }
 
     fn run(&mut self, words: &[&[u8]]) -> Ran {
-        let Some((handler, skip)) = self.table.find(words) else {
-            return Ran::NotExecuted;
-        };
-        let has_enough = command_names::accepts(words);
-        if !has_enough {
-            self.is_rejected = true;
-            return Ran::Failed("wrong number of arguments".to_owned());
+        self.run_as(Caller::default(), words)
+    }
+
+    fn run_as(&mut self, caller: Caller, words: &[&[u8]]) -> Ran {
+        let database = DatabaseIndex(self.database);
+        let result = self.with_engine(|engine, table, reply| {
+            engine.execute_logged(table, words, database, caller, reply)
+        });
+        self.is_rejected = matches!(&result, Some(Err(error)) if is_rejection(error));
+        match result {
+            None => Ran::NotExecuted,
+            Some(Ok(())) => Ran::Done,
+            Some(Err(error)) => Ran::Failed(error.to_string()),
         }
+    }
+
+    /// Runs a command with an empty reply buffer, and discards its effects.
+    fn with_engine<T>(
+        &mut self,
+        run: impl FnOnce(&mut Engine<'_>, &CommandTable, &mut Reply) -> T,
+    ) -> T {
         self.reply.truncate(0);
-        let (database, before_ms) = (DatabaseIndex(self.database), self.keyspace.now_ms());
-        if let Some(now_ms) = clock::needed_ms(&self.keyspace, database, words) {
-            self.keyspace.set_now_ms(now_ms);
-        }
         // The input has the entries of change streams already, so nothing is captured here.
         let rules = std::mem::take(&mut self.keyspace.change_rules);
         let mut engine = Engine {
             keyspace: &mut self.keyspace,
             effects: &mut self.effects,
         };
-        let outcome = engine.execute(
-            handler,
-            words,
-            skip,
-            database,
-            Caller::default(),
-            &mut self.reply,
-        );
+        let result = run(&mut engine, &self.table, &mut self.reply);
         self.keyspace.change_rules = rules;
-        self.keyspace.go_back_to_ms(before_ms);
         drop(self.effects.take());
         self.keyspace.discarded.clear();
         self.keyspace.notices.clear();
-        self.is_rejected = outcome.error.as_ref().is_some_and(is_rejection);
-        match outcome.error {
-            None => Ran::Done,
-            Some(error) => Ran::Failed(error.to_string()),
-        }
+        result
     }
 
     /// How many keys there are.

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use holdfast_engine::CommandError;
+use holdfast_engine::origin::is_script_call;
 
 use super::command_names;
 use crate::base::report::{Finding, Severity, printable, words_text};
@@ -99,12 +100,12 @@ impl Skipped {
         self.iter().map(|(kind, count)| describe(kind, count))
     }
 
-    /// The first kind that an import stops at. Unlike the doctor, a server runs every script.
+    /// The first kind that an import stops at. A failing script does not stop it.
     pub(super) fn first_refused(&self) -> Option<String> {
         self.0.keys().find_map(|(name, fate)| {
             let shown = words_text(std::iter::once(name.as_slice()));
             match fate {
-                _ if command_names::is_script_call(name) => None,
+                _ if is_script_call(name) => None,
                 Fate::NotExecuted => Some(format!("it cannot execute `{shown}`")),
                 Fate::Rejected(error) | Fate::Failed(error) => {
                     Some(format!("`{shown}` fails: {}", printable(error.as_bytes())))

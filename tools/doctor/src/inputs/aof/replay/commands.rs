@@ -1,16 +1,17 @@
 //! Turns a replayed state back into commands, to spill it to temporary files or to move it into a
 //! keyspace with more databases.
 
-use holdfast_engine::Keyspace;
 use holdfast_engine::control::{CHANGES, MOVE};
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 use holdfast_engine::saved;
+use holdfast_engine::{Caller, Keyspace};
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::{Compression, DumpWriter, restore};
 
 use super::{DATABASES, Ran, Replay, databases, keyspace};
 use crate::base::report::printable;
 use crate::encode::rdb_value;
+use crate::inputs::aof::command_names;
 use crate::inputs::aof::skipped::Fate;
 use crate::model::{Key, Value, ValueBuilder};
 
@@ -32,6 +33,7 @@ impl Replay {
         }
         let count = number.saturating_add(1).next_power_of_two();
         let mut more = keyspace(self.keyspace.encodings.seed, count);
+        more.set_now_ms(self.keyspace.now_ms());
         std::mem::swap(&mut more.scripts, &mut self.keyspace.scripts);
         std::mem::swap(&mut more.users, &mut self.keyspace.users);
         more.change_rules = self.keyspace.change_rules.clone();
@@ -110,9 +112,9 @@ impl Replay {
                     _ => format!("unknown command `{name}`"),
                 });
             }
-        } else if let [_, key, ttl, payload, ..] = words {
+        } else if let [_, key, ttl, payload, options @ ..] = words {
             // Only RDB images have keys in databases with such high numbers.
-            self.restore_beside(database, key, ttl, payload);
+            self.restore_beside(database, key, self.expiry_of(ttl, options), payload);
         }
     }
 
@@ -136,7 +138,15 @@ impl Replay {
         self.database = Some(database).filter(|number| *number < DATABASES)?;
         self.make_database(database);
         self.keyspace.set_now_ms(time_ms);
-        (self.run(words) == Ran::Done).then(|| self.reply.joined())
+        let (handler, skip) = self
+            .table
+            .find(words)
+            .filter(|_| command_names::accepts(words))?;
+        let (index, caller) = (DatabaseIndex(database), Caller::default());
+        let outcome = self.with_engine(|engine, _, reply| {
+            engine.execute(handler, words, skip, index, caller, reply)
+        });
+        outcome.error.is_none().then(|| self.reply.joined())
     }
 
     /// Removes the open transaction and returns its queued commands.
