@@ -1,8 +1,8 @@
 //! Parses keys from the JSON lines that `convert --to json` writes. Each character from U+0000 to
 //! U+00FF is one byte.
 //!
-//! Unknown members are ignored. A missing required member is an error, and so is a value that no
-//! server could hold.
+//! A member that is unknown, missing or of no use to the key's type is an error, and so is a value
+//! that no server could hold. `docs/doctor.md` describes the format.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -85,6 +85,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Pairs<T> {
 }
 
 #[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Line<'l> {
     db: u64,
     key: Bytes,
@@ -98,8 +99,9 @@ struct Line<'l> {
     expires_at_ms: Option<i64>,
     idle_seconds: Option<u64>,
     frequency: Option<u8>,
-    #[serde(default)]
-    field_expires_at_ms: BTreeMap<Bytes, u64>,
+    /// `json_text` has applied it already.
+    charset: Option<String>,
+    field_expires_at_ms: Option<Pairs<u64>>,
     module_id: Option<u64>,
     last_id: Option<Id>,
     entries_added: Option<u64>,
@@ -109,8 +111,45 @@ struct Line<'l> {
     idmp: Option<Producers>,
 }
 
+impl Line<'_> {
+    /// Rejects the known members that would have no effect.
+    fn check_members(&self) -> Result<(), String> {
+        let name = self.type_name.as_str();
+        let is_stream = name == "stream";
+        let is_module = !["string", "list", "set", "hash", "zset", "stream"].contains(&name);
+        for (member, is_given, applies) in [
+            (
+                "document",
+                self.document.is_some(),
+                name.as_bytes() == JSON_TYPE,
+            ),
+            (
+                "field_expires_at_ms",
+                self.field_expires_at_ms.is_some(),
+                name == "hash",
+            ),
+            ("module_id", self.module_id.is_some(), is_module),
+            ("last_id", self.last_id.is_some(), is_stream),
+            ("entries_added", self.entries_added.is_some(), is_stream),
+            ("groups", !self.groups.is_empty(), is_stream),
+            ("idmp", self.idmp.is_some(), is_stream),
+        ] {
+            if is_given && !applies {
+                return Err(format!("`{member}` does not apply to the type `{name}`"));
+            }
+        }
+        if self.max_deleted_id.is_some() && self.entries_added.is_none() {
+            return Err("`max_deleted_id` needs a stream with `entries_added`".to_owned());
+        }
+        self.charset
+            .as_deref()
+            .map_or(Ok(()), json_text::check_charset)
+    }
+}
+
 /// A stream's idempotent producers.
 #[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Producers {
     duration_seconds: u64,
     ids_max: u64,
@@ -120,6 +159,7 @@ struct Producers {
 }
 
 #[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Producer {
     name: Bytes,
     ids: Vec<(Bytes, Id)>,
@@ -131,6 +171,7 @@ fn present<'l, D: Deserializer<'l>>(deserializer: D) -> Result<Option<&'l RawVal
 }
 
 #[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Group {
     name: Bytes,
     last_id: Id,
@@ -142,6 +183,7 @@ struct Group {
 }
 
 #[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Consumer {
     name: Bytes,
     seen_ms: i64,
@@ -149,6 +191,7 @@ struct Consumer {
 }
 
 #[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Pending {
     id: Id,
     consumer: usize,
@@ -173,6 +216,7 @@ pub(crate) fn begins(beginning: &[u8]) -> bool {
 /// A message that explains why the line is invalid.
 pub(crate) fn key(line: &[u8]) -> Result<Key, String> {
     let line: Line<'_> = serde_json::from_slice(line).map_err(|error| error.to_string())?;
+    line.check_members()?;
     let mut builder = ValueBuilder::default();
     put(&line, &mut builder)?;
     let value = builder.finish().ok_or("an empty value")?;
@@ -209,17 +253,7 @@ fn put(line: &Line<'_>, builder: &mut ValueBuilder) -> Result<(), String> {
             let mut members = members.iter();
             members.try_for_each(|member| part(Part::SetMember(&member.0)))
         }
-        "hash" => {
-            let fields = some(read::<Pairs<Bytes>>(value)?.0, Vec::is_empty)?;
-            part(Part::HashStart { count_hint: 0 })?;
-            fields.iter().try_for_each(|(field, value)| {
-                part(Part::HashField {
-                    field: &field.0,
-                    value: &value.0,
-                    expires_at_ms: line.field_expires_at_ms.get(field).copied(),
-                })
-            })
-        }
+        "hash" => put_hash(line, value, builder),
         "zset" => {
             let members = some(read::<Pairs<String>>(value)?.0, Vec::is_empty)?;
             part(Part::ZsetStart { count_hint: 0 })?;
@@ -268,6 +302,31 @@ fn some<T>(elements: T, is_empty: impl Fn(&T) -> bool) -> Result<T, String> {
 
 fn refused(reason: Refused) -> String {
     reason.0.to_owned()
+}
+
+fn put_hash(line: &Line<'_>, value: &RawValue, builder: &mut ValueBuilder) -> Result<(), String> {
+    let fields = some(read::<Pairs<Bytes>>(value)?.0, Vec::is_empty)?;
+    let mut expiries = BTreeMap::new();
+    for (field, at_ms) in line.field_expires_at_ms.iter().flat_map(|pairs| &pairs.0) {
+        if expiries.insert(field, *at_ms).is_some() {
+            return Err("`field_expires_at_ms` has a field twice".to_owned());
+        }
+    }
+    let mut part = |part: Part<'_>| builder.part(part).map_err(refused);
+    part(Part::HashStart { count_hint: 0 })?;
+    for (field, value) in &fields {
+        part(Part::HashField {
+            field: &field.0,
+            value: &value.0,
+            expires_at_ms: expiries.remove(field),
+        })?;
+    }
+    expiries.keys().next().map_or(Ok(()), |field| {
+        let field = String::from_utf8_lossy(&field.0);
+        Err(format!(
+            "`field_expires_at_ms` has `{field}`, which the hash lacks"
+        ))
+    })
 }
 
 fn put_stream(line: &Line<'_>, value: &RawValue, builder: &mut ValueBuilder) -> Result<(), String> {
@@ -426,6 +485,40 @@ mod tests {
         ] {
             let error = key(format!("{begin}{rest}").as_bytes()).expect_err(rest);
             assert!(error.contains(want), "{rest}: {error}");
+        }
+    }
+
+    #[test]
+    fn an_unknown_member_is_rejected_at_every_level() {
+        let line = r#"{"db":0,"key":"s","type":"stream","value":[["1-1",["f","v"]]],
+            "groups":[{"name":"g","last_id":"1-1","consumers":[{"name":"c","seen_ms":1}],
+                "pending":[{"id":"1-1","consumer":0,"delivered_ms":1,"deliveries":1}]}],
+            "idmp":{"duration_seconds":100,"ids_max":100,"added":1,"duplicates":0,
+                "producers":[{"name":"p","ids":[["i","1-1"]]}]}}"#;
+        key(line.as_bytes()).expect("a stream");
+        for (at, _) in line.match_indices('{') {
+            let mut line = line.to_owned();
+            line.insert_str(at + 1, r#""ttl":60,"#);
+            let error = key(line.as_bytes()).expect_err(&line);
+            assert!(error.contains("unknown field `ttl`"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_member_without_an_effect_is_rejected() {
+        for (member, value) in [
+            ("document", "1"),
+            ("module_id", "1"),
+            ("last_id", r#""1-1""#),
+            ("max_deleted_id", r#""1-1""#),
+            ("charset", r#""utf8""#),
+            ("field_expires_at_ms", r#"{"other":1}"#),
+            ("field_expires_at_ms", r#"{"f":1,"f":2}"#),
+        ] {
+            let hash = r#""db":0,"key":"h","type":"hash","value":{"f":"v"}"#;
+            let line = format!(r#"{{{hash},"{member}":{value}}}"#);
+            let error = key(line.as_bytes()).expect_err(&line);
+            assert!(error.starts_with(&format!("`{member}`")), "{error}");
         }
     }
 }

@@ -64,6 +64,14 @@ fn is_plain(line: &[u8]) -> bool {
     line.is_ascii() && memchr::memmem::find(line, b"\\u").is_none()
 }
 
+/// Checks the value of the member `charset`.
+pub(super) fn check_charset(name: &str) -> Result<(), String> {
+    match name.to_ascii_lowercase().as_str() {
+        UTF8 | BYTES => Ok(()),
+        _ => Err(format!("`charset` must be `{UTF8}` or `{BYTES}`")),
+    }
+}
+
 fn charset(line: &[u8]) -> Option<String> {
     #[derive(Deserialize)]
     struct Marked {

@@ -209,7 +209,7 @@ impl Source {
             let key = json_lines::key(&json_text::as_bytes(line, self.json)).map_err(|what| {
                 DoctorError::NothingDone {
                     path: path.clone(),
-                    what: format!("line {number}: {what}"),
+                    what: format!("line {number}: {}", printable(what.as_bytes())),
                 }
             })?;
             sink(Item::Key(key))?;
