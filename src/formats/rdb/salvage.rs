@@ -172,9 +172,17 @@ impl Kept {
         }
     }
 
-    /// Reads the entries of a packed block, up to the first that does not decode.
+    /// Reads the entries of a packed block, up to the first that does not decode or ends too late.
     fn block<R: Read>(&mut self, input: &mut Input<R>, form: Form) -> Option<()> {
-        let blob = input.owned_string().ok()?;
+        let start = input.position();
+        let mut blob = input.owned_string().ok()?;
+        let excess = usize::try_from(input.position().saturating_sub(self.until)).ok()?;
+        let stored = usize::try_from(input.position().saturating_sub(start)).ok()?;
+        // The entries of a compressed block have no offsets in the file.
+        if excess > 0 && stored <= blob.len() {
+            return None;
+        }
+        blob.truncate(blob.len().saturating_sub(excess));
         let mut rest = match form {
             Form::Listpack => blob.get(Listpack::HEADER_BYTES..)?,
             Form::Ziplist => blob.get(ziplist::HEADER_BYTES..)?,
@@ -188,6 +196,6 @@ impl Kept {
             self.push(element.to_bytes(&mut buffer).to_vec())?;
             rest = after;
         }
-        Some(())
+        (excess == 0).then_some(())
     }
 }

@@ -142,3 +142,17 @@ fn salvage_returns_the_elements_before_the_damage_within_its_limits() {
         assert_eq!(salvaged.completeness, Completeness::Part);
     }
 }
+
+#[test]
+fn salvage_of_a_packed_block_stops_at_the_end_offset() {
+    let file = b"REDIS0011\x14\x01s\x0d\x0d\0\0\0\x02\0\x81a\x02\x81b\x02\xff";
+    for (excess, want) in [(0, 2), (1, 2), (2, 1), (5, 0)] {
+        let mut reader = RdbReader::new(&file[..], None).expect("the header is good");
+        reader.next_record().expect("the key is good");
+        let salvaged = reader
+            .salvage_value(file.len() as u64 - excess, 1 << 20)
+            .expect("a set");
+        assert_eq!(salvaged.elements.len(), want, "{excess}");
+        assert_eq!(salvaged.completeness == Completeness::Whole, excess == 0);
+    }
+}
