@@ -141,7 +141,7 @@ fn parse_line(line: &[u8]) -> Result<(Role, ManifestFile), &'static str> {
     let (mut named, mut numbered, mut role) = (false, false, None);
     for &[name, value] in pairs {
         if name.eq_ignore_ascii_case(b"file") {
-            if value.is_empty() || value.contains(&b'/') {
+            if matches!(value, b"" | b"." | b"..") || value.contains(&b'/') {
                 return Err("a file name that leaves the directory");
             }
             // File systems allow no longer names. The limit also keeps an escaped line below

@@ -198,6 +198,8 @@ fn bad_manifest_lines_name_their_line() {
         ("file a seq 1 type b", 1),
         ("file a seq 1\n", 1),
         ("file a seq 1 type b x\n", 1),
+        ("file .. seq 1 type b\n", 1),
+        ("file . seq 1 type b\n", 1),
         ("file ../a seq 1 type b\n", 1),
         ("file a seq 0 type b\n", 1),
         ("file a seq x type b\n", 1),
