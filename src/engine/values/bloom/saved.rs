@@ -22,8 +22,9 @@ const HASH_64: u32 = 4;
 /// The filter does not grow.
 const NO_SCALING: u32 = 8;
 
-/// The maximum number of sub-filters in a dump. Each is at least as large as its predecessor.
-const FILTERS_MAX: u64 = 1024;
+/// The maximum number of sub-filters in a dump. No filter grows beyond it: each sub-filter halves the
+/// error rate, and the smallest positive `f64` is 2^-1074.
+const FILTERS_MAX: u64 = 1075;
 
 /// The size of a dump's fixed header, and of each sub-filter description after it.
 const HEAD_BYTES: usize = 20;

@@ -143,3 +143,11 @@ fn loaded_filters_match_redisbloom_for_each_record_version() {
         }
     }
 }
+
+#[test]
+fn the_dump_of_a_filter_that_cannot_grow_any_more_loads() {
+    let mut filter = BloomFilter::new(1, 0.25, Growth::Times(1)).expect("small");
+    assert!((0..10_000).any(|number| filter.add(&item(number, b'+')) == Added::TooLarge));
+    let loaded = BloomFilter::from_dump_head(&filter.dump_head()).expect("its own dump");
+    assert_eq!(loaded.filters_count(), 1072);
+}
