@@ -122,11 +122,10 @@ fn make_suspect(pieces: &mut Vec<Piece>, odd: &Piece) {
     if whole.replacement.is_some() || whole.trust != Trust::Good {
         return;
     }
-    // The key count on each side is no longer known. Assign all to the first side, which keeps the
-    // total correct.
+    // The key count on each side is not known. The first part of a run keeps the count of all its
+    // parts, so that the total stays correct.
     let before = Piece {
         end: odd.start,
-        keys: whole.keys - odd.keys,
         ..whole.clone()
     };
     let after = Piece {
@@ -137,4 +136,31 @@ fn make_suspect(pieces: &mut Vec<Piece>, odd: &Piece) {
     let mut suspect = odd.clone();
     suspect.trust = Trust::Suspect;
     pieces.splice(index..=index, [before, suspect, after]);
+    let has_count = |piece: &&mut Piece| piece.trust == Trust::Good && piece.keys > 0;
+    if let Some(first) = pieces[..=index].iter_mut().rfind(has_count) {
+        first.keys -= odd.keys;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn several_suspects_in_one_run_keep_the_key_counts() {
+        let run = |start, end| Piece {
+            start,
+            end,
+            database: 0,
+            keys: end - start,
+            trust: Trust::Good,
+            replacement: None,
+        };
+        let mut pieces = vec![run(0, 10)];
+        for at in [3, 7, 1] {
+            make_suspect(&mut pieces, &run(at, at + 1));
+        }
+        let counts: Vec<u64> = pieces.iter().map(|piece| piece.keys).collect();
+        assert_eq!(counts, [7, 1, 0, 1, 0, 1, 0]);
+    }
 }
