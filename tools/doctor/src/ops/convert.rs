@@ -6,7 +6,6 @@
 mod split;
 mod written_keys;
 
-use std::collections::HashMap;
 use std::io::{self, Write};
 use std::path::Path;
 
@@ -22,7 +21,7 @@ use crate::encode::{json, time_series};
 use crate::inputs::detect::InputKind;
 use crate::inputs::rdb::{self, HASHES_BYTES_MAX, NameHashes};
 use crate::model::{Item, Key};
-use written_keys::{Occurrence, WrittenKeys};
+use written_keys::{Occurrence, WrittenKeys, WrittenNames};
 
 pub use split::{Division, split};
 
@@ -109,19 +108,23 @@ impl Conversion<'_> {
         stream: W,
         name: &Path,
     ) -> Result<(W, Converted), DoctorError> {
-        let may_look = self.selection.is_all() && self.bound.bytes_max.0 >= HASHES_BYTES_MAX;
-        let are_distinct = match self.inputs {
-            [input] if may_look && Source::open(input)?.kind() == InputKind::Rdb => {
-                rdb::has_distinct_keys(input, self.interrupt)?
-            }
-            _ => self.is_built()?,
-        };
         let mut names = WrittenKeys::new(&self, text.json);
-        let note: KeyObserver<'_> = match are_distinct {
+        let note: KeyObserver<'_> = match self.has_distinct_keys()? {
             true => &mut |_| Ok(Occurrence::New),
             false => &mut |key| names.note(key),
         };
         self.write(text, stream, name, note)
+    }
+
+    /// Whether a cheap check shows that no key occurs twice.
+    fn has_distinct_keys(&self) -> Result<bool, DoctorError> {
+        let may_look = self.selection.is_all() && self.bound.bytes_max.0 >= HASHES_BYTES_MAX;
+        match self.inputs {
+            [input] if may_look && Source::open(input)?.kind() == InputKind::Rdb => {
+                rdb::has_distinct_keys(input, self.interrupt)
+            }
+            _ => self.is_built(),
+        }
     }
 
     /// Whether the only input is an AOF, whose replay cannot yield duplicate keys.
@@ -143,38 +146,19 @@ impl Conversion<'_> {
         let mut writer = FormWriter::new(stream, self.form)
             .map_err(failed())?
             .with(text);
-        let mut named = HashMap::new();
+        let mut named = WrittenNames::default();
         for input in self.inputs {
             Source::open(input)?
                 .within(self.bound)
                 .reading(text.json)
                 .for_each(self.interrupt, &mut |mut item| {
-                    if let Item::Key(key) = &item {
-                        if !self.selection.wants(key) {
-                            return Ok(());
-                        }
-                        match note(key)? {
-                            Occurrence::New => {}
-                            Occurrence::Same => return Ok(()),
-                            Occurrence::Other => {
-                                writer.leave_out(key);
-                                return Ok(());
-                            }
-                        }
-                    }
-                    // No server loads a file that has a library or a user twice.
-                    if let Some((name, content)) = item.name_and_content() {
-                        match named.get(&name) {
-                            Some(before) if *before == content => return Ok(()),
-                            Some(_) => {
-                                writer.leave_out_named();
-                                return Ok(());
-                            }
-                            None => drop(named.insert(name, content)),
-                        }
-                    }
+                    let occurrence = match &item {
+                        Item::Key(key) if !self.selection.wants(key) => return Ok(()),
+                        Item::Key(key) => note(key)?,
+                        _ => named.note(&item),
+                    };
                     time_series::for_redis(&mut item);
-                    writer.item(&item).map_err(failed())
+                    occurrence.write(&item, &mut writer).map_err(failed())
                 })?;
         }
         let (stream, keys, losses) = writer.finish().map_err(failed())?;

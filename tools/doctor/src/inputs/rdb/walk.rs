@@ -20,6 +20,7 @@ use super::digest::{Digest, Hashes, hash_of};
 use super::findings::{Findings, Piece};
 use super::header::Header;
 use super::key_profile::{PLAUSIBLE_MIN, Profile};
+use super::name_hashes::TOLD_APART_MAX;
 use super::oddity::Oddity;
 use super::resync::{Scanner, Search};
 use crate::base::error::DoctorError;
@@ -29,8 +30,6 @@ use crate::base::report::Trust;
 /// The number of zero bytes that indicates a zeroed range. A real empty key with an empty value and
 /// the start of the next record have fewer.
 const ZEROS_MIN: usize = 6;
-/// Duplicate detection covers only this many keys.
-const KEYS_TOLD_APART_MAX: usize = 7_000_000;
 /// Maximum number of odd values recorded. More than this means that such bytes are normal for the
 /// data.
 pub(super) const ODD_VALUES_MAX: usize = 1000;
@@ -152,7 +151,7 @@ impl Keys<'_> {
     }
 
     fn insert(&mut self, hash: u64) {
-        if self.own.len() + self.others.len() < KEYS_TOLD_APART_MAX {
+        if self.own.len() + self.others.len() < TOLD_APART_MAX {
             self.own.insert(hash);
         }
     }

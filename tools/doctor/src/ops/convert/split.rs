@@ -7,6 +7,7 @@ use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::SLOTS;
 use holdfast_engine::pattern;
 
+use super::written_keys::{WrittenKeys, WrittenNames};
 use super::{Conversion, Converted, finish, write_failed};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
@@ -113,6 +114,8 @@ impl Conversion<'_> {
             let writer = FormWriter::new(file, form).map_err(write_failed(&output))?;
             writers.push((output, writer.with(text)));
         }
+        let are_distinct = self.has_distinct_keys()?;
+        let (mut keys, mut named) = (WrittenKeys::new(self, text.json), WrittenNames::default());
         for input in inputs {
             let source = Source::open(input)?.within(bound).reading(text.json);
             source.for_each(interrupt, &mut |mut item| {
@@ -125,8 +128,14 @@ impl Conversion<'_> {
                     }
                     Item::Function(_) | Item::Beside(_) | Item::Note(_) => 0..writers.len(),
                 };
+                let occurrence = match &item {
+                    Item::Key(key) if !are_distinct => keys.note(key)?,
+                    _ => named.note(&item),
+                };
                 for (output, writer) in writers.get_mut(share).into_iter().flatten() {
-                    writer.item(&item).map_err(write_failed(output))?;
+                    occurrence
+                        .write(&item, writer)
+                        .map_err(write_failed(output))?;
                 }
                 Ok(())
             })?;

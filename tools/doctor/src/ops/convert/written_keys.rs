@@ -7,6 +7,7 @@
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
 use std::hash::BuildHasherDefault;
+use std::io::{self, Write};
 use std::path::Path;
 
 use super::Conversion;
@@ -15,6 +16,7 @@ use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::Interrupt;
 use crate::base::report::KeyName;
 use crate::base::text_options::JsonOptions;
+use crate::encode::format::FormWriter;
 use crate::inputs::rdb::FirstBytes;
 use crate::model::{Item, Key, digest as value_digest, name_digest};
 use crate::ops::diff::Partitions;
@@ -36,6 +38,39 @@ pub(super) enum Occurrence {
     Same,
     /// Its name was written, possibly with a different value.
     Other,
+}
+
+impl Occurrence {
+    /// Writes a new item, and records the loss of a conflicting one.
+    pub(super) fn write<W: Write>(self, item: &Item, writer: &mut FormWriter<W>) -> io::Result<()> {
+        match (self, item) {
+            (Self::New, _) => writer.item(item)?,
+            (Self::Same, _) => {}
+            (Self::Other, Item::Key(key)) => writer.leave_out(key),
+            (Self::Other, _) => writer.leave_out_named(),
+        }
+        Ok(())
+    }
+}
+
+/// The contents of the written libraries and users, by name. No server loads a file that has one twice.
+#[derive(Default)]
+pub(super) struct WrittenNames(HashMap<Vec<u8>, Vec<u8>>);
+
+impl WrittenNames {
+    pub(super) fn note(&mut self, item: &Item) -> Occurrence {
+        let Some((name, content)) = item.name_and_content() else {
+            return Occurrence::New;
+        };
+        match self.0.get(&name) {
+            Some(before) if *before == content => Occurrence::Same,
+            Some(_) => Occurrence::Other,
+            None => {
+                self.0.insert(name, content);
+                Occurrence::New
+            }
+        }
+    }
 }
 
 pub(super) struct WrittenKeys<'i> {
