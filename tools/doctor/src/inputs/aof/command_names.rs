@@ -199,10 +199,11 @@ pub(crate) fn other_database(words: &[&[u8]]) -> Option<(u64, bool)> {
     let number = if is_move {
         arguments.get(1)
     } else if name.eq_ignore_ascii_case(b"copy") {
+        // The last DB option counts.
         let at = arguments
             .iter()
             .skip(2)
-            .position(|word| word.eq_ignore_ascii_case(b"db"))?;
+            .rposition(|word| word.eq_ignore_ascii_case(b"db"))?;
         arguments.get(at + 3)
     } else {
         None
@@ -271,17 +272,12 @@ pub(crate) fn reads_any_key(name: &[u8]) -> bool {
     is_script_call(name) || name.eq_ignore_ascii_case(b"sort")
 }
 
-/// The highest database number below `end` that a MOVE, SWAPDB or COPY may use. Any numeric
-/// argument counts.
+/// The highest database number that a MOVE, SWAPDB or COPY names, if it is below `end`.
 #[must_use]
 pub(super) fn database(words: &[&[u8]], end: u32) -> Option<u32> {
-    let (name, arguments) = words.split_first()?;
-    let is_one = [&b"move"[..], b"swapdb", b"copy"]
-        .iter()
-        .any(|known| name.eq_ignore_ascii_case(known));
-    let number = |word: &&[u8]| parse_i64(word).and_then(|number| u32::try_from(number).ok());
-    let numbers = arguments.iter().filter(|_| is_one).filter_map(number);
-    numbers.filter(|number| *number < end).max()
+    let highest = swapped(words).map(|(one, other)| one.max(other));
+    let highest = highest.or_else(|| Some(other_database(words)?.0))?;
+    u32::try_from(highest).ok().filter(|number| *number < end)
 }
 
 /// Whether a keyless command must run in every partition, because it affects all keys or shared
@@ -530,6 +526,19 @@ mod tests {
             ("A.", false),
         ] {
             assert_eq!(is_of_module(name.as_bytes()), want, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_numeric_key_is_not_a_database() {
+        for (line, want) in [
+            ("COPY 100 x", None),
+            ("COPY db 100 DB 2 DB 20", Some(20)),
+            ("MOVE 100 1", Some(1)),
+            ("SWAPDB 30 1", Some(30)),
+        ] {
+            let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            assert_eq!(database(&words, 1024), want, "{line}");
         }
     }
 }
