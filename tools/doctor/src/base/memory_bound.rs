@@ -22,7 +22,7 @@ impl FromStr for Bytes {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let text = text.trim_end_matches(['b', 'B']);
+        let text = text.strip_suffix(['b', 'B']).unwrap_or(text);
         let unit = text.chars().last().map(|last| last.to_ascii_uppercase());
         let shift = match unit {
             Some('K') => 10,
@@ -31,7 +31,7 @@ impl FromStr for Bytes {
             Some('T') => 40,
             _ => 0,
         };
-        let digits = text.trim_end_matches(|last: char| shift > 0 && last.is_ascii_alphabetic());
+        let digits = text.strip_suffix(|_: char| shift > 0).unwrap_or(text);
         let number: u64 = digits
             .parse()
             .map_err(|_| "expected a number followed by K, M, G or T".to_owned())?;
@@ -107,7 +107,17 @@ mod tests {
             assert_eq!(size, Ok(Bytes(bytes)), "{text}");
             assert_eq!(Bytes(bytes).to_string(), shown);
         }
-        for text in ["", "M", "12", "15M", "much", "99999999T", "1.5G"] {
+        for text in [
+            "",
+            "M",
+            "12",
+            "15M",
+            "much",
+            "99999999T",
+            "1.5G",
+            "16MG",
+            "16MBB",
+        ] {
             assert!(text.parse::<Bytes>().is_err(), "{text}");
         }
     }

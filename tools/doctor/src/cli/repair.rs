@@ -188,6 +188,13 @@ fn repair_payload(
     undone: &Undone,
     arguments: &RepairArguments,
 ) -> Result<Outcome, DoctorError> {
+    if arguments.to.is_some() {
+        return Err(DoctorError::WrongOption {
+            option: "--to",
+            path: path.to_path_buf(),
+            kind: InputKind::DumpPayload.name(),
+        });
+    }
     let report = undone.report(path);
     if let Some(output) = &arguments.output {
         undone.write(output)?;
