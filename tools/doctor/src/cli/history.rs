@@ -77,10 +77,12 @@ pub(crate) fn run(
     query.window.since_ms = arguments.since.map(|since| clock.first_log_ms(since));
     query.window.until_ms = arguments.until.map(|until| clock.last_log_ms(until));
     let mut limits = arguments.since.into_iter().chain(arguments.until);
+    let doubt = limits.find_map(|time_ms| clock.doubt(time_ms));
+    let warning = doubt.map(|doubt| format!("{doubt}; the list covers all that it may mean"));
     if !arguments.json
-        && let Some(doubt) = limits.find_map(|time_ms| clock.doubt(time_ms))
+        && let Some(warning) = &warning
     {
-        note(&format!("{doubt}; the list covers all that it may mean"));
+        note(warning);
     }
     let out = BufWriter::new(stdout().lock());
     let mut out: Box<dyn Write> = match arguments.json && arguments.lines.utf8 {
@@ -93,7 +95,8 @@ pub(crate) fn run(
         Ok(coverage)
     });
     match listed {
-        Ok(coverage) => {
+        Ok(mut coverage) => {
+            coverage.warning = warning;
             note(&coverage.summary(query.format));
             Ok(coverage.outcome())
         }

@@ -57,3 +57,12 @@ fn history_takes_and_prints_wall_times() {
     );
     assert_eq!(out.lines().count(), 1, "{out}");
 }
+
+#[test]
+fn the_json_summary_of_history_warns_about_an_ambiguous_time() {
+    for (time, is_ambiguous) in [("1798455715470", true), ("1798455716185", false)] {
+        let (_, _, error) = run(&format!("history --json --since {time}"));
+        let summary: Value = serde_json::from_str(&error).expect("JSON");
+        assert_eq!(summary["warning"].is_string(), is_ambiguous, "{error}");
+    }
+}

@@ -19,6 +19,9 @@ pub(crate) struct Coverage {
     /// The first and the last batch that were searched.
     searched: Option<Range>,
     gaps: Vec<Gap>,
+    /// Why a time of the query is ambiguous. As text, this precedes the listing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) warning: Option<String>,
     /// The index of the last FLUSHALL or FLUSHDB that was listed.
     #[serde(skip)]
     last_flush: Option<u64>,

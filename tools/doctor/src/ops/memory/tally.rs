@@ -86,6 +86,8 @@ pub struct Large {
     pub value_type: Cow<'static, str>,
     /// How many elements it has, or bytes if it is a string.
     pub length: u64,
+    #[serde(skip)]
+    pub(super) has_ttl: bool,
 }
 
 fn as_characters<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
@@ -190,6 +192,7 @@ impl<'s> Tally<'s> {
             key: key.name.clone(),
             value_type,
             length: key.value.len(),
+            has_ttl: key.expires_at_ms.is_some(),
         }));
         if self.largest.len() > self.settings.largest {
             self.largest.pop();

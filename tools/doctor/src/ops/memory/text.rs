@@ -128,7 +128,7 @@ pub fn to_csv(report: &MemoryReport) -> String {
         let sum = Sum {
             keys: 1,
             bytes: one.bytes,
-            expiring: 0,
+            expiring: one.has_ttl.into(),
         };
         put("key", &printable(&one.key), &sum);
     }
