@@ -11,6 +11,7 @@ use std::path::Path;
 use holdfast_doctor::base::progress::Interrupt;
 use holdfast_doctor::model::Item;
 use holdfast_doctor::ops::source::Source;
+use holdfast_engine::values::time_series::TimeSeries;
 use serde_json::Value as Json;
 
 use fixtures::{FIRST_RELEASE, NEWEST_RELEASE, RELEASES, json_lines, unpack, words};
@@ -219,6 +220,16 @@ fn check_restore(fixture: &str, inputs: &[&str]) {
     assert!(restored.status.success(), "{restored:?}");
     let diff = doctor(&["diff", "restored.rdb", "expected.rdb"], folder);
     assert!(diff.status.success(), "{diff:?}");
+
+    // Redis cannot load a time series in the encoding of snapshots.
+    let has_own_series = |name: &str| {
+        let bytes = fs::read(folder.join(name)).expect("it was read before");
+        bytes
+            .windows(8)
+            .any(|id| id == TimeSeries::MODULE_ID.to_be_bytes())
+    };
+    assert!(has_own_series("expected.rdb"));
+    assert!(!has_own_series("restored.rdb"));
 
     let expected = other_than_keys(&folder.join("expected.rdb"));
     // Three each of scripts and libraries.

@@ -5,6 +5,9 @@
 
 use std::hash::Hasher;
 
+use holdfast_engine::digest::of_value;
+use holdfast_engine::value::ValueRef;
+use holdfast_engine::values::time_series::TimeSeries;
 use siphasher::sip128::{Hasher128, SipHasher13};
 
 use super::document;
@@ -41,9 +44,13 @@ pub fn digest(key: &Key) -> u128 {
             }
         }
         Value::Stream(stream) => hash.stream(&stream),
-        Value::Module { payload, .. } => {
-            hash.bytes(&document::text_of(&key.value).unwrap_or(payload));
-        }
+        Value::Module { id, payload } => match TimeSeries::of_module(id, &payload) {
+            Ok(Some(series)) => {
+                let digest = of_value(ValueRef::TimeSeries(&series));
+                hash.bytes(digest.to_string().as_bytes());
+            }
+            _ => hash.bytes(&document::text_of(&key.value).unwrap_or(payload)),
+        },
     }
     hash.0.finish128().as_u128()
 }

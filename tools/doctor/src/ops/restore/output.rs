@@ -8,6 +8,7 @@ use crate::base::error::DoctorError;
 use crate::base::output_file::OutputFile;
 use crate::encode::format::{Form, FormWriter};
 use crate::encode::rdb_value::Loss;
+use crate::encode::time_series;
 use crate::model::{Item, digest, name_digest};
 use crate::ops::selection::Selection;
 use crate::ops::source::{Source, hand_over};
@@ -65,11 +66,12 @@ fn encode(
     }
     let (mut written, interrupt) = (KeysDigest::default(), state.interrupt);
     state.for_each_part(&mut |part, is_first| {
-        hand_over(part, is_first, &mut |item| {
+        hand_over(part, is_first, &mut |mut item| {
             interrupt.check()?;
             if matches!(&item, Item::Key(key) if !selection.wants(key)) {
                 return Ok(());
             }
+            time_series::for_redis(&mut item);
             written.add(&item);
             writer.item(&item).map_err(failed)
         })
