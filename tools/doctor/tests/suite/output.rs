@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use holdfast_formats::crc64;
+
 use crate::inputs::{commands, folder_of, image, run};
 
 #[test]
@@ -177,4 +179,37 @@ fn listed_commands_are_those_that_change_the_wanted_keys() {
     ];
     assert_eq!(listed("--pattern user:*"), want);
     assert_eq!(listed("--pattern user:* --db 2"), want[1..]);
+}
+
+#[test]
+fn split_reports_a_duplicate_key_and_writes_it_once() {
+    let folder = folder_of(&[("in", &image("REDIS0009", b"\0\x01k\x01a\0\x01k\x01b"))]);
+    let (status, said) = run(
+        folder.path(),
+        "split in --by-type --to json --output-prefix out",
+    );
+    assert_eq!(status, 1, "{said}");
+    let (status, said) = run(folder.path(), "split in --by-type --output-prefix out");
+    assert_eq!(status, 1, "{said}");
+    assert_eq!(run(folder.path(), "check out-string.rdb").0, 0);
+}
+
+#[test]
+fn the_memory_csv_counts_a_relative_ttl_from_now() {
+    let folder = folder_of(&[("in", &commands(&["SELECT 20", "SETEX k 7200 v"]))]);
+    let (_, said) = run(folder.path(), "memory in --as csv");
+    for start in ["key,\"k\",1,", "ttl,\"a day\",1,"] {
+        let row = said.lines().find(|row| row.starts_with(start));
+        assert!(row.is_some_and(|row| row.ends_with(",1")), "{said}");
+    }
+}
+
+#[test]
+fn a_repaired_payload_is_not_passed_off_as_another_format() {
+    let mut payload = b"\0\x05value\x09\0".to_vec();
+    payload.extend(crc64(0, &payload).to_le_bytes());
+    payload[3] ^= 1;
+    let folder = folder_of(&[("in", &payload)]);
+    assert_eq!(run(folder.path(), "repair in --output out --to json").0, 2);
+    assert_eq!(run(folder.path(), "repair in --output out").0, 0);
 }
