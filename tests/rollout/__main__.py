@@ -80,7 +80,7 @@ def await_event(nodes: list[Node], text: str) -> None:
 
 
 def check_shard_events(server: str) -> None:
-    with with_http(Deployment(server, 2, options=("--cluster-enabled", "yes"))) as deployment:
+    with with_http(Deployment(server, 2)) as deployment:
         first, second = deployment.groups
         for group in deployment.groups:
             leader = group.leader()
@@ -88,8 +88,7 @@ def check_shard_events(server: str) -> None:
             await_event([node for node in group.nodes if node is not leader], "ready to accept commands")
         deployment.set_mode("strict")
         deployment.add([second], "NOREBALANCE")
-        await_event(first.nodes, "shard 2 has joined")
-        await_event(second.nodes, "joined as shard 2")
+        await_event(deployment.nodes, "shard 2 has joined")
         deployment.shard("MOVE", 0, 99, 2)
         await_event(deployment.nodes, "100 slots moved from shard 1 to shard 2")
         deployment.await_plans()

@@ -11,7 +11,6 @@ use super::alarm::{Alarm, Edge};
 use super::shard_events::ShardEvents;
 use crate::node::core::Core;
 use crate::node::journal::Journal;
-use crate::node::sharding;
 use crate::raft_group::replication::Phase;
 
 /// How long a member must be down, after the failure detector has said so.
@@ -84,11 +83,9 @@ impl Reports {
         self.report_leader(&view, journal);
         self.report_sole_voter(&view, journal);
         // The maps that a starting node replays are not news.
-        if self.was_ready
-            && core.group.phase() != Phase::Loading
-            && let Some(map) = sharding::slot_map(core)
-        {
-            self.shards.update(&map, view.now, journal);
+        if self.was_ready && core.group.phase() != Phase::Loading {
+            let map = core.group.keyspace().slots.as_ref();
+            self.shards.update(map, view.now, journal);
         }
         self.committed_index = status.committed_index;
     }

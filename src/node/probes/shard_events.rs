@@ -26,12 +26,19 @@ pub(super) struct ShardEvents {
 }
 
 impl ShardEvents {
-    pub(super) fn update(&mut self, map: &SlotMap, now: Instant, journal: &mut Journal) {
+    /// `map` is `None` until cluster mode is logged.
+    pub(super) fn update(&mut self, map: Option<&SlotMap>, now: Instant, journal: &mut Journal) {
+        let alone = SlotMap::first(0);
+        let map = map.unwrap_or(&alone);
         if self.seen.as_ref().is_none_or(|(seen, _)| seen != map) {
             match self.seen.replace((map.clone(), now)) {
                 None => {}
+                Some((before, _)) if before.shard != map.shard => {
+                    journal.keep(format!("shard {} has joined", map.shard));
+                }
+                // Cluster mode was turned on, or the shard was restored.
                 Some((before, _)) if before.deployment != map.deployment => {
-                    journal.keep(format!("this group has joined as shard {}", map.shard));
+                    self.report_shards(&before, map, journal);
                 }
                 Some((before, _)) => {
                     self.count_moves(&before, map, now);
