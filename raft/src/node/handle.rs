@@ -195,6 +195,15 @@ impl Raft {
         self.shared.store.end()
     }
 
+    /// The term of the last entry in this node's log, even if that was purged. Unlike the current
+    /// term, it does not rise in a failed election.
+    #[must_use]
+    pub fn last_log_term(&self) -> Option<u64> {
+        // Early appends follow an entry of their own term.
+        let (last, _) = self.shared.store.ends();
+        last.map(|last| last.leader_id.term)
+    }
+
     /// Reads a prefix of `indexes` from the committed log: a few megabytes at most, but at least
     /// one entry. The server uses it to rebuild the keyspace in a rollback. Blocks the caller.
     ///

@@ -129,6 +129,7 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
     if let Some(port) = crate::raft_group::peer_options::peer_port_of(&core.config, status.id) {
         text.line("raft_peer_port", port);
     }
+    text.line("raft_last_log_term", index(raft.last_log_term()));
     text.line("raft_last_log_index", index(status.last_log_index));
     text.line("raft_committed_index", index(status.committed_index));
     text.line("raft_applied_index", index(status.applied_index));
