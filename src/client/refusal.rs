@@ -47,8 +47,6 @@ pub enum Refusal {
     #[error("{0}")]
     Once(CommandError),
     #[error("{0}")]
-    Assert(CommandError),
-    #[error("{0}")]
     Cluster(CommandError),
     #[error("OOM command not allowed when used memory > 'maxmemory'.")]
     OutOfMemory,

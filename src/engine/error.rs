@@ -781,8 +781,6 @@ pub enum CommandError {
     NoModules,
     #[error(transparent)]
     Admin(Box<AdminError>),
-    #[error(transparent)]
-    Atomic(Box<AtomicError>),
     /// Boxed, so that it does not enlarge the result of every command.
     #[error(transparent)]
     Cluster(Box<ClusterError>),

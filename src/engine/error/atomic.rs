@@ -36,6 +36,6 @@ pub enum AtomicError {
 
 impl From<AtomicError> for CommandError {
     fn from(error: AtomicError) -> Self {
-        Self::Atomic(Box::new(error))
+        Self::from_text(error)
     }
 }

@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use super::{ClusterError, CommandError};
+use super::CommandError;
 
 /// Why a rule, or a write to its stream, is refused.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
@@ -37,7 +37,6 @@ pub(crate) enum ChangesError {
 
 impl From<ChangesError> for CommandError {
     fn from(error: ChangesError) -> Self {
-        // `CommandError` is exhaustive, so a variant of its own would break other crates.
-        ClusterError::Refused(error.to_string().into()).into()
+        Self::from_text(error)
     }
 }

@@ -75,7 +75,7 @@ pub enum ClusterError {
         "ERR SHARD EACH runs only the ACL, FUNCTION, SCRIPT, CONFIG and CHANGES subcommands that list or change definitions"
     )]
     NotForEach,
-    /// Why the command that SHARD EACH wraps was not admitted.
+    /// The whole text of another error, such as the refusal of a command that SHARD EACH wraps.
     #[error("{0}")]
     Refused(Box<str>),
 
@@ -135,4 +135,12 @@ pub enum ClusterError {
         "ERR the compaction rule from '{0}' to '{1}' crosses slots; give both keys the same hash tag, or use TS.DELETERULE"
     )]
     RuleCrossesSlots(Box<str>, Box<str>),
+}
+
+impl super::CommandError {
+    /// Carries an error that has no variant. The enum is exhaustive, so a new one would break other
+    /// crates.
+    pub(super) fn from_text(error: impl std::fmt::Display) -> Self {
+        ClusterError::Refused(error.to_string().into()).into()
+    }
 }

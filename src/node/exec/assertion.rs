@@ -118,7 +118,7 @@ impl<'r, 'a> Assertion<'r, 'a> {
 
     /// Fails if the operator is unknown, or the command is not a valid read of the key alone.
     fn parse(registry: &'r Registry, line: &[&'a [u8]]) -> Result<Self, Refusal> {
-        let refusal = |error: AtomicError| Refusal::Assert(error.into());
+        let refusal = |error: AtomicError| Refusal::Denied(error.to_string());
         let &[_, key, name, ref rest @ .., operator, operand] = line else {
             return Err(Refusal::Arity("assert"));
         };
