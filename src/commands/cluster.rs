@@ -36,6 +36,9 @@ const CHANGE: Flags = Flags::ADMIN
     .with(Flags::NO_ASYNC_LOADING);
 /// The flags of administrative subcommands that only report.
 const REPORT: Flags = Flags::ADMIN.with(Flags::STALE);
+/// The flags of subcommands that any node answers. A follower first applies the client's own
+/// changes, such as SHARD INIT.
+const VIEW: Flags = Flags::STALE.with(Flags::READS_OWN_WRITES);
 const NODE: &[Argument] = &[Argument::string("node-id")];
 const SLOTS_LIST: &[Argument] = &[Argument::integer("slot").multiple()];
 const SLOT_RANGES: &[Argument] = &[Argument::block(
@@ -237,7 +240,7 @@ const FLUSHSLOT: Command<ServerHandler> =
         );
 
 const KEYSLOT: Command<ServerHandler> = command("keyslot", Exactly(3), keys::key_slot)
-    .flags(Flags::STALE)
+    .flags(VIEW)
     .doc(
         "3.0.0",
         "O(N) in the key's length",
@@ -336,13 +339,13 @@ const fn view(
     summary: &'static str,
 ) -> Command<ServerHandler> {
     command(name, Exactly(2), run)
-        .flags(Flags::STALE)
+        .flags(VIEW)
         .doc(since, "O(N) in the nodes", summary, &[])
 }
 
 const fn replicas(name: &'static str, since: &'static str) -> Command<ServerHandler> {
     command(name, Exactly(3), topology::replicas)
-        .flags(REPORT)
+        .flags(REPORT.with(VIEW))
         .tips(RANDOM)
         .doc(
             since,

@@ -37,6 +37,14 @@ fn line_of(host: &Host, id: &str) -> Vec<String> {
 }
 
 #[test]
+fn a_follower_is_in_cluster_mode_for_the_client_that_turned_it_on() {
+    let hosts = cluster(&["--holdfast-election-timeout-ms", "2000"]);
+    let mut client = hosts[1].client();
+    client.tell("SHARD INIT\r\nCLUSTER LINKS");
+    assert_eq!([client.next(), client.next()], ["OK", "[]"]);
+}
+
+#[test]
 fn a_running_group_becomes_a_shard_and_keeps_serving_plain_clients() {
     let hosts = cluster(&["--holdfast-election-timeout-ms", "2000"]);
     let mut client = hosts[1].client();
