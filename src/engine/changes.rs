@@ -99,6 +99,11 @@ pub fn replace(engine: &mut Engine<'_>, rules: &Rules) {
     if rules == engine.keyspace.change_rules {
         return;
     }
+    for (database, name) in rules.streams() {
+        // An expired key that a stream replaces may be captured by another rule.
+        let key = engine.keyspace.key(name);
+        engine.keyspace.expire_if_due(engine.effects, database, key);
+    }
     let effect = [control::CHANGES, &rules.encode()];
     engine.effects.push(DatabaseIndex(0), &effect);
     engine.keyspace.dirty.mark_batch();

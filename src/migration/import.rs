@@ -230,6 +230,7 @@ async fn load_and_verify(
 ) -> Result<(Tally, Counts), ImportError> {
     let settings = source::Settings {
         now_ms: crate::platform::clock::wall_ms(),
+        restores_change_rules: true,
         ..source::Settings::new(&shared.borrow(), path, Commands::Executed)
     };
     let (tally, counts) = read_and_execute(shared, settings, present).await?;

@@ -98,7 +98,7 @@ fn end_migration(core: &mut Core, id: SessionId, sent: Sent, originals: Original
     if is_aborted {
         result = Err(CommandError::MigrateLeaderLost);
     } else if originals == Originals::Removed {
-        let removed = remove_migrated(core, &migration, &sent.acknowledged);
+        let removed = remove_migrated(core, id, &migration, &sent.acknowledged);
         result = result.and(removed);
         required_seq = core.group.keyspace().dirty.need_of_all();
     }
@@ -116,6 +116,7 @@ fn end_migration(core: &mut Core, id: SessionId, sent: Sent, originals: Original
 
 fn remove_migrated(
     core: &mut Core,
+    id: SessionId,
     migration: &Migration,
     acknowledged: &[Name],
 ) -> Result<(), CommandError> {
@@ -128,7 +129,9 @@ fn remove_migrated(
             .keyspace()
             .stored(migration.database, key)
             .is_some();
-        if exists && migration.changed.contains(name) {
+        let rules = &core.group.keyspace().change_rules;
+        // CHANGES CREATE may have adopted a stream meanwhile.
+        if exists && migration.changed.contains(name) || rules.is_stream(migration.database, name) {
             result = Err(CommandError::MigrateChanged);
         } else if exists {
             command.push(name);
@@ -137,6 +140,8 @@ fn remove_migrated(
     if command.len() > 1 {
         core.clients.replicas_mut().set_grouping(Grouping::Atomic);
         internal::execute(core, migration.database, &command)?;
+        let user = core.clients.sessions().get(id).map(|it| &*it.user.name);
+        core.group.keyspace_mut().attribute_changes(user);
         blocking::serve_touched_keys(core);
         completion::propagate(core);
     }

@@ -7,7 +7,7 @@ use holdfast_engine::changes;
 
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::completion;
+use crate::node::exec::{blocking, completion};
 use crate::node::log_space::{self, SMALL_WRITE_BYTES};
 use crate::node::sharding::moves;
 use crate::platform::clock;
@@ -84,5 +84,6 @@ pub(crate) fn trim_if_due(core: &mut Core, last_trim: &mut Instant) {
         *last_trim = clock::now();
         changes::trim_acknowledged(&mut core.group.engine());
         completion::propagate(core);
+        blocking::serve_touched_keys(core);
     }
 }

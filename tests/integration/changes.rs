@@ -200,3 +200,27 @@ fn without_memory_the_stream_stays_and_can_be_consumed() {
     client.ask("XREADGROUP GROUP g c NOACK STREAMS log >");
     eventually("it is trimmed", || client.ask("XLEN log") == "0");
 }
+
+#[test]
+fn keys_that_a_search_expires_or_an_index_drops_are_captured() {
+    let (_node, mut client) = with_rule(&[]);
+    expect(
+        &mut client,
+        &[
+            ("DEBUG SET-ACTIVE-EXPIRE 0", "OK"),
+            ("FT.CREATE all SCHEMA n NUMERIC", "OK"),
+            ("HSET a1 n 1", "1"),
+            ("HSET a2 n 2", "1"),
+            ("XTRIM log MAXLEN 0", "2"),
+            ("PEXPIRE a1 1", "1"),
+        ],
+    );
+    eventually("it expires", || {
+        client.ask("FT.SEARCH all * NOCONTENT") == "[1 a2]"
+    });
+    expect(&mut client, &[("FT.DROPINDEX all DD", "OK")]);
+    assert_eq!(
+        entries(&mut client, "log", "op key user old:n left"),
+        ["expired a1 1 0", "del a2 default 2 0"]
+    );
+}

@@ -122,7 +122,7 @@ fn for_each_change<'a>(
             epoch,
             old,
             new,
-        })
+        });
     };
     // XGROUP CREATE with MKSTREAM creates a key without marking it as changed.
     let Some(cause) = note.cause.or_else(|| old.is_none().then_some(Op::Put)) else {

@@ -12,6 +12,7 @@ use holdfast_formats::rdb::StreamId;
 use super::rule::{Op, Rules};
 use super::state::{State, Words, estimated_bytes};
 use crate::keyspace::{DatabaseIndex, Entry, Key, KeyHash, Part};
+use crate::value::ValueRef;
 
 /// About the size of an entry in the log, without its key and values.
 const ENTRY_BYTES: usize = 190;
@@ -134,7 +135,7 @@ impl Pending {
         (database, key): (DatabaseIndex, Key<'_>),
         found: Option<&Entry>,
         demand: Demand,
-        now_ms: i64,
+        expiry_ms: i64,
     ) -> usize {
         let (at, label) = (
             self.notes.len(),
@@ -148,7 +149,7 @@ impl Pending {
             old: self.words.push_state(found, label, demand.value_bytes_max),
             new: None,
             cause: None,
-            was_overdue: found.is_some_and(|entry| entry.is_expired(now_ms)),
+            was_overdue: found.is_some_and(|entry| is_overdue(entry, expiry_ms)),
             is_open: true,
             intent: None,
             demand,
@@ -283,4 +284,10 @@ impl Pending {
         }
         &mut self.notes[at]
     }
+}
+
+/// Whether a key has expired, by its own TTL or with its last field.
+fn is_overdue(entry: &Entry, expiry_ms: i64) -> bool {
+    entry.is_expired(expiry_ms)
+        || matches!(entry.value(), ValueRef::Hash(hash) if hash.is_all_due(expiry_ms))
 }

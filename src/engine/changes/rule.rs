@@ -69,6 +69,11 @@ impl Rules {
             .find(|rule| rule.database == database && *rule.name == *name)
     }
 
+    /// Whether a key has a prefix of any rule.
+    pub fn cover(&self, database: DatabaseIndex, key: &[u8]) -> bool {
+        self.iter().any(|rule| rule.covers(database, key))
+    }
+
     /// The keys of this shard's streams.
     pub fn streams(&self) -> impl Iterator<Item = (DatabaseIndex, &[u8])> {
         self.iter()

@@ -183,7 +183,9 @@ pub(super) fn place(keyspace: &Keyspace, rules: &Rules) -> Rules {
             .cloned()
             .chain(tagged);
         let stream = keys.find(|key| {
-            owns(&hash_slot(key)) && check_usable(keyspace, rule.database, key).is_ok()
+            owns(&hash_slot(key))
+                && (keyspace.change_rules.is_stream(rule.database, key)
+                    || check_usable(keyspace, rule.database, key).is_ok())
         });
         Rule {
             stream,

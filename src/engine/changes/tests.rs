@@ -108,6 +108,11 @@ fn a_block_gives_one_entry_for_each_key_that_it_changes() {
 fn expiry_gets_its_own_entry_whichever_command_meets_it() {
     for (setup, block, want) in [
         ("SET a 1 PX 5", "GET a", "expired a old=1"),
+        (
+            "HSETEX a PX 5 FIELDS 1 f 1",
+            "SET a 2",
+            "expired a old:f=1; put a new=2",
+        ),
         ("SET a 1 PX 5", "DEL a", "expired a old=1"),
         ("SET a 1 PX 5", "SET a 2", "expired a old=1; put a new=2"),
         ("SET a 1 PX 5", "MSET a 2; DEL a", "expired a old=1"),
@@ -129,6 +134,34 @@ fn expiry_gets_its_own_entry_whichever_command_meets_it() {
         harness.wait_ms(10);
         expect(&mut harness, &[(block, want)]);
     }
+}
+
+#[test]
+fn an_overdue_key_does_not_expire_while_expiry_is_paused() {
+    let mut harness = with_rule("log PREFIX a VALUES BOTH");
+    expect(&mut harness, &[("SET a 1 PX 5", "put a new=1")]);
+    harness.wait_ms(10);
+    harness.keyspace.pause_expiry();
+    expect(&mut harness, &[("INCR a", "put a old=1 new=2")]);
+}
+
+#[test]
+fn an_expired_key_that_a_new_stream_replaces_gets_its_entry() {
+    let mut harness = with_rule("log PREFIX a OPS expired");
+    harness.run("SET audit 1 PX 5");
+    harness.wait_ms(10);
+    create(&mut harness, "audit PREFIX b").unwrap();
+    expect(&mut harness, &[("XLEN audit", "expired audit")]);
+}
+
+#[test]
+fn a_rule_keeps_its_stream_when_the_ids_pass_the_limit_for_adoption() {
+    let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+    harness.run(&format!("XADD log MAXLEN 0 {0}-{0} f v", (1_u64 << 62) - 1));
+    create(&mut harness, "log PREFIX a").unwrap();
+    expect(&mut harness, &[("SET a 1", "put a new=1")]);
+    create(&mut harness, "other PREFIX b").unwrap();
+    expect(&mut harness, &[("SET a 2", "put a new=2")]);
 }
 
 #[test]

@@ -53,10 +53,10 @@ impl Keyspace {
             // Dropping an outdated copy of another shard's key does not change that key.
             && self.slots.as_ref().is_none_or(|map| map.owns(key.place.slot))
         {
-            let pending = &mut self.pending_changes;
+            let (expiry_ms, pending) = (self.expiry_ms(), &mut self.pending_changes);
             let at = pending.find(index, key).unwrap_or_else(|| {
                 let found = self.databases[index.0 as usize].find(key);
-                pending.open((index, key), found, demand, self.now_ms)
+                pending.open((index, key), found, demand, expiry_ms)
             });
             pending.prepare(at, part);
         }

@@ -60,6 +60,8 @@ pub(super) struct Settings {
     pub(super) origin: Arc<OnceLock<Origin>>,
     /// The rules of change streams, from the first RDB data that has any.
     pub(super) change_rules: Arc<OnceLock<Rules>>,
+    /// Whether these rules will be added after the keys.
+    pub(super) restores_change_rules: bool,
 }
 
 impl Settings {
@@ -81,6 +83,7 @@ impl Settings {
             foreign_count: Arc::default(),
             origin: Arc::default(),
             change_rules: Arc::default(),
+            restores_change_rules: false,
         }
     }
 

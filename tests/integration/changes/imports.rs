@@ -1,16 +1,21 @@
-//! Change streams in imports, exports and REPLICAOF.
+//! Change streams in imports, exports, MIGRATE and REPLICAOF.
 
 use std::fs;
 
-use super::{CREATE, entries, expect_entries};
+use super::{CREATE, entries, expect_entries, with_rule};
 use crate::harness::{Client, Host, Node, eventually, expect, free_ports, names_in};
 
-/// Gives `hosts` the file `files/in.rdb`, with a rule, one entry and a group.
+/// Gives `hosts` the file `files/in.rdb`, with the rule `log`, one entry and a group. The rule `ended`
+/// covers two keys that are overdue.
 fn give_snapshot(hosts: &[Host]) {
     let mut source = Host::new("true");
     expect(
-        &mut source.start(&[]),
+        &mut source.start(&["--enable-debug-command", "yes"]),
         &[
+            ("DEBUG SET-ACTIVE-EXPIRE 0", "OK"),
+            ("CHANGES CREATE ended PREFIX s OPS expired VALUES OLD", "OK"),
+            ("SET s1 one PX 1", "OK"),
+            ("HSETEX s2 PX 1 FIELDS 1 f two", "1"),
             CREATE,
             ("INCR a", "1"),
             ("XGROUP CREATE log g 0", "OK"),
@@ -33,7 +38,7 @@ fn await_info(client: &mut Client, text: &str) {
 }
 
 #[test]
-fn an_initial_import_restores_the_rules_and_adds_no_entries() {
+fn an_initial_import_restores_the_rules_and_adds_entries_only_for_overdue_keys() {
     for mut hosts in [vec![Host::new("true")], Host::members("true", &[]).into()] {
         give_snapshot(&hosts);
         for host in &mut hosts {
@@ -44,6 +49,10 @@ fn an_initial_import_restores_the_rules_and_adds_no_entries() {
         expect(&mut client, &[("INCR a", "2")]);
         assert!(client.ask("CHANGES LIST").contains("groups 1"));
         expect_entries(&mut client, &["put a 1 0", "put a 1 2 0"]);
+        expect(&mut client, &[("EXISTS s1 s2", "0")]);
+        let mut ended = entries(&mut client, "ended", "op key old old:f");
+        ended.sort();
+        assert_eq!(ended, ["expired s1 one", "expired s2 two"]);
     }
 }
 
@@ -102,4 +111,18 @@ fn a_replica_copies_the_streams_of_its_primary_but_fills_its_own() {
         entries(&mut client, "theirs", "op user new"),
         ["put default 2"]
     );
+}
+
+#[test]
+fn a_migrated_key_is_deleted_in_the_name_of_its_user() {
+    let [port] = free_ports().map(|port: u16| port.to_string());
+    let (_target, mut receiver) = with_rule(&["--bind", "127.0.0.1", "--port", &port]);
+    let (_source, mut client) = with_rule(&[]);
+    let migrate = format!("MIGRATE 127.0.0.1 {port} a 0 60000");
+    expect(&mut client, &[("SET a 1", "OK"), (&migrate, "OK")]);
+    assert_eq!(
+        entries(&mut client, "log", "op user old"),
+        ["put default", "del default 1"]
+    );
+    expect_entries(&mut receiver, &["put a 1 0"]);
 }

@@ -65,6 +65,8 @@ fn only_consumers_write_to_a_stream() {
         "MOVE log 2",
         "COPY a log REPLACE",
         "SORT none STORE log",
+        "SORT none STORE b STORE log",
+        "GEORADIUS none 0 0 1 m STORE b STORE log",
         "BLMOVE none log LEFT LEFT 0",
         "MIGRATE 127.0.0.1 0 log 0 1",
         "SWAPDB 1 0",

@@ -254,3 +254,18 @@ fn with_tls_only_the_probes_need_no_client_certificate() {
         Some(4_102_444_800.0)
     );
 }
+
+#[test]
+fn the_oldest_change_ages_on_an_idle_node() {
+    let server = Server::start(&[]);
+    let writes = [
+        ("CHANGES CREATE log PREFIX a", "OK"),
+        ("MSET a1 1 a2 2", "OK"),
+    ];
+    expect(&mut server.node.client(), &writes);
+    eventually("the entries age", || {
+        server.metric("holdfast_changes_oldest_age_seconds") > Some(0.3)
+    });
+    assert_eq!(server.metric("holdfast_changes_rules"), Some(1.0));
+    assert_eq!(server.metric("holdfast_changes_entries"), Some(2.0));
+}

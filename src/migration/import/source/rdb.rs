@@ -236,6 +236,11 @@ impl Reader<'_> {
             mut value,
             ..
         } = key;
+        // A captured key that is overdue expires after the import, so that it gets its entry.
+        let rules = self.settings.change_rules.get();
+        let is_captured = self.settings.restores_change_rules
+            && rules.is_some_and(|it| it.cover(DatabaseIndex(database), &record.key));
+        let now_ms = if is_captured { 0 } else { now_ms };
         let expires_at_ms = record.expires_at_ms;
         let is_left_empty = match &mut value {
             Value::Hash(hash) => {

@@ -61,7 +61,7 @@ impl AuxField {
                 keyspace.users.set(name, rules.unwrap_or_default());
             }
             changes::FIELD => {
-                keyspace.change_rules = Rules::decode(&self.value).unwrap_or_default()
+                keyspace.change_rules = Rules::decode(&self.value).unwrap_or_default();
             }
             _ => {
                 keyspace.users.note_seeded(&self.value);
