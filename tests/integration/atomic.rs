@@ -76,7 +76,7 @@ fn fail_at_every_position(client: &mut Client) {
 }
 
 #[test]
-fn a_failure_at_any_position_is_noticed_by_nobody_else() {
+fn a_failure_at_any_position_is_invisible_to_other_clients() {
     let node = Node::start_with(&["--notify-keyspace-events", "KEA"]);
     let [mut client, mut subscriber, mut watcher, mut waiter] = [(); 4].map(|()| node.client());
     set_up(&mut client);

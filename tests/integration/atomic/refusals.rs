@@ -70,7 +70,7 @@ fn a_malformed_assert_aborts_its_transaction() {
 }
 
 #[test]
-fn what_cannot_be_undone_fails_before_anything_runs() {
+fn an_irreversible_command_fails_before_anything_runs() {
     let node = Node::start();
     let mut client = node.client();
     for (line, name) in [

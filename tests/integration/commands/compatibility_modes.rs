@@ -81,7 +81,7 @@ fn the_mode_that_is_set_at_one_node_applies_on_all() {
 }
 
 #[test]
-fn what_mode_7_logged_is_replayed_in_mode_8() {
+fn a_log_of_mode_7_is_replayed_in_mode_8() {
     let mut host = Host::new("true");
     expect(
         &mut host.start(&[]),

@@ -166,7 +166,7 @@ fn flush_erases_nothing_for_a_source_above_maxmemory() {
 }
 
 #[test]
-fn what_redis_loads_is_imported() {
+fn files_that_redis_loads_are_imported() {
     let mut importer = Importer::start(&[]);
     let good = rdb(&[KEY]);
     let ttl = [&[0xfc][..], &9_999_999_999_999_i64.to_le_bytes()].concat();

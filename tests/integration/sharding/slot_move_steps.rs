@@ -197,7 +197,7 @@ fn after_the_freeze_only_expiry_goes_unnoticed() {
 }
 
 #[test]
-fn what_the_target_cannot_reproduce_ends_the_move() {
+fn a_write_that_the_target_cannot_reproduce_ends_the_move() {
     let large = format!("SET {{a}}large {}", "x".repeat(1000));
     for (line, error) in [
         ("FLUSHALL", MoveError::Changed),
