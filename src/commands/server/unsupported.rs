@@ -85,10 +85,10 @@ fn no_module(_: &mut Core, _: &mut Session, _: &mut Args<'_>) -> Result<(), Comm
     Err(CommandError::NoModules)
 }
 
-/// The built-in data types that Redis 8 ships as modules. Redis 7.0 has none.
+/// The built-in features that Redis 8 ships as modules. Redis 7.0 has none.
 pub(crate) const fn module_names(config: &Config) -> &'static [&'static str] {
     match config.engine.compatibility.is_eight() {
-        true => &["ReJSON", "bf", "timeseries"],
+        true => &["ReJSON", "bf", "search", "timeseries"],
         false => &[],
     }
 }

@@ -58,7 +58,8 @@ fn the_category_and_the_module_list_name_json() {
     let mut host = Host::new("true");
     let mut client = host.start(&[]);
     let module = |name: &str| format!("[name {name} ver 80800 path  args []]");
-    let modules = format!("[{}]", ["ReJSON", "bf", "timeseries"].map(module).join(" "));
+    let names = ["ReJSON", "bf", "search", "timeseries"];
+    let modules = format!("[{}]", names.map(module).join(" "));
     expect(
         &mut client,
         &[
