@@ -1,0 +1,33 @@
+"""Installs pinned packages below the target directory, where later runs find them again."""
+
+import hashlib
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from .process import target_directory
+
+_LISTS = ("requirements.txt", "package.json", "package-lock.json")
+_INSTALL_SECONDS_MAX = 600
+
+
+def install_pinned(name: str, folder: Path) -> Path:
+    """Returns a directory with the packages that `folder` lists: PyPI's in `python`, and any of npm in `node_modules`."""
+    lists = [folder / file for file in _LISTS if (folder / file).exists()]
+    digest = hashlib.sha256(sys.version.encode() + b"".join(path.read_bytes() for path in lists))
+    place = target_directory().resolve() / "proof" / f"{name}-packages-{digest.hexdigest()[:12]}"
+    if (place / "complete").exists():
+        return place
+    shutil.rmtree(place, ignore_errors=True)
+    place.mkdir(parents=True)
+    for path in lists:
+        shutil.copy(path, place)
+    pip = [sys.executable, "-m", "pip", "install", "--quiet", "--root-user-action=ignore", "--no-deps", "--no-compile"]
+    commands = [[*pip, "--target", "python", "--requirement", "requirements.txt"]]
+    if (place / "package.json").exists():
+        commands.append(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"])
+    for command in commands:
+        subprocess.run(command, cwd=place, check=True, timeout=_INSTALL_SECONDS_MAX)
+    (place / "complete").touch()
+    return place
