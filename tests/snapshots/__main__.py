@@ -44,11 +44,13 @@ import checks  # noqa: E402
 import full  # noqa: E402
 import later  # noqa: E402
 import proofs  # noqa: E402
+import search_indexes  # noqa: E402
 import ways  # noqa: E402
 from servers import flavour_of, target_directory  # noqa: E402
 
 CHECKS = [checks.equal, checks.redis_, checks.bounded, checks.damage, checks.imported, *ways.CHECKS, *proofs.CHECKS, full.full]
 CHECKS.append(change_streams.restored_change_streams)
+CHECKS.append(search_indexes.restored_search_indexes)
 
 
 def main():

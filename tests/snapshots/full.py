@@ -90,6 +90,7 @@ def full(flavour, dice):
     _too_large(flavour)
     _every_request(flavour)
     _flush_of_a_slot(flavour)
+    _drop_of_an_index(flavour)
     _scripts(flavour)
     _expiry(flavour)
     _change_stream(flavour)
@@ -183,6 +184,20 @@ def _flush_of_a_slot(flavour: Flavour) -> None:
         _fill(place)
         expect(_is_misconf(link, *flush), True, "a refusal of a large FLUSHSLOT")
         expect(link.dbsize(), 201, "the keys after the refusal")
+
+
+def _drop_of_an_index(flavour: Flavour) -> None:
+    """FT.DROPINDEX with DD logs the name of every document, so it is refused if they do not fit."""
+    options = ("--wal-segment-bytes", "1mb", "--holdfast-history-seconds", "0")
+    with _small_disk() as place, Server(flavour, extra=options, directory=place / "data") as server:
+        link = client(server)
+        link.execute_command("FT.CREATE", "index", "SCHEMA", "f", "TAG")
+        for number in range(200):
+            link.hset(b"%d" % number + bytes(100_000), "f", "v")
+        _until("a write", lambda: not _is_misconf(link, "SET", "other", 1))
+        _fill(place)
+        expect(_is_misconf(link, "FT.DROPINDEX", "index", "DD"), True, "a refusal of a large DD")
+        expect(link.ft("index").search("*").total, 200, "the documents after the refusal")
 
 
 def _scripts(flavour: Flavour) -> None:

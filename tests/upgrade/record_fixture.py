@@ -35,6 +35,10 @@ NEWER_WRITES = f"""
 CHANGES CREATE @:changes PREFIX @:doc PREFIX @:later OPS put,del VALUES BOTH MAXLEN 5
 JSON.SET @:doc $ {{"z":[1,2.0,3,4,5,6],"a":"text","gone":null,"n":1}}
 JSON.SET @:doc $.new true
+FT.CREATE @:index ON JSON PREFIX 1 @:doc STOPWORDS 1 x SCHEMA $.new AS new TAG $.a AS a TEXT WEIGHT 2 $.n NUMERIC
+FT.CREATE @:vectors PREFIX 1 @:vector SCHEMA v VECTOR HNSW 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC COSINE
+FT.CREATE @:dropped SCHEMA f TAG
+FT.DROPINDEX @:dropped
 JSON.MERGE @:doc $ {{"m":{{"k":1e100}}}}
 JSON.DEL @:doc $.gone
 JSON.DEL @:doc $.z[2,4]
@@ -73,6 +77,9 @@ ACL SETUSER @-teller on nopass ~* +@transaction -assert (~account:* +atomic)
 NEWER_READS = """
 JSON.GET @:doc
 XRANGE @:changes - +
+FT._LIST
+FT.SEARCH @:index tex*|@new:{true} NOCONTENT
+FT.SEARCH @:vectors *
 XINFO STREAM @:producers FULL
 XINFO STREAM @:groups FULL
 ACL GETUSER @-user

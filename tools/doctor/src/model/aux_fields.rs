@@ -1,5 +1,5 @@
 //! Data that RDB files keep in auxiliary fields: cached scripts (Holdfast, and Redis before 7.0),
-//! and Holdfast's ACL users, rules of change streams, hash field TTLs and stream state.
+//! and Holdfast's ACL users, search indexes, rules of change streams, hash field TTLs and stream state.
 //!
 //! Conversions to RDB keep these fields. They drop fields that describe the file itself, such as
 //! its log position and digest, because those do not hold for another file.
@@ -9,11 +9,13 @@ use std::collections::HashMap;
 use holdfast_engine::Keyspace;
 use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::saved::{StreamState, field_deadlines};
+use holdfast_engine::search::{self, Definition};
 
 use super::value::Value;
 
 const SCRIPT: &[u8] = b"lua";
 const USER: &[u8] = b"hf-acl-user";
+const INDEX: &[u8] = search::FIELD.as_bytes();
 const SEEDED: &[u8] = b"hf-acl-seeded";
 
 /// An auxiliary field that holds data rather than file metadata.
@@ -28,10 +30,10 @@ pub struct AuxField {
 impl AuxField {
     /// Whether a field of this name is data.
     pub(crate) fn is_one(name: &[u8]) -> bool {
-        [SCRIPT, USER, SEEDED, changes::FIELD].contains(&name)
+        [SCRIPT, USER, SEEDED, INDEX, changes::FIELD].contains(&name)
     }
 
-    /// The scripts, users, ACL seed digests and change rules of a keyspace, as auxiliary fields.
+    /// The scripts, users, ACL seed digests, indexes and change rules of a keyspace, as auxiliary fields.
     pub(crate) fn all_of(keyspace: &Keyspace) -> Vec<Self> {
         let of = |name: &[u8], value: Vec<u8>| Self {
             name: name.to_vec(),
@@ -41,11 +43,18 @@ impl AuxField {
         let scripts = scripts.map(|(_, body)| of(SCRIPT, body.to_vec()));
         let users = keyspace.users.iter();
         let users = users.map(|(name, rules)| of(USER, [name, rules].join(&b' ')));
+        let indexes = keyspace.index_definitions();
+        let indexes = indexes.map(|it| of(INDEX, it.encode().to_vec()));
         let seeded = keyspace.users.seeded();
         let seeded = seeded.map(|digest| of(SEEDED, digest.to_vec()));
         let rules = &keyspace.change_rules;
         let rules = (!rules.is_empty()).then(|| of(changes::FIELD, rules.encode()));
-        scripts.chain(users).chain(seeded).chain(rules).collect()
+        scripts
+            .chain(users)
+            .chain(seeded)
+            .chain(indexes)
+            .chain(rules)
+            .collect()
     }
 
     /// Loads this field into a keyspace.
@@ -53,6 +62,11 @@ impl AuxField {
         match self.name.as_slice() {
             SCRIPT => {
                 keyspace.scripts.put_script(&self.value);
+            }
+            INDEX => {
+                if let Some(definition) = Definition::decode(&self.value) {
+                    keyspace.create_index(definition);
+                }
             }
             USER => {
                 let mut parts = self.value.splitn(2, |&byte| byte == b' ');
@@ -83,6 +97,7 @@ impl AuxField {
     #[must_use]
     pub fn what(&self) -> &'static str {
         match self.name.as_slice() {
+            INDEX => "the definition of a search index",
             SCRIPT => "a loaded script",
             USER => "a user with its rights (ACL): a server without users lets everybody in",
             changes::FIELD => "the rules of change streams",

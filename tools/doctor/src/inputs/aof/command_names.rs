@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use holdfast_engine::command::{KeySpec, Spec};
 use holdfast_engine::commands::CommandTable;
-use holdfast_engine::control::{CHANGES, MOVE};
+use holdfast_engine::control::{CHANGES, INDEX, MOVE};
 use holdfast_engine::origin::{is_script_call, is_search_command};
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::{JSON_TYPE, module_version};
@@ -290,6 +290,7 @@ pub(super) fn is_for_all(name: &[u8]) -> bool {
         b"script",
         b"acl",
         b"cluster",
+        INDEX,
         b"trimslots",
         MOVE,
         CHANGES,
@@ -427,6 +428,7 @@ pub(crate) fn keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
             b"exec",
             b"function",
             b"script",
+            INDEX,
             b"trimslots",
             MOVE,
             CHANGES,

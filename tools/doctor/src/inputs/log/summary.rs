@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use holdfast_engine::comparison;
-use holdfast_engine::control::{CHANGES, MOVE, is_control};
+use holdfast_engine::control::{CHANGES, INDEX, MOVE, is_control};
 use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_wal::archive::{FrameCursor, Step};
 use holdfast_wal::scan::{Later, Scan, ScanEnd};
@@ -234,9 +234,9 @@ fn scan(
 }
 
 /// Whether reports show an effect. Of the control effects they show the consistency check, the
-/// steps of slot moves and the rules of change streams.
+/// steps of slot moves, the rules of change streams and the definitions of search indexes.
 pub(super) fn is_shown(words: &[&[u8]]) -> bool {
-    !is_control(words) || matches!(words, [comparison::EFFECT | MOVE | CHANGES, ..])
+    !is_control(words) || matches!(words, [comparison::EFFECT | MOVE | CHANGES | INDEX, ..])
 }
 
 /// Whether a record may be in a frame that only seals those before it.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use holdfast_engine::batch::{BatchError, BatchHeader, BatchId};
 use holdfast_engine::clock::ClockRecord;
-use holdfast_engine::control::{CHANGES, CLOCK, LEVEL, MOVE, SLOTS, is_control};
+use holdfast_engine::control::{CHANGES, CLOCK, INDEX, LEVEL, MOVE, SLOTS, is_control};
 use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_engine::lineage::{Lineage, Verdict};
 use holdfast_engine::slots::SlotMap;
@@ -48,11 +48,11 @@ impl Chain {
 /// A callback that receives an effect's database and words.
 type EachChange<'e, E> = &'e mut dyn FnMut(u32, &[&[u8]]) -> Result<(), E>;
 
-/// Visits the effects of a batch, except for control effects that change no key or rule. Returns
+/// Visits the effects of a batch, except for control effects that change no key, rule or index. Returns
 /// false if the rest of the body is malformed.
 pub(crate) fn for_each_change<E>(body: &[u8], each: EachChange<'_, E>) -> Result<bool, E> {
     for_each_effect(body, &mut |database, words| match words {
-        [MOVE | CHANGES, ..] => each(database, words),
+        [MOVE | CHANGES | INDEX, ..] => each(database, words),
         _ if is_control(words) => Ok(()),
         _ => each(database, words),
     })

@@ -1,7 +1,7 @@
 //! Turns a replayed state back into commands, to spill it to temporary files or to move it into a
 //! keyspace with more databases.
 
-use holdfast_engine::control::{CHANGES, MOVE};
+use holdfast_engine::control::{CHANGES, INDEX, MOVE};
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 use holdfast_engine::saved;
 use holdfast_engine::{Caller, Keyspace};
@@ -34,6 +34,9 @@ impl Replay {
         let count = number.saturating_add(1).next_power_of_two();
         let mut more = keyspace(self.keyspace.encodings.seed, count);
         more.set_now_ms(self.keyspace.now_ms());
+        for definition in self.keyspace.index_definitions() {
+            more.create_index(definition.clone());
+        }
         std::mem::swap(&mut more.scripts, &mut self.keyspace.scripts);
         std::mem::swap(&mut more.users, &mut self.keyspace.users);
         more.change_rules = self.keyspace.change_rules.clone();
@@ -97,7 +100,7 @@ impl Replay {
                 self.skip(name, Fate::of_words(tag, text), count.unwrap_or(0));
                 return;
             }
-            [MOVE | CHANGES, ..] => return self.execute_control(words),
+            [MOVE | CHANGES | INDEX, ..] => return self.execute_control(words),
             _ => {}
         }
         let number = u32::try_from(database).ok();
@@ -118,7 +121,7 @@ impl Replay {
         }
     }
 
-    /// Applies a step of a slot move, or new rules of change streams, to this partition.
+    /// Applies a step of a slot move, or a change of the rules or indexes, to this partition.
     fn execute_control(&mut self, words: &[&[u8]]) {
         self.effects.push(DatabaseIndex(0), words);
         let body = self.effects.take();
