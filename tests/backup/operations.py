@@ -100,6 +100,24 @@ def a_log_that_diverges_after_the_last_manifest_is_refused(scene: Scene) -> None
     expect("diverged" in scene.run("backup", copy.name, "--to", scene.url, status=4), "the copy was accepted")
 
 
+def a_lost_chunk_that_no_manifest_names_is_noticed(scene: Scene) -> None:
+    node, scene.url = scene.node(), "backup"
+    manifest = scene.directory / "backup/holdfast-manifest"
+    write(node, 1)
+    node.client.save()
+    scene.backup(node)
+    older = manifest.read_bytes()
+    write(node, 3)
+    scene.backup(node, "--chunk-bytes", "1")
+    manifest.write_bytes(older)
+    scene.run("check", scene.url)
+    sorted(scene.directory.glob("backup/log/*"))[-2].unlink()
+    expect("missing" in scene.run("check", scene.url, status=1), "check does not miss the chunk")
+    scene.run("restore", scene.url, status=4)
+    scene.backup(node)
+    scene.expect_backup_equals(node)
+
+
 def the_node_publishes_the_state_of_its_backup(scene: Scene) -> None:
     port, gateway = next_port(), scene.gateway
     node = scene.node("--http-port", str(port))
@@ -153,5 +171,6 @@ CHECKS = [
     large_objects_have_checksums_and_an_outage_is_no_damage,
     one_run_uploads_and_seldom_writes_the_manifest,
     a_log_that_diverges_after_the_last_manifest_is_refused,
+    a_lost_chunk_that_no_manifest_names_is_noticed,
     the_node_publishes_the_state_of_its_backup,
 ]

@@ -31,7 +31,7 @@ pub(crate) struct Catalog {
     pub(crate) version: Option<Version>,
 }
 
-/// Something that the manifest names and the backup lacks.
+/// Something that the backup should have, and lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lack {
     Base(Base),
@@ -49,18 +49,16 @@ impl fmt::Display for Lack {
 
 impl Catalog {
     /// Lists a backup. A listing is not atomic, and can miss both a merged chunk and its parts, so
-    /// a gap or a lack counts only if two listings agree on it.
+    /// something counts as lacking only if two listings agree on it.
     pub(crate) fn load(store: &dyn Store) -> Result<Self, BackupError> {
-        let mut before = (Vec::new(), Vec::new());
+        let mut before = Vec::new();
         for _ in 0..LISTINGS_MAX {
             let catalog = Self::list(store)?;
-            // The manifest does not name the newest entries yet.
-            let gaps: Vec<u64> = catalog.runs().iter().skip(1).map(|run| run.0).collect();
-            let flaws = (catalog.lacks(), gaps);
-            if (flaws.0.is_empty() && flaws.1.is_empty()) || flaws == before {
+            let lacks = catalog.lacks();
+            if lacks.is_empty() || lacks == before {
                 return Ok(catalog);
             }
-            before = flaws;
+            before = lacks;
         }
         let path = store.location().to_path_buf();
         Err(BackupError::Conflict { path })
@@ -151,14 +149,15 @@ impl Catalog {
         ranges
     }
 
-    /// What the manifest names and the listing lacks.
+    /// What the listing lacks, of all that the manifest names or that later chunks need.
     pub(crate) fn lacks(&self) -> Vec<Lack> {
         let Some(manifest) = &self.manifest else {
             return Vec::new();
         };
         let absent = |base: &Base| !self.bases.contains_key(base);
         let mut lacks: Vec<Lack> = manifest.bases().filter(absent).map(Lack::Base).collect();
-        for &(first, end) in manifest.entries() {
+        let named = manifest.entries().iter().copied();
+        for (first, end) in joined(named.chain(self.needed_entries(manifest))) {
             let mut reached = self.reach(first.saturating_sub(1));
             while reached < end {
                 let next = self.next_chunk_start(reached);
@@ -168,5 +167,19 @@ impl Catalog {
             }
         }
         lacks
+    }
+
+    /// The entries that lead to the end of each run from the last base before that, or from the empty
+    /// state. They were all uploaded, also those that the manifest does not name yet.
+    fn needed_entries(&self, manifest: &Manifest) -> impl Iterator<Item = (u64, u64)> {
+        let ends = self.runs().into_iter().map(|run| run.1);
+        ends.filter_map(move |end| {
+            let bases = self.bases.keys().copied().chain(manifest.bases());
+            let starts = bases.map(|base| base.index);
+            let start = starts.filter(|start| *start <= end).max().unwrap_or(0);
+            (manifest.floor..end)
+                .contains(&start)
+                .then(|| (start + 1, end))
+        })
     }
 }
