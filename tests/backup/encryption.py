@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 
 from checks import MIB, write
-from harness import expect, wait_for
+from harness import expect, next_port, wait_for
 from scene import KEY_FILE, Node, Scene
 
 AGE_BLOCK_BYTES = (64 << 10) + 16
@@ -125,6 +125,27 @@ def a_wrong_key_is_no_damage_and_changes_nothing(scene: Scene) -> None:
     scene.run("restore", "backup")
 
 
+def an_object_of_another_key_is_kept_and_stays_reported(scene: Scene) -> None:
+    scene.encrypt()
+    node, _, chunk = with_base_and_chunk(scene)
+    write(node, 40)
+    scene.backup(node, "--chunk-bytes", "1")
+    plaintext = tool(scene, "age", "-d", "-i", "backup.key", chunk)
+    chunk.write_bytes(tool(scene, "age", "-r", scene.keygen("other.key"), given=plaintext))
+    follower = scene.follow(node, "--interval", "50ms")
+    scene.wait_for_line("follow-node.log", "(?s)no given key.*up to date")
+    scene.stop(follower)
+    expect("no given key" in scene.log("node/backup-status"), "the next upload has cleared the error")
+
+    (scene.directory / "both.key").write_text(scene.log("backup.key") + scene.log("other.key"))
+    importer = Node(scene, "importer", next_port(), ["--import", scene.url])
+    scene.wait_for_line("importer.log", "no given key")
+    importer.kill()
+    scene.environment[KEY_FILE] = "both.key"
+    importer.start()
+    expect(importer.wait_until_serving().client.llen("list") == 41, "the import is incomplete")
+
+
 def key_files_are_private_and_mistakes_reveal_no_key(scene: Scene) -> None:
     public, path = scene.keygen("new.key"), scene.directory / "new.key"
     text = path.read_text()
@@ -195,6 +216,7 @@ CHECKS = [
     no_plaintext_leaves_the_machine,
     a_cut_or_swapped_object_is_noticed,
     a_wrong_key_is_no_damage_and_changes_nothing,
+    an_object_of_another_key_is_kept_and_stays_reported,
     key_files_are_private_and_mistakes_reveal_no_key,
     keys_rotate_while_the_backup_follows,
 ]

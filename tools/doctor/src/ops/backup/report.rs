@@ -115,7 +115,7 @@ impl BackupReport {
 
     pub(super) fn note_damage(&mut self, what: &str) {
         if self.damage.len() < FINDINGS_MAX && !self.damage.iter().any(|known| known == what) {
-            self.note_error(&format!("damage: {what}"));
+            self.note_lasting_error(&format!("damage: {what}"));
             self.damage.push(what.to_owned());
         }
     }
@@ -149,6 +149,14 @@ impl BackupReport {
         self.publish_error(what);
     }
 
+    /// Like `note_error`, for something that can fail a restore however well the uploads go.
+    pub(super) fn note_lasting_error(&mut self, what: &str) {
+        self.note_pause(what);
+        if let Some(file) = &mut self.status_file {
+            file.note_lasting_error(what);
+        }
+    }
+
     pub(super) fn publish_error(&mut self, what: &str) {
         if let Some(file) = &mut self.status_file {
             file.note_error(what);
@@ -159,7 +167,7 @@ impl BackupReport {
     /// after each failure, and now and then.
     pub(super) fn note_current(&mut self, catalog: &Catalog, at_ms: i64) {
         if let Some(file) = &mut self.status_file {
-            file.note_current(catalog, at_ms, self.damage.last().map(String::as_str));
+            file.note_current(catalog, at_ms);
         }
         if self
             .status_at

@@ -29,6 +29,8 @@ pub(super) struct StatusFile {
     /// Locked, so that a second run beside this node does not overwrite it.
     file: Option<File>,
     has_warned: bool,
+    /// An error that later uploads do not clear.
+    lasting_error: Option<String>,
 }
 
 impl StatusFile {
@@ -49,20 +51,21 @@ impl StatusFile {
             status,
             file: None,
             has_warned: false,
+            lasting_error: None,
         };
         file.publish();
         Some(file)
     }
 
     /// Records that the backup has all that the node had committed at `at_ms`.
-    pub(super) fn note_current(&mut self, catalog: &Catalog, at_ms: i64, damage: Option<&str>) {
+    pub(super) fn note_current(&mut self, catalog: &Catalog, at_ms: i64) {
         let Some(range) = catalog.ranges().pop() else {
             return;
         };
         self.status.current_at_ms = Some(at_ms);
         self.status.earliest_ms = range.earliest.time_ms;
         self.status.latest_ms = range.latest.time_ms;
-        self.status.error = damage.map(shortened);
+        self.status.error.clone_from(&self.lasting_error);
         self.publish();
     }
 
@@ -70,6 +73,11 @@ impl StatusFile {
         self.status.errors_count = self.status.errors_count.saturating_add(1);
         self.status.error = Some(shortened(what));
         self.publish();
+    }
+
+    pub(super) fn note_lasting_error(&mut self, what: &str) {
+        self.lasting_error = Some(shortened(what));
+        self.note_error(what);
     }
 
     fn publish(&mut self) {
@@ -103,9 +111,12 @@ impl StatusFile {
             fs::TryLockError::WouldBlock => io::Error::other("another run reports there"),
             fs::TryLockError::Error(error) => error,
         })?;
-        // The node must be able to read it. Only root may change the owner.
-        drop(fchown(&file, None, Some(node.gid())));
-        drop(fchown(&file, Some(node.uid()), None));
+        // The node must be able to read it. Its own user needs no `fchown`, which the unit forbids.
+        if file.metadata()?.uid() != node.uid() {
+            drop(fchown(&file, None, Some(node.gid())));
+            // Only root may do this.
+            drop(fchown(&file, Some(node.uid()), None));
+        }
         Ok(file)
     }
 }

@@ -133,7 +133,7 @@ impl Upkeep {
                 self.unreadable.insert(path.clone());
             }
             BackupError::WrongKey { path } if options.follow.is_some() => {
-                report.note_error(&error.to_string());
+                report.note_lasting_error(&error.to_string());
                 self.unreadable.insert(path.clone());
             }
             _ if self.is_stopped => {}
