@@ -24,6 +24,8 @@ pub(crate) struct Board {
     history_forecast: Mutex<HistoryForecast>,
     change_streams: Mutex<ChangeStreams>,
     data_directory: Mutex<Option<PathBuf>>,
+    /// As it was read, with its range in the log's time.
+    backup_file: Mutex<Option<BackupStatus>>,
     backup: Mutex<Option<BackupStatus>>,
     series: Mutex<Series>,
     login_failures_count: AtomicU64,
@@ -59,6 +61,7 @@ impl Board {
             history_forecast: Mutex::default(),
             change_streams: Mutex::default(),
             data_directory: Mutex::default(),
+            backup_file: Mutex::default(),
             backup: Mutex::default(),
             series: Mutex::default(),
             login_failures_count: AtomicU64::new(0),
@@ -89,8 +92,17 @@ impl Board {
     pub(crate) fn read_backup_status(&self) {
         let directory = lock(&self.data_directory).clone();
         if let Some(Ok(status)) = directory.as_deref().map(BackupStatus::read) {
-            *lock(&self.backup) = status;
+            *lock(&self.backup_file) = status;
         }
+    }
+
+    pub(crate) fn publish_backup(&self, wall_ms_at: impl Fn(i64) -> i64) {
+        let mut status = lock(&self.backup_file).clone();
+        if let Some(status) = &mut status {
+            status.earliest_ms = status.earliest_ms.map(&wall_ms_at);
+            status.latest_ms = status.latest_ms.map(&wall_ms_at);
+        }
+        *lock(&self.backup) = status;
     }
 
     pub(crate) fn count_login_failure(&self) {

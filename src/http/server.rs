@@ -131,9 +131,15 @@ impl HttpServer {
         self.board.set_change_streams(streams);
     }
 
-    /// Shows the backup that reports to this data directory.
+    /// Keeps reading the report that a backup leaves in this data directory.
     pub fn watch_backup(&self, data_directory: PathBuf) {
         self.board.set_data_directory(data_directory);
+    }
+
+    /// Shows the last such report. `wall_ms_at` converts the log's time, which differs from wall time
+    /// after a clock step.
+    pub fn publish_backup(&self, wall_ms_at: impl Fn(i64) -> i64) {
+        self.board.publish_backup(wall_ms_at);
     }
 
     /// Replaces the settings, from the next request on.

@@ -67,6 +67,10 @@ pub(crate) async fn run(shared: Shared) {
     loop {
         http.set_change_streams(report::change_streams(&shared.borrow().group));
         http.set_history_forecast(report::history_forecast(&shared.borrow().group));
+        http.publish_backup(|log_ms| {
+            let core = shared.borrow();
+            core.group.keyspace().clock_records.wall_ms_at(log_ms)
+        });
         http.publish(report::build(&mut shared.borrow_mut(), &mut lag));
         tokio::time::sleep(REPORT_INTERVAL).await;
     }

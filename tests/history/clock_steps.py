@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import json
 import os
+import subprocess
 import time
 from pathlib import Path
 from unittest.mock import patch
@@ -70,7 +71,7 @@ def run(binary: str, doctor: Doctor, _seed: int) -> str:
                 assert changes[0]["keys"] == ["early" if offset_seconds > 0 else "failover"], changes
                 # A slow clock skipped the true time, and a fast one shows its own time twice.
                 check_is_ambiguous(doctor, source, times_ms["early"] + max(offset_seconds, 0) * 1000)
-            check_status_page(cluster)
+            check_status_page(cluster, doctor)
     return "true times restore after steps in both directions, and ambiguous ones are refused"
 
 
@@ -112,18 +113,26 @@ def check_times_after_the_step(doctor: Doctor, source: Path, times_ms: dict[str,
     assert times_ms["flushed"] < latest_ms < (time.time() + MARGIN_SECONDS) * 1000, latest_ms
 
 
-def check_status_page(cluster: SteppingCluster) -> None:
-    """A history that begins after the step begins at the true time."""
+def check_status_page(cluster: SteppingCluster, doctor: Doctor) -> None:
+    """A history that begins after the step, and a backup that ends after it, show the true time."""
     node, began_ms = cluster.leader(), (time.time() - MARGIN_SECONDS) * 1000
     cluster.client(node).execute_command("HOLDFAST", "HISTORY", "PURGE")
+    cluster.add_key("backed up")
 
-    def begins_now() -> bool:
+    def shows_now() -> bool:
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", cluster.ports[node] + HTTP_OFFSET)) as connection:
             connection.request("GET", "/status.json")
-            history = json.load(connection.getresponse())["report"]["history"]
-        return all(began_ms <= (history[name] or 0) <= time.time() * 1000 for name in ("earliest_ms", "gapless_from_ms"))
+            status = json.load(connection.getresponse())
+        history, backup = status["report"]["history"], status["backup"] or {}
+        times_ms = (history["earliest_ms"], history["gapless_from_ms"], backup.get("latest_ms"))
+        return all(began_ms <= (time_ms or 0) <= time.time() * 1000 for time_ms in times_ms)
 
-    wait_for(begins_now, "the true time on the status page")
+    command = [doctor.program, "backup", cluster.data(node), "--to", cluster.directory / "followed", "--follow"]
+    with subprocess.Popen(command, stderr=subprocess.DEVNULL) as uploader:
+        try:
+            wait_for(shows_now, "the true time on the status page")
+        finally:
+            uploader.kill()
 
 
 def check_is_ambiguous(doctor: Doctor, source: Path, time_ms: int) -> None:
