@@ -5,7 +5,7 @@ import shutil
 import threading
 
 import redis
-from harness import await_backup, eventually
+from harness import await_backup, eventually, run
 from manifests import SECRETS, Compose, Kubernetes
 
 from engine import Engine
@@ -71,24 +71,26 @@ def _check_sidecar(engine: Engine, kubernetes: Kubernetes, pods: "Pods") -> None
     assert kubernetes.sidecar["resources"]["limits"]["memory"]
     name = kubernetes.pod_names[0]
     log, backup = engine.scratch / f"{name}.log", kubernetes.volume(name, "data") / "copy"
+    doctor, key = engine.image.programs / "holdfast-doctor", engine.scratch / "backup.key"
+    run(doctor, "keygen", "--output", key)
     sidecar = kubernetes.start_sidecar(name)
     eventually("the sidecar is idle", lambda: "there is no backup" in log.read_text())
 
     def configure(flags: str) -> None:
-        kubernetes.secrets["holdfast-backup"] = {"backup.env": f'BACKUP_TO=/data/copy\r\nBACKUP_FLAGS="{flags}"\r\n'}
+        settings = f'BACKUP_TO=/data/copy\r\nBACKUP_FLAGS="{flags}"\r\n'
+        kubernetes.secrets["holdfast-backup"] = {"backup.key": key.read_text(), "backup.env": settings}
         kubernetes.volume(name, "backup")
 
     configure("--mistyped")
     eventually("the doctor fails", lambda: "--mistyped" in log.read_text())
     eventually("a write succeeds", lambda: pods.client(name).set("first", "kept"))
     configure("--interval 1h")
-    doctor = engine.image.programs / "holdfast-doctor"
-    await_backup(doctor, backup, "first")
+    await_backup(doctor, backup, "first", "--key-file", key)
     eventually("a write succeeds", lambda: pods.client(name).set("last", "kept"))
     await_backup(doctor, backup.parent, "last")
     pods.running[name].stop()
     sidecar.stop()
-    await_backup(doctor, backup, "last")
+    await_backup(doctor, backup, "last", "--key-file", key)
 
 
 def _check_objects(kubernetes, image):

@@ -39,9 +39,9 @@ def package_in(directory, suffix):
     return found[0]
 
 
-def await_backup(doctor: Path, backup: Path, key: str) -> None:
+def await_backup(doctor: Path, backup: Path, key: str, *options: str | Path) -> None:
     """Waits until a backup has a SET of the key."""
-    command = [doctor, "history", backup, key]
+    command = [doctor, "history", backup, key, *options]
     eventually(f"the backup has {key}", lambda: b" SET " in subprocess.run(command, capture_output=True, check=False).stdout)
 
 

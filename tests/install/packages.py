@@ -83,10 +83,15 @@ def check_deb(packages, scratch):
 def _check_backup(prefix: Path, scratch: Path) -> None:
     backup = Path("/var/backups/holdfast")
     run("install", "-d", "-o", "holdfast", backup)
-    Path("/etc/default/holdfast-backup").write_text(f'BACKUP_TO={backup}\nBACKUP_FLAGS="--keep 30d"\n')
+    doctor, key = prefix / "bin/holdfast-doctor", CONFIGURATION.with_name("backup.key")
+    run(doctor, "keygen", "--output", key)
+    run("chown", "holdfast", key)
+    settings = f'BACKUP_TO={backup}\nBACKUP_FLAGS="--keep 30d"\nHOLDFAST_BACKUP_KEY_FILE={key}\n'
+    Path("/etc/default/holdfast-backup").write_text(settings)
     service = Service(_check_unit(prefix, "holdfast-backup"), scratch)
     assert _client().set("backed-up", "yes")
-    await_backup(prefix / "bin/holdfast-doctor", backup, "backed-up")
+    await_backup(doctor, backup, "backed-up", "--key-file", key)
+    assert '"is_encrypted":true' in (DATA / "backup-status").read_text()
     service.stop()
 
 

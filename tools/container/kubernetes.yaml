@@ -92,11 +92,13 @@ spec:
             - -c
             - |
               trap 'kill $!; wait; exit 0' TERM
-              settings=/run/secrets/backup/backup.env
+              settings=/run/secrets/backup/backup.env key=/run/secrets/backup/backup.key
               [ -e $settings ] || echo "there is no backup until the Secret holdfast-backup has the key backup.env"
               while true; do
                 if [ -e $settings ]; then
-                  (set -ae; eval "$$(tr -d '\r' <$settings)"
+                  (set -ae
+                   [ ! -e $key ] || HOLDFAST_BACKUP_KEY_FILE=$key
+                   eval "$$(tr -d '\r' <$settings)"
                    exec holdfast-doctor backup /data --follow --to "${BACKUP_TO:?}" $BACKUP_FLAGS) &
                   wait $!
                 fi
