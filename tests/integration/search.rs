@@ -35,7 +35,9 @@ fn a_search_sees_earlier_writes_of_its_block_but_none_that_were_rolled_back() {
     );
     let failing = ["ATOMIC", "DEL s:1", "HSET s:2 user ann", FIND, "INCR s:2"];
     assert!(transaction(&mut client, &failing).contains("WRONGTYPE"));
-    assert!(transaction(&mut client, &["ATOMIC", "FT.DROPINDEX i"]).starts_with("EXECABORT"));
+    assert!(
+        transaction(&mut client, &["ATOMIC", "FT.DROPINDEX i"]).contains("cannot be rolled back")
+    );
     let script = "redis.call('RENAME', 's:1', 's:3') return redis.call('FT.SEARCH', 'i', '*')";
     expect(
         &mut client,
@@ -99,8 +101,10 @@ fn many_expired_keys_are_hidden_during_a_pause_and_removed_after_it() {
 fn an_index_counts_against_maxmemory_and_loses_evicted_keys() {
     let node = Node::start_with(&["--holdfast-leader-wait-ms", "60000"]);
     let mut client = node.client();
+    // The values take 12 MB, and so do their copies in the index.
+    let limit = client.info("used_memory") + (20 << 20);
     for_many(&mut client, "HSET", &format!("user {}", "x".repeat(4000)));
-    let limit = client.info("used_memory") + (6 << 20);
+    eventually("the keys alone fit", || client.info("used_memory") < limit);
     expect(
         &mut client,
         &[

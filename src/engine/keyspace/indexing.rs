@@ -192,7 +192,7 @@ impl Keyspace {
         self.index(name).into_iter().flat_map(|it| {
             let hidden = it.hidden.iter().take_while(|_| self.may_log_expiry());
             it.index
-                .overdue(self.now_ms)
+                .overdue(self.expiry_ms())
                 .chain(hidden.map(|key| &**key))
         })
     }

@@ -73,6 +73,9 @@ fn followers_search_their_own_index_and_keep_it_in_a_failover() {
 #[test]
 fn an_installed_snapshot_replaces_the_indexes() {
     let mut hosts = cluster(&[
+        // With one node down, any stall of the other follower would depose the leader.
+        "--holdfast-election-timeout-ms",
+        "3000",
         "--holdfast-snapshot-generations",
         "1",
         "--holdfast-lagging-log-bytes-max",
