@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use holdfast_engine::changes;
+use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::session::Session;
 use crate::node::core::Core;
@@ -44,6 +45,9 @@ fn append_pending(core: &mut Core) {
     if core.execution.is_inside_command() || core.group.replication().is_held_open() {
         return;
     }
+    if has(Mutant::ChangeInNextBatch) {
+        core.group.seal_batch();
+    }
     match core.group.phase() {
         Phase::Leading => changes::append_entries(&mut core.group.engine()),
         // A node that steps down during a script drops the script's effects.
@@ -51,11 +55,16 @@ fn append_pending(core: &mut Core) {
     }
 }
 
+/// Whether the freeze of a slot move also stops expiry.
+pub(crate) fn freeze_stops_expiry(core: &Core) -> bool {
+    are_captured(core) && !has(Mutant::ExpiryInFrozenRange)
+}
+
 /// Whether active expiry has to wait. In a frozen range it would abort the move, and on a full disk
 /// its entries could exceed the log's reserve.
 pub(crate) fn hold_expiry(core: &Core) -> bool {
     are_captured(core)
-        && (moves::is_deciding(core)
+        && (moves::is_deciding(core) && freeze_stops_expiry(core)
             || log_space::holds_writes(core)
             || log_space::check_can_grow(core).is_err())
 }

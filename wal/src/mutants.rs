@@ -59,6 +59,10 @@ pub enum Mutant {
     RollbackKeepsTap,
     /// `rollback-revives-expired`: a rollback restores the keys that its commands found expired.
     RollbackRevivesExpired,
+    /// `change-in-next-batch`: the entry of a change stream is logged one batch after its change.
+    ChangeInNextBatch,
+    /// `expiry-in-frozen-range`: despite a change stream, keys expire on both sides of a slot move.
+    ExpiryInFrozenRange,
 }
 
 /// Whether this bug is enabled.
@@ -123,6 +127,8 @@ pub fn named(name: &str) -> Option<Mutant> {
         "rollback-leaves-batch-empty" => Mutant::RollbackLeavesBatchEmpty,
         "rollback-keeps-tap" => Mutant::RollbackKeepsTap,
         "rollback-revives-expired" => Mutant::RollbackRevivesExpired,
+        "change-in-next-batch" => Mutant::ChangeInNextBatch,
+        "expiry-in-frozen-range" => Mutant::ExpiryInFrozenRange,
         _ => return None,
     })
 }

@@ -3,6 +3,7 @@
 use holdfast_engine::Keyspace;
 use holdfast_engine::batch::{BatchHeader, BatchId};
 use holdfast_raft::{ProposeError, Rejection};
+use holdfast_wal::mutants::{Mutant, has};
 use tracing::warn;
 
 use super::{InFlight, Phase, Replication};
@@ -87,7 +88,7 @@ impl Replication {
             "batch {seq} is sealed after batch {committed} has committed"
         );
         assert!(
-            !keyspace.has_pending_changes(),
+            !keyspace.has_pending_changes() || has(Mutant::ChangeInNextBatch),
             "batch {seq} lacks the entries of its changes"
         );
         self.receipts.seal(&mut self.effects);

@@ -30,6 +30,7 @@ pub(crate) struct Bank {
     ended: Vec<(Transfer, Outcome)>,
     begun_count: u64,
     next_round_ms: u64,
+    has_change_stream: bool,
     chance: Chance,
 }
 
@@ -51,8 +52,17 @@ impl Bank {
             ended: Vec::new(),
             begun_count: 0,
             next_round_ms: 0,
+            has_change_stream: false,
             chance,
         }
+    }
+
+    /// Makes the audit expect a change stream of the accounts. Returns the command that creates it.
+    pub(crate) fn expect_change_stream(&mut self) -> String {
+        self.has_change_stream = true;
+        let prefix = |tag: &&[u8]| format!("PREFIX {}account", tag.escape_ascii());
+        let prefixes: Vec<String> = TAGS.iter().map(prefix).collect();
+        format!("CHANGES CREATE changes {}", prefixes.join(" "))
     }
 
     /// Gives each idle teller a new transfer, if it is time for a round.
@@ -117,7 +127,7 @@ impl Bank {
 
     /// Returns the violations among the transfers. All must have ended.
     pub(crate) fn audit(&self, oracle: &Oracle) -> Vec<String> {
-        audit::check(&self.ended, oracle)
+        audit::check(self, oracle)
     }
 }
 

@@ -76,6 +76,11 @@ impl Oracle {
         self.data.versions(key)
     }
 
+    /// A key's versions according to the change stream.
+    pub(crate) fn captured(&self, key: &[u8]) -> &[Version] {
+        self.data.captured(key)
+    }
+
     /// Every string key that was ever written.
     pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
         self.data.keys()

@@ -95,6 +95,18 @@ fn replies_before_the_commit_are_detected() {
     assert!(is_convicted(Mutant::AcknowledgedEarly));
 }
 
+#[test]
+#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
+fn a_change_commits_with_its_stream_entry_and_a_late_entry_is_detected() {
+    let runs = |mutant| [20, 21, 22, 23, 24, 25].map(|seed| of_seed(seed, mutant));
+    assert_eq!(violations(&run_all(&runs(None))), Vec::<&String>::new());
+    let wrong = runs(Some(Mutant::ChangeInNextBatch));
+    assert!(any_shows(&wrong, |reports| {
+        let mut all = violations(reports).into_iter();
+        all.any(|what| what.starts_with("the change stream has"))
+    }));
+}
+
 /// The runs of a scenario with a range of delays.
 fn staged(scenario: Scenario, mutant: Option<Mutant>) -> Vec<Run> {
     let step_ms = match scenario {

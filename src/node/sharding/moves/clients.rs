@@ -77,7 +77,7 @@ pub(crate) fn parks(
         let whole_slot = keys::whole_slot(command, arguments);
         let mut used = keys.map(|key| hash_slot(key)).chain(whole_slot);
         used.any(|slot| moves_stream || slots.contains(&slot))
-            && (changes::are_captured(core)
+            && (changes::freeze_stops_expiry(core)
                 || inspect::writes_or_publishes(core, command, arguments))
     };
     let registry = core.execution.registry();

@@ -279,7 +279,7 @@ fn freeze(core: &mut Core, open: OpenMove) -> Result<Vec<Piece>, MoveError> {
     }
     let pieces = take_changes(core, open)?;
     // A key that expired on both shards would get two entries.
-    if !changes::are_captured(core) {
+    if !changes::freeze_stops_expiry(core) {
         core.group.engine().effects.tap()?.skip_expiry();
     }
     Ok(pieces)

@@ -1,17 +1,20 @@
 //! Checks the bank against the log. The journal must explain every balance that an account has ever
-//! had, so the sum is constant after each entry. No balance may be negative.
+//! had, so the sum is constant after each entry. No balance may be negative. A change stream must
+//! report each new balance once, in the log entry of its transfer.
 //!
 //! The last reads of a run, and the digests, compare the nodes' data with the same log.
 
 use std::collections::BTreeMap;
 
+use super::Bank;
 use super::transfer::{OPENING_BALANCE, Outcome, Transfer};
-use crate::oracle::{Oracle, Position};
+use crate::oracle::{Oracle, Position, Version};
 
 /// The balances that an account has had, each with the number of the entry that set it.
 type Statement = Vec<(u64, String)>;
 
-pub(super) fn check(ended: &[(Transfer, Outcome)], oracle: &Oracle) -> Vec<String> {
+pub(super) fn check(bank: &Bank, oracle: &Oracle) -> Vec<String> {
+    let ended = &bank.ended;
     let mut wrong = Vec::new();
     let journal = journal(ended, oracle, &mut wrong);
     let statements = replay(&journal, &mut wrong);
@@ -20,15 +23,19 @@ pub(super) fn check(ended: &[(Transfer, Outcome)], oracle: &Oracle) -> Vec<Strin
         .map(|it| (it, oracle.versions(it.as_bytes())))
         .collect();
     for (account, versions) in logged {
-        let found = versions.iter().map(|version| {
-            let balance = String::from_utf8_lossy(version.value.as_deref().unwrap_or_default());
-            (version.from.0, balance.into_owned())
-        });
-        let found: Statement = found.collect();
+        let found = statement_of(versions);
         let explained = statements.get(account.as_str()).map_or(&[][..], |it| it);
         if found != explained {
             wrong.push(format!(
                 "{account} has had the balances {found:?}, but the journal explains {explained:?}"
+            ));
+        }
+        // The opening balance is set within the first transfer, so it has no entry of its own.
+        let changes = explained.get(1..).unwrap_or_default();
+        let captured = statement_of(oracle.captured(account.as_bytes()));
+        if bank.has_change_stream && captured != changes {
+            wrong.push(format!(
+                "the change stream has {captured:?} for {account}, but the journal explains {changes:?}"
             ));
         }
     }
@@ -39,6 +46,14 @@ pub(super) fn check(ended: &[(Transfer, Outcome)], oracle: &Oracle) -> Vec<Strin
         wrong.push("no transfer was rolled back".to_owned());
     }
     wrong
+}
+
+fn statement_of(versions: &[Version]) -> Statement {
+    let balances = versions.iter().map(|version| {
+        let balance = String::from_utf8_lossy(version.value.as_deref().unwrap_or_default());
+        (version.from.0, balance.into_owned())
+    });
+    balances.collect()
 }
 
 /// The transfers that are in the log, in its order.

@@ -44,12 +44,18 @@ pub(super) struct Data {
     queues: BTreeMap<Vec<u8>, VecDeque<Vec<u8>>>,
     /// The records of ONCE, which are the only keys with a TTL.
     records: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// Per key: the new value in each of its change stream entries.
+    captured: BTreeMap<Vec<u8>, Vec<Version>>,
     pub(super) taken_jobs: Vec<TakenJob>,
 }
 
 impl Data {
     pub(super) fn versions(&self, key: &[u8]) -> &[Version] {
         self.versions.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn captured(&self, key: &[u8]) -> &[Version] {
+        self.captured.get(key).map_or(&[], Vec::as_slice)
     }
 
     /// Every string key that was ever written.
@@ -145,6 +151,13 @@ impl Data {
             }
             (b"RESTORE", [_, key, expires, payload, ..]) => {
                 self.restore(at, key, expires, payload)?;
+            }
+            // These create and fill the change stream, which is the only stream.
+            (b"XGROUP", _) => {}
+            (b"XADD", [_, _, _, b"op", b"put", b"key", key, .., b"new", value]) => {
+                let value = Some(value.to_vec());
+                let captured = self.captured.entry(key.to_vec()).or_default();
+                captured.push(Version { from: at, value });
             }
             _ => return Err(format!("the effect {words:?} is unknown to the oracle")),
         }
