@@ -54,7 +54,9 @@ fn each_write_through_a_follower_has_one_entry_across_failovers() {
     for host in &hosts {
         let mut client = host.client();
         eventually("the node has the entries", || {
-            client.info("changes_entries") == COUNT
+            // A node that is still loading its users refuses INFO.
+            let info = client.ask("INFO changes");
+            info.contains(&format!("changes_entries:{COUNT}\r"))
         });
     }
 }
