@@ -203,6 +203,8 @@ pub struct Config {
     pub busy_poll: bool,
     /// Options for import, export and MIGRATE.
     pub transfers: TransferOptions,
+    /// `holdfast-import-search-indexes`.
+    pub imports_search_indexes: bool,
     /// Options for the log archive.
     pub log_archive: LogArchive,
     /// Limits of the default history.
@@ -357,6 +359,7 @@ impl Config {
             log_files: LogFiles::default(),
             busy_poll: false,
             transfers: TransferOptions::default(),
+            imports_search_indexes: false,
             log_archive: LogArchive::default(),
             history: HistoryLimits::default(),
             replication: ReplicationLimits::default(),

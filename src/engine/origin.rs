@@ -20,6 +20,7 @@ mod search;
 
 pub use execute::is_script_call;
 pub use module::JsonModule;
+pub use search::IndexChange;
 
 use crate::keyspace::{DatabaseIndex, Entry, Keyspace};
 use crate::level::FormatLevel;
@@ -135,6 +136,20 @@ impl Origin {
                 words,
             )
         })
+    }
+
+    /// What a logged command of RediSearch does, if it changes only a definition.
+    #[must_use]
+    pub fn index_change(self, words: &[&[u8]]) -> Option<IndexChange> {
+        let name = words
+            .first()
+            .filter(|name| name.contains(&b'.'))?
+            .to_ascii_lowercase();
+        match (self.server, search::verb(&name)?) {
+            // The same arguments may mean something else to valkey-search.
+            (Server::Holdfast, _) | (Server::Valkey, b"create") => None,
+            (_, verb) => search::change(verb, words),
+        }
     }
 
     fn json_modules(self, keyspace: &Keyspace) -> Vec<JsonModule> {

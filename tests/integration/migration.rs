@@ -6,3 +6,4 @@ mod json_documents;
 mod redis_replicas;
 mod replayed_commands;
 mod replicaof;
+mod search_indexes;

@@ -183,6 +183,13 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    yes_no("holdfast-import-search-indexes", "no").sets(
+        "Whether an import or REPLICAOF creates the search indexes of Redis that fit exactly, and skips and logs the others.",
+        |config, value| {
+            config.imports_search_indexes = value.is_yes();
+            Ok(())
+        },
+    ),
     text("holdfast-import-json-module", "auto").sets(
         "The JSON module whose commands an import or REPLICAOF replays, unless the primary names it: `valkey`, or a version \
          of RedisJSON such as `2.8.3`. `auto` infers it from the source's RDB data.",

@@ -3,6 +3,37 @@
 use super::Doubt;
 use crate::newer::Omitted;
 
+/// What a command does to the index or alias in its first argument.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum IndexChange {
+    /// Creates the index.
+    Create,
+    /// Adds fields.
+    Alter,
+    /// Adds synonyms.
+    AddSynonyms,
+    /// Drops the index, and keeps its keys.
+    Drop,
+    /// Adds or moves the alias.
+    SetAlias,
+    /// Removes the alias.
+    DropAlias,
+}
+
+pub(super) fn change(verb: &[u8], words: &[&[u8]]) -> Option<IndexChange> {
+    omitted(verb, words).ok()?;
+    Some(match verb {
+        b"create" | b"createifnx" => IndexChange::Create,
+        b"alter" | b"alterifnx" => IndexChange::Alter,
+        b"synupdate" => IndexChange::AddSynonyms,
+        b"drop" | b"dropifx" | b"dropindex" | b"dropindexifx" => IndexChange::Drop,
+        b"aliasadd" | b"aliasaddifnx" | b"aliasupdate" => IndexChange::SetAlias,
+        b"aliasdel" | b"aliasdelifx" => IndexChange::DropAlias,
+        _ => return None,
+    })
+}
+
 /// What follows the prefix of a search command's lower-case name.
 pub(super) fn verb(name: &[u8]) -> Option<&[u8]> {
     let name = name.strip_prefix(b"_").unwrap_or(name);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use holdfast_search::{KeyType, Schema, SearchError};
+use holdfast_search::{FieldKind, KeyType, Schema, SearchError};
 
 use crate::values::json::{Budget, Limits, Path};
 
@@ -76,6 +76,13 @@ impl Definition {
     #[must_use]
     pub fn prefixes(&self) -> &[Vec<u8>] {
         &self.0.schema.prefixes
+    }
+
+    /// Whether the path of a vector field can have several matches, all of which Redis would index.
+    #[must_use]
+    pub fn may_select_several_vectors(&self) -> bool {
+        let mut fields = self.0.schema.fields.iter().zip(&self.0.paths);
+        fields.any(|(field, path)| matches!(field.kind, FieldKind::Vector(_)) && !path.is_static())
     }
 
     pub(crate) fn schema(&self) -> &Schema {

@@ -11,7 +11,7 @@ use holdfast_lua::Limits;
 use holdfast_resp::{Protocol, Reply};
 
 use super::ImportError;
-use super::indexes;
+use super::indexes::{self, mirror::IndexMirror};
 use super::libraries::LibraryCheck;
 use super::modules::{ModulePolicy, Omissions, Unsupported};
 use super::source::Settings;
@@ -24,6 +24,7 @@ pub(super) struct Replayer {
     policy: ModulePolicy,
     origin: Arc<OnceLock<Origin>>,
     libraries: LibraryCheck,
+    pub(super) indexes: Option<IndexMirror>,
     pub(super) omissions: Omissions,
 }
 
@@ -33,6 +34,7 @@ impl Replayer {
             policy: settings.modules,
             origin: Arc::clone(&settings.origin),
             libraries: LibraryCheck::new(limits),
+            indexes: settings.imports_indexes.then(IndexMirror::default),
             omissions: Omissions::default(),
         }
     }
@@ -58,8 +60,21 @@ impl Replayer {
                     .map_err(|_| error)
             });
         }
+        let origin = self.origin();
+        if let Some(indexes) = &mut self.indexes
+            && indexes.apply(
+                engine,
+                table,
+                origin,
+                database,
+                command,
+                &mut self.omissions,
+            )?
+        {
+            return Ok(());
+        }
         let translation = translated(
-            self.origin(),
+            origin,
             engine.keyspace,
             database,
             command,
@@ -178,7 +193,7 @@ pub(super) fn execute(
 }
 
 /// The beginning of each word, escaped.
-fn shown(words: &[&[u8]]) -> String {
+pub(super) fn shown(words: &[&[u8]]) -> String {
     let words = words.iter().map(|word| {
         format!("{:.64}", String::from_utf8_lossy(word))
             .escape_debug()

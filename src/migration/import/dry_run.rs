@@ -12,6 +12,7 @@ use holdfast_engine::commands::CommandTable;
 use holdfast_engine::effects::Effects;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry, EvictionPolicy};
 use holdfast_engine::options::Options;
+use holdfast_engine::origin::is_search_command;
 use holdfast_engine::scripts::{ScriptSha, ScriptStore};
 use holdfast_engine::{CommandError, Engine, Keyspace, control};
 use holdfast_lua::Limits;
@@ -121,6 +122,7 @@ impl<'a> DryRun<'a> {
         keyspace.scripts = node.scripts.clone();
         keyspace.string_bytes_max = node.string_bytes_max;
         keyspace.options = node.options;
+        keyspace.slots.clone_from(&settings.slots);
         control::log_level(
             &mut keyspace,
             &mut Effects::default(),
@@ -205,6 +207,7 @@ impl<'a> DryRun<'a> {
             }
             Item::Command { arguments, .. }
                 if self.keys == Keys::Dropped
+                    && !arguments.first().is_some_and(|it| is_search_command(it))
                     && super::indexes::definition_in(arguments).is_none() =>
             {
                 return Ok(false);

@@ -15,6 +15,7 @@ use tokio::sync::mpsc;
 use tracing::{info, warn};
 
 use super::commands::{self, Replayer};
+use super::indexes::mirror::IndexMirror;
 use super::source::{self, Item, SourceError};
 use super::{
     BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, REPORT_INTERVAL, scripts, verify_totals,
@@ -42,6 +43,8 @@ pub(super) struct Tally {
     pub(super) skipped_users: Vec<(Vec<u8>, Vec<u8>)>,
     /// The rules of change streams, which were not loaded.
     pub(super) change_rules: Rules,
+    /// The indexes of RediSearch, if they are imported.
+    pub(super) indexes: Option<IndexMirror>,
     /// The digest of the keys at the time they were stored.
     digest: Digest,
 }
@@ -86,6 +89,7 @@ pub(super) async fn read_and_execute(
     scripts::check_last(&shared.borrow())?;
     let mut counts = reader.await.unwrap_or(Err(SourceError::Died))?;
     counts.skipped += replayer.omissions.skipped;
+    tally.indexes = replayer.indexes;
     tally.change_rules = change_rules.get().cloned().unwrap_or_default();
     verify_totals(&counts, tally.keys, tally.digest)?;
     Ok((tally, counts))

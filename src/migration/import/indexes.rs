@@ -1,5 +1,11 @@
-//! Creates the search indexes that an imported file defines. A definition travels among the items
-//! as a command of its own, so that it is never taken for another server's FT.CREATE.
+//! Creates the search indexes that a source defines. A definition of Holdfast travels among the
+//! items as a command of its own, so that it is never taken for another server's FT.CREATE.
+//!
+//! - `saved`: turns RediSearch's RDB data into its commands.
+//! - `mirror`: applies RediSearch's commands.
+
+pub(super) mod mirror;
+pub(super) mod saved;
 
 use holdfast_engine::Engine;
 use holdfast_engine::commands::CommandTable;
@@ -8,6 +14,11 @@ use holdfast_engine::search::{DATABASE, Definition};
 
 use super::source::Item;
 use super::{ImportError, commands};
+
+const SYNONYMS: &str = "synonyms are not supported";
+
+/// A command, or some of its arguments.
+type Words = Vec<Vec<u8>>;
 
 /// The item that creates an index.
 pub(super) fn item(definition: &Definition) -> Item {

@@ -106,13 +106,23 @@ impl Omissions {
         what: &str,
     ) -> Result<(), Unsupported> {
         if policy == ModulePolicy::Refused {
-            return Err(Unsupported::data("the source", what));
+            return Err(Unsupported {
+                remedy: "`holdfast-import-skips-modules yes` leaves it out, and `holdfast-import-search-indexes yes` imports the indexes that fit",
+                ..Unsupported::data("the source", what)
+            });
         }
         self.skipped += 1;
         if self.skipped <= NAMED_MAX {
             warn!("skipped unsupported data: {what}");
         }
         Ok(())
+    }
+
+    /// Notes a search index or alias that does not fit. All of them are logged.
+    pub(super) fn note_search(&mut self, kind: &str, name: &[u8], reason: &str) {
+        self.skipped += 1;
+        let (name, reason) = (name.escape_ascii(), reason.trim_start_matches("ERR "));
+        warn!("skipped the search {kind} \"{name}\": {reason}");
     }
 
     /// Notes something of `key` that is left out.

@@ -52,6 +52,8 @@ pub(super) struct Settings {
     pub(super) wall_ms: i64,
     pub(super) commands: Commands,
     pub(super) modules: ModulePolicy,
+    /// Whether RediSearch's indexes are created.
+    pub(super) imports_indexes: bool,
     /// In strict mode, the slots. Keys of other shards are skipped.
     pub(super) slots: Option<SlotMap>,
     /// Counts those keys.
@@ -79,6 +81,7 @@ impl Settings {
             now_ms: core.group.keyspace().now_ms(),
             commands: slots.as_ref().map_or(commands, |_| Commands::Refused),
             modules: ModulePolicy::of(&core.config),
+            imports_indexes: core.config.imports_search_indexes,
             slots,
             foreign_count: Arc::default(),
             origin: Arc::default(),

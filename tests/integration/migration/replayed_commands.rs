@@ -50,7 +50,7 @@ valkey | [1.5] | NUMMULTBY k $[0,0] 2 | [3]
 valkey | [{"a":1},{}] | SET k $[*].a 2 | error: this path
 "#;
 
-fn commands(lines: &[&str]) -> Vec<u8> {
+pub(super) fn commands(lines: &[&str]) -> Vec<u8> {
     let encode = |line: &&str| {
         let words = line
             .split(' ')
@@ -61,11 +61,11 @@ fn commands(lines: &[&str]) -> Vec<u8> {
     lines.iter().flat_map(encode).collect()
 }
 
-fn image(records: &[u8]) -> Vec<u8> {
+pub(super) fn image(records: &[u8]) -> Vec<u8> {
     [b"REDIS0010", records, b"\xff", &[0; 8]].concat()
 }
 
-fn image_with_field(name: &str, value: &str) -> Vec<u8> {
+pub(super) fn image_with_field(name: &str, value: &str) -> Vec<u8> {
     let string =
         |text: &str| [&[u8::try_from(text.len()).expect("short")], text.as_bytes()].concat();
     image(&[vec![0xfa], string(name), string(value)].concat())
@@ -80,7 +80,7 @@ fn start() -> (Host, Client) {
     (host, client)
 }
 
-fn import(host: &Host, client: &mut Client, bytes: &[u8]) -> String {
+pub(super) fn import(host: &Host, client: &mut Client, bytes: &[u8]) -> String {
     put(host, "in", bytes);
     transfer(client, "HOLDFAST IMPORT in FLUSH")
 }

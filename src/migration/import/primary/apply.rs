@@ -16,6 +16,7 @@ use std::time::Instant;
 use holdfast_config::Config;
 use holdfast_engine::Caller;
 use holdfast_engine::command::Flags;
+use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::newer::{Omitted, Translation};
 use holdfast_engine::origin::{JsonModule, Origin};
 use holdfast_engine::source::Contents;
@@ -32,6 +33,7 @@ use crate::client::session::Session;
 use crate::migration::import::commands::translated;
 use crate::migration::import::dry_run::validate;
 use crate::migration::import::execute::{self, TIME_SLICE_MAX, can_execute, read_and_execute};
+use crate::migration::import::indexes::mirror::IndexMirror;
 use crate::migration::import::modules::{ModulePolicy, Omissions};
 use crate::migration::import::source::{self, Commands, SourceError};
 use crate::migration::import::{
@@ -67,6 +69,7 @@ pub(super) async fn replicate(shared: &Shared) -> Result<(), ImportError> {
         position: None,
         origin: Origin::default(),
         json_module: None,
+        indexes: None,
         omissions: Omissions::default(),
         uncommitted: VecDeque::new(),
         backoff: Backoff::default(),
@@ -121,6 +124,8 @@ struct Replicator<'a> {
     origin: Origin,
     /// What the last handshake says.
     json_module: Option<JsonModule>,
+    /// The primary's search indexes, if the last full sync has imported them.
+    indexes: Option<IndexMirror>,
     /// What the commands of the stream had that this node cannot hold.
     omissions: Omissions,
     /// Uncommitted batches, each with the offset that its commit makes durable.
@@ -286,7 +291,8 @@ impl Replicator<'_> {
         self.execute_internal(&["FUNCTION", "FLUSH"]).await?;
         let settings = self.settings_for(image);
         let origin = Arc::clone(&settings.origin);
-        let (_, counts) = read_and_execute(self.shared, settings, Present::Flushed).await?;
+        let (tally, counts) = read_and_execute(self.shared, settings, Present::Flushed).await?;
+        self.indexes = tally.indexes;
         self.origin = origin.get().copied().unwrap_or_default();
         wait_until(self.shared, |core| {
             core.group
@@ -325,7 +331,8 @@ impl Replicator<'_> {
                 && began.elapsed() < TIME_SLICE_MAX
                 && let Some(block) = blocks.next()
             {
-                execute_block(core, &mut self.session, &mut self.omissions, origin, block)?;
+                let (session, indexes) = (&mut self.session, self.indexes.as_mut());
+                execute_block(core, session, indexes, &mut self.omissions, origin, block)?;
             }
         }
         Ok(())
@@ -359,6 +366,7 @@ fn without_path(error: ImportError) -> ImportError {
 fn execute_block(
     core: &mut Core,
     session: &mut Session,
+    mut indexes: Option<&mut IndexMirror>,
     omissions: &mut Omissions,
     origin: Origin,
     block: &Block,
@@ -371,35 +379,20 @@ fn execute_block(
         .collect();
     // A transaction with an unsupported command is not begun.
     for arguments in commands.iter().filter(|_| block.len() > 1) {
-        let keyspace = core.group.keyspace();
-        // A doubt may depend on the earlier commands, so it counts only when its command is reached.
-        let Ok(translation) = origin.translate(keyspace, session.database, arguments) else {
-            continue;
-        };
-        match translation {
-            Some(Translation {
-                omitted: Some(Omitted::Data(_)),
-                ..
-            }) if policy == ModulePolicy::Refused => {
-                translated(
-                    origin,
-                    keyspace,
-                    session.database,
-                    arguments,
-                    policy,
-                    omissions,
-                )?;
-            }
-            None => {
-                find(&registry, arguments)?;
-            }
-            _ => {}
+        if indexes.is_none() || origin.index_change(arguments).is_none() {
+            check_supported(core, origin, session.database, arguments)?;
         }
     }
     core.clients.replicas_mut().set_grouping(Grouping::Atomic);
     let nesting = core.execution.enter_command();
     let executed = commands.iter().try_for_each(|arguments| {
         let selected = session.database;
+        if let Some(indexes) = &mut indexes {
+            let (mut engine, table) = core.group.engine_with_replay_table();
+            if indexes.apply(&mut engine, table, origin, selected, arguments, omissions)? {
+                return Ok(());
+            }
+        }
         let Some(translation) = translated(
             origin,
             core.group.keyspace(),
@@ -427,6 +420,27 @@ fn execute_block(
     blocking::serve_touched_keys(core);
     core.clients.wake_pending();
     executed
+}
+
+fn check_supported(
+    core: &Core,
+    origin: Origin,
+    database: DatabaseIndex,
+    arguments: &[&[u8]],
+) -> Result<(), ImportError> {
+    let (keyspace, policy) = (core.group.keyspace(), ModulePolicy::of(&core.config));
+    match origin.translate(keyspace, database, arguments) {
+        Ok(Some(Translation {
+            omitted: Some(Omitted::Data(_)),
+            ..
+        })) if policy == ModulePolicy::Refused => {
+            let omissions = &mut Omissions::default();
+            translated(origin, keyspace, database, arguments, policy, omissions).map(drop)
+        }
+        Ok(None) => find(core.execution.registry(), arguments).map(drop),
+        // A doubt may depend on the earlier commands, so it counts only when its command is reached.
+        _ => Ok(()),
+    }
 }
 
 fn find<'r>(registry: &'r Registry, arguments: &[&[u8]]) -> Result<&'r Registered, ImportError> {

@@ -22,6 +22,7 @@ use holdfast_formats::rdb::{
 use tracing::warn;
 
 use super::{Item, Reader, SourceError, format_error};
+use crate::migration::import::indexes::saved::SavedIndex;
 use crate::migration::import::modules::{KEY_METADATA, ModuleFilter, ModulePolicy};
 use crate::migration::import::{indexes, shards};
 use crate::storage::snapshot::aux_fields::{SCRIPT_FIELD, USER_FIELD, split_user};
@@ -122,7 +123,7 @@ impl Reader<'_> {
                 },
                 Some(Record::Function(code)) => self.push(Item::Library(code))?,
                 Some(Record::NotKept(what)) => return Err(unsupported(what)),
-                Some(Record::ModuleAux { id, payload, .. }) => self.omit_aux(path, id, &payload)?,
+                Some(Record::ModuleAux { id, payload, .. }) => self.read_aux(path, id, &payload)?,
                 Some(Record::ResizeDb { .. } | Record::SlotInfo { .. }) => {}
             }
         }
@@ -193,10 +194,19 @@ impl Reader<'_> {
         })
     }
 
-    fn omit_aux(&mut self, path: &Path, id: u64, payload: &[u8]) -> Result<(), SourceError> {
-        let Some(aux) = ModuleAux::of(id, payload) else {
+    fn read_aux(&mut self, path: &Path, id: u64, payload: &[u8]) -> Result<(), SourceError> {
+        let Some(mut aux) = ModuleAux::of(id, payload) else {
             return Ok(());
         };
+        if let Some(version) = SavedIndex::version(id).filter(|_| self.settings.imports_indexes) {
+            if let Some(indexes) = SavedIndex::read_all(version, payload) {
+                return indexes.into_iter().try_for_each(|it| self.add_index(it));
+            }
+            aux.description = format!(
+                "{} in an unknown layout (encoding {version})",
+                aux.description
+            );
+        }
         if !aux.is_data {
             warn!("not imported: {}", aux.description);
             return Ok(());
@@ -207,6 +217,20 @@ impl Reader<'_> {
         noted.map_err(|source| SourceError::Unsupported {
             path: path.to_owned(),
             source,
+        })
+    }
+
+    fn add_index(&mut self, index: SavedIndex) -> Result<(), SourceError> {
+        if let Err(reason) = index.commands {
+            self.omissions.note_search("index", &index.name, reason);
+        }
+        let database = search::DATABASE.0;
+        let mut commands = index.commands.into_iter().flatten();
+        commands.try_for_each(|arguments| {
+            self.push(Item::Command {
+                database,
+                arguments,
+            })
         })
     }
 
