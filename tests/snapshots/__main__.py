@@ -12,6 +12,7 @@
 - exported   what HOLDFAST EXPORT and --export write, redis-server loads; what it cannot hold is named
 - brought    HOLDFAST IMPORT takes what redis-server wrote into a node that serves meanwhile
 - renewed    keys that had a new deadline behind the old one are imported, overdue ones are not
+- replayed   an import and the doctor give the same data for relative TTLs, generated ids and scripts
 - skipped    what is of a module that is not here ends an import, or is left out where that is wished
 - archived   files of the log that it lets go of are kept
 - restored   holdfast-doctor rebuilds the states that were, from snapshots, the archive and the log; also with change streams
@@ -45,12 +46,14 @@ import full  # noqa: E402
 import later  # noqa: E402
 import proofs  # noqa: E402
 import search_indexes  # noqa: E402
+import replay  # noqa: E402
 import ways  # noqa: E402
 from servers import flavour_of, target_directory  # noqa: E402
 
 CHECKS = [checks.equal, checks.redis_, checks.bounded, checks.damage, checks.imported, *ways.CHECKS, *proofs.CHECKS, full.full]
 CHECKS.append(change_streams.restored_change_streams)
 CHECKS.append(search_indexes.restored_search_indexes)
+CHECKS.append(replay.replayed)
 
 
 def main():

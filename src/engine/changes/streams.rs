@@ -145,7 +145,7 @@ pub(super) fn check_usable(
     name: &[u8],
 ) -> Result<(), CommandError> {
     let found = keyspace.stored(database, keyspace.key(name));
-    let Some(entry) = found.filter(|entry| !entry.is_expired(keyspace.now_ms())) else {
+    let Some(entry) = found.filter(|entry| !entry.is_expired(keyspace.expiry_ms())) else {
         return Ok(());
     };
     let stream = StreamValue::of(entry.value()).ok_or(CommandError::WrongType)?;

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use holdfast_engine::commands::CommandTable;
-use holdfast_engine::keyspace::{DatabaseIndex, Entry};
+use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::newer::{Omitted, Translation};
 use holdfast_engine::origin::{Origin, is_search_command};
 use holdfast_engine::{Caller, CommandError, Engine, Keyspace};
@@ -137,7 +137,7 @@ pub(super) fn translated(
     Ok(translation)
 }
 
-/// Runs a command of the engine at the time at which it was logged.
+/// Runs a command that needs no translation.
 pub(super) fn execute(
     engine: &mut Engine<'_>,
     table: &CommandTable,
@@ -145,35 +145,31 @@ pub(super) fn execute(
     command: &[&[u8]],
 ) -> Result<(), ImportError> {
     let unknown = || ImportError::unknown(command);
-    let (handler, skip) = table.find(command).ok_or_else(unknown)?;
-    let found = table.command(command[0]).ok_or_else(unknown)?;
     // No server logs these, and a file must not change who may log in.
-    if found.spec.name == "acl" || found.spec.name.starts_with("holdfast") {
+    let found = command.first().and_then(|name| table.command(name));
+    if found.is_some_and(|it| it.spec.name == "acl" || it.spec.name.starts_with("holdfast")) {
         return Err(unknown());
     }
-    let mut specs = found.subcommands.iter().map(|subcommand| &subcommand.spec);
-    let spec = specs.find(|spec| command[1].eq_ignore_ascii_case(spec.name.as_bytes()));
-    let spec = spec.unwrap_or(&found.spec);
-    let rules = &engine.keyspace.change_rules;
-    if rules.is_shadowed(database, spec, command) {
-        return Ok(());
+    let mut result = Ok(());
+    if let Some(found) = found {
+        let second = command.get(1).copied().unwrap_or_default();
+        let mut specs = found.subcommands.iter().map(|subcommand| &subcommand.spec);
+        let spec = specs.find(|spec| second.eq_ignore_ascii_case(spec.name.as_bytes()));
+        let (spec, rules) = (spec.unwrap_or(&found.spec), &engine.keyspace.change_rules);
+        if rules.is_shadowed(database, spec, command) {
+            return Ok(());
+        }
+        result = rules.check_command(database, spec, command);
     }
-    let error = if let Err(error) = rules.check_command(database, spec, command) {
-        Some(error)
-    } else if spec.arity.accepts(command.len()) {
-        let now_ms = engine.keyspace.now_ms();
-        let then_ms = logged_time_ms(engine.keyspace, database, command);
-        engine.keyspace.go_back_to_ms(then_ms);
+    if result.is_ok() {
         let reply = &mut Reply::new(Protocol::Resp2);
-        let outcome = engine.execute(handler, command, skip, database, Caller::default(), reply);
-        engine.keyspace.set_now_ms(now_ms);
-        outcome.error
-    } else {
-        Some(CommandError::WrongArity(spec.name.into()))
-    };
-    match error {
-        None => Ok(()),
-        Some(source) => {
+        result = engine
+            .execute_logged(table, command, database, Caller::default(), reply)
+            .ok_or_else(unknown)?;
+    }
+    match result {
+        Ok(()) => Ok(()),
+        Err(source) => {
             // The arguments show which option is unknown.
             let is_about_arguments = matches!(
                 source,
@@ -200,56 +196,4 @@ pub(super) fn shown(words: &[&[u8]]) -> String {
             .to_string()
     });
     words.collect::<Vec<_>>().join(" ")
-}
-
-/// The time at which to run a logged command: as if no time had passed since, because a later command
-/// may extend the TTL of a key that is overdue by now. Keys that stay overdue expire after the import.
-pub(super) fn logged_time_ms(
-    keyspace: &Keyspace,
-    database: DatabaseIndex,
-    command: &[&[u8]],
-) -> i64 {
-    // A command that needs the current time gets the last moment at which its key existed.
-    time_dependent_key(command).map_or(0, |key| {
-        let stored = keyspace.stored(database, keyspace.key(key));
-        let expires_at_ms = stored.and_then(Entry::expires_at_ms);
-        expires_at_ms.map_or(keyspace.now_ms(), |expires_at_ms| {
-            expires_at_ms.saturating_sub(1)
-        })
-    })
-}
-
-/// Whether a command depends on the current time, through a relative TTL or a generated id. Redis
-/// logs absolute values instead, but early versions and other tools may not.
-fn uses_current_time(command: &[&[u8]]) -> bool {
-    let is = |argument: &[u8], names: &[&str]| {
-        names
-            .iter()
-            .any(|name| argument.eq_ignore_ascii_case(name.as_bytes()))
-    };
-    let Some((name, rest)) = command.split_first() else {
-        return false;
-    };
-    let by_name = [
-        "expire", "pexpire", "setex", "psetex", "hexpire", "hpexpire",
-    ];
-    let by_option = ["set", "getex", "hsetex", "hgetex"];
-    let has = |names: &[&str]| rest.iter().any(|argument| is(argument, names));
-    is(name, &by_name)
-        || is(name, &by_option) && has(&["ex", "px"])
-        || is(name, &["restore"]) && !has(&["absttl"])
-        || is(name, &["xadd", "ts.add", "ts.madd"]) && has(&["*"])
-        || is(name, &["ts.incrby", "ts.decrby"]) && !has(&["timestamp"])
-}
-
-/// The key of a command that cannot run at time zero: it depends on the current time, or records a
-/// consumer's delivery time, so that other consumers could claim the entry at once.
-fn time_dependent_key<'a>(command: &[&'a [u8]]) -> Option<&'a [u8]> {
-    match *command {
-        [name, key, ..] if name.eq_ignore_ascii_case(b"xclaim") || uses_current_time(command) => {
-            Some(key)
-        }
-        [name, _, key, ..] if name.eq_ignore_ascii_case(b"xgroup") => Some(key),
-        _ => None,
-    }
 }

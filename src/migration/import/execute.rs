@@ -254,29 +254,12 @@ fn restore_key(
     }
     let (mut engine, table) = core.group.engine_with_replay_table();
     commands::execute(&mut engine, table, DatabaseIndex(*database), &command)?;
-    core.group.keyspace_mut().go_back_to_ms(0);
     let found = digest::of_name(core.group.keyspace(), DatabaseIndex(*database), key);
-    core.group.keyspace_mut().set_now_ms(now_ms);
     if found != Some(*digest) {
         return Err(ImportError::Key(key.escape_ascii().to_string()));
     }
     tally.digest = tally.digest.plus(*digest);
     Ok(())
-}
-
-/// Runs a primary's command at the time at which it was logged.
-pub(super) fn at_logged_time<T>(
-    core: &mut Core,
-    database: DatabaseIndex,
-    command: &[&[u8]],
-    execute: impl FnOnce(&mut Core) -> T,
-) -> T {
-    let now_ms = core.group.keyspace().now_ms();
-    let then_ms = commands::logged_time_ms(core.group.keyspace(), database, command);
-    core.group.keyspace_mut().go_back_to_ms(then_ms);
-    let executed = execute(core);
-    core.group.keyspace_mut().set_now_ms(now_ms);
-    executed
 }
 
 pub(super) fn failed(name: &str) -> impl FnOnce(holdfast_engine::CommandError) -> ImportError {

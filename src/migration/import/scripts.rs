@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use holdfast_engine::Caller;
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::origin::{Doubt, Origin};
+use holdfast_engine::origin::{Doubt, Origin, is_script_call};
 use holdfast_net::Stream;
 use tokio::net::UnixStream;
 use tracing::warn;
@@ -23,9 +23,7 @@ use crate::node::jobs::queue::LoggedScript;
 
 /// Whether a command runs a script or a function.
 pub(super) fn is_call(command: &[&[u8]]) -> bool {
-    let calls: [&[u8]; 3] = [b"eval", b"evalsha", b"fcall"];
-    let name = command.first().copied().unwrap_or_default();
-    calls.iter().any(|call| name.eq_ignore_ascii_case(call))
+    command.first().is_some_and(|name| is_script_call(name))
 }
 
 /// Creates an internal session with all permissions and no client.

@@ -63,6 +63,11 @@ pub(crate) struct LoggedScript {
 }
 
 impl Jobs {
+    /// Whether this is the session of an imported script.
+    pub(crate) fn runs_script_in(&self, session: SessionId) -> bool {
+        self.script.as_ref().is_some_and(|it| it.session == session)
+    }
+
     /// Whether an import is running.
     pub(crate) const fn is_importing(&self) -> bool {
         matches!(&self.underway, Some((Job::Import(_), _)))

@@ -32,7 +32,7 @@ use crate::client::replicas::Grouping;
 use crate::client::session::Session;
 use crate::migration::import::commands::translated;
 use crate::migration::import::dry_run::validate;
-use crate::migration::import::execute::{self, TIME_SLICE_MAX, can_execute, read_and_execute};
+use crate::migration::import::execute::{TIME_SLICE_MAX, can_execute, read_and_execute};
 use crate::migration::import::indexes::mirror::IndexMirror;
 use crate::migration::import::modules::{ModulePolicy, Omissions};
 use crate::migration::import::source::{self, Commands, SourceError};
@@ -465,9 +465,9 @@ fn execute_command(
         return Ok(());
     }
     session.out.reply.truncate(0);
-    execute::at_logged_time(core, session.database, arguments, |core| {
-        call::call(core, session, command, arguments, Caller::default())
-    });
+    core.group.keyspace_mut().pause_expiry();
+    call::call(core, session, command, arguments, Caller::default());
+    core.group.keyspace_mut().resume_expiry();
     match session.out.reply.joined() {
         [b'-', text @ ..] => Err(ImportError::Diverged {
             name: command.full_name,

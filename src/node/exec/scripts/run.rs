@@ -204,6 +204,9 @@ pub(crate) fn start(
         protocol: session.out.reply.protocol(),
         slice_ends: core.execution.command_began() + busy_threshold(&core.config),
     };
+    if core.jobs.queue().runs_script_in(running.caller) {
+        vm.reset_random();
+    }
     vm.start(start.job, invocation);
     let step = advance(core, &mut vm, &mut running);
     match step {
@@ -336,7 +339,14 @@ impl Running {
                 }
                 let bytes_before = allocator::thread_bytes_besides(&reply);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
+                let is_imported = core.jobs.queue().runs_script_in(self.caller);
+                if is_imported {
+                    core.group.keyspace_mut().pause_expiry();
+                }
                 let executed = call::execute(core, &mut self.session, command, arguments, caller);
+                if is_imported {
+                    core.group.keyspace_mut().resume_expiry();
+                }
                 call::record(core, &mut self.session, command, arguments, &executed);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
                 self.required_seq = self.required_seq.max(executed.required_seq);
