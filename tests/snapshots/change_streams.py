@@ -52,7 +52,7 @@ def _undo_flushes(server: Server) -> None:
     expect(_values(link, "logged"), [b"flush", b"11"], "the entries after --before-flush")
     link.flushall()
     link.incr("a")
-    _restore(server, "--skip-flush", "--into", url)
+    _restore(server, "--skip-flush", "--pattern", "*", "--into", url)
     expect(_values(link, "logged"), [b"flush", b"1", b"12"], "the entries after --skip-flush")
 
 
