@@ -53,6 +53,8 @@ pub enum SearchError {
     NoParameter(String),
     #[error("ERR this query needs the field '{field}' to be defined with {needed}")]
     FieldLacks { field: String, needed: &'static str },
+    #[error("Use `INDEXEMPTY` in field creation to search '{0}' for an empty string")]
+    EmptyNotIndexed(String),
     #[error("ERR the query vector must be {0} finite FLOAT32 numbers of 4 bytes each")]
     BadVector(usize),
     #[error("Property `{0}` already exists in schema")]

@@ -173,6 +173,9 @@ impl Field {
     pub(crate) fn require(&self, flag: Flag) -> Result<(), SearchError> {
         match self.has(flag) {
             true => Ok(()),
+            false if flag == Flag::IndexEmpty => {
+                Err(SearchError::EmptyNotIndexed(excerpt(&self.name)))
+            }
             false => Err(self.lacks(flag.name())),
         }
     }

@@ -172,3 +172,24 @@ fn indexes_and_further_shards_exclude_each_other() {
         assert!(reply.contains(refusal), "{line}: {reply}");
     }
 }
+
+#[test]
+fn a_user_without_admin_commands_searches_but_cannot_list_indexes() {
+    let node = Node::start();
+    let mut client = node.client();
+    let user = ("ACL SETUSER app on nopass ~* +@all -@admin", "OK");
+    expect(
+        &mut client,
+        &[CREATE, user, ("AUTH app x", "OK"), (FIND, "[0]")],
+    );
+    assert!(client.ask("FT._LIST").contains("NOPERM"));
+}
+
+#[test]
+fn a_search_for_an_empty_tag_names_the_option_as_redis_does() {
+    let node = Node::start();
+    let mut client = node.client();
+    expect(&mut client, &[CREATE]);
+    let reply = client.ask("FT.SEARCH i \"@user:{''}\" DIALECT 2");
+    assert!(reply.contains("Use `INDEXEMPTY` in field"), "{reply}");
+}

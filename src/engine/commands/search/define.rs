@@ -94,6 +94,7 @@ pub(super) const DROPINDEX: Command<Handler> =
 
 pub(super) const LIST: Command<Handler> =
     command("ft._list", Handler::Write(list), Flags::READONLY)
+        .categories(Categories::ADMIN)
         .arity(Exactly(1))
         .doc(
             "2.0.0",
