@@ -48,8 +48,10 @@ def await_no_snapshot(client: Client) -> None:
 
 
 def _used_bytes(client: Client) -> int:
+    """What counts against `maxmemory`, which leaves out the buffers of the log."""
     await_no_snapshot(client)
-    return int(client.info()["used_memory"])
+    info = client.info()
+    return int(info["used_memory"]) - int(info["mem_not_counted_for_evict"])
 
 
 def _await_build(client: Client, count: int) -> None:

@@ -6,6 +6,9 @@ id, and never outlives the Python process that started it.
 
 - `process.py`  one server process: start, wait until it serves, kill, restart
 - `flavour.py`  which options make Redis or Holdfast durable or volatile
+- `changes.py`  the entries of a change stream, from all shards
+- `postgres.py`  a temporary PostgreSQL server
+- `pinned.py`   the installation of pinned packages from PyPI and npm
 - `probe.py`    how long writes take that are due at fixed times
 - `references.py`  where Redis 8.8 and Valkey 9.1 are found, and their installation
 - `releases.py`  the sources and the server of each release

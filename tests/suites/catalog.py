@@ -19,13 +19,14 @@ def _commands_for(server: Path) -> Callable[[str], str]:
 def ci(server: Path) -> list[Suite]:
     run = _commands_for(server)
     differential = "compat/differential --seed 1 --seconds 300 --successes 2"
+    short_faults = "faults --without-scenarios --seconds 30 --change-stream never"
     io_units = " ".join(f"unit/{unit}" for unit in _TCL_IO_UNITS.split())
     # Its own profile, so that it does not wait for the lock of another build.
     xtask = "cargo run --quiet --release --package xtask --"
     packages = f'{xtask} package --binaries {shlex.quote(str(server))} "$HOLDFAST_DOCTOR"'
     return [
         Suite("resharding under faults", run("resharding"), 1, 800),
-        Suite("faults", run("faults --mode fast"), 1),
+        Suite("faults", run("faults --mode fast --change-stream always"), 1),
         Suite("tcl", run("compat/tcl --units fast"), 1, 900),
         Suite("manual", run("docs"), 1, 1200),
         Suite("cluster clients", run("sharding"), 1),
@@ -43,9 +44,11 @@ def ci(server: Path) -> list[Suite]:
         Suite("snapshots under crashes", run("audit --mode snapshots --minutes 0.7"), 1),
         Suite("history on three nodes", run("history"), 1),
         Suite("history on a small disk", run("window"), 1),
-        Suite("faults with io-threads", "HOLDFAST_IO_THREADS=4 " + run("faults --without-scenarios --seconds 30"), 1),
+        Suite("faults with io-threads", "HOLDFAST_IO_THREADS=4 " + run(short_faults), 1),
+        Suite("change streams", run("changes"), 1),
         Suite("scripts", run("scripts"), 1),
         Suite("BullMQ and Redlock", run("compat/bullmq --short"), 1),
+        Suite("search libraries", run("search"), 1),
         Suite("monitoring", run("monitoring"), 1),
         Suite("readiness and events", run("rollout"), 1),
         Suite("three nodes against Redis", run("cluster_differential --seconds 20"), 1),
@@ -67,7 +70,8 @@ def long_checks(server: Path) -> list[Suite]:
     # A directory of its own, so that this server never replaces the ordinary one.
     mutants = target_directory().resolve() / "mutants"
     build_mutants = f"cargo build --features mutants --target-dir {shlex.quote(str(mutants))}"
-    convict = _commands_for(mutants / "debug" / "holdfast")("faults --mutant all")
+    trials = ("faults --mutant all", "changes --mutant expiry-in-frozen-range --sessions 10000")
+    convict = "; ".join(map(_commands_for(mutants / "debug" / "holdfast"), trials))
     kubernetes = shlex.quote(str(target_directory().resolve() / "kubernetes"))
     rollouts = (
         f"micromamba create --quiet --yes --prefix {kubernetes} --override-channels --channel conda-forge"
@@ -78,6 +82,7 @@ def long_checks(server: Path) -> list[Suite]:
         Suite("resharding under faults", run("resharding --runs 4 --seconds 60"), 1, _HOUR),
         Suite("recovery drill", run("drill --runs 24"), 1, _HOUR),
         Suite("encrypted backups", run("backup --encrypted"), 1, _HOUR),
+        Suite("expiry in change streams", run("changes --only expiry --sessions 100000"), 1, _HOUR),
         Suite("power cuts", run("audit --mode long"), 1, _HOUR),
         Suite("tcl", run("compat/tcl --all"), 1, _HOUR),
         Suite("tcl at a follower", run("compat/tcl --all --follower"), 1, _HOUR),

@@ -10,7 +10,9 @@ from pathlib import Path
 from compat.redis_py import package as redis_py
 from compat.tcl import suite as tcl
 from failover import packages as client_libraries
+from search import libraries as search_libraries
 from servers import repository_root
+from servers.pinned import install_pinned
 
 _NPM_SECONDS_MAX = 300
 
@@ -18,7 +20,9 @@ _NPM_SECONDS_MAX = 300
 def fetch_all() -> None:
     """Raises the error of the first download that failed."""
     locks = (repository_root() / "tests").rglob("package-lock.json")
-    jobs = [tcl.fetch, redis_py.fetch, client_libraries.install, *(partial(_cache_npm, lock) for lock in locks)]
+    jobs = [tcl.fetch, redis_py.fetch, client_libraries.install, search_libraries.install]
+    jobs += [partial(_cache_npm, lock) for lock in locks]
+    jobs.append(partial(install_pinned, "changes", repository_root() / "tests" / "changes"))
     with ThreadPoolExecutor() as pool:
         for job in [pool.submit(job) for job in jobs]:
             job.result()

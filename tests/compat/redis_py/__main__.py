@@ -33,14 +33,14 @@ SECONDS_MAX = 1200
 # The files that send commands to a server. The others test the client against mocks.
 FILES = [
     "bloom", "commands", "connection_pool", "encoding", "function", "hash", "json",
-    "keyspace_notifications", "lock", "monitor", "pipeline", "pubsub", "scripting", "timeseries",
+    "keyspace_notifications", "lock", "monitor", "pipeline", "pubsub", "scripting", "search", "timeseries",
 ]
 FILES_WITHOUT_ASYNCIO = [*FILES, "cache", "command_metadata", "command_parser", "multiprocessing"]
 FILES_WITH_ASYNCIO = [*FILES, "cwe_404"]
 # Those of --short, without asyncio and with RESP3.
-FILES_SHORT = ["cache", "commands", "function", "hash", "json", "pipeline", "scripting"]
+FILES_SHORT = ["cache", "commands", "function", "hash", "json", "pipeline", "scripting", "search"]
 # Not run, although they need a server: cluster (tests/sharding), sentinel (tests/failover), ssl (tests/compat/skipped),
-# credentials (needs Microsoft's package redis-entraid), search and vsets (Holdfast has neither).
+# credentials (needs Microsoft's package redis-entraid), vsets (Holdfast has no vector sets).
 
 # Words in the names of tests that are left out: other modules of Redis Stack.
 WORDS_APART = ["cms", "topk", "tdigest", "cf_"]
@@ -54,10 +54,17 @@ _FIXED = {
         ("test_pubsub.py", "test_asyncio/test_pubsub.py"),
         ["TestPubSubSubscriberModeProtocol::test_subscriber_mode_rejects_regular_command_after_ssubscribe"],
     ),
+    # FT.AGGREGATE, FT.CONFIG, FT.HYBRID, FT.PROFILE, other languages and SVS-VAMANA indexes, which Holdfast lacks.
+    **dict.fromkeys(
+        ("test_search.py", "test_asyncio/test_search.py"),
+        ["TestAggregations", "TestConfig", "TestHybridSearch", "TestProfile", "TestSearchLanguages", "TestSearchWithVamana"],
+    ),
     # Measures the client's own sleep, to the hundredth of a second.
     "test_asyncio/test_lock.py": ["TestLock::test_blocking_timeout"],
 }
 NODES_APART = [f"tests/{part}::{name}" for part, names in _FIXED.items() for name in names]
+# Expects a client without a protocol setting, which --protocol overrides.
+NODES_APART.append("tests/test_search.py::TestSearchResp3BytesKeys::test_search_resp3_bytes_keys[default-resp3]")
 # What the suite itself leaves out for a server alone without TLS.
 MARKS = "not onlycluster and not ssl and not cp_integration and not replica"
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import operator
+import os
 import sys
 from typing import Annotated, Any, TypedDict
 
@@ -10,18 +11,19 @@ from langgraph.checkpoint.redis import AsyncRedisSaver, RedisSaver
 from langgraph.graph import START, StateGraph
 from langgraph.store.redis import RedisStore
 from langgraph.types import Command, interrupt
-from redis_om import EmbeddedJsonModel, Field, HashModel, JsonModel, Migrator, get_redis_connection
+from redis_om import EmbeddedJsonModel, Field, HashModel, JsonModel, Migrator
 from redisvl.extensions.message_history import MessageHistory, SemanticMessageHistory
 from redisvl.utils.vectorize import CustomVectorizer
 
 
 def main() -> None:
-    for line in sys.stdin:
-        url, *users = line.split()
-        for application in (checkpointer, store, chat_history, message_history, semantic_history, om_hashes, om_json):
-            application(url, users)
-        asyncio.run(async_checkpointer(url, users))
-        print("ok", flush=True)
+    url, users = os.environ["REDIS_OM_URL"], sys.argv[1:]
+    for application in (checkpointer, store, chat_history, message_history, semantic_history):
+        application(url, users)
+    asyncio.run(async_checkpointer(url, users))
+    Migrator().run()
+    om_hashes(users)
+    om_json(users)
 
 
 def expect(found: object, wanted: object) -> None:
@@ -124,16 +126,13 @@ def semantic_history(url: str, users: list[str]) -> None:
         expect(history.get_relevant("more tea", session_tag=user, as_text=True), [f"tea for {user}"])
 
 
-def om_hashes(url: str, users: list[str]) -> None:
-    class Session(HashModel, index=True):
-        user: str = Field(index=True)
-        seen: int = Field(index=True, sortable=True)
-        agent: str = Field(index=True, full_text_search=True)
+class Session(HashModel, index=True):
+    user: str = Field(index=True)
+    seen: int = Field(index=True, sortable=True)
+    agent: str = Field(index=True, full_text_search=True)
 
-        class Meta:
-            database = get_redis_connection(url=url)
 
-    Migrator(conn=Session.db()).run()
+def om_hashes(users: list[str]) -> None:
     for seen, agent in enumerate(("Firefox on Linux", "Safari on a phone", "deleted")):
         Session(user=users[-1], seen=seen, agent=agent).save()
     expect(Session.find(Session.agent == "deleted").delete(), 1)
@@ -143,20 +142,18 @@ def om_hashes(url: str, users: list[str]) -> None:
         expect(Session.find(Session.seen > 0, Session.user != user).count(), len(users) - 1)
 
 
-def om_json(url: str, users: list[str]) -> None:
-    class Address(EmbeddedJsonModel):
-        city: str = Field(index=True)
+class Address(EmbeddedJsonModel, index=True):
+    city: str = Field(index=True)
 
-    class Account(JsonModel, index=True):
-        owner: str = Field(index=True)
-        balance: float = Field(index=True, sortable=True)
-        labels: list[str] = Field(index=True)
-        address: Address
 
-        class Meta:
-            database = get_redis_connection(url=url)
+class Account(JsonModel, index=True):
+    owner: str = Field(index=True)
+    balance: float = Field(index=True, sortable=True)
+    labels: list[str] = Field(index=True)
+    address: Address
 
-    Migrator(conn=Account.db()).run()
+
+def om_json(users: list[str]) -> None:
     account = Account(owner=users[-1], balance=-1, labels=["open", "joint"], address=Address(city="São Paulo")).save()
     account.update(balance=len(users) + 0.5)
     for condition in (Account.address.city == "São Paulo", Account.labels << ["joint"], Account.owner.startswith("user-")):

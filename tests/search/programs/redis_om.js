@@ -1,6 +1,5 @@
 // Uses Redis OM as its manual shows. See `libraries.py` for the input.
 const assert = require("node:assert/strict");
-const readline = require("node:readline");
 const { createClient } = require("redis");
 const { EntityId, Repository, Schema } = require("redis-om");
 
@@ -46,18 +45,15 @@ async function find(orders, user) {
 }
 
 async function main() {
-  for await (const line of readline.createInterface({ input: process.stdin })) {
-    const [url, ...users] = line.split(" ");
-    const client = await createClient({ url }).connect();
-    for (const dataStructure of ["HASH", "JSON"]) {
-      const orders = new Repository(new Schema(`order-${dataStructure}`, FIELDS, { dataStructure }), client);
-      await save(orders, users.at(-1));
-      for (const user of users) await find(orders, user);
-      assert.equal(await orders.search().return.count(), 2 * users.length);
-    }
-    await client.quit();
-    console.log("ok");
+  const users = process.argv.slice(2);
+  const client = await createClient({ url: process.env.REDIS_OM_URL }).connect();
+  for (const dataStructure of ["HASH", "JSON"]) {
+    const orders = new Repository(new Schema(`order-${dataStructure}`, FIELDS, { dataStructure }), client);
+    await save(orders, users.at(-1));
+    for (const user of users) await find(orders, user);
+    assert.equal(await orders.search().return.count(), 2 * users.length);
   }
+  await client.quit();
 }
 
 main();
