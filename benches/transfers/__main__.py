@@ -25,6 +25,7 @@ import resp_bank
 from resp_bank import RespBank
 from runs import CLIENTS_COUNT, Run
 from servers import Server, flavour_of, repository_root, target_directory
+from servers.postgres import find_programs
 from servers.references import VALKEY_9
 
 _HOT_ACCOUNTS_COUNT = 10
@@ -43,7 +44,7 @@ def main() -> int:
     parser.add_argument("--seconds", type=int, default=2, help="of one run")
     parser.add_argument("--accounts", type=int, default=1_000_000, help="in the rows with many accounts")
     options = parser.parse_args()
-    options.valkey, options.postgres = VALKEY_9.binary(), postgres_bank.find_programs()
+    options.valkey, options.postgres = VALKEY_9.binary(), find_programs()
     options.generator = options.generator or build_generator()
     for program in (options.valkey, options.postgres / "postgres"):
         print(subprocess.check_output([program, "--version"], text=True).strip(), file=sys.stderr)

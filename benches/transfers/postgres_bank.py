@@ -1,15 +1,13 @@
 """The bank on PostgreSQL with synchronous commits. A transfer is one call of a function, sent by pgbench."""
 
 import contextlib
-import os
 import re
-import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 from runs import CLIENTS_COUNT, OPENING_BALANCE, Run, run_generator, verify
-from servers import free_port, temporary_directory
+from servers import postgres, temporary_directory
 
 # All data fits in the buffers, and no checkpoint starts during a run.
 _SETTINGS = (
@@ -17,8 +15,6 @@ _SETTINGS = (
     "synchronous_commit=on",
     "shared_buffers=512MB",
     "max_wal_size=8GB",
-    "listen_addresses=127.0.0.1",
-    "unix_socket_directories=",
 )
 # The constraint is the overdraft check. Rows are locked in the order of their ids, so that nothing deadlocks.
 _SCHEMA = """
@@ -41,21 +37,12 @@ _DRAW = r"""\set payer random(0, :accounts - 1)
 _CALL = "SELECT transfer(:payer, :payee, :amount);\n"
 
 
-def find_programs() -> Path:
-    """The directory of the `postgres` on the PATH, or else of Debian's newest."""
-    debian = sorted(Path("/usr/lib/postgresql").glob("*/bin/postgres"), key=lambda path: float(path.parts[-3]))
-    found = shutil.which("postgres") or (debian[-1] if debian else None)
-    if not found:
-        raise RuntimeError("PostgreSQL is missing: install Debian's postgresql, or put `postgres` on the PATH")
-    return Path(found).resolve().parent
-
-
 class PostgresBank:
     """A running server with its accounts; see `started`."""
 
-    def __init__(self, programs: Path, directory: Path, port: int, accounts_count: int) -> None:
+    def __init__(self, programs: Path, directory: Path, connection: str, accounts_count: int) -> None:
         self._programs, self._directory, self._accounts_count = programs, directory, accounts_count
-        self._connection = f"host=127.0.0.1 port={port} user=bank dbname=postgres"
+        self._connection = connection
         self._runs: list[Run] = []
         self._ask(_SCHEMA.format(last=accounts_count - 1, balance=OPENING_BALANCE))
         self._ask("VACUUM ANALYZE accounts")
@@ -85,20 +72,6 @@ class PostgresBank:
 @contextlib.contextmanager
 def started(programs: Path, accounts_count: int) -> Iterator[PostgresBank]:
     """A new server on loopback, with its data on the disk that the other servers use."""
-    directory, port = temporary_directory("postgres"), free_port()
-    # PostgreSQL refuses to run as root.
-    user = "nobody" if os.geteuid() == 0 else None
-
-    def run(program: str, *arguments: str) -> None:
-        command = [str(programs / program), "--pgdata=data", *arguments]
-        subprocess.run(command, cwd=directory, user=user, stdout=subprocess.DEVNULL, check=True)
-
-    with contextlib.ExitStack() as stack:
-        stack.callback(shutil.rmtree, directory)
-        if user:
-            shutil.chown(directory, user)
-        run("initdb", "--username=bank", "--auth=trust", "--no-locale")
-        settings = " ".join(f"-c {setting}" for setting in (*_SETTINGS, f"port={port}"))
-        run("pg_ctl", "--log=log", f"--options={settings}", "start")
-        stack.callback(run, "pg_ctl", "--mode=immediate", "stop")
-        yield PostgresBank(programs, directory, port, accounts_count)
+    directory = temporary_directory("postgres")
+    with postgres.running(programs, directory, _SETTINGS) as connection:
+        yield PostgresBank(programs, directory, connection, accounts_count)
