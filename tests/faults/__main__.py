@@ -21,6 +21,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
+import bank_changes  # noqa: E402
 import counters  # noqa: E402
 import failovers  # noqa: E402
 import mutants  # noqa: E402
@@ -73,6 +74,7 @@ def arguments():
     parser.add_argument("--real-syncs", action="store_true", help="sync the real disk too")
     parser.add_argument("--mutant", default="", help="which fault of its own the binary is to have, or all in turn")
     parser.add_argument("--keep", action="store_true", help="keep data and logs")
+    bank_changes.add_option(parser)
     options = parser.parse_args()
     options.without_scenarios |= bool(options.only)
     return options

@@ -13,6 +13,7 @@ import time
 from failures import Stuck, require
 from once_worker import OnceWorker
 
+ACCOUNT_PREFIX = "bank-account-"
 _ACCOUNTS_COUNT = 4
 _OPENING_BALANCE = 1000
 _TOTAL = _ACCOUNTS_COUNT * _OPENING_BALANCE
@@ -45,22 +46,26 @@ class Bank:
         return f"{done:,} bank transfers succeeded, and {failed:,} were rolled back"
 
     def audit(self):
-        """Replays the journal, once the tellers have ended."""
+        """Replays the journal, once the tellers have ended. Returns all balances that each account has had."""
         reader = self.tellers[0]
         done = {name: told for teller in self.tellers for name, told in teller.done.items()}
         if not (done and any(teller.rolled_back_count for teller in self.tellers)):
             raise Stuck(f"the bank {reader.tag} proves nothing: {self.summary([self])}")
         balances = dict.fromkeys(reader.accounts, _OPENING_BALANCE)
+        statements = {account: [_OPENING_BALANCE] for account in reader.accounts}
         for entry, fields in reader.call(("XRANGE", reader.journal, "-", "+")):
             name, payer, payee, amount = (value.decode() for value in fields[1::2])
             require(name in done, f"journal entry {entry} repeats {name}, or that transfer was rolled back")
             balances[payer] -= int(amount)
             balances[payee] += int(amount)
+            for account in (payer, payee):
+                statements[account].append(balances[account])
             told, explained = done.pop(name), [balances[payer], balances[payee]]
             require(told == explained, f"{name} returned {told}, but the journal explains {explained}")
         require(not done, f"the journal lacks the acknowledged transfers {list(done)[:10]}")
         found = reader.read_balances()
         require(found == list(balances.values()), f"the balances are {found}, but the journal explains {balances}")
+        return statements
 
 
 class Teller(OnceWorker):
@@ -71,7 +76,7 @@ class Teller(OnceWorker):
 
     def __init__(self, role, tag, cluster, seed):
         super().__init__(role, tag, cluster, seed)
-        self.accounts = [self.key(f"bank-account-{number}") for number in range(_ACCOUNTS_COUNT)]
+        self.accounts = [self.key(f"{ACCOUNT_PREFIX}{number}") for number in range(_ACCOUNTS_COUNT)]
         self.journal = self.key("bank-journal")
         # The new balances of the payer and the payee, by the name of each transfer that succeeded.
         self.done = {}

@@ -7,6 +7,7 @@ import random
 import statistics
 import time
 
+import bank_changes
 from bank import Bank
 from checker import check
 from clients import Board, Client
@@ -87,6 +88,7 @@ class Run:
         self.findings = []
         self.tally = Tally()
         self.bank = None
+        self.has_change_stream = bank_changes.is_wanted(options, seed)
 
     def passes(self):
         """Runs it; says whether nothing was found."""
@@ -111,6 +113,8 @@ class Run:
     def _live(self, cluster):
         clients = [Client(number, cluster, self.history, self.board, self.seed) for number in range(self.options.clients)]
         counters = [RetryingCounter(number, cluster, self.seed) for number in range(_COUNTERS_COUNT)]
+        if self.has_change_stream:
+            bank_changes.create(cluster.nodes, ["bank"])
         self.bank = Bank("bank", cluster, self.seed)
         for client in clients + counters + self.bank.tellers:
             client.start()
@@ -157,7 +161,9 @@ class Run:
                     self.findings.append(Stuck(f"{name} cannot be read"))
                     return
         try:
-            self.bank.audit()
+            statements = self.bank.audit()
+            if self.has_change_stream:
+                bank_changes.audit([cluster.nodes], statements)
         except (Wrong, Stuck) as finding:
             self.findings.append(finding)
 

@@ -19,6 +19,7 @@ import time
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[1:1] = [str(TESTS), str(TESTS / "faults")]
 
+import bank_changes
 from accounts import Ledger
 from audit_shim import ShimMissing
 from bank import Bank
@@ -36,6 +37,7 @@ from servers.shards import wait_for
 from worker import SECONDS_MAX
 
 _CLIENTS_COUNT = 4
+_BANK_TAGS = TAGS[::2]
 # Keys in all slots, which make a rebalance take many moves.
 _BALLAST_COUNT = 1500
 _MOVES_BETWEEN_FAULTS = 3
@@ -52,6 +54,7 @@ def main():
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
     parser.add_argument("--election-timeout-ms", type=int, default=1800, help="600 is the server's default")
     parser.add_argument("--keep", action="store_true", help="keep data and logs")
+    bank_changes.add_option(parser)
     options = parser.parse_args()
     try:
         return 0 if all(Run(options, options.seed + number).passes() for number in range(options.runs)) else 1
@@ -71,6 +74,7 @@ class Run:
         self.resharder = Resharder(self.cluster, random.Random(f"{seed}-operator"), self.history, options.seconds)
         self.probe = OwnerProbe(self.cluster)
         self.ledgers, self.banks, self.findings = [], [], []
+        self.has_change_stream = bank_changes.is_wanted(options, seed)
 
     def passes(self):
         print(f"seed {self.seed}", flush=True)
@@ -109,11 +113,13 @@ class Run:
         for node in self.cluster.groups[0]:
             wait_for(lambda node=node: "shard_mode:strict" in ask(node, "INFO", "cluster"), "strict mode")
         wait_for(lambda: ask(self.cluster.groups[0][0], "DEBUG", "POPULATE", _BALLAST_COUNT, "ballast"), "the ballast")
+        if self.has_change_stream:
+            bank_changes.create(self.cluster.groups[0], _BANK_TAGS)
 
     def _live(self):
         self.ledgers = [Ledger(tag, self.cluster, self.seed) for tag in TAGS]
         workers = [self.resharder, self.probe, *(worker for ledger in self.ledgers for worker in ledger.workers)]
-        self.banks = [Bank(tag, self.cluster, self.seed) for tag in TAGS[::2]]
+        self.banks = [Bank(tag, self.cluster, self.seed) for tag in _BANK_TAGS]
         workers += [teller for bank in self.banks for teller in bank.tellers]
         clients = [self._client(number) for number in range(_CLIENTS_COUNT)]
         for thread in (*clients, *reversed(workers)):
@@ -161,8 +167,11 @@ class Run:
         shards = list(self.resharder.shards.values())
         statuses = [self.resharder.await_stable(group) for group in shards]
         check_claims([*statuses, self.resharder.command("STATUS", group=self.resharder.removed)])
-        for books in (*self.ledgers, *self.banks):
-            books.audit()
+        for ledger in self.ledgers:
+            ledger.audit()
+        statements = {account: balances for bank in self.banks for account, balances in bank.audit().items()}
+        if self.has_change_stream:
+            bank_changes.audit(shards, statements)
         reader = self._client(2 * _CLIENTS_COUNT)
         for name in self.board.all_names():
             wait_for(lambda name=name: reader.read(name)[0], f"a read of {name}")

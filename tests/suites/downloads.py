@@ -10,9 +10,10 @@ from pathlib import Path
 from compat.redis_py import package as redis_py
 from compat.tcl import suite as tcl
 from failover import packages as client_libraries
-from search import libraries as search_libraries
 from servers import repository_root
 from servers.pinned import install_pinned
+
+from search import libraries as search_libraries
 
 _NPM_SECONDS_MAX = 300
 

@@ -1,0 +1,173 @@
+"""Runs the programs in `docs/changes.md` against three nodes and PostgreSQL, and kills them and the leader under load."""
+
+import contextlib
+import os
+import random
+import re
+import subprocess
+import sys
+import tempfile
+import threading
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import psycopg
+from servers import postgres, repository_root
+from servers.shards import Deployment, wait_for
+
+_PROGRAM = re.compile(r"^```python\n(# (\w+\.py)\n.*?)^```$", re.MULTILINE | re.DOTALL)
+_STEPS_BETWEEN_KILLS = 15
+_ACCOUNTS_WINDOW = 8
+_BACKLOG_MAX = 200
+_HOUR_MS = 3_600_000
+# All balances add up to 0. Closing an account transfers all that it has.
+_TRANSFER = """local amount = ARGV[1] == 'close' and (redis.call('HGET', KEYS[1], 'balance') or 0) or ARGV[1]
+redis.call('HINCRBY', KEYS[1], 'balance', 0 - amount)
+redis.call('HINCRBY', KEYS[2], 'balance', amount)
+if ARGV[1] == 'close' then redis.call('DEL', KEYS[1]) end"""
+_LOG_IN = """redis.call('HSET', KEYS[1], 'user', 42)
+redis.call('PEXPIRE', KEYS[1], ARGV[2])
+redis.call('RPUSH', KEYS[2], 'book')
+redis.call('SADD', KEYS[3], ARGV[1])"""
+
+
+def check(server: str, packages: Path) -> None:
+    with contextlib.ExitStack() as stack:
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        for code, name in _PROGRAM.findall((repository_root() / "docs" / "changes.md").read_text()):
+            (directory / name).write_text(code)
+        # Not below the checkout, which PostgreSQL's user may be unable to reach.
+        database_url = stack.enter_context(postgres.running(postgres.find_programs(), Path(tempfile.mkdtemp())))
+        deployment = stack.enter_context(Deployment(server, 1))
+        environment = {
+            "NODES": " ".join(node.address for node in deployment.nodes),
+            "DATABASE_URL": database_url,
+            "PYTHONPATH": str(packages),
+        }
+        cleanup, mirror = (
+            stack.enter_context(contextlib.closing(_Consumer(directory / name, environment)))
+            for name in ("cleanup.py", "mirror.py")
+        )
+        database = stack.enter_context(psycopg.connect(database_url, autocommit=True))
+        _Run(deployment, database, cleanup, mirror).check()
+
+
+class _Consumer:
+    def __init__(self, program: Path, environment: dict[str, str]) -> None:
+        self._program, self._environment = program, os.environ | environment
+        self._start()
+
+    def _start(self) -> None:
+        self._process = subprocess.Popen([sys.executable, self._program], env=self._environment)
+
+    def require_running(self) -> None:
+        assert self._process.poll() is None, f"{self._program.name} has ended by itself"
+
+    def close(self) -> None:
+        self._process.kill()
+        self._process.wait()
+
+    def kill_and_restart(self) -> None:
+        self.require_running()
+        self.close()
+        self._start()
+
+
+class _Run:
+    def __init__(
+        self, deployment: Deployment, database: psycopg.Connection, cleanup: _Consumer, mirror: _Consumer
+    ) -> None:
+        self._call, [self._group] = deployment.call_by_key, deployment.groups
+        self._database, self._cleanup, self._mirror = database, cleanup, mirror
+        self._steps_count = 0
+        self._live_sessions: set[str] = set()
+        self._stopping = threading.Event()
+
+    def check(self) -> None:
+        self._await(lambda: self._of_rules("groups") == [1, 1], "the consumers' groups")
+        with ThreadPoolExecutor(1) as pool:
+            load = pool.submit(self._load)
+            try:
+                for kill in (self._kill_leader, self._kill_consumers, self._kill_leader):
+                    self._await_progress()
+                    kill()
+                self._await_progress()
+            finally:
+                self._stopping.set()
+                load.result()
+        self._audit()
+        self._call("FLUSHALL")
+        self._live_sessions.clear()
+        for _ in range(_STEPS_BETWEEN_KILLS):
+            self._step()
+        self._audit()
+
+    def _load(self) -> None:
+        while not self._stopping.is_set():
+            wait_for(lambda: self._call("XLEN", "account-changes") < _BACKLOG_MAX, "the mirror to keep up")
+            self._step()
+
+    def _step(self) -> None:
+        number = self._steps_count
+        # The window moves on, so that later writes do not hide a lost entry.
+        accounts = [f"account:{it}" for it in random.sample(range(number, number + _ACCOUNTS_WINDOW), 2)]
+        self._call("EVAL", _TRANSFER, 2, *accounts, "close" if number % 5 == 0 else random.randint(1, 99))
+        fate = ("expires", "logs out", "stays")[number % 3]
+        keys = (f"session:{number}", f"cart:{number}", "sessions-of:42")
+        self._call("EVAL", _LOG_IN, len(keys), *keys, number, random.randint(1, 500) if fate == "expires" else _HOUR_MS)
+        if fate == "logs out":
+            self._call("DEL", keys[0])
+        elif fate == "stays":
+            self._live_sessions.add(str(number))
+        self._steps_count += 1
+
+    def _kill_leader(self) -> None:
+        print(f"step {self._steps_count}: killing the leader", flush=True)
+        self._group.leader().kill()
+        self._await_progress()
+        self._group.start()
+
+    def _kill_consumers(self) -> None:
+        """The lock stops the mirror between reading entries and applying them."""
+        print(f"step {self._steps_count}: killing the consumers", flush=True)
+        with self._database.transaction():
+            self._database.execute("LOCK TABLE accounts")
+            waiting = "SELECT 1 FROM pg_locks WHERE NOT granted"
+            self._await(lambda: self._database.execute(waiting).fetchall(), "the mirror to wait for the table")
+            self._mirror.kill_and_restart()
+        self._cleanup.kill_and_restart()
+
+    def _await_progress(self) -> None:
+        goal = self._steps_count + _ACCOUNTS_WINDOW + _STEPS_BETWEEN_KILLS
+        self._await(lambda: self._newest_account() >= goal, "new accounts in the table")
+
+    def _await(self, condition: Callable[[], object], what: str) -> None:
+        def probe() -> object:
+            self._cleanup.require_running()
+            self._mirror.require_running()
+            return condition()
+
+        wait_for(probe, what)
+
+    def _newest_account(self) -> int:
+        [(newest, total)] = self._database.execute("SELECT max(id::integer), sum(balance) FROM accounts")
+        assert not total, f"the table has part of a transfer: its balances add up to {total}"
+        return newest or 0
+
+    def _of_rules(self, field: str) -> list[int]:
+        return [rule[field] for rule in self._call("CHANGES", "LIST")]
+
+    def _ids(self, prefix: str) -> set[str]:
+        return {key.removeprefix(prefix) for key in self._call("KEYS", f"{prefix}*")}
+
+    def _audit(self) -> None:
+        live = self._live_sessions
+        self._await(lambda: f",expires={len(live)}," in self._group.leader().info()["db0"], "the last expiry")
+        self._await(lambda: self._of_rules("length") == [0, 0], "all entries to be acknowledged and trimmed")
+        accounts = {it: int(self._call("HGET", f"account:{it}", "balance")) for it in self._ids("account:")}
+        differences = accounts.items() ^ set(self._database.execute("SELECT id, balance FROM accounts"))
+        assert not differences, f"the accounts and the table differ in {differences}"
+        for found in (self._ids("session:"), self._ids("cart:"), set(self._call("SMEMBERS", "sessions-of:42"))):
+            assert found == live, f"left over: {found - live}; wrongly removed: {live - found}"
+        print(f"the table equals the {len(accounts)} accounts, and only the {len(live)} live sessions have data")
