@@ -12,8 +12,9 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from search import libraries, recorded
 from servers import target_directory
+
+from search import libraries, recorded
 
 
 def main() -> None:
