@@ -35,7 +35,7 @@ def restored_search_indexes(flavour: Flavour, _dice: random.Random) -> None:
                 expect(_found(client(copy)), {b"logged": 1, b"saved": 1}, f"the indexes restored with {memory}")
         link.flushall()
         _create(link, "new")
-        _restore(server, "--skip-flush", "--into", f"redis://127.0.0.1:{server.port}")
+        _restore(server, "--skip-flush", "--pattern", "s:*", "--into", f"redis://127.0.0.1:{server.port}")
         expect(_found(link), {b"new": 1}, "the index after --skip-flush")
 
 

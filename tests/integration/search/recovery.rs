@@ -93,7 +93,10 @@ fn an_installed_snapshot_replaces_the_indexes() {
     write_megabytes(&mut client, 4);
     expect(&mut client, &[("SAVE", "OK")]);
     eventually("the log is purged", || {
-        client.info("log_purged_index") >= missed
+        !client
+            .ask("INFO persistence")
+            .contains("log_purged_index:-1")
+            && client.info("log_purged_index") >= missed
     });
     hosts[2].spawn(&[]);
     let mut reader = stale_reader(&hosts[2]);
