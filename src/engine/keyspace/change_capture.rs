@@ -4,6 +4,7 @@ use holdfast_formats::rdb::StreamId;
 
 use super::{DatabaseIndex, Entry, Key, Keyspace, Mode, Part};
 use crate::changes::Op;
+use crate::values::stream::StreamValue;
 
 impl Keyspace {
     /// Whether [`crate::changes::append_entries`] has work to do.
@@ -111,7 +112,7 @@ impl Keyspace {
         let rules = self.change_rules.iter().filter(|it| it.database == index);
         let last_ids = rules.map(|rule| {
             rule.stream_in(self)
-                .map_or(StreamId::MIN, |it| it.last_id())
+                .map_or(StreamId::MIN, StreamValue::last_id)
         });
         if let Some(last_id) = last_ids.max().filter(|_| self.mode == Mode::Execute) {
             self.pending_changes.flush(index, last_id);

@@ -104,7 +104,7 @@ pub(crate) fn any_schema_takes_any_value(line: &[u8]) {
     };
     for word in words(line) {
         index.put(key("a"), None, &mut |_, value| {
-            value.push(Scalar::Untyped(word))
+            value.push(Scalar::Untyped(word));
         });
         assert_eq!(index.documents_count() + index.failures().len(), 1);
     }

@@ -55,7 +55,7 @@ impl Search<'_, '_> {
                     if distance <= *radius {
                         found.insert(id);
                     }
-                })?
+                })?;
             }
         }
         Ok(found)

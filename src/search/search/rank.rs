@@ -40,7 +40,7 @@ impl<'a> Search<'a, '_> {
     ) -> Result<RoaringBitmap, SearchError> {
         let mut best = self.best(count, within)?;
         self.scan(probe, within, |id, distance| {
-            best.offer(ordinal(distance.into()), id)
+            best.offer(ordinal(distance.into()), id);
         })?;
         Ok(best.into_sorted().collect())
     }

@@ -94,32 +94,8 @@ impl Reader<'_> {
                     name if KeyPrefix::has_field(name) => prefix.take(name, value),
                     // Later commands may extend a TTL, so no key counts as expired yet.
                     b"aof-base" | b"aof-preamble" if value != b"0" => now_ms = 0,
-                    name if name == USER_FIELD => {
-                        let (name, rules) = split_user(&value)
-                            .ok_or_else(|| unsupported("a user without rules"))?;
-                        self.push(Item::User(name.to_vec(), rules.to_vec()))?;
-                    }
-                    name if name == search::FIELD.as_bytes() => {
-                        let index = Definition::decode(&value);
-                        let index = index.ok_or_else(|| unsupported("an invalid search index"))?;
-                        self.push(indexes::item(&index))?;
-                    }
-                    name if name == SCRIPT_FIELD => self.push(Item::Script(value))?,
-                    // A compressed snapshot has not been checked for this before.
-                    b"hf-format" => refuse_newer_level(path, &value)?,
-                    source::FIELD if Source::parse(&value).is_some_and(|it| it.is_partial()) => {
-                        return Err(SourceError::Partial(path.to_owned()));
-                    }
-                    changes::FIELD => {
-                        let rules = Rules::decode(&value)
-                            .ok_or_else(|| unsupported("an invalid change rule"))?;
-                        self.settings.change_rules.get_or_init(|| rules);
-                    }
                     slots::FIELD => is_of_shard = is_strict(&value),
-                    b"repl-stream-db" => {
-                        self.counts.stream_database = parse_i64(&value).unwrap_or(0);
-                    }
-                    name => self.origin.note_field(name, &value),
+                    name => self.read_field(path, name, value, unsupported)?,
                 },
                 Some(Record::Function(code)) => self.push(Item::Library(code))?,
                 Some(Record::NotKept(what)) => return Err(unsupported(what)),
@@ -127,6 +103,44 @@ impl Reader<'_> {
                 Some(Record::ResizeDb { .. } | Record::SlotInfo { .. }) => {}
             }
         }
+    }
+
+    /// Takes an auxiliary field that does not affect how the following keys are read.
+    fn read_field(
+        &mut self,
+        path: &Path,
+        name: &[u8],
+        value: Vec<u8>,
+        unsupported: impl Fn(&'static str) -> SourceError,
+    ) -> Result<(), SourceError> {
+        match name {
+            name if name == USER_FIELD => {
+                let (name, rules) =
+                    split_user(&value).ok_or_else(|| unsupported("a user without rules"))?;
+                self.push(Item::User(name.to_vec(), rules.to_vec()))?;
+            }
+            name if name == search::FIELD.as_bytes() => {
+                let index = Definition::decode(&value);
+                let index = index.ok_or_else(|| unsupported("an invalid search index"))?;
+                self.push(indexes::item(&index))?;
+            }
+            name if name == SCRIPT_FIELD => self.push(Item::Script(value))?,
+            // A compressed snapshot has not been checked for this before.
+            b"hf-format" => refuse_newer_level(path, &value)?,
+            source::FIELD if Source::parse(&value).is_some_and(|it| it.is_partial()) => {
+                return Err(SourceError::Partial(path.to_owned()));
+            }
+            changes::FIELD => {
+                let rules =
+                    Rules::decode(&value).ok_or_else(|| unsupported("an invalid change rule"))?;
+                self.settings.change_rules.get_or_init(|| rules);
+            }
+            b"repl-stream-db" => {
+                self.counts.stream_database = parse_i64(&value).unwrap_or(0);
+            }
+            name => self.origin.note_field(name, &value),
+        }
+        Ok(())
     }
 
     /// The value of a key. `None` if it is empty or skipped.

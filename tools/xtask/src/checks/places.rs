@@ -85,7 +85,7 @@ mod tests {
                 "a.sh",
                 &format!("cd .{home}x; cd $dir{home}x; cd ${{DIR}}{home}x")
             ),
-            []
+            [0_usize; 0]
         );
     }
 
@@ -100,6 +100,9 @@ mod tests {
             [1, 2, 3]
         );
         assert_eq!(lines("a.py", &format!("x = 1  # {note} later\n")), [1]);
-        assert_eq!(lines("a.rs", &format!("let a = \"{note}\";\n")), []);
+        assert_eq!(
+            lines("a.rs", &format!("let a = \"{note}\";\n")),
+            [0_usize; 0]
+        );
     }
 }

@@ -128,7 +128,7 @@ mod tests {
                 "https://example.com/OTHER.md, *.md, {name}.md, a.md5",
             ),
         ] {
-            assert_eq!(lines(path, text), [], "{text}");
+            assert_eq!(lines(path, text), [0_usize; 0], "{text}");
         }
     }
 
@@ -149,9 +149,9 @@ mod tests {
     #[test]
     fn tests_may_make_up_names() {
         let code = "fn a() { open(\"made-up.md\") }\n";
-        assert_eq!(lines("tests/a.rs", code), []);
+        assert_eq!(lines("tests/a.rs", code), [0_usize; 0]);
         let inline = format!("#[cfg(test)]\nmod tests {{\n{code}}}\n");
-        assert_eq!(lines("src/a.rs", &inline), []);
+        assert_eq!(lines("src/a.rs", &inline), [0_usize; 0]);
     }
 
     #[test]
@@ -159,14 +159,17 @@ mod tests {
         let text = format!("open(\"../{OUTSIDE_DIRECTORY}/samples\")");
         assert_eq!(lines("tests/a.rs", &text), [1]);
         assert_eq!(lines("docs/a.md", OUTSIDE_DIRECTORY), [1]);
-        assert_eq!(lines(CI_SCRIPT, &text), []);
-        assert_eq!(lines("a.rs", &format!("{OUTSIDE_DIRECTORY}_state.rs")), []);
+        assert_eq!(lines(CI_SCRIPT, &text), [0_usize; 0]);
+        assert_eq!(
+            lines("a.rs", &format!("{OUTSIDE_DIRECTORY}_state.rs")),
+            [0_usize; 0]
+        );
     }
 
     #[test]
     fn python_and_javascript_are_exempt() {
         let text = format!("GONE.md {OUTSIDE_DIRECTORY}");
-        assert_eq!(lines("tests/a.py", &text), []);
-        assert_eq!(lines("tests/a.js", &text), []);
+        assert_eq!(lines("tests/a.py", &text), [0_usize; 0]);
+        assert_eq!(lines("tests/a.js", &text), [0_usize; 0]);
     }
 }
