@@ -34,6 +34,7 @@ pub struct FieldValue<'a> {
     kind: &'a FieldKind,
     encoded: SmallVec<[u8; 128]>,
     exists: bool,
+    has_null: bool,
     has_misfit: bool,
 }
 
@@ -43,6 +44,7 @@ impl<'a> FieldValue<'a> {
             kind,
             encoded: SmallVec::new(),
             exists: false,
+            has_null: false,
             has_misfit: false,
         }
     }
@@ -52,7 +54,7 @@ impl<'a> FieldValue<'a> {
         use FieldKind::{Numeric, Tag, Text, Vector};
         self.exists = true;
         match (self.kind, scalar) {
-            (_, Scalar::Null) => {}
+            (_, Scalar::Null) => self.has_null = true,
             (Tag { .. } | Text { .. }, Scalar::Untyped(text) | Scalar::String(text)) => {
                 self.encoded.extend_from_slice(text);
                 self.encoded.push(STRING_END);
@@ -73,7 +75,8 @@ impl<'a> FieldValue<'a> {
         match self.kind {
             _ if self.has_misfit => false,
             FieldKind::Vector(it) => {
-                self.encoded.is_empty() || is_vector(&self.encoded, it.dimensions)
+                self.encoded.is_empty()
+                    || (!self.has_null && is_vector(&self.encoded, it.dimensions))
             }
             _ => true,
         }

@@ -115,6 +115,11 @@ fn read_json(path: &Path, root: &Node, value: &mut FieldValue<'_>) {
     let Ok(nodes) = path.select(root, &mut Budget::new(Limits::default())) else {
         return value.push(Scalar::Other);
     };
+    // A path such as `$[0,0,0]` would multiply the memory of a document. Without repetitions, a
+    // path that fits a field selects a value at most twice: by itself, and within its array.
+    if nodes.iter().map(|node| node.bytes()).sum::<usize>() > 2 * root.bytes() {
+        return value.push(Scalar::Other);
+    }
     for node in nodes {
         match node {
             Node::Array(array) if array.len() == 0 => value.push(Scalar::Null),

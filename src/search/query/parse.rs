@@ -171,6 +171,7 @@ impl Parser<'_> {
             true => Match::Suffix,
             false => self.syntax.word_mode,
         };
+        let is_parameter = self.rest().starts_with(b"$");
         let word = if self.is_at_quote() {
             let quoted = self.quoted()?;
             if mode != Match::Suffix && !self.rest().starts_with(b"*") {
@@ -190,7 +191,8 @@ impl Parser<'_> {
             mode = mode.with_open_end();
         }
         let word = text::lowercase(&word).into_owned();
-        if mode == self.syntax.word_mode && self.schema.is_stopword(&word) {
+        // A parameter is a user's input, which must not be able to remove its condition.
+        if !is_parameter && mode == self.syntax.word_mode && self.schema.is_stopword(&word) {
             return Ok(None);
         }
         self.term(fields, word, mode).map(Some)

@@ -92,6 +92,38 @@ fn info_names_a_value_that_does_not_fit() {
 }
 
 #[test]
+fn a_parameter_that_is_a_stopword_matches_nothing() {
+    let mut harness = with_sessions();
+    harness.changes("FT.CREATE t PREFIX 1 s: SCHEMA user TEXT n NUMERIC");
+    for (user, reply) in [("ann", "*2 :1 s:2"), ("will", "*1 :0")] {
+        let line = format!("FT.SEARCH t '@user:$u @n:[1]' PARAMS 2 u {user} NOCONTENT DIALECT 2");
+        assert_eq!(short(&mut harness, &line), reply);
+    }
+}
+
+#[test]
+fn a_multiplied_value_and_a_vector_with_null_are_indexing_failures() {
+    let vector = "$[1] AS f VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2";
+    for (field, failures) in [
+        ("$[0] AS f TAG", 0),
+        ("$[0,0,0,0] AS f TAG", 1),
+        (vector, 1),
+    ] {
+        let mut harness = with_sessions();
+        harness.changes(&format!("FT.CREATE j ON JSON SCHEMA {field}"));
+        harness.changes(&format!(
+            r#"JSON.SET d $ '["{}",[1,null,2]]'"#,
+            "x".repeat(10_000)
+        ));
+        let info = short(&mut harness, "FT.INFO j");
+        assert!(
+            info.contains(&format!("hash_indexing_failures :{failures}")),
+            "{info}"
+        );
+    }
+}
+
+#[test]
 fn a_search_logs_the_expiry_that_it_shows_also_after_hiding_it() {
     let mut harness = with_sessions();
     harness.run("PEXPIRE s:1 5");
