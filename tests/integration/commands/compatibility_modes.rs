@@ -437,7 +437,7 @@ fn scripts_have_what_newer_servers_added() {
 
 #[test]
 fn hello_lists_the_same_modules_as_module_list() {
-    for (options, count) in [(&[][..], 0), (&EIGHT, 3)] {
+    for (options, count) in [(&[][..], 0), (&EIGHT, 4)] {
         let node = Node::start_with(options);
         let modules = node.client().ask("MODULE LIST");
         assert_eq!(modules.matches("name").count(), count);
