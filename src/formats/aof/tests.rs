@@ -248,8 +248,8 @@ proptest! {
 
     #[test]
     fn manifests_round_trip(
-        base in proptest::option::of(("[^/\\p{Cc}]{1,20}", 1u64..100)),
-        incremental in proptest::collection::btree_map(1u64..1000, "[^/\\p{Cc}]{1,20}", 0..5),
+        base in proptest::option::of((file_name(), 1u64..100)),
+        incremental in proptest::collection::btree_map(1u64..1000, file_name(), 0..5),
         start_offset: Option<u32>,
     ) {
         let manifest = Manifest {
@@ -274,4 +274,9 @@ proptest! {
             prop_assert_eq!(Manifest::parse(&text), Ok(manifest));
         }
     }
+}
+
+/// `.` and `..` name directories, so a manifest refuses them.
+fn file_name() -> impl Strategy<Value = String> {
+    "[^/\\p{Cc}]{1,20}".prop_filter("a directory", |name| name != "." && name != "..")
 }
