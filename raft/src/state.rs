@@ -2,6 +2,7 @@
 //!
 //! | Module | Job |
 //! |---|---|
+//! | `announced_commit` | how far followers may have applied the log |
 //! | `leader_contact` | when this node last heard from the leader |
 //! | `leadership` | whether this node is the leader |
 //! | `lease` | the leader's read lease |
@@ -11,6 +12,7 @@
 //! | `stall` | detects a leader that cannot commit |
 //! | `status` | a summary of the node for INFO and metrics |
 
+pub(crate) mod announced_commit;
 pub(crate) mod leader_contact;
 pub(crate) mod leadership;
 pub(crate) mod lease;

@@ -63,6 +63,12 @@ pub enum Mutant {
     ChangeInNextBatch,
     /// `expiry-in-frozen-range`: despite a change stream, keys expire on both sides of a slot move.
     ExpiryInFrozenRange,
+    /// `read-index-only-applied`: a read index omits the entries that a follower has applied before its leader.
+    ReadIndexOnlyApplied,
+    /// `follower-reads-at-log-time`: a linearizable read on a follower ignores the leader's time.
+    FollowerReadsAtLogTime,
+    /// `follower-hides-overdue`: a linearizable read on a follower reports an expiry that is not logged.
+    FollowerHidesOverdue,
 }
 
 /// Whether this bug is enabled.
@@ -129,6 +135,9 @@ pub fn named(name: &str) -> Option<Mutant> {
         "rollback-revives-expired" => Mutant::RollbackRevivesExpired,
         "change-in-next-batch" => Mutant::ChangeInNextBatch,
         "expiry-in-frozen-range" => Mutant::ExpiryInFrozenRange,
+        "read-index-only-applied" => Mutant::ReadIndexOnlyApplied,
+        "follower-reads-at-log-time" => Mutant::FollowerReadsAtLogTime,
+        "follower-hides-overdue" => Mutant::FollowerHidesOverdue,
         _ => return None,
     })
 }

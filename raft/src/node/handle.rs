@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 use crate::node::outbox::{Outbox, Request};
 use crate::node::raft_thread::Control;
 use crate::node::start;
+use crate::state::announced_commit::AnnouncedCommit;
 use crate::state::leader_contact::LeaderContact;
 use crate::state::lease::Lease;
 use crate::state::peer_disks::PeerDisks;
@@ -45,6 +46,7 @@ pub(crate) struct Shared {
     pub(crate) proposals: Arc<Proposals>,
     pub(crate) outbox: Arc<Outbox>,
     pub(crate) quorum_followers: QuorumFollowers,
+    pub(crate) announced_commit: AnnouncedCommit,
     pub(crate) peer_disks: PeerDisks,
     pub(crate) proposals_count_max: usize,
     pub(crate) lease: Lease,
@@ -432,6 +434,13 @@ impl Raft {
     #[must_use]
     pub fn leader_committed_end(&self) -> Option<u64> {
         self.shared.leader_contact.committed_end()
+    }
+
+    /// The index after the last entry that this node has reported to a follower as committed. The
+    /// follower may apply it before this node does.
+    #[must_use]
+    pub fn announced_commit_end(&self) -> u64 {
+        self.shared.announced_commit.end()
     }
 
     /// Whether the leader is sending this node a snapshot.

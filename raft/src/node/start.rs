@@ -22,6 +22,7 @@ use crate::node::handle::Shared;
 use crate::node::outbox::Outbox;
 use crate::node::raft_thread::{self, Control, Parts};
 use crate::node::restart_delay;
+use crate::state::announced_commit::AnnouncedCommit;
 use crate::state::leader_contact::LeaderContact;
 use crate::state::leadership::Leadership;
 use crate::state::lease::Lease;
@@ -76,6 +77,7 @@ pub(crate) struct HandleParts {
     proposals: Arc<Proposals>,
     outbox: Arc<Outbox>,
     quorum_followers: QuorumFollowers,
+    announced_commit: AnnouncedCommit,
     peer_disks: PeerDisks,
     proposals_count_max: usize,
     lease: Lease,
@@ -100,6 +102,7 @@ impl HandleParts {
             proposals: self.proposals,
             outbox: self.outbox,
             quorum_followers: self.quorum_followers,
+            announced_commit: self.announced_commit,
             peer_disks: self.peer_disks,
             proposals_count_max: self.proposals_count_max,
             lease: self.lease,
@@ -173,10 +176,9 @@ pub(crate) fn prepare(
     let proposals = Proposals::new(queue.clone());
     let outbox = Outbox::new(store.clone(), Arc::clone(&proposals));
     let (control, receiver) = mpsc::unbounded_channel();
-    let (quorum_followers, peer_disks) = (
-        leadership.quorum_followers.clone(),
-        leadership.peer_disks.clone(),
-    );
+    let quorum_followers = leadership.quorum_followers.clone();
+    let announced_commit = leadership.announced_commit.clone();
+    let peer_disks = leadership.peer_disks.clone();
     let parts = Parts {
         change_lock: Arc::default(),
         local: local_node_of(&options, election_timeout, &store, &queue)?,
@@ -197,6 +199,7 @@ pub(crate) fn prepare(
         proposals,
         outbox,
         quorum_followers,
+        announced_commit,
         peer_disks,
         proposals_count_max: options.proposals_count_max,
         lease,

@@ -14,6 +14,7 @@ use holdfast_wal::mutants::{Mutant, has};
 use openraft::ServerState;
 use tokio::sync::Notify;
 
+use crate::state::announced_commit::AnnouncedCommit;
 use crate::state::lease::{Awake, Lease};
 use crate::state::peer_disks::PeerDisks;
 use crate::state::promises::Promises;
@@ -69,6 +70,7 @@ pub(crate) struct Leadership {
     pub(crate) changed: Notify,
     pub(crate) promises: Promises,
     pub(crate) quorum_followers: QuorumFollowers,
+    pub(crate) announced_commit: AnnouncedCommit,
     pub(crate) peer_disks: PeerDisks,
 }
 
@@ -88,6 +90,7 @@ impl Leadership {
             changed: Notify::new(),
             promises: Promises::default(),
             quorum_followers: QuorumFollowers::default(),
+            announced_commit: AnnouncedCommit::default(),
             peer_disks: PeerDisks::default(),
         })
     }

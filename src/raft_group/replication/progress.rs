@@ -84,7 +84,7 @@ impl Replication {
         self.applied_index.map_or(0, |index| index + 1)
     }
 
-    /// The index after the last entry that may have been acknowledged to a client: the read index.
+    /// The index after the last entry that a client of any node may have seen: the read index.
     /// Also expedites replication, because the caller waits for a follower to get there.
     pub(crate) fn acknowledged_end(&self) -> u64 {
         self.raft.hurry();
@@ -93,7 +93,10 @@ impl Replication {
             // A locally committed batch is in the log, but its index is not known yet.
             return applied_end.max(self.raft.log_end());
         }
-        applied_end
+        if has(Mutant::ReadIndexOnlyApplied) {
+            return applied_end;
+        }
+        applied_end.max(self.raft.announced_commit_end())
     }
 
     /// Whether the log had entries when this process started.

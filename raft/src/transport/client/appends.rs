@@ -322,6 +322,9 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         {
             self.sent_commit = Some((request.leader_commit, Instant::now()));
         }
+        if let Some(committed) = request.leader_commit {
+            self.peer.leadership.announced_commit.note(committed.index);
+        }
         let seq = self.peer.take_seq();
         let link = self.peer.link.as_mut().ok_or(io::ErrorKind::NotConnected)?;
         let mut bytes = 0;
