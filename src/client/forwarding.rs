@@ -8,6 +8,7 @@
 //! - `frame`, `report`: what the leader sends back.
 //! - `receipt`: the copy of those frames in the log, which outlives the leader.
 //! - `mirror`: the follower's copy of the session state at the leader.
+//! - `read_rounds`: the requests for a read index that a follower's clients share.
 //! - `survey`: CLIENT LIST and CLIENT KILL on their way to the other nodes.
 //! - `dedicated`: the connection per client that nodes of format level 1 use.
 
@@ -18,6 +19,7 @@ pub(crate) mod frame;
 pub(crate) mod host;
 pub(crate) mod link_state;
 pub(crate) mod mirror;
+pub(crate) mod read_rounds;
 pub(crate) mod receipt;
 pub(crate) mod report;
 pub(crate) mod survey;

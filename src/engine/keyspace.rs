@@ -281,6 +281,12 @@ impl Keyspace {
         self.now_ms = self.now_ms.min(then_ms);
     }
 
+    /// Sets the time for one read, and returns the time to restore after it. Idle times keep their
+    /// clock, which must not move back.
+    pub const fn replace_now_ms(&mut self, now_ms: i64) -> i64 {
+        std::mem::replace(&mut self.now_ms, now_ms)
+    }
+
     /// Sets the clock to the time of a replayed batch, and returns the previous time. The clock may
     /// move back, because it can be ahead of the log.
     pub(crate) fn go_to_ms(&mut self, now_ms: i64) -> i64 {

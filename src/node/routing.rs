@@ -11,7 +11,8 @@
 //! - `send`: connects to the leader and sends a command.
 //! - `retry`: dispatches commands again that no leader has executed.
 //! - `admission`: local replies that the leader may replace with an error.
-//! - `read_index`: linearizable reads on a follower.
+//! - `follower_reads`: linearizable reads on a follower.
+//! - `read_index`: makes one command wait for the leader's read index.
 //! - `redirect`: registers the target of CLIENT TRACKING REDIRECT with the leader.
 //! - `settings`: splits CONFIG SET between this node and the leader.
 //! - `counts`: fetches the leader's counters for INFO.
@@ -28,6 +29,7 @@
 pub(crate) mod accept;
 mod admission;
 mod counts;
+mod follower_reads;
 pub(crate) mod host;
 mod read_index;
 mod redirect;

@@ -149,6 +149,11 @@ pub(crate) fn is_fenced(core: &Core) -> bool {
         || core.sharding.evidence.is_in_doubt() && strangers::mistaken_for(core).is_some()
 }
 
+/// Whether this leader refuses or holds commands on keys, because it may not own its slots.
+pub(crate) fn may_withhold_keys(core: &Core) -> bool {
+    is_fenced(core) || strangers::awaits_polls(core) || strangers::awaits_maps(core)
+}
+
 /// The digest of the users, the function libraries and the rules of change streams, which should be
 /// the same on all shards.
 pub(crate) fn definitions_digest(core: &Core) -> u64 {

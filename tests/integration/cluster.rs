@@ -2,6 +2,7 @@
 
 mod degraded_status;
 mod failover;
+mod follower_reads;
 mod forwarding;
 mod graceful_shutdown;
 mod info;

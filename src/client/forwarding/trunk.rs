@@ -17,6 +17,7 @@ use holdfast_wal::mutants::{Mutant, has};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::read_rounds::{ReadGrant, ReadRounds};
 use super::receipt::{Receipt, Undelivered};
 use super::survey::{Found, Survey};
 
@@ -40,6 +41,12 @@ pub(crate) enum Message {
     Survey(u64, Survey),
     /// The answer to a survey.
     Found(u64, Vec<Found>),
+    /// From the leader, second: it answers `ReadRound`.
+    GrantsReads,
+    /// From the follower: it needs the read index and the time.
+    ReadRound,
+    /// The answer to a `ReadRound`.
+    ReadGrant(ReadGrant),
 }
 
 impl Message {
@@ -86,6 +93,7 @@ pub(crate) struct Trunk {
     /// The node at the other end.
     pub(crate) leader: u64,
     pub(crate) multiplexer: Multiplexer,
+    pub(crate) read_rounds: ReadRounds,
     is_retired: Cell<bool>,
     resolution: Cell<Resolution>,
     /// By channel.
@@ -101,6 +109,7 @@ impl Trunk {
             id,
             leader,
             multiplexer,
+            read_rounds: ReadRounds::default(),
             is_retired: Cell::new(false),
             resolution: Cell::new(Resolution::NotNeeded),
             undelivered: RefCell::default(),
@@ -245,5 +254,29 @@ impl Drop for TrunkChannel {
     fn drop(&mut self) {
         let mut undelivered = self.trunk.undelivered.borrow_mut();
         undelivered.remove(&self.channel.id());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_messages_of_read_rounds_keep_their_encoding() {
+        let granted = ReadGrant::Granted { end: 7, time_ms: 9 };
+        for (json, message) in [
+            (r#""GrantsReads""#, Message::GrantsReads),
+            (r#""ReadRound""#, Message::ReadRound),
+            (
+                r#"{"ReadGrant":"Declined"}"#,
+                Message::ReadGrant(ReadGrant::Declined),
+            ),
+            (
+                r#"{"ReadGrant":{"Granted":{"end":7,"time_ms":9}}}"#,
+                Message::ReadGrant(granted),
+            ),
+        ] {
+            assert_eq!(Message::parse(json.as_bytes()), Some(message));
+        }
     }
 }

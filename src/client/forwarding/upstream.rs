@@ -19,6 +19,7 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_resp::encode_command;
 use tokio::time::Instant;
 
+use super::read_rounds::ReadTicket;
 use crate::client::subscriptions::Subscriptions;
 use crate::client::types::OwnedCommand;
 
@@ -85,6 +86,9 @@ pub struct Upstream {
     /// The read that requested the read index has not run yet. For any later read, that index would
     /// be too old.
     pub(crate) awaits_read_index: bool,
+    /// The round of the session's reads. It is dropped when a leader gets a command of the session,
+    /// because the reads behind that command must see all that it has seen or written.
+    pub(crate) read_ticket: Option<ReadTicket>,
     /// The leader's reply to RAFT COUNTS, for the parked INFO.
     pub(crate) counts_reply: Option<Vec<u8>>,
 }
@@ -239,6 +243,7 @@ impl Upstream {
         request: Request,
         commands: &[&[&[u8]]],
     ) {
+        self.read_ticket = None;
         if let (Link::Channel(channel), true) = (&mut self.link, self.pending.is_empty()) {
             channel.note_all_answered();
         }

@@ -15,6 +15,8 @@ pub(crate) enum BufferLimit {
 #[derive(Debug, Default)]
 pub(crate) struct Usage {
     consumed_bytes: u64,
+    /// Where the current command ends, counted from the start of its time slice.
+    command_end_in_slice: usize,
     calls_count: Cell<u64>,
     pipelines_count: u64,
     pipelined_count: u64,
@@ -29,6 +31,17 @@ impl Usage {
         self.consumed_bytes += consumed_bytes as u64;
         self.pipelines_count += u64::from(commands_count > 0);
         self.pipelined_count += commands_count as u64;
+    }
+
+    /// Called before a command is dispatched.
+    #[inline]
+    pub(crate) const fn note_command(&mut self, end_in_slice: usize) {
+        self.command_end_in_slice = end_in_slice;
+    }
+
+    /// Where the current command ends in all input of the connection.
+    pub(crate) const fn command_end(&self) -> u64 {
+        self.consumed_bytes + self.command_end_in_slice as u64
     }
 
     #[inline]

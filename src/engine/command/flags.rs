@@ -97,7 +97,7 @@ impl Flags {
     pub const CHANGES_CONNECTION: Self = Self(1 << 39);
     /// Runs on a follower only after that node has applied the session's own writes.
     pub const READS_OWN_WRITES: Self = Self(1 << 40);
-    /// Replies with idle times, which only the leader's clock can give.
+    /// Replies with idle times or access counts, which only the leader knows.
     pub const REPORTS_IDLE_TIME: Self = Self(1 << 41);
     /// A server command that a Redis primary may send in its replication stream.
     pub const ALLOW_FROM_PRIMARY: Self = Self(1 << 42);

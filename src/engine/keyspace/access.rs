@@ -31,6 +31,11 @@ impl EvictionPolicy {
         matches!(self, Self::VolatileLfu | Self::AllKeysLfu)
     }
 
+    /// Whether a read protects a key from eviction: an LRU or LFU policy.
+    pub const fn counts_reads(self) -> bool {
+        self.counts_uses() || matches!(self, Self::VolatileLru | Self::AllKeysLru)
+    }
+
     /// Whether only writes count as a use: least recently modified.
     pub const fn counts_only_writes(self) -> bool {
         matches!(self, Self::VolatileLrm | Self::AllKeysLrm)

@@ -313,6 +313,15 @@ impl Entry {
             || matches!(self.value(), ValueRef::Hash(hash) if hash.has_deadlines())
     }
 
+    /// When the key or the first of its hash fields expires.
+    pub fn first_expiry_ms(&self) -> Option<i64> {
+        let of_fields = match self.value() {
+            ValueRef::Hash(hash) => hash.first_deadline(),
+            _ => None,
+        };
+        self.expires_at_ms().into_iter().chain(of_fields).min()
+    }
+
     /// The value.
     #[inline]
     pub fn value(&self) -> ValueRef<'_> {

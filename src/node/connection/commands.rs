@@ -132,6 +132,7 @@ impl Connection {
             let flow = if arguments.is_empty() {
                 Flow::Go
             } else {
+                session.usage.note_command(from + end);
                 dispatch::dispatch_renamed(core, session, arguments)
             };
             if let Some(next) = slice.advance(core, flow, from + end) {
@@ -166,8 +167,10 @@ impl Connection {
             Ok(Progress::Command { consumed_bytes }) => {
                 let arguments: SmallVec<[&[u8]; ARGUMENTS_INLINE]> =
                     self.parser.arguments(input).collect();
+                let end = slice.consumed_bytes + consumed_bytes;
+                session.usage.note_command(end);
                 let flow = dispatch::dispatch_renamed(core, session, &arguments);
-                let next = slice.advance(core, flow, slice.consumed_bytes + consumed_bytes);
+                let next = slice.advance(core, flow, end);
                 self.has_backlog = flow == Flow::Park || next == Some(Next::Again);
                 next
             }

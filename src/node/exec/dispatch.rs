@@ -1,5 +1,5 @@
-//! The path of a command, from its arguments to its held reply. [`dispatch`] and [`run_admitted`]
-//! name every step.
+//! The path of a command, from its arguments to its held reply. [`dispatch`], [`run_admitted`] and
+//! [`run_here`] name every step.
 
 use std::rc::Rc;
 
@@ -179,8 +179,6 @@ fn run_admitted(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Flow {
-    let reply_start = session.out.reply.len();
-
     // 2. Wait for a pause, a leadership transfer, free memory, or room in the log.
     if backpressure::holds_before_routing(core, session, command, arguments) {
         return Flow::Park;
@@ -194,6 +192,19 @@ fn run_admitted(
     {
         return flow;
     }
+
+    run_here(core, session, command, arguments)
+}
+
+/// The steps after routing.
+#[inline(always)] // As for `run_admitted`.
+pub(crate) fn run_here(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Flow {
+    let reply_start = session.out.reply.len();
 
     // 4. Inside MULTI, only queue it.
     if session.transaction.is_some() && !command.has(Flags::NEVER_QUEUED) {

@@ -1,9 +1,6 @@
-//! Linearizable reads on a follower. The follower asks the leader for the end of its log (RAFT
-//! INDEX), and runs the read once it has applied that far.
-
-use holdfast_engine::Keyspace;
-use holdfast_engine::command::{Flags, UnnamedKeys};
-use holdfast_engine::keyspace::{DatabaseIndex, Entry};
+//! Makes a command on a follower see every acknowledged write. The session asks the leader for its
+//! read index (RAFT INDEX), and runs the command once this node has applied that far. This works
+//! with a leader of any release, but does not tell its time.
 
 use super::send::connect;
 use crate::client::forwarding::upstream::Request;
@@ -25,35 +22,6 @@ pub(super) fn needs_read_index(core: &Core, command: &Registered, arguments: &[&
     command.full_name == "holdfast|export"
         || command.full_name == "holdfast|history" && !purges::are_logged(&core.group)
         || command.full_name == "debug" && arguments.get(1).is_some_and(inspects_key)
-}
-
-/// Whether the reply to a read can change with time alone. Only the leader can answer such a read,
-/// because a follower's clock is that of the last applied entry.
-pub(super) fn depends_on_time(
-    keyspace: &Keyspace,
-    database: DatabaseIndex,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> bool {
-    if command.has(Flags::REPORTS_IDLE_TIME) {
-        return true;
-    }
-    if !keyspace.has_deadlines() {
-        return false;
-    }
-    let may_expire = |at: usize| {
-        let key = arguments.get(at).map(|key| keyspace.key(key));
-        key.and_then(|key| keyspace.stored(database, key))
-            .is_some_and(Entry::has_deadline)
-    };
-    let specs = command.spec.keys;
-    let may_read_any =
-        specs.is_empty() || matches!(command.spec.unnamed_keys, UnnamedKeys::ReadsAny);
-    may_read_any
-        || specs
-            .iter()
-            .flat_map(|spec| spec.positions(arguments))
-            .any(may_expire)
 }
 
 /// Whether the session has forwarded a write that this node may not have applied yet.

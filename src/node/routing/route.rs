@@ -7,11 +7,9 @@ use holdfast_engine::error::ClusterError;
 
 use super::admission::{ping, queue, select};
 use super::counts;
-use super::read_index::{
-    depends_on_time, has_written, needs_read_index, read_at_index, read_own_writes,
-};
+use super::read_index::{has_written, needs_read_index, read_at_index, read_own_writes};
 use super::send::forward;
-use super::{retry, settings, step_down};
+use super::{follower_reads, retry, settings, step_down};
 use crate::client::blocked_timeout;
 use crate::client::forwarding::upstream::Upstream;
 use crate::client::refusal::Refusal;
@@ -23,7 +21,7 @@ use crate::node::push::sentinel;
 use crate::node::sharding;
 use crate::raft_group::purges;
 use crate::raft_group::replication::Phase;
-use crate::raft_group::{read_index, watch};
+use crate::raft_group::watch;
 
 /// Whether a command must wait for the leader's replies to earlier ones: too many are pending, or
 /// one may change the session. Only subscription commands mean the same either way.
@@ -169,20 +167,10 @@ fn route_data_command(
             core.group.keyspace_mut().hides_only = true;
             return has_pending.then_some(Flow::Park);
         }
-        // A retried read is forwarded again: a read index would wait for the commands behind it.
-        Reads::Linearizable
-            if !session.progress.is_retrying()
-                && !read_index::is_stalled(&core.group)
-                && !depends_on_time(
-                    core.group.keyspace(),
-                    session.database,
-                    command,
-                    arguments,
-                ) =>
-        {
-            return read_at_index(core, session, has_pending);
+        Reads::Linearizable => {
+            return follower_reads::route(core, session, command, arguments, has_pending);
         }
-        _ => {}
+        Reads::Leader => {}
     }
     Some(forward(core, session, command, arguments))
 }
@@ -218,6 +206,7 @@ fn consult_leader(
 /// has to send.
 fn route_on_leader(core: &mut Core, session: &mut Session) -> Option<Flow> {
     let mut upstream = session.upstream.take()?;
+    upstream.read_ticket = None;
     let must_wait = match session.progress.is_retrying() {
         true => !upstream.has_no_pending_replies(),
         false => upstream.has_pending(),

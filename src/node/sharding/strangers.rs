@@ -178,7 +178,7 @@ pub(crate) fn awaits_polls(core: &Core) -> bool {
 }
 
 /// Whether this new leader still waits for the map of another shard.
-fn awaits_maps(core: &Core) -> bool {
+pub(super) fn awaits_maps(core: &Core) -> bool {
     let compared_by = core.sharding.evidence.compared_by;
     compared_by.is_some_and(|by| clock::now() < by)
         && core.group.phase() == Phase::Leading

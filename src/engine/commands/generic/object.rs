@@ -40,6 +40,7 @@ const ENCODING: Command<Handler> = Command::read("encoding", Group::Generic, enc
     );
 
 const FREQ: Command<Handler> = Command::read("freq", Group::Generic, freq)
+    .flags(Flags::REPORTS_IDLE_TIME)
     .tips(&["nondeterministic_output"])
     .arity(Exactly(3))
     .keys(KEY)
@@ -51,6 +52,7 @@ const FREQ: Command<Handler> = Command::read("freq", Group::Generic, freq)
     );
 
 const IDLETIME: Command<Handler> = Command::read("idletime", Group::Generic, idletime)
+    .flags(Flags::REPORTS_IDLE_TIME)
     .tips(&["nondeterministic_output"])
     .arity(Exactly(3))
     .keys(KEY)

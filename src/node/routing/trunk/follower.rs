@@ -105,6 +105,7 @@ fn start_using(core: &mut Core, leader: u64, route: Route) {
 async fn drive(shared: Shared, trunk: Rc<Trunk>, mut driver: Driver) {
     let changed = shared.borrow().clients.trunks().changed();
     let mut keep_alive = keep_alive_timer();
+    let requests = tokio::task::spawn_local(request_read_rounds(Rc::clone(&trunk)));
     let reason = loop {
         tokio::select! {
             biased;
@@ -136,7 +137,18 @@ async fn drive(shared: Shared, trunk: Rc<Trunk>, mut driver: Driver) {
         reason, "the forwarding connection has ended"
     );
     drop(driver);
+    requests.abort();
+    for id in trunk.read_rounds.abort() {
+        shared.borrow().clients.wake(id);
+    }
     changed.notify_waiters();
+}
+
+async fn request_read_rounds(trunk: Rc<Trunk>) {
+    loop {
+        trunk.read_rounds.begin().await;
+        Message::ReadRound.send(&trunk.multiplexer);
+    }
 }
 
 fn on_message(core: &mut Core, trunk: &Trunk, json: &[u8]) {
@@ -151,6 +163,12 @@ fn on_message(core: &mut Core, trunk: &Trunk, json: &[u8]) {
         Some(Message::Found(number, found)) => {
             core.clients.trunks_mut().surveys.on_answer(number, found);
         }
-        Some(Message::Accepted | Message::Resolve(_)) | None => {}
+        Some(Message::GrantsReads) => trunk.read_rounds.note_support(),
+        Some(Message::ReadGrant(grant)) => {
+            for id in trunk.read_rounds.finish(grant) {
+                core.clients.wake(id);
+            }
+        }
+        Some(Message::Accepted | Message::Resolve(_) | Message::ReadRound) | None => {}
     }
 }

@@ -18,6 +18,7 @@ use crate::client::forwarding::trunks::AcceptedTrunk;
 use crate::node::connection::survey;
 use crate::node::core::{Core, Shared};
 use crate::node::routing::accept::{self, ClientIdentity};
+use crate::node::routing::follower_reads;
 use crate::raft_group::peer_options::is_responsive;
 use crate::raft_group::replication::Phase;
 
@@ -36,6 +37,7 @@ pub(in crate::node::routing) async fn serve(
     };
     let multiplexer = driver.multiplexer().clone();
     Message::Accepted.send(&multiplexer);
+    Message::GrantsReads.send(&multiplexer);
     let trunk = AcceptedTrunk {
         id,
         follower,
@@ -133,6 +135,10 @@ fn on_message(core: &mut Core, origin: (u64, Multiplexer), json: &[u8]) {
         Some(Message::Found(number, found)) => {
             core.clients.trunks_mut().surveys.on_answer(number, found);
         }
-        Some(Message::Accepted | Message::Retired) | None => {}
+        Some(Message::ReadRound) => Message::ReadGrant(follower_reads::grant(core)).send(&origin.1),
+        Some(
+            Message::Accepted | Message::Retired | Message::GrantsReads | Message::ReadGrant(_),
+        )
+        | None => {}
     }
 }
