@@ -12,6 +12,7 @@
 //! | `network` | the connections of nodes and clients |
 //! | `clients` | the client workload |
 //! | `bank` | transfers that must roll back, and their audit |
+//! | `sessions` | keys and fields that expire while all nodes read them |
 //! | `members` | membership changes |
 //! | `oracle`, `history` | the correctness checks |
 //! | `trace`, `chance` | the event trace, and the seeded random choices |
@@ -28,6 +29,7 @@ pub mod machine;
 mod members;
 pub mod network;
 pub mod oracle;
+mod sessions;
 pub mod trace;
 pub mod world;
 

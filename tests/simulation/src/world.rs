@@ -3,6 +3,7 @@
 
 mod calm;
 mod disturbing;
+mod follower_reads;
 mod forwarding;
 mod membership;
 mod moves;
@@ -28,6 +29,7 @@ use crate::machine::{Machine, Settings, Witness};
 use crate::members::{Operator, Wish};
 use crate::network::{CLIENTS, Link, Network, Parting, address_of};
 use crate::oracle::{MoveCounts, Oracle};
+use crate::sessions::{Moment, Sessions};
 use crate::trace::Trace;
 pub use moves::Hazard;
 use observer::Observer;
@@ -46,6 +48,10 @@ const ACTIVE_COUNT_MAX: usize = 4;
 /// A random run of one group has a change stream if its seed ends in these two digits. The seeds of
 /// the regression tests do not, because a rule would change their traces.
 const CHANGE_STREAM_SEEDS: std::ops::Range<u64> = 20..60;
+/// Likewise, these runs have expiring sessions.
+const SESSION_SEEDS: std::ops::Range<u64> = 0..40;
+/// The time between two sessions of a random run.
+const SESSION_PERIOD_MS: u64 = 1530;
 
 /// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
@@ -161,6 +167,7 @@ struct World {
     observer: Observer,
     clients: Vec<Client>,
     bank: Bank,
+    sessions: Sessions,
     operations: Vec<Operation>,
     followers_reads_count: u64,
     /// One for each group.
@@ -229,6 +236,7 @@ impl World {
             observer: Observer::new(groups_count, Trace::new(run.is_loud)),
             clients,
             bank: Bank::new(Chance::new(!run.seed)),
+            sessions: Sessions::new(Chance::new(!run.seed).fork()),
             operations: Vec::new(),
             followers_reads_count: 0,
             operators: (0..groups_count).map(|_| Operator::default()).collect(),
@@ -302,6 +310,7 @@ impl World {
             if self.run.staged.is_none() {
                 wrong.extend(self.bank.audit(&self.observer.oracle));
             }
+            wrong.extend(self.sessions.audit());
             for what in wrong {
                 self.observer.oracle.violated(what);
             }
@@ -318,6 +327,9 @@ impl World {
             self.change_faults();
             self.complete_members();
             self.bank.begin_transfers(self.now_ms);
+            if SESSION_SEEDS.contains(&(self.run.seed % 100)) {
+                self.use_sessions(SESSION_PERIOD_MS);
+            }
             self.send(|_| true);
             self.tick();
         }

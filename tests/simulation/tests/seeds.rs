@@ -112,6 +112,7 @@ fn staged(scenario: Scenario, mutant: Option<Mutant>) -> Vec<Run> {
     let step_ms = match scenario {
         // With busy clients any timing hits the critical case, and a run costs more.
         Scenario::LeaderKilled | Scenario::LeaderLosesPower | Scenario::ConnectionsBreak => 125,
+        Scenario::SessionsExpire | Scenario::FollowerAppliesFirst => 250,
         _ => 20,
     };
     let moments = (0..500).step_by(step_ms);
@@ -179,6 +180,31 @@ fn a_leader_that_wakes_up_answers_no_reads_and_one_without_a_lease_is_detected()
         Mutant::ReadsWithoutLease,
         has_stale_read,
     );
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
+fn a_read_index_covers_what_another_follower_has_shown_and_a_lower_one_is_detected() {
+    assert_convicted(
+        Scenario::FollowerAppliesFirst,
+        Mutant::ReadIndexOnlyApplied,
+        has_stale_read,
+    );
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
+fn sessions_expire_on_time_and_for_good_and_followers_that_decide_alone_are_detected() {
+    let sound = run_all(&staged(Scenario::SessionsExpire, None));
+    assert_eq!(violations(&sound), Vec::<&String>::new());
+    for (mutant, text) in [
+        (Mutant::FollowerReadsAtLogTime, "outlives its TTL"),
+        (Mutant::FollowerHidesOverdue, "is seen again"),
+    ] {
+        let shows = |reports: &[Report]| violations(reports).iter().any(|it| it.contains(text));
+        let wrong = staged(Scenario::SessionsExpire, Some(mutant));
+        assert!(any_shows(&wrong, shows), "{mutant:?} passes");
+    }
 }
 
 /// Whether a write was applied twice.

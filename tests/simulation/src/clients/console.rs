@@ -1,4 +1,4 @@
-//! A connection for one command of an operator, or for one transaction of the bank.
+//! A connection for one command of an operator, one transaction of the bank or one use of a session.
 
 use bytes::BytesMut;
 use holdfast_net::VirtualStream as _;

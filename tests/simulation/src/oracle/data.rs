@@ -42,7 +42,7 @@ pub(super) struct Data {
     made: BTreeMap<Vec<u8>, Vec<Position>>,
     /// The jobs in each queue. A version of a queue holds its first job.
     queues: BTreeMap<Vec<u8>, VecDeque<Vec<u8>>>,
-    /// The records of ONCE, which are the only keys with a TTL.
+    /// The records of ONCE, which are the only keys here with a TTL.
     records: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Per key: the new value in each of its change stream entries.
     captured: BTreeMap<Vec<u8>, Vec<Version>>,
@@ -100,6 +100,8 @@ impl Data {
     ) -> Result<(), String> {
         let name = words.first().copied().unwrap_or_default();
         match (name.to_ascii_uppercase().as_slice(), words) {
+            // Sessions have an audit of their own.
+            (_, [_, key, ..]) if key.starts_with(crate::sessions::PREFIX.as_bytes()) => {}
             (b"SET", [_, key, value]) => {
                 self.made.entry(value.to_vec()).or_default().push(at);
                 self.put(at, key, Some(value.to_vec()));

@@ -42,6 +42,10 @@ pub enum Scenario {
     LeaderReturns,
     /// Slots move between two shards.
     Moves(Hazard),
+    /// Sessions expire while all nodes read them, on drifting clocks and across a failover.
+    SessionsExpire,
+    /// A follower shows a write before the leader has applied it. Then the other follower is read.
+    FollowerAppliesFirst,
 }
 
 impl Scenario {
@@ -55,6 +59,8 @@ impl Scenario {
         Self::LeaderLosesPower,
         Self::ConnectionsBreak,
         Self::LeaderReturns,
+        Self::SessionsExpire,
+        Self::FollowerAppliesFirst,
         Self::Moves(Hazard::SourceDies),
         Self::Moves(Hazard::TargetDies),
         Self::Moves(Hazard::WritesDuringMove),
@@ -108,6 +114,8 @@ impl World {
             Scenario::LeaderLosesPower => self.leader_dies(leader, Parting::Machine, late_ms),
             Scenario::ConnectionsBreak => self.connections_break(leader, late_ms),
             Scenario::LeaderReturns => self.leader_returns(leader, late_ms),
+            Scenario::SessionsExpire => self.sessions_expire(leader, late_ms),
+            Scenario::FollowerAppliesFirst => self.follower_applies_first(leader, late_ms),
             Scenario::Moves(_) => {}
         }
         self.pass(REST_MS);
@@ -245,7 +253,7 @@ impl World {
     }
 
     /// Makes the node's core defer Raft events in this percentage of ticks.
-    fn lag(&mut self, node: u64, percent: u64) {
+    pub(super) fn lag(&mut self, node: u64, percent: u64) {
         if let Some(machine) = self.machines.get_mut(&node) {
             machine.lag_percent = percent;
         }

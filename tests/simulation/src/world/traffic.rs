@@ -58,6 +58,20 @@ impl World {
         }
     }
 
+    /// Sends the due command of the session workload. A session begins every `period_ms`.
+    pub(super) fn use_sessions(&mut self, period_ms: u64) {
+        let nodes = self.observer.member_hosts(0);
+        self.sessions
+            .send(self.moment(), period_ms, &nodes, &mut self.machines);
+    }
+
+    fn moment(&self) -> Moment {
+        Moment {
+            ms: self.now_ms,
+            leaders_count: self.observer.leaders.len(),
+        }
+    }
+
     /// All clients send with these pauses from now on.
     pub(super) fn set_pace(&mut self, pause_ms: (u64, u64)) {
         for client in &mut self.clients {
@@ -80,6 +94,9 @@ impl World {
     }
 
     pub(super) fn receive(&mut self) {
+        if let Err(what) = self.sessions.receive(self.moment()) {
+            self.observer.oracle.violated(what);
+        }
         if let Err(what) = self.bank.receive(self.now_ms, &mut self.observer.trace) {
             self.observer.oracle.violated(what);
         }
