@@ -9,6 +9,7 @@ Every other client has its reads answered by the node at hand (READONLY LINEARIZ
 import random
 import threading
 import time
+import zlib
 
 from cluster import PORT
 from history import OK, REFUSED, UNKNOWN
@@ -21,6 +22,8 @@ _OPERATIONS_MAX = 120
 _OBJECTS_OF_A_KIND = 3
 # Shorter than the jumps of the clocks: none may make a key expire early.
 _LONG_LIFE_MS = 1_800_000
+# About the time between two operations on an object, so that sessions expire while they are read and renewed.
+_SESSION_TTLS_MS = (2, 5, 10, 30, 100)
 _LOOK_BACK = 0.03
 
 
@@ -170,6 +173,8 @@ class Client(threading.Thread):
             return self.attempt(target, "all", (), lambda link: tuple(map(text, link.call("LRANGE", target, 0, -1))))
         if kind == "bank":
             return self.attempt(target, "all", (), lambda link: balances(link.call("MGET", *accounts(target))))
+        if kind == "session" and is_field(target):
+            return self.attempt(target, "get", (), lambda link: text(link.call("HGET", target, "token")))
         if kind == "counter":
             return self.attempt(target, "get", (), lambda link: int(link.call("GET", target) or 0))
         return self.attempt(target, "get", (), lambda link: text(link.call("GET", target)))
@@ -206,6 +211,20 @@ class Client(threading.Thread):
             return found
 
         self.attempt(target, "cas", (found, value), call)
+
+    def _do_session(self, target: str) -> None:
+        value = f"s{self.board.unique()}"
+        ttl, field = ("PX", self.random.choice(_SESSION_TTLS_MS)), ("FIELDS", 1, "token")
+        choice = self.random.random()
+        if choice < 0.6:
+            self.read(target)
+        elif choice < 0.8:
+            words = ("HSETEX", target, *ttl, *field, value) if is_field(target) else ("SET", target, value, *ttl)
+            self.attempt(target, "set", (value,), lambda link: link.call(*words))
+        elif is_field(target):
+            self.attempt(target, "get", (), lambda link: text(link.call("HGETEX", target, *ttl, *field)[0]))
+        else:
+            self.attempt(target, "get", (), lambda link: text(link.call("GETEX", target, *ttl)))
 
     def _do_counter(self, target):
         if self.random.random() < 0.3:
@@ -257,6 +276,11 @@ class Client(threading.Thread):
             return True
 
         self.attempt(target, "open", (), call)
+
+
+def is_field(session: str) -> bool:
+    """Half of the sessions are hash fields."""
+    return zlib.crc32(session.encode()) % 2 == 1
 
 
 def accounts(target):

@@ -5,7 +5,7 @@ Caller: `checker.py`. A model is given a state and an operation, and returns the
 operation's outcome is unknown) every answer is possible. States are hashable.
 """
 
-from history import UNKNOWN
+from history import UNKNOWN, Operation
 
 REJECTED = object()
 
@@ -38,6 +38,17 @@ class Register:
     def seen_in(operation):
         """The values that an answer shows."""
         return () if operation.kind == "set" else (operation.result,)
+
+
+class Session(Register):
+    """A key or a hash field with a TTL. Its value may vanish at any moment, but never returns."""
+
+    @staticmethod
+    def step(state: str | None, operation: Operation) -> object:
+        """`set (value)`; `get ()` -> the value or None, whether or not it renews the TTL."""
+        if operation.kind == "set":
+            return operation.arguments[0]
+        return operation.result if operation.result in (state, None) else REJECTED
 
 
 class Counter:
@@ -135,7 +146,7 @@ class Bank:
         return ()
 
 
-MODELS = {"register": Register, "counter": Counter, "list": List, "bank": Bank}
+MODELS = {"register": Register, "session": Session, "counter": Counter, "list": List, "bank": Bank}
 
 
 def model_of(target):

@@ -5,11 +5,13 @@ Caller: `__main__.py`. A scenario gets a cluster that has formed, and raises `As
 
 import time
 
-from cluster import PORT
+from cluster import PORT, Cluster, Node
 from failures import require
 from link import Link, LinkBroken, Refused
 
 SECONDS_MAX = 15.0
+# Small enough for the nodes to trust such a clock.
+_SKEW_NS = 300 * 1_000_000_000
 _YEAR_NS = 365 * 86_400 * 1_000_000_000
 
 
@@ -174,6 +176,32 @@ def a_leader_whose_clock_is_a_year_ahead_expires_nothing(cluster):
     wrong.start()
 
 
+def an_expired_session_stays_expired_under_a_leader_whose_clock_is_behind(cluster: Cluster) -> None:
+    """The followers report the expiry, and the leader dies at once. By their clocks, the TTL has not ended."""
+
+    def read(node: Node) -> list[bytes | None]:
+        with Link(node.host, PORT, SECONDS_MAX) as link:
+            link.call("READONLY", "LINEARIZABLE")
+            return [link.call("GET", "lasting"), link.call("GET", "session"), link.call("HGET", "tokens", "web")]
+
+    leader = cluster.leader(SECONDS_MAX)
+    followers = [node for node in cluster.nodes if node is not leader]
+    for node in followers:
+        node.kill()
+        node.control.order(clock_offset_ns=-_SKEW_NS)
+        node.start()
+        write_anywhere([node], "SET", "lasting", "alive", "EX", 3600)
+    write_anywhere([leader], "SET", "session", "alive", "PX", 300)
+    write_anywhere([leader], "HSETEX", "tokens", "PX", 300, "FIELDS", 1, "web", "alive")
+    expired = [b"alive", None, None]
+    wait_until(lambda: read(followers[0]) == expired, "the sessions do not expire")
+    leader.kill()
+    for node in followers:
+        write_anywhere([node], "DEL", "absent")
+        found = read(node)
+        require(found == expired, f"node {node.number} answers {found} after the failover")
+
+
 def a_watched_key_that_is_read_at_a_follower_loses_no_update(cluster):
     """Another's write is executed before WATCH and committed after the read: the read shows it, or EXEC fails."""
     leader = cluster.leader(SECONDS_MAX)
@@ -237,5 +265,6 @@ SCENARIOS = (
     nobody_waits_for_a_follower_without_room,
     a_follower_whose_disk_hangs_passes_commands_on,
     a_leader_whose_clock_is_a_year_ahead_expires_nothing,
+    an_expired_session_stays_expired_under_a_leader_whose_clock_is_behind,
     a_watched_key_that_is_read_at_a_follower_loses_no_update,
 )

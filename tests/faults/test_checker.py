@@ -46,6 +46,16 @@ class WrongHistories(unittest.TestCase):
         self.assertTrue(judge("register", *history[:3]))
         self.assertFalse(judge("register", *history))
 
+    def test_an_expired_session_that_returns(self) -> None:
+        history = [
+            done("set", (1,), True, 0, 1),
+            done("get", (), 1, 2, 3),
+            done("get", (), None, 4, 5),
+            done("get", (), 1, 6, 7),
+        ]
+        self.assertTrue(judge("session", *history[:3]))
+        self.assertFalse(judge("session", *history))
+
     def test_a_read_of_a_write_before_its_time(self):
         self.assertFalse(judge("register", done("get", (), 7, 0, 1), done("set", (7,), True, 2, 3)))
 
