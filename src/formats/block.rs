@@ -10,7 +10,8 @@
 /// per doubling, so the next few elements need no reallocation. Large blocks use eight steps per
 /// doubling to waste less memory. A constant step would make growth quadratic.
 #[inline]
-pub(crate) fn class_bytes(bytes: usize) -> usize {
+#[must_use]
+pub fn class_bytes(bytes: usize) -> usize {
     let steps_log = match bytes {
         0..=1024 => return bytes.checked_next_multiple_of(16).unwrap_or(bytes),
         1025..=4096 => 2,

@@ -35,6 +35,7 @@ pub mod rdb;
 #[cfg(test)]
 mod samples;
 
+pub use block::class_bytes;
 pub use crc64::{crc64, crc64_joined};
 pub use error::FormatError;
 pub use integer::{DECIMAL_BYTES_MAX, DecimalBuffer, decimal_len, parse_i64};

@@ -63,6 +63,27 @@ impl Listpack {
         }
     }
 
+    /// A listpack of these elements, each stored as the kind that it is.
+    ///
+    /// # Panics
+    /// If it would exceed `LISTPACK_BYTES_MAX`.
+    #[must_use]
+    pub fn from_elements(elements: &[Element<'_>]) -> Self {
+        let mut listpack = Self::new();
+        let bytes = elements.iter().map(|it| it.encoded_bytes()).sum();
+        listpack.open_gap(HEADER_BYTES, 0, bytes);
+        let mut gap = listpack.block.get_mut(HEADER_BYTES..).unwrap_or_default();
+        for &element in elements {
+            let entry = Encoded::verbatim(element);
+            entry.write(
+                gap.split_off_mut(..entry.len())
+                    .expect("the gap fits them all"),
+            );
+        }
+        listpack.recount(0, elements.len());
+        listpack
+    }
+
     /// Validates untrusted bytes in full and copies them.
     ///
     /// # Errors

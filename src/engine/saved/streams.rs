@@ -34,8 +34,8 @@ pub(super) fn write<W: Write>(
     writer: ValueWriter<'_, W>,
 ) -> io::Result<()> {
     let mut writer = writer.stream_as(layout, stream.nodes_count())?;
-    for (id, block) in stream.nodes() {
-        writer.node(id, block)?;
+    for (id, block) in stream.to_listpacks() {
+        writer.node(id, &block)?;
     }
     let counters = StreamCounters {
         first_id: stream.first_id(),

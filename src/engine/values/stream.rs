@@ -3,9 +3,10 @@
 //! The last id is never below the id of an entry. The contents of a stream do not depend on its
 //! node boundaries. An empty stream keeps its key.
 //!
-//! Files: `node` is one listpack of entries, and `entries` holds all nodes. `id_map` is a
-//! copy-on-write sorted map. `trim` has the trim options, `group` consumers and pending entries,
-//! and `progress` read counters and lag. `idempotence` deduplicates XADD. `builder` loads streams.
+//! Files: `node` is one block of entries, encoded as `tokens`. `entries` works on all `nodes`.
+//! `id_map` is a copy-on-write sorted map. `trim` has the trim options, `group` consumers and
+//! pending entries, and `progress` read counters and lag. `idempotence` deduplicates XADD.
+//! `builder` loads streams.
 
 mod builder;
 mod entries;
@@ -13,8 +14,10 @@ mod group;
 mod id_map;
 mod idempotence;
 mod node;
+mod nodes;
 mod pending_cursor;
 mod progress;
+mod tokens;
 mod trim;
 
 use std::collections::BTreeMap;
@@ -49,7 +52,8 @@ struct Stream {
     last_id: StreamId,
     max_deleted_id: StreamId,
     entries_added: u64,
-    groups: BTreeMap<Box<[u8]>, Group>,
+    /// Boxed, because the map allocates room for eleven values at once.
+    groups: BTreeMap<Box<[u8]>, Box<Group>>,
     idempotence: Option<Arc<Idempotence>>,
 }
 
@@ -208,7 +212,7 @@ impl StreamValue {
     pub(crate) fn acknowledged_to_trim(&self, trim: &Trim) -> Vec<StreamId> {
         let read_by_all = self.groups().map(|(_, group)| group.last_id).min();
         let last = read_by_all.unwrap_or(StreamId::MAX);
-        let mut pending = PendingCursor::new(self.0.groups.values());
+        let mut pending = PendingCursor::new(self.0.groups.values().map(Box::as_ref));
         self.0
             .entries
             .to_trim(trim, last, |id| !pending.contains(id))
@@ -237,34 +241,34 @@ impl StreamValue {
         self.0
             .groups
             .iter()
-            .map(|(name, group)| (name.as_ref(), group))
+            .map(|(name, group)| (name.as_ref(), group.as_ref()))
     }
 
     /// A group.
     #[must_use]
     pub fn group(&self, name: &[u8]) -> Option<&Group> {
-        self.0.groups.get(name)
+        self.0.groups.get(name).map(Box::as_ref)
     }
 
     /// Mutable access to a group.
     pub fn group_mut(&mut self, name: &[u8]) -> Option<&mut Group> {
-        self.0.groups.get_mut(name)
+        self.0.groups.get_mut(name).map(Box::as_mut)
     }
 
     /// Adds a group, replacing any of the same name.
     pub fn put_group(&mut self, name: &[u8], group: Group) {
-        self.0.groups.insert(name.into(), group);
+        self.0.groups.insert(name.into(), Box::new(group));
     }
 
     /// Removes a group.
     pub fn remove_group(&mut self, name: &[u8]) -> Option<Group> {
-        self.0.groups.remove(name)
+        self.0.groups.remove(name).map(|group| *group)
     }
 
     /// Mutable access to the groups, in name order.
     pub(crate) fn groups_mut(&mut self) -> impl Iterator<Item = (&[u8], &mut Group)> {
         let groups = self.0.groups.iter_mut();
-        groups.map(|(name, group)| (name.as_ref(), group))
+        groups.map(|(name, group)| (name.as_ref(), group.as_mut()))
     }
 
     /// Whether a group has yet to read or to acknowledge an id.
@@ -328,8 +332,15 @@ impl StreamValue {
     // ---- storing -------------------------------------------------------------------------------
 
     /// The nodes as stored in RDB files, by master id.
+    pub(crate) fn to_listpacks(&self) -> impl Iterator<Item = (StreamId, Listpack)> {
+        self.0.entries.to_listpacks()
+    }
+
+    /// The nodes as stored in RDB files, by master id. The stream keeps this copy of its entries
+    /// until they change; [`crate::saved::write_value`] needs no such copy.
     pub fn nodes(&self) -> impl Iterator<Item = (StreamId, &Listpack)> {
-        self.0.entries.blocks()
+        let listpacks = self.0.entries.cached_listpacks().iter();
+        listpacks.map(|(master, block)| (*master, block))
     }
 
     /// How many nodes there are.
@@ -368,7 +379,7 @@ impl StreamValue {
     /// Copies the parts that it shares with a clone.
     pub(crate) fn unshare(&mut self) {
         self.0.entries.unshare();
-        self.0.groups.values_mut().for_each(Group::unshare);
+        self.groups_mut().for_each(|(_, group)| group.unshare());
         if let Some(idempotence) = &mut self.0.idempotence {
             Arc::make_mut(idempotence).unshare();
         }

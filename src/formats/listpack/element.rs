@@ -2,6 +2,7 @@
 //!
 //! Elements are equal if their text is equal, regardless of their encoding.
 
+use super::entry::Encoded;
 use crate::integer::{DecimalBuffer, decimal_len, parse_i64};
 
 /// A listpack element. This crate always encodes canonical decimal text as an integer.
@@ -42,6 +43,13 @@ impl<'a> Element<'a> {
             Self::Text(text) => parse_i64(text),
             Self::Integer(value) => Some(value),
         }
+    }
+
+    /// What it takes in a listpack made by [`super::Listpack::from_elements`].
+    #[inline]
+    #[must_use]
+    pub fn encoded_bytes(self) -> usize {
+        Encoded::verbatim(self).len()
     }
 
     /// How many bytes `to_bytes` gives.

@@ -181,6 +181,16 @@ impl<'a> Encoded<'a> {
         }
     }
 
+    /// Like `element`, but a number that is given as text stays text.
+    #[inline(always)]
+    pub(super) fn verbatim(element: Element<'a>) -> Self {
+        match element {
+            Element::Text(text) => Self::raw_text(text),
+            Element::Integer(value) => Self::integer(value),
+        }
+    }
+
+    #[inline(always)]
     fn raw_text(text: &'a [u8]) -> Self {
         if let Ok(length @ 0..=63) = u8::try_from(text.len()) {
             return Self::assemble(&[0x80 | length], text);
@@ -194,7 +204,7 @@ impl<'a> Encoded<'a> {
     }
 
     /// An integer in the narrowest form that holds it.
-    #[inline]
+    #[inline(always)]
     pub(super) fn integer(value: i64) -> Self {
         let [a, b, c, d, e, f, g, h] = value.to_le_bytes();
         match value {

@@ -23,7 +23,7 @@ pub struct StreamBuilder {
 impl StreamBuilder {
     /// Adds the next node. Returns whether it is valid.
     pub fn add_node(&mut self, master: StreamId, block: Listpack) -> bool {
-        self.stream.0.entries.push_block(master, block)
+        self.stream.0.entries.push_block(master, &block)
     }
 
     /// Sets the metadata. Returns whether it is consistent with the entries.

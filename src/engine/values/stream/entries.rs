@@ -1,26 +1,27 @@
 //! `Entries`: the entries of a stream, in nodes that a map keeps by their master ids.
 //!
 //! Ids increase across nodes, and every node has a live entry. `length` counts the live entries,
-//! and `blocks_bytes` sums the sizes of the listpacks.
+//! and `blocks_bytes` sums the sizes of the nodes' blocks.
+
+use std::sync::{Arc, OnceLock};
 
 use holdfast_formats::rdb::StreamId;
 use holdfast_formats::{LISTPACK_BYTES_MAX, Listpack};
 
-use super::id_map::IdMap;
 use super::node::{Entry, Node};
+use super::nodes::Nodes;
 use super::trim::{Bound, Trim};
 use crate::values::direction::Direction;
 use crate::values::encodings::Encodings;
 
-/// The overhead of an `Arc<Listpack>`: two reference counts and the struct.
-const BYTES_PER_NODE: usize = 2 * size_of::<usize>() + size_of::<Listpack>();
-
 /// The entries of a stream.
 #[derive(Clone, Default)]
 pub(super) struct Entries {
-    nodes: IdMap<Node>,
+    nodes: Nodes,
     length: u64,
     blocks_bytes: usize,
+    /// What [`Self::cached_listpacks`] lends, until the next change.
+    listpacks: OnceLock<Arc<Vec<(StreamId, Listpack)>>>,
 }
 
 impl Entries {
@@ -33,74 +34,90 @@ impl Entries {
     }
 
     pub(super) fn allocated_bytes(&self) -> usize {
-        self.blocks_bytes + self.nodes.len() * BYTES_PER_NODE + self.nodes.allocated_bytes()
+        self.blocks_bytes + self.nodes.allocated_bytes()
     }
 
+    /// Checks the sizes that are kept up to date with each change.
     #[cfg(test)]
-    pub(super) const fn blocks_bytes(&self) -> usize {
-        self.blocks_bytes
+    pub(super) fn check_sizes(&self) {
+        let mut blocks_bytes = 0;
+        for (master, node) in self.nodes.range(StreamId::MIN, StreamId::MAX) {
+            assert_eq!(node.listpack_bytes(), node.to_listpack(master).bytes_len());
+            blocks_bytes += node.allocated_bytes();
+        }
+        assert_eq!(self.blocks_bytes, blocks_bytes);
     }
 
     /// The nodes as stored in RDB files.
-    pub(super) fn blocks(&self) -> impl Iterator<Item = (StreamId, &Listpack)> {
+    pub(super) fn to_listpacks(&self) -> impl Iterator<Item = (StreamId, Listpack)> {
         let nodes = self.nodes.range(StreamId::MIN, StreamId::MAX);
-        nodes.map(|(id, node)| (id, node.block()))
+        nodes.map(|(master, node)| (master, node.to_listpack(master)))
+    }
+
+    pub(super) fn cached_listpacks(&self) -> &[(StreamId, Listpack)] {
+        self.listpacks
+            .get_or_init(|| Arc::new(self.to_listpacks().collect()))
     }
 
     /// Adds an entry, whose id is above all others.
     pub(super) fn push(&mut self, id: StreamId, fields: &[&[u8]], encodings: &Encodings) {
         let text_bytes = fields.iter().map(|text| text.len()).sum();
-        self.length += 1;
-        let last = self.nodes.last();
-        let last = last.filter(|(_, node)| accepts(node, text_bytes, fields, encodings));
-        if let Some(master) = last.map(|(master, _)| master)
-            && let Some(node) = self.nodes.get_mut(master)
-        {
-            let before = node.block().allocated_bytes();
-            node.push(master, id, fields);
-            self.blocks_bytes += node.block().allocated_bytes() - before;
-            return;
+        match self.nodes.last() {
+            Some((master, node)) if accepts(node, text_bytes, fields, encodings) => {
+                self.edit(master, |node| node.push(master, id, fields));
+            }
+            _ => self.insert(id, Node::holding(fields)),
         }
-        self.insert(id, Node::holding(fields));
     }
 
     /// Undoes the last change, which was a [`Self::push`].
     pub(super) fn pop(&mut self) {
         let (master, node) = self.nodes.last().expect("an entry was pushed");
-        self.length -= 1;
-        if node.entries_count() == 1 {
-            return self.drop_node(master);
-        }
-        if let Some(node) = self.nodes.get_mut(master) {
-            let before = node.block().allocated_bytes();
-            node.pop();
-            self.blocks_bytes = self.blocks_bytes - before + node.block().allocated_bytes();
+        match node.entries_count() {
+            1 => self.drop_node(master),
+            _ => self.edit(master, |node| node.pop(master)),
         }
     }
 
     /// Appends a loaded node, whose ids are above all others. Returns whether it is valid.
-    pub(super) fn push_block(&mut self, master: StreamId, block: Listpack) -> bool {
-        let Some(node) = Node::from_block(block) else {
+    pub(super) fn push_block(&mut self, master: StreamId, block: &Listpack) -> bool {
+        let Some(node) = Node::from_listpack(master, block) else {
             return false;
         };
-        let living = node.living();
         // Files from other servers may contain nodes without live entries.
-        if living > 0 {
-            self.length += living;
+        if node.living() > 0 {
             self.insert(master, node);
         }
         true
     }
 
     fn insert(&mut self, master: StreamId, node: Node) {
-        self.blocks_bytes += node.block().allocated_bytes();
+        self.listpacks.take();
+        self.length += node.living();
+        self.blocks_bytes += node.allocated_bytes();
         self.nodes.insert(master, node);
     }
 
-    fn drop_node(&mut self, master: StreamId) {
-        if let Some(node) = self.nodes.remove(master) {
-            self.blocks_bytes -= node.block().allocated_bytes();
+    /// Changes a node, and drops it if no live entry is left.
+    fn edit<R>(&mut self, master: StreamId, change: impl FnOnce(&mut Node) -> R) -> R {
+        self.listpacks.take();
+        let node = self.nodes.get_mut(master).expect("the caller found it");
+        self.length -= node.living();
+        self.blocks_bytes -= node.allocated_bytes();
+        let result = change(node);
+        self.length += node.living();
+        self.blocks_bytes += node.allocated_bytes();
+        if node.living() == 0 {
+            self.drop_node(master);
         }
+        result
+    }
+
+    fn drop_node(&mut self, master: StreamId) {
+        self.listpacks.take();
+        let node = self.nodes.remove(master).expect("the caller found it");
+        self.length -= node.living();
+        self.blocks_bytes -= node.allocated_bytes();
     }
 
     /// The entries with an id from `from` to `to`.
@@ -146,20 +163,7 @@ impl Entries {
         let Some(master) = found.filter(|_| self.get(id).is_some()) else {
             return false;
         };
-        let Some(node) = self.nodes.get_mut(master) else {
-            return false;
-        };
-        let before = node.block().allocated_bytes();
-        if !node.remove(master, id) {
-            return false;
-        }
-        let (living, after) = (node.living(), node.block().allocated_bytes());
-        self.length -= 1;
-        self.blocks_bytes = self.blocks_bytes - before + after;
-        if living == 0 {
-            self.drop_node(master);
-        }
-        true
+        self.edit(master, |node| node.remove(master, id))
     }
 
     /// Removes entries from the front. Returns their number.
@@ -181,7 +185,6 @@ impl Entries {
             };
             if goes_whole {
                 self.drop_node(master);
-                self.length -= living;
                 removed += living;
                 continue;
             }
@@ -230,28 +233,12 @@ impl Entries {
             Bound::Length(_) => StreamId::MAX,
             Bound::Id(min) => min,
         };
-        let Some(node) = self.nodes.get_mut(master) else {
-            return 0;
-        };
-        let before = node.block().allocated_bytes();
-        let removed = node.remove_first(master, excess, end);
-        let (living, after) = (node.living(), node.block().allocated_bytes());
-        self.length -= removed;
-        self.blocks_bytes = self.blocks_bytes - before + after;
-        // The entries after the bound may already have been deleted.
-        if living == 0 {
-            self.drop_node(master);
-        }
-        removed
+        self.edit(master, |node| node.remove_first(master, excess, end))
     }
 
     /// Copies the parts that it shares with a clone.
     pub(super) fn unshare(&mut self) {
-        for node in self.nodes.values_mut() {
-            self.blocks_bytes -= node.block().allocated_bytes();
-            node.unshare();
-            self.blocks_bytes += node.block().allocated_bytes();
-        }
+        self.nodes.unshare();
     }
 }
 
@@ -263,7 +250,7 @@ fn accepts(node: &Node, text_bytes: usize, fields: &[&[u8]], encodings: &Encodin
         max => max.min(LISTPACK_BYTES_MAX),
     };
     let entries_max = encodings.stream_node_max_entries as u64;
-    node.block().bytes_len() + text_bytes < bytes_max
+    node.listpack_bytes() + text_bytes < bytes_max
         && node.has_room_for(text_bytes, fields)
         && (entries_max == 0 || node.entries_count() < entries_max)
 }

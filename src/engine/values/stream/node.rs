@@ -1,25 +1,39 @@
-//! `Node`: some successive entries of a stream in one listpack, laid out as Redis does and as
-//! stored in RDB files.
+//! `Node`: some successive entries of a stream in one block of [`Tokens`].
 //!
-//! `Entries` keys nodes by master id. The listpack starts with the counts of live and deleted
-//! entries, and the first entry's field names, which entries with the same fields omit. Each entry
-//! stores its id as a delta from the master id, and ends with its element count for backward
-//! iteration. The counts always match the entries, and ids increase. Deletion only sets a flag.
-//! `Entries` drops a node that has no live entry.
+//! It has the contents of a Redis stream node in fewer bytes, and `listpack` converts between the
+//! two. The block is a row of frames. A frame starts with its size and flags, and ends with its
+//! size in reverse byte order, for backward iteration.
+//!
+//! The first frame is the header: the fields and values of the first entry. Each further frame is
+//! an entry: its id relative to the master id, then its fields. An entry with the header's field
+//! names omits them, and each value that equals the header's takes one byte.
+//!
+//! Ids increase. Deletion only sets a flag, and `Entries` drops a node that has no live entry.
 
+mod listpack;
+
+use std::mem::discriminant;
 use std::sync::Arc;
 
 use holdfast_formats::rdb::StreamId;
-use holdfast_formats::{Element, Listpack, ListpackIter, Position};
+use holdfast_formats::{Element, LISTPACK_BYTES_MAX, class_bytes, parse_i64};
+use smallvec::SmallVec;
 
+use super::tokens::{Reader, Tokens, number_bytes, read_number, write_number};
 use crate::values::direction::Direction;
 
-/// Entry flags.
-const DELETED: i64 = 1;
-const SAME_FIELDS: i64 = 1 << 1;
+/// Entry flags, as in Redis. They are the low bits of a frame's first byte.
+const DELETED: u8 = 1;
+const SAME_FIELDS: u8 = 1 << 1;
+const FLAGS: u8 = DELETED | SAME_FIELDS;
+const FLAGS_BITS: u32 = FLAGS.count_ones();
 
-/// An upper bound on an entry's metadata elements, for the size check.
+/// Upper bounds on an entry's metadata elements and on an element's overhead in a listpack.
 const ELEMENTS_BESIDE: usize = 16;
+const BYTES_BESIDE_ELEMENT: usize = 10;
+
+/// The reference counts of an `Arc`.
+const COUNTS_BYTES: usize = 2 * size_of::<usize>();
 
 /// A field and its value.
 pub type Pair<'a> = (Element<'a>, Element<'a>);
@@ -54,30 +68,49 @@ impl<'a> Entry<'a> {
 /// An iterator over the fields of an entry.
 #[derive(Clone, Debug)]
 struct Fields<'a> {
-    /// The field names in the node header, if this entry uses them.
-    shared: Option<ListpackIter<'a>>,
-    own: ListpackIter<'a>,
+    /// The fields of the node's header, if this entry has their names.
+    shared: Option<Reader<'a>>,
+    own: Reader<'a>,
     left: usize,
+}
+
+impl<'a> Fields<'a> {
+    /// Reads what [`counted_pairs`] has written.
+    fn counted(mut own: Reader<'a>) -> Self {
+        let left = own.number() as usize;
+        Self {
+            shared: None,
+            own,
+            left,
+        }
+    }
 }
 
 impl<'a> Iterator for Fields<'a> {
     type Item = Pair<'a>;
 
+    #[inline]
     fn next(&mut self) -> Option<Pair<'a>> {
         self.left = self.left.checked_sub(1)?;
-        let field = match &mut self.shared {
-            Some(shared) => shared.next(),
-            None => self.own.next(),
+        let Some(shared) = &mut self.shared else {
+            return Some((self.own.element()?, self.own.element()?));
         };
-        Some((field?, self.own.next()?))
+        let (name, repeated) = (shared.element()?, shared.element()?);
+        Some((name, self.own.element().unwrap_or(repeated)))
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        (self.left, Some(self.left))
     }
 }
 
-/// A live or deleted entry with its position.
+impl ExactSizeIterator for Fields<'_> {}
+
+/// A live or deleted entry with the offset of its frame.
 #[derive(Clone, Debug)]
 struct Placed<'a> {
-    at: Position,
-    flags: i64,
+    at: usize,
+    flags: u8,
     entry: Entry<'a>,
 }
 
@@ -87,128 +120,118 @@ impl Placed<'_> {
     }
 }
 
-/// Some successive entries.
-#[derive(Clone)]
+/// Some successive entries. [`LISTPACK_BYTES_MAX`] keeps its sizes and counts within 32 bits.
+#[derive(Clone, Default)]
 pub(super) struct Node {
-    /// Shared with clones of the stream until one of them changes it.
-    block: Arc<Listpack>,
-}
-
-/// The node header (the master entry, in Redis).
-#[derive(Clone)]
-struct Header<'a> {
-    living: u64,
-    deleted: u64,
-    fields_count: usize,
-    fields: ListpackIter<'a>,
-    /// Positioned at the first entry.
-    entries: ListpackIter<'a>,
+    /// The frames, then spare room. Shared with clones of the stream until one of them changes it.
+    block: Arc<[u8]>,
+    used_bytes: u32,
+    /// What the header and the entries would take in a listpack.
+    elements_bytes: u32,
+    living: u32,
+    deleted: u32,
 }
 
 impl Node {
     /// A node with one entry, whose id is the master id.
     pub(super) fn holding(fields: &[&[u8]]) -> Self {
-        let mut block = Listpack::new();
-        block.push_back_integer(0);
-        block.push_back_integer(0);
-        block.push_back_integer(signed(fields.len() / 2));
-        for field in fields.iter().step_by(2) {
-            block.push_back(field);
-        }
-        block.push_back_integer(0);
-        let mut node = Self {
-            block: Arc::new(block),
-        };
-        node.push_same_fields(StreamId::MIN, StreamId::MIN, fields);
+        let pairs = pairs_of(fields);
+        let mut node = Self::with_header(&pairs, 0);
+        node.append(StreamId::MIN, StreamId::MIN, SAME_FIELDS, &pairs);
         node
     }
 
-    /// Wraps a listpack that the RDB reader has checked. `None` if its header is malformed.
-    pub(super) fn from_block(block: Listpack) -> Option<Self> {
-        let node = Self {
-            block: Arc::new(block),
-        };
-        node.try_header()?;
-        Some(node)
+    fn with_header(pairs: &[Pair<'_>], capacity_bytes: usize) -> Self {
+        let (mut node, mut tokens) = (Self::default(), Tokens::default());
+        counted_pairs(&mut tokens, pairs);
+        node.reallocate(capacity_bytes);
+        node.push_frame(0, &tokens);
+        node.elements_bytes = listpack::header_bytes(pairs);
+        node
     }
 
-    /// The block, as stored in RDB files.
-    pub(super) fn block(&self) -> &Listpack {
-        &self.block
+    pub(super) fn allocated_bytes(&self) -> usize {
+        COUNTS_BYTES + self.block.len()
     }
 
     /// Whether an entry with these fields fits within the maximum listpack size.
     pub(super) fn has_room_for(&self, text_bytes: usize, fields: &[&[u8]]) -> bool {
-        self.block
-            .has_room_for(text_bytes, fields.len().saturating_add(ELEMENTS_BESIDE))
+        let beside_bytes = (fields.len() + ELEMENTS_BESIDE) * BYTES_BESIDE_ELEMENT;
+        self.listpack_bytes() + text_bytes + beside_bytes <= LISTPACK_BYTES_MAX
     }
 
     /// The number of live entries.
     pub(super) fn living(&self) -> u64 {
-        self.header().living
+        self.living.into()
     }
 
     /// How many entries there are, deleted ones included.
     pub(super) fn entries_count(&self) -> u64 {
-        let header = self.header();
-        header.living + header.deleted
+        (self.living + self.deleted).into()
     }
 
     /// Adds an entry, whose id is above all others.
     pub(super) fn push(&mut self, master: StreamId, id: StreamId, fields: &[&[u8]]) {
-        if self.has_fields(fields) {
-            self.push_same_fields(master, id, fields);
-            return;
+        let pairs = pairs_of(fields);
+        let names = pairs.iter().map(|(name, _)| *name);
+        let is_same = names.eq(self.header().0.map(|(name, _)| name));
+        self.append(master, id, if is_same { SAME_FIELDS } else { 0 }, &pairs);
+    }
+
+    fn append(&mut self, master: StreamId, id: StreamId, flags: u8, pairs: &[Pair<'_>]) {
+        let mut tokens = Tokens::default();
+        tokens.number(id.ms.wrapping_sub(master.ms));
+        // The sequence restarts with each millisecond, so a difference could be negative.
+        tokens.number(id.sequence ^ master.sequence);
+        if flags & SAME_FIELDS == 0 {
+            counted_pairs(&mut tokens, pairs);
+        } else {
+            for (&(_, value), (_, first)) in pairs.iter().zip(self.header().0) {
+                // Another writer may have stored an equal number as text, which has another size.
+                match discriminant(&value) == discriminant(&first) && value == first {
+                    true => tokens.repeat(),
+                    false => tokens.element(value),
+                }
+            }
         }
-        let block = Arc::make_mut(&mut self.block);
-        push_head(block, 0, master, id);
-        block.push_back_integer(signed(fields.len() / 2));
-        for text in fields {
-            block.push_back(text);
+        self.push_frame(flags, &tokens);
+        self.elements_bytes += listpack::entry_bytes(master, id, flags, pairs.iter().copied());
+        match flags & DELETED {
+            0 => self.living += 1,
+            _ => self.deleted += 1,
         }
-        self.push_tail(fields.len() + 4);
     }
 
-    fn push_same_fields(&mut self, master: StreamId, id: StreamId, fields: &[&[u8]]) {
-        let block = Arc::make_mut(&mut self.block);
-        push_head(block, SAME_FIELDS, master, id);
-        for value in fields.iter().skip(1).step_by(2) {
-            block.push_back(value);
+    fn push_frame(&mut self, flags: u8, tokens: &Tokens<'_>) {
+        let (start, size) = (self.used().len(), tokens.bytes() as u64);
+        let end = start + frame_bytes(size);
+        if end > self.block.len() {
+            self.reallocate(end);
         }
-        self.push_tail(fields.len() / 2 + 3);
+        let frame = &mut Arc::make_mut(&mut self.block)[start..end];
+        let tail = tokens.write(write_number(frame, size << FLAGS_BITS | u64::from(flags)));
+        write_number(tail, size);
+        tail.reverse();
+        self.used_bytes = u32::try_from(end).expect("a node fits in a listpack");
     }
 
-    fn push_tail(&mut self, elements_count: usize) {
-        Arc::make_mut(&mut self.block).push_back_integer(signed(elements_count));
-        let living = self.living();
-        self.set_counts(living + 1, None);
+    /// Moves the frames to a block with room for at least this many bytes.
+    fn reallocate(&mut self, bytes: usize) {
+        let bytes = class_bytes(COUNTS_BYTES + bytes) - COUNTS_BYTES;
+        let mut block: Arc<[u8]> = std::iter::repeat_n(0, bytes).collect();
+        let used = self.used();
+        Arc::make_mut(&mut block)[..used.len()].copy_from_slice(used);
+        self.block = block;
     }
 
-    /// Removes the last entry from the listpack. It must be live, and not the only one.
-    pub(super) fn pop(&mut self) {
-        let header = self.header();
-        let (at, living) = (self.before(None, &header), header.living);
-        Arc::make_mut(&mut self.block).remove_at(at.expect(WELL_FORMED), usize::MAX);
-        self.set_counts(living - 1, None);
-    }
-
-    fn has_fields(&self, fields: &[&[u8]]) -> bool {
-        let header = self.header();
-        header.fields_count * 2 == fields.len()
-            && fields
-                .iter()
-                .step_by(2)
-                .zip(header.fields)
-                .all(|(field, shared)| shared == **field)
-    }
-
-    fn set_counts(&mut self, living: u64, deleted: Option<u64>) {
-        let block = Arc::make_mut(&mut self.block);
-        let first = block.first().expect(WELL_FORMED);
-        let first = block.replace_integer(first, living.cast_signed());
-        if let Some(deleted) = deleted {
-            let second = block.next(first).expect(WELL_FORMED);
-            block.replace_integer(second, deleted.cast_signed());
+    /// Removes the last entry. It must be live, and not the only one.
+    pub(super) fn pop(&mut self, master: StreamId) {
+        let Placed { at, flags, entry } = self.last(master);
+        self.elements_bytes -= listpack::entry_bytes(master, entry.id, flags, entry.fields);
+        self.used_bytes = at as u32;
+        self.living -= 1;
+        if at <= self.block.len() / 2 {
+            self.reallocate(at);
         }
     }
 
@@ -218,11 +241,11 @@ impl Node {
             .walk(master, Direction::Forward)
             .find(|placed| placed.entry.id >= id)
             .filter(|placed| placed.entry.id == id && !placed.is_deleted())
-            .map(|placed| (placed.at, placed.flags));
-        let Some((at, flags)) = found else {
+            .map(|placed| placed.at);
+        let Some(at) = found else {
             return false;
         };
-        self.mark(&[(at, flags)]);
+        self.mark(&[at]);
         true
     }
 
@@ -230,33 +253,34 @@ impl Node {
     /// below `end`. Returns the number removed.
     pub(super) fn remove_first(&mut self, master: StreamId, count: u64, end: StreamId) -> u64 {
         let count = usize::try_from(count).unwrap_or(usize::MAX);
-        let marked: Vec<(Position, i64)> = self
+        let marked: Vec<usize> = self
             .walk(master, Direction::Forward)
             .take_while(|placed| placed.entry.id < end)
             .filter(|placed| !placed.is_deleted())
             .take(count)
-            .map(|placed| (placed.at, placed.flags))
+            .map(|placed| placed.at)
             .collect();
         self.mark(&marked);
         marked.len() as u64
     }
 
-    fn mark(&mut self, entries: &[(Position, i64)]) {
-        // The flags take one byte with or without `DELETED`, so positions stay valid.
+    fn mark(&mut self, frames: &[usize]) {
         let block = Arc::make_mut(&mut self.block);
-        for &(at, flags) in entries {
-            block.replace_integer(at, flags | DELETED);
+        for &at in frames {
+            block[at] |= DELETED;
+            self.living -= 1;
+            self.deleted += 1;
         }
-        let header = self.header();
-        let count = entries.len() as u64;
-        let (living, deleted) = (header.living - count, header.deleted + count);
-        self.set_counts(living, Some(deleted));
     }
 
     /// The id of the last entry, deleted or not.
     pub(super) fn last_id(&self, master: StreamId) -> StreamId {
+        self.last(master).entry.id
+    }
+
+    fn last(&self, master: StreamId) -> Placed<'_> {
         let last = self.walk(master, Direction::Backward).next();
-        last.expect("a node holds an entry").entry.id
+        last.expect("a node holds an entry")
     }
 
     /// The live entries with an id from `from` to `to`.
@@ -278,49 +302,25 @@ impl Node {
     }
 
     fn walk(&self, master: StreamId, direction: Direction) -> Walk<'_> {
-        let header = self.header();
-        let next = match direction {
-            Direction::Forward => header.entries.position(),
-            Direction::Backward => self.before(None, &header),
-        };
+        let (header, front) = self.header();
         Walk {
-            node: self,
+            frames: self.used(),
+            front,
             master,
             header,
             direction,
-            next,
         }
     }
 
-    /// The start of the entry before `at`, or of the last entry if `at` is `None`.
-    fn before(&self, at: Option<Position>, header: &Header<'_>) -> Option<Position> {
-        let count_at = match at {
-            Some(at) if Some(at) == header.entries.position() => return None,
-            Some(at) => self.block.prev(at)?,
-            None => self.block.last()?,
-        };
-        let elements = self.block.element(count_at)?.as_integer()?;
-        (0..elements).try_fold(count_at, |at, _| self.block.prev(at))
+    /// The fields of the header, and the offset of the first entry.
+    fn header(&self) -> (Fields<'_>, usize) {
+        let mut reader = Reader(&self.block);
+        let size = reader.number() >> FLAGS_BITS;
+        (Fields::counted(reader), frame_bytes(size))
     }
 
-    fn header(&self) -> Header<'_> {
-        self.try_header().expect(WELL_FORMED)
-    }
-
-    fn try_header(&self) -> Option<Header<'_>> {
-        let mut elements = self.block.iter();
-        let mut count = || elements.next()?.as_integer()?.try_into().ok();
-        let (living, deleted): (u64, u64) = (count()?, count()?);
-        let fields_count = usize::try_from(count()?).ok()?;
-        let fields = elements.clone();
-        elements.nth(fields_count)?;
-        Some(Header {
-            living,
-            deleted,
-            fields_count,
-            fields,
-            entries: elements,
-        })
+    fn used(&self) -> &[u8] {
+        &self.block[..self.used_bytes as usize]
     }
 
     /// Copies the parts that it shares with a clone.
@@ -329,63 +329,68 @@ impl Node {
     }
 }
 
-const WELL_FORMED: &str = "a node is well formed: this file laid it out, or a reader checked it";
-
 /// An iterator over all entries of a node, including deleted ones.
-#[derive(Clone)]
 struct Walk<'a> {
-    node: &'a Node,
+    /// The entries that are left are `frames[front..]`.
+    frames: &'a [u8],
+    front: usize,
     master: StreamId,
-    header: Header<'a>,
+    header: Fields<'a>,
     direction: Direction,
-    next: Option<Position>,
 }
 
 impl<'a> Iterator for Walk<'a> {
     type Item = Placed<'a>;
 
+    #[inline]
     fn next(&mut self) -> Option<Placed<'a>> {
-        let at = self.next?;
-        let mut elements = self.node.block.iter_from(at);
-        let mut integer = || elements.next()?.as_integer();
-        let (flags, ms, sequence) = (integer()?, integer()?, integer()?);
-        let (shared, left) = if flags & SAME_FIELDS != 0 {
-            (Some(self.header.fields.clone()), self.header.fields_count)
-        } else {
-            (None, usize::try_from(integer()?).ok()?)
+        let frames = self.frames;
+        let at = match self.direction {
+            _ if self.front == frames.len() => return None,
+            Direction::Forward => self.front,
+            Direction::Backward => frames.len() - frame_bytes(read_number(frames.iter().rev())),
         };
-        let entry = Entry {
-            id: StreamId {
-                ms: self.master.ms.wrapping_add_signed(ms),
-                sequence: self.master.sequence.wrapping_add_signed(sequence),
+        let mut own = Reader(&frames[at..]);
+        let head = own.number();
+        match self.direction {
+            Direction::Forward => self.front += frame_bytes(head >> FLAGS_BITS),
+            Direction::Backward => self.frames = &frames[..at],
+        }
+        let flags = head as u8 & FLAGS;
+        let id = StreamId {
+            ms: self.master.ms.wrapping_add(own.number()),
+            sequence: self.master.sequence ^ own.number(),
+        };
+        let fields = match flags & SAME_FIELDS {
+            0 => Fields::counted(own),
+            _ => Fields {
+                shared: Some(self.header.own),
+                own,
+                left: self.header.left,
             },
-            fields: Fields {
-                shared: shared.clone(),
-                own: elements.clone(),
-                left,
-            },
         };
-        self.next = match self.direction {
-            Direction::Forward => {
-                let texts = if shared.is_some() { left } else { left * 2 };
-                // Also skips the entry's trailing element count.
-                elements.nth(texts);
-                elements.position()
-            }
-            Direction::Backward => self.node.before(Some(at), &self.header),
-        };
+        let entry = Entry { id, fields };
         Some(Placed { at, flags, entry })
     }
 }
 
-/// Appends an entry's flags and id delta.
-fn push_head(block: &mut Listpack, flags: i64, master: StreamId, id: StreamId) {
-    let distance = |id: u64, master: u64| id.wrapping_sub(master).cast_signed();
-    block.push_back_integer(flags);
-    block.push_back_integer(distance(id.ms, master.ms));
-    block.push_back_integer(distance(id.sequence, master.sequence));
+/// The size of a frame around tokens of this size.
+const fn frame_bytes(size: u64) -> usize {
+    number_bytes(size << FLAGS_BITS) + size as usize + number_bytes(size)
 }
 
-fn signed(count: usize) -> i64 {
-    i64::try_from(count).unwrap_or(i64::MAX)
+fn counted_pairs<'a>(tokens: &mut Tokens<'a>, pairs: &[Pair<'a>]) {
+    tokens.number(pairs.len() as u64);
+    for &(name, value) in pairs {
+        tokens.element(name);
+        tokens.element(value);
+    }
+}
+
+fn pairs_of<'a>(fields: &[&'a [u8]]) -> SmallVec<[Pair<'a>; 8]> {
+    let element = |text| parse_i64(text).map_or(Element::Text(text), Element::Integer);
+    let pairs = fields.as_chunks().0.iter();
+    pairs
+        .map(|&[name, value]| (element(name), element(value)))
+        .collect()
 }

@@ -32,6 +32,7 @@ impl Model {
 enum Step {
     /// The id's offset from the last id (milliseconds, sequence), and the fields.
     Append(u64, u64, Fields),
+    AppendAndUndo(Fields),
     Remove(StreamId),
     TrimTo(u64, bool),
     TrimBelow(StreamId, bool),
@@ -61,6 +62,7 @@ fn fields() -> impl Strategy<Value = Fields> {
 fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         12 => (0u64..3, 0u64..3, fields()).prop_map(|(ms, number, fields)| Step::Append(ms, number, fields)),
+        1 => fields().prop_map(Step::AppendAndUndo),
         4 => id().prop_map(Step::Remove),
         1 => (0u64..30, any::<bool>()).prop_map(|(length, whole)| Step::TrimTo(length, whole)),
         1 => (id(), any::<bool>()).prop_map(|(id, whole)| Step::TrimBelow(id, whole)),
@@ -108,6 +110,12 @@ fn step_both(stream: &mut StreamValue, model: &mut Model, step: Step) {
             };
             append(stream, id, &fields);
             model.0.push((id, fields));
+        }
+        Step::AppendAndUndo(fields) => {
+            let before = stream.clone();
+            append(stream, StreamId::MAX, &fields);
+            stream.undo_append(before.end());
+            assert!(stream.to_listpacks().eq(before.to_listpacks()));
         }
         Step::Remove(id) => {
             let before = model.0.len();
@@ -157,10 +165,9 @@ fn check(stream: &StreamValue, model: &Model) {
         stream.last().map(|entry| entry.id),
         model.0.last().map(|(id, _)| *id)
     );
-    let nodes = stream.nodes();
-    let blocks: usize = nodes.map(|(_, block)| block.allocated_bytes()).sum();
-    assert!(stream.allocated_bytes() >= blocks + size_of::<Stream>());
-    assert_eq!(stream.0.entries.blocks_bytes(), blocks);
+    stream.0.entries.check_sizes();
+    let lent = stream.nodes().map(|(id, block)| (id, block.clone()));
+    assert!(lent.eq(stream.to_listpacks()));
 }
 
 /// Round-trips the stream through DUMP and RESTORE, which validates each node.
@@ -197,6 +204,7 @@ proptest! {
             panic!("a stream came back as another type");
         };
         check(&copy, &model);
+        prop_assert!(copy.to_listpacks().eq(stream.to_listpacks()));
     }
 
     #[test]
@@ -351,4 +359,30 @@ fn counters_missing_from_a_file_are_derived_from_the_entries() {
     let read_by = |name: &[u8]| stream.group(name).map(|group| group.entries_read);
     assert_eq!(read_by(b"g"), Some(Some(1)));
     assert_eq!(read_by(b"h"), Some(None));
+}
+
+#[test]
+fn a_journal_takes_little_memory_before_and_after_loading() {
+    for (entries_count, bytes) in [(1, 256), (10, 384), (10_000, 160_000)] {
+        let mut stream = StreamValue::new();
+        for number in 0..entries_count {
+            let id = StreamId {
+                ms: 1_700_000_000_000 + number / 10,
+                sequence: number % 10,
+            };
+            let text = format!(
+                "account a{:04} amount {} currency EUR",
+                number,
+                number * 7919 % 100_000
+            );
+            let fields: Vec<_> = text.split(' ').map(str::as_bytes).collect();
+            stream.append(id, &fields, &Encodings::default());
+        }
+        let loaded_bytes = written_and_read(&stream).as_ref().allocated_bytes();
+        assert_eq!(stream.allocated_bytes(), loaded_bytes);
+        assert!(
+            loaded_bytes <= bytes,
+            "{entries_count} entries take {loaded_bytes} bytes"
+        );
+    }
 }
