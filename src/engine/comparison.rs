@@ -136,7 +136,7 @@ pub(crate) fn is_small(entry: &Entry) -> bool {
             let ids_count = stream.idempotence().map_or(0, Idempotence::ids_count);
             stream.len() <= ELEMENTS_MAX as u64 && ids_count <= ELEMENTS_MAX
         }
-        ValueRef::Json(document) => document.allocated_bytes() <= STRING_BYTES_MAX,
+        ValueRef::Json(document) => document.tree_bytes() <= STRING_BYTES_MAX,
         // Bloom filters and time series can be of any size.
         _ => false,
     }

@@ -134,7 +134,7 @@ pub fn of_value(value: ValueRef<'_>) -> Digest {
         ValueRef::Stream(stream) => feed_stream(&mut hash, stream),
         ValueRef::Bloom(filter) => feed_bloom(&mut hash, filter),
         ValueRef::TimeSeries(series) => feed_time_series(&mut hash, series),
-        ValueRef::Json(document) => feed_json(&mut hash, &document.root),
+        ValueRef::Json(document) => feed_json(&mut hash, &document.root()),
     }
     hash.finish()
 }

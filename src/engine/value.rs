@@ -89,7 +89,7 @@ impl Value {
             Self::Stream(value) => value.unshare(),
             Self::Bloom(value) => value.unshare(),
             Self::TimeSeries(value) => value.unshare(),
-            Self::Json(value) => value.root.unshare(),
+            Self::Json(value) => value.unshare(),
         }
     }
 }

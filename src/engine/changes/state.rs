@@ -104,7 +104,7 @@ impl Words {
             }
             ValueRef::Json(document) => {
                 let mut printer = Printer::new(Layout::default(), bytes_max);
-                printer.node(&document.root).ok()?;
+                document.print(&mut printer).ok()?;
                 self.push(label);
                 self.push(&printer.finish());
             }
@@ -128,7 +128,7 @@ impl Words {
 pub(super) fn estimated_bytes(value: ValueRef<'_>, bytes_max: usize) -> usize {
     match value {
         ValueRef::String(string) if string.len() <= bytes_max => string.len(),
-        ValueRef::Json(document) => document.allocated_bytes().min(bytes_max),
+        ValueRef::Json(document) => document.tree_bytes().min(bytes_max),
         ValueRef::Hash(hash) if hash.len() <= bytes_max => {
             hash.allocated_bytes().min(bytes_max) + hash.len() * FIELD_OVERHEAD_BYTES
         }

@@ -25,7 +25,7 @@ use crate::execute::Handler;
 use crate::keyspace::Keyspace;
 use crate::level::FormatLevel;
 use crate::values::json::Document;
-pub(crate) use arguments::{PathArgument, root_of};
+pub(crate) use arguments::{PathArgument, document_of};
 use editor::{Allowance, Resize};
 pub(crate) use scalar::arithmetic;
 pub(crate) use set::keep_outermost;
@@ -63,8 +63,8 @@ pub const COMMANDS: &[Command<Handler>] = &[
 pub(super) fn admit(keyspace: &Keyspace, document: &Document) -> Result<(), CommandError> {
     keyspace.format_level().require(FormatLevel::THREE)?;
     let mut allowance = Allowance::new(keyspace);
-    allowance.nest(document.root.depth())?;
-    Ok(allowance.resize(Resize::adding(document.root.bytes()))?)
+    allowance.nest(document.root().depth())?;
+    Ok(allowance.resize(Resize::adding(document.tree_bytes()))?)
 }
 
 const fn reader(

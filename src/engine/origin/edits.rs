@@ -1,6 +1,7 @@
 //! What one version of a JSON module does to a document. Edits whose order does not matter are
 //! sorted, so that equal plans compare as equal.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Doubt, JsonModule};
@@ -35,7 +36,7 @@ type Plan = Result<Vec<Edit>, Doubt>;
 /// A command on an existing document.
 pub(super) struct Write<'a> {
     pub(super) verb: &'a [u8],
-    pub(super) root: &'a Node,
+    pub(super) root: Cow<'a, Node>,
     pub(super) has_ttl: bool,
     pub(super) path: Path,
     pub(super) path_text: &'a [u8],
@@ -53,7 +54,7 @@ impl Write<'_> {
         let budget = &mut Budget::new(self.limits);
         let located = self
             .path
-            .locate_in(module.path_dialect(), self.root, budget);
+            .locate_in(module.path_dialect(), &self.root, budget);
         let too_long = Doubt::Unreproducible("a path that exceeds holdfast-json-path-steps-max");
         let mut matches = located.map_err(|_| too_long)?.ok_or(PATH)?;
         let is_valkey = module == JsonModule::Valkey;
@@ -126,7 +127,7 @@ impl Write<'_> {
         if is_valkey
             && self
                 .path
-                .misses_last_name(self.root, &mut Budget::new(self.limits))
+                .misses_last_name(&self.root, &mut Budget::new(self.limits))
         {
             return Err(PATH);
         }
@@ -139,7 +140,7 @@ impl Write<'_> {
 
     /// Separate commands would add again what an outer patch has removed.
     fn merge_nested(&self, matches: &Matches<'_>) -> Plan {
-        let native = self.path.locate(self.root, &mut Budget::new(self.limits));
+        let native = self.path.locate(&self.root, &mut Budget::new(self.limits));
         let locations = matches.iter().map(|(location, _)| location);
         match native.is_ok_and(|all| locations.eq(all.iter().map(|(location, _)| location))) {
             true => Ok(vec![Edit::AsGiven]),
@@ -231,10 +232,12 @@ impl Write<'_> {
     }
 
     fn node_at(&self, steps: &[Step]) -> Option<&Node> {
-        steps.iter().try_fold(self.root, |node, step| match step {
-            Step::Index(index) => node.as_array()?.get(*index),
-            Step::Name(name) => node.as_object()?.get(name),
-        })
+        steps
+            .iter()
+            .try_fold(self.root.as_ref(), |node, step| match step {
+                Step::Index(index) => node.as_array()?.get(*index),
+                Step::Name(name) => node.as_object()?.get(name),
+            })
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::edits::{Edit, Write};
 use super::{Doubt, JsonModule, Line, owned};
-use crate::commands::json::{PathArgument, root_of};
+use crate::commands::json::{PathArgument, document_of};
 use crate::keyspace::{DatabaseIndex, Keyspace};
 use crate::number::parse_i64;
 use crate::values::json::{Budget, PathDialect, first_value};
@@ -171,7 +171,7 @@ impl Translator<'_> {
         let path = PathArgument::new(path_text).ok()?;
         Some(Write {
             verb: self.verb,
-            root: root_of(Some(entry.value())).ok()??,
+            root: document_of(Some(entry.value())).ok()??.root(),
             has_ttl: entry.expires_at_ms().is_some(),
             path: path.parse(&mut Budget::new(limits)).ok()?,
             path_text,

@@ -9,7 +9,7 @@ use super::Definition;
 use crate::keyspace::{Entry, Key};
 use crate::value::ValueRef;
 use crate::values::hash::UnexpiredFields;
-use crate::values::json::{Budget, Limits, Node, Path};
+use crate::values::json::{Budget, Document, Limits, Node, Path};
 
 /// A time at which nothing has expired.
 const AS_STORED_MS: i64 = i64::MIN;
@@ -82,7 +82,7 @@ impl Maintained {
             }
             (KeyType::Json, ValueRef::Json(document)) => {
                 self.index.put(key, expires_at_ms, &mut |position, value| {
-                    read_json(definition.path(position), &document.root, value);
+                    read_json(definition.path(position), document, value);
                 });
             }
             _ => self.index.remove(key),
@@ -110,14 +110,15 @@ fn next_expiry_ms(entry: &Entry, now_ms: i64) -> Option<i64> {
     of_field.into_iter().chain(entry.expires_at_ms()).min()
 }
 
-fn read_json(path: &Path, root: &Node, value: &mut FieldValue<'_>) {
+fn read_json(path: &Path, document: &Document, value: &mut FieldValue<'_>) {
+    let root = &document.root_for(path);
     // Not the configured limits, which may differ between nodes.
     let Ok(nodes) = path.select(root, &mut Budget::new(Limits::default())) else {
         return value.push(Scalar::Other);
     };
     // A path such as `$[0,0,0]` would multiply the memory of a document. Without repetitions, a
     // path that fits a field selects a value at most twice: by itself, and within its array.
-    if nodes.iter().map(|node| node.bytes()).sum::<usize>() > 2 * root.bytes() {
+    if nodes.iter().map(|node| node.bytes()).sum::<usize>() > 2 * document.tree_bytes() {
         return value.push(Scalar::Other);
     }
     for node in nodes {

@@ -8,7 +8,7 @@ use crate::error::{CommandError, JsonError};
 use crate::keyspace::{Keyspace, Mode};
 use crate::number::parse_i64;
 use crate::value::{Collection, ValueRef};
-use crate::values::json::{self, Budget, Document, Limits, Node, Path, Precision};
+use crate::values::json::{self, Budget, Document, Limits, Node, Path, Precision, View};
 
 pub(super) const KEY: Argument = Argument::key("key");
 pub(super) const PATH: Argument = Argument::string("path");
@@ -25,10 +25,10 @@ pub(super) fn limits(keyspace: &Keyspace) -> Limits {
     }
 }
 
-/// The root of the document in a key, if the key exists.
-pub(crate) fn root_of(value: Option<ValueRef<'_>>) -> Result<Option<&Node>, JsonError> {
+/// The document in a key, if the key exists.
+pub(crate) fn document_of(value: Option<ValueRef<'_>>) -> Result<Option<&Document>, JsonError> {
     let document = value.map(|value| Document::of(value).ok_or(JsonError::KeyType));
-    Ok(document.transpose()?.map(|document| &document.root))
+    document.transpose()
 }
 
 /// The next argument, which must be there.
@@ -123,10 +123,10 @@ impl<'a> PathArgument<'a> {
     /// The values that a reply covers: all matches, or the first one of a legacy path.
     pub(super) fn select<'d>(
         self,
-        root: &'d Node,
+        view: &'d View<'_>,
         budget: &mut Budget,
     ) -> Result<Vec<&'d Node>, JsonError> {
-        let mut matches = self.parse(budget)?.select(root, budget)?;
+        let mut matches = view.select(&self.parse(budget)?, budget)?;
         if self.is_legacy() {
             matches.truncate(1);
         }

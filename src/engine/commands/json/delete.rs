@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use holdfast_resp::Reply;
 
-use super::arguments::{KEY_AND_PATH, PathArgument, root_of, wrong_arity};
+use super::arguments::{KEY_AND_PATH, PathArgument, document_of, wrong_arity};
 use super::editor::{Allowance, Editor};
 use super::set::keep_outermost;
 use super::targets::Targets;
@@ -18,7 +18,7 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::Key;
 use crate::notify::NotifyClasses;
-use crate::values::json::{Location, Node, Step};
+use crate::values::json::{Document, Location, Node, Step};
 
 const COMPLEXITY: &str = "O(N) where N is the size of the values that are searched and removed";
 
@@ -52,18 +52,20 @@ fn del(
     let key = context.key(args.next()?);
     let path = PathArgument::optional(args)?;
     let mut allowance = Allowance::new(context.keyspace);
-    let Some(root) = root_of(context.value(key))? else {
+    let Some(document) = document_of(context.value(key))? else {
         reply.integer(0);
         return Ok(());
     };
     let budget = &mut allowance.budget;
-    let mut matches = path.parse(budget)?.locate(root, budget)?;
+    let parsed = path.parse(budget)?;
+    let root = document.root_for(&parsed);
+    let mut matches = parsed.locate(&root, budget)?;
     keep_outermost(&mut matches);
     let count = matches.len();
     let locations = matches.iter().map(|(location, _)| location);
     // As in RedisJSON, deleting the root's last child deletes the key.
     let top_count = locations.clone().filter(|it| it.depth() == 1).count();
-    if path.is_root() || (count > 0 && root.children_count() == Some(top_count)) {
+    if path.is_root() || (count > 0 && document.children_count() == Some(top_count)) {
         context.remove(key);
         context.changed(key, NotifyClasses::MODULE, "json.del");
         context.log(&[b"DEL", key.bytes]);
@@ -88,19 +90,28 @@ fn remove_children(
 ) {
     let mut editor = Editor::new(context, key);
     for (parent, steps) in by_parent.iter().rev() {
-        editor.edit(parent, |node| {
-            let mut indexes = Vec::new();
-            for step in steps {
-                match step {
-                    Step::Index(index) => indexes.push(*index),
-                    Step::Name(name) => node.as_object_mut()?.remove(name),
-                }
-            }
-            node.as_array_mut().map(|array| array.remove_all(&indexes))
-        });
+        if let Some(document) = editor.document() {
+            remove_from(document, parent, steps);
+        }
         editor.log("JSON.DEL", &parent.to_path_of_children(steps), &[]);
     }
     editor.finish("json.del");
+}
+
+fn remove_from(document: &mut Document, parent: &Location, steps: &[Step]) -> Option<()> {
+    if let [Step::Name(name)] = steps {
+        return document.update_member(&parent.0, name, |object| object.remove(name));
+    }
+    document.update(&parent.0, &mut |node| {
+        let mut indexes = Vec::new();
+        for step in steps {
+            match step {
+                Step::Index(index) => indexes.push(*index),
+                Step::Name(name) => node.as_object_mut()?.remove(name),
+            }
+        }
+        node.as_array_mut().map(|array| array.remove_all(&indexes))
+    })
 }
 
 fn clear(

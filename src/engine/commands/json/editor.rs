@@ -122,9 +122,12 @@ impl<'c, 'a, 'k> Editor<'c, 'a, 'k> {
         location: &Location,
         mut change: impl FnMut(&mut Node) -> Option<R>,
     ) -> Option<R> {
+        self.document()?.update(&location.0, &mut change)
+    }
+
+    pub(super) fn document(&mut self) -> Option<&mut Document> {
         let database = self.context.database;
-        let entry = self.context.keyspace.entry_mut(database, self.key)?;
-        Document::edit(entry)?.root.update(&location.0, &mut change)
+        Document::edit(self.context.keyspace.entry_mut(database, self.key)?)
     }
 
     /// Logs `name key path arguments`.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_resp::{Protocol, Reply};
 
 use super::arguments::{
-    KEY, KEY_AND_PATH, PATH, PathArgument, limits, required, root_of, unless_malformed, utf8,
+    KEY, KEY_AND_PATH, PATH, PathArgument, document_of, limits, required, unless_malformed, utf8,
 };
 use super::output::{Format, Output};
 use super::reader;
@@ -15,7 +15,7 @@ use crate::command::{Argument, Command, KeySpec};
 use crate::context::ReadContext;
 use crate::error::{CommandError, JsonError};
 use crate::execute::Handler;
-use crate::values::json::{Budget, Layout, Node, Printer};
+use crate::values::json::{Budget, Document, Layout, Node, Printer, View};
 
 const COMPLEXITY: &str = "O(N) where N is the size of the values that are searched and returned";
 const FORMATS: &[Argument] = &[
@@ -105,7 +105,7 @@ fn get(
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
     let query = Query::read(args, reply.protocol())?;
-    let Some(root) = root_of(context.value(key))? else {
+    let Some(view) = &document_of(context.value(key))?.map(View::new) else {
         reply.null();
         return Ok(());
     };
@@ -113,16 +113,19 @@ fn get(
     let mut output = Output::new(reply, context.keyspace.output_bytes_max);
     output.layout = query.layout;
     match (query.format, query.paths.as_slice()) {
+        (Format::String, [path]) if path.is_root() => {
+            output.text(|printer| print_whole(printer, *path, view.document))
+        }
         (Format::String, [path]) => {
-            let matches = path.select(root, budget)?;
-            spend_on_repeats(budget, root, &matches)?;
+            let matches = path.select(view, budget)?;
+            spend_on_repeats(budget, view, &matches)?;
             output.text(|printer| print_matches(printer, *path, &matches))
         }
-        (Format::String, paths) => write_by_path(&mut output, root, paths, budget),
+        (Format::String, paths) => write_by_path(&mut output, view, paths, budget),
         (format, paths) => {
             let mut selected = Vec::with_capacity(paths.len());
             for path in paths {
-                selected.push(select_all(*path, root, budget)?.unwrap_or_default());
+                selected.push(select_all(*path, view, budget)?.unwrap_or_default());
             }
             if format == Format::Expand1 {
                 output.check_layout(selected.iter().flatten().copied())?;
@@ -142,7 +145,7 @@ fn get(
 /// Writes one object with a member for each path. One JSONPath among them makes all values arrays.
 fn write_by_path(
     output: &mut Output<'_, '_>,
-    root: &Node,
+    view: &View<'_>,
     paths: &[PathArgument<'_>],
     budget: &mut Budget,
 ) -> Result<(), CommandError> {
@@ -151,7 +154,7 @@ fn write_by_path(
     let mut seen = BTreeSet::new();
     let mut members = Vec::new();
     for path in paths.iter().filter(|path| seen.insert(path.text)) {
-        members.extend(select_all(*path, root, budget)?.map(|matches| (path.text, matches)));
+        members.extend(select_all(*path, view, budget)?.map(|matches| (path.text, matches)));
     }
     output.text(|printer| {
         printer.object(members.into_iter(), |printer, matches| {
@@ -163,23 +166,27 @@ fn write_by_path(
 /// All matches, even of a legacy path; `None` if the path is malformed.
 fn select_all<'d>(
     path: PathArgument<'_>,
-    root: &'d Node,
+    view: &'d View<'_>,
     budget: &mut Budget,
 ) -> Result<Option<Vec<&'d Node>>, JsonError> {
     let Some(path) = unless_malformed(path.parse(budget))? else {
         return Ok(None);
     };
-    let matches = path.select(root, budget)?;
-    spend_on_repeats(budget, root, &matches)?;
+    let matches = view.select(&path, budget)?;
+    spend_on_repeats(budget, view, &matches)?;
     Ok(Some(matches))
 }
 
 /// Nested matches can amount to many times the document. What exceeds its size costs steps, so
 /// that such a path fails before anything is printed.
-fn spend_on_repeats(budget: &mut Budget, root: &Node, matches: &[&Node]) -> Result<(), JsonError> {
+fn spend_on_repeats(
+    budget: &mut Budget,
+    view: &View<'_>,
+    matches: &[&Node],
+) -> Result<(), JsonError> {
     let sizes = matches.iter().map(|node| node.bytes());
     let bytes = sizes.fold(0, usize::saturating_add);
-    budget.spend_bytes(bytes.saturating_sub(root.bytes()))
+    budget.spend_bytes(bytes.saturating_sub(view.document.tree_bytes()))
 }
 
 fn print_matches(
@@ -190,6 +197,20 @@ fn print_matches(
     match path.is_legacy() {
         true => printer.node(matches.first().ok_or(JsonError::NoMatch)?),
         false => printer.array(matches.iter().copied()),
+    }
+}
+
+/// Like [`print_matches`] for the root, without unpacking it.
+fn print_whole(
+    printer: &mut Printer<'_>,
+    path: PathArgument<'_>,
+    document: &Document,
+) -> Result<(), CommandError> {
+    match path.is_legacy() {
+        true => document.print(printer),
+        false => printer.container(*b"[]", [document].into_iter(), |printer, it| {
+            it.print(printer)
+        }),
     }
 }
 
@@ -205,13 +226,19 @@ fn mget(
     let mut output = Output::new(reply, context.keyspace.output_bytes_max);
     output.reply.array(keys.len());
     for key in keys {
-        let root = root_of(context.value(context.key(key))).unwrap_or_default();
-        let Some((root, parsed)) = root.zip(parsed.as_ref()) else {
+        let document = document_of(context.value(context.key(key))).unwrap_or_default();
+        let Some((document, parsed)) = document.zip(parsed.as_ref()) else {
             output.reply.null();
             continue;
         };
-        let matches = parsed.select(root, budget)?;
-        spend_on_repeats(budget, root, &matches)?;
+        if path.is_root() {
+            budget.spend(1)?;
+            output.text(|printer| print_whole(printer, path, document))?;
+            continue;
+        }
+        let view = &View::new(document);
+        let matches = view.select(parsed, budget)?;
+        spend_on_repeats(budget, view, &matches)?;
         if path.is_legacy() && matches.is_empty() {
             output.reply.null();
         } else {
@@ -228,13 +255,13 @@ fn resp(
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
     let path = PathArgument::optional(args)?;
-    let Some(root) = root_of(context.value(key))? else {
+    let Some(view) = &document_of(context.value(key))?.map(View::new) else {
         reply.null();
         return Ok(());
     };
     let budget = &mut Budget::new(limits(context.keyspace));
-    let matches = path.select(root, budget)?;
-    spend_on_repeats(budget, root, &matches)?;
+    let matches = path.select(view, budget)?;
+    spend_on_repeats(budget, view, &matches)?;
     if !path.is_legacy() {
         reply.array(matches.len());
     } else if matches.is_empty() {

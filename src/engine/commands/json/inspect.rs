@@ -7,7 +7,7 @@
 use holdfast_resp::{Protocol, Reply};
 
 use super::arguments::{
-    KEY, KEY_AND_PATH, PATH, PER_MATCH, PathArgument, VALUE, integer, limits, operand, root_of,
+    KEY, KEY_AND_PATH, PATH, PER_MATCH, PathArgument, VALUE, document_of, integer, limits, operand,
     unless_malformed, wrong_arity,
 };
 use super::array::nearest;
@@ -19,7 +19,7 @@ use crate::command::{Argument, Categories, Command, Group, KeySpec};
 use crate::context::ReadContext;
 use crate::error::{CommandError, JsonError};
 use crate::execute::Handler;
-use crate::values::json::{Budget, Node, clamp};
+use crate::values::json::{Budget, Document, Node, View, clamp};
 
 pub(super) const TYPE: Command<Handler> = reader("json.type", type_name).arity(AtLeast(2)).doc(
     "1.0.0",
@@ -117,13 +117,14 @@ impl Cases {
     fn reply(
         self,
         context: &ReadContext<'_>,
-        (root, path): (Option<&Node>, PathArgument<'_>),
+        (document, path): (Option<&Document>, PathArgument<'_>),
         reply: &mut Reply,
         mut write: impl FnMut(&mut Output<'_, '_>, &mut Budget, &Node) -> Result<bool, CommandError>,
     ) -> Result<(), CommandError> {
         let budget = &mut Budget::new(limits(context.keyspace));
         let mut output = Output::new(reply, context.keyspace.output_bytes_max);
-        let error = match root.map(|root| path.select(root, budget)) {
+        let view = document.map(View::new);
+        let error = match view.as_ref().map(|view| path.select(view, budget)) {
             None if path.is_legacy() => self.legacy_no_key,
             None => self.no_key,
             Some(matches) if path.is_legacy() => {
@@ -176,10 +177,10 @@ impl Cases {
 fn subject<'d, 'a>(
     context: &ReadContext<'d>,
     args: &mut Args<'a>,
-) -> Result<(Option<&'d Node>, PathArgument<'a>), CommandError> {
+) -> Result<(Option<&'d Document>, PathArgument<'a>), CommandError> {
     let key = context.key(args.next()?);
     let path = PathArgument::optional(args)?;
-    Ok((root_of(context.value(key))?, path))
+    Ok((document_of(context.value(key))?, path))
 }
 
 fn type_name(

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use holdfast_resp::Reply;
 
-use super::arguments::{KEY, NewValue, PATH, PathArgument, VALUE, required, root_of, wrong_arity};
+use super::arguments::{
+    KEY, NewValue, PATH, PathArgument, VALUE, document_of, required, wrong_arity,
+};
 use super::editor::{Allowance, Editor, Resize};
 use super::writer;
 use crate::args::Args;
@@ -79,6 +81,8 @@ enum Action {
 /// One planned edit.
 enum Edit {
     Create,
+    /// Replaces the root without unpacking it.
+    Overwrite,
     Replace(Location),
     Merge(Location),
     /// Adds a member to the object at the location.
@@ -115,16 +119,16 @@ fn store(
         .format_level()
         .require(FormatLevel::THREE)?;
     let mut allowance = Allowance::new(context.keyspace);
-    let root = root_of(context.value(key))?;
+    let document = document_of(context.value(key))?;
     let value = NewValue::parse(text, allowance.limits, precision)?;
-    allowance.document_bytes = root.map_or(0, Node::bytes);
+    allowance.document_bytes = document.map_or(0, Document::tree_bytes);
     let mut planner = Planner {
         allowance: &mut allowance,
         key,
         value: &value,
         is_untouched: true,
     };
-    let edits = planner.plan(root, path, action)?;
+    let edits = planner.plan(document, path, action)?;
     let event = match action {
         Action::Merge => "json.merge",
         _ => "json.set",
@@ -179,18 +183,18 @@ fn mset(
     let mut planned = Vec::new();
     for &[name, path, text] in triplets {
         let key = context.key(name);
-        let root = root_of(context.value(key))?;
+        let document = document_of(context.value(key))?;
         let path = PathArgument::new(path)?;
         let value = NewValue::parse(text, allowance.limits, None)?;
         let size = sizes.get(name).copied();
-        allowance.document_bytes = size.unwrap_or(root.map_or(0, Node::bytes));
+        allowance.document_bytes = size.unwrap_or(document.map_or(0, Document::tree_bytes));
         let mut planner = Planner {
             allowance: &mut allowance,
             key,
             value: &value,
             is_untouched: size.is_none(),
         };
-        let edits = planner.plan(root, path, Action::Set)?;
+        let edits = planner.plan(document, path, Action::Set)?;
         sizes.insert(name, allowance.document_bytes);
         planned.push((key, edits, value));
     }
@@ -214,13 +218,31 @@ struct Planner<'p> {
 impl Planner<'_> {
     fn plan(
         &mut self,
-        root: Option<&Node>,
+        document: Option<&Document>,
         path: PathArgument<'_>,
         action: Action,
     ) -> Result<Vec<Edit>, CommandError> {
-        let root = match root {
+        let document = match document {
             Some(_) if action == Action::SetIfMissing && path.is_root() => return Ok(Vec::new()),
-            Some(root) => root,
+            Some(old) if action != Action::Merge && path.is_root() => {
+                let removed = if self.is_untouched {
+                    old.tree_bytes()
+                } else {
+                    0
+                };
+                let added = self.value.node.bytes();
+                self.allowance.resize(Resize { removed, added })?;
+                return Ok(vec![Edit::Overwrite]);
+            }
+            // Only near the limit does it matter how much the patch replaces.
+            Some(old)
+                if path.is_root()
+                    && old.tree_bytes() + self.value.node.bytes()
+                        <= self.allowance.limits.bytes_max =>
+            {
+                return Ok(vec![Edit::Merge(Location::default())]);
+            }
+            Some(document) => document,
             None if action == Action::SetIfPresent => return Ok(Vec::new()),
             None if path.is_root() => {
                 self.allowance.document_bytes = 0;
@@ -232,6 +254,7 @@ impl Planner<'_> {
         };
         let budget = &mut self.allowance.budget;
         let path = path.parse(budget)?;
+        let root = &document.root_for(&path);
         let matches = path.locate(root, budget)?;
         if action == Action::SetIfPresent || (action != Action::SetIfMissing && !matches.is_empty())
         {
@@ -301,12 +324,16 @@ fn apply(
 ) -> bool {
     if let [Edit::Create] = edits {
         let root = value.node.clone();
-        context.put(key, Document { root }.into_value(), Expiry::Never);
+        context.put(key, Document::new(root).into_value(), Expiry::Never);
     }
     let mut editor = Editor::new(context, key);
     for edit in edits {
         let effect = match edit {
             Edit::Create => Some(("JSON.SET", Location::default().to_path())),
+            Edit::Overwrite => editor.document().map(|document| {
+                *document = Document::new(value.node.clone());
+                ("JSON.SET", Location::default().to_path())
+            }),
             Edit::Replace(location) => editor.edit(location, |node| {
                 node.clone_from(&value.node);
                 if edits.len() > 1 {
@@ -314,13 +341,15 @@ fn apply(
                 }
                 Some(("JSON.SET", location.to_path()))
             }),
-            Edit::Merge(location) => editor.edit(location, |node| {
-                node.merge(&value.node);
+            Edit::Merge(location) => editor.document().and_then(|document| {
+                document.merge(&location.0, &value.node)?;
                 Some(("JSON.MERGE", location.to_path()))
             }),
-            Edit::Add(location, name) => editor.edit(location, |node| {
-                let object = node.as_object_mut().filter(|it| it.get(name).is_none())?;
-                object.set(name.clone(), value.node.clone());
+            Edit::Add(location, name) => editor.document().and_then(|document| {
+                document.update_member(&location.0, name, |object| {
+                    let is_new = object.get(name).is_none();
+                    is_new.then(|| object.set(name.clone(), value.node.clone()))
+                })??;
                 Some(("JSON.SET", location.child(name).to_path()))
             }),
         };

@@ -3,7 +3,7 @@
 
 use holdfast_resp::Reply;
 
-use super::arguments::{PathArgument, root_of};
+use super::arguments::{PathArgument, document_of};
 use super::editor::{Allowance, Editor};
 use crate::context::WriteContext;
 use crate::error::{CommandError, JsonError};
@@ -36,10 +36,12 @@ impl<'k> Targets<'k> {
         let mut allowance = Allowance::new(context.keyspace);
         let words = context.given_words().iter();
         let words_bytes: usize = words.map(|word| word.len()).sum();
-        let root = root_of(context.value(key))?.ok_or(JsonError::NoKey)?;
-        allowance.document_bytes = root.bytes();
+        let document = document_of(context.value(key))?.ok_or(JsonError::NoKey)?;
+        allowance.document_bytes = document.tree_bytes();
         let budget = &mut allowance.budget;
-        let matches = path.parse(budget)?.locate(root, budget)?;
+        let parsed = path.parse(budget)?;
+        let root = document.root_for(&parsed);
+        let matches = parsed.locate(&root, budget)?;
         let matches_count = matches.len();
         let mut locations = Vec::new();
         for (position, (location, node)) in matches.into_iter().enumerate() {

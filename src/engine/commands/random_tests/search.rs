@@ -278,7 +278,7 @@ fn of_json(entry: &Entry) -> Option<Document> {
         return None;
     };
     let mut document = Document::default();
-    let Node::Object(object) = &json.root else {
+    let Node::Object(object) = &*json.root() else {
         return Some(document);
     };
     for (name, member) in object.iter() {

@@ -93,7 +93,7 @@ impl<'a> ContentWriter<'a> {
                 Some(UnexpiredFields::new(hash, self.context.now_ms())),
                 None,
             ),
-            Some(ValueRef::Json(document)) => (None, Some(&document.root)),
+            Some(ValueRef::Json(document)) => (None, Some(json::View::new(document))),
             _ => (None, None),
         };
         let mut count = 0;
@@ -114,8 +114,8 @@ impl<'a> ContentWriter<'a> {
                 {
                     write(name, value.to_bytes(&mut value_text))?;
                 }
-                Source::Path(path) if let Some(root) = root => match path
-                    .select(root, &mut self.path_steps)?
+                Source::Path(path) if let Some(root) = &root => match root
+                    .select(path, &mut self.path_steps)?
                     .first()
                 {
                     None | Some(Node::Null) => {}

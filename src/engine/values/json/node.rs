@@ -138,13 +138,7 @@ impl Node {
         };
         let members = Arc::make_mut(&mut object);
         for (name, patch) in patch.iter() {
-            if matches!(patch, Self::Null) {
-                members.remove(name);
-            } else if members.update(name, |node| node.merge(patch)).is_none() {
-                let mut node = Self::Null;
-                node.merge(patch);
-                members.set(Text::new(name.as_bytes()), node);
-            }
+            members.merge(name, patch);
         }
         *self = Self::Object(object);
     }

@@ -26,13 +26,38 @@ pub(crate) struct Object {
 }
 
 impl Object {
+    /// The names must differ.
+    pub(super) fn from_distinct(members: impl IntoIterator<Item = (Text, Node)>) -> Self {
+        let places: Vec<_> = members.into_iter().map(Some).collect();
+        let members = places.iter().flatten();
+        let mut object = Self {
+            members_bytes: members
+                .map(|(name, node)| name.bytes() + node.bytes())
+                .sum(),
+            len: places.len(),
+            index: None,
+            places,
+        };
+        if object.len > SCANNED_MAX {
+            object.compact();
+        }
+        object
+    }
+
     pub(crate) const fn len(&self) -> usize {
         self.len
     }
 
     pub(super) const fn bytes(&self) -> usize {
-        let indexed_count = if self.len > SCANNED_MAX { self.len } else { 0 };
-        HEAD_BYTES + self.members_bytes + indexed_count * INDEX_ENTRY_BYTES
+        HEAD_BYTES + self.members_bytes + Self::index_bytes(self.len)
+    }
+
+    pub(super) const fn index_bytes(len: usize) -> usize {
+        if len > SCANNED_MAX {
+            len * INDEX_ENTRY_BYTES
+        } else {
+            0
+        }
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &(Text, Node)> {
@@ -103,6 +128,17 @@ impl Object {
         if self.len < self.places.len() / 2 {
             self.compact();
             self.shrink();
+        }
+    }
+
+    /// Applies one member of a merge patch.
+    pub(super) fn merge(&mut self, name: &Text, patch: &Node) {
+        if matches!(patch, Node::Null) {
+            self.remove(name);
+        } else if self.update(name, |node| node.merge(patch)).is_none() {
+            let mut node = Node::Null;
+            node.merge(patch);
+            self.set(Text::new(name.as_bytes()), node);
         }
     }
 

@@ -101,6 +101,17 @@ impl Path {
             .collect()
     }
 
+    /// The names that lead to a value outside of which the path reads nothing.
+    pub(super) fn confining_names(&self) -> impl Iterator<Item = &Text> {
+        let is_confined = !reads_root(&self.segments);
+        self.segments
+            .iter()
+            .map_while(move |segment| match segment {
+                Segment::Names(names) if is_confined && names.len() == 1 => names.first(),
+                _ => None,
+            })
+    }
+
     /// Whether it consists of single names and single indexes.
     pub(crate) fn is_static(&self) -> bool {
         self.segments.iter().all(|segment| match segment {
@@ -115,6 +126,28 @@ impl Path {
         match self.segments.pop()? {
             Segment::Names(mut names) => Some((self, names.pop()?)),
             _ => None,
+        }
+    }
+}
+
+/// Whether a filter in these segments refers to `$`.
+fn reads_root(segments: &[Segment]) -> bool {
+    segments
+        .iter()
+        .any(|it| matches!(it, Segment::Filter(filter) if filter.reads_root()))
+}
+
+impl Filter {
+    fn reads_root(&self) -> bool {
+        let in_term = |term: &Term| match term {
+            Term::Literal(_) => false,
+            Term::Current(segments) => reads_root(segments),
+            Term::Root(_) => true,
+        };
+        match self {
+            Self::Or(operands) | Self::And(operands) => operands.iter().any(Self::reads_root),
+            Self::Exists(term) => in_term(term),
+            Self::Compare(left, _, right) => in_term(left) || in_term(right),
         }
     }
 }

@@ -37,13 +37,18 @@ enum Gap {
 impl Node {
     /// The compact text.
     pub(crate) fn to_text(&self) -> Vec<u8> {
-        let mut printer = Printer::new(Layout::default(), usize::MAX);
-        printer.node(self).expect("no text reaches this limit");
-        printer.finish()
+        Printer::compact(|printer| printer.node(self))
     }
 }
 
 impl<'a> Printer<'a> {
+    /// The text that `print` writes without a layout or a limit.
+    pub(super) fn compact(print: impl FnOnce(&mut Self) -> Result<(), CommandError>) -> Vec<u8> {
+        let mut printer = Self::new(Layout::default(), usize::MAX);
+        print(&mut printer).expect("no text reaches this limit");
+        printer.finish()
+    }
+
     pub(crate) const fn new(layout: Layout<'a>, bytes_max: usize) -> Self {
         Self {
             layout,
@@ -114,7 +119,8 @@ impl<'a> Printer<'a> {
         })
     }
 
-    fn container<T>(
+    /// Prints items between two brackets.
+    pub(crate) fn container<T>(
         &mut self,
         [open, close]: [u8; 2],
         items: impl Iterator<Item = T>,
@@ -160,7 +166,7 @@ impl<'a> Printer<'a> {
         Ok(())
     }
 
-    fn string(&mut self, mut rest: &[u8]) -> Result<(), CommandError> {
+    pub(super) fn string(&mut self, mut rest: &[u8]) -> Result<(), CommandError> {
         const HEX: &[u8; 16] = b"0123456789abcdef";
         let needs_escape = |byte: &u8| matches!(byte, b'"' | b'\\' | ..0x20);
         self.push(b"\"")?;

@@ -6,6 +6,10 @@ use super::array::Array;
 use super::object::Object;
 use super::*;
 
+pub(super) fn tree(text: &[u8]) -> Node {
+    parse(text, Limits::WIDEST, None).unwrap()
+}
+
 fn reprinted(text: &str) -> String {
     match Document::from_text(text.as_bytes()) {
         Ok(document) => String::from_utf8(document.to_text()).unwrap(),
@@ -68,17 +72,15 @@ fn malformed_text_is_refused_with_its_position() {
 
 #[test]
 fn a_write_after_a_clone_copies_only_its_own_path_and_only_once() {
-    let mut document = Document::from_text(br#"{"a":[1,2],"b":[3]}"#).unwrap();
+    let mut document = tree(br#"{"a":[1,2],"b":[3]}"#);
     let captured = document.clone();
-    let address = |document: &Document, name: &[u8]| {
-        let member = document.root.as_object().unwrap().get(&Text::new(name));
+    let address = |document: &Node, name: &[u8]| {
+        let member = document.as_object().unwrap().get(&Text::new(name));
         std::ptr::from_ref(member.unwrap().as_array().unwrap())
     };
-    let pop = |document: &mut Document| {
+    let pop = |document: &mut Node| {
         let steps = [Step::Name(Text::new(b"a"))];
-        document
-            .root
-            .update(&steps, &mut |node| node.as_array_mut()?.remove(0));
+        document.update(&steps, &mut |node| node.as_array_mut()?.remove(0));
         address(document, b"a")
     };
     let copy = pop(&mut document);
@@ -99,9 +101,7 @@ fn check(node: Node, text: &str) {
     assert_eq!(node.to_text(), text.as_bytes());
     assert_eq!(
         node.bytes(),
-        Document::from_text(text.as_bytes())
-            .unwrap()
-            .allocated_bytes()
+        Document::from_text(text.as_bytes()).unwrap().tree_bytes()
     );
 }
 
@@ -110,21 +110,21 @@ proptest! {
     fn floats_read_back_bit_for_bit(bits: u64) {
         let number = f64::from_bits(bits);
         prop_assume!(number.is_finite());
-        let read = Document::from_text(&Node::Float(number).to_text()).unwrap().root;
+        let read = Document::from_text(&Node::Float(number).to_text()).unwrap().root().into_owned();
         prop_assert!(matches!(read, Node::Float(read) if read.to_bits() == bits));
     }
 
     #[test]
     fn any_text_or_path_is_accepted_or_refused(text in r#"[\[\]{}",:.\\u0-3deé$@?*()=~&|' -]{0,16}"#) {
         let budget = &mut Budget::new(Limits::default());
-        let root = Document::from_text(br#"{"d":[1,{"e":"d"}]}"#).unwrap().root;
+        let root = Document::from_text(br#"{"d":[1,{"e":"d"}]}"#).unwrap().root().into_owned();
         if let Ok(path) = Path::parse(format!("${text}").as_bytes(), budget) {
             let selected = path.select(&root, budget).unwrap();
             prop_assert_eq!(selected.len(), path.locate(&root, budget).unwrap().len());
         }
         if let Ok(document) = Document::from_text(text.as_bytes()) {
             let printed = String::from_utf8(document.to_text()).unwrap();
-            check(document.root, &printed);
+            check(document.root().into_owned(), &printed);
         }
     }
 

@@ -147,14 +147,15 @@ mod tests {
 
     /// Integers of every width and both signs.
     fn number() -> impl Strategy<Value = i64> {
-        (any::<i64>(), 0..64).prop_map(|(number, shift)| number >> shift)
+        (any::<i64>(), 0..64_u32).prop_map(|(number, shift)| number >> shift)
     }
 
     fn element() -> impl Strategy<Value = Element<'static>> {
         static TEXT: [u8; 20_000] = [b'1'; 20_000];
         prop_oneof![
             number().prop_map(Element::Integer),
-            (0..TEXT.len(), 0..16).prop_map(|(len, shift)| Element::Text(&TEXT[..len >> shift])),
+            (0..TEXT.len(), 0..16_u32)
+                .prop_map(|(len, shift)| Element::Text(&TEXT[..len >> shift])),
             prop::sample::select(&[1, i64::MIN, i64::MAX][..]).prop_map(Element::Integer),
         ]
     }
