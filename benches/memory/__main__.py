@@ -50,6 +50,9 @@ class Run:
         print(f"{'data':26} {'server':9} {'B/key':>8} {'used':>8} {'resident':>8} {'limit':>6} {'load s':>7}")
         for row in (row for row in rows.ROWS if self.only in row.name):
             for flavour in self.flavours:
+                if flavour is not self.flavours[-1] and not rows.is_supported(row, flavour):
+                    print(f"{row.name:26} {flavour.name:9} has no {row.needs}")
+                    continue
                 judged, used, resident, seconds = rows.measure(row, flavour, self.scale)
                 verdict = self.judge(flavour, row.name, judged <= row.limit)
                 figures = f"{judged:8.0f} {used:8.0f} {resident:8.0f} {row.limit:6} {seconds:7.1f}"

@@ -5,11 +5,12 @@ an allocator that hides its waste gains nothing.
 """
 
 import time
+from contextlib import closing
 from dataclasses import dataclass
-from typing import Callable
+from typing import Callable, Iterator
 
-from servers import Server
-from servers.wire import Wire
+from servers import Flavour, Server
+from servers.wire import Wire, encode
 from servers.wire import load as wire_load
 
 RESIDENT_SHARE = 1.15
@@ -24,6 +25,8 @@ class Row:
     limit: int
     commands: Callable
     per_batch: int = 1000
+    # A command that a peer may lack.
+    needs: str | None = None
 
 
 def _strings(count):
@@ -68,14 +71,39 @@ def _stream(count):
         yield (head + fields) % (len(text), text, number * 7919 % 100_000, number % 90 + 10, number * 31 % 100)
 
 
+def _journals(entries_count: int) -> Callable[[int], Iterator[bytes]]:
+    def commands(count: int) -> Iterator[bytes]:
+        # The appends go to the streams in turn.
+        for number in range(count * entries_count):
+            reference = f"{number * 0x9E3779B97F4A7C15F39CC0605CEDC835 % 2**128:032x}"
+            fields = f"account acct:{number * 7919 % 100_000} amount {number * 31 % 99_999} currency EUR ref {reference}"
+            yield encode("XADD", f"j:{number % count}", f"{1_700_000_000_000 + 3 * number}-0", *fields.split())
+
+    return commands
+
+
+def _json_sessions(count: int) -> Iterator[bytes]:
+    form = (
+        b'{"id":"%032d","user":{"id":1%06d,"name":"Ada Lovelace","email":"user%07d@example.com",'
+        b'"roles":["customer","beta"]},"ip":"203.0.113.57",'
+        b'"agent":"Mozilla/5.0 (X11; Linux x86_64) Gecko/20100101 Firefox/140.0","locale":"en-GB",'
+        b'"created":1798000000,"seen":1798000420,"views":17,"mfa":true,'
+        b'"cart":[{"sku":"A-1042","count":2,"price":19.99},{"sku":"B-2077","count":1,"price":5.5}]}'
+    )
+    for number in range(count):
+        yield encode("JSON.SET", f"session:{number:032}", "$", form % (number, number, number))
+
+
 ROWS = [
     Row("5 M strings of 32 B", 5_000_000, 90, _strings),
     Row("2 M sessions with a TTL", 2_000_000, 450, _sessions),
     Row("1 M hashes of 5 fields", 1_000_000, 185, _hashes),
     Row("100 k sorted sets of 50", 100_000, 958, _sorted_sets(50), 100),
     Row("50 k sorted sets of 200", 50_000, 12_000, _sorted_sets(200), 50),
-    # One key, so small that what the log keeps in memory counts half as much: `used` is to be no more than Redis's.
-    Row("1 M stream entries of 3", 1_000_000, 40, _stream),
+    # So small that the server's fixed buffers are a third of the resident figure.
+    Row("1 M stream entries of 3", 1_000_000, 25, _stream),
+    Row("200 k streams of 5", 200_000, 600, _journals(5)),
+    Row("500 k JSON sessions, 405 B", 500_000, 690, _json_sessions, needs="JSON.SET"),
 ]
 
 
@@ -94,6 +122,15 @@ def weigh(server):
     wire.close()
     used = next(int(line.split(":")[1]) for line in text.splitlines() if line.startswith("used_memory:"))
     return Weight(used, server.status_kib("VmRSS") * 1024)
+
+
+def is_supported(row: Row, flavour: Flavour) -> bool:
+    """Whether a server has the command that a row needs."""
+    if row.needs is None:
+        return True
+    with Server(flavour) as server, closing(Wire(server.port)) as wire:
+        wire.link.sendall(encode(row.needs))
+        return b"unknown command" not in wire.line()
 
 
 def measure(row, flavour, scale=1.0):
