@@ -1,8 +1,8 @@
 //! `Listpack`: a list of short byte strings and integers in one block of bytes.
 //!
-//! The engine keeps small hashes, sets, sorted sets, list nodes and stream nodes in it; RDB files
-//! and DUMP payloads hold the same bytes. Layout: u32 total size, u16 count (65,535 = "walk to
-//! count"), entries (`entry`), an end byte.
+//! The engine keeps small hashes, sets, sorted sets and list nodes in it; RDB files and DUMP
+//! payloads hold the same bytes, and stream nodes too. Layout: u32 total size, u16 count (65,535 =
+//! "walk to count"), entries (`entry`), an end byte.
 //!
 //! Invariant: `bytes()` is well formed, because every block is either built here or validated by
 //! `check`. A position is valid until the next change at or before it.
