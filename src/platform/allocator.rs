@@ -6,6 +6,7 @@
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
+use std::ffi::c_void;
 use std::sync::atomic::{AtomicIsize, AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -18,6 +19,9 @@ const FLUSH_THRESHOLD_BYTES: isize = 32 * 1024;
 const PURGE_INTERVAL: Duration = Duration::from_millis(700);
 /// A smaller change of the allocated bytes does not count for [`Trimmer`].
 const SETTLED_BYTES_MAX: usize = 256 << 10;
+/// Every block of mimalloc has this alignment. [`MiMalloc`] requests it anyway, and the padding for
+/// that moves a block that fills its size class into the next one, which is up to 25 % larger.
+const NATURAL_ALIGNMENT: usize = align_of::<usize>();
 
 static USED: AtomicIsize = AtomicIsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
@@ -37,6 +41,8 @@ pub struct Counting;
 unsafe extern "C" {
     safe fn mi_thread_init();
     safe fn mi_collect(force: bool);
+    safe fn mi_malloc(size: usize) -> *mut c_void;
+    safe fn mi_zalloc(size: usize) -> *mut c_void;
 }
 
 /// Starts a thread that returns free pages to the operating system. Without it, mimalloc purges on
@@ -172,11 +178,15 @@ fn signed(bytes: usize) -> isize {
     bytes as isize
 }
 
-// SAFETY: every call is forwarded to mimalloc unchanged. Counting neither allocates nor unwinds.
+// SAFETY: every call is forwarded to mimalloc, which frees and resizes plain and aligned blocks
+// alike. Counting neither allocates nor unwinds.
 unsafe impl GlobalAlloc for Counting {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(signed(layout.size()));
+        if layout.align() <= NATURAL_ALIGNMENT {
+            return mi_malloc(layout.size()).cast();
+        }
         // SAFETY: mimalloc has the same requirements as this method.
         unsafe { MiMalloc.alloc(layout) }
     }
@@ -191,6 +201,9 @@ unsafe impl GlobalAlloc for Counting {
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         count(signed(layout.size()));
+        if layout.align() <= NATURAL_ALIGNMENT {
+            return mi_zalloc(layout.size()).cast();
+        }
         // SAFETY: mimalloc has the same requirements as this method.
         unsafe { MiMalloc.alloc_zeroed(layout) }
     }
@@ -200,5 +213,30 @@ unsafe impl GlobalAlloc for Counting {
         count(signed(new_size) - signed(layout.size()));
         // SAFETY: mimalloc has the same requirements as this method.
         unsafe { MiMalloc.realloc(pointer, layout, new_size) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    // SAFETY: the signature matches that of the linked mimalloc.
+    unsafe extern "C" {
+        fn mi_usable_size(block: *const c_void) -> usize;
+    }
+
+    #[test]
+    fn a_block_that_fills_its_size_class_stays_in_it() {
+        for size in [48, 160, 1536, 3584] {
+            let layout = Layout::from_size_align(size, NATURAL_ALIGNMENT).unwrap();
+            // SAFETY: the size is not zero, and each block is freed once, with its layout.
+            unsafe {
+                for block in [Counting.alloc(layout), Counting.alloc_zeroed(layout)] {
+                    assert_eq!(block.addr() % NATURAL_ALIGNMENT, 0);
+                    assert_eq!(mi_usable_size(block.cast()), size);
+                    Counting.dealloc(block, layout);
+                }
+            }
+        }
     }
 }
