@@ -88,6 +88,7 @@ def long_checks(server: Path) -> list[Suite]:
         Suite("tcl at a follower", run("compat/tcl --all --follower"), 1, _HOUR),
         Suite("tcl in cluster mode", run("compat/tcl --all --cluster-mode"), 1, _HOUR),
         Suite("redis-py", run("compat/redis_py"), 1, _HOUR),
+        Suite("Redis OM and RedisVL", run("search --upstream"), 1, _HOUR, is_online=True),
         Suite("failover under client libraries", run("failover"), 1, _HOUR),
         Suite("snapshots", run("snapshots"), 1, _HOUR),
         Suite("moving a large set", run("large_move"), 1, _HOUR),

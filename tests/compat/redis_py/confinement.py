@@ -1,4 +1,4 @@
-"""Keeps redis-py's tests away from whatever else runs on this machine or its network. Caller: `plugin.py`.
+"""Keeps a library's tests away from whatever else runs on this machine or its network. For pytest plugins.
 
 Many tests ignore the URL and connect to the default port, which is mapped to the server under test. A test may also
 connect to a socket that it has bound itself. Every other address is refused, and no name is looked up but `localhost`.
