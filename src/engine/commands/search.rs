@@ -58,7 +58,8 @@ pub fn usage(keyspace: &Keyspace, words: &[&[u8]]) -> Option<(Definition, Usage)
     let usage = match words.len() {
         0 | 1 => return None,
         _ if is(&define::CREATE) => {
-            return Some((Definition::parse(&words[1..]).ok()?, Usage::Defines));
+            let definition = Definition::parse_within(&words[1..], keyspace.options.json);
+            return Some((definition.ok()?, Usage::Defines));
         }
         _ if is(&find::SEARCH) => Usage::Searches,
         _ if is(&info::INFO) => Usage::Counts,
@@ -74,7 +75,10 @@ pub fn usage(keyspace: &Keyspace, words: &[&[u8]]) -> Option<(Definition, Usage)
 pub fn deletion_bytes(keyspace: &Keyspace, words: &[&[u8]]) -> usize {
     let deleting = usage(keyspace, words).filter(|it| it.1 == Usage::Deletes);
     let index = deleting.and_then(|(definition, _)| keyspace.index(definition.name()));
-    let keys = index.into_iter().flat_map(|it| it.index.keys());
+    let keys = index.into_iter().flat_map(|it| {
+        let overdue = keyspace.overdue_in_index(it.definition.name());
+        it.index.keys().chain(overdue)
+    });
     let entries = keys.filter_map(|key| keyspace.stored(DATABASE, keyspace.key(key)));
     entries
         .map(|it| it.key().len() + DEL_BYTES + keyspace.deletion_entries_bytes(DATABASE, it))

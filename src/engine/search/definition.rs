@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use holdfast_search::{FieldKind, KeyType, Schema, SearchError};
 
+use crate::error::{CommandError, JsonError};
 use crate::values::json::{Budget, Limits, Path};
 
 /// The auxiliary field of a snapshot that holds one definition. Since format level 4.
@@ -27,14 +28,20 @@ impl Definition {
     ///
     /// # Errors
     /// They are malformed, or ask for something that is not supported.
-    pub fn parse(words: &[&[u8]]) -> Result<Self, SearchError> {
+    pub fn parse(words: &[&[u8]]) -> Result<Self, CommandError> {
+        Self::parse_within(words, Limits::WIDEST)
+    }
+
+    /// Like [`Self::parse`], for a client's command. Its paths share one budget.
+    pub(crate) fn parse_within(words: &[&[u8]], limits: Limits) -> Result<Self, CommandError> {
+        let mut budget = Budget::new(limits);
         let schema = Schema::parse(words.get(1..).unwrap_or_default())?;
         let fields = schema
             .fields
             .iter()
             .filter(|_| schema.key_type == KeyType::Json);
         let paths = fields
-            .map(|field| parse_path(&field.identifier))
+            .map(|field| parse_path(&field.identifier, &mut budget))
             .collect::<Result<_, _>>()?;
         let words = words.iter().map(|word| word.to_vec()).collect();
         Ok(Self(Arc::new(Parsed {
@@ -100,8 +107,10 @@ impl PartialEq for Definition {
     }
 }
 
-fn parse_path(text: &[u8]) -> Result<Path, SearchError> {
+fn parse_path(text: &[u8], budget: &mut Budget) -> Result<Path, CommandError> {
     let is_path = text.starts_with(b"$") && std::str::from_utf8(text).is_ok();
-    let path = is_path.then(|| Path::parse(text, &mut Budget::new(Limits::WIDEST)).ok());
-    path.flatten().ok_or_else(|| SearchError::bad_path(text))
+    match is_path.then(|| Path::parse(text, budget)) {
+        None | Some(Err(JsonError::PathSyntax { .. })) => Err(SearchError::bad_path(text).into()),
+        Some(parsed) => Ok(parsed?),
+    }
 }

@@ -1,5 +1,7 @@
 //! Parses KNN and VECTOR_RANGE, and the attributes that may follow them.
 
+use std::num::NonZeroU64;
+
 use super::scanner::Parser;
 use super::{Node, Probe};
 use crate::arguments::{is, parse, parse_float};
@@ -7,8 +9,17 @@ use crate::error::{SearchError, excerpt};
 use crate::schema::FieldKind;
 use crate::{text, value};
 
-/// These trade accuracy for speed in an approximate search. An exact scan satisfies any value.
-const HINTS: [&str; 4] = ["EF_RUNTIME", "EPSILON", "HYBRID_POLICY", "BATCH_SIZE"];
+type IsValid = fn(&[u8]) -> bool;
+
+/// These trade accuracy for speed in an approximate search. An exact scan satisfies any valid value.
+const HINTS: [(&str, IsValid); 4] = [
+    ("EF_RUNTIME", |it| parse::<NonZeroU64>(it).is_some()),
+    ("BATCH_SIZE", |it| parse::<NonZeroU64>(it).is_some()),
+    ("EPSILON", |it| parse_float(it).is_some_and(|it| it > 0.0)),
+    ("HYBRID_POLICY", |it| {
+        is(it, "BATCHES") || is(it, "ADHOC_BF")
+    }),
+];
 
 impl Parser<'_> {
     /// `=>[KNN count @field $vector AS name]`, if it follows. Returns the probe and the count.
@@ -77,8 +88,10 @@ impl Parser<'_> {
 
     fn vector_option(&mut self, probe: usize, option: &[u8]) -> Result<(), SearchError> {
         let value = text::unescape(self.operand()?);
-        if HINTS.iter().any(|hint| is(option, hint)) {
-            return Ok(());
+        if let Some((hint, is_valid)) = HINTS.iter().find(|it| is(option, it.0)) {
+            return is_valid(&value)
+                .then_some(())
+                .ok_or(SearchError::BadValue(hint));
         }
         if !is(option, "AS") && !is(option, "YIELD_DISTANCE_AS") {
             return Err(unsupported(option));

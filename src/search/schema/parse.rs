@@ -173,11 +173,7 @@ fn read_vector_options(args: &mut Arguments<'_>) -> Result<VectorOptions, Search
         } else if let Some((name, value)) = tuning.iter_mut().find(|it| args.accept(it.0)) {
             *value = args.number(name)?;
         } else {
-            // An exact scan needs none of these.
-            let mut hints = ["INITIAL_CAP", "BLOCK_SIZE", "EPSILON"].into_iter();
-            let hint = hints.find(|it| args.accept(it));
-            let hint = hint.ok_or_else(|| args.refusal(&[]))?;
-            args.number::<f64>(hint)?;
+            skip_hint(&mut args)?;
         }
     }
     data_type.ok_or(SearchError::BadValue("TYPE"))?;
@@ -187,4 +183,20 @@ fn read_vector_options(args: &mut Arguments<'_>) -> Result<VectorOptions, Search
         metric: metric.ok_or(SearchError::BadValue("DISTANCE_METRIC"))?,
         tuning,
     })
+}
+
+/// Checks an option that an exact scan does not need.
+fn skip_hint(args: &mut Arguments<'_>) -> Result<(), SearchError> {
+    if let Some(hint) = ["INITIAL_CAP", "BLOCK_SIZE"]
+        .iter()
+        .find(|it| args.accept(it))
+    {
+        args.number::<u64>(hint).map(drop)
+    } else if !args.accept("EPSILON") {
+        Err(args.refusal(&[]))
+    } else if args.number::<f64>("EPSILON")? >= 0.0 {
+        Ok(())
+    } else {
+        Err(SearchError::BadValue("EPSILON"))
+    }
 }

@@ -139,12 +139,36 @@ fn errors_name_what_is_wrong() {
         ("SCHEMA a VECTOR FLAT 2 TYPE FLOAT64", "FLOAT64 is not"),
         ("SCHEMA a TAG b AS a TEXT", "Duplicate field"),
         ("PREFIX 9 a SCHEMA a TAG", "value for PREFIX"),
+        ("SCHEMA a VECTOR FLAT 2 BLOCK_SIZE -1", "for BLOCK_SIZE"),
+        ("SCHEMA a VECTOR HNSW 2 EPSILON nan", "for EPSILON"),
         ("ON HASH", "value for SCHEMA"),
     ] {
         let error = Schema::parse(&words(line.as_bytes()))
             .unwrap_err()
             .to_string();
         assert!(error.contains(part), "{part}: {error}");
+    }
+}
+
+#[test]
+fn a_hint_changes_nothing_but_needs_a_valid_value() {
+    let sample = Sample::filled();
+    for (hint, valid, invalid) in [
+        ("EF_RUNTIME", ["10", "$k"], ["0", "$w"]),
+        ("BATCH_SIZE", ["1", "$k"], ["-1", "1.5"]),
+        ("EPSILON", ["0.01", "$k"], ["0", "nan"]),
+        ("HYBRID_POLICY", ["batches", "ADHOC_BF"], ["fast", "1"]),
+    ] {
+        let in_both_forms = |value| {
+            [
+                format!(" {hint} {value}]"),
+                format!("]=>{{${hint}: {value}}}"),
+            ]
+            .map(|end| found(&sample, &format!("fox=>[KNN 2 @v $p{end}"), ""))
+        };
+        let error = SearchError::BadValue(hint).to_string();
+        assert_eq!(valid.map(in_both_forms), [["ba"; 2]; 2]);
+        assert_eq!(invalid.map(in_both_forms), [[&error[..]; 2]; 2]);
     }
 }
 

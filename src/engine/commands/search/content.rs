@@ -41,6 +41,7 @@ impl<'a> ContentWriter<'a> {
         schema: &'a Schema,
         request: &'a Request<'a>,
         mut steps: Budget,
+        output: OutputBudget,
     ) -> Result<Self, CommandError> {
         let mut path_steps = json::Budget::new(context.keyspace.options.json);
         let (mut items, mut names) = (Vec::new(), BTreeSet::new());
@@ -71,7 +72,7 @@ impl<'a> ContentWriter<'a> {
             has_all_fields: request.content == Content::Everything,
             steps,
             path_steps,
-            output: OutputBudget::of(context.keyspace),
+            output,
         })
     }
 

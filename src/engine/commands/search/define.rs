@@ -110,7 +110,7 @@ fn create(
 ) -> Result<(), CommandError> {
     context.keyspace.format_level().require(FormatLevel::FOUR)?;
     let words = args.take_rest();
-    let definition = Definition::parse(words)?;
+    let definition = Definition::parse_within(words, context.keyspace.options.json)?;
     check_may_create(context, &definition)?;
     context.keyspace.create_index(definition.clone());
     context.log(&[&[INDEX, b"CREATE"], words].concat());
@@ -163,10 +163,10 @@ fn dropindex(
     let deletes = !args.accept("") && args.accept("DD");
     args.finish()?;
     let index = named(context, name)?.ok_or(SearchError::UnknownIndex)?;
-    let mut documents: Vec<Box<[u8]>> = Vec::new();
+    let mut documents = Vec::new();
     if deletes {
         require_built(index)?;
-        documents.extend(index.index.keys().map(Box::from));
+        documents = current_documents(context, name);
     }
     context.keyspace.drop_index(name);
     context.log(&[INDEX, b"DROP", name]);
@@ -179,6 +179,18 @@ fn dropindex(
     }
     reply.ok();
     Ok(())
+}
+
+/// The keys that a search would find now. Expiry can add some: the field that did not fit may be gone.
+fn current_documents(context: &mut WriteContext<'_>, name: &[u8]) -> Vec<Box<[u8]>> {
+    while context.keyspace.overdue_in_index(name).next().is_some() {
+        context.expire_indexed(name);
+    }
+    let index = context.keyspace.index(name).into_iter();
+    index
+        .flat_map(|it| it.index.keys())
+        .map(Box::from)
+        .collect()
 }
 
 fn list(

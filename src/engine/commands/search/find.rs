@@ -8,6 +8,7 @@ use super::{command, expire_overdue, named, require_built};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Flags};
+use crate::commands::output_budget::OutputBudget;
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -81,9 +82,13 @@ fn search(
     let mut budget = Budget::new(context.keyspace.options.search);
     let request = Request::parse(args.take_rest(), schema, &mut budget)?;
     let found = index.index.search(&request, &mut budget)?;
+    let mut output = OutputBudget::of(context.keyspace);
+    output.spend(found.hits.iter().map(|hit| hit.key.len()).sum())?;
     let content = match request.content {
         Content::Nothing => None,
-        _ => Some(ContentWriter::new(context, schema, &request, budget)?),
+        _ => Some(ContentWriter::new(
+            context, schema, &request, budget, output,
+        )?),
     };
     match reply.protocol() {
         Protocol::Resp2 => write_array(&request, &found, content, reply),

@@ -3,6 +3,7 @@
 use holdfast_resp::Protocol;
 
 use crate::commands::testing::Harness;
+use crate::error::{CommandError, JsonError};
 use crate::keyspace::DatabaseIndex;
 use crate::level::FormatLevel;
 
@@ -139,6 +140,22 @@ fn a_search_logs_the_expiry_that_it_shows_also_after_hiding_it() {
 }
 
 #[test]
+fn dd_deletes_a_key_whose_ill_typed_field_has_just_expired() {
+    let mut harness = with_sessions();
+    for line in [
+        "HSET s:1 n many",
+        "HSET s:2 n many",
+        "HPEXPIRE s:1 5 FIELDS 1 n",
+    ] {
+        assert!(harness.changes(line));
+    }
+    harness.wait_ms(10);
+    assert!(super::deletion_bytes(&harness.keyspace, &[b"FT.DROPINDEX", b"i", b"DD"]) > 0);
+    let effects = "HDEL s:1 n; HOLDFAST.INDEX DROP i; DEL s:1";
+    harness.expect_logged(&[("FT.DROPINDEX i DD", "+OK", effects)]);
+}
+
+#[test]
 fn a_search_waits_only_for_changes_of_indexed_keys() {
     let mut harness = with_sessions();
     for (batch, write, need) in [
@@ -182,6 +199,47 @@ fn indexes_belong_to_database_0() {
 }
 
 #[test]
+fn the_json_limits_apply_to_a_new_definition_but_not_to_its_replay() {
+    let mut harness = with_sessions();
+    let usual = harness.keyspace.options.json;
+    harness.replica.options.json.depth_max = 1;
+    harness.replica.options.json.path_steps_max = 20;
+    for (name, fields, error) in [
+        ("deep", "$[?@[?@[?@.a]]] TAG", JsonError::TooDeep),
+        (
+            "long",
+            "$.first_of_two TAG $.second_of_two TAG",
+            JsonError::TooManySteps,
+        ),
+    ] {
+        let create = format!("FT.CREATE {name} ON JSON SCHEMA {fields}");
+        harness.keyspace.options.json = harness.replica.options.json;
+        harness.expect_logged(&[(&create, &format!("-{error}"), "")]);
+        harness.keyspace.options.json = usual;
+        assert!(harness.changes(&create));
+        assert!(harness.replica.index(name.as_bytes()).is_some());
+    }
+    harness.expect(&[(
+        "FT.CREATE j ON JSON SCHEMA $[ TAG",
+        "-ERR invalid JSONPath '$['",
+    )]);
+}
+
+#[test]
+fn keys_and_values_share_the_output_limit() {
+    let mut harness = with_sessions();
+    for (line, bytes) in [
+        ("FT.SEARCH i * NOCONTENT", 6),
+        ("FT.SEARCH i * RETURN 1 n", 10),
+    ] {
+        harness.keyspace.output_bytes_max = bytes;
+        assert!(harness.run(line).contains("s:2"), "{line}");
+        harness.keyspace.output_bytes_max = bytes - 1;
+        harness.expect(&[(line, &format!("-{}", CommandError::OutputTooLarge))]);
+    }
+}
+
+#[test]
 fn limits_refuse_with_their_names() {
     assert!(
         Harness::new()
@@ -195,12 +253,6 @@ fn limits_refuse_with_their_names() {
     assert!(harness.run(create).contains("holdfast-search-fields-max"));
     harness.keyspace.options.search.indexes_max = 1;
     assert!(harness.run(create).contains("holdfast-search-indexes-max"));
-    harness.keyspace.output_bytes_max = 10;
-    assert!(
-        harness
-            .run("FT.SEARCH i *")
-            .contains("holdfast-command-output-max")
-    );
     harness.keyspace.options.search.steps_max = 10;
     assert!(
         harness
