@@ -78,6 +78,20 @@ fn total(sums: &[f32; LANES]) -> f32 {
     (0..8).map(column).sum()
 }
 
+/// Starts to load what a scan reads one memory page later. The CPU's own prefetcher falls behind.
+#[cfg(target_arch = "x86_64")]
+#[allow(unsafe_code, reason = "calls an intrinsic")]
+pub(crate) fn prefetch_after(row: &[f32]) {
+    use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
+    const AHEAD_BYTES: usize = 4096;
+    const CACHE_LINE_BYTES: usize = 64;
+    for line in row.chunks(CACHE_LINE_BYTES / size_of::<f32>()) {
+        let ahead = line.as_ptr().wrapping_byte_add(AHEAD_BYTES);
+        // SAFETY: a prefetch is only a hint and never faults. Every x86-64 CPU has SSE.
+        unsafe { _mm_prefetch::<_MM_HINT_T0>(ahead.cast()) };
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,11 +2,12 @@
 //! documents. It keeps each document's value, to sort by it and to find its terms again.
 
 use std::borrow::Cow;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 
 use super::paged::Paged;
 use super::postings::Postings;
+use super::spelling::Spelling;
 use super::{Bytes, Id};
 use crate::schema::{Field, FieldKind, Flag, Schema};
 use crate::text;
@@ -18,7 +19,7 @@ const GAP: u32 = u32::MAX;
 #[derive(Debug, Default)]
 pub(crate) struct Terms {
     values: Paged<Bytes>,
-    dictionary: BTreeMap<Bytes, Term>,
+    dictionary: BTreeMap<Spelling, Term>,
     free_numbers: Vec<u32>,
     /// The stem and the word, for each word that differs from its stem.
     inflections: BTreeSet<(Bytes, Bytes)>,
@@ -64,25 +65,24 @@ impl Terms {
 
     /// Returns the number of the term.
     fn add(&mut self, id: Id, term: &[u8], field: &Field) -> u32 {
-        if let Some(known) = self.dictionary.get_mut(term) {
-            known.postings.insert(id);
-            return known.number;
-        }
         let unused = u32::try_from(self.dictionary.len()).expect("memory ends before 2^32 terms");
-        let number = self.free_numbers.pop().unwrap_or(unused);
-        let postings = Postings::One(id);
-        self.dictionary
-            .insert(Bytes::from_slice(term), Term { number, postings });
-        self.inflections.extend(inflection(term, field));
-        number
+        let entry = self.dictionary.entry(Spelling::new(term));
+        let entry = entry.and_modify(|known| known.postings.insert(id));
+        let added = entry.or_insert_with(|| {
+            self.inflections.extend(inflection(term, field));
+            Term {
+                number: self.free_numbers.pop().unwrap_or(unused),
+                postings: Postings::One(id),
+            }
+        });
+        added.number
     }
 
     fn remove(&mut self, id: Id, term: &[u8], field: &Field) {
-        if let Some(known) = self.dictionary.get_mut(term)
-            && known.postings.remove(id)
+        if let Entry::Occupied(mut known) = self.dictionary.entry(Spelling::new(term))
+            && known.get_mut().postings.remove(id)
         {
-            self.free_numbers.push(known.number);
-            self.dictionary.remove(term);
+            self.free_numbers.push(known.remove().number);
             if let Some(inflection) = inflection(term, field) {
                 self.inflections.remove(&inflection);
             }
@@ -99,17 +99,16 @@ impl Terms {
     }
 
     pub(crate) fn get(&self, term: &[u8]) -> Option<&Term> {
-        self.dictionary.get(term)
+        self.dictionary.get(&Spelling::new(term))
     }
 
     pub(crate) fn starting_with<'a>(
         &'a self,
         prefix: &[u8],
     ) -> impl Iterator<Item = (&'a [u8], &'a Term)> {
-        let from_prefix = (Bound::Included(prefix), Bound::Unbounded);
-        let terms = self.dictionary.range::<[u8], _>(from_prefix);
-        terms
-            .map(|(text, term)| (&text[..], term))
+        self.dictionary
+            .range(Spelling::new(prefix)..)
+            .map(|(text, term)| (text.bytes(), term))
             .take_while(move |it| it.0.starts_with(prefix))
     }
 

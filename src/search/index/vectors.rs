@@ -95,6 +95,8 @@ impl Vectors {
             .pages
             .iter()
             .flat_map(|page| page.chunks_exact(self.dimensions));
+        #[cfg(target_arch = "x86_64")]
+        let rows = rows.inspect(|row| crate::distance::prefetch_after(row));
         self.owners.iter().copied().zip(rows)
     }
 }
