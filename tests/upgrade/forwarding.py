@@ -1,4 +1,4 @@
-"""Checks that clients of every node can block, subscribe and run transactions, whichever version leads."""
+"""Checks that clients of every node can block, subscribe, run transactions and read sessions, whichever version leads."""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -31,7 +31,7 @@ def check_all_nodes(cluster):
             redis.Redis("127.0.0.1", port, decode_responses=True, socket_timeout=WAIT_SECONDS_MAX) for port in ports
         )
         with client, other:
-            for check in (check_blocking, check_subscription, check_transaction, check_pipeline):
+            for check in (check_blocking, check_subscription, check_transaction, check_pipeline, check_session):
                 other.delete("key")
                 check(client, other)
 
@@ -73,3 +73,15 @@ def check_pipeline(client, _):
         for _ in range(100):
             pipeline.incr("key")
         assert pipeline.execute() == list(range(1, 101))
+
+
+def check_session(client: redis.Redis, other: redis.Redis) -> None:
+    with client.client() as reader:
+        reader.execute_command("READONLY", "LINEARIZABLE")
+        for number in range(10):
+            other.set("key", number, ex=3600 if number % 2 else None)
+            assert reader.get("key") == str(number)
+        assert other.pttl("key") >= reader.pttl("key") > 0
+        other.pexpire("key", 20)
+        wait_for("the session to expire", lambda: reader.get("key") is None)
+        assert other.get("key") is None
