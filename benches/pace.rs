@@ -59,6 +59,9 @@ struct Options {
     /// Behind so many commands a client sends `WAIT 1 0`; they count once that is answered. 0 for never.
     #[arg(long, default_value_t = 0)]
     wait_every: usize,
+    /// Each client starts with `READONLY LINEARIZABLE`.
+    #[arg(long)]
+    linearizable: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -94,7 +97,7 @@ struct Link {
 enum Due {
     /// A command that was due then.
     Command(Instant),
-    /// One that counts with the WAIT behind it.
+    /// One that counts with the WAIT behind it, or not at all.
     Unconfirmed,
     /// WAIT, for these commands.
     Wait(Vec<Instant>),
@@ -204,11 +207,19 @@ struct Load<'o> {
 
 impl<'o> Load<'o> {
     fn new(options: &'o Options) -> std::io::Result<Self> {
-        let links = (0..options.connections).map(|_| Link::new(options.port));
+        let connect = |_| {
+            let mut link = Link::new(options.port)?;
+            if options.linearizable {
+                link.encode(&["READONLY", "LINEARIZABLE"]);
+                link.due.push_back(Due::Unconfirmed);
+            }
+            Ok(link)
+        };
+        let links = (0..options.connections).map(connect);
         Ok(Self {
             options,
             value: "v".repeat(options.value_bytes),
-            links: links.collect::<Result<_, _>>()?,
+            links: links.collect::<std::io::Result<_>>()?,
             sent_count: 0,
             room: vec![0; READ_BYTES],
         })
