@@ -7,6 +7,9 @@
 //!
 //! A connection is ended as if its client had half-closed it: what has been read is answered, a
 //! blocked command takes no element, and nothing further is executed. Resending is therefore safe.
+//!
+//! Subscribers leave last. When the Sentinel client of node-redis loses its subscription, it looks
+//! up the leader, drops its other connection, and resends a command that may have been executed.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -110,6 +113,7 @@ impl Grace {
         let now = Instant::now();
         // Until the next leader is known, a client that reconnects could be told of none.
         let has_leader = core.group.replication().live_leader().is_some();
+        let may_leave = turn_to_leave(core);
         for session in core.clients.sessions_mut().iter_mut() {
             if session.is_forwarded() {
                 continue;
@@ -122,7 +126,8 @@ impl Grace {
             departure.is_withholding |= has_sent;
             let silence = now.saturating_duration_since(session.active.max(self.began));
             let is_watch_broken = core.group.watches().has_failed(session.id);
-            let is_busy = !has_leader || is_watch_broken || !is_at_rest(session);
+            let is_busy =
+                !has_leader || is_watch_broken || !may_leave(session) || !is_at_rest(session);
             if is_busy || departure.is_withholding && departure.is_in_preamble(session) {
                 departure.flush();
             } else if silence >= departure.silence_min() && !has_unread_input(&session.stream) {
@@ -150,13 +155,9 @@ impl Grace {
     /// Ends the connections that found no good moment, and waits until their last commands have
     /// been answered or cancelled at the leader.
     async fn end_remaining(mut self, shared: &Shared) -> Vec<Rc<Stream>> {
-        for id in self.open.keys() {
-            if let Some(session) = shared.borrow_mut().clients.sessions_mut().get_mut(*id) {
-                stop_reading(session);
-            }
-        }
         let deadline = Instant::now() + STALL_MAX;
         while !self.open.is_empty() && Instant::now() < deadline {
+            self.stop_reading_in_turn(&mut shared.borrow_mut());
             tokio::time::sleep(Duration::from_millis(1)).await;
             self.half_close_ended(&shared.borrow());
         }
@@ -164,6 +165,16 @@ impl Grace {
             set_cork(&departure.stream, false);
         }
         self.half_closed
+    }
+
+    fn stop_reading_in_turn(&self, core: &mut Core) {
+        let may_leave = turn_to_leave(core);
+        for id in self.open.keys() {
+            let session = core.clients.sessions_mut().get_mut(*id);
+            if let Some(session) = session.filter(|it| !it.has_hung_up && may_leave(it)) {
+                stop_reading(session);
+            }
+        }
     }
 }
 
@@ -198,6 +209,13 @@ impl Departure {
             false => IDLE_MIN,
         }
     }
+}
+
+/// Tells which sessions may be closed now: a subscriber only if no other kind of client is left.
+fn turn_to_leave(core: &Core) -> impl Fn(&Session) -> bool + use<> {
+    let leaves_first = |it: &Session| !it.is_forwarded() && it.subscriptions.is_empty();
+    let are_others_left = core.clients.sessions().iter().any(leaves_first);
+    move |session| leaves_first(session) || !are_others_left
 }
 
 /// Whether everything that the client has sent is answered, and it is in no transaction.

@@ -81,6 +81,26 @@ fn an_open_transaction_may_finish() {
 }
 
 #[test]
+fn a_subscriber_stays_until_the_other_clients_have_their_replies() {
+    for exiting in [0, 1] {
+        let mut hosts = ready_cluster(&LONG_GRACE);
+        let [mut subscriber, mut waiter, mut idle] = [(); 3].map(|()| hosts[exiting].client());
+        assert_eq!(subscriber.ask("PSUBSCRIBE +slave"), "[psubscribe +slave 1]");
+        waiter.tell("BLPOP jobs 0");
+        let mut observer = hosts[0].client();
+        eventually("it waits", || observer.info("blocked_clients") == 1);
+        assert_eq!(idle.ask("PING"), "PONG");
+        hosts[exiting].terminate();
+        assert_eq!(idle.rest(), b"");
+        assert_eq!(subscriber.ask("PING here"), "[pong here]");
+        assert_eq!(hosts[2].client().ask("RPUSH jobs one"), "1");
+        assert_eq!(waiter.next(), "[jobs one]");
+        assert_eq!(subscriber.rest(), b"");
+        hosts[exiting].await_exit();
+    }
+}
+
+#[test]
 fn a_blocked_client_is_served_during_the_grace_period() {
     let mut hosts = ready_cluster(&LONG_GRACE);
     let mut waiter = hosts[0].client();
