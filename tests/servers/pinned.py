@@ -23,7 +23,7 @@ def install_pinned(name: str, folder: Path) -> Path:
     place.mkdir(parents=True)
     for path in lists:
         shutil.copy(path, place)
-    pip = [sys.executable, "-m", "pip", "install", "--quiet", "--root-user-action=ignore", "--no-deps", "--no-compile"]
+    pip = [sys.executable, "-m", "pip", "install", "--quiet", "--root-user-action=ignore", "--no-deps"]
     commands = [[*pip, "--target", "python", "--requirement", "requirements.txt"]]
     if (place / "package.json").exists():
         commands.append(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"])

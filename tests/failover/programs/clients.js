@@ -6,6 +6,8 @@ const Redis = require("ioredis");
 const nodeRedis = require("redis");
 
 const trial = JSON.parse(process.env.TRIAL);
+// Loading blocks the event loop, so it must end before any connection timeout starts.
+const { Queue, Worker } = trial.mode === "pinned" ? require("bullmq") : {};
 const addresses = trial.ports.map((port) => ({ host: "127.0.0.1", port }));
 const MESSAGE_PAUSE_MS = 100;
 const JOB_PAUSE_MS = 200;
@@ -121,7 +123,6 @@ async function subscriber(name, library) {
 
 // Enqueues numbered jobs and runs them.
 async function bullmq() {
-  const { Queue, Worker } = require("bullmq");
   const name = `${trial.name}-bullmq`;
   const report = { client: "BullMQ jobs", errors: [], queue: name, enqueued: [] };
   const fail = (error) => report.errors.push(String(error));
