@@ -77,6 +77,11 @@ def long_checks(server: Path) -> list[Suite]:
         f"micromamba create --quiet --yes --prefix {kubernetes} --override-channels --channel conda-forge"
         f' kubernetes-server kubernetes-client etcd; PATH={kubernetes}/bin:"$PATH" python3 tests/install --only control-plane'
     )
+    # Each commit gets new seeds. A failing seed is printed and reproduces the failure.
+    simulation = (
+        "cargo test --profile simulation -p holdfast-simulation; first=$((1 + $(git rev-list --count HEAD) * 1000));"
+        " cargo simulate --from $first --seeds 1000; cargo simulate --from $first --seeds 100 --shards 3"
+    )
     return [
         Suite("faults", run("faults --mode long --minutes 10"), 1, _HOUR),
         Suite("resharding under faults", run("resharding --runs 4 --seconds 60"), 1, _HOUR),
@@ -96,5 +101,5 @@ def long_checks(server: Path) -> list[Suite]:
         Suite("Kubernetes rollouts", rollouts, 1, _HOUR, is_online=True),
         Suite("Rust API", "python3 tests/api", 2, _HOUR, is_online=True),
         Suite("mutants", f"{build_mutants}; {convict}", 2, _HOUR, is_online=True),
-        Suite("simulation", "cargo simulate --seeds 1000; cargo simulate --seeds 100 --shards 3", 2, _HOUR, is_online=True),
+        Suite("simulation", simulation, 2, _HOUR, is_online=True),
     ]

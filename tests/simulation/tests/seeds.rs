@@ -1,6 +1,6 @@
 //! Some seeds in every test run. `cargo simulate --seeds N` runs any number.
 //!
-//! The staged runs and the mutants take minutes without optimization, so CI runs them with
+//! The staged runs and the mutants take minutes without optimization, so a long check runs them with
 //! `cargo test --profile simulation -p holdfast-simulation --test seeds`.
 
 use holdfast_simulation::{Report, Run, Scenario, run};
