@@ -66,15 +66,12 @@ fn outside_the_workspace(root: &Path) -> Vec<PathBuf> {
     [
         "src/resp",
         "src/formats",
-        "src/engine",
+        "src/search",
         "wal",
-        "raft",
         "tools/doctor",
-        ".",
     ]
     .iter()
     .map(|package| root.join(package).join("fuzz/Cargo.toml"))
-    .filter(|manifest| manifest.is_file())
     .collect()
 }
 
