@@ -94,6 +94,9 @@ def ends_round(words: list[str], theirs: Reply, ours: Reply) -> bool:
         if name in ("bitcount", "bitpos"):
             # Since 7.2 the arguments are checked before the key.
             return ours[0] == "-" and ours[1].startswith("ERR")
+        if name == "xsetid":
+            # Redis 7.0 lets the last id fall below a deleted one, which can then be used again. Redis 8.8 refuses that.
+            return theirs[0] == "+" and "current max_deleted_entry_id" in ours[1]
         # The word too many of a template is a later option, or is queued because the command has one now.
         return theirs[0] == "-" and "wrong number" in theirs[1] and name in ("zrank", "zrevrank")
     return False
