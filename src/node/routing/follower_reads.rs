@@ -147,7 +147,8 @@ fn uses_idle_times(command: &Registered) -> bool {
 
 fn reads_unnamed_keys(command: &Registered, arguments: &[&[u8]]) -> bool {
     match command.spec.unnamed_keys {
-        UnnamedKeys::None => command.spec.keys.is_empty(),
+        // TS.INFO shows a compaction rule only while its other series exists.
+        UnnamedKeys::None => command.spec.keys.is_empty() || command.full_name == "ts.info",
         UnnamedKeys::ReadsAny => true,
         // Only this option makes a read follow a link, to the source of a time series.
         UnnamedKeys::Linked(_) => arguments

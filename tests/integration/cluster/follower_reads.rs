@@ -68,6 +68,7 @@ fn a_follower_answers_live_keys_at_the_leaders_time() {
         "KEYS *",
         "SORT_RO absent BY *",
         "TS.GET absent LATEST",
+        "TS.INFO absent",
         "FT.SEARCH absent *",
         "OBJECT IDLETIME session",
         "TOUCH session",
