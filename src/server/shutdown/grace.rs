@@ -8,8 +8,9 @@
 //! A connection is ended as if its client had half-closed it: what has been read is answered, a
 //! blocked command takes no element, and nothing further is executed. Resending is therefore safe.
 //!
-//! Subscribers leave last. When the Sentinel client of node-redis loses its subscription, it looks
-//! up the leader, drops its other connection, and resends a command that may have been executed.
+//! Subscribers that only listen leave last. When the Sentinel client of node-redis loses its
+//! subscription, it looks up the leader, drops its other connection, and resends a command that may
+//! have been executed.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -157,18 +158,19 @@ impl Grace {
     async fn end_remaining(mut self, shared: &Shared) -> Vec<Rc<Stream>> {
         let deadline = Instant::now() + STALL_MAX;
         while !self.open.is_empty() && Instant::now() < deadline {
-            self.stop_reading_in_turn(&mut shared.borrow_mut());
+            let may_leave = turn_to_leave(&shared.borrow());
+            self.stop_reading_if(&mut shared.borrow_mut(), may_leave);
             tokio::time::sleep(Duration::from_millis(1)).await;
             self.half_close_ended(&shared.borrow());
         }
+        self.stop_reading_if(&mut shared.borrow_mut(), |_| true);
         for departure in self.open.values() {
             set_cork(&departure.stream, false);
         }
         self.half_closed
     }
 
-    fn stop_reading_in_turn(&self, core: &mut Core) {
-        let may_leave = turn_to_leave(core);
+    fn stop_reading_if(&self, core: &mut Core, may_leave: impl Fn(&Session) -> bool) {
         for id in self.open.keys() {
             let session = core.clients.sessions_mut().get_mut(*id);
             if let Some(session) = session.filter(|it| !it.has_hung_up && may_leave(it)) {
@@ -211,11 +213,17 @@ impl Departure {
     }
 }
 
-/// Tells which sessions may be closed now: a subscriber only if no other kind of client is left.
+/// Tells which sessions may be closed now: a listener only if no other kind of client is left.
 fn turn_to_leave(core: &Core) -> impl Fn(&Session) -> bool + use<> {
-    let leaves_first = |it: &Session| !it.is_forwarded() && it.subscriptions.is_empty();
+    let leaves_first = |it: &Session| !it.is_forwarded() && !only_listens(it);
     let are_others_left = core.clients.sessions().iter().any(leaves_first);
     move |session| leaves_first(session) || !are_others_left
+}
+
+/// Whether it is a subscriber that sends no other commands, as one with RESP3 may.
+fn only_listens(session: &Session) -> bool {
+    let command = &session.last_command;
+    !session.subscriptions.is_empty() && (command.ends_with("subscribe") || *command == "ping")
 }
 
 /// Whether everything that the client has sent is answered, and it is in no transaction.

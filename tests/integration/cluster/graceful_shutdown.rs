@@ -101,6 +101,26 @@ fn a_subscriber_stays_until_the_other_clients_have_their_replies() {
 }
 
 #[test]
+fn a_subscriber_that_sends_commands_does_not_wait_for_other_clients() {
+    let hosts = ready_cluster(&LONG_GRACE);
+    let [mut subscriber, mut waiter] = [(); 2].map(|()| hosts[1].client());
+    waiter.tell("BLPOP jobs 0");
+    let mut observer = hosts[0].client();
+    eventually("it waits", || observer.info("blocked_clients") == 1);
+    assert!(subscriber.ask("HELLO 3").contains("proto"));
+    assert!(
+        subscriber
+            .ask("SUBSCRIBE news")
+            .contains("subscribe news 1")
+    );
+    assert_eq!(subscriber.ask("INCR visits"), "1");
+    hosts[1].terminate();
+    assert_eq!(subscriber.rest(), b"");
+    assert_eq!(observer.ask("RPUSH jobs one"), "1");
+    assert_eq!(waiter.next(), "[jobs one]");
+}
+
+#[test]
 fn a_blocked_client_is_served_during_the_grace_period() {
     let mut hosts = ready_cluster(&LONG_GRACE);
     let mut waiter = hosts[0].client();
