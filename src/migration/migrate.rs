@@ -24,6 +24,7 @@ use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion, internal};
 use crate::node::jobs::migrating_keys::{Migration, MigrationRequest, Name, Originals};
+use crate::platform::allocator;
 use crate::raft_group::replication::Phase;
 use target::Sent;
 
@@ -69,7 +70,7 @@ async fn migrate(shared: Shared, request: MigrationRequest) {
 async fn send(request: MigrationRequest) -> Sent {
     let (sender, receiver) = oneshot::channel();
     let thread = std::thread::Builder::new().name("migrate".to_owned());
-    let spawned = thread.spawn(move || sender.send(target::send(&request)));
+    let spawned = thread.spawn(move || sender.send(allocator::exempt(|| target::send(&request))));
     let failed = || Sent::failed(CommandError::MigrateNotWritten);
     match spawned {
         Ok(_) => receiver.await.unwrap_or_else(|_| failed()),

@@ -27,7 +27,7 @@ use crate::client::forwarding::upstream;
 use crate::client::input_buffer::make_room;
 use crate::client::io_threads::Received;
 use crate::client::output_limits::{close_for_output, exceeds_output_limit, output_limit};
-use crate::client::session::{Closing, Session, SessionId};
+use crate::client::session::{Closing, Origin, Session, SessionId};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::blocking;
 use crate::node::push::tracking;
@@ -306,11 +306,15 @@ impl Connection {
             || session.out.len() >= core.config.held_bytes_max && session.out.is_holding()
     }
 
-    /// Copies the state of the input buffer to the session, for CLIENT LIST and the idle check.
+    /// Copies the state of the input buffer to the session, for CLIENT LIST, the idle check and
+    /// `maxmemory`.
     fn publish_input_state(&self, session: &mut Session) {
         session.io.set_has_backlog(self.has_backlog);
         session.input_bytes = self.input.len();
         session.input_free_bytes = self.input.capacity() - self.input.len();
+        if let Origin::Shard(link) = &mut session.origin {
+            link.input_memory.resize(self.input.capacity());
+        }
     }
 
     fn consume(&mut self, bytes: usize) {

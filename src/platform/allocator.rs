@@ -23,13 +23,18 @@ const SETTLED_BYTES_MAX: usize = 256 << 10;
 /// that moves a block that fills its size class into the next one, which is up to 25 % larger.
 const NATURAL_ALIGNMENT: usize = align_of::<usize>();
 
-static USED: AtomicIsize = AtomicIsize::new(0);
+/// The allocated bytes that count against `maxmemory`. They have their own counter, because a
+/// difference of two would be wrong while another thread changes both.
+static COUNTED: AtomicIsize = AtomicIsize::new(0);
+/// All other allocated bytes.
+static EXEMPT: AtomicIsize = AtomicIsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
-static EXEMPT: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
     static FLUSHED: Cell<isize> = const { Cell::new(0) };
     static UNFLUSHED: Cell<isize> = const { Cell::new(0) };
+    /// Whether the thread is inside [`Exemption::cover`].
+    static IS_EXEMPT: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Mimalloc with a count of allocated bytes.
@@ -85,7 +90,8 @@ impl Trimmer {
 
 /// The bytes currently allocated, accurate to 32 KiB per thread.
 pub fn used_bytes() -> usize {
-    let used = usize::try_from(USED.load(Ordering::Relaxed) + unflushed_bytes()).unwrap_or(0);
+    let flushed = COUNTED.load(Ordering::Relaxed) + EXEMPT.load(Ordering::Relaxed);
+    let used = usize::try_from(flushed + unflushed_bytes()).unwrap_or(0);
     PEAK.fetch_max(used, Ordering::Relaxed);
     used
 }
@@ -113,22 +119,56 @@ pub(crate) fn thread_bytes_besides(reply: &Reply) -> isize {
     thread_bytes().wrapping_sub_unsigned(reply.capacity())
 }
 
+/// [`used_bytes`] without the [`Exemption`]s.
+pub(crate) fn counted_bytes() -> usize {
+    usize::try_from(COUNTED.load(Ordering::Relaxed) + unflushed_bytes()).unwrap_or(0)
+}
+
 /// The sum of all [`Exemption`]s.
 pub(crate) fn exempt_bytes() -> usize {
-    EXEMPT.load(Ordering::Relaxed)
+    usize::try_from(EXEMPT.load(Ordering::Relaxed)).unwrap_or(0)
+}
+
+/// Runs `work`. What it allocates does not count against `maxmemory` until it returns.
+pub(crate) fn exempt<T>(work: impl FnOnce() -> T) -> T {
+    Exemption::default().cover(work)
+}
+
+/// Runs `work`. What it allocates does not count against `maxmemory` until the exemption ends.
+pub(crate) fn with_exemption<T>(work: impl FnOnce() -> T) -> (T, Exemption) {
+    let mut exemption = Exemption::default();
+    (exemption.cover(work), exemption)
 }
 
 /// Allocated bytes that do not count against `maxmemory` until the exemption is ended or dropped.
 #[derive(Debug, Default)]
-pub(crate) struct Exemption(usize);
+pub(crate) struct Exemption(isize);
 
 impl Exemption {
+    /// Runs `work`, and exempts each of its allocations on this thread at once. What it frees is
+    /// subtracted. Of nested calls, the outermost gets all bytes.
+    pub(crate) fn cover<T>(&mut self, work: impl FnOnce() -> T) -> T {
+        if IS_EXEMPT.get() {
+            return work();
+        }
+        flush(UNFLUSHED.take());
+        let bytes_before = thread_bytes();
+        IS_EXEMPT.set(true);
+        let result = work();
+        flush(UNFLUSHED.take());
+        IS_EXEMPT.set(false);
+        self.0 += thread_bytes().wrapping_sub(bytes_before);
+        result
+    }
+
     /// Also exempts what this thread has allocated since [`thread_bytes`] returned `bytes_before`.
     pub(crate) fn extend_since(&mut self, bytes_before: isize) {
-        if let Ok(bytes @ 1..) = usize::try_from(thread_bytes().wrapping_sub(bytes_before)) {
-            self.0 += bytes;
-            EXEMPT.fetch_add(bytes, Ordering::Relaxed);
-        }
+        self.add(thread_bytes().wrapping_sub(bytes_before).max(0));
+    }
+
+    /// Exempts exactly this many bytes from now on.
+    pub(crate) fn resize(&mut self, bytes: usize) {
+        self.add(signed(bytes) - self.0);
     }
 
     /// Takes over another exemption.
@@ -138,9 +178,15 @@ impl Exemption {
 
     /// Ends the exemption.
     pub(crate) fn end(&mut self) {
-        // Most are empty, and I/O threads would contend for the counter on every reply.
-        if self.0 > 0 {
-            EXEMPT.fetch_sub(std::mem::take(&mut self.0), Ordering::Relaxed);
+        self.resize(0);
+    }
+
+    fn add(&mut self, bytes: isize) {
+        // Most are empty, and I/O threads would contend for the counters on every reply.
+        if bytes != 0 {
+            self.0 += bytes;
+            COUNTED.fetch_sub(bytes, Ordering::Relaxed);
+            EXEMPT.fetch_add(bytes, Ordering::Relaxed);
         }
     }
 }
@@ -167,9 +213,16 @@ fn count(change: isize) {
     });
     let add = left.unwrap_or(change);
     if add != 0 {
-        USED.fetch_add(add, Ordering::Relaxed);
-        let _ = FLUSHED.try_with(|flushed| flushed.set(flushed.get().wrapping_add(add)));
+        flush(add);
     }
+}
+
+#[cold]
+fn flush(bytes: isize) {
+    let is_exempt = IS_EXEMPT.try_with(Cell::get).unwrap_or(false);
+    let counter = if is_exempt { &EXEMPT } else { &COUNTED };
+    counter.fetch_add(bytes, Ordering::Relaxed);
+    let _ = FLUSHED.try_with(|flushed| flushed.set(flushed.get().wrapping_add(bytes)));
 }
 
 #[inline]

@@ -1,5 +1,7 @@
 //! [`Origin`]: who sends a session's commands.
 
+use crate::platform::allocator::Exemption;
+
 /// Who sends a session's commands.
 #[derive(Debug)]
 pub(crate) enum Origin {
@@ -11,11 +13,13 @@ pub(crate) enum Origin {
     Shard(Box<ShardLink>),
 }
 
-/// What another shard has said when it connected.
+/// A connection from another shard.
 #[derive(Debug)]
 pub(crate) struct ShardLink {
     /// The deployment and the shard that it wants to reach, or `None` if it wants to add this group.
     pub(crate) to: Option<(u128, u32)>,
+    /// Its input buffer, which holds whole values during a slot move.
+    pub(crate) input_memory: Exemption,
 }
 
 impl Origin {

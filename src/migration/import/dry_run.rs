@@ -22,7 +22,7 @@ use super::source::{self, Item, SourceError};
 use super::{ImportError, scripts};
 use crate::node::core::Shared;
 use crate::node::exec::scripts::sandbox_limits;
-use crate::platform::allocator::{Exemption, thread_bytes};
+use crate::platform::allocator;
 
 /// A key's share of the hash tables, at most.
 const TABLE_BYTES_PER_KEY: usize = 24;
@@ -63,7 +63,7 @@ pub(super) async fn validate(
         }
         Ok(())
     };
-    let finished = tokio::task::spawn_blocking(run).await;
+    let finished = tokio::task::spawn_blocking(|| allocator::exempt(run)).await;
     finished.unwrap_or(Err(SourceError::Died.into()))
 }
 
@@ -109,14 +109,10 @@ struct DryRun<'a> {
     dropped_bytes: usize,
     /// Scripts are not run, so the keys may differ from those of the import after the first one.
     has_skipped_script: bool,
-    /// It is the last field, so that it ends after the memory is freed.
-    exemption: Exemption,
-    bytes_before: isize,
 }
 
 impl<'a> DryRun<'a> {
     fn new(node: &'a Node, settings: &'a source::Settings, keys: Keys) -> Self {
-        let bytes_before = thread_bytes();
         let mut keyspace = Keyspace::new(settings.databases_count, settings.encodings, 0);
         keyspace.set_now_ms(settings.wall_ms);
         keyspace.scripts = node.scripts.clone();
@@ -141,20 +137,16 @@ impl<'a> DryRun<'a> {
             hasher: RandomState::new(),
             dropped_bytes: 0,
             has_skipped_script: false,
-            exemption: Exemption::default(),
-            bytes_before,
         }
     }
 
     /// Returns `false` if it has stopped because it needs the keys that it has dropped.
     fn run(mut self) -> Result<bool, ImportError> {
         let mut outcome = Ok(true);
-        self.exempt_memory();
         let read = source::read_into(self.settings, &mut |batch| {
             for item in &batch {
                 outcome = self.execute(item);
                 self.discard_effects();
-                self.exempt_memory();
                 if !matches!(outcome, Ok(true)) {
                     return Err(SourceError::Stopped);
                 }
@@ -172,12 +164,6 @@ impl<'a> DryRun<'a> {
             Some(bytes_max) if bytes > bytes_max => Err(ImportError::Memory),
             _ => Ok(true),
         }
-    }
-
-    fn exempt_memory(&mut self) {
-        let mut exemption = Exemption::default();
-        exemption.extend_since(self.bytes_before);
-        self.exemption = exemption;
     }
 
     fn discard_effects(&mut self) {

@@ -27,6 +27,7 @@ use crate::node::exec::{blocking, completion};
 use crate::node::jobs::queue::{Counts, Present};
 use crate::node::tasks::eviction;
 use crate::node::users;
+use crate::platform::allocator::{self, Exemption};
 use crate::raft_group::replication::Phase;
 
 /// How long items are executed before other tasks can run.
@@ -80,14 +81,18 @@ pub(super) async fn read_and_execute(
     let mut replayer = Replayer::new(&settings, sandbox_limits(&shared.borrow().config));
     let change_rules = Arc::clone(&settings.change_rules);
     let (sender, receiver) = mpsc::channel(BATCHES_WAITING_MAX);
-    let reader = tokio::task::spawn_blocking(move || source::read(&settings, &sender));
+    let read = move || source::read(&settings, &sender);
+    let reader = tokio::task::spawn_blocking(|| allocator::with_exemption(read));
+    // The reader's exemption grows with each batch, and this one shrinks as they are freed.
+    let mut freed = Exemption::default();
     shared.borrow_mut().jobs.queue_mut().script = None;
-    let mut tally = execute_all(shared, receiver, present, &mut replayer).await?;
+    let mut tally = execute_all(shared, receiver, present, &mut replayer, &mut freed).await?;
     while shared.borrow().execution.scripts().is_busy() {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     scripts::check_last(&shared.borrow())?;
-    let mut counts = reader.await.unwrap_or(Err(SourceError::Died))?;
+    let (counts, _) = reader.await.map_err(|_| SourceError::Died)?;
+    let mut counts = counts?;
     counts.skipped += replayer.omissions.skipped;
     tally.indexes = replayer.indexes;
     tally.change_rules = change_rules.get().cloned().unwrap_or_default();
@@ -100,12 +105,13 @@ async fn execute_all(
     mut batches: mpsc::Receiver<Vec<Item>>,
     present: Present,
     replayer: &mut Replayer,
+    freed: &mut Exemption,
 ) -> Result<Tally, ImportError> {
     let started = Instant::now();
     let (mut executed, mut reported) = (0_u64, Instant::now());
     let mut tally = Tally::default();
     while let Some(batch) = batches.recv().await {
-        let mut items = batch.into_iter().peekable();
+        let mut items = batch.iter().peekable();
         while items.peek().is_some() {
             let must_wait = {
                 let mut core = shared.borrow_mut();
@@ -118,7 +124,7 @@ async fn execute_all(
                     && let Some(item) = items.next()
                 {
                     core.tick();
-                    execute_item(&mut core, &item, present, replayer, &mut tally)?;
+                    execute_item(&mut core, item, present, replayer, &mut tally)?;
                     executed += 1;
                 }
                 core.jobs.queue_mut().items_count = executed;
@@ -130,6 +136,7 @@ async fn execute_all(
                 tokio::task::yield_now().await;
             }
         }
+        freed.cover(|| drop(batch));
         if reported.elapsed() >= REPORT_INTERVAL {
             reported = Instant::now();
             let rate = executed as f64 / started.elapsed().as_secs_f64();

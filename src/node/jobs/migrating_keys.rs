@@ -12,6 +12,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::client::session::{Session, SessionId};
 use crate::node::core::Core;
+use crate::platform::allocator::{self, Exemption};
 use crate::platform::mailbox::Mailbox;
 
 pub(crate) type Name = Box<[u8]>;
@@ -31,6 +32,8 @@ pub(crate) struct MigrationRequest {
     pub(crate) id: SessionId,
     pub(crate) database: DatabaseIndex,
     pub(crate) keys: CapturedKeys,
+    /// It follows `keys`, so that it ends after they are freed.
+    _keys_memory: Exemption,
     pub(crate) target: Target,
     pub(crate) originals: Originals,
     /// The batch that must commit before the keys may leave this node.
@@ -49,10 +52,13 @@ impl MigrationRequest {
         target: Target,
         originals: Originals,
     ) -> Self {
+        let capture = || CapturedKeys::of(core.group.keyspace(), session.database, names);
+        let (keys, keys_memory) = allocator::with_exemption(capture);
         Self {
             id: session.id,
             database: session.database,
-            keys: CapturedKeys::of(core.group.keyspace(), session.database, names),
+            keys,
+            _keys_memory: keys_memory,
             target,
             originals,
             required_seq: session.need,

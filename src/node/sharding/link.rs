@@ -24,6 +24,7 @@ use tokio::sync::Notify;
 
 use super::peers;
 use crate::node::core::{Core, Shared};
+use crate::platform::allocator::Exemption;
 use crate::platform::clock;
 pub(crate) use answer::Answer;
 use wire::{Destination, Introduction, Purpose, Wire};
@@ -200,8 +201,8 @@ async fn request(
     addresses: &dyn Fn(&Core) -> Vec<String>,
     command: &[&[u8]],
 ) -> Result<Answer, LinkError> {
-    let mut encoded = BytesMut::new();
-    encode_command(command, &mut encoded);
+    let (mut encoded, mut memory) = (BytesMut::new(), Exemption::default());
+    memory.cover(|| encode_command(command, &mut encoded));
     let (began, limit) = (clock::now(), timeout(&shared.borrow()));
     loop {
         let mut reason = "the leader has just changed".to_owned();

@@ -17,8 +17,8 @@ use tokio::sync::Notify;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion};
 use crate::node::push::tracking;
-use crate::platform::clock;
 use crate::platform::latency::Event;
+use crate::platform::{allocator, clock};
 use crate::raft_group::RaftGroup;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::capture;
@@ -218,22 +218,27 @@ fn evict_one(core: &mut Core) -> Option<Headroom> {
 
 fn is_above(core: &Core, bytes_max: usize) -> bool {
     // The first test is the cheaper one.
-    crate::platform::allocator::used_bytes() > bytes_max && counted_bytes(&core.group) > bytes_max
+    allocator::used_bytes() > bytes_max && counted_bytes(&core.group) > bytes_max
 }
 
 /// The memory that counts against `maxmemory`.
 pub(crate) fn counted_bytes(group: &RaftGroup) -> usize {
     // Read this first. In the other order, memory that the log frees in between would count as data
     // and cause evictions.
-    let uncounted = uncounted_bytes(group);
-    crate::platform::allocator::used_bytes().saturating_sub(uncounted)
+    let buffered = buffered_bytes(group);
+    allocator::counted_bytes().saturating_sub(buffered)
 }
 
 /// The memory that does not count against `maxmemory`, because eviction would not reduce it: the
-/// log's copies of recent entries, held push messages, replica streams, and the key copies that a
-/// snapshot has yet to write (Redis does not count a fork's either). Each has its own limit.
+/// log's copies of recent entries, held push messages, replica streams, and the copies of keys that
+/// background jobs make (Redis does not count a fork's either).
 pub(crate) fn uncounted_bytes(group: &RaftGroup) -> usize {
-    log_bytes(group) + crate::platform::allocator::exempt_bytes() + capture::backlog_bytes(group)
+    buffered_bytes(group) + allocator::exempt_bytes()
+}
+
+/// The memory of the log, and of the keys that a snapshot has yet to write.
+fn buffered_bytes(group: &RaftGroup) -> usize {
+    log_bytes(group) + capture::backlog_bytes(group)
 }
 
 /// The log's memory. The batches in flight and the cached tail are both suffixes of the log and

@@ -21,6 +21,7 @@ use holdfast_wal::durable::{self, Staged, directory_of, sync_directory};
 
 use super::losses::{Losses, file_version, keeps};
 use super::{ExportError, Exported};
+use crate::platform::allocator;
 use crate::storage::snapshot::{InstallError, reader, write_head};
 
 /// Redis's default file names.
@@ -96,7 +97,7 @@ pub(crate) fn run(job: Job) -> Result<Exported, ExportError> {
     let output = job.output.clone();
     // The cleanup below must remove only what this job creates.
     super::refuse_existing(&output.temporary())?;
-    let result = write_all(job);
+    let result = allocator::exempt(|| write_all(job));
     if result.is_err() {
         // Best effort: the original error is the one to report.
         drop(match &output {
@@ -174,7 +175,7 @@ pub(crate) fn for_replica(
     let file = tempfile::tempfile_in(dir).map_err(failed("create a file in", dir))?;
     let mut converter = Converter::new(&file, target).map_err(failed("write", dir))?;
     write_head(&mut converter.writer, false).map_err(failed("write", dir))?;
-    let written = converter.convert(snapshot, size, encodings, dir)?;
+    let written = allocator::exempt(|| converter.convert(snapshot, size, encodings, dir))?;
     Ok((file, written.losses))
 }
 

@@ -21,6 +21,7 @@ use super::decoder::{Boundary, Decoder, Head, Metadata};
 use super::position::{LogPosition, Summary};
 use super::sections::{self, SECTION_BYTES_MIN};
 use super::{InstallError, damage};
+use crate::platform::allocator;
 use crate::storage::identity::Owner;
 
 /// Keys are added to [`LoadProgress`] this many at a time.
@@ -234,7 +235,8 @@ pub(crate) fn check(path: &Path, mode: ReadMode) -> Result<(), InstallError> {
     read.map_err(|error| locate_damage(path, error))
 }
 
-/// Reads a whole snapshot. `each` receives every key's database, record and value.
+/// Reads a whole snapshot. `each` receives every key's database, record and value. The values do
+/// not count against `maxmemory`.
 ///
 /// # Errors
 /// The snapshot is corrupt or incomplete, or `each` fails.
@@ -244,10 +246,12 @@ pub(crate) fn read_all<R: Read>(
     encodings: &Encodings,
     mut each: impl FnMut(u64, &KeyRecord, Value, Head) -> Result<(), InstallError>,
 ) -> Result<Metadata, InstallError> {
-    let mut decoder = Decoder::new(stream, size, encodings)?;
-    while let Some(value) = decoder.next_value(None)? {
-        let (database, record) = decoder.key();
-        each(database, record, value, decoder.head())?;
-    }
-    decoder.end_file(size)
+    allocator::exempt(|| {
+        let mut decoder = Decoder::new(stream, size, encodings)?;
+        while let Some(value) = decoder.next_value(None)? {
+            let (database, record) = decoder.key();
+            each(database, record, value, decoder.head())?;
+        }
+        decoder.end_file(size)
+    })
 }

@@ -24,6 +24,7 @@ use super::aux_fields::AuxFields;
 use super::files::{self, Generation};
 use super::position::{LogPosition, Summary};
 use super::{InstallError, reader};
+use crate::platform::allocator::Exemption;
 use crate::storage::export::losses::Losses;
 use crate::storage::history::History;
 
@@ -181,14 +182,22 @@ pub(crate) fn write_and_publish(
     let started = Instant::now();
     let file = File::create(&path).map_err(failed("create"))?;
     let throttled = ThrottledFile::new(file, Arc::clone(&job.progress));
+    let mut buffers = Exemption::default();
     let mut encoder = Encoder::begin(job, &position, throttled).map_err(failed("write"))?;
     loop {
         match messages.recv() {
             Ok(Message::Keys(keys)) => {
-                encoder.keys(&keys).map_err(failed("write"))?;
+                buffers
+                    .cover(|| encoder.keys(&keys))
+                    .map_err(failed("write"))?;
+                // They leave the backlog once they are freed, or they would count against `maxmemory`.
+                let (bytes, emptied) = (keys.bytes(), keys.emptied());
+                job.progress
+                    .backlog_bytes
+                    .fetch_sub(bytes, Ordering::AcqRel);
                 // The command thread needs only one spare buffer, and none after the capture has
                 // ended.
-                drop(job.written.try_send(keys.emptied()));
+                drop(job.written.try_send(emptied));
             }
             Ok(Message::End { keys_count }) => {
                 let missed = keys_count.abs_diff(encoder.keys_count);
@@ -205,6 +214,7 @@ pub(crate) fn write_and_publish(
     let throttled = encoder.finish(&summary).map_err(failed("write"))?;
     let bytes = throttled.written;
     let file = throttled.file;
+    buffers.end();
     file.sync_all().map_err(failed("sync"))?;
     let wrote_in = started.elapsed();
 
@@ -273,11 +283,8 @@ impl<'j> Encoder<'j> {
 
     fn keys(&mut self, keys: &CapturedKeys) -> io::Result<()> {
         keys.iter().try_for_each(|key| self.key(key))?;
-        let progress = &self.job.progress;
-        progress
-            .backlog_bytes
-            .fetch_sub(keys.bytes(), Ordering::AcqRel);
-        progress
+        self.job
+            .progress
             .keys_written
             .store(self.keys_count, Ordering::Release);
         if self.reported.elapsed() >= REPORT_INTERVAL {

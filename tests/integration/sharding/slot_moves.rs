@@ -3,6 +3,7 @@
 use crate::atomic::{FAIL, transact};
 use crate::commands::streams;
 use crate::harness::{Client, Group, Host, await_blocked, cluster, eventually, expect};
+use crate::memory::background_jobs::{expect_no_eviction_until, fill_memory, limit_memory};
 
 /// The slot of `{a}`.
 const SLOT: u16 = 15_495;
@@ -499,6 +500,26 @@ fn a_move_is_refused_with_its_reason() {
         await_status(&hosts[0], reason);
         expect(&mut source, &[("INCR {a}key", "2")]);
     }
+}
+
+#[test]
+fn a_move_evicts_nothing_on_either_shard() {
+    let hosts = two_shards(&[]);
+    let [mut source, mut target] = hosts.each_ref().map(Host::client);
+    let slot = source.ask("CLUSTER KEYSLOT other");
+    let first_move = format!("SHARD MOVE {slot} {slot} 2");
+    expect(
+        &mut source,
+        &[("SET other bob EX 9999", "OK"), (&first_move, "OK")],
+    );
+    eventually("it has moved", || target.ask("GET other") == "bob");
+    await_status(&hosts[0], "state stable");
+    fill_memory(&mut source);
+    limit_memory(&mut target);
+    begin_move(&hosts, 1);
+    expect_no_eviction_until(&mut source, "EXISTS {a}", "MOVED");
+    await_move(&hosts, 1);
+    expect(&mut target, &[("EXISTS {a}", "1"), ("GET other", "bob")]);
 }
 
 /// Two shards whose plans fail at the second abort.

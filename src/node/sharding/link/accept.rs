@@ -17,6 +17,7 @@ use crate::client::session::{Origin, Session, ShardLink};
 use crate::node::connection::Connection;
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::{peers, strangers};
+use crate::platform::allocator::Exemption;
 use crate::raft_group::replication::Phase;
 
 /// A caller that neither polls nor reads for this long is gone.
@@ -93,6 +94,7 @@ fn start_session(shared: &Shared, wire: Wire, to: Option<Destination>) {
     session.no_evict = true;
     session.origin = Origin::Shard(Box::new(ShardLink {
         to: to.map(|to| (to.deployment, to.shard)),
+        input_memory: Exemption::default(),
     }));
     core.clients.sessions_mut().add(session);
     let connection = Connection::with_input(Rc::clone(shared), id, stream, wire.input);

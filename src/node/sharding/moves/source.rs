@@ -20,6 +20,7 @@ use super::{
 use crate::node::changes;
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::{self, link};
+use crate::platform::allocator;
 use crate::platform::thread;
 
 /// Writes pause once the target lacks no more than this.
@@ -197,25 +198,29 @@ fn time_and_level(answer: &link::Answer) -> Option<(i64, FormatLevel)> {
 }
 
 async fn copy(shared: &Shared, open: OpenMove) -> Result<(), MoveError> {
-    let parts = step(shared, open, "copy", |core| {
+    let (parts, mut memory) = step(shared, open, "copy", |core| {
         let bytes_max = core.config.sharding.moves.backlog_bytes_max;
         let engine = core.group.engine();
         engine.effects.start_tap(open.slots(), bytes_max);
-        let parts = transfer::capture(engine.keyspace, open.slots());
+        let (parts, memory) =
+            allocator::with_exemption(|| transfer::capture(engine.keyspace, open.slots()));
         core.sharding.moves.keys = (0, parts.last().map_or(0, CopyPart::keys_through));
-        Ok(parts)
+        Ok((parts, memory))
     })
     .await?;
     committed(shared).await?;
     for part in parts {
         let keys_sent = part.keys_through();
         let (sender, encoded) = oneshot::channel();
-        thread::spawn("slot-copy", move || drop(sender.send(part.encode())))
+        let encode = || allocator::with_exemption(|| part.encode());
+        thread::spawn("slot-copy", move || drop(sender.send(encode())))
             .map_err(|error| MoveError::Thread(error.to_string()))?;
-        let piece = encoded
+        let (piece, piece_memory) = encoded
             .await
             .expect("a panic on any thread ends the process");
+        memory.absorb(piece_memory);
         send(shared, open, &piece).await?;
+        memory.cover(|| drop(piece));
         let core = &mut *shared.borrow_mut();
         running(core, open)?;
         // Reading the effects of a suspended script would make its rollback abort the move.

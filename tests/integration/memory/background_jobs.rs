@@ -1,0 +1,71 @@
+//! The copies of keys that background jobs make do not count against `maxmemory`.
+
+use crate::harness::{Client, Host, Node, eventually, expect, free_ports, number_in};
+
+/// The size of the key `{a}`.
+const LARGE_BYTES: usize = 24 << 20;
+
+/// Sets a `maxmemory` that fits one and a half of `{a}`, with a policy that spares that key.
+pub(crate) fn limit_memory(client: &mut Client) {
+    let bytes_max = counted_bytes(client) + LARGE_BYTES * 3 / 2;
+    let line = format!("CONFIG SET maxmemory {bytes_max} maxmemory-policy volatile-lru");
+    expect(client, &[(&line, "OK")]);
+}
+
+/// Stores `{a}`, and a session that would be evicted if `{a}` counted twice.
+pub(crate) fn fill_memory(client: &mut Client) {
+    limit_memory(client);
+    let large = format!("SETRANGE {{a}} {} x", LARGE_BYTES - 1);
+    assert_eq!(client.ask(&large), LARGE_BYTES.to_string());
+    expect(client, &[("SET session alice EX 9999", "OK")]);
+}
+
+/// Runs commands, each of which enforces `maxmemory`, until `line` has `text` in its reply.
+pub(crate) fn expect_no_eviction_until(client: &mut Client, line: &str, text: &str) {
+    eventually(text, || {
+        assert_eq!(client.ask("GET session"), "alice");
+        client.ask(line).contains(text)
+    });
+    assert_eq!(client.info("evicted_keys"), 0);
+}
+
+fn counted_bytes(client: &mut Client) -> usize {
+    let info = client.ask("INFO memory");
+    number_in(&info, "used_memory") - number_in(&info, "mem_not_counted_for_evict")
+}
+
+#[test]
+fn a_snapshot_an_export_and_an_import_evict_nothing() {
+    let mut host = Host::new("true");
+    host.put("files/empty", "");
+    let mut client = host.start(&["--holdfast-files-dir", "../files"]);
+    fill_memory(&mut client);
+    let before = counted_bytes(&mut client);
+    assert!(client.ask("BGSAVE").ends_with("started"));
+    expect_no_eviction_until(&mut client, "INFO", "rdb_bgsave_in_progress:0");
+    assert!(client.ask("HOLDFAST EXPORT out.rdb").ends_with("started"));
+    expect_no_eviction_until(&mut client, "INFO", "export_last_status:ok");
+    let import = client.ask("HOLDFAST IMPORT out.rdb FLUSH");
+    assert!(import.ends_with("started"), "{import}");
+    eventually("it imports", || {
+        client.ask("INFO").contains("import_last_status:ok")
+    });
+    assert_eq!(client.info("evicted_keys"), 0);
+    expect(&mut client, &[("EXISTS {a} session", "2")]);
+    eventually("the keys count in full again", || {
+        counted_bytes(&mut client).abs_diff(before) < LARGE_BYTES / 4
+    });
+}
+
+#[test]
+fn migrate_evicts_nothing() {
+    let [port] = free_ports().map(|port: u16| port.to_string());
+    let target = Node::start_with(&["--bind", "127.0.0.1", "--port", &port]);
+    expect(&mut target.client(), &[("DBSIZE", "0")]);
+    let source = Node::start();
+    let (mut mover, mut client) = (source.client(), source.client());
+    fill_memory(&mut client);
+    mover.tell(&format!("MIGRATE 127.0.0.1 {port} {{a}} 0 60000"));
+    expect_no_eviction_until(&mut client, "EXISTS {a}", "0");
+    assert_eq!(mover.next(), "OK");
+}
