@@ -6,6 +6,6 @@
 #[expect(dead_code, reason = "each target uses one property")]
 mod properties;
 
-libfuzzer_sys::fuzz_target!(
-    |input: &[u8]| properties::a_query_and_its_negation_split_the_documents(input)
-);
+libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    properties::a_query_and_its_negation_split_the_documents(input)
+});

@@ -6,6 +6,4 @@
 #[expect(dead_code, reason = "each target uses one property")]
 mod properties;
 
-libfuzzer_sys::fuzz_target!(
-    |input: &[u8]| properties::any_schema_takes_any_value(input)
-);
+libfuzzer_sys::fuzz_target!(|input: &[u8]| properties::any_schema_takes_any_value(input));
