@@ -24,7 +24,7 @@ use super::aux_fields::AuxFields;
 use super::files::{self, Generation};
 use super::position::{LogPosition, Summary};
 use super::{InstallError, reader};
-use crate::platform::allocator::Exemption;
+use crate::platform::allocator::{self, Exemption};
 use crate::storage::export::losses::Losses;
 use crate::storage::history::History;
 
@@ -182,19 +182,11 @@ pub(crate) fn write_and_publish(
     let started = Instant::now();
     let file = File::create(&path).map_err(failed("create"))?;
     let throttled = ThrottledFile::new(file, Arc::clone(&job.progress));
-    let mut buffers = Exemption::default();
     let mut encoder = Encoder::begin(job, &position, throttled).map_err(failed("write"))?;
     loop {
         match messages.recv() {
             Ok(Message::Keys(keys)) => {
-                buffers
-                    .cover(|| encoder.keys(&keys))
-                    .map_err(failed("write"))?;
-                // They leave the backlog once they are freed, or they would count against `maxmemory`.
-                let (bytes, emptied) = (keys.bytes(), keys.emptied());
-                job.progress
-                    .backlog_bytes
-                    .fetch_sub(bytes, Ordering::AcqRel);
+                let emptied = encoder.keys(keys).map_err(failed("write"))?;
                 // The command thread needs only one spare buffer, and none after the capture has
                 // ended.
                 drop(job.written.try_send(emptied));
@@ -214,7 +206,6 @@ pub(crate) fn write_and_publish(
     let throttled = encoder.finish(&summary).map_err(failed("write"))?;
     let bytes = throttled.written;
     let file = throttled.file;
-    buffers.end();
     file.sync_all().map_err(failed("sync"))?;
     let wrote_in = started.elapsed();
 
@@ -253,6 +244,8 @@ pub(crate) fn write_and_publish(
 struct Encoder<'j> {
     job: &'j Job,
     writer: RdbWriter<ThrottledFile>,
+    /// Its buffers, which grow to the size of the longest string.
+    writer_memory: Exemption,
     /// The database of the last key.
     database: Option<u32>,
     /// Whether a database's sizes were written.
@@ -272,6 +265,7 @@ impl<'j> Encoder<'j> {
         Ok(Self {
             job,
             writer,
+            writer_memory: Exemption::default(),
             database: None,
             is_sized: vec![false; job.sizes.len()],
             digest: Digest::default(),
@@ -281,10 +275,17 @@ impl<'j> Encoder<'j> {
         })
     }
 
-    fn keys(&mut self, keys: &CapturedKeys) -> io::Result<()> {
-        keys.iter().try_for_each(|key| self.key(key))?;
-        self.job
-            .progress
+    /// Writes and frees the keys. Returns their buffer.
+    fn keys(&mut self, keys: CapturedKeys) -> io::Result<CapturedKeys> {
+        let write = || keys.iter().try_for_each(|key| self.key(key));
+        let (written, memory) = allocator::with_exemption(write);
+        self.writer_memory.absorb(memory);
+        written?;
+        // Keys that left the backlog before they were freed would count against `maxmemory`.
+        let (bytes, emptied) = (keys.bytes(), keys.emptied());
+        let progress = &self.job.progress;
+        progress.backlog_bytes.fetch_sub(bytes, Ordering::AcqRel);
+        progress
             .keys_written
             .store(self.keys_count, Ordering::Release);
         if self.reported.elapsed() >= REPORT_INTERVAL {
@@ -297,7 +298,7 @@ impl<'j> Encoder<'j> {
                 "snapshot in progress"
             );
         }
-        Ok(())
+        Ok(emptied)
     }
 
     fn key(&mut self, key: CapturedKey<'_>) -> io::Result<()> {
