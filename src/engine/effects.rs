@@ -66,6 +66,15 @@ impl Effects {
         self.body.len()
     }
 
+    /// The memory that is freed once the batch is sealed and the tap is emptied.
+    pub fn transient_bytes(&self) -> usize {
+        let body = match self.body.len() {
+            bytes @ ..=KEPT_BYTES_MAX => bytes,
+            _ => self.body.capacity(),
+        };
+        body + self.tap.as_deref().map_or(0, Tap::allocated_bytes)
+    }
+
     /// An estimate of the bytes that recording `command` would allocate. A full buffer doubles.
     pub fn growth_for(&self, command: &[&[u8]]) -> usize {
         const FRAMING_BYTES_MAX: usize = 32;
@@ -202,6 +211,21 @@ mod tests {
             effects.push(DatabaseIndex(*database), command);
         }
         effects
+    }
+
+    #[test]
+    fn transient_memory_includes_the_unused_buffer_and_the_tap() {
+        let (mut effects, value) = (Effects::default(), vec![b'x'; 1 << 20]);
+        effects.start_tap(0..=16_383, usize::MAX);
+        effects.push(DatabaseIndex(0), &[b"SET", b"large", &value]);
+        effects.push(DatabaseIndex(0), &[b"SET", b"small", &value[..1000]]);
+        let transient = effects.transient_bytes();
+        let body = effects.take();
+        assert!(body.capacity() > body.len() * 3 / 2);
+        assert_eq!(transient, body.capacity());
+        assert!(effects.transient_bytes() > value.len());
+        effects.end_tap();
+        assert_eq!(effects.transient_bytes(), 0);
     }
 
     #[test]

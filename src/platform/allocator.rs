@@ -141,10 +141,18 @@ pub(crate) fn with_exemption<T>(work: impl FnOnce() -> T) -> (T, Exemption) {
 }
 
 /// Allocated bytes that do not count against `maxmemory` until the exemption is ended or dropped.
+/// It is negative if it has covered the freeing of another one's memory.
 #[derive(Debug, Default)]
 pub(crate) struct Exemption(isize);
 
 impl Exemption {
+    /// Exempts this many bytes.
+    pub(crate) fn of(bytes: usize) -> Self {
+        let mut exemption = Self::default();
+        exemption.resize(bytes);
+        exemption
+    }
+
     /// Runs `work`, and exempts each of its allocations on this thread at once. What it frees is
     /// subtracted. Of nested calls, the outermost gets all bytes.
     pub(crate) fn cover<T>(&mut self, work: impl FnOnce() -> T) -> T {

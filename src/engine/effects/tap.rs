@@ -90,6 +90,10 @@ impl Tap {
         self.bytes
     }
 
+    pub(super) fn allocated_bytes(&self) -> usize {
+        self.bodies.iter().map(BytesMut::capacity).sum()
+    }
+
     /// Leaves expiry out from now on. After the last piece, the target finds the same keys expired
     /// by itself.
     pub const fn skip_expiry(&mut self) {

@@ -98,6 +98,11 @@ impl CopyPart {
         self.keys_through
     }
 
+    /// The memory that it holds, including what it shares with the keyspace.
+    pub const fn bytes(&self) -> usize {
+        self.keys.bytes()
+    }
+
     /// Encodes the keys as RESTORE commands.
     pub fn encode(self) -> Piece {
         let (mut body, mut digest) = (BytesMut::new(), Digest::default());

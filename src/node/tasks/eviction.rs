@@ -246,5 +246,5 @@ fn buffered_bytes(group: &RaftGroup) -> usize {
 fn log_bytes(group: &RaftGroup) -> usize {
     let replication = group.replication();
     let in_flight = replication.in_flight_bytes();
-    replication.uncommitted_bytes() - in_flight + in_flight.max(replication.raft().log_tail_bytes())
+    replication.effects.transient_bytes() + in_flight.max(replication.raft().log_tail_bytes())
 }

@@ -3,7 +3,7 @@
 use crate::harness::{Client, Host, Node, eventually, expect, free_ports, number_in};
 
 /// The size of the key `{a}`.
-const LARGE_BYTES: usize = 24 << 20;
+pub(crate) const LARGE_BYTES: usize = 24 << 20;
 
 /// Sets a `maxmemory` that fits one and a half of `{a}`, with a policy that spares that key.
 pub(crate) fn limit_memory(client: &mut Client) {

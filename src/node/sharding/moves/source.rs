@@ -20,7 +20,7 @@ use super::{
 use crate::node::changes;
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::{self, link};
-use crate::platform::allocator;
+use crate::platform::allocator::{self, Exemption};
 use crate::platform::thread;
 
 /// Writes pause once the target lacks no more than this.
@@ -198,16 +198,17 @@ fn time_and_level(answer: &link::Answer) -> Option<(i64, FormatLevel)> {
 }
 
 async fn copy(shared: &Shared, open: OpenMove) -> Result<(), MoveError> {
-    let (parts, mut memory) = step(shared, open, "copy", |core| {
+    let parts = step(shared, open, "copy", |core| {
         let bytes_max = core.config.sharding.moves.backlog_bytes_max;
         let engine = core.group.engine();
         engine.effects.start_tap(open.slots(), bytes_max);
-        let (parts, memory) =
-            allocator::with_exemption(|| transfer::capture(engine.keyspace, open.slots()));
+        let parts = transfer::capture(engine.keyspace, open.slots());
         core.sharding.moves.keys = (0, parts.last().map_or(0, CopyPart::keys_through));
-        Ok((parts, memory))
+        Ok(parts)
     })
     .await?;
+    // This includes shared collections, because writes to them make copies.
+    let mut memory = Exemption::of(parts.iter().map(CopyPart::bytes).sum());
     committed(shared).await?;
     for part in parts {
         let keys_sent = part.keys_through();
@@ -242,6 +243,8 @@ async fn send_changes(
     open: OpenMove,
     pieces: Vec<Piece>,
 ) -> Result<(), MoveError> {
+    // Their buffers have grown by doubling.
+    let _memory = Exemption::of(pieces.iter().map(|piece| 2 * piece.body.len()).sum());
     if pieces.iter().any(|piece| !piece.body.is_empty()) {
         committed(shared).await?;
     }
