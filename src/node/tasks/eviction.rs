@@ -29,6 +29,9 @@ const SLICE: Duration = Duration::from_micros(200);
 const STEP_COUNT: usize = 16;
 /// How long eviction pauses when the log cannot keep up with its DELs.
 const LOG_PAUSE: Duration = Duration::from_millis(10);
+/// How much of the batches in flight is assumed to be in the log's cached tail. Assuming too much
+/// evicts keys needlessly, and too little lets writes exceed `maxmemory` until those batches commit.
+const SHARED_LOG_BYTES_MAX: usize = 1 << 20;
 
 /// Whether there is memory for a command that needs some.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -241,10 +244,12 @@ fn buffered_bytes(group: &RaftGroup) -> usize {
     log_bytes(group) + capture::backlog_bytes(group)
 }
 
-/// The log's memory. The batches in flight and the cached tail are both suffixes of the log and
-/// share their bytes, so only the longer one counts.
+/// The log's memory. A batch in flight shares its bytes with the cached tail once it is synced.
+/// Until then the tail holds only earlier batches, which may be just as large.
 fn log_bytes(group: &RaftGroup) -> usize {
     let replication = group.replication();
     let in_flight = replication.in_flight_bytes();
-    replication.effects.transient_bytes() + in_flight.max(replication.raft().log_tail_bytes())
+    let tail = replication.raft().log_tail_bytes();
+    let shared = in_flight.min(tail).min(SHARED_LOG_BYTES_MAX);
+    replication.effects.transient_bytes() + in_flight + tail - shared
 }
