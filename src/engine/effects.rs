@@ -218,7 +218,7 @@ mod tests {
         let (mut effects, value) = (Effects::default(), vec![b'x'; 1 << 20]);
         effects.start_tap(0..=16_383, usize::MAX);
         effects.push(DatabaseIndex(0), &[b"SET", b"large", &value]);
-        effects.push(DatabaseIndex(0), &[b"SET", b"small", &value[..1000]]);
+        effects.push(DatabaseIndex(0), &[b"SET", b"small", &value[..100_000]]);
         let transient = effects.transient_bytes();
         let body = effects.take();
         assert!(body.capacity() > body.len() * 3 / 2);
