@@ -38,7 +38,8 @@ def active_at_death(server):
 def kill_in_between(server, program, journal, jobs, chance):
     """Kills the node once in every part of the work; returns the jobs that were active, for each kill."""
     active = []
-    long_part = chance.randrange(KILLS)
+    # The long outage needs active jobs, and the workers can finish before a late kill.
+    long_part = chance.randrange(KILLS - 2)
     for part in range(KILLS):
         after = jobs * (part + chance.uniform(0.1, 0.9)) / KILLS
         while runs_of(journal).total() < after:
