@@ -24,7 +24,8 @@ from servers.wire import Wire, encode
 _DEPTH = 1000
 _ROUNDS_COUNT = 5
 _VALUE = b"x" * 32
-_PIPELINE = b"".join(encode("SET", f"key:{number:012}", _VALUE) for number in range(_DEPTH))
+# The values differ, because a stream stores a repeated one in a single byte.
+_PIPELINE = b"".join(encode("SET", f"key:{number:012}", f"value:{number:026}") for number in range(_DEPTH))
 _READ = ("XREADGROUP", "GROUP", "group", "consumer")
 
 
