@@ -1,11 +1,10 @@
 //! What clients see when slots move between two shards. All keys have the hash tag `{a}`.
 
+mod maxmemory;
+
 use crate::atomic::{FAIL, transact};
 use crate::commands::streams;
 use crate::harness::{Client, Group, Host, await_blocked, cluster, eventually, expect};
-use crate::memory::background_jobs::{
-    LARGE_BYTES, expect_no_eviction_until, fill_memory, limit_memory,
-};
 
 /// The slot of `{a}`.
 const SLOT: u16 = 15_495;
@@ -502,48 +501,6 @@ fn a_move_is_refused_with_its_reason() {
         await_status(&hosts[0], reason);
         expect(&mut source, &[("INCR {a}key", "2")]);
     }
-}
-
-#[test]
-fn a_move_evicts_nothing_on_either_shard() {
-    let hosts = two_shards(&[]);
-    let [mut source, mut target] = hosts.each_ref().map(Host::client);
-    let slot = source.ask("CLUSTER KEYSLOT other");
-    let first_move = format!("SHARD MOVE {slot} {slot} 2");
-    expect(
-        &mut source,
-        &[("SET other bob EX 9999", "OK"), (&first_move, "OK")],
-    );
-    eventually("it has moved", || target.ask("GET other") == "bob");
-    await_status(&hosts[0], "state stable");
-    fill_memory(&mut source);
-    limit_memory(&mut target);
-    begin_move(&hosts, 1);
-    expect_no_eviction_until(&mut source, "EXISTS {a}", "MOVED");
-    await_move(&hosts, 1);
-    expect(&mut target, &[("EXISTS {a}", "1"), ("GET other", "bob")]);
-}
-
-#[test]
-fn writes_to_a_moving_collection_evict_nothing() {
-    let hosts = two_shards(&[]);
-    let mut source = hosts[0].client();
-    limit_memory(&mut source);
-    let (fields, field) = (LARGE_BYTES / 8000, "'{a}', i, v");
-    let write = format!(
-        "EVAL \"local v = ('x'):rep(8000) for i = 1, {fields} do redis.call('hset', {field}) end\" 1 {{a}}"
-    );
-    expect(
-        &mut source,
-        &[(&write, "nil"), ("SET session alice EX 9999", "OK")],
-    );
-    begin_move(&hosts, 1);
-    eventually("the key is captured", || {
-        source.info("mem_not_counted_for_evict") > LARGE_BYTES || source.ask("DBSIZE") == "1"
-    });
-    let reply = source.ask(&write.replace("'x'", "'y'"));
-    assert!(!reply.contains("OOM"), "{reply}");
-    expect_no_eviction_until(&mut source, "EXISTS {a}", "MOVED");
 }
 
 /// Two shards whose plans fail at the second abort.
