@@ -83,7 +83,7 @@ spec:
       initContainers:
         # A sidecar, which stops after the node. It is idle until the Secret `holdfast-backup` exists.
         - name: backup
-          image: holdfast:0.3.0
+          image: holdfast:0.4.0
           restartPolicy: Always
           # A container that exits makes its pod unready, so one expired token would take all nodes out
           # of the Service. The loop prevents that, and picks up a changed Secret.
@@ -119,7 +119,7 @@ spec:
             - {name: backup, mountPath: /run/secrets/backup, readOnly: true}
       containers:
         - name: holdfast
-          image: holdfast:0.3.0
+          image: holdfast:0.4.0
           # A recovery flag such as --rejoin must reach one pod only, so it comes from that pod's key in
           # the optional ConfigMap `holdfast-flags`. Kubernetes turns $$ into $.
           command: [sh, -c, "exec holdfast $$(cat /run/flags/$(POD_NAME) 2>/dev/null)"]
