@@ -23,8 +23,10 @@ impl FormatLevel {
     pub const THREE: Self = Self(3);
     /// Adds ACL rules that name ATOMIC or ASSERT, clock records, change streams and search indexes.
     pub const FOUR: Self = Self(4);
+    /// Adds values that arrive in pieces, and digests of ranges.
+    pub const FIVE: Self = Self(5);
     /// The newest level that this version supports.
-    pub const NEWEST: Self = Self::FOUR;
+    pub const NEWEST: Self = Self::FIVE;
 
     /// Parses a positive decimal number.
     #[must_use]

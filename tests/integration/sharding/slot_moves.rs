@@ -407,7 +407,7 @@ fn slots_move_to_a_lower_format_level_only_after_its_upgrade() {
     move_to(&hosts, 1);
 
     begin_move(&hosts, 0);
-    await_status(&hosts[1], "source is at format level 4, and shard 1 is not");
+    await_status(&hosts[1], "source is at format level 5, and shard 1 is not");
     expect(&mut hosts[1].client(), &[("GET {a}key", "kept")]);
     expect(&mut hosts[0].client(), &[("RAFT UPGRADE", "OK")]);
     let line = format!("SHARD MOVE {SLOT} {SLOT} 1");

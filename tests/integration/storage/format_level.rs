@@ -11,7 +11,7 @@ use crate::harness::{Group, Host, eventually, names_in};
 fn expect_newest_level(host: &Host) {
     let mut client = host.client();
     eventually("the level is applied", || {
-        client.info("raft_format_level") == 4
+        client.info("raft_format_level") == 5
     });
     let identity = fs::read_to_string(host.path("data/identity")).expect("an identity");
     assert!(identity.starts_with("holdfast-identity 4\n"), "{identity}");
@@ -23,9 +23,9 @@ fn a_new_single_node_is_at_the_newest_level_also_after_a_reload_and_a_restart() 
     let mut client = host.start(&["--enable-debug-command", "yes"]);
     for line in ["SET a 1", "DEBUG RELOAD", "FLUSHALL", "SAVE"] {
         assert_eq!(client.ask(line), "OK");
-        assert_eq!(client.info("raft_format_level"), 4, "{line}");
+        assert_eq!(client.info("raft_format_level"), 5, "{line}");
     }
-    assert!(client.ask("RAFT STATUS").ends_with("level 4]] level 4]"));
+    assert!(client.ask("RAFT STATUS").ends_with("level 5]] level 5]"));
     host.start(&[]);
     expect_newest_level(&host);
 }
