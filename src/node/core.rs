@@ -94,7 +94,7 @@ impl Core {
         self.execution.scripts().is_busy()
             || self.clients.pause().is_active()
             || self.group.leadership().holds_commands()
-            || self.process.is_draining()
+            || self.process.is_exiting()
     }
 
     /// Whether this node may log writes that no client asked for, such as expiry.
@@ -112,7 +112,7 @@ impl Core {
     /// leader still reads forwarded commands: it declines them, so that they go to the next leader
     /// instead of ending with an unknown outcome.
     pub(crate) fn is_closed_to(&self, session: &Session) -> bool {
-        self.process.is_draining()
+        self.process.is_exiting()
             && (!session.is_forwarded() || self.group.phase() == Phase::Leading)
     }
 

@@ -39,7 +39,7 @@ pub(crate) struct Process {
     shutdown: Option<Shutdown>,
     saves_at_exit: bool,
     skips_grace: bool,
-    is_draining: bool,
+    is_exiting: bool,
 }
 
 /// Why the process exits.
@@ -77,7 +77,7 @@ impl Process {
             shutdown: None,
             saves_at_exit: false,
             skips_grace: false,
-            is_draining: false,
+            is_exiting: false,
             memory_peak: (0, 0),
             startup_bytes: allocator::used_bytes(),
         }
@@ -152,12 +152,12 @@ impl Process {
     }
 
     /// Stops executing commands, so that all executed ones can be answered before the exit.
-    pub(crate) const fn start_draining(&mut self) {
-        self.is_draining = true;
+    pub(crate) const fn begin_exit(&mut self) {
+        self.is_exiting = true;
     }
 
-    pub(crate) const fn is_draining(&self) -> bool {
-        self.is_draining
+    pub(crate) const fn is_exiting(&self) -> bool {
+        self.is_exiting
     }
 
     pub(crate) const fn stats(&self) -> &Stats {

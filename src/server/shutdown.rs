@@ -23,7 +23,7 @@ use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::{self, AfterSave, Purpose};
 
 /// How long shutdown waits for pending replies.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long shutdown waits for clients that make no progress.
 const STALL_MAX: Duration = Duration::from_secs(1);
 /// The buffer size for discarding input that will not be executed.
@@ -96,12 +96,12 @@ pub(super) async fn run(shared: &Shared, unix_acceptor: Option<JoinHandle<()>>) 
     if !was_leader {
         admin::transfer_before_exit(shared).await;
     }
-    // Start draining only now, so that commands which waited for the transfer are forwarded to the
+    // Stop executing only now, so that commands which waited for the transfer are forwarded to the
     // new leader.
-    shared.borrow_mut().process.start_draining();
+    shared.borrow_mut().process.begin_exit();
     save_at_exit(shared).await;
-    let deadline = Instant::now() + DRAIN_TIMEOUT;
-    drain(shared, deadline).await;
+    let deadline = Instant::now() + DELIVERY_TIMEOUT;
+    deliver_replies(shared, deadline).await;
     linger(shared, half_closed, deadline).await;
 }
 
@@ -133,7 +133,7 @@ fn has_pending_replies(session: &Session) -> bool {
 }
 
 /// Waits until the executed writes have committed and their replies have been sent.
-async fn drain(shared: &Shared, deadline: Instant) {
+async fn deliver_replies(shared: &Shared, deadline: Instant) {
     info!("shutting down: waiting for the last writes to be committed");
     let (mut progress, mut sent_at) = ((0, 0), Instant::now());
     loop {

@@ -190,14 +190,14 @@ pub(crate) async fn run(shared: Shared) {
 /// Runs the suspended script for one slice. Returns whether it needs another.
 fn needs_another_slice(shared: &Shared) -> bool {
     let mut core = shared.borrow_mut();
-    !core.process.is_draining() && run_slice(&mut core)
+    !core.process.is_exiting() && run_slice(&mut core)
 }
 
 /// Waits until a script is suspended.
 async fn wait_for_suspension(shared: &Shared) {
     std::future::poll_fn(|context: &mut Context<'_>| {
         let mut core = shared.borrow_mut();
-        if !core.process.is_draining() && core.execution.scripts().is_busy() {
+        if !core.process.is_exiting() && core.execution.scripts().is_busy() {
             return Poll::Ready(());
         }
         core.execution.scripts_mut().waker = Some(context.waker().clone());
