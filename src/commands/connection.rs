@@ -309,8 +309,7 @@ fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     }
     let mode = sharding::server_mode(core);
     // A Raft follower reports "master" if it accepts writes and forwards them.
-    let redirects = sharding::is_strict(core) && topology::is_shown_as_replica(core);
-    let role = if core.has_primary() || redirects {
+    let role = if topology::is_read_only(core) {
         "replica"
     } else {
         "master"

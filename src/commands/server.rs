@@ -148,8 +148,9 @@ fn role(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     let offset = i64::try_from(topology::replication_offset(core)).unwrap_or(i64::MAX);
     let port_kind = topology::port_kind(&core.config, session);
     let replicas = topology::shown_replicas(core, port_kind);
+    let is_replica = topology::is_shown_as_replica(core, session);
     let reply = &mut session.out.reply;
-    if topology::is_shown_as_replica(core) {
+    if is_replica {
         let (leader, link, _) = topology::shown_primary(core, port_kind);
         let state = match link {
             LinkState::Down => "connect",

@@ -135,6 +135,8 @@ pub struct Config {
     pub bind: Vec<String>,
     /// `port`; 0 for none.
     pub port: u16,
+    /// `balancer-port`; 0 for none.
+    pub balancer_port: u16,
     /// The TLS options and the certificates in use.
     pub tls: Tls,
     /// `unixsocket`.
@@ -326,6 +328,7 @@ impl Config {
             tracking_keys_count_max: 0,
             bind: Vec::new(),
             port: 0,
+            balancer_port: 0,
             tls: Tls::default(),
             unix_socket: None,
             unix_socket_mode: None,

@@ -148,6 +148,7 @@ fn finish(mut config: Config) -> Result<Box<Config>, StartError> {
         // An export serves no clients, and the process exits when it is done.
         config.port = 0;
         config.tls.port = 0;
+        config.balancer_port = 0;
         config.sentinel.port = 0;
         config.sentinel.tls_port = 0;
         config.http.port = 0;

@@ -1,5 +1,5 @@
-//! The TCP sockets that the node listens on. CONFIG SET of `port`, `tls-port` or `bind` replaces
-//! them, and `server::accept` accepts connections from them.
+//! The TCP sockets that the node listens on. CONFIG SET of a port or of `bind` replaces them, and
+//! `server::listeners` accepts connections from them.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -21,10 +21,45 @@ pub(crate) enum Listener {
     Tls(Rc<TcpListener>),
 }
 
+/// A TCP port for the clients of the data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ClientPort {
+    Own(Port),
+    Balancer,
+}
+
+impl ClientPort {
+    const ALL: [Self; 3] = [Self::Own(Port::Plain), Self::Own(Port::Tls), Self::Balancer];
+
+    const fn option(self) -> &'static str {
+        match self {
+            Self::Own(kind) => kind.option(),
+            Self::Balancer => "balancer-port",
+        }
+    }
+
+    /// The number to listen on, or 0 if the port is disabled or shares the sockets of another.
+    fn number(self, config: &Config) -> u16 {
+        match self {
+            Self::Own(kind) => config.port_number(kind),
+            Self::Balancer if [config.port, config.tls.port].contains(&config.balancer_port) => 0,
+            Self::Balancer => config.balancer_port,
+        }
+    }
+
+    const fn kind(self, config: &Config) -> Port {
+        match self {
+            Self::Own(kind) => kind,
+            Self::Balancer if config.port == 0 && config.tls.port != 0 => Port::Tls,
+            Self::Balancer => Port::Plain,
+        }
+    }
+}
+
 /// All sockets of one port.
 #[derive(Debug)]
 pub(crate) struct Listeners {
-    pub(crate) port: Port,
+    pub(crate) port: ClientPort,
     pub(crate) sockets: Vec<Listener>,
 }
 
@@ -43,7 +78,7 @@ impl Listeners {
 pub(crate) struct Listening {
     /// Sends new sockets to the task that accepts connections.
     changes: UnboundedSender<Listeners>,
-    sockets: BTreeMap<Port, Vec<Rc<TcpListener>>>,
+    sockets: BTreeMap<ClientPort, Vec<Rc<TcpListener>>>,
 }
 
 impl Listening {
@@ -65,11 +100,13 @@ impl Listening {
         changed: &Config,
         now: &Config,
     ) -> Result<(), (&'static str, BindError)> {
-        let is_moved = |port: &Port| changed.port_number(*port) != now.port_number(*port);
+        let is_moved = |port: &ClientPort| port.number(changed) != port.number(now);
         // If the port stays, the old sockets must stop first: their addresses may overlap the new
         // ones.
-        let is_rebound = |port: &Port| !is_moved(port) && changed.bind != now.bind;
-        let ports = [Port::Plain, Port::Tls];
+        let is_rebound = |port: &ClientPort| {
+            !is_moved(port) && (changed.bind != now.bind || port.kind(changed) != port.kind(now))
+        };
+        let ports = ClientPort::ALL;
         let rebound: Vec<_> = ports.into_iter().filter(is_rebound).collect();
         for socket in self.sockets_of(&rebound) {
             log_failure(
@@ -77,7 +114,7 @@ impl Listening {
                 rustix::net::shutdown(socket, Shutdown::Both),
             );
         }
-        let listen = |port: Port| {
+        let listen = |port: ClientPort| {
             let option = if is_moved(&port) {
                 port.option()
             } else {
@@ -103,7 +140,7 @@ impl Listening {
         }
     }
 
-    fn sockets_of(&self, ports: &[Port]) -> impl Iterator<Item = &Rc<TcpListener>> {
+    fn sockets_of(&self, ports: &[ClientPort]) -> impl Iterator<Item = &Rc<TcpListener>> {
         ports
             .iter()
             .filter_map(|port| self.sockets.get(port))
@@ -134,10 +171,11 @@ pub(crate) fn check_rebind(
     changed: &Config,
     now: &Config,
 ) -> Result<(), (&'static str, BindError)> {
-    for port in [Port::Plain, Port::Tls] {
-        let number = changed.port_number(port);
-        if number != now.port_number(port) {
-            listen_at(changed, port, number).map_err(|error| (port.option(), error))?;
+    for port in ClientPort::ALL {
+        let number = port.number(changed);
+        if number != port.number(now) {
+            listen_at(changed, port.kind(changed), number)
+                .map_err(|error| (port.option(), error))?;
         } else if number != 0 && changed.bind != now.bind {
             // This node holds the port itself, so the addresses are tried on any free one.
             listen_on_all(&changed.bind, 0, changed.tcp_backlog)
@@ -153,12 +191,18 @@ fn log_failure(action: &str, result: rustix::io::Result<()>) {
     }
 }
 
+/// Listens on all client ports.
+pub(crate) fn listen_all(config: &Config) -> Result<Vec<Listeners>, BindError> {
+    let ports = ClientPort::ALL.into_iter();
+    ports.map(|port| listen(config, port)).collect()
+}
+
 /// Listens on one port at all addresses of `bind`. Port number 0 disables the port.
-pub(crate) fn listen(config: &Config, port: Port) -> Result<Listeners, BindError> {
-    let number = config.port_number(port);
-    let sockets = listen_at(config, port, number)?;
-    if port == Port::Plain || number != 0 {
-        let with_tls = port == Port::Tls;
+fn listen(config: &Config, port: ClientPort) -> Result<Listeners, BindError> {
+    let (kind, number) = (port.kind(config), port.number(config));
+    let sockets = listen_at(config, kind, number)?;
+    if port == ClientPort::Own(Port::Plain) || number != 0 {
+        let with_tls = kind == Port::Tls;
         info!(port = number, with_tls, dir = %config.dir.display(), "listening");
     }
     Ok(Listeners { port, sockets })

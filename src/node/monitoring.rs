@@ -42,6 +42,7 @@ pub(crate) fn start(config: &Config) -> Result<Option<HttpServer>, BindError> {
     if [
         config.port,
         config.tls.port,
+        config.balancer_port,
         sentinel.port,
         sentinel.tls_port,
     ]

@@ -17,6 +17,7 @@ use crate::node::journal::Journal;
 use crate::node::log_space::{self, LogSpace};
 use crate::node::probes::Probes;
 use crate::node::push::sentinel::events::Events;
+use crate::node::sharding;
 use crate::platform::clock;
 use crate::raft_group::peer_options;
 use crate::raft_group::replication::Phase;
@@ -87,8 +88,22 @@ pub(crate) fn replication_offset(core: &Core) -> u64 {
     }
 }
 
-/// Whether this node is shown as a replica.
-pub(crate) fn is_shown_as_replica(core: &Core) -> bool {
+/// Whether ROLE and INFO show this node as a replica. A client behind a load balancer cannot choose
+/// its node, and some libraries send no write to a replica, so it is told only whether writes work.
+pub(crate) fn is_shown_as_replica(core: &Core, session: &Session) -> bool {
+    let port = core.config.balancer_port;
+    match port != 0 && session.stream.local().is_some_and(|it| it.port() == port) {
+        true => is_read_only(core),
+        false => is_replica(core),
+    }
+}
+
+/// Whether this node's role makes it refuse or redirect writes, instead of forwarding them.
+pub(crate) fn is_read_only(core: &Core) -> bool {
+    core.has_primary() || sharding::is_strict(core) && is_replica(core)
+}
+
+fn is_replica(core: &Core) -> bool {
     match core.group.phase() {
         _ if core.has_primary() => true,
         Phase::Leading => false,

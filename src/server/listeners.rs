@@ -1,5 +1,4 @@
-//! Accepts client connections. CONFIG SET of `port`, `tls-port` or `bind` replaces the TCP
-//! listeners.
+//! Accepts client connections. CONFIG SET of a port or of `bind` replaces the TCP listeners.
 //!
 //! Every accepted connection becomes a session and counts against `maxclients`.
 
@@ -10,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use holdfast_config::Config;
-use holdfast_net::{Port, Stream};
+use holdfast_net::Stream;
 use tokio::net::{TcpStream, UnixListener};
 use tokio::task::JoinHandle;
 use tracing::warn;
@@ -21,7 +20,7 @@ use crate::client::session::{Closing, Session};
 use crate::client::sessions::TOO_MANY_CLIENTS;
 use crate::node::connection::Connection;
 use crate::node::core::{Core, Shared};
-use crate::node::listeners::{Listener, Listeners, Listening};
+use crate::node::listeners::{ClientPort, Listener, Listeners, Listening};
 
 pub(super) fn listen_unix(config: &Config, mode: u32) -> Result<Option<Listener>, ServerError> {
     let Some(path) = &config.unix_socket else {
@@ -46,13 +45,13 @@ fn listen_at_path(path: &std::path::Path, mode: u32) -> io::Result<UnixListener>
     Ok(listener)
 }
 
-/// Accepts on the plain and TLS ports, and switches to the listeners that CONFIG SET opens.
-pub(super) async fn accept_tcp(shared: Shared, initial: [Listeners; 2]) {
+/// Accepts on the TCP ports, and switches to the listeners that CONFIG SET opens.
+pub(super) async fn accept_tcp(shared: Shared, initial: Vec<Listeners>) {
     let (sender, mut changes) = tokio::sync::mpsc::unbounded_channel();
     let mut listening = Listening::new(sender);
     initial.into_iter().for_each(|it| listening.install(it));
     *shared.borrow_mut().process.listening_mut() = Some(listening);
-    let mut tasks: BTreeMap<Port, Vec<JoinHandle<()>>> = BTreeMap::new();
+    let mut tasks: BTreeMap<ClientPort, Vec<JoinHandle<()>>> = BTreeMap::new();
     while let Some(Listeners { port, sockets }) = changes.recv().await {
         let accepting = sockets
             .into_iter()

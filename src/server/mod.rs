@@ -40,7 +40,6 @@ use std::rc::Rc;
 
 use holdfast_config::Config;
 use holdfast_http::HttpServer;
-use holdfast_net::Port;
 use holdfast_raft::{Events, Loss};
 use tokio::sync::mpsc::unbounded_channel;
 use tracing::info;
@@ -48,7 +47,7 @@ use tracing::info;
 use crate::client::io_threads::IoThreads;
 use crate::migration::import::primary;
 use crate::node::core::Shared;
-use crate::node::listeners::listen;
+use crate::node::listeners::listen_all;
 use crate::node::monitoring;
 use crate::node::process::Shutdown;
 use crate::node::tasks::load::StartupLoad;
@@ -174,11 +173,10 @@ async fn serve(
     runtime_files: &mut RuntimeFiles,
 ) -> Result<Shutdown, ServerError> {
     let config = shared.borrow().config.clone();
-    let plain = listen(&config, Port::Plain)?;
-    let tls = listen(&config, Port::Tls)?;
+    let tcp_listeners = listen_all(&config)?;
     let sentinel_listeners = sentinel::listen(&config)?;
     let unix_listener = listen_unix(&config, runtime_files.socket_mode(&config))?;
-    let is_reachable = [&plain, &tls].iter().any(|one| !one.sockets.is_empty());
+    let is_reachable = tcp_listeners.iter().any(|one| !one.sockets.is_empty());
     if !is_reachable && unix_listener.is_none() && config.once.export.is_none() {
         return Err(ServerError::Nowhere);
     }
@@ -191,7 +189,7 @@ async fn serve(
     let event_task = tasks::spawn_node_tasks(shared, &config, events, load);
     let unix_acceptor =
         unix_listener.map(|listener| tokio::task::spawn_local(accept(Rc::clone(shared), listener)));
-    tokio::task::spawn_local(accept_tcp(Rc::clone(shared), [plain, tls]));
+    tokio::task::spawn_local(accept_tcp(Rc::clone(shared), tcp_listeners));
     sentinel::spawn(shared, sentinel_listeners);
     timed::spawn(shared, monitoring::run);
     if !config.cluster.is_empty() {

@@ -145,6 +145,7 @@ class Pods:
         for number, (name, pod) in enumerate(self.running.items(), 1):
             self._await(name, "readiness")
             _check_identity(pod, self._kubernetes.ports["redis"], number)
+            assert _client(pod, self._kubernetes.ports["balancer"]).info("replication")["role"] == "master"
             assert pod.succeeds(["bash", "-c", f": < /dev/tcp/{pod.address}/{self._kubernetes.ports['peer']}"])
 
     def restart_one_by_one(self):

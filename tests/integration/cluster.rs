@@ -1,5 +1,6 @@
 //! One Raft group of several nodes.
 
+mod balancer_port;
 mod degraded_status;
 mod failover;
 mod follower_reads;

@@ -10,7 +10,10 @@ spec:
   selector:
     app.kubernetes.io/name: holdfast
   ports:
+    # Here only the leader calls itself a master, as Sentinel clients and role checks expect.
     - {name: redis, port: 6379, targetPort: redis}
+    # Here every node does. Some client libraries send no write to any other server.
+    - {name: balancer, port: 6378, targetPort: balancer}
 ---
 # Gives each pod its DNS name.
 apiVersion: v1
@@ -137,8 +140,10 @@ spec:
             - {name: HOLDFAST_CLUSTER_SECRET_FILE, value: /run/secrets/holdfast/cluster-secret}
             - {name: HOLDFAST_REQUIREPASS_FILE, value: /run/secrets/holdfast/password}
             - {name: HOLDFAST_MAXMEMORY, value: 1gb}
+            - {name: HOLDFAST_BALANCER_PORT, value: "6378"}
           ports:
             - {name: redis, containerPort: 6379}
+            - {name: balancer, containerPort: 6378}
             - {name: http, containerPort: 7379}
             - {name: peer, containerPort: 16379}
           # /health answers while the data loads, so there is no need for a startup probe.

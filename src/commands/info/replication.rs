@@ -17,7 +17,7 @@ use crate::raft_group::replication::Phase;
 /// `# Replication`: the leader is shown as a master, and the followers as its replicas.
 pub(super) fn replication(core: &Core, session: &Session, text: &mut Text) {
     let port_kind = topology::port_kind(&core.config, session);
-    let is_replica = topology::is_shown_as_replica(core);
+    let is_replica = topology::is_shown_as_replica(core, session);
     text.line("role", if is_replica { "slave" } else { "master" });
     if is_replica {
         leader(core, port_kind, text);

@@ -22,6 +22,14 @@ pub(super) const OPTIONS: &[Definition] = &[
         config.port = value.unsigned(u16::MAX);
         Ok(())
     }),
+    integer("balancer-port", 0, 65_535, "0").sets(
+        "TCP port for clients behind a load balancer, at which a follower also calls itself a master; 0 disables it. It uses TLS \
+         if the node has only `tls-port`. It may be the same as `port` or `tls-port`.",
+        |config, value| {
+            config.balancer_port = value.unsigned(u16::MAX);
+            Ok(())
+        },
+    ),
     text("unixsocket", "").at_start().sets(
         "Path of a Unix socket for clients; empty disables it.",
         |config, value| {

@@ -1,24 +1,11 @@
 //! How a cluster node drains its clients after SIGTERM.
 
-use std::net::TcpListener;
-
 use crate::harness::{Client, Host, eventually};
 
 /// So long that no test reaches its end, however slow the machine is.
 const LONG_GRACE: [&str; 2] = ["--holdfast-shutdown-grace-ms", "600000"];
 
 impl Host {
-    fn open_port(&self) -> u16 {
-        let (mut client, mut port) = (self.client(), 0);
-        eventually("a port is free", || {
-            let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
-            port = socket.local_addr().expect("bound").port();
-            drop(socket);
-            client.ask(&format!("CONFIG SET port {port}")) == "OK"
-        });
-        port
-    }
-
     fn await_grace(&self) {
         eventually("the node stops accepting", || {
             Client::connect(&self.path("socket")).is_none()
@@ -40,7 +27,7 @@ fn ready_cluster(options: &[&str]) -> [Host; 3] {
 fn a_client_that_checks_for_eof_before_it_sends_gets_every_reply() {
     for exiting in [0, 1] {
         let mut hosts = ready_cluster(&LONG_GRACE);
-        let port = hosts[exiting].open_port();
+        let port = hosts[exiting].open_port("port");
         let writers = [(); 4].map(|()| {
             let mut connection = Client::connect_tcp(port);
             assert_eq!(connection.ask("PING"), "PONG");

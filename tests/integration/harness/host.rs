@@ -165,6 +165,18 @@ impl Host {
         client.expect("connected")
     }
 
+    /// Sets a port option to a free port, and returns that.
+    pub(crate) fn open_port(&self, option: &str) -> u16 {
+        let (mut client, mut port) = (self.client(), 0);
+        eventually("a port is free", || {
+            let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
+            port = socket.local_addr().expect("bound").port();
+            drop(socket);
+            client.ask(&format!("CONFIG SET {option} {port}")) == "OK"
+        });
+        port
+    }
+
     /// The server log, if `logfile` is `server.log`.
     pub(crate) fn log(&self) -> String {
         fs::read_to_string(self.path("server.log")).unwrap_or_default()
