@@ -263,6 +263,8 @@ pub struct Config {
     pub on_sigterm: LastSnapshot,
     /// `shutdown-on-sigint`.
     pub on_sigint: LastSnapshot,
+    /// `holdfast-shutdown-drain-ms`.
+    pub shutdown_drain: Duration,
     /// `holdfast-shutdown-grace-ms`.
     pub shutdown_grace: Duration,
     /// `enable-debug-command`.
@@ -392,6 +394,7 @@ impl Config {
             pid_file: None,
             on_sigterm: LastSnapshot::None,
             on_sigint: LastSnapshot::None,
+            shutdown_drain: Duration::ZERO,
             shutdown_grace: Duration::ZERO,
             debug_command: Permission::No,
             protected_configs: Permission::No,

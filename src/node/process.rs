@@ -142,7 +142,7 @@ impl Process {
         self.saves_at_exit
     }
 
-    /// Makes the shutdown close connections at once, instead of between their commands.
+    /// Makes the shutdown skip the drain and grace periods, and close connections at once.
     pub(crate) const fn skip_grace(&mut self) {
         self.skips_grace = true;
     }

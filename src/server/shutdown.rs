@@ -1,6 +1,7 @@
-//! Graceful shutdown: waits for the request, transfers leadership, lets the clients leave
-//! (`grace`), takes the final snapshot, and delivers the pending replies.
+//! Graceful shutdown: waits for the request, transfers leadership, waits for load balancers, lets
+//! the clients leave (`grace`), takes the final snapshot, and delivers the pending replies.
 
+mod follow_up;
 mod grace;
 
 use std::io;
@@ -81,8 +82,12 @@ pub(super) async fn wait_for_request(shared: &Shared) -> Shutdown {
 /// Shuts down gracefully. Returns when the process may exit. `unix_acceptor` is the task that
 /// accepts on the Unix socket.
 pub(super) async fn run(shared: &Shared, unix_acceptor: Option<JoinHandle<()>>) {
-    let was_leader = shared.borrow().group.phase() == Phase::Leading;
-    admin::transfer_before_exit(shared).await;
+    let mut was_leader = give_up_leadership(shared).await;
+    if !drain_period(&shared.borrow()).is_zero() {
+        drain(shared).await;
+        // This node may have been elected meanwhile.
+        was_leader = give_up_leadership(shared).await;
+    }
     let stop_accepting = |core: &mut Core| {
         if let Some(listening) = core.process.listening_mut() {
             listening.close();
@@ -103,6 +108,35 @@ pub(super) async fn run(shared: &Shared, unix_acceptor: Option<JoinHandle<()>>) 
     let deadline = Instant::now() + DELIVERY_TIMEOUT;
     deliver_replies(shared, deadline).await;
     linger(shared, half_closed, deadline).await;
+}
+
+/// Returns whether this node was the leader.
+async fn give_up_leadership(shared: &Shared) -> bool {
+    let was_leader = shared.borrow().group.phase() == Phase::Leading;
+    admin::transfer_before_exit(shared).await;
+    was_leader
+}
+
+/// Serves as usual while load balancers notice that `/ready` fails, or that the role has changed.
+async fn drain(shared: &Shared) {
+    info!("shutting down: serving until load balancers have taken this node out");
+    let began = Instant::now();
+    while began.elapsed() < drain_period(&shared.borrow()) {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+/// Zero unless this node can serve, and its clients have another one to go to.
+fn drain_period(core: &Core) -> Duration {
+    let is_useful = core.process.shutdown().is_some_and(|it| it.exit_code == 0)
+        && !core.process.skips_grace()
+        && core.group.has_other_members()
+        && core.group.phase() != Phase::Loading
+        && !core.execution.scripts().is_busy();
+    match is_useful {
+        true => core.config.shutdown_drain,
+        false => Duration::ZERO,
+    }
 }
 
 /// Takes the final snapshot, if one was requested. A failure loses nothing, because the log holds
@@ -207,8 +241,8 @@ fn has_unread_input(stream: &Stream) -> bool {
         && stream.with_socket(|socket| ioctl_fionread(socket).is_ok_and(|bytes| bytes > 0))
 }
 
-/// Shuts down as configured for this signal. A second signal skips the snapshot and the grace
-/// period; a busy script skips the snapshot.
+/// Shuts down as configured for this signal. A second signal skips the snapshot and the drain and
+/// grace periods; a busy script skips the snapshot.
 fn on_signal(core: &mut Core, name: &str, policy: fn(&Config) -> LastSnapshot) {
     let snapshot = policy(&core.config);
     let option = format!("shutdown-on-{}", name.to_ascii_lowercase());

@@ -16,6 +16,7 @@ x-node: &node
     HOLDFAST_NODE_ID_FROM_HOSTNAME: "yes"
     HOLDFAST_CLUSTER_SECRET_FILE: /run/secrets/cluster-secret
     HOLDFAST_REQUIREPASS_FILE: /run/secrets/password
+    HOLDFAST_SHUTDOWN_DRAIN_MS: "3000"
   secrets: [cluster-secret, password]
   healthcheck:
     test: [CMD, curl, --fail, --silent, --output, /dev/null, "http://127.0.0.1:7379/ready"]

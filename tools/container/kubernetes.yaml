@@ -141,6 +141,8 @@ spec:
             - {name: HOLDFAST_REQUIREPASS_FILE, value: /run/secrets/holdfast/password}
             - {name: HOLDFAST_MAXMEMORY, value: 1gb}
             - {name: HOLDFAST_BALANCER_PORT, value: "6378"}
+            # Lets the Service drop this pod before it stops accepting connections.
+            - {name: HOLDFAST_SHUTDOWN_DRAIN_MS, value: "3000"}
           ports:
             - {name: redis, containerPort: 6379}
             - {name: balancer, containerPort: 6378}
@@ -157,11 +159,6 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3
-          lifecycle:
-            # Lets the Service drop this pod before it stops accepting connections.
-            preStop:
-              exec:
-                command: [sleep, "3"]
           resources:
             requests: {cpu: "1", memory: 2Gi}
             limits: {memory: 2Gi}

@@ -290,6 +290,12 @@ impl Upstream {
         !self.watched.is_empty()
     }
 
+    /// Whether the leader has yet to answer a transaction that watched keys.
+    pub(crate) fn awaits_watched_exec(&self) -> bool {
+        let mut commands = self.pending.iter().filter_map(Pending::command);
+        commands.any(|command| command.exec.is_some_and(|exec| exec.is_watched))
+    }
+
     pub(crate) fn watched_count(&self) -> usize {
         self.watched.len()
     }

@@ -155,6 +155,14 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    integer("holdfast-shutdown-drain-ms", 0, INT_MAX, "0").sets(
+        "How long an exiting cluster node fails `/ready` but accepts and serves clients as usual, so that a load balancer can \
+         take it out. The grace period follows.",
+        |config, value| {
+            config.shutdown_drain = Duration::from_millis(value.number.unsigned_abs());
+            Ok(())
+        },
+    ),
     integer("holdfast-shutdown-grace-ms", 0, INT_MAX, "1500").sets(
         "How long an exiting cluster node keeps serving, so that it can close each connection between two commands.",
         |config, value| {

@@ -20,6 +20,7 @@ use holdfast_net::Stream;
 use rustix::net::{Shutdown, shutdown, sockopt};
 use tracing::info;
 
+use super::follow_up::FollowUp;
 use super::{STALL_MAX, has_unread_input};
 use crate::client::io_threads::Pipe;
 use crate::client::session::{Session, SessionId};
@@ -31,20 +32,16 @@ use crate::raft_group::replication::Phase;
 const IDLE_MIN: Duration = Duration::from_millis(350);
 /// How long a last reply is withheld, in case its command was only the start of a pipeline.
 const PIPELINE_GAP_MAX: Duration = Duration::from_millis(10);
-/// Commands that libraries follow with another one without checking the connection in between.
-const PREAMBLE_COMMANDS: [&str; 10] = [
-    "auth", "client", "command", "config", "hello", "info", "ping", "readonly", "script", "select",
-];
-/// After this many replies, such commands are the client's own work and no preamble.
-const PREAMBLE_REPLIES_MAX: usize = 12;
+/// A younger connection may have been opened for one web request, whose client would not reconnect.
+/// It is spared for at most half of the grace period.
+const AGE_MIN: Duration = Duration::from_millis(700);
 
 /// A client connection that is to be closed.
 struct Departure {
     stream: Rc<Stream>,
     /// Whether the cork may be withholding output.
     is_withholding: bool,
-    /// How many times output was let through without closing.
-    flushes_count: usize,
+    follow_up: FollowUp,
 }
 
 /// The connections of a node in its grace period.
@@ -115,21 +112,29 @@ impl Grace {
         // Until the next leader is known, a client that reconnects could be told of none.
         let has_leader = core.group.replication().live_leader().is_some();
         let may_leave = turn_to_leave(core);
+        let age_min = AGE_MIN.min(period(core) / 2);
         for session in core.clients.sessions_mut().iter_mut() {
             if session.is_forwarded() {
                 continue;
             }
             let has_sent = session.io.sample_output(now, false).is_zero();
             let Some(departure) = self.open.get_mut(&session.id) else {
-                self.open.insert(session.id, Departure::cork(session));
+                let mut departure = Departure::cork(session);
+                departure.follow_up.observe(session, core.group.watches());
+                self.open.insert(session.id, departure);
                 continue;
             };
             departure.is_withholding |= has_sent;
+            departure.follow_up.observe(session, core.group.watches());
             let silence = now.saturating_duration_since(session.active.max(self.began));
             let is_watch_broken = core.group.watches().has_failed(session.id);
-            let is_busy =
-                !has_leader || is_watch_broken || !may_leave(session) || !is_at_rest(session);
-            if is_busy || departure.is_withholding && departure.is_in_preamble(session) {
+            let is_young = now.saturating_duration_since(session.since) < age_min;
+            let is_busy = is_young
+                || !has_leader
+                || is_watch_broken
+                || !may_leave(session)
+                || !is_at_rest(session);
+            if is_busy || departure.is_withholding && departure.follow_up.predict(session) {
                 departure.flush();
             } else if silence >= departure.silence_min() && !has_unread_input(&session.stream) {
                 stop_reading(session);
@@ -186,7 +191,7 @@ impl Departure {
         Self {
             stream: Rc::clone(&session.stream),
             is_withholding: false,
-            flushes_count: 0,
+            follow_up: FollowUp::default(),
         }
     }
 
@@ -195,13 +200,7 @@ impl Departure {
         if std::mem::take(&mut self.is_withholding) {
             set_cork(&self.stream, false);
             set_cork(&self.stream, true);
-            self.flushes_count += 1;
         }
-    }
-
-    fn is_in_preamble(&self, session: &Session) -> bool {
-        let container = session.last_command.split('|').next().unwrap_or_default();
-        self.flushes_count < PREAMBLE_REPLIES_MAX && PREAMBLE_COMMANDS.contains(&container)
     }
 
     /// How long the client must have sent nothing before its connection is closed.

@@ -1,6 +1,6 @@
 //! How a cluster node drains its clients after SIGTERM.
 
-use crate::harness::{Client, Host, eventually};
+use crate::harness::{Client, Host, eventually, expect};
 
 /// So long that no test reaches its end, however slow the machine is.
 const LONG_GRACE: [&str; 2] = ["--holdfast-shutdown-grace-ms", "600000"];
@@ -65,6 +65,77 @@ fn an_open_transaction_may_finish() {
         assert_eq!(client.rest(), b"");
         hosts[exiting].await_exit();
     }
+}
+
+/// A client of a follower that is old enough to be closed, and watches a key in the grace period.
+fn watcher_in_grace(host: &Host) -> Client {
+    let mut client = Client::connect_tcp(host.open_port("port"));
+    assert_eq!(client.ask("WATCH count"), "OK");
+    let mut younger = host.client();
+    assert_eq!(younger.ask("PING"), "PONG");
+    host.terminate();
+    assert_eq!(younger.rest(), b"");
+    client
+}
+
+#[test]
+fn the_unwatch_after_a_transaction_is_answered() {
+    for (end, reply) in [("EXEC", "[]"), ("DISCARD", "OK")] {
+        let hosts = ready_cluster(&LONG_GRACE);
+        let mut client = watcher_in_grace(&hosts[1]);
+        expect(
+            &mut client,
+            &[
+                ("MULTI", "OK"),
+                (end, reply),
+                ("GET ready", "1"),
+                ("UNWATCH", "OK"),
+            ],
+        );
+        assert!(!client.is_open());
+    }
+}
+
+#[test]
+fn a_client_that_sends_no_unwatch_leaves_with_its_next_transaction() {
+    let hosts = ready_cluster(&LONG_GRACE);
+    let mut client = watcher_in_grace(&hosts[1]);
+    expect(
+        &mut client,
+        &[("MULTI", "OK"), ("EXEC", "[]"), ("WATCH count", "OK")],
+    );
+    expect(&mut client, &[("MULTI", "OK"), ("EXEC", "[]")]);
+    assert!(!client.is_open());
+}
+
+#[test]
+fn a_draining_node_gives_up_leadership_and_serves_new_clients_until_a_second_signal() {
+    let mut hosts = ready_cluster(&[
+        "--holdfast-shutdown-drain-ms",
+        "600000",
+        "--holdfast-shutdown-grace-ms",
+        "0",
+        "--logfile",
+        "server.log",
+    ]);
+    hosts[0].terminate();
+    hosts[0].await_log("load balancers");
+    for count in 1..=20 {
+        let mut client = hosts[0].client();
+        assert!(client.ask("ROLE").starts_with("[slave"));
+        assert_eq!(client.ask("INCR count"), count.to_string());
+    }
+    hosts[0].terminate();
+    hosts[0].await_exit();
+}
+
+#[test]
+fn a_single_node_does_not_drain() {
+    let mut host = Host::new("true");
+    let client = host.start(&["--holdfast-shutdown-drain-ms", "600000"]);
+    host.terminate();
+    assert_eq!(client.rest(), b"");
+    host.await_exit();
 }
 
 #[test]

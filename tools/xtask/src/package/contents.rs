@@ -8,8 +8,14 @@ use std::process::Command;
 use super::programs::{at, compress, output, put, set_mode, walk};
 use super::{Release, notices};
 
-/// The line of the sample configuration that the service needs changed, and its replacement.
-const DIR_LINES: (&str, &str) = ("\n#dir data\n", "\ndir /var/lib/holdfast\n");
+/// The lines of the sample configuration that the service needs changed, and their replacements.
+const CHANGED_LINES: [(&str, &str); 2] = [
+    ("\n#dir data\n", "\ndir /var/lib/holdfast\n"),
+    (
+        "\n#holdfast-shutdown-drain-ms 0\n",
+        "\nholdfast-shutdown-drain-ms 3000\n",
+    ),
+];
 
 /// Writes the files into `top`. `prefix` is where they will be installed.
 pub(super) fn write(release: &Release, top: &Path, prefix: &str) -> io::Result<()> {
@@ -35,15 +41,17 @@ pub(super) fn write(release: &Release, top: &Path, prefix: &str) -> io::Result<(
     documents(release, &top.join("share/doc/holdfast"))
 }
 
-/// The sample configuration, with the service's data directory.
+/// The sample configuration, with the service's settings.
 pub(super) fn configuration(release: &Release) -> io::Result<String> {
-    let sample = generated(release, "config")?;
-    let (default, packaged) = DIR_LINES;
-    if !sample.contains(default) {
-        let reason = format!("the sample configuration lacks the line {default:?}");
-        return Err(io::Error::other(reason));
+    let mut sample = generated(release, "config")?;
+    for (default, packaged) in CHANGED_LINES {
+        if !sample.contains(default) {
+            let reason = format!("the sample configuration lacks the line {default:?}");
+            return Err(io::Error::other(reason));
+        }
+        sample = sample.replace(default, packaged);
     }
-    Ok(sample.replace(default, packaged))
+    Ok(sample)
 }
 
 fn generated(release: &Release, kind: &str) -> io::Result<String> {
