@@ -12,6 +12,7 @@ from unittest.mock import patch
 from doctor import Doctor
 from ledger import QuietCluster
 from moments import save
+from servers.clock import SteppingClock
 from servers.shards import wait_for
 
 STEP_SECONDS = 500
@@ -25,20 +26,11 @@ class SteppingCluster(QuietCluster):
 
     def set_clock(self, offset_seconds: int) -> None:
         """Steps the clock to this offset from the true time."""
-        (self.directory / "next").write_text(f"{offset_seconds:+}")
-        (self.directory / "next").replace(self.directory / "offset")
+        SteppingClock(self.directory).set(offset_seconds)
 
     def start(self, node: int, *once: str) -> None:
         """Starts a node on that clock."""
-        libraries = list(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
-        assert libraries, "libfaketime is not installed"
-        environment = {
-            "LD_PRELOAD": str(libraries[0]),
-            "FAKETIME_TIMESTAMP_FILE": str(self.directory / "offset"),
-            "FAKETIME_NO_CACHE": "1",
-            "FAKETIME_DONT_FAKE_MONOTONIC": "1",
-        }
-        with patch.dict(os.environ, environment):
+        with patch.dict(os.environ, SteppingClock(self.directory).environment()):
             super().start(node, *once, "--http-port", str(self.ports[node] + HTTP_OFFSET))
 
     def add_key(self, key: str) -> int:

@@ -26,6 +26,11 @@ fn a_cluster_of_level_three_is_upgraded_on_request() {
     check_upgrade(Nodes::open("level-3", 3), 3);
 }
 
+#[test]
+fn a_cluster_of_level_four_is_upgraded_on_request() {
+    check_upgrade(Nodes::cluster("release-0.3.0"), 4);
+}
+
 fn check_upgrade(mut nodes: Nodes, old_level: u8) {
     check_level(&mut nodes, old_level);
     for _ in 0..2 {
@@ -36,10 +41,10 @@ fn check_upgrade(mut nodes: Nodes, old_level: u8) {
         });
     }
     nodes.restart();
-    check_level(&mut nodes, 4);
+    check_level(&mut nodes, 5);
     // This start has only the snapshot to tell the level.
     nodes.restart();
-    check_level(&mut nodes, 4);
+    check_level(&mut nodes, 5);
 }
 
 /// Checks the level of each node, its identity file, and a snapshot that it takes now.

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::process::{Command, Output};
 
 use crate::client::Client;
-use crate::fixtures::{FIRST_RELEASE, NEWEST_RELEASE, RELEASES, json_lines, lines, words};
+use crate::fixtures::{
+    FIRST_RELEASE, LATER_RELEASES, NEWEST_RELEASE, RELEASES, json_lines, lines, words,
+};
 use crate::nodes::Nodes;
 
 const UNKNOWN_OPTION: &str = "no-such-option";
@@ -145,10 +147,12 @@ fn a_single_node_reports_every_info_field() {
 
 #[test]
 fn a_shard_reports_every_info_field() {
-    let mut nodes = Nodes::shard(&format!("{NEWEST_RELEASE}/shard-1"));
-    let found = info_fields(&mut nodes.clients()[0]);
-    let list = format!("{NEWEST_RELEASE}/info-shard.txt");
-    assert_none_missing(&list, |field| found.contains(field));
+    for release in LATER_RELEASES {
+        let mut nodes = Nodes::shard(&format!("{release}/shard-1"));
+        let found = info_fields(&mut nodes.clients()[0]);
+        let list = format!("{release}/info-shard.txt");
+        assert_none_missing(&list, |field| found.contains(field));
+    }
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use serde_json::{Value as Json, json};
 
 use crate::client::Client;
-use crate::fixtures::{NEWEST_RELEASE, RELEASES, json_lines, words};
+use crate::fixtures::{LATER_RELEASES, RELEASES, json_lines, words};
 use crate::nodes::Nodes;
 
 #[test]
@@ -22,9 +22,11 @@ fn three_node_directories_open_with_all_their_contents_on_every_node() {
 
 #[test]
 fn two_shards_open_with_the_slots_and_keys_that_their_moves_left_them() {
-    for shard in 1..=2 {
-        let fixture = format!("{NEWEST_RELEASE}/shard-{shard}");
-        check_fixture(Nodes::shard(&fixture), &fixture);
+    for release in LATER_RELEASES {
+        for shard in 1..=2 {
+            let fixture = format!("{release}/shard-{shard}");
+            check_fixture(Nodes::shard(&fixture), &fixture);
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
     python3 tests/release/record --server PATH --doctor PATH --output tests/fixtures/release-VERSION
 
-Run it once for each release, with that release's binaries. Needs the `zstd` program.
+Run it once for each release, with that release's binaries. Needs the `zstd` program and libfaketime.
 """
 
 import argparse
@@ -20,6 +20,7 @@ sys.path[1:1] = [str(Path(__file__).resolve().parents[2] / folder) for folder in
 import interface
 import workload
 from nodes import Nodes, address, wait_for
+from servers.clock import SteppingClock
 from servers.resp3 import Client
 
 # A leader logs the digest of 1,024 hash slots each second in which something was written.
@@ -48,15 +49,19 @@ def record_single(arguments, scratch):
 
 
 def record_cluster(arguments, scratch):
-    """Three nodes. Their logs have receipts, settings, a leadership transfer and the digests of all of database 0."""
+    """Three nodes. Their logs have receipts, settings, clock records, a leadership transfer and all digests of database 0."""
     directories = [scratch / f"node-{number}" for number in (1, 2, 3)]
-    with Nodes(arguments.server, arguments.port, directories) as nodes:
+    clock = SteppingClock(scratch)
+    clock.set(-20)
+    with Nodes(arguments.server, arguments.port, directories, environment=clock.environment()) as nodes:
         leader = nodes.clients()[0]
+        clock.set(-10)
         workload.before_snapshot(leader)
         workload.set_options(leader, workload.SETTINGS_IN_SNAPSHOT)
         for client in nodes.clients():
             client("SAVE")
         leader, follower, _ = nodes.clients()
+        clock.set(0)
         workload.after_snapshot(follower)
         workload.set_options(follower, workload.SETTINGS_IN_LOG)
         follower("CONFIG", "UNSET", "maxmemory-samples")
@@ -72,6 +77,8 @@ def record_cluster(arguments, scratch):
         write_lines(arguments.output / "http-leader.txt", interface.http_names(leader))
     logged = doctor(arguments, "inspect", directories[0], "--commands")
     assert logged.count("HOLDFAST.DIGEST") > DIGESTS_PER_DATABASE
+    assert any(b"HOLDFAST.CLOCK" in segment.read_bytes() for segment in directories[0].glob("wal/*.seg"))
+    assert b"hf-clock" in (directories[0] / "dump.rdb").read_bytes()
     record_directories(arguments, "cluster", directories, reads)
 
 
@@ -123,6 +130,7 @@ def record_shards(arguments, scratch):
         [first], [second] = source.clients(), target.clients()
         first("SHARD", "INIT")
         first("SHARD", "MODE", "STRICT")
+        first("CHANGES", "CREATE", "changes", "PREFIX", "{stays}:doc", "PREFIX", "{after}:later")
         for tag in TAGS_BY_SHARD[1] + TAGS_BY_SHARD[2]:
             workload.fill_slot(first, tag)
         first("SHARD", "ADD", address(ports[1]), "NOREBALANCE")
@@ -159,7 +167,7 @@ def shard_reads(client):
 
 
 def record_history(arguments, scratch):
-    """A node whose history alone holds the workload, before a FLUSHALL; and a backup of that node."""
+    """A node whose history alone holds the workload, before a FLUSHALL; and two backups of that node."""
     folder, directory, backup = arguments.output / "history", scratch / "node-1", scratch / "backup"
     with Nodes(arguments.server, arguments.port, [directory]) as nodes:
         [client] = nodes.clients()
@@ -183,8 +191,10 @@ def record_history(arguments, scratch):
 
         wait_for("the history", is_archived)
         doctor(arguments, "backup", directory, "--to", backup)
-    pack(directory, folder / "node-1")
-    pack(backup, folder / "backup")
+        doctor(arguments, "keygen", "--output", scratch / "backup.key")
+        doctor(arguments, "backup", directory, "--to", scratch / "encrypted", "--key-file", scratch / "backup.key")
+    for name in ("node-1", "backup", "encrypted", "backup.key"):
+        pack(scratch / name, folder / name)
 
 
 def record_keys(arguments, client, directory, folder):

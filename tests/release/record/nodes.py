@@ -1,5 +1,6 @@
 """Nodes of the released server."""
 
+import os
 import subprocess
 import time
 
@@ -34,7 +35,7 @@ class Nodes:
     They use nine ports from `port` on. With `is_shard`, a single node is a cluster too.
     """
 
-    def __init__(self, server, port, directories, is_shard=False):
+    def __init__(self, server, port, directories, is_shard=False, environment=()):
         self.ports = [port + index for index in range(len(directories))]
         members = " ".join(f"{index + 1}={address(own)}" for index, own in enumerate(self.ports))
         self.processes = []
@@ -43,7 +44,7 @@ class Nodes:
             command += ["--bind", "127.0.0.1", "--http-port", str(self.ports[index] + HTTP_PORT_OFFSET)]
             if len(directories) > 1 or is_shard:
                 command += ["--node-id", str(index + 1), "--cluster", members, "--cluster-secret", "fixture"]
-            self.processes.append(subprocess.Popen([*command, "--loglevel", "warning"]))
+            self.processes.append(subprocess.Popen([*command, "--loglevel", "warning"], env=os.environ | dict(environment)))
 
     def __enter__(self):
         return self

@@ -13,7 +13,7 @@ PREFIXES = ("snapshot_", "both_", "log_")
 DATABASES = range(16)
 ENCODINGS = {"int", "embstr", "raw", "quicklist", "intset", "hashtable", "listpack", "listpackex", "skiplist", "stream"}
 # Fields of replies that are computed rather than logged. Later versions may correct or tune them.
-DERIVED_FIELDS = {"lag", "seen-time", "radix-tree-keys", "radix-tree-nodes", "memoryUsage", "functions"}
+DERIVED_FIELDS = {"lag", "seen-time", "radix-tree-keys", "radix-tree-nodes", "memoryUsage", "functions", "oldest-age-ms"}
 
 READS_BY_TYPE = {
     "string": ["GET {}"],
@@ -72,12 +72,13 @@ def fill_slot(client, tag):
     keys_of_database_0 = _text("create.txt").partition("SELECT")[0]
     _run(client, keys_of_database_0 + ONCE, tag)
     for command in level_commands(NEWER_WRITES, tag):
-        if command[0] != "ACL":
+        # Several shards cannot have indexes, and a change rule cannot be named with a hash tag.
+        if not command[0].startswith(("ACL", "FT.", "CHANGES")):
             client(*command)
 
 
 def reads(client, databases=DATABASES):
-    """Pairs of command and reply that cover every key, user, script, function library and replicated setting."""
+    """Pairs of command and reply that cover every key, user, script, library, index, change rule and replicated setting."""
     commands, encodings = [], set()
     for database in databases:
         client("SELECT", database)
@@ -93,6 +94,9 @@ def reads(client, databases=DATABASES):
     assert encodings >= ENCODINGS, f"no key has the encodings {ENCODINGS - encodings}"
     commands += [["SELECT", "0"], ["DEBUG", "DIGEST"], ["ACL", "LIST"]]
     commands += [["CONFIG", "GET", name] for name in SETTINGS_IN_SNAPSHOT | SETTINGS_IN_LOG]
+    for index in sorted(client("FT._LIST")):
+        commands.append(["FT.SEARCH", index, "tex* @new:{true}" if index.endswith(":index") else "*", "NOCONTENT"])
+    commands.append(["CHANGES", "LIST"])
     for prefix in PREFIXES:
         commands += [["FUNCTION", "LIST", "WITHCODE", "LIBRARYNAME", f"{prefix}*"]]
     return _ask(client, commands)

@@ -14,7 +14,7 @@ use holdfast_doctor::ops::source::Source;
 use holdfast_engine::values::time_series::TimeSeries;
 use serde_json::Value as Json;
 
-use fixtures::{FIRST_RELEASE, NEWEST_RELEASE, RELEASES, json_lines, unpack, words};
+use fixtures::{FIRST_RELEASE, LATER_RELEASES, RELEASES, json_lines, unpack, words};
 use program::doctor;
 
 const ARCHIVE: &str = "release-0.1.0/archive";
@@ -55,15 +55,20 @@ fn a_data_directory_restores_all_its_contents() {
 
 #[test]
 fn a_history_restores_all_that_a_flush_has_removed() {
-    let fixture = format!("{NEWEST_RELEASE}/history");
-    check_restore(&fixture, &["node-1", "--before-flush"]);
-    check_restore(&fixture, &["node-1/history", "--before-flush"]);
+    for release in LATER_RELEASES {
+        let fixture = format!("{release}/history");
+        check_restore(&fixture, &["node-1", "--before-flush"]);
+        check_restore(&fixture, &["node-1/history", "--before-flush"]);
+    }
 }
 
 #[test]
 fn a_backup_restores_all_that_a_flush_has_removed() {
-    let fixture = format!("{NEWEST_RELEASE}/history");
-    check_restore(&fixture, &["backup", "--before-flush"]);
+    for release in LATER_RELEASES {
+        check_restore(&format!("{release}/history"), &["backup", "--before-flush"]);
+    }
+    let encrypted = ["encrypted", "--key-file", "backup.key", "--before-flush"];
+    check_restore("release-0.3.0/history", &encrypted);
 }
 
 #[test]
@@ -75,10 +80,15 @@ fn the_history_the_backup_and_the_directories_of_members_are_intact() {
         ("shard-1", "node-1"),
         ("shard-2", "node-1"),
     ] {
-        let scratch = tempfile::tempdir().expect("a temporary folder");
-        unpack(format!("{NEWEST_RELEASE}/{fixture}"), scratch.path());
-        let checked = doctor(&["check", input], scratch.path());
-        assert!(checked.status.success(), "{fixture}/{input}: {checked:?}");
+        for release in LATER_RELEASES {
+            let scratch = tempfile::tempdir().expect("a temporary folder");
+            unpack(format!("{release}/{fixture}"), scratch.path());
+            let checked = doctor(&["check", input], scratch.path());
+            assert!(
+                checked.status.success(),
+                "{release}/{fixture}/{input}: {checked:?}"
+            );
+        }
     }
 }
 
@@ -209,11 +219,12 @@ fn check_restore(fixture: &str, inputs: &[&str]) {
     let folder = scratch.path();
     unpack(fixture, folder);
 
-    // Later releases have stream state that the default format lacks, and three more users.
-    let (format, users_count): (&[&str], _) = if fixture.starts_with(FIRST_RELEASE) {
-        (&[], 6)
-    } else {
-        (&["--to", "rdb14"], 9)
+    // Later releases have stream state that the default format lacks. Each third of a workload
+    // has a script and a library. Its users, change rules and indexes depend on the release.
+    let (format, others_count): (&[&str], _) = match fixture.split('/').next() {
+        Some(FIRST_RELEASE) => (&[], 12),
+        Some("release-0.2.0") => (&["--to", "rdb14"], 15),
+        _ => (&["--to", "rdb14"], 25),
     };
     let restore = [&["restore"], inputs, format, &["--output", "restored.rdb"]].concat();
     let restored = doctor(&restore, folder);
@@ -232,8 +243,7 @@ fn check_restore(fixture: &str, inputs: &[&str]) {
     assert!(!has_own_series("restored.rdb"));
 
     let expected = other_than_keys(&folder.join("expected.rdb"));
-    // Three each of scripts and libraries.
-    assert_eq!(expected.len(), 6 + users_count, "{expected:?}");
+    assert_eq!(expected.len(), others_count, "{expected:?}");
     assert_eq!(other_than_keys(&folder.join("restored.rdb")), expected);
 
     let convert = ["convert", "restored.rdb", "--to", "json", "--output", "-"];
@@ -247,7 +257,7 @@ fn check_restore(fixture: &str, inputs: &[&str]) {
     }
 }
 
-/// The function libraries, scripts and users of an RDB file, sorted.
+/// The function libraries, scripts, users, change rules and indexes of an RDB file, sorted.
 fn other_than_keys(file: &Path) -> Vec<String> {
     let mut found = Vec::new();
     let source = Source::open(file).expect("an RDB file");
