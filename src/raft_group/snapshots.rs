@@ -2,7 +2,7 @@
 //! `node::tasks::snapshot` drives it, and `storage::snapshot` writes the file.
 //!
 //! - `capture` copies the keyspace to the writer thread, in steps between commands.
-//! - `triggers` decides when to take a snapshot that no client has asked for.
+//! - `triggers` and `schedule` decide when to take a snapshot that no client has asked for.
 //! - `cancel` ends one early, for BGSAVE CANCEL.
 //! - `disk_space` keeps enough of the disk free for the next one.
 //!
@@ -11,6 +11,7 @@
 pub(crate) mod cancel;
 pub(crate) mod capture;
 pub(crate) mod disk_space;
+mod schedule;
 #[cfg(feature = "simulation")]
 mod simulated;
 pub(crate) mod triggers;

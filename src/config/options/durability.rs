@@ -57,14 +57,15 @@ pub(super) const OPTIONS: &[Definition] = &[
     ),
     words("save", parsers::save, "3600 1 300 100 60 10000").sets(
         "Pairs of seconds and changes: take a snapshot once that much time has passed with that many changes. Durability does \
-         not depend on snapshots.",
+         not depend on snapshots, so unless this is set, a large one waits up to an hour for as much log.",
         |config, value| {
             config.save_points = SavePoint::read(&value.text);
             Ok(())
         },
     ),
     memory("holdfast-snapshot-log-bytes", 0, LONG_MAX, "1gb").sets(
-        "Take a snapshot once this much has been written to the log since the last one; 0 disables it.",
+        "Take a snapshot once this much has been written to the log since the last one; 0 disables it. Unless this is set, a \
+         larger snapshot waits up to an hour for as much log.",
         |config, value| {
             config.snapshot_log_bytes = value.unsigned(u64::MAX);
             Ok(())

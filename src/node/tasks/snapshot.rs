@@ -66,7 +66,7 @@ pub(crate) fn plan(core: &mut Core) {
     let data = data_size(core);
     disk_space::reserve(&mut core.group, &core.config.dir, data);
     let room_bytes = log_space::measure(core);
-    triggers::request_if_due(&mut core.group, &core.config, room_bytes);
+    triggers::request_if_due(&mut core.group, &core.config, data, room_bytes);
 }
 
 /// Starts a requested snapshot if the keyspace is at a batch boundary.

@@ -1,10 +1,13 @@
-//! When a snapshot is taken automatically: save points, the size and age of the log, a full disk
-//! and a new cluster. Every node decides for itself, since each has its own log to keep short.
+//! When a snapshot is taken automatically: by the `schedule`, and at once for a full disk or a new
+//! cluster. Every node decides for itself, since each has its own log to keep short.
 
 use std::time::Duration;
 
-use holdfast_config::{Config, FIRST_SEGMENT_BYTES, SavePoint};
+use holdfast_config::{Config, FIRST_SEGMENT_BYTES};
+use holdfast_raft::Status;
 
+use super::disk_space::DataSize;
+use super::schedule::{Backlog, Stagger};
 use super::{Purpose, log_written_bytes, request};
 use crate::platform::clock::{self, wall_ms};
 use crate::raft_group::RaftGroup;
@@ -18,7 +21,12 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const ROOM_DIVISOR: u64 = 3;
 
 /// Requests a snapshot if one is due, given the room for the log. Called by the cron task.
-pub(crate) fn request_if_due(group: &mut RaftGroup, config: &Config, room_bytes: Option<u64>) {
+pub(crate) fn request_if_due(
+    group: &mut RaftGroup,
+    config: &Config,
+    data: DataSize,
+    room_bytes: Option<u64>,
+) {
     let is_stable = group.replication.may_serve() || group.phase() == Phase::Following;
     let stats = &group.snapshots.facts;
     let has_just_failed =
@@ -26,13 +34,18 @@ pub(crate) fn request_if_due(group: &mut RaftGroup, config: &Config, room_bytes:
     if group.snapshots.is_busy() || !is_stable || has_just_failed {
         return;
     }
-    if let Some(reason) = reason(group, config, room_bytes) {
+    if let Some(reason) = reason(group, config, data, room_bytes) {
         tracing::info!(reason, "a snapshot is due");
         request(group, Purpose::Save);
     }
 }
 
-fn reason(group: &RaftGroup, config: &Config, room_bytes: Option<u64>) -> Option<&'static str> {
+fn reason(
+    group: &RaftGroup,
+    config: &Config,
+    data: DataSize,
+    room_bytes: Option<u64>,
+) -> Option<&'static str> {
     let stats = &group.snapshots.facts;
     let log_id = group.replication.owner().name();
     let loaded_log_id = group.snapshots.loaded_log_id;
@@ -57,15 +70,22 @@ fn reason(group: &RaftGroup, config: &Config, room_bytes: Option<u64>) -> Option
     if group.raft().is_disk_full() {
         return Some("the disk is full, and a snapshot lets the log be purged");
     }
-    let age_seconds = wall_ms() / 1000 - stats.last_save_seconds;
-    let is_reached = |point: &SavePoint| changes >= point.changes && age_seconds > point.seconds;
-    if config.save_points.iter().any(is_reached) {
-        return Some("a `save` point is reached");
+    let backlog = Backlog {
+        changes_count: changes,
+        age_seconds: wall_ms() / 1000 - stats.last_save_seconds,
+        log_bytes,
+        snapshot_bytes: snapshot_bytes.min(data.memory_bytes),
+    };
+    backlog.reason(config, stagger(group, data))
+}
+
+fn stagger(group: &RaftGroup, data: DataSize) -> Stagger {
+    let Status { id, voters, .. } = group.raft().status();
+    let lower = voters.iter().filter(|voter| **voter < id);
+    Stagger {
+        position: voters.contains(&id).then(|| lower.count() as u64),
+        voters_count: voters.len() as u64,
+        memory_bytes: data.memory_bytes,
+        now_ms: wall_ms().unsigned_abs(),
     }
-    if config.snapshot_log_bytes > 0 && log_bytes >= config.snapshot_log_bytes {
-        return Some("the log has reached holdfast-snapshot-log-bytes");
-    }
-    let age_max = config.snapshot_log_seconds;
-    (age_max > 0 && age_seconds >= age_max)
-        .then_some("the log has reached holdfast-snapshot-log-seconds")
 }
