@@ -8,6 +8,7 @@ mod documents;
 mod numbers;
 mod paged;
 mod postings;
+mod sequence;
 mod spelling;
 mod terms;
 mod vectors;

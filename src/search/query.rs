@@ -4,7 +4,8 @@
 //! | file | job |
 //! |---|---|
 //! | `scanner` | symbols, words, quotes and parameters |
-//! | `parse` | the operators of both dialects, and text |
+//! | `parse` | the operators of both dialects |
+//! | `words` | words, phrases and patterns |
 //! | `predicates` | tags, numeric ranges and `ismissing` |
 //! | `vector` | KNN and VECTOR_RANGE |
 
@@ -12,6 +13,7 @@ mod parse;
 mod predicates;
 mod scanner;
 mod vector;
+mod words;
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -40,10 +42,12 @@ pub(crate) enum Node {
         text: Vec<u8>,
         mode: Match,
     },
-    /// At least two consecutive words in one of the fields.
+    /// Consecutive words in one of the fields.
     Phrase {
         fields: Vec<usize>,
         words: Vec<Vec<u8>>,
+        /// What the whole value must be, in lower case. Without it there are at least two words.
+        whole: Option<Vec<u8>>,
     },
     Range {
         field: usize,

@@ -41,6 +41,7 @@ pub struct Request<'a> {
     pub has_scores: bool,
     pub(crate) query: Query,
     pub(crate) order: Order,
+    /// Whether SORTBY has DESC.
     pub(crate) is_descending: bool,
     /// The ranks of the documents in the reply.
     pub(crate) page: Range<usize>,
@@ -126,7 +127,7 @@ impl<'a> Request<'a> {
             has_scores: options.has_scores,
             query,
             order,
-            is_descending: options.is_descending || order == Order::Score,
+            is_descending: options.is_descending,
             page: options.page,
         })
     }

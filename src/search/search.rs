@@ -5,8 +5,9 @@
 //! | `plan` | looks the terms up, and orders the operands of intersections |
 //! | `filter` | finds the documents that match |
 //! | `score` | BM25 |
-//! | `rank` | the nearest neighbours, and the order of the results |
+//! | `rank`, `best` | the nearest neighbours, and the order of the results |
 
+mod best;
 mod filter;
 mod plan;
 mod rank;

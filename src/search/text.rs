@@ -40,7 +40,7 @@ pub(crate) fn word_len(text: &[u8]) -> usize {
     }
 }
 
-const fn is_word_byte(byte: u8) -> bool {
+pub(crate) const fn is_word_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || !byte.is_ascii()
 }
 

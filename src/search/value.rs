@@ -88,11 +88,14 @@ impl<'a> FieldValue<'a> {
     }
 }
 
-pub(crate) fn strings(encoded: &[u8], key_type: KeyType) -> impl Iterator<Item = &[u8]> {
-    let is_end = move |byte: &u8| key_type == KeyType::Json && *byte == STRING_END;
-    encoded
-        .split_inclusive(is_end)
-        .map(|it| &it[..it.len() - 1])
+pub(crate) fn strings(mut encoded: &[u8], key_type: KeyType) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let len = match key_type {
+            KeyType::Hash => encoded.len().checked_sub(1)?,
+            KeyType::Json => memchr::memchr(STRING_END, encoded)?,
+        };
+        encoded.split_off(..=len)?.get(..len)
+    })
 }
 
 pub(crate) fn numbers(encoded: &[u8]) -> impl Iterator<Item = f64> {

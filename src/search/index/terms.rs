@@ -1,20 +1,22 @@
 //! The column of a TAG or TEXT field: an inverted index from terms, which are tags or words, to
 //! documents. It keeps each document's value, to sort by it and to find its terms again.
+//!
+//! Stopwords are terms too, so that a query can ask for them. They have no stem and no score.
 
 use std::borrow::Cow;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
+use roaring::RoaringBitmap;
+
 use super::paged::Paged;
 use super::postings::Postings;
+use super::sequence::{self, GAP, STOPWORD, Sequence};
 use super::spelling::Spelling;
 use super::{Bytes, Id};
 use crate::schema::{Field, FieldKind, Flag, Schema};
 use crate::text;
 use crate::value::strings;
-
-/// Stands between the strings of a JSON array, so that no phrase spans two. No term has this number.
-const GAP: u32 = u32::MAX;
 
 #[derive(Debug, Default)]
 pub(crate) struct Terms {
@@ -23,9 +25,11 @@ pub(crate) struct Terms {
     free_numbers: Vec<u32>,
     /// The stem and the word, for each word that differs from its stem.
     inflections: BTreeSet<(Bytes, Bytes)>,
-    /// In a TEXT field, the numbers of each document's words, for phrases and scores.
-    sequences: Paged<Box<[u32]>>,
-    /// The sum of the lengths of the sequences.
+    /// Only in a TEXT field.
+    sequences: Paged<Sequence>,
+    /// The documents with a text that has no word, such as `-`.
+    pub(crate) wordless: RoaringBitmap,
+    /// The sum of the scored lengths of the sequences.
     pub(crate) words_count: usize,
 }
 
@@ -33,6 +37,12 @@ pub(crate) struct Terms {
 pub(crate) struct Term {
     pub(crate) number: u32,
     pub(crate) postings: Postings,
+}
+
+impl Term {
+    pub(crate) const fn is_stopword(&self) -> bool {
+        sequence::is_stopword(self.number)
+    }
 }
 
 impl Terms {
@@ -45,33 +55,45 @@ impl Terms {
             return;
         }
         for string in strings(&before, schema.key_type) {
-            for_each_term(string, schema, field, |term| self.remove(id, term, field));
+            for_each_term(string, field, |term| self.remove(id, term, field));
         }
+        self.wordless.remove(id);
         let mut sequence = Vec::new();
         for string in strings(encoded, schema.key_type) {
             if !sequence.is_empty() {
                 sequence.push(GAP);
             }
-            for_each_term(string, schema, field, |term| {
-                let number = self.add(id, term, field);
+            let start = sequence.len();
+            for_each_term(string, field, |term| {
+                let number = self.add(id, term, schema, field);
                 sequence.extend(field.is_text().then_some(number));
             });
+            if field.is_text() && sequence.len() == start && !string.is_empty() {
+                self.wordless.insert(id);
+            }
         }
         if field.is_text() {
-            self.words_count += sequence.len();
-            self.words_count -= self.sequences.replace(id, sequence.into()).len();
+            let sequence = Sequence::new(sequence);
+            self.words_count += sequence.scored_len;
+            self.words_count -= self.sequences.replace(id, sequence).scored_len;
         }
     }
 
     /// Returns the number of the term.
-    fn add(&mut self, id: Id, term: &[u8], field: &Field) -> u32 {
+    fn add(&mut self, id: Id, term: &[u8], schema: &Schema, field: &Field) -> u32 {
         let unused = u32::try_from(self.dictionary.len()).expect("memory ends before 2^32 terms");
         let entry = self.dictionary.entry(Spelling::new(term));
         let entry = entry.and_modify(|known| known.postings.insert(id));
         let added = entry.or_insert_with(|| {
-            self.inflections.extend(inflection(term, field));
+            let mut number = self.free_numbers.pop().unwrap_or(unused);
+            assert!(number < GAP, "memory ends before 2^31 terms");
+            if field.is_text() && schema.is_stopword(term) {
+                number |= STOPWORD;
+            } else {
+                self.inflections.extend(inflection(term, field));
+            }
             Term {
-                number: self.free_numbers.pop().unwrap_or(unused),
+                number,
                 postings: Postings::One(id),
             }
         });
@@ -82,7 +104,7 @@ impl Terms {
         if let Entry::Occupied(mut known) = self.dictionary.entry(Spelling::new(term))
             && known.get_mut().postings.remove(id)
         {
-            self.free_numbers.push(known.remove().number);
+            self.free_numbers.push(known.remove().number & !STOPWORD);
             if let Some(inflection) = inflection(term, field) {
                 self.inflections.remove(&inflection);
             }
@@ -94,7 +116,7 @@ impl Terms {
         self.values.get(id)
     }
 
-    pub(crate) fn sequence(&self, id: Id) -> &[u32] {
+    pub(crate) fn sequence(&self, id: Id) -> &Sequence {
         self.sequences.get(id)
     }
 
@@ -123,7 +145,7 @@ impl Terms {
     }
 }
 
-fn for_each_term(string: &[u8], schema: &Schema, field: &Field, mut visit: impl FnMut(&[u8])) {
+fn for_each_term(string: &[u8], field: &Field, mut visit: impl FnMut(&[u8])) {
     let mut visit = |term: Cow<'_, [u8]>| {
         if !term.is_empty() || field.has(Flag::IndexEmpty) {
             visit(&term);
@@ -139,9 +161,7 @@ fn for_each_term(string: &[u8], schema: &Schema, field: &Field, mut visit: impl 
             tags.map(|tag| field.normalize(tag.trim_ascii()))
                 .for_each(visit);
         }
-        _ => text::words(string)
-            .filter(|word| !schema.is_stopword(word))
-            .for_each(visit),
+        _ => text::words(string).for_each(visit),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Parses operators and text by recursive descent. The precedence is Redis's, tightest first:
+//! Parses operators by recursive descent. The precedence is Redis's, tightest first:
 //!
 //! | dialect | order |
 //! |---|---|
@@ -6,17 +6,18 @@
 //! | 2 | `@field:` and `-`, intersection, union |
 
 use super::scanner::Parser;
-use super::{Dialect, Match, Node, Query, Syntax};
+use super::words::negative_number_len;
+use super::{Dialect, Node, Query, Syntax};
 use crate::error::SearchError;
 use crate::limits::Budget;
-use crate::schema::{Flag, Schema};
+use crate::schema::Schema;
 use crate::text;
 
 /// What a node costs to parse and to plan. It also bounds the memory of a query.
 pub(super) const NODE_STEPS: usize = 100;
 
-/// `None` stands for a part that has only stopwords, which its operator leaves out.
-type Parsed = Result<Option<Node>, SearchError>;
+/// `None` stands for a part that has only bare stopwords, which its operator leaves out.
+pub(super) type Parsed = Result<Option<Node>, SearchError>;
 
 pub(crate) fn parse(
     query: &[u8],
@@ -29,6 +30,7 @@ pub(crate) fn parse(
         query,
         at: 0,
         depth: 0,
+        keeps_stopwords: false,
         schema,
         syntax,
         budget,
@@ -159,75 +161,23 @@ impl Parser<'_> {
         let mut named = fields.iter().map(|&it| &self.schema.fields[it]);
         match named.find(|it| !it.is_text()) {
             Some(other) => Err(other.lacks("TEXT")),
-            None => self.field_operand(&fields),
+            None => self.field_condition(&fields),
         }
     }
 
-    /// A word or a phrase, with any `*` before and after it, or `*` alone.
-    fn text(&mut self, fields: &[usize]) -> Parsed {
-        self.budget.spend(NODE_STEPS * fields.len().max(1))?;
-        self.refuse_wildcard()?;
-        let mut mode = match self.accept_adjacent("*") {
-            true => Match::Suffix,
-            false => self.syntax.word_mode,
-        };
-        let is_parameter = self.rest().starts_with(b"$");
-        let word = if self.is_at_quote() {
-            let quoted = self.quoted()?;
-            if mode != Match::Suffix && !self.rest().starts_with(b"*") {
-                return self.phrase(fields, quoted);
-            }
-            text::unescape(quoted)
-        } else if self.accept_adjacent("$") {
-            self.parameter()?.to_vec()
-        } else if let len @ 1.. = negative_number_len(self.rest()) {
-            self.take(len).to_vec()
-        } else if mode == Match::Suffix && text::word_len(self.rest()) == 0 {
-            return Ok(Some(Node::And(Vec::new())));
-        } else {
-            self.word()?
-        };
-        if self.accept_adjacent("*") {
-            mode = mode.with_open_end();
+    /// A field that is named always gets a condition: if it has only stopwords, they count.
+    fn field_condition(&mut self, fields: &[usize]) -> Parsed {
+        if self.peek() == Some(b'@') {
+            return Err(self.error());
         }
-        let word = text::lowercase(&word).into_owned();
-        // A parameter is a user's input, which must not be able to remove its condition.
-        if !is_parameter && mode == self.syntax.word_mode && self.schema.is_stopword(&word) {
-            return Ok(None);
+        let start = self.at;
+        if let Some(node) = self.field_operand(fields)? {
+            return Ok(Some(node));
         }
-        self.term(fields, word, mode).map(Some)
-    }
-
-    fn phrase(&mut self, fields: &[usize], quoted: &[u8]) -> Parsed {
-        let mut words = Vec::new();
-        for word in text::words(quoted).filter(|it| !self.schema.is_stopword(it)) {
-            self.budget.spend(NODE_STEPS * fields.len().max(1))?;
-            words.push(word.into_owned());
-        }
-        match words.len() {
-            0 if !quoted.is_empty() => Ok(None),
-            0 | 1 => self.term(fields, words.concat(), Match::Exact).map(Some),
-            _ => Ok(Some(Node::Phrase {
-                fields: fields.to_vec(),
-                words,
-            })),
-        }
-    }
-
-    pub(super) fn term(
-        &self,
-        fields: &[usize],
-        text: Vec<u8>,
-        mode: Match,
-    ) -> Result<Node, SearchError> {
-        if let ([], &[field]) = (&text[..], fields) {
-            self.schema.fields[field].require(Flag::IndexEmpty)?;
-        }
-        Ok(Node::Term {
-            fields: fields.to_vec(),
-            text,
-            mode,
-        })
+        (self.at, self.keeps_stopwords) = (start, true);
+        let node = self.field_operand(fields);
+        self.keeps_stopwords = false;
+        node
     }
 }
 
@@ -235,14 +185,5 @@ pub(super) fn join(mut operands: Vec<Node>, operator: fn(Vec<Node>) -> Node) -> 
     match operands.len() {
         0 | 1 => operands.pop(),
         _ => Some(operator(operands)),
-    }
-}
-
-/// As in Redis, `-7` is a word. Otherwise `user-7` would match every user but that one.
-fn negative_number_len(text: &[u8]) -> usize {
-    let after_sign = text.strip_prefix(b"-").unwrap_or_default();
-    match &after_sign[..text::word_len(after_sign)] {
-        word @ [_, ..] if word.iter().all(u8::is_ascii_digit) => 1 + word.len(),
-        _ => 0,
     }
 }

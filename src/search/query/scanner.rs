@@ -15,6 +15,8 @@ pub(super) struct Parser<'a> {
     pub(super) query: &'a [u8],
     pub(super) at: usize,
     pub(super) depth: usize,
+    /// Whether a bare stopword is a condition here.
+    pub(super) keeps_stopwords: bool,
     pub(super) schema: &'a Schema,
     pub(super) syntax: &'a Syntax<'a>,
     pub(super) budget: &'a mut Budget,

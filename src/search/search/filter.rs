@@ -10,6 +10,8 @@ use super::Search;
 use super::plan::{Plan, Step};
 use crate::error::SearchError;
 use crate::index::{Id, Term};
+use crate::text;
+use crate::value::strings;
 
 type Matches = Result<RoaringBitmap, SearchError>;
 
@@ -48,7 +50,17 @@ impl Search<'_, '_> {
                 found = within - &self.index.present[*field];
             }
             Step::Terms(groups) => self.collect(groups.iter().flatten(), within, &mut found)?,
-            Step::Phrase { field, words } => found = self.with_phrase(*field, words, within)?,
+            Step::Phrase {
+                field,
+                words,
+                whole,
+            } => {
+                let candidates = self.with_all(*field, words, within)?;
+                found = match whole {
+                    Some(whole) => self.with_value(*field, whole, &candidates)?,
+                    None => self.with_phrase(*field, words, &candidates)?,
+                };
+            }
             Step::Range { field, ordinals } => found = self.in_range(*field, ordinals, within)?,
             Step::Near { probe, radius } => {
                 self.scan(&self.probes[*probe], within, |id, distance| {
@@ -78,7 +90,12 @@ impl Search<'_, '_> {
         Ok(())
     }
 
-    fn with_phrase(&mut self, field: usize, words: &[&Term], within: &RoaringBitmap) -> Matches {
+    /// The candidates that have all of the words. If there are none, those that have none.
+    fn with_all(&mut self, field: usize, words: &[&Term], within: &RoaringBitmap) -> Matches {
+        if words.is_empty() {
+            self.spend_on(within)?;
+            return Ok(within & &self.terms(field).wordless);
+        }
         let mut rarest_first = words.to_vec();
         rarest_first.sort_by_key(|it| it.postings.len());
         let mut candidates = Cow::Borrowed(within);
@@ -87,20 +104,32 @@ impl Search<'_, '_> {
             self.collect(&[(field, word)], &candidates, &mut left)?;
             candidates = Cow::Owned(left);
         }
+        Ok(candidates.into_owned())
+    }
+
+    fn with_phrase(&mut self, field: usize, words: &[&Term], within: &RoaringBitmap) -> Matches {
         let phrase: Vec<u32> = words.iter().map(|it| it.number).collect();
-        let mut found = RoaringBitmap::new();
-        for id in &*candidates {
-            let sequence = self.terms(field).sequence(id);
-            self.budget
-                .spend(10 + sequence.len() * phrase.len().div_ceil(16) / 2)?;
-            if sequence
-                .windows(phrase.len())
-                .any(|it| it[0] == phrase[0] && it == phrase)
+        let terms = self.terms(field);
+        select(within, |id| {
+            terms.sequence(id).has_phrase(&phrase, self.budget)
+        })
+    }
+
+    fn with_value(&mut self, field: usize, whole: &[u8], within: &RoaringBitmap) -> Matches {
+        let (terms, key_type) = (self.terms(field), self.index.schema.key_type);
+        select(within, |id| {
+            self.budget.spend(2 + terms.value(id).len() / 128)?;
+            // No character is more than three times as long as its lower case.
+            for string in
+                strings(terms.value(id), key_type).filter(|it| it.len() <= 3 * whole.len())
             {
-                found.insert(id);
+                self.budget.spend(2 + string.len() / 8)?;
+                if text::lowercase(string) == whole {
+                    return Ok(true);
+                }
             }
-        }
-        Ok(found)
+            Ok(false)
+        })
     }
 
     /// Reads the range if that is clearly shorter than the list of candidates, and otherwise
@@ -122,12 +151,22 @@ impl Search<'_, '_> {
             ids.sort_unstable();
             return Ok(ids.into_iter().filter(|&id| within.contains(id)).collect());
         }
-        ids.clear();
-        for id in within {
+        select(within, |id| {
             let mut own = numbers.of(id);
             self.budget.spend(1 + own.size_hint().0)?;
-            ids.extend(own.any(|it| ordinals.contains(&it)).then_some(id));
-        }
-        Ok(ids.into_iter().collect())
+            Ok(own.any(|it| ordinals.contains(&it)))
+        })
     }
+}
+
+/// Examines each candidate.
+pub(super) fn select(
+    within: &RoaringBitmap,
+    mut is_match: impl FnMut(Id) -> Result<bool, SearchError>,
+) -> Matches {
+    let mut ids = Vec::new();
+    for id in within {
+        ids.extend(is_match(id)?.then_some(id));
+    }
+    Ok(ids.into_iter().collect())
 }

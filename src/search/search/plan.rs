@@ -35,6 +35,7 @@ pub(super) enum Step<'a> {
     Phrase {
         field: usize,
         words: Vec<&'a Term>,
+        whole: Option<Vec<u8>>,
     },
     Range {
         field: usize,
@@ -71,10 +72,11 @@ impl<'a> Search<'a, '_> {
             Node::Phrase {
                 ref fields,
                 ref words,
+                ref whole,
             } => Step::Or(
                 fields
                     .iter()
-                    .filter_map(|&it| self.phrase(it, words))
+                    .filter_map(|&it| self.phrase(it, words, whole.as_deref()))
                     .collect(),
             ),
             Node::Range {
@@ -142,6 +144,7 @@ impl<'a> Search<'a, '_> {
             inflections.extend(terms.map(|term| (field, term)));
         }
         let mut groups = vec![self.exact(fields, word), inflections];
+        let stem = stem.filter(|it| !self.index.schema.is_stopword(it));
         groups.extend(stem.map(|stem| self.exact(&stemmed, &stem)));
         groups
     }
@@ -160,6 +163,7 @@ impl<'a> Search<'a, '_> {
             for (text, term) in self.terms(field).starting_with(prefix) {
                 self.budget.spend(4 + text.len() / 16)?;
                 let is_match = match mode {
+                    _ if term.is_stopword() => text == part,
                     Match::Suffix => text.ends_with(part),
                     Match::Infix => finder.find(text).is_some(),
                     _ => true,
@@ -174,9 +178,13 @@ impl<'a> Search<'a, '_> {
     }
 
     /// `None` if the field lacks one of the words.
-    fn phrase(&self, field: usize, words: &[Vec<u8>]) -> Option<Plan<'a>> {
+    fn phrase(&self, field: usize, words: &[Vec<u8>], whole: Option<&[u8]>) -> Option<Plan<'a>> {
         let words = words.iter().map(|word| self.terms(field).get(word));
         let words = words.collect::<Option<_>>()?;
-        Some(self.estimated(Step::Phrase { field, words }))
+        Some(self.estimated(Step::Phrase {
+            field,
+            words,
+            whole: whole.map(<[u8]>::to_vec),
+        }))
     }
 }

@@ -1,14 +1,15 @@
-//! Picks the nearest neighbours, and the page of results. Ties are ordered by key.
+//! Picks the nearest neighbours, and the page of results. Ties are ordered by key, in the direction
+//! of SORTBY.
 
 use std::borrow::Cow;
-use std::cmp::{Ordering, Reverse};
 
 use roaring::RoaringBitmap;
 
 use super::Search;
+use super::best::Best;
 use super::score::Scores;
 use crate::error::SearchError;
-use crate::index::{Column, Id, Index};
+use crate::index::{Column, Id};
 use crate::query::Probe;
 use crate::request::{Order, Request};
 use crate::schema::{Flag, KeyType};
@@ -16,19 +17,14 @@ use crate::text;
 use crate::value::{ordinal, strings};
 
 /// What it costs to compare a document with the best so far.
-const OFFER_STEPS: usize = 5;
-/// What it costs to sort a document that is kept.
-const KEEP_STEPS: usize = 50;
+const OFFER_STEPS: usize = 3;
 /// One step reads a cache line of a vector.
 const COMPONENTS_PER_STEP: usize = 16;
 
-/// Documents without a value come last in both directions.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum SortValue<'a> {
     Number(i64),
-    Ascending(Cow<'a, [u8]>),
-    Descending(Reverse<Cow<'a, [u8]>>),
-    Missing,
+    Text(Cow<'a, [u8]>),
 }
 
 impl<'a> Search<'a, '_> {
@@ -38,11 +34,16 @@ impl<'a> Search<'a, '_> {
         count: usize,
         within: &RoaringBitmap,
     ) -> Result<RoaringBitmap, SearchError> {
-        let mut best = self.best(count, within)?;
-        self.scan(probe, within, |id, distance| {
-            best.offer(ordinal(distance.into()), id);
+        let documents = &self.index.documents;
+        let ranks = 0..count.min(within.len() as usize);
+        let mut best = Best::new(ranks, self.budget, |a: &(i64, Id), b| {
+            a.0.cmp(&b.0)
+                .then_with(|| documents.key(a.1).cmp(documents.key(b.1)))
         })?;
-        Ok(best.into_sorted().collect())
+        self.scan(probe, within, |id, distance| {
+            best.offer((ordinal(distance.into()), id))
+        })?;
+        Ok(best.into_sorted().into_iter().map(|it| it.1).collect())
     }
 
     /// Visits the candidates that have a vector, with its distance from the probe.
@@ -76,6 +77,7 @@ impl<'a> Search<'a, '_> {
             .map(|it| vectors.metric.distance(&probe.vector, it)))
     }
 
+    /// The page must start within the matches.
     pub(super) fn page(
         &mut self,
         request: &Request<'_>,
@@ -83,26 +85,44 @@ impl<'a> Search<'a, '_> {
         scores: &Scores,
     ) -> Result<Vec<Id>, SearchError> {
         self.budget.spend_each(matches.len(), OFFER_STEPS)?;
-        let mut best = self.best(request.page.end, matches)?;
-        for id in matches {
+        let (total, documents) = (matches.len() as usize, &self.index.documents);
+        let (start, end) = (request.page.start, request.page.end.min(total));
+        // The last pages are the first ones of the opposite order.
+        let is_from_end = total - end < start;
+        let ranks = if is_from_end {
+            total - end..total - start
+        } else {
+            start..end
+        };
+        let mut best = Best::new(ranks, self.budget, |a: &(Option<SortValue<'_>>, Id), b| {
+            let (a, b) = if is_from_end { (b, a) } else { (a, b) };
+            let missing_last = a.0.is_none().cmp(&b.0.is_none());
+            let (a, b) = if request.is_descending {
+                (b, a)
+            } else {
+                (a, b)
+            };
+            missing_last
+                .then_with(|| a.0.cmp(&b.0))
+                .then_with(|| documents.key(a.1).cmp(documents.key(b.1)))
+        })?;
+        for (position, id) in matches.iter().enumerate() {
             let value = match request.order {
-                Order::Score => Some(SortValue::Number(ordinal(scores.of(id)))),
+                Order::Score => Some(SortValue::Number(-ordinal(scores.at(position)))),
                 Order::Field(field) => self.first_value(field, id)?,
                 Order::Distance(probe) => {
                     let distance = self.distance(&self.probes[probe], id)?;
                     distance.map(|it| SortValue::Number(ordinal(it.into())))
                 }
             };
-            let value = match value.unwrap_or(SortValue::Missing) {
-                SortValue::Number(number) if request.is_descending => SortValue::Number(-number),
-                SortValue::Ascending(text) if request.is_descending => {
-                    SortValue::Descending(Reverse(text))
-                }
-                value => value,
-            };
-            best.offer(value, id);
+            best.offer((value, id));
         }
-        Ok(best.into_sorted().skip(request.page.start).collect())
+        let ids = best.into_sorted().into_iter().map(|it| it.1);
+        Ok(if is_from_end {
+            ids.rev().collect()
+        } else {
+            ids.collect()
+        })
     }
 
     fn first_value(
@@ -113,7 +133,6 @@ impl<'a> Search<'a, '_> {
         let Column::Terms(terms) = &self.index.columns[position] else {
             return Ok(self.numbers(position).of(id).next().map(SortValue::Number));
         };
-        self.budget.spend(terms.value(id).len() / 8)?;
         let (key_type, field) = (
             self.index.schema.key_type,
             &self.index.schema.fields[position],
@@ -122,68 +141,19 @@ impl<'a> Search<'a, '_> {
             && field.has(Flag::Sortable)
             && !field.has(Flag::Unnormalized)
             && !field.has(Flag::CaseSensitive);
+        let step_bytes = if ignores_case { 8 } else { 64 };
+        self.budget.spend(1 + terms.value(id).len() / step_bytes)?;
         let first = strings(terms.value(id), key_type).next();
         Ok(first.map(|it| {
-            SortValue::Ascending(if ignores_case {
+            SortValue::Text(if ignores_case {
                 text::lowercase(it)
             } else {
                 it.into()
             })
         }))
     }
-
-    fn best<V>(&mut self, count: usize, among: &RoaringBitmap) -> Result<Best<'a, V>, SearchError> {
-        let count = count.min(among.len() as usize);
-        self.budget.spend(count * KEEP_STEPS)?;
-        Ok(Best {
-            index: self.index,
-            count,
-            kept: Vec::new(),
-            bound: None,
-        })
-    }
 }
 
 fn steps_of(probe: &Probe) -> usize {
     2 + probe.vector.len() / COMPONENTS_PER_STEP
-}
-
-/// The `count` documents with the lowest values, found in linear time.
-struct Best<'a, V> {
-    index: &'a Index,
-    count: usize,
-    kept: Vec<(V, Id)>,
-    /// The best document that was dropped. Only better ones are kept.
-    bound: Option<(V, Id)>,
-}
-
-impl<V: Ord> Best<'_, V> {
-    fn offer(&mut self, value: V, id: Id) {
-        let (offered, index) = ((value, id), self.index);
-        if self
-            .bound
-            .as_ref()
-            .is_some_and(|it| compare(index, &offered, it).is_gt())
-        {
-            return;
-        }
-        self.kept.push(offered);
-        if self.kept.len() > 2 * self.count + 64 {
-            self.kept
-                .select_nth_unstable_by(self.count, |a, b| compare(index, a, b));
-            self.bound = self.kept.drain(self.count..).next();
-        }
-    }
-
-    fn into_sorted(mut self) -> impl Iterator<Item = Id> {
-        self.kept.sort_unstable_by(|a, b| compare(self.index, a, b));
-        self.kept.into_iter().take(self.count).map(|it| it.1)
-    }
-}
-
-fn compare<V: Ord>(index: &Index, one: &(V, Id), other: &(V, Id)) -> Ordering {
-    let key = |id| index.documents.key(id);
-    one.0
-        .cmp(&other.0)
-        .then_with(|| key(one.1).cmp(key(other.1)))
 }

@@ -1,5 +1,5 @@
-//! Okapi BM25, which Redis calls BM25STD. Only words score. An occurrence counts with the weight of
-//! its field, both in a word's frequency and in a document's length.
+//! Okapi BM25, which Redis calls BM25STD. Only words score, and no stopwords. An occurrence counts
+//! with the weight of its field, both in a word's frequency and in a document's length.
 
 use roaring::RoaringBitmap;
 
@@ -20,6 +20,11 @@ pub(super) struct Scores(Vec<(Id, f64)>);
 impl Scores {
     pub(super) fn of(&self, id: Id) -> f64 {
         self.position(id).map_or(0.0, |at| self.0[at].1)
+    }
+
+    /// The score of the match at a position.
+    pub(super) fn at(&self, position: usize) -> f64 {
+        self.0.get(position).map_or(0.0, |it| it.1)
     }
 
     fn position(&self, id: Id) -> Option<usize> {
@@ -74,7 +79,7 @@ impl Search<'_, '_> {
             Step::Terms(groups) => groups
                 .iter()
                 .try_for_each(|it| self.add_group(it, matches, scores)),
-            Step::Phrase { field, words } => words
+            Step::Phrase { field, words, .. } => words
                 .iter()
                 .try_for_each(|&word| self.add_group(&[(*field, word)], matches, scores)),
             _ => Ok(()),
@@ -87,6 +92,9 @@ impl Search<'_, '_> {
         matches: &RoaringBitmap,
         scores: &mut Scores,
     ) -> Result<(), SearchError> {
+        if group.iter().all(|it| it.1.is_stopword()) {
+            return Ok(());
+        }
         let index = self.index;
         let mut holders = RoaringBitmap::new();
         self.collect(group, &index.live, &mut holders)?;
@@ -97,12 +105,12 @@ impl Search<'_, '_> {
             let mut frequency = 0.0;
             for &(field, term) in group {
                 let sequence = self.terms(field).sequence(id);
-                self.budget.spend(10 + sequence.len() / 16)?;
-                let count = sequence.iter().filter(|&&it| it == term.number).count();
+                self.budget.spend(10 + sequence.len() / 32)?;
+                let count = sequence.count(term.number);
                 frequency += count as f64 * index.schema.fields[field].weight();
             }
             self.budget.spend(index.columns.len())?;
-            let length = self.weighted_sum(|terms| terms.sequence(id).len());
+            let length = self.weighted_sum(|terms| terms.sequence(id).scored_len);
             if let Some(at) = scores.position(id).filter(|_| frequency > 0.0) {
                 let damping = K1 * (1.0 - B + B * length / mean_length);
                 scores.0[at].1 += rarity * frequency * (K1 + 1.0) / (frequency + damping);

@@ -2,6 +2,8 @@
 
 #[path = "../fuzz/properties.rs"]
 mod properties;
+#[path = "queries/user_input.rs"]
+mod user_input;
 
 use holdfast_search::{Schema, SearchError};
 use properties::{Sample, key, words};
@@ -76,6 +78,7 @@ fn results_are_ordered_and_then_paged() {
     for (query, options, keys) in [
         ("*", "LIMIT 1 2", "bc"),
         ("*", "SORTBY n DESC", "bacd"),
+        ("*", "SORTBY n DESC LIMIT 2 9", "cd"),
         ("*", "SORTBY y DESC", "cabd"),
         ("fox", "", "cab"),
         ("run", "VERBATIM", "c"),
@@ -88,6 +91,22 @@ fn results_are_ordered_and_then_paged() {
         ),
     ] {
         assert_eq!(found(&sample, query, options), keys, "{query} {options}");
+    }
+}
+
+#[test]
+fn every_page_orders_ties_by_key_in_the_direction_of_sortby() {
+    let mut sample = Sample::empty();
+    for number in (0..300).map(|it| it * 7 % 300) {
+        put_numbered(&mut sample, number, number / 4);
+    }
+    let mut keys: Vec<_> = (0..300).map(|it| format!("{it:04},")).collect();
+    for direction in ["ASC", "DESC"] {
+        for (at, page) in keys.chunks(7).enumerate() {
+            let options = format!("SORTBY n {direction} LIMIT {} 7", at * 7);
+            assert_eq!(found(&sample, "*", &options), page.concat(), "{options}");
+        }
+        keys.reverse();
     }
 }
 

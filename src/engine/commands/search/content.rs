@@ -98,34 +98,35 @@ impl<'a> ContentWriter<'a> {
             _ => (None, None),
         };
         let mut count = 0;
-        let mut write = |name: &[u8], value: &[u8]| {
+        let mut write = |name: &[u8], value: Option<&[u8]>| {
             reply.bulk(name);
-            reply.bulk(value);
+            reply.bulk_or_null(value);
             count += 1;
-            self.output.spend(name.len() + value.len())
+            self.output.spend(name.len() + value.map_or(0, <[u8]>::len))
         };
         let (mut name_text, mut value_text) = (DecimalBuffer::new(), DecimalBuffer::new());
         for (name, source) in &self.items {
             match source {
                 Source::Distance(at) if let Some(distance) = hit.distances[*at] => {
-                    write(name, distance_text(distance).as_bytes())?;
+                    write(name, Some(distance_text(distance).as_bytes()))?;
                 }
                 Source::HashField(field)
                     if let Some(value) = fields.and_then(|it| it.get(field)) =>
                 {
-                    write(name, value.to_bytes(&mut value_text))?;
+                    write(name, Some(value.to_bytes(&mut value_text)))?;
                 }
                 Source::Path(path) if let Some(root) = &root => match root
                     .select(path, &mut self.path_steps)?
                     .first()
                 {
-                    None | Some(Node::Null) => {}
-                    Some(Node::String(text)) => write(name, text.as_bytes())?,
-                    Some(Node::Bool(value)) => write(name, if *value { b"1" } else { b"0" })?,
+                    None => {}
+                    Some(Node::Null) => write(name, None)?,
+                    Some(Node::String(text)) => write(name, Some(text.as_bytes()))?,
+                    Some(Node::Bool(value)) => write(name, Some(if *value { b"1" } else { b"0" }))?,
                     Some(Node::Float(number)) if number.fract() == 0.0 && number.abs() < 1e17 => {
-                        write(name, number.to_string().as_bytes())?;
+                        write(name, Some(number.to_string().as_bytes()))?;
                     }
-                    Some(node) => write(name, &node.to_text())?,
+                    Some(node) => write(name, Some(&node.to_text()))?,
                 },
                 _ => {}
             }
@@ -138,7 +139,7 @@ impl<'a> ContentWriter<'a> {
             self.steps.spend(ITEM_STEPS + self.items.len())?;
             let name = name.to_bytes(&mut name_text);
             if self.items.iter().all(|it| it.0 != name) {
-                write(name, value.to_bytes(&mut value_text))?;
+                write(name, Some(value.to_bytes(&mut value_text)))?;
             }
         }
         Ok(count)

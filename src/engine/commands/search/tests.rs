@@ -78,6 +78,17 @@ fn json_is_returned_whole_or_by_paths_with_its_distance() {
 }
 
 #[test]
+fn a_json_null_is_returned_and_a_missing_value_is_not() {
+    let mut harness = with_sessions();
+    harness.changes("FT.CREATE j ON JSON SCHEMA $.a AS a TAG");
+    harness.changes(r#"JSON.SET d $ '{"a":null}'"#);
+    assert_eq!(
+        short(&mut harness, "FT.SEARCH j * RETURN 3 a $.a $.b"),
+        "*3 :1 d *4 a $-1 $.a $-1"
+    );
+}
+
+#[test]
 fn info_names_a_value_that_does_not_fit() {
     let mut harness = with_sessions();
     harness.expect(&[("HSET s:1 n many", ":0")]);
@@ -93,7 +104,7 @@ fn info_names_a_value_that_does_not_fit() {
 }
 
 #[test]
-fn a_parameter_that_is_a_stopword_matches_nothing() {
+fn a_parameter_that_is_a_stopword_remains_a_condition() {
     let mut harness = with_sessions();
     harness.changes("FT.CREATE t PREFIX 1 s: SCHEMA user TEXT n NUMERIC");
     for (user, reply) in [("ann", "*2 :1 s:2"), ("will", "*1 :0")] {
