@@ -2,9 +2,10 @@
 //!
 //! Invariants: a document is either in `live` or in `failures`, and only live documents have values
 //! in the columns. A failed one keeps its id and expiry time, because the field that does not fit
-//! may expire.
+//! may expire. Every table shrinks with its contents, so that eviction frees memory.
 
 mod documents;
+mod id_pool;
 mod numbers;
 mod paged;
 mod postings;
@@ -21,7 +22,7 @@ use smallvec::SmallVec;
 pub use documents::DocumentKey;
 use documents::Documents;
 pub(crate) use numbers::Numbers;
-pub(crate) use terms::{Term, Terms};
+pub(crate) use terms::{Term, Terms, for_each_term};
 pub(crate) use vectors::Vectors;
 
 use crate::schema::{Field, FieldKind, Flag, Schema};
@@ -164,5 +165,15 @@ impl Column {
             Self::Numbers(numbers) => numbers.set(id, encoded),
             Self::Vectors(vectors) => vectors.set(id, encoded),
         }
+    }
+}
+
+/// Frees the room of a vector that is mostly empty.
+fn shrink<T>(elements: &mut Vec<T>) {
+    if elements.len() * 3 <= elements.capacity() {
+        // An allocator may keep a block that `shrink_to` only halves.
+        let mut smaller = Vec::with_capacity(elements.len().next_power_of_two());
+        smaller.append(elements);
+        *elements = smaller;
     }
 }

@@ -2,16 +2,19 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `plan` | looks the terms up, and orders the operands of intersections |
-//! | `filter` | finds the documents that match |
+//! | `plan` | looks the terms up |
+//! | `selectivity` | orders the operands of intersections |
+//! | `filter`, `pattern` | find the documents that match |
 //! | `score` | BM25 |
 //! | `rank`, `best` | the nearest neighbours, and the order of the results |
 
 mod best;
 mod filter;
+mod pattern;
 mod plan;
 mod rank;
 mod score;
+mod selectivity;
 
 use crate::error::SearchError;
 use crate::index::{Column, Id, Index, Numbers, Terms, Vectors};
@@ -65,7 +68,7 @@ impl Index {
             probes: &query.probes,
             budget,
         };
-        let plan = search.plan(&query.filter)?;
+        let plan = search.plan(&query.filter);
         let mut matches = search.filter(&plan, &self.live)?;
         if let Some((probe, count)) = query.nearest {
             matches = search.nearest(&query.probes[probe], count, &matches)?;

@@ -128,6 +128,34 @@ fn an_index_counts_against_maxmemory_and_loses_evicted_keys() {
 }
 
 #[test]
+fn the_memory_of_an_index_follows_its_documents_down() {
+    let node = Node::start_with(&["--save", ""]);
+    let mut client = node.client();
+    let fields: Vec<_> = (0..40)
+        .map(|it| format!("n AS f{it} {}", ["TAG", "TEXT", "NUMERIC"][it % 3]))
+        .collect();
+    expect(
+        &mut client,
+        &[(&format!("FT.CREATE i SCHEMA {}", fields.join(" ")), "OK")],
+    );
+    let empty = client.info("used_memory");
+    let each = |body| format!("EVAL \"for n = 1, 10000 do {body} end\" 0");
+    expect(
+        &mut client,
+        &[(&each("redis.call('HSET', n, 'n', n)"), "nil")],
+    );
+    let limit = empty + (client.info("used_memory") - empty) / 6;
+    expect(
+        &mut client,
+        &[
+            (&each("if n % 50 > 0 then redis.call('DEL', n) end"), "nil"),
+            (COUNT, "[200]"),
+        ],
+    );
+    eventually("it has shrunk", || client.info("used_memory") < limit);
+}
+
+#[test]
 fn a_user_needs_permission_for_every_key_with_the_prefixes() {
     let node = Node::start();
     let (mut admin, mut client) = (node.client(), node.client());

@@ -56,6 +56,19 @@ impl Keyspace {
         unbuilt.map(|it| it.definition.name())
     }
 
+    /// Whether an index is unbuilt that came with a snapshot, or was marked as recovered.
+    pub fn is_recovering_indexes(&self) -> bool {
+        let mut all = self.indexes.all.iter();
+        all.any(|it| it.is_recovered && it.build_position.is_some())
+    }
+
+    /// Marks the present indexes as recovered, unlike a new one that all nodes build at once.
+    pub fn mark_indexes_recovered(&mut self) {
+        for index in &mut self.indexes.all {
+            index.is_recovered = true;
+        }
+    }
+
     pub(crate) fn index(&self, name: &[u8]) -> Option<&Maintained> {
         Some(&self.indexes.all[self.indexes.position(name).ok()?])
     }
@@ -88,6 +101,7 @@ impl Keyspace {
 
     pub(super) fn replace_indexes(&mut self, indexes: Indexes) {
         let old = std::mem::replace(&mut self.indexes, indexes);
+        self.mark_indexes_recovered();
         self.discarded
             .extend(old.all.into_iter().map(Discarded::index));
     }

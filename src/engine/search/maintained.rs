@@ -20,6 +20,8 @@ pub(crate) struct Maintained {
     pub(crate) index: Index,
     /// The SCAN position at which the build continues; `None` once it is complete.
     pub(crate) build_position: Option<u64>,
+    /// Whether the other nodes had it before this one started or installed a snapshot.
+    pub(crate) is_recovered: bool,
     /// The keys that are indexed without their expired parts, whose removal is not logged yet.
     pub(crate) hidden: BTreeSet<Box<[u8]>>,
 }
@@ -30,6 +32,7 @@ impl Maintained {
             index: Index::new(definition.schema().clone()),
             definition,
             build_position: Some(0),
+            is_recovered: false,
             hidden: BTreeSet::new(),
         }
     }

@@ -18,6 +18,7 @@ pub(super) struct Lag {
     /// The time of the newest position that it has reached.
     current_at: Option<Instant>,
     is_caught_up: bool,
+    was_ever_caught_up: bool,
 }
 
 /// The number of entries that the leader has committed, and that this node has applied.
@@ -31,7 +32,10 @@ impl Lag {
     /// Takes a sample. Without positions the node may be missing anything, and must catch up again.
     pub(super) fn update(&mut self, positions: Option<Positions>, lag_max: Duration, now: Instant) {
         let Some(positions) = positions else {
-            *self = Self::default();
+            *self = Self {
+                was_ever_caught_up: self.was_ever_caught_up,
+                ..Self::default()
+            };
             return;
         };
         self.pending.push_back((positions.committed_end, now));
@@ -48,6 +52,12 @@ impl Lag {
             false => lag_max / CATCH_UP_FACTOR,
         };
         self.is_caught_up = self.current_at.is_some_and(|at| now - at <= limit);
+        self.was_ever_caught_up |= self.is_caught_up;
+    }
+
+    /// Whether this node may still be applying what was committed before it started.
+    pub(super) const fn is_starting(&self) -> bool {
+        !self.was_ever_caught_up
     }
 
     pub(super) const fn is_caught_up(&self) -> bool {

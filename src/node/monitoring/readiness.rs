@@ -37,6 +37,8 @@ pub(super) fn check(
             "loading",
             "an import or a full sync from the primary is being loaded",
         )
+    } else if core.group.keyspace().is_recovering_indexes() {
+        fail("loading", "the search indexes are being built")
     } else if let Some(to) = sharding::strangers::mistaken_for(core) {
         fail("unverified", &sharding::strangers::explain(to))
     } else if sharding::is_fenced(core) {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use hashbrown::HashTable;
 
+use super::id_pool::IdPool;
 use super::paged::Paged;
 use super::{Bytes, Id};
 
@@ -29,8 +30,7 @@ impl<'a> DocumentKey<'a> {
 pub(crate) struct Documents {
     /// Each id with the hash of its key, so that the table grows without reading the keys.
     ids: HashTable<(u32, Id)>,
-    /// Ids to reuse, which keeps the bitmaps and columns dense.
-    free: Vec<Id>,
+    pool: IdPool,
     keys: Paged<Bytes>,
     expires_at_ms: Paged<Option<i64>>,
     by_expiry: BTreeSet<(i64, Id)>,
@@ -50,8 +50,7 @@ impl Documents {
         if let Some(id) = self.find(key) {
             return id;
         }
-        let unused = Id::try_from(self.ids.len()).expect("memory ends before 2^32 documents");
-        let id = self.free.pop().unwrap_or(unused);
+        let id = self.pool.take();
         self.ids
             .insert_unique(widen(key.hash), (key.hash, id), |it| widen(it.0));
         self.keys.replace(id, Bytes::from_slice(key.name));
@@ -66,7 +65,10 @@ impl Documents {
             .remove();
         self.keys.replace(id, Bytes::new());
         self.set_expiry(id, None);
-        self.free.push(id);
+        self.pool.give_back(id);
+        if self.ids.len() < self.ids.num_buckets() / 4 {
+            self.ids.shrink_to(self.ids.len() * 3 / 2, |it| widen(it.0));
+        }
         Some(id)
     }
 

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use roaring::RoaringBitmap;
 
+use super::id_pool::IdPool;
 use super::paged::Paged;
 use super::postings::Postings;
 use super::sequence::{self, GAP, STOPWORD, Sequence};
@@ -21,8 +22,10 @@ use crate::value::strings;
 #[derive(Debug, Default)]
 pub(crate) struct Terms {
     values: Paged<Bytes>,
+    /// The sum of the lengths of the values.
+    pub(crate) values_bytes: usize,
     dictionary: BTreeMap<Spelling, Term>,
-    free_numbers: Vec<u32>,
+    numbers: IdPool,
     /// The stem and the word, for each word that differs from its stem.
     inflections: BTreeSet<(Bytes, Bytes)>,
     /// Only in a TEXT field.
@@ -51,6 +54,7 @@ impl Terms {
             return;
         }
         let before = self.values.replace(id, Bytes::from_slice(encoded));
+        self.values_bytes = self.values_bytes + encoded.len() - before.len();
         if field.has(Flag::NoIndex) {
             return;
         }
@@ -81,11 +85,10 @@ impl Terms {
 
     /// Returns the number of the term.
     fn add(&mut self, id: Id, term: &[u8], schema: &Schema, field: &Field) -> u32 {
-        let unused = u32::try_from(self.dictionary.len()).expect("memory ends before 2^32 terms");
         let entry = self.dictionary.entry(Spelling::new(term));
         let entry = entry.and_modify(|known| known.postings.insert(id));
         let added = entry.or_insert_with(|| {
-            let mut number = self.free_numbers.pop().unwrap_or(unused);
+            let mut number = self.numbers.take();
             assert!(number < GAP, "memory ends before 2^31 terms");
             if field.is_text() && schema.is_stopword(term) {
                 number |= STOPWORD;
@@ -104,7 +107,7 @@ impl Terms {
         if let Entry::Occupied(mut known) = self.dictionary.entry(Spelling::new(term))
             && known.get_mut().postings.remove(id)
         {
-            self.free_numbers.push(known.remove().number & !STOPWORD);
+            self.numbers.give_back(known.remove().number & !STOPWORD);
             if let Some(inflection) = inflection(term, field) {
                 self.inflections.remove(&inflection);
             }
@@ -118,6 +121,11 @@ impl Terms {
 
     pub(crate) fn sequence(&self, id: Id) -> &Sequence {
         self.sequences.get(id)
+    }
+
+    /// The number of different terms.
+    pub(crate) fn len(&self) -> usize {
+        self.dictionary.len()
     }
 
     pub(crate) fn get(&self, term: &[u8]) -> Option<&Term> {
@@ -145,7 +153,7 @@ impl Terms {
     }
 }
 
-fn for_each_term(string: &[u8], field: &Field, mut visit: impl FnMut(&[u8])) {
+pub(crate) fn for_each_term(string: &[u8], field: &Field, mut visit: impl FnMut(&[u8])) {
     let mut visit = |term: Cow<'_, [u8]>| {
         if !term.is_empty() || field.has(Flag::IndexEmpty) {
             visit(&term);

@@ -1,8 +1,8 @@
 //! The column of a VECTOR field. The vectors lie in rows without gaps, so a scan reads memory in
 //! order. The last row takes the place of a removed one.
 
-use super::Id;
 use super::paged::Paged;
+use super::{Id, shrink};
 use crate::schema::{Metric, VectorOptions};
 use crate::value::components;
 
@@ -67,8 +67,12 @@ impl Vectors {
             self.row_mut(row as usize).copy_from_slice(&last);
             self.rows.replace(moved, Some(row));
         }
+        shrink(&mut self.owners);
+        // Half a page of slack keeps one document from adding and removing a page over and over.
+        let slack = self.owners.len().min(self.rows_per_page / 2);
         self.pages
-            .truncate(self.owners.len() / self.rows_per_page + 1);
+            .truncate((self.owners.len() + slack).div_ceil(self.rows_per_page));
+        shrink(&mut self.pages);
     }
 
     fn row(&self, row: usize) -> &[f32] {

@@ -7,13 +7,13 @@ use std::ops::RangeInclusive;
 use roaring::RoaringBitmap;
 
 use super::Search;
-use super::plan::{Plan, Step};
+use super::plan::Plan;
 use crate::error::SearchError;
 use crate::index::{Id, Term};
 use crate::text;
 use crate::value::strings;
 
-type Matches = Result<RoaringBitmap, SearchError>;
+pub(super) type Matches = Result<RoaringBitmap, SearchError>;
 
 /// Copying or combining this many bytes of bitmaps costs one step.
 const STEP_BYTES: usize = 16;
@@ -21,36 +21,40 @@ const STEP_BYTES: usize = 16;
 impl Search<'_, '_> {
     pub(super) fn filter(&mut self, plan: &Plan<'_>, within: &RoaringBitmap) -> Matches {
         let mut found = RoaringBitmap::new();
-        match &plan.step {
+        match plan {
             _ if within.is_empty() => {}
-            Step::And(operands) => {
+            Plan::And(operands) => {
                 let mut left = Cow::Borrowed(within);
-                for operand in operands {
+                for operand in self.in_order(operands, within.len())? {
                     left = Cow::Owned(self.filter(operand, &left)?);
                 }
                 self.spend_on(&left)?;
                 found = left.into_owned();
             }
-            Step::Or(operands) => {
+            Plan::Or(operands) => {
                 for operand in operands {
-                    if let Step::Terms(groups) = &operand.step {
+                    if let Plan::Terms(groups) = operand {
                         self.collect(groups.iter().flatten(), within, &mut found)?;
                     } else {
-                        found |= self.filter(operand, within)?;
-                        self.spend_on(&found)?;
+                        let own = self.filter(operand, within)?;
+                        if !own.is_empty() {
+                            found |= own;
+                            self.spend_on(&found)?;
+                        }
                     }
                 }
             }
-            Step::Not(operand) => {
+            Plan::Not(operand) => {
                 self.spend_on(within)?;
                 found = within - self.filter(operand, within)?;
             }
-            Step::Missing { field } => {
+            Plan::Missing { field } => {
                 self.spend_on(within)?;
                 found = within - &self.index.present[*field];
             }
-            Step::Terms(groups) => self.collect(groups.iter().flatten(), within, &mut found)?,
-            Step::Phrase {
+            Plan::Terms(groups) => self.collect(groups.iter().flatten(), within, &mut found)?,
+            Plan::Pattern(pattern) => found = self.with_pattern(pattern, within)?,
+            Plan::Phrase {
                 field,
                 words,
                 whole,
@@ -61,8 +65,8 @@ impl Search<'_, '_> {
                     None => self.with_phrase(*field, words, &candidates)?,
                 };
             }
-            Step::Range { field, ordinals } => found = self.in_range(*field, ordinals, within)?,
-            Step::Near { probe, radius } => {
+            Plan::Range { field, ordinals } => found = self.in_range(*field, ordinals, within)?,
+            Plan::Near { probe, radius } => {
                 self.scan(&self.probes[*probe], within, |id, distance| {
                     if distance <= *radius {
                         found.insert(id);
@@ -144,10 +148,11 @@ impl Search<'_, '_> {
         let listed_max = within.len() as usize / 8;
         let mut ids: Vec<Id> = Vec::new();
         for id in numbers.between(ordinals).take(listed_max) {
-            self.budget.spend(6)?;
+            self.budget.spend(1)?;
             ids.push(id);
         }
         if ids.len() < listed_max {
+            self.budget.spend(5 * ids.len())?;
             ids.sort_unstable();
             return Ok(ids.into_iter().filter(|&id| within.contains(id)).collect());
         }

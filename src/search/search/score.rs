@@ -2,9 +2,10 @@
 //! with the weight of its field, both in a word's frequency and in a document's length.
 
 use roaring::RoaringBitmap;
+use smallvec::SmallVec;
 
 use super::Search;
-use super::plan::{Plan, Step};
+use super::plan::Plan;
 use crate::error::SearchError;
 use crate::index::{Id, Term, Terms};
 
@@ -19,7 +20,7 @@ pub(super) struct Scores(Vec<(Id, f64)>);
 
 impl Scores {
     pub(super) fn of(&self, id: Id) -> f64 {
-        self.position(id).map_or(0.0, |at| self.0[at].1)
+        self.at(self.position(id, 0))
     }
 
     /// The score of the match at a position.
@@ -27,8 +28,11 @@ impl Scores {
         self.0.get(position).map_or(0.0, |it| it.1)
     }
 
-    fn position(&self, id: Id) -> Option<usize> {
-        self.0.binary_search_by_key(&id, |it| it.0).ok()
+    /// The position of a match, which is at least `from`. Ids differ, which bounds the search.
+    fn position(&self, id: Id, from: usize) -> usize {
+        let rest = &self.0[from..];
+        let distance_max = rest.first().map_or(0, |it| (id - it.0) as usize);
+        from + rest[..distance_max.min(rest.len())].partition_point(|it| it.0 < id)
     }
 }
 
@@ -40,7 +44,7 @@ impl Search<'_, '_> {
     ) -> Result<Scores, SearchError> {
         let mut scores = Scores::default();
         if self.has_words(plan) {
-            self.budget.spend_each(matches.len(), 4)?;
+            self.budget.spend_each(matches.len(), 1)?;
             scores.0.extend(matches.iter().map(|id| (id, 0.0)));
             self.add_plan(plan, matches, &mut scores)?;
         }
@@ -48,15 +52,19 @@ impl Search<'_, '_> {
     }
 
     fn has_words(&self, plan: &Plan<'_>) -> bool {
-        match &plan.step {
-            Step::And(operands) | Step::Or(operands) => {
+        match plan {
+            Plan::And(operands) | Plan::Or(operands) => {
                 operands.iter().any(|it| self.has_words(it))
             }
-            Step::Terms(groups) => {
+            Plan::Terms(groups) => {
                 let first = groups.iter().flatten().next();
                 first.is_some_and(|it| self.index.schema.fields[it.0].is_text())
             }
-            step => matches!(step, Step::Phrase { .. }),
+            Plan::Pattern(pattern) => pattern
+                .fields
+                .iter()
+                .any(|&it| self.index.schema.fields[it].is_text()),
+            _ => matches!(plan, Plan::Phrase { .. }),
         }
     }
 
@@ -67,19 +75,26 @@ impl Search<'_, '_> {
         matches: &RoaringBitmap,
         scores: &mut Scores,
     ) -> Result<(), SearchError> {
-        match &plan.step {
+        match plan {
             _ if !self.has_words(plan) => Ok(()),
-            Step::And(operands) => operands
+            Plan::And(operands) => operands
                 .iter()
                 .try_for_each(|it| self.add_plan(it, matches, scores)),
-            Step::Or(operands) => operands.iter().try_for_each(|operand| {
+            Plan::Or(operands) => operands.iter().try_for_each(|operand| {
                 let own = self.filter(operand, matches)?;
                 self.add_plan(operand, &own, scores)
             }),
-            Step::Terms(groups) => groups
+            Plan::Terms(groups) => groups
                 .iter()
                 .try_for_each(|it| self.add_group(it, matches, scores)),
-            Step::Phrase { field, words, .. } => words
+            Plan::Pattern(pattern) => {
+                self.expansions(pattern, matches)?
+                    .iter()
+                    .try_for_each(|word| {
+                        self.add_group(&self.exact(&pattern.fields, word), matches, scores)
+                    })
+            }
+            Plan::Phrase { field, words, .. } => words
                 .iter()
                 .try_for_each(|&word| self.add_group(&[(*field, word)], matches, scores)),
             _ => Ok(()),
@@ -100,31 +115,37 @@ impl Search<'_, '_> {
         self.collect(group, &index.live, &mut holders)?;
         let (all_count, holders_count) = (index.live.len() as f64, holders.len() as f64);
         let rarity = ((all_count - holders_count + 0.5) / (holders_count + 0.5)).ln_1p();
-        let mean_length = self.weighted_sum(|terms| terms.words_count) / all_count;
+        let fields = index.schema.fields.iter().enumerate();
+        let texts: SmallVec<[(&Terms, f64); 4]> = fields
+            .filter(|it| it.1.is_text())
+            .map(|(at, field)| (self.terms(at), field.weight()))
+            .collect();
+        let mean_length = weighted_sum(&texts, |terms| terms.words_count) / all_count;
+        let mut at = 0;
         for id in holders & matches {
             let mut frequency = 0.0;
             for &(field, term) in group {
                 let sequence = self.terms(field).sequence(id);
-                self.budget.spend(10 + sequence.len() / 32)?;
-                let count = sequence.count(term.number);
-                frequency += count as f64 * index.schema.fields[field].weight();
+                self.budget.spend(2 + sequence.len() / 32)?;
+                frequency +=
+                    sequence.count(term.number) as f64 * index.schema.fields[field].weight();
             }
-            self.budget.spend(index.columns.len())?;
-            let length = self.weighted_sum(|terms| terms.sequence(id).scored_len);
-            if let Some(at) = scores.position(id).filter(|_| frequency > 0.0) {
+            self.budget.spend(texts.len())?;
+            let length = weighted_sum(&texts, |terms| terms.sequence(id).scored_len);
+            at = scores.position(id, at);
+            if frequency > 0.0 {
                 let damping = K1 * (1.0 - B + B * length / mean_length);
                 scores.0[at].1 += rarity * frequency * (K1 + 1.0) / (frequency + damping);
             }
         }
         Ok(())
     }
+}
 
-    /// Sums a number of words over the TEXT fields.
-    fn weighted_sum(&self, count: impl Fn(&Terms) -> usize) -> f64 {
-        let fields = self.index.schema.fields.iter().enumerate();
-        let texts = fields.filter(|(_, field)| field.is_text());
-        texts
-            .map(|(at, field)| count(self.terms(at)) as f64 * field.weight())
-            .sum()
-    }
+/// Sums a number of words over the TEXT fields, each with its weight.
+fn weighted_sum(texts: &[(&Terms, f64)], count: impl Fn(&Terms) -> usize) -> f64 {
+    texts
+        .iter()
+        .map(|(terms, weight)| count(terms) as f64 * weight)
+        .sum()
 }

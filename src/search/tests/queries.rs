@@ -1,5 +1,7 @@
 //! The query language: examples, and the properties of the fuzz targets on random input.
 
+#[path = "queries/costs.rs"]
+mod costs;
 #[path = "../fuzz/properties.rs"]
 mod properties;
 #[path = "queries/user_input.rs"]
@@ -232,20 +234,6 @@ fn a_maintained_index_equals_a_rebuilt_one() {
         found(&maintained, "*=>[KNN 3 @v $p]", ""),
         "0004,0003,0006,"
     );
-}
-
-#[test]
-fn a_selective_search_takes_few_steps_in_a_large_index() {
-    let mut sample = Sample::empty();
-    (0..20_000).for_each(|number| put_numbered(&mut sample, number, number));
-    sample.limits.steps_max = 2000;
-    for query in ["@n:[0 inf] @t:{all} @t:{t77}", "@t:{all} @n:[77 77]"] {
-        assert_eq!(found(&sample, query, ""), "0077,");
-    }
-    assert!(matches!(
-        sample.search(b"*", ""),
-        Err(SearchError::TooManySteps(_))
-    ));
 }
 
 const QUERY_PARTS: &str = "( ) ( ) | - * \" ' \\ { } [ ] : @ $ , \t \t \t red fox run the é 1 inf $w $p \

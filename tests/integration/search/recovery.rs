@@ -1,9 +1,13 @@
 //! Indexes on followers, and across restarts, failovers, snapshots and imports.
 
 use std::fs;
+use std::io::{self, Write};
+use std::net::TcpStream;
 
-use super::{COUNT, CREATE, FIND, for_many};
-use crate::harness::{Client, Host, cluster, eventually, expect, names_in, write_megabytes};
+use super::{COUNT, CREATE, FIND, for_many, transaction};
+use crate::harness::{
+    Client, Host, cluster, eventually, expect, free_ports, names_in, write_megabytes,
+};
 
 const PATIENT: [&str; 2] = ["--holdfast-leader-wait-ms", "60000"];
 
@@ -39,6 +43,25 @@ fn a_restart_rebuilds_the_indexes_of_the_log_and_of_a_snapshot() {
         &mut host.start(&PATIENT),
         &[("FT._LIST", "[]"), ("DBSIZE", "3000")],
     );
+}
+
+#[test]
+fn a_restarted_node_is_ready_only_with_complete_indexes() {
+    let ([port], mut host) = (free_ports(), Host::new("true"));
+    let probe = || {
+        let mut stream = TcpStream::connect(("127.0.0.1", port))?;
+        stream.write_all(b"GET /ready HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
+        io::read_to_string(stream)
+    };
+    let mut client = host.start(&[]);
+    let tags: Vec<_> = (0..200).map(|it| it.to_string()).collect();
+    for_many(&mut client, "HSET", &format!("user {}", tags.join(",")));
+    expect(&mut client, &[CREATE]);
+    let mut client = host.start(&["--http-port", &port.to_string()]);
+    eventually("it is ready", || {
+        probe().is_ok_and(|it| it.starts_with("HTTP/1.1 200"))
+    });
+    assert_eq!(transaction(&mut client, &[COUNT]), "[[3000]]");
 }
 
 #[test]

@@ -271,3 +271,18 @@ fn limits_refuse_with_their_names() {
             .contains("holdfast-search-steps-max")
     );
 }
+
+#[test]
+fn an_index_is_recovering_after_an_install_but_not_after_its_creation() {
+    let Harness {
+        replica: keyspace, ..
+    } = &mut with_sessions();
+    assert_eq!(keyspace.unbuilt_indexes().count(), 1);
+    assert!(!keyspace.is_recovering_indexes());
+    let mut snapshot = keyspace.replacement();
+    snapshot.put_index(keyspace.index(b"i").unwrap().definition.clone());
+    keyspace.install(snapshot);
+    assert!(keyspace.is_recovering_indexes());
+    keyspace.build_index(b"i", 1);
+    assert!(!keyspace.is_recovering_indexes());
+}
