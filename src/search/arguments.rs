@@ -1,4 +1,4 @@
-//! Reads the arguments of FT.CREATE and FT.SEARCH. An error names the option that it concerns.
+//! Reads the arguments of the search commands. An error names the option that it concerns.
 
 use std::str::FromStr;
 

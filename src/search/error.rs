@@ -69,6 +69,16 @@ pub enum SearchError {
     TooDeep,
     #[error("ERR the search needs more work than {0} allows")]
     TooManySteps(&'static str),
+
+    // FT.AGGREGATE and FT.TAGVALS.
+    #[error("Property `{0}` specified more than once")]
+    DuplicateProperty(String),
+    #[error("ERR cannot reduce '{value}' of {owner}: it is not a decimal number")]
+    NotANumber { value: String, owner: String },
+    #[error("No such field")]
+    NoField,
+    #[error("Not a tag field")]
+    NotTagField,
 }
 
 impl SearchError {

@@ -25,11 +25,16 @@ pub(crate) use numbers::Numbers;
 pub(crate) use terms::{Term, Terms, for_each_term};
 pub(crate) use vectors::Vectors;
 
+use crate::error::SearchError;
+use crate::limits::Budget;
 use crate::schema::{Field, FieldKind, Flag, Schema};
 use crate::value::FieldValue;
 
 /// The number of a document. It differs between nodes, so no result may depend on it.
 pub(crate) type Id = u32;
+
+/// What it costs to list a tag.
+const TAG_STEPS: usize = 8;
 
 /// Bytes that need no allocation if they are short.
 type Bytes = SmallVec<[u8; 16]>;
@@ -149,6 +154,21 @@ impl Index {
     #[must_use]
     pub fn documents_count(&self) -> usize {
         self.live.len() as usize
+    }
+
+    /// The different tags of a field, in the form in which they are compared, in ascending order.
+    ///
+    /// # Errors
+    /// It is not a TAG field, or the budget does not suffice.
+    pub fn tags(&self, name: &[u8], budget: &mut Budget) -> Result<Vec<&[u8]>, SearchError> {
+        let position = self.schema.position(name).ok_or(SearchError::NoField)?;
+        match &self.columns[position] {
+            Column::Terms(terms) if !self.schema.fields[position].is_text() => {
+                budget.spend(terms.len() * TAG_STEPS)?;
+                Ok(terms.starting_with(b"").map(|it| it.0).collect())
+            }
+            _ => Err(SearchError::NotTagField),
+        }
     }
 
     /// The keys that are left out, each with a field that does not fit, in no particular order.

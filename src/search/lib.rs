@@ -1,4 +1,4 @@
-//! Secondary indexes, and the query language of FT.SEARCH. The crate knows nothing of the keyspace:
+//! Secondary indexes, and the query language of `FT.*`. The crate knows nothing of the keyspace:
 //! the engine hands it the values of each document, and reads the keys that a search returns.
 //!
 //! A result depends only on the documents, never on the order in which they arrived or on the CPU,
@@ -11,10 +11,13 @@
 //! | `text`, `value` | words, tags and stems; which values fit which field |
 //! | `index` | the documents, and one column for each field |
 //! | `search` | matching, scoring and ordering |
+//! | `aggregate`, `decimal` | FT.AGGREGATE, and its exact numbers |
 //! | `distance` | vector distances with SIMD |
 //! | `limits`, `error` | the budget of a search; the error replies |
 
+mod aggregate;
 mod arguments;
+mod decimal;
 mod distance;
 mod error;
 mod index;
@@ -26,6 +29,7 @@ mod search;
 mod text;
 mod value;
 
+pub use aggregate::{Aggregation, Loaded, Row, Table};
 pub use error::SearchError;
 pub use index::{DocumentKey, Index};
 pub use limits::{Budget, Limits};

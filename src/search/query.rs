@@ -19,6 +19,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 pub(crate) use parse::parse;
+pub(crate) use scanner::len_until;
 
 #[derive(Debug)]
 pub(crate) struct Query {
@@ -89,13 +90,23 @@ pub(crate) enum Dialect {
     Two,
 }
 
-/// The options of FT.SEARCH that decide what a query means.
+/// The options that decide what a query means.
 #[derive(Debug)]
 pub(crate) struct Syntax<'a> {
     pub(crate) dialect: Dialect,
     /// How a bare word matches.
     pub(crate) word_mode: Match,
     pub(crate) parameters: BTreeMap<&'a [u8], &'a [u8]>,
+}
+
+impl Default for Syntax<'_> {
+    fn default() -> Self {
+        Self {
+            dialect: Dialect::One,
+            word_mode: Match::Stem,
+            parameters: BTreeMap::new(),
+        }
+    }
 }
 
 impl Match {

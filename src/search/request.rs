@@ -1,6 +1,5 @@
 //! Parses the arguments of FT.SEARCH.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::arguments::Arguments;
@@ -31,6 +30,9 @@ const UNSUPPORTED: &[&str] = &[
 
 /// What an argument costs to read.
 const ARGUMENT_STEPS: usize = 20;
+
+/// The ranks in a reply without LIMIT.
+pub(crate) const DEFAULT_PAGE: Range<usize> = 0..10;
 
 /// One search of an index.
 #[derive(Debug)]
@@ -72,6 +74,9 @@ pub struct Returned<'a> {
 /// What results are sorted by, before their keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
+    /// None, not even by key. It differs between nodes, so it must not reach a reply.
+    Any,
+    Key,
     Score,
     Field(usize),
     /// The distance from the probe at a position.
@@ -102,16 +107,12 @@ impl<'a> Request<'a> {
         let mut args = Arguments(words);
         let text = args.value("the query")?;
         let mut options = Options {
-            syntax: Syntax {
-                dialect: Dialect::One,
-                word_mode: Match::Stem,
-                parameters: BTreeMap::new(),
-            },
+            syntax: Syntax::default(),
             content: Content::Everything,
             has_scores: false,
             sort_by: None,
             is_descending: false,
-            page: 0..10,
+            page: DEFAULT_PAGE,
         };
         while !args.is_done() {
             options.read(&mut args, budget)?;
@@ -156,41 +157,56 @@ impl<'a> Options<'a> {
             if self.content != Content::Nothing {
                 self.content = content;
             }
-        } else if args.accept("VERBATIM") {
-            self.syntax.word_mode = Match::Exact;
         } else if args.accept("WITHSCORES") {
             self.has_scores = true;
         } else if args.accept("SCORER") {
             args.choice("SCORER", &[("BM25STD", ())])?;
-        } else if args.accept("LANGUAGE") {
-            args.choice("LANGUAGE", &[("english", ())])?;
         } else if args.accept("SORTBY") {
             self.sort_by = Some(args.value("SORTBY")?);
             self.is_descending = !args.accept("ASC") && args.accept("DESC");
         } else if args.accept("LIMIT") {
-            let offset: usize = args.number("LIMIT")?;
-            self.page = offset..offset.saturating_add(args.number("LIMIT")?);
-        } else if args.accept("PARAMS") {
-            let mut pairs = Arguments(args.list("PARAMS")?);
-            while !pairs.is_done() {
-                let (name, value) = (pairs.value("PARAMS")?, pairs.value("PARAMS")?);
-                if self.syntax.parameters.insert(name, value).is_some() {
-                    return Err(SearchError::BadValue("PARAMS"));
-                }
-            }
-        } else if args.accept("TIMEOUT") {
-            budget.limit_to_ms(args.number("TIMEOUT")?);
-        } else if args.accept("DIALECT") {
-            self.syntax.dialect =
-                args.choice("DIALECT", &[("1", Dialect::One), ("2", Dialect::Two)])?;
-        } else if !args.accept("WITHCOUNT") {
+            self.page = read_page(args)?;
+        } else if !read_query_option(args, &mut self.syntax, budget)? {
             return Err(args.refusal(UNSUPPORTED));
         }
         Ok(())
     }
 }
 
-fn read_returned(mut args: Arguments<'_>) -> Result<Content<'_>, SearchError> {
+/// Reads an option that FT.AGGREGATE has too, and returns whether one was next.
+pub(crate) fn read_query_option<'a>(
+    args: &mut Arguments<'a>,
+    syntax: &mut Syntax<'a>,
+    budget: &mut Budget,
+) -> Result<bool, SearchError> {
+    if args.accept("VERBATIM") {
+        syntax.word_mode = Match::Exact;
+    } else if args.accept("LANGUAGE") {
+        args.choice("LANGUAGE", &[("english", ())])?;
+    } else if args.accept("PARAMS") {
+        let mut pairs = Arguments(args.list("PARAMS")?);
+        while !pairs.is_done() {
+            let (name, value) = (pairs.value("PARAMS")?, pairs.value("PARAMS")?);
+            if syntax.parameters.insert(name, value).is_some() {
+                return Err(SearchError::BadValue("PARAMS"));
+            }
+        }
+    } else if args.accept("TIMEOUT") {
+        budget.limit_to_ms(args.number("TIMEOUT")?);
+    } else if args.accept("DIALECT") {
+        syntax.dialect = args.choice("DIALECT", &[("1", Dialect::One), ("2", Dialect::Two)])?;
+    } else {
+        return Ok(args.accept("WITHCOUNT"));
+    }
+    Ok(true)
+}
+
+pub(crate) fn read_page(args: &mut Arguments<'_>) -> Result<Range<usize>, SearchError> {
+    let offset: usize = args.number("LIMIT")?;
+    Ok(offset..offset.saturating_add(args.number("LIMIT")?))
+}
+
+pub(crate) fn read_returned(mut args: Arguments<'_>) -> Result<Content<'_>, SearchError> {
     let mut items = Vec::new();
     while !args.is_done() {
         let source = args.value("RETURN")?;

@@ -21,6 +21,7 @@ use crate::index::{Column, Id, Index, Numbers, Terms, Vectors};
 use crate::limits::Budget;
 use crate::query::Probe;
 use crate::request::{Order, Request};
+pub(crate) use best::Best;
 use score::Scores;
 
 /// The result of a search.

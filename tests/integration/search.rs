@@ -164,6 +164,14 @@ fn a_user_needs_permission_for_every_key_with_the_prefixes() {
         ("~* +@all -@search", FIND, "NOPERM"),
         ("~s: ~s:? ~s:1* +@search", FIND, "NOPERM"),
         ("%W~s:* +@search", "FT.INFO i", "NOPERM"),
+        ("~t:* +@search", "FT.AGGREGATE i * LOAD *", "NOPERM"),
+        ("~t:* +@search", "FT.TAGVALS i user", "NOPERM"),
+        ("~t:* +@search", "FT.ALTER i SCHEMA ADD n TAG", "NOPERM"),
+        (
+            "%R~s:* +ft.aggregate",
+            "FT.AGGREGATE i * LOAD *",
+            "[1 [user ann]]",
+        ),
         ("+@search (~s:* +get)", FIND, "NOPERM"),
         (
             "~t:* +@all",

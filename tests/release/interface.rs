@@ -66,12 +66,15 @@ fn acl_rules_name_newer_commands_only_after_the_upgrade() {
         assert!(reply.contains("RAFT UPGRADE"), "{rule}: {reply}");
         let is_level_two = rule.to_lowercase().contains("once")
             || LEVEL_TWO_COMMANDS.split(' ').any(|name| *name == rule[1..]);
-        let is_level_four = ["+atomic", "+assert", "+changes", "+ft."]
-            .iter()
-            .any(|it| rule.starts_with(it));
-        let is_level_three = !is_level_two && !is_level_four;
+        let is_level_five = ["+ft.aggregate", "+ft.alter", "+ft.tagvals"].contains(&&rule[..]);
+        let is_level_four = !is_level_five
+            && ["+atomic", "+assert", "+changes", "+ft."]
+                .iter()
+                .any(|it| rule.starts_with(it));
+        let is_level_three = !is_level_two && !is_level_four && !is_level_five;
         assert_eq!(reply.contains("level 3"), is_level_three, "{rule}: {reply}");
         assert_eq!(reply.contains("level 4"), is_level_four, "{rule}: {reply}");
+        assert_eq!(reply.contains("level 5"), is_level_five, "{rule}: {reply}");
     }
     assert_eq!(
         client.ask(&["ACL", "SETUSER", "old", "~once", "+get"]),

@@ -40,10 +40,13 @@ const WHOLE_DATABASE: &[&str] = &[
 /// These need permission for the prefixes of their index, which the server checks.
 const SEARCH: &[&str] = &[
     "ft._list",
+    "ft.aggregate",
+    "ft.alter",
     "ft.create",
     "ft.dropindex",
     "ft.info",
     "ft.search",
+    "ft.tagvals",
 ];
 /// BY and GET read any key. A user who may not read all keys cannot use them.
 const PATTERNS: &[&str] = &["sort", "sort_ro"];

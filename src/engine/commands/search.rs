@@ -3,30 +3,37 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `define` | FT.CREATE, FT.DROPINDEX and FT._LIST |
-//! | `find`, `content` | FT.SEARCH, and what its reply has of each document |
+//! | `define` | FT.CREATE, FT.ALTER, FT.DROPINDEX and FT._LIST |
+//! | `find` | FT.SEARCH and FT.TAGVALS |
+//! | `aggregate` | FT.AGGREGATE |
+//! | `loader`, `content` | the values of a document; what a reply has of them |
 //! | `info` | FT.INFO |
 
+mod aggregate;
 mod content;
 mod define;
 mod find;
 mod info;
+mod loader;
 #[cfg(test)]
 mod tests;
 
 use holdfast_search::{Budget, SearchError};
 
 use crate::command::{Categories, Command, Flags, Group};
-use crate::context::WriteContext;
+use crate::context::{ReadContext, WriteContext};
 use crate::execute::Handler;
 use crate::keyspace::Keyspace;
 use crate::search::{DATABASE, Definition, Maintained};
 
 pub(super) const COMMANDS: &[Command<Handler>] = &[
+    aggregate::AGGREGATE,
+    define::ALTER,
     define::CREATE,
     define::DROPINDEX,
     define::LIST,
     find::SEARCH,
+    find::TAGVALS,
     info::INFO,
 ];
 
@@ -39,7 +46,7 @@ const DEL_BYTES: usize = 32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Usage {
-    /// It creates or drops the index.
+    /// It creates, alters or drops the index.
     Defines,
     /// It counts the documents, also during the build.
     Counts,
@@ -61,7 +68,10 @@ pub fn usage(keyspace: &Keyspace, words: &[&[u8]]) -> Option<(Definition, Usage)
             let definition = Definition::parse_within(&words[1..], keyspace.options.json);
             return Some((definition.ok()?, Usage::Defines));
         }
-        _ if is(&find::SEARCH) => Usage::Searches,
+        _ if is(&define::ALTER) => Usage::Defines,
+        _ if is(&find::SEARCH) || is(&find::TAGVALS) || is(&aggregate::AGGREGATE) => {
+            Usage::Searches
+        }
         _ if is(&info::INFO) => Usage::Counts,
         _ if !is(&define::DROPINDEX) => return None,
         3 if words[2].eq_ignore_ascii_case(b"DD") => Usage::Deletes,
@@ -104,6 +114,21 @@ fn named<'c>(
         return Err(SearchError::Denied);
     }
     Ok(context.keyspace.index(name))
+}
+
+/// The index that a command reads, complete and without anything that has expired.
+fn searchable<'c>(
+    context: &'c mut WriteContext<'_>,
+    name: &[u8],
+) -> Result<(ReadContext<'c>, &'c Maintained), SearchError> {
+    require_built(named(context, name)?.ok_or(SearchError::NoSuchIndex)?)?;
+    expire_overdue(context, name)?;
+    let context = context.looking();
+    let index = context
+        .keyspace
+        .index(name)
+        .ok_or(SearchError::NoSuchIndex)?;
+    Ok((context, index))
 }
 
 const fn require_built(index: &Maintained) -> Result<(), SearchError> {

@@ -6,6 +6,7 @@ use bytes::BytesMut;
 use holdfast_search::{FieldKind, KeyType, Schema, SearchError};
 
 use crate::error::{CommandError, JsonError};
+use crate::level::FormatLevel;
 use crate::values::json::{Budget, Limits, Path};
 
 /// The auxiliary field of a snapshot that holds one definition. Since format level 4.
@@ -51,6 +52,45 @@ impl Definition {
         })))
     }
 
+    /// The definition after FT.ALTER with these arguments, which follow the name of the index.
+    ///
+    /// # Errors
+    /// They are malformed, or ask for something that is not supported.
+    pub fn altered(&self, arguments: &[&[u8]]) -> Result<Self, CommandError> {
+        self.altered_within(arguments, Limits::WIDEST)
+    }
+
+    /// Like [`Self::altered`], for a client's command.
+    pub(crate) fn altered_within(
+        &self,
+        arguments: &[&[u8]],
+        limits: Limits,
+    ) -> Result<Self, CommandError> {
+        let is = |word: &[u8], keyword: &str| word.eq_ignore_ascii_case(keyword.as_bytes());
+        let fields = match arguments {
+            [schema, add, fields @ ..] if is(schema, "SCHEMA") && is(add, "ADD") => fields,
+            [option, ..] if is(option, "SKIPINITIALSCAN") => {
+                return Err(SearchError::Unsupported("FT.ALTER SKIPINITIALSCAN".into()).into());
+            }
+            _ => return Err(SearchError::BadValue("SCHEMA ADD").into()),
+        };
+        let own = self.words();
+        let separated = Self::parse_within(&[&own, arguments].concat(), limits)?;
+        // Without the separator, it is the definition that FT.CREATE gives at any format level.
+        Ok(match Self::parse_within(&[&own, fields].concat(), limits) {
+            Ok(joined) if joined.schema().fields == separated.schema().fields => joined,
+            _ => separated,
+        })
+    }
+
+    /// The format level at which it may be stored.
+    pub(crate) fn level(&self) -> FormatLevel {
+        match self.schema().has_separator {
+            true => FormatLevel::FIVE,
+            false => FormatLevel::FOUR,
+        }
+    }
+
     /// Reads the value of [`FIELD`].
     #[must_use]
     pub fn decode(value: &[u8]) -> Option<Self> {
@@ -90,6 +130,11 @@ impl Definition {
     pub fn may_select_several_vectors(&self) -> bool {
         let mut fields = self.0.schema.fields.iter().zip(&self.0.paths);
         fields.any(|(field, path)| matches!(field.kind, FieldKind::Vector(_)) && !path.is_static())
+    }
+
+    /// The arguments of FT.CREATE.
+    pub(crate) fn words(&self) -> Vec<&[u8]> {
+        self.0.words.iter().map(Vec::as_slice).collect()
     }
 
     pub(crate) fn schema(&self) -> &Schema {

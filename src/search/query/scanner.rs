@@ -170,7 +170,7 @@ impl<'a> Parser<'a> {
 }
 
 /// The position of the first of `ends` that is not escaped.
-pub(super) fn len_until(text: &[u8], ends: &[u8]) -> Option<usize> {
+pub(crate) fn len_until(text: &[u8], ends: &[u8]) -> Option<usize> {
     let mut at = 0;
     loop {
         match text.get(at)? {

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{Field, FieldKind, Flag, KeyType, Metric, Schema, VectorOptions};
-use crate::arguments::Arguments;
+use crate::arguments::{Arguments, is};
 use crate::error::{SearchError, excerpt};
 use crate::text;
 
@@ -38,6 +38,7 @@ impl Schema {
             prefixes: Vec::new(),
             stopwords: None,
             fields: Vec::new(),
+            has_separator: false,
         };
         while !args.is_done() && !args.accept("SCHEMA") {
             schema.read_option(&mut args)?;
@@ -47,6 +48,12 @@ impl Schema {
         }
         let mut names = BTreeSet::new();
         while !args.is_done() || schema.fields.is_empty() {
+            if let [one, other, rest @ ..] = args.0
+                && is(one, "SCHEMA")
+                && is(other, "ADD")
+            {
+                (args.0, schema.has_separator) = (rest, true);
+            }
             let field = read_field(&mut args, schema.key_type)?;
             if !names.insert(field.name.clone()) {
                 return Err(SearchError::DuplicateField(excerpt(&field.name)));

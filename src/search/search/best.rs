@@ -11,7 +11,7 @@ const SKIP_STEPS: usize = 20;
 const SORT_STEPS: usize = 50;
 
 /// The items that have certain ranks among those offered. No two may compare as equal.
-pub(super) struct Best<T, C> {
+pub(crate) struct Best<T, C> {
     compare: C,
     ranks: Range<usize>,
     kept: Vec<T>,
@@ -20,7 +20,7 @@ pub(super) struct Best<T, C> {
 }
 
 impl<T, C: Fn(&T, &T) -> Ordering> Best<T, C> {
-    pub(super) fn new(
+    pub(crate) fn new(
         ranks: Range<usize>,
         budget: &mut Budget,
         compare: C,
@@ -34,7 +34,7 @@ impl<T, C: Fn(&T, &T) -> Ordering> Best<T, C> {
         })
     }
 
-    pub(super) fn offer(&mut self, item: T) {
+    pub(crate) fn offer(&mut self, item: T) {
         if self
             .bound
             .as_ref()
@@ -48,7 +48,7 @@ impl<T, C: Fn(&T, &T) -> Ordering> Best<T, C> {
         }
     }
 
-    pub(super) fn into_sorted(mut self) -> Vec<T> {
+    pub(crate) fn into_sorted(mut self) -> Vec<T> {
         self.drain_from(self.ranks.end).for_each(drop);
         let mut items: Vec<T> = self.drain_from(self.ranks.start).collect();
         items.sort_unstable_by(self.compare);

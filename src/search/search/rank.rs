@@ -41,7 +41,7 @@ impl<'a> Search<'a, '_> {
                 .then_with(|| documents.key(a.1).cmp(documents.key(b.1)))
         })?;
         self.scan(probe, within, |id, distance| {
-            best.offer((ordinal(distance.into()), id))
+            best.offer((ordinal(distance.into()), id));
         })?;
         Ok(best.into_sorted().into_iter().map(|it| it.1).collect())
     }
@@ -87,6 +87,9 @@ impl<'a> Search<'a, '_> {
         self.budget.spend_each(matches.len(), OFFER_STEPS)?;
         let (total, documents) = (matches.len() as usize, &self.index.documents);
         let (start, end) = (request.page.start, request.page.end.min(total));
+        if request.order == Order::Any {
+            return Ok(matches.iter().take(end).skip(start).collect());
+        }
         // The last pages are the first ones of the opposite order.
         let is_from_end = total - end < start;
         let ranks = if is_from_end {
@@ -108,6 +111,7 @@ impl<'a> Search<'a, '_> {
         })?;
         for (position, id) in matches.iter().enumerate() {
             let value = match request.order {
+                Order::Any | Order::Key => None,
                 Order::Score => Some(SortValue::Number(-ordinal(scores.at(position)))),
                 Order::Field(field) => self.first_value(field, id)?,
                 Order::Distance(probe) => {

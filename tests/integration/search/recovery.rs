@@ -65,6 +65,27 @@ fn a_restarted_node_is_ready_only_with_complete_indexes() {
 }
 
 #[test]
+fn added_fields_hold_in_the_log_and_in_a_snapshot() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&PATIENT);
+    for_many(&mut client, "HSET", "separator 0.01");
+    let total = (
+        "FT.AGGREGATE i @separator>0 GROUPBY 0 REDUCE SUM 1 @separator AS s",
+        "[1 [s 30]]",
+    );
+    expect(
+        &mut client,
+        &[
+            CREATE,
+            ("FT.ALTER i SCHEMA ADD separator NUMERIC", "OK"),
+            total,
+        ],
+    );
+    expect(&mut host.start(&PATIENT), &[total, ("SAVE", "OK")]);
+    expect(&mut host.start(&PATIENT), &[total]);
+}
+
+#[test]
 fn followers_search_their_own_index_and_keep_it_in_a_failover() {
     let mut hosts = cluster(&[]);
     let mut client = hosts[2].client();

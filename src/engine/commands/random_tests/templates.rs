@@ -336,6 +336,7 @@ pub(super) const JSON: &[&str] = &[
     "PEXPIRE J t",
     "FLUSHDB",
     "FT.CREATE c ON JSON PREFIX 1 J SCHEMA $..a NUMERIC",
+    "FT.ALTER c SCHEMA ADD $.b TAG",
     "FT.DROPINDEX c DD",
 ];
 

@@ -1,38 +1,29 @@
-//! What the reply of FT.SEARCH has of each document. Values come from the key, not from the index.
+//! What a reply has of each document or row: a map of names and values.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use holdfast_formats::DecimalBuffer;
 use holdfast_resp::Reply;
-use holdfast_search::{Budget, Content, Hit, KeyType, Request, Schema, SearchError};
+use holdfast_search::{Budget, Content, Hit, KeyType, Request, Schema};
 
+use super::loader::{ITEM_STEPS, Loader};
 use crate::commands::output_budget::OutputBudget;
 use crate::context::ReadContext;
 use crate::error::CommandError;
-use crate::value::ValueRef;
 use crate::values::hash::UnexpiredFields;
-use crate::values::json::{self, Node, Path};
 
-/// What it costs to look a key up, and to look for one value in it.
-const KEY_STEPS: usize = 50;
-const ITEM_STEPS: usize = 10;
+/// A name and its value, which may be null.
+type Pair<'a> = (&'a [u8], Option<Cow<'a, [u8]>>);
 
 pub(super) struct ContentWriter<'a> {
-    context: ReadContext<'a>,
-    /// Each with its name in the reply.
-    items: Vec<(&'a [u8], Source<'a>)>,
+    loader: Loader<'a, &'a [u8]>,
+    /// The names of the loader's items.
+    names: BTreeSet<&'a [u8]>,
     /// Whether all other fields of the hash follow the items.
     has_all_fields: bool,
     steps: Budget,
-    path_steps: json::Budget,
     output: OutputBudget,
-}
-
-enum Source<'a> {
-    /// A position in [`Hit::distances`].
-    Distance(usize),
-    HashField(&'a [u8]),
-    Path(Path),
 }
 
 impl<'a> ContentWriter<'a> {
@@ -43,107 +34,100 @@ impl<'a> ContentWriter<'a> {
         mut steps: Budget,
         output: OutputBudget,
     ) -> Result<Self, CommandError> {
-        let mut path_steps = json::Budget::new(context.keyspace.options.json);
-        let (mut items, mut names) = (Vec::new(), BTreeSet::new());
-        let distances: Vec<_> = request.distance_names().collect();
-        for (name, source) in wanted(schema, request)
+        let mut names = BTreeSet::new();
+        let items = wanted(schema, request)
             .into_iter()
-            .filter(|it| names.insert(it.0))
-        {
-            steps.spend(distances.len() + schema.fields.len())?;
-            let identifier = schema
-                .position(source)
-                .map_or(source, |at| &schema.fields[at].identifier[..]);
-            if let Some(position) = distances.iter().position(|it| *it == source) {
-                items.push((name, Source::Distance(position)));
-            } else if schema.key_type == KeyType::Hash {
-                items.push((name, Source::HashField(identifier)));
-            } else if identifier.starts_with(b"$") {
-                std::str::from_utf8(identifier).map_err(|_| SearchError::bad_path(identifier))?;
-                items.push((
-                    name,
-                    Source::Path(Path::parse(identifier, &mut path_steps)?),
-                ));
-            }
-        }
+            .filter(|it| names.insert(it.0));
         Ok(Self {
-            context,
-            items,
+            loader: Loader::new(context, schema, request, items, &mut steps)?,
+            names,
             has_all_fields: request.content == Content::Everything,
             steps,
-            path_steps,
             output,
         })
     }
 
     /// Writes the map of one document. It leaves out the items that the document lacks.
     pub(super) fn write(&mut self, hit: &Hit<'_>, reply: &mut Reply) -> Result<(), CommandError> {
-        self.steps
-            .spend(KEY_STEPS + ITEM_STEPS * self.items.len())?;
-        let mut result = Ok(0);
-        reply.map_of(|reply| {
-            result = self.write_pairs(hit, reply);
-            *result.as_ref().unwrap_or(&0)
-        });
-        result.map(drop)
+        write_map(reply, |reply| {
+            self.write_document(hit.key, &hit.distances, &[], reply)
+        })
     }
 
-    fn write_pairs(&mut self, hit: &Hit<'_>, reply: &mut Reply) -> Result<usize, CommandError> {
-        let (fields, root) = match self.context.value(self.context.key(hit.key)) {
-            Some(ValueRef::Hash(hash)) => (
-                Some(UnexpiredFields::new(hash, self.context.now_ms())),
-                None,
-            ),
-            Some(ValueRef::Json(document)) => (None, Some(json::View::new(document))),
-            _ => (None, None),
-        };
+    /// Writes the map of a row, and for `LOAD *` the rest of its document.
+    pub(super) fn write_row(
+        &mut self,
+        pairs: &[Pair<'_>],
+        key: Option<&[u8]>,
+        reply: &mut Reply,
+    ) -> Result<(), CommandError> {
+        write_map(reply, |reply| {
+            for (name, value) in pairs {
+                write_pair(name, value.as_deref(), &mut self.output, reply)?;
+            }
+            match key.filter(|_| self.has_all_fields) {
+                Some(key) => Ok(pairs.len() + self.write_document(key, &[], pairs, reply)?),
+                None => Ok(pairs.len()),
+            }
+        })
+    }
+
+    /// Returns the number of pairs that it adds to those that are `written`.
+    fn write_document(
+        &mut self,
+        key: &[u8],
+        distances: &[Option<f32>],
+        written: &[Pair<'_>],
+        reply: &mut Reply,
+    ) -> Result<usize, CommandError> {
         let mut count = 0;
         let mut write = |name: &[u8], value: Option<&[u8]>| {
-            reply.bulk(name);
-            reply.bulk_or_null(value);
-            count += 1;
-            self.output.spend(name.len() + value.map_or(0, <[u8]>::len))
-        };
-        let (mut name_text, mut value_text) = (DecimalBuffer::new(), DecimalBuffer::new());
-        for (name, source) in &self.items {
-            match source {
-                Source::Distance(at) if let Some(distance) = hit.distances[*at] => {
-                    write(name, Some(distance_text(distance).as_bytes()))?;
-                }
-                Source::HashField(field)
-                    if let Some(value) = fields.and_then(|it| it.get(field)) =>
-                {
-                    write(name, Some(value.to_bytes(&mut value_text)))?;
-                }
-                Source::Path(path) if let Some(root) = &root => match root
-                    .select(path, &mut self.path_steps)?
-                    .first()
-                {
-                    None => {}
-                    Some(Node::Null) => write(name, None)?,
-                    Some(Node::String(text)) => write(name, Some(text.as_bytes()))?,
-                    Some(Node::Bool(value)) => write(name, Some(if *value { b"1" } else { b"0" }))?,
-                    Some(Node::Float(number)) if number.fract() == 0.0 && number.abs() < 1e17 => {
-                        write(name, Some(number.to_string().as_bytes()))?;
-                    }
-                    Some(node) => write(name, Some(&node.to_text()))?,
-                },
-                _ => {}
+            if written.iter().any(|it| it.0 == name) {
+                return Ok(());
             }
-        }
-        for (name, value) in fields
-            .filter(|_| self.has_all_fields)
-            .into_iter()
-            .flat_map(UnexpiredFields::iter)
-        {
-            self.steps.spend(ITEM_STEPS + self.items.len())?;
+            count += 1;
+            write_pair(name, value, &mut self.output, reply)
+        };
+        let fields = self
+            .loader
+            .load(key, distances, &mut self.steps, |name, value| {
+                write(name, value.text())
+            })?;
+        let others = fields.filter(|_| self.has_all_fields).into_iter();
+        let (mut name_text, mut value_text) = (DecimalBuffer::new(), DecimalBuffer::new());
+        for (name, value) in others.flat_map(UnexpiredFields::iter) {
+            self.steps
+                .spend(ITEM_STEPS + self.names.len() + written.len())?;
             let name = name.to_bytes(&mut name_text);
-            if self.items.iter().all(|it| it.0 != name) {
+            if !self.names.contains(name) {
                 write(name, Some(value.to_bytes(&mut value_text)))?;
             }
         }
         Ok(count)
     }
+}
+
+fn write_map(
+    reply: &mut Reply,
+    write_pairs: impl FnOnce(&mut Reply) -> Result<usize, CommandError>,
+) -> Result<(), CommandError> {
+    let mut result = Ok(0);
+    reply.map_of(|reply| {
+        result = write_pairs(reply);
+        *result.as_ref().unwrap_or(&0)
+    });
+    result.map(drop)
+}
+
+fn write_pair(
+    name: &[u8],
+    value: Option<&[u8]>,
+    output: &mut OutputBudget,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    reply.bulk(name);
+    reply.bulk_or_null(value);
+    output.spend(name.len() + value.map_or(0, <[u8]>::len))
 }
 
 /// The name and the source of each item.
@@ -159,10 +143,4 @@ fn wanted<'a>(schema: &'a Schema, request: &'a Request<'a>) -> Vec<(&'a [u8], &'
         .chain(root)
         .map(|it| (it, it))
         .collect()
-}
-
-/// Twelve significant digits, as in Redis.
-fn distance_text(distance: f32) -> String {
-    let exact = f64::from(distance);
-    format!("{exact:.11e}").parse().unwrap_or(exact).to_string()
 }

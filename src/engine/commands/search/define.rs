@@ -1,4 +1,4 @@
-//! FT.CREATE, FT.DROPINDEX and FT._LIST.
+//! FT.CREATE, FT.ALTER, FT.DROPINDEX and FT._LIST.
 
 use holdfast_resp::Reply;
 use holdfast_search::SearchError;
@@ -63,6 +63,21 @@ pub(super) const CREATE: Command<Handler> = command("ft.create", Handler::Write(
         ],
     );
 
+pub(super) const ALTER: Command<Handler> = command("ft.alter", Handler::Write(alter), DEFINES)
+    .flags(Flags::DENY_OOM)
+    .arity(AtLeast(6))
+    .doc(
+        "1.0.0",
+        "O(N) where N is the number of fields; the index is built again in the background",
+        "Adds fields to a search index.",
+        &[
+            Argument::string("index"),
+            Argument::word("schema", "SCHEMA"),
+            Argument::word("add", "ADD"),
+            Argument::block("field", FIELD).multiple(),
+        ],
+    );
+
 const FIELD: &[Argument] = &[
     Argument::string("identifier"),
     Argument::string("name").token("AS").optional(),
@@ -111,14 +126,43 @@ fn create(
     context.keyspace.format_level().require(FormatLevel::FOUR)?;
     let words = args.take_rest();
     let definition = Definition::parse_within(words, context.keyspace.options.json)?;
+    context
+        .keyspace
+        .format_level()
+        .require(definition.level())?;
     check_may_create(context, &definition)?;
+    start_index(context, &definition);
+    reply.ok();
+    Ok(())
+}
+
+fn alter(
+    context: &mut WriteContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    context.keyspace.format_level().require(FormatLevel::FIVE)?;
+    let (name, json_limits) = (args.next()?, context.keyspace.options.json);
+    let index = named(context, name)?.ok_or(SearchError::UnknownIndex)?;
+    let definition = index
+        .definition
+        .altered_within(args.take_rest(), json_limits)?;
+    if definition.schema().fields.len() > context.keyspace.options.search.fields_max {
+        return Err(SearchError::TooManyFields.into());
+    }
+    context.keyspace.drop_index(name);
+    context.log(&[INDEX, b"DROP", name]);
+    start_index(context, &definition);
+    reply.ok();
+    Ok(())
+}
+
+fn start_index(context: &mut WriteContext<'_>, definition: &Definition) {
     context.keyspace.create_index(definition.clone());
-    context.log(&[&[INDEX, b"CREATE"], words].concat());
+    context.log(&[&[INDEX, b"CREATE"], &definition.words()[..]].concat());
     context
         .keyspace
         .build_index(definition.name(), FIRST_KEYS_COUNT);
-    reply.ok();
-    Ok(())
 }
 
 fn check_may_create(

@@ -1,12 +1,12 @@
-//! FT.SEARCH. Its reply is a flat array in RESP2, and a map in RESP3.
+//! FT.SEARCH, whose reply is a flat array in RESP2 and a map in RESP3, and FT.TAGVALS.
 
 use holdfast_resp::{Protocol, Reply};
-use holdfast_search::{Budget, Content, Found, Request, SearchError};
+use holdfast_search::{Budget, Content, Found, Request};
 
 use super::content::ContentWriter;
-use super::{command, expire_overdue, named, require_built};
+use super::{command, searchable};
 use crate::args::Args;
-use crate::command::Arity::AtLeast;
+use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Command, Flags};
 use crate::commands::output_budget::OutputBudget;
 use crate::context::WriteContext;
@@ -54,6 +54,16 @@ pub(super) const SEARCH: Command<Handler> =
             ],
         );
 
+pub(super) const TAGVALS: Command<Handler> =
+    command("ft.tagvals", Handler::Write(tagvals), Flags::READONLY)
+        .arity(Exactly(3))
+        .doc(
+            "1.0.0",
+            "O(N) where N is the number of tags",
+            "Returns the different tags of an indexed field.",
+            &[Argument::string("index"), Argument::string("field")],
+        );
+
 const DIRECTION: Argument = Argument::one_of(
     "order",
     &[Argument::word("asc", "ASC"), Argument::word("desc", "DESC")],
@@ -70,14 +80,7 @@ fn search(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let name = args.next()?;
-    require_built(named(context, name)?.ok_or(SearchError::NoSuchIndex)?)?;
-    expire_overdue(context, name)?;
-    let context = context.looking();
-    let index = context
-        .keyspace
-        .index(name)
-        .ok_or(SearchError::NoSuchIndex)?;
+    let (context, index) = searchable(context, args.next()?)?;
     let schema = index.definition.schema();
     let mut budget = Budget::new(context.keyspace.options.search);
     let request = Request::parse(args.take_rest(), schema, &mut budget)?;
@@ -123,14 +126,7 @@ fn write_map(
     mut content: Option<ContentWriter<'_>>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    reply.map(5);
-    reply.simple("attributes");
-    reply.array(0);
-    reply.simple("format");
-    reply.simple("STRING");
-    reply.simple("results");
-    reply.array(found.hits.len());
-    for hit in &found.hits {
+    write_results(found.total, &found.hits, reply, |hit, reply| {
         reply.map(2 + usize::from(request.has_scores) + usize::from(content.is_some()));
         reply.simple("id");
         reply.bulk(hit.key);
@@ -144,10 +140,44 @@ fn write_map(
         }
         reply.simple("values");
         reply.array(0);
-    }
+        Ok(())
+    })
+}
+
+/// The map of RESP3 around the results of a search or an aggregation.
+pub(super) fn write_results<T>(
+    total: usize,
+    results: &[T],
+    reply: &mut Reply,
+    mut write: impl FnMut(&T, &mut Reply) -> Result<(), CommandError>,
+) -> Result<(), CommandError> {
+    reply.map(5);
+    reply.simple("attributes");
+    reply.array(0);
+    reply.simple("format");
+    reply.simple("STRING");
+    reply.simple("results");
+    reply.array(results.len());
+    results.iter().try_for_each(|it| write(it, reply))?;
     reply.simple("total_results");
-    reply.integer(found.total as i64);
+    reply.integer(total as i64);
     reply.simple("warning");
     reply.array(0);
+    Ok(())
+}
+
+fn tagvals(
+    context: &mut WriteContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    let (context, index) = searchable(context, args.next()?)?;
+    let mut budget = Budget::new(context.keyspace.options.search);
+    let tags = index.index.tags(args.next()?, &mut budget)?;
+    OutputBudget::of(context.keyspace).spend(tags.iter().map(|tag| tag.len()).sum())?;
+    reply.set(tags.len());
+    for tag in tags {
+        reply.bulk(tag);
+    }
     Ok(())
 }

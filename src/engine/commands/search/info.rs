@@ -1,5 +1,5 @@
-//! FT.INFO. It has those fields of Redis's reply that mean something here. Clients rebuild a schema
-//! from it, and some rely on the order within an attribute.
+//! FT.INFO. Clients rebuild a schema from it, and some read it by position, so the fields are in
+//! the order that node-redis 4 expects.
 
 use holdfast_resp::{Protocol, Reply};
 use holdfast_search::{Field, FieldKind, Index, Schema, SearchError};
@@ -14,6 +14,26 @@ use crate::execute::Handler;
 
 /// A SCAN position has 53 bits.
 const SCAN_END: f64 = (1_u64 << 53) as f64;
+
+/// Figures on the internals of RediSearch. They only hold their places, and are 0.
+const FOREIGN_FIGURES: [&str; 14] = [
+    "max_doc_id",
+    "num_terms",
+    "num_records",
+    "inverted_sz_mb",
+    "vector_index_sz_mb",
+    "total_inverted_index_blocks",
+    "offset_vectors_sz_mb",
+    "doc_table_size_mb",
+    "sortable_values_size_mb",
+    "key_table_size_mb",
+    "records_per_doc_avg",
+    "bytes_per_record_avg",
+    "offsets_per_term_avg",
+    "offset_bits_per_record_avg",
+];
+/// There is no garbage collector and no cursor, so these are empty.
+const FOREIGN_SECTIONS: [&str; 2] = ["gc_stats", "cursor_stats"];
 
 pub(super) const INFO: Command<Handler> = command("ft.info", Handler::Write(info), Flags::READONLY)
     .arity(Exactly(2))
@@ -37,7 +57,11 @@ fn info(
         .index(name)
         .ok_or(SearchError::UnknownIndex)?;
     let (schema, index) = (maintained.definition.schema(), &maintained.index);
-    reply.map(9 + usize::from(schema.stopwords.is_some()));
+    reply.map(
+        9 + FOREIGN_FIGURES.len()
+            + FOREIGN_SECTIONS.len()
+            + usize::from(schema.stopwords.is_some()),
+    );
     text(reply, "index_name", name);
     reply.simple("index_options");
     reply.array(0);
@@ -49,6 +73,9 @@ fn info(
         write_attribute(reply, field);
     }
     count(reply, "num_docs", index.documents_count());
+    for name in FOREIGN_FIGURES {
+        count(reply, name, 0);
+    }
     count(reply, "hash_indexing_failures", index.failures().len());
     count(
         reply,
@@ -61,6 +88,10 @@ fn info(
             .build_position
             .map_or(1.0, |at| at as f64 / SCAN_END),
     );
+    for name in FOREIGN_SECTIONS {
+        reply.simple(name);
+        reply.map(0);
+    }
     if let Some(stopwords) = &schema.stopwords {
         list(reply, "stopwords_list", stopwords.iter());
     }

@@ -1,5 +1,7 @@
 //! The replies and effects of the search commands. `holdfast-search` tests the query language.
 
+mod aggregate;
+
 use holdfast_resp::Protocol;
 
 use crate::commands::testing::Harness;
@@ -89,15 +91,80 @@ fn a_json_null_is_returned_and_a_missing_value_is_not() {
 }
 
 #[test]
+fn tagvals_lists_the_tags_of_unexpired_keys() {
+    let mut harness = with_sessions();
+    for line in [
+        "HSET s:3 user Cy,bob",
+        "HSET s:4 user gone",
+        "PEXPIRE s:4 5",
+    ] {
+        assert!(harness.changes(line));
+    }
+    harness.wait_ms(10);
+    assert_eq!(short(&mut harness, "FT.TAGVALS i u"), "*3 ann bob cy");
+    harness.expect(&[
+        ("FT.TAGVALS i n", "-Not a tag field"),
+        ("FT.TAGVALS i z", "-No such field"),
+    ]);
+}
+
+#[test]
+fn alter_logs_the_whole_definition_and_indexes_the_existing_keys() {
+    let mut harness = Harness::new().at_level(FormatLevel::FIVE);
+    harness.changes("HSET k a x b y weight 5");
+    harness.changes("FT.CREATE i SCHEMA a TAG");
+    let joined = "HOLDFAST.INDEX DROP i; HOLDFAST.INDEX CREATE i SCHEMA a TAG b TEXT";
+    let separated = format!("{joined} SCHEMA ADD weight NUMERIC");
+    harness.expect_logged(&[
+        ("FT.ALTER i SCHEMA ADD b TEXT", "+OK", joined),
+        ("FT.ALTER i SCHEMA ADD weight NUMERIC", "+OK", &separated),
+        (
+            "FT.ALTER i SCHEMA ADD c TAG a TAG",
+            "-Duplicate field in schema - a",
+            "",
+        ),
+        ("FT.ALTER j SCHEMA ADD c TAG", "-Unknown index name", ""),
+        (
+            "FT.SEARCH i '@a:{x} @b:y @weight:[5]' NOCONTENT",
+            "*2|:1|$1|k",
+            "",
+        ),
+    ]);
+    assert!(
+        harness
+            .replica
+            .index_definitions()
+            .eq(harness.keyspace.index_definitions())
+    );
+    harness.keyspace.options.search.fields_max = 3;
+    assert!(
+        harness
+            .run("FT.ALTER i SCHEMA ADD c TAG")
+            .contains("fields-max")
+    );
+    for line in [
+        "FT.ALTER i SCHEMA ADD b TAG",
+        "FT.CREATE j SCHEMA a TAG SCHEMA ADD b TAG",
+    ] {
+        assert!(with_sessions().run(line).contains("level 5"), "{line}");
+    }
+}
+
+#[test]
 fn info_names_a_value_that_does_not_fit() {
     let mut harness = with_sessions();
     harness.expect(&[("HSET s:1 n many", ":0")]);
     assert_eq!(
         short(&mut harness, "FT.INFO i"),
-        "*18 +index_name i +index_options *0 +index_definition *6 +key_type HASH +prefixes *1 s: \
+        "*50 +index_name i +index_options *0 +index_definition *6 +key_type HASH +prefixes *1 s: \
          +default_score 1 +attributes *2 *8 +identifier user +attribute u +type TAG +SEPARATOR , \
          *7 +identifier n +attribute n +type NUMERIC +SORTABLE +num_docs :1 \
-         +hash_indexing_failures :1 +indexing :0 +percent_indexed 1 +Index Errors *6 \
+         +max_doc_id :0 +num_terms :0 +num_records :0 +inverted_sz_mb :0 +vector_index_sz_mb :0 \
+         +total_inverted_index_blocks :0 +offset_vectors_sz_mb :0 +doc_table_size_mb :0 \
+         +sortable_values_size_mb :0 +key_table_size_mb :0 +records_per_doc_avg :0 \
+         +bytes_per_record_avg :0 +offsets_per_term_avg :0 +offset_bits_per_record_avg :0 \
+         +hash_indexing_failures :1 +indexing :0 +percent_indexed 1 \
+         +gc_stats *0 +cursor_stats *0 +Index Errors *6 \
          +indexing failures :1 +last indexing error the value of 'n' does not fit its NUMERIC field \
          +last indexing error key s:1"
     );

@@ -6,6 +6,7 @@
 use std::collections::{HashMap, HashSet};
 
 use holdfast_engine::commands::CommandTable;
+use holdfast_engine::error::CommandError;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::origin::{IndexChange, Origin};
 use holdfast_engine::search::{DATABASE, Definition};
@@ -51,8 +52,8 @@ impl IndexMirror {
             (IndexChange::Create, _) if database != DATABASE => {
                 Some(Err("it is not in database 0".to_owned()))
             }
-            (IndexChange::Create, _) => Some(parse(&command[1..])),
-            (IndexChange::Alter, Some(current)) => Some(altered(current, rest)),
+            (IndexChange::Create, _) => Some(faithful(Definition::parse(&command[1..]))),
+            (IndexChange::Alter, Some(current)) => Some(faithful(current.altered(rest))),
             (IndexChange::AddSynonyms, Some(_)) => Some(Err(SYNONYMS.to_owned())),
             (IndexChange::Drop, _) => None,
             (IndexChange::SetAlias, _) => {
@@ -82,29 +83,12 @@ impl IndexMirror {
     }
 }
 
-fn parse(words: &[&[u8]]) -> Result<Definition, String> {
-    let definition = Definition::parse(words).map_err(|error| error.to_string())?;
+/// The definition, if it means here what it does at the source.
+fn faithful(parsed: Result<Definition, CommandError>) -> Result<Definition, String> {
+    let definition = parsed.map_err(|error| error.to_string())?;
     match definition.may_select_several_vectors() {
         true => Err("several vectors in one field are not supported".to_owned()),
         false => Ok(definition),
-    }
-}
-
-/// The definition after FT.ALTER with these arguments.
-fn altered(current: &Definition, arguments: &[&[u8]]) -> Result<Definition, String> {
-    match arguments {
-        [schema, add, fields @ ..]
-            if schema.eq_ignore_ascii_case(b"SCHEMA") && add.eq_ignore_ascii_case(b"ADD") =>
-        {
-            let command = current.to_command();
-            let mut words: Vec<&[u8]> = command[1..].iter().map(Vec::as_slice).collect();
-            words.extend_from_slice(fields);
-            parse(&words)
-        }
-        _ => Err(format!(
-            "FT.ALTER {} is not supported",
-            commands::shown(&arguments[..arguments.len().min(3)])
-        )),
     }
 }
 

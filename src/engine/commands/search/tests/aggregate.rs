@@ -1,0 +1,127 @@
+//! FT.AGGREGATE.
+
+use holdfast_resp::Protocol;
+
+use super::short;
+use crate::commands::testing::Harness;
+use crate::level::FormatLevel;
+
+fn ledger() -> Harness {
+    let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+    for line in [
+        "FT.CREATE i SCHEMA cur TAG n NUMERIC",
+        "HSET d cur USD n 9007199254740993",
+        "HSET b cur EUR n 0.20 fee 1,5",
+        "HSET e fee 2",
+        "HSET c cur USD n -0.01 fee 10",
+        "HSET a cur EUR n 0.1",
+    ] {
+        assert!(harness.changes(line));
+    }
+    harness
+}
+
+#[test]
+fn rows_pass_through_the_stages_in_order() {
+    let mut harness = ledger();
+    for (arguments, reply) in [
+        (
+            "* GROUPBY 1 @cur REDUCE SUM 1 @n AS s",
+            "*4 :3 *4 cur EUR s 0.3 *4 cur USD s 9007199254740992.99 *4 cur $-1 s 0",
+        ),
+        (
+            "@cur:{eur} GROUPBY 0 REDUCE AVG 1 n AS a REDUCE MIN 1 n AS l REDUCE MAX 1 @n",
+            "*2 :1 *6 a 0.15 l 0.1 __generated_aliasmaxn 0.2",
+        ),
+        (
+            "-@cur:{eur} LOAD 1 fee GROUPBY 0 REDUCE AVG 1 fee AS a",
+            "*2 :1 *2 a 6",
+        ),
+        (
+            "* GROUPBY 1 @cur REDUCE COUNT 0 AS c FILTER @c>1 GROUPBY 0 REDUCE SUM 1 @c AS s",
+            "*2 :1 *2 s 4",
+        ),
+        ("@cur:{chf} GROUPBY 0 REDUCE COUNT 0", "*1 :0"),
+        (
+            "* LOAD 4 @__key @fee AS f LIMIT 2 2",
+            "*3 :5 *4 __key c f 10 *2 __key d",
+        ),
+        ("* LIMIT 1 2 SORTBY 2 @n DESC", "*3 :5 *2 n 0.2 *2 n 0.1"),
+        ("* SORTBY 3 @cur DESC @n MAX 1", "*2 :5 *4 cur USD n -0.01"),
+        (
+            "* LOAD 1 __key SORTBY 2 @cur DESC MAX 1",
+            "*2 :5 *4 __key d cur USD",
+        ),
+        (
+            "* LOAD * FILTER '@fee > 9'",
+            "*2 :1 *6 fee 10 cur USD n -0.01",
+        ),
+        (
+            r#"* FILTER "@n<0 || @cur == 'EUR' && !(@n <= 1e-1)""#,
+            "*3 :2 *4 n 0.2 cur EUR *4 n -0.01 cur USD",
+        ),
+        (
+            "@cur:{$c} LOAD 1 __key WITHCURSOR COUNT 1 PARAMS 2 c eur",
+            "*2 *3 :2 *2 __key a *2 __key b :0",
+        ),
+    ] {
+        assert_eq!(
+            short(&mut harness, &format!("FT.AGGREGATE i {arguments}")),
+            reply,
+            "{arguments}"
+        );
+    }
+}
+
+#[test]
+fn json_numbers_and_strings_add_up_without_nulls_and_expired_keys() {
+    let mut harness = ledger();
+    harness.changes("FT.CREATE j ON JSON SCHEMA $.t TAG");
+    for (at, value) in ["7", "0.1", r#""0.20""#, "null", "9007199254740993"]
+        .iter()
+        .enumerate()
+    {
+        assert!(harness.changes(&format!("JSON.SET {at} $ '[{value}]'")));
+    }
+    harness.run("PEXPIRE 0 5");
+    harness.wait_ms(10);
+    harness.protocol = Protocol::Resp3;
+    assert_eq!(
+        short(
+            &mut harness,
+            "FT.AGGREGATE j * LOAD 3 $[0] AS n GROUPBY 0 REDUCE SUM 1 @n AS s"
+        ),
+        "%5 +attributes *0 +format +STRING +results *1 %2 +extra_attributes \
+         %1 s 9007199254740993.3 +values *0 +total_results :1 +warning *0"
+    );
+}
+
+#[test]
+fn errors_name_what_is_wrong() {
+    let mut harness = ledger();
+    let deep = format!("FILTER {}", "(".repeat(10_000));
+    let long = format!(
+        "TIMEOUT 1 GROUPBY 0 REDUCE COUNT 0 AS c FILTER {}@c>0",
+        "@c>0&&".repeat(9000)
+    );
+    for (arguments, part) in [
+        ("LOAD 1 fee GROUPBY 0 REDUCE SUM 1 @fee", "'1,5' of b"),
+        ("GROUPBY 1 @fee", "`fee` not loaded"),
+        ("GROUPBY 1 @cur SORTBY 1 @n", "`n` not loaded"),
+        ("GROUPBY 1 @cur REDUCE COUNT 0 AS cur", "more than once"),
+        ("GROUPBY 0 REDUCE TOLIST 1 @n", "TOLIST is not supported"),
+        ("GROUPBY 0 REDUCE SUM 0", "value for REDUCE"),
+        ("GROUPBY 0 LOAD 1 n", "LOAD after GROUPBY is not"),
+        ("APPLY @n AS m", "APPLY is not supported"),
+        ("FILTER exists(@n)", "'exists(@n)' in FILTER is not"),
+        ("FILTER (@n>1", "value for FILTER"),
+        (&deep, "holdfast-search-depth-max"),
+        (&long, "TIMEOUT"),
+    ] {
+        let error = harness.run(&format!("FT.AGGREGATE i * {arguments}"));
+        assert!(
+            error.starts_with('-') && error.contains(part),
+            "{part}: {error}"
+        );
+    }
+}

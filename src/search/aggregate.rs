@@ -1,0 +1,147 @@
+//! FT.AGGREGATE. Each match of a query becomes a row, and the rows pass through stages. Values come
+//! from the keys, because the index has numbers only as floats.
+//!
+//! | file | job |
+//! |---|---|
+//! | `parse` | the arguments |
+//! | `cell` | the values in a row |
+//! | `group` | GROUPBY and its reducers |
+//! | `condition` | FILTER |
+//! | `arrange` | SORTBY and LIMIT |
+
+mod arrange;
+mod cell;
+mod condition;
+mod group;
+mod parse;
+
+use std::borrow::Cow;
+
+use crate::error::SearchError;
+use crate::index::Index;
+use crate::limits::Budget;
+use crate::request::Request;
+use crate::schema::FieldKind;
+use crate::search::Hit;
+use arrange::Arrangement;
+use cell::Cell;
+pub use cell::Loaded;
+use condition::Condition;
+use group::Grouping;
+
+/// The property that is the key of a document.
+const KEY: &[u8] = b"__key";
+
+/// One aggregation of an index.
+#[derive(Debug)]
+pub struct Aggregation<'a> {
+    /// The search that supplies the rows. Its content is everything after `LOAD *`.
+    pub request: Request<'a>,
+    /// WITHCURSOR.
+    pub has_cursor: bool,
+    /// What the first rows have: each column's field, JSONPath or distance.
+    sources: Vec<Vec<u8>>,
+    stages: Vec<Stage>,
+    /// The columns of the last rows.
+    names: Vec<Vec<u8>>,
+}
+
+#[derive(Debug)]
+enum Stage {
+    Group(Grouping),
+    Filter(Condition),
+    Arrange(Arrangement),
+}
+
+/// The result of an aggregation.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Table<'a> {
+    /// The number of rows before the last LIMIT.
+    pub total: usize,
+    /// In order.
+    pub rows: Vec<Row<'a>>,
+}
+
+/// A document or a group.
+#[derive(Debug)]
+pub struct Row<'a> {
+    /// The key of the document.
+    pub key: Option<&'a [u8]>,
+    cells: Vec<Cell>,
+}
+
+impl Aggregation<'_> {
+    /// What must be loaded of each document, each with its column.
+    pub fn sources(&self) -> impl Iterator<Item = (usize, &[u8])> {
+        let sources = self.sources.iter().map(Vec::as_slice).enumerate();
+        sources.filter(|it| it.1 != KEY)
+    }
+
+    /// Runs it on the index for whose schema it was parsed. `load` passes on what a document has of
+    /// [`Self::sources`].
+    ///
+    /// # Errors
+    /// The budget does not suffice, a reducer meets a value that is no number, or `load` fails.
+    pub fn run<'i, E: From<SearchError>>(
+        &self,
+        index: &'i Index,
+        budget: &mut Budget,
+        mut load: impl FnMut(&Hit<'_>, &mut Budget, &mut dyn FnMut(usize, Loaded<'_>)) -> Result<(), E>,
+    ) -> Result<Table<'i>, E> {
+        let is_numeric = |source: &Vec<u8>| {
+            let mut fields = index.schema.fields.iter();
+            fields.any(|it| it.name == *source && it.kind == FieldKind::Numeric)
+        };
+        let numeric: Vec<bool> = self.sources.iter().map(is_numeric).collect();
+        let found = index.search(&self.request, budget)?;
+        let mut rows = Vec::with_capacity(found.hits.len());
+        for hit in found.hits {
+            let unloaded = |it: &Vec<u8>| {
+                if it == KEY {
+                    Cell::new(Loaded::Text(hit.key))
+                } else {
+                    Cell::Missing
+                }
+            };
+            let mut cells: Vec<Cell> = self.sources.iter().map(unloaded).collect();
+            load(&hit, budget, &mut |column, value| {
+                cells[column] = Cell::new(match value {
+                    Loaded::Text(text) if numeric[column] => Loaded::Number(text),
+                    _ => value,
+                });
+            })?;
+            budget.spend(cells.iter().map(Cell::steps).sum())?;
+            rows.push(Row {
+                key: Some(hit.key),
+                cells,
+            });
+        }
+        let mut total = found.total;
+        for stage in &self.stages {
+            let before = rows.len();
+            rows = match stage {
+                Stage::Group(grouping) => grouping.apply(&rows, budget),
+                Stage::Filter(condition) => condition.apply(rows, budget),
+                Stage::Arrange(arrangement) => arrangement.apply(rows, budget),
+            }?;
+            total = if matches!(stage, Stage::Arrange(_)) {
+                before
+            } else {
+                rows.len()
+            };
+        }
+        Ok(Table { total, rows })
+    }
+
+    /// The names and values that a row of the result has. `None` stands for null.
+    pub fn pairs<'r>(
+        &'r self,
+        row: &'r Row<'_>,
+    ) -> impl Iterator<Item = (&'r [u8], Option<Cow<'r, [u8]>>)> {
+        let pairs = self.names.iter().zip(&row.cells);
+        pairs
+            .filter(|it| *it.1 != Cell::Missing)
+            .map(|(name, cell)| (&name[..], cell.text()))
+    }
+}
