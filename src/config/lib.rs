@@ -104,6 +104,8 @@ pub struct SentinelOptions {
     pub password: Vec<u8>,
     /// `sentinel-probe-period-ms`.
     pub probe_period: std::time::Duration,
+    /// `sentinel-switch-hold-ms`.
+    pub switch_hold: std::time::Duration,
 }
 
 /// The current configuration.

@@ -30,6 +30,7 @@ use crate::client::output_limits::{close_for_output, exceeds_output_limit, outpu
 use crate::client::session::{Closing, Origin, Session, SessionId};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::blocking;
+use crate::node::push::sentinel::handover;
 use crate::node::push::tracking;
 use crate::node::tasks::expiry;
 use crate::platform::clock;
@@ -251,6 +252,9 @@ impl Connection {
             Received::Part(count) => (count, Next::Again),
             Received::End => {
                 session.has_hung_up = true;
+                if self.has_backlog && handover::will_resend(core, session) {
+                    session.close_after_replies();
+                }
                 return Next::Again;
             }
             Received::Broken(error) => {
@@ -299,8 +303,13 @@ impl Connection {
     fn is_read_paused(&self, core: &Core, session: &Session) -> bool {
         let has_enough = session.blocked.is_some() || self.has_backlog;
         // Keep reading while blocked on keys. EOF shows only after all buffered input, and a
-        // disconnected client must not pop an element.
-        let waits = has_enough && self.input.len() >= READ_BYTES && !session.waits_for_keys();
+        // disconnected client must not pop an element. Nor must a write run that a handover holds
+        // and its client has given up.
+        let waits = has_enough
+            && self.input.len() >= READ_BYTES
+            && !session.waits_for_keys()
+            && (self.input.len() >= core.config.held_bytes_max
+                || !handover::reads_ahead(core, session));
         waits
             || self.input.len() >= core.config.query_buffer_bytes_max && !session.origin.is_shard()
             || session.out.len() >= core.config.held_bytes_max && session.out.is_holding()

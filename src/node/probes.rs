@@ -14,7 +14,7 @@ use holdfast_raft::{ProbeAnswer, SentinelPorts, Status};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use crate::node::core::{Core, Shared};
-use crate::node::push::sentinel::events;
+use crate::node::push::sentinel::{events, promotion};
 use crate::node::sharding;
 use crate::node::sharding::members::{self, Description};
 use crate::raft_group::loading;
@@ -128,6 +128,7 @@ pub(crate) async fn run(shared: Shared) {
         check_quorum(&mut core, &status);
         report(&mut core, &status);
         events::announce_changes(&mut core, &status);
+        promotion::close_misinformed(&mut core);
     }
 }
 

@@ -17,6 +17,7 @@ use crate::node::journal::Journal;
 use crate::node::log_space::{self, LogSpace};
 use crate::node::probes::Probes;
 use crate::node::push::sentinel::events::Events;
+use crate::node::push::sentinel::handover::Hold;
 use crate::node::sharding;
 use crate::platform::clock;
 use crate::raft_group::peer_options;
@@ -50,6 +51,10 @@ pub(crate) struct TopologyCache {
     pub(crate) announced_leader: BTreeMap<Port, Address>,
     /// The other events for Sentinel clients.
     pub(crate) events: Events,
+    /// Set while writes wait for Sentinel clients to leave.
+    pub(crate) hold: Option<Hold>,
+    /// When this node started to lead, until its clients have had time to notice.
+    pub(crate) promoted_at: Option<Instant>,
     /// The room for the log on this disk.
     pub(crate) log_space: LogSpace,
     /// Which members answer.

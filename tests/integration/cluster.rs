@@ -9,3 +9,4 @@ mod graceful_shutdown;
 mod info;
 mod secret_rotation;
 mod sentinel;
+mod sentinel_switch;

@@ -47,6 +47,10 @@ pub(crate) enum Message {
     ReadRound,
     /// The answer to a `ReadRound`.
     ReadGrant(ReadGrant),
+    /// From the leader: it is about to transfer leadership.
+    Transferring,
+    /// The answer to `Transferring`, if no client of the follower listens to Sentinel's events.
+    NoListeners,
 }
 
 impl Message {

@@ -6,7 +6,7 @@ use holdfast_net::mux::Multiplexer;
 use tokio::sync::Notify;
 
 use super::survey::OpenSurveys;
-use super::trunk::{Trunk, TrunkId};
+use super::trunk::{Message, Trunk, TrunkId};
 
 /// How a follower reaches a leader.
 #[derive(Clone, Debug)]
@@ -23,6 +23,8 @@ pub(crate) struct AcceptedTrunk {
     /// The node at the other end.
     pub(crate) follower: u64,
     pub(crate) multiplexer: Multiplexer,
+    /// Whether the follower has yet to deny that it has Sentinel listeners. Older releases never do.
+    pub(crate) may_have_listeners: bool,
 }
 
 /// All trunks of this node.
@@ -93,6 +95,25 @@ impl Trunks {
             earlier.multiplexer.abort();
         }
         self.accepted.push(trunk);
+    }
+
+    /// Asks the followers whether any of their clients listen to Sentinel's events.
+    pub(crate) fn ask_for_listeners(&mut self) {
+        for trunk in &mut self.accepted {
+            trunk.may_have_listeners = true;
+            Message::Transferring.send(&trunk.multiplexer);
+        }
+    }
+
+    pub(crate) fn note_no_listeners(&mut self, follower: u64) {
+        for trunk in &mut self.accepted {
+            trunk.may_have_listeners &= trunk.follower != follower;
+        }
+    }
+
+    pub(crate) fn may_have_listeners(&self) -> bool {
+        let mut accepted = self.accepted.iter();
+        accepted.any(|trunk| trunk.may_have_listeners && !trunk.multiplexer.is_broken())
     }
 
     /// Whether frames wait to be written to another node.

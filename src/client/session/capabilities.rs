@@ -1,12 +1,16 @@
-//! [`Capabilities`]: what a client has announced about itself.
+//! [`Capabilities`]: what a client has announced about itself, and learned about this node.
+
+use std::cell::Cell;
 
 use crate::client::replicas::options::ReplicaOptions;
 
-/// What a client has announced with CLIENT CAPA and REPLCONF.
+/// What a client has announced with CLIENT CAPA and REPLCONF, and the role that it has seen.
 #[derive(Debug, Default)]
 pub(crate) struct Capabilities {
     follows_redirects: bool,
     replica_options: Option<Box<ReplicaOptions>>,
+    /// Whether its last INFO said `role:slave`.
+    pub(crate) was_shown_replica: Cell<bool>,
 }
 
 impl Capabilities {

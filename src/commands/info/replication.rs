@@ -19,6 +19,7 @@ pub(super) fn replication(core: &Core, session: &Session, text: &mut Text) {
     let port_kind = topology::port_kind(&core.config, session);
     let is_replica = topology::is_shown_as_replica(core, session);
     text.line("role", if is_replica { "slave" } else { "master" });
+    session.capabilities.was_shown_replica.set(is_replica);
     if is_replica {
         leader(core, port_kind, text);
     }

@@ -53,6 +53,8 @@ pub(crate) struct SentinelClient {
     is_authenticated: bool,
     name: Box<[u8]>,
     subscriptions: Subscriptions,
+    /// Held while there are subscriptions.
+    subscriber_token: Option<Rc<()>>,
 }
 
 /// What the connection does after a command.
@@ -77,6 +79,7 @@ impl SentinelClient {
             is_authenticated: config.sentinel.password.is_empty(),
             name: Box::default(),
             subscriptions: Subscriptions::default(),
+            subscriber_token: None,
         }
     }
 
@@ -107,6 +110,8 @@ impl SentinelClient {
                 .map_err(|error| error.text(core.compatibility())),
             Err(refusal) => Err(refusal.text(core.compatibility())),
         };
+        let events = &core.process.topology().events;
+        self.subscriber_token = (self.subscriptions.count() > 0).then(|| events.subscriber_token());
         result.unwrap_or_else(|text| {
             self.reply.error(text);
             Next::Continue

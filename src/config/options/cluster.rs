@@ -168,6 +168,13 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    integer("sentinel-switch-hold-ms", 0, 60_000, "1000").sets(
+        "The longest time for which the old leader holds its clients' writes after a planned transfer, so that Sentinel clients can leave without doubling one. It applies only while a client subscribes to Sentinel's events; 0 turns it off.",
+        |config, value| {
+            config.sentinel.switch_hold = std::time::Duration::from_millis(value.unsigned(u64::MAX));
+            Ok(())
+        },
+    ),
     words("replicaof", parsers::replica_of, "")
         .alias("slaveof")
         .at_start()

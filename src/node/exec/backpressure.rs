@@ -10,6 +10,7 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::pause;
 use crate::node::log_space;
+use crate::node::push::sentinel::handover;
 use crate::node::routing::settings;
 use crate::node::tasks::eviction::Headroom;
 use crate::node::tasks::{expiry, indexing};
@@ -23,6 +24,7 @@ pub(super) fn holds_before_routing(
     arguments: &[&[u8]],
 ) -> bool {
     if pause::holds(core, session, command, arguments)
+        || handover::holds(core, session, command, arguments)
         || migration_holds(core, session, command, arguments)
     {
         return true;

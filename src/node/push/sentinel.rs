@@ -1,9 +1,14 @@
 //! Sentinel's pub/sub channels. Every node answers Sentinel clients as if it were a Sentinel of the
-//! cluster. `events` publishes the changes that it observes to its own subscribers.
+//! cluster. `events` publishes the changes that it observes to its own subscribers. `handover`
+//! lets clients act on a planned change without doubling a write, and `promotion` corrects the role
+//! that they remember.
 
 pub(crate) mod events;
+pub(crate) mod handover;
+pub(crate) mod promotion;
 
 use holdfast_config::Config;
+use holdfast_engine::pattern;
 use holdfast_net::{Address, Port};
 
 use crate::client::session::Session;
@@ -51,6 +56,25 @@ pub(crate) fn is_subscribed_elsewhere(session: &Session) -> bool {
         .iter()
         .any(|channel| !is_channel(channel));
     others || !subscriptions.patterns.is_empty() || !subscriptions.shard_channels.is_empty()
+}
+
+/// Whether a client of this node would hear of a new leader.
+pub(crate) fn has_listeners(core: &Core) -> bool {
+    // node-redis misspells `+switch-master`, and acts on the `+slave` that follows it.
+    let listens = |session: &Session| {
+        [SWITCH_MASTER, "+slave"].into_iter().any(|channel| {
+            session.subscriptions.channels.contains(channel.as_bytes())
+                || patterns_for(session, channel).next().is_some()
+        })
+    };
+    core.process.topology().events.has_subscribers() || core.clients.sessions().iter().any(listens)
+}
+
+/// The session's patterns that ask for a Sentinel channel. On a data port, one that starts with `*`
+/// is meant for the application's own channels.
+fn patterns_for<'a>(session: &'a Session, channel: &'a str) -> impl Iterator<Item = &'a [u8]> {
+    let patterns = session.subscriptions.patterns.iter().map(AsRef::as_ref);
+    patterns.filter(|it: &&[u8]| !it.starts_with(b"*") && pattern::matches(it, channel.as_bytes()))
 }
 
 /// The master name under which Sentinel clients look this cluster up.

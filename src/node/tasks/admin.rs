@@ -2,7 +2,8 @@
 //! the sessions that wait for a transfer or a membership change.
 //!
 //! A transfer fails no command. New commands wait, every executed one is committed and answered,
-//! the successor takes over, and the waiting commands are forwarded to it.
+//! the successor takes over, and the waiting commands are forwarded to it. If Sentinel clients
+//! listen, `handover` first gives them time to leave.
 
 use std::time::{Duration, Instant};
 
@@ -17,6 +18,7 @@ use super::commit;
 use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion};
+use crate::node::push::sentinel::handover;
 use crate::node::routing::step_down;
 use crate::platform::clock;
 use crate::raft_group::leadership::{self, TransferRequest, TransferStage};
@@ -44,6 +46,7 @@ pub(crate) async fn run_transfers(shared: Shared) {
         }
         let core = &mut *shared.borrow_mut();
         core.group.leadership_mut().finish();
+        handover::on_transfer_ended(core);
         match request.requester {
             Some(id) if request.moves_requester && outcome.is_ok() => {
                 step_down::move_blocked_command(core, id);
@@ -72,6 +75,10 @@ pub(crate) async fn transfer_before_exit(shared: &Shared) {
         leadership::request_transfer(group, request);
     }
     poll_until(shared, |group| !group.leadership().is_transferring()).await;
+    // A closing connection is no longer read, so its client could leave unnoticed.
+    while handover::is_holding(&shared.borrow()) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
 }
 
 async fn transfer(shared: &Shared, request: TransferRequest) -> Result<(), ChangeError> {
@@ -84,6 +91,7 @@ async fn transfer(shared: &Shared, request: TransferRequest) -> Result<(), Chang
         }
     };
     advance(shared, TransferStage::Told)?;
+    handover::begin_if_needed(&mut shared.borrow_mut());
     change(shared, Change::Transfer { to }).await?;
     // The step-down arrives as an event in log order. Nothing may run here before it.
     let told = clock::now();
@@ -104,10 +112,17 @@ async fn prepare(
 ) -> Result<u64, ChangeError> {
     let to = find_successor(shared, request, began).await?;
     advance(shared, TransferStage::Draining)?;
+    shared.borrow_mut().clients.trunks_mut().ask_for_listeners();
     let drain_max = shared.borrow().group.raft().scale_timeout(DRAIN_MAX);
     let drain_max = request.timeout.unwrap_or(clock::elapsed(began) + drain_max);
-    while !drain(&mut shared.borrow_mut()) {
-        if clock::elapsed(began) >= drain_max {
+    let mut drained_at = None;
+    loop {
+        if drain(&mut shared.borrow_mut()) {
+            let quiet_for = clock::elapsed(*drained_at.get_or_insert_with(clock::now));
+            if quiet_for >= handover::quiet_period(&shared.borrow()) {
+                break;
+            }
+        } else if clock::elapsed(began) >= drain_max {
             if request.is_forced {
                 break;
             }

@@ -143,7 +143,7 @@ fn a_subscriber_stays_until_the_other_clients_have_their_replies() {
     for exiting in [0, 1] {
         let mut hosts = ready_cluster(&LONG_GRACE);
         let [mut subscriber, mut waiter, mut idle] = [(); 3].map(|()| hosts[exiting].client());
-        assert_eq!(subscriber.ask("PSUBSCRIBE +slave"), "[psubscribe +slave 1]");
+        assert_eq!(subscriber.ask("PSUBSCRIBE news.*"), "[psubscribe news.* 1]");
         waiter.tell("BLPOP jobs 0");
         let mut observer = hosts[0].client();
         eventually("it waits", || observer.info("blocked_clients") == 1);

@@ -3,18 +3,18 @@
 use crate::harness::{Client, Node, eventually, expect, free_ports};
 
 /// A node with its client port and its Sentinel port.
-struct Member {
-    node: Node,
-    port: u16,
+pub(super) struct Member {
+    pub(super) node: Node,
+    pub(super) port: u16,
     sentinel_port: u16,
 }
 
 impl Member {
-    fn sentinel(&self) -> Client {
+    pub(super) fn sentinel(&self) -> Client {
         Client::connect_tcp(self.sentinel_port)
     }
 
-    fn leads(&self) -> bool {
+    pub(super) fn leads(&self) -> bool {
         self.node.client().ask("ROLE").starts_with("[master")
     }
 }
@@ -35,7 +35,7 @@ fn start_alone(options: &[&str]) -> Member {
 }
 
 /// Three members that know each other's Sentinel ports, the leader last.
-fn start_cluster(options: &[&str]) -> [Member; 3] {
+pub(super) fn start_cluster(options: &[&str]) -> [Member; 3] {
     let ports = free_ports::<9>();
     let member = |at: usize| format!("{}=127.0.0.1:{}:{}", at + 1, ports[at], ports[at + 3]);
     let list = [0, 1, 2].map(member).join(" ");

@@ -2,12 +2,15 @@
 //! Each node publishes what it observes, to its own subscribers.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
+use bytes::Bytes;
 use holdfast_net::{Address, Port};
 use holdfast_raft::Status;
 use tokio::sync::broadcast;
 
-use super::{SWITCH_MASTER, master_name, run_id};
+use super::{SWITCH_MASTER, master_name, patterns_for, run_id};
+use crate::client::Clients;
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::pubsub::Message;
 use crate::client::session::Session;
@@ -30,6 +33,8 @@ pub(crate) struct Event {
 #[derive(Debug)]
 pub(crate) struct Events {
     sender: broadcast::Sender<Event>,
+    /// Cloned by each connection to the Sentinel port that has a subscription.
+    subscriber_token: Rc<()>,
     is_master_down: bool,
     members: BTreeMap<u64, Announced>,
 }
@@ -45,6 +50,7 @@ impl Default for Events {
     fn default() -> Self {
         Self {
             sender: broadcast::Sender::new(BACKLOG_COUNT_MAX),
+            subscriber_token: Rc::default(),
             is_master_down: false,
             members: BTreeMap::new(),
         }
@@ -55,6 +61,15 @@ impl Events {
     /// Every connection to the Sentinel port holds one receiver.
     pub(crate) fn subscribe(&self) -> broadcast::Receiver<Event> {
         self.sender.subscribe()
+    }
+
+    /// Its holder counts as a subscriber on the Sentinel port.
+    pub(crate) fn subscriber_token(&self) -> Rc<()> {
+        Rc::clone(&self.subscriber_token)
+    }
+
+    pub(super) fn has_subscribers(&self) -> bool {
+        Rc::strong_count(&self.subscriber_token) > 1
     }
 
     /// The number of connections to the Sentinel port.
@@ -195,25 +210,43 @@ fn describe_master(core: &Core, port_kind: Port) -> String {
 
 /// Publishes an event on all ports. It depends on no batch, and followers publish it too.
 fn publish(core: &mut Core, port_kind: Port, channel: &'static str, text: String) {
-    let pubsub = core.clients.pubsub();
-    for (id, message) in pubsub.deliveries(channel.as_bytes(), text.as_bytes()) {
-        // On a data port, patterns are meant for the application's own channels.
-        if matches!(message, Message::Pattern { .. }) && channel != SWITCH_MASTER {
-            continue;
-        }
-        let uses_port = |session: &Session| topology::port_kind(&core.config, session) == port_kind;
-        if !core.clients.sessions().get(id).is_some_and(uses_port) {
-            continue;
-        }
-        if let Some(session) = core.clients.sessions_mut().get_mut(id) {
-            message.write_to(session);
-            session
-                .out
-                .finish_as(FrameKind::Push, 0, core.group.committed());
-            session.wake();
+    for session in own_subscribers(&mut core.clients) {
+        if topology::port_kind(&core.config, session) == port_kind {
+            for message in messages_for(session, channel, &text) {
+                push(session, &message, core.group.committed());
+            }
         }
     }
     send_to_sentinel_port(core, port_kind, channel, text);
+}
+
+/// The subscribers that are connected to this node. The pub/sub table will not do: it lacks those
+/// that are registered with the leader, or on their way to the next one.
+pub(super) fn own_subscribers(clients: &mut Clients) -> impl Iterator<Item = &mut Session> {
+    let sessions = clients.sessions_mut().iter_mut();
+    sessions.filter(|session| !session.is_forwarded() && !session.subscriptions.is_empty())
+}
+
+fn messages_for(session: &Session, channel: &'static str, text: &str) -> Vec<Message> {
+    let payload = || Bytes::copy_from_slice(text.as_bytes());
+    let is_named = session.subscriptions.channels.contains(channel.as_bytes());
+    let by_name = is_named.then(|| Message::Channel {
+        channel: channel.into(),
+        payload: payload(),
+    });
+    let by_pattern = patterns_for(session, channel).map(|pattern| Message::Pattern {
+        pattern: Bytes::copy_from_slice(pattern),
+        channel: channel.into(),
+        payload: payload(),
+    });
+    by_name.into_iter().chain(by_pattern).collect()
+}
+
+/// Sends a message that depends on no batch.
+pub(super) fn push(session: &mut Session, message: &Message, committed_seq: u64) {
+    message.write_to(session);
+    session.out.finish_as(FrameKind::Push, 0, committed_seq);
+    session.wake();
 }
 
 fn send_to_sentinel_port(core: &Core, port_kind: Port, channel: &'static str, text: String) {

@@ -15,6 +15,7 @@ use crate::client::forwarding::trunk::{KEEP_ALIVE_INTERVAL, Message, Trunk, Trun
 use crate::client::forwarding::trunks::Route;
 use crate::node::connection::survey;
 use crate::node::core::{Core, Shared};
+use crate::node::push::sentinel;
 use crate::node::routing::accept::Introduction;
 use crate::platform::random::random_u64;
 
@@ -169,6 +170,16 @@ fn on_message(core: &mut Core, trunk: &Trunk, json: &[u8]) {
                 core.clients.wake(id);
             }
         }
-        Some(Message::Accepted | Message::Resolve(_) | Message::ReadRound) | None => {}
+        Some(Message::Transferring) if !sentinel::has_listeners(core) => {
+            Message::NoListeners.send(&trunk.multiplexer);
+        }
+        Some(
+            Message::Accepted
+            | Message::Resolve(_)
+            | Message::ReadRound
+            | Message::Transferring
+            | Message::NoListeners,
+        )
+        | None => {}
     }
 }

@@ -42,6 +42,7 @@ pub(in crate::node::routing) async fn serve(
         id,
         follower,
         multiplexer,
+        may_have_listeners: true,
     };
     shared.borrow_mut().clients.trunks_mut().accept(trunk);
     let mut keep_alive = keep_alive_timer();
@@ -136,8 +137,13 @@ fn on_message(core: &mut Core, origin: (u64, Multiplexer), json: &[u8]) {
             core.clients.trunks_mut().surveys.on_answer(number, found);
         }
         Some(Message::ReadRound) => Message::ReadGrant(follower_reads::grant(core)).send(&origin.1),
+        Some(Message::NoListeners) => core.clients.trunks_mut().note_no_listeners(origin.0),
         Some(
-            Message::Accepted | Message::Retired | Message::GrantsReads | Message::ReadGrant(_),
+            Message::Accepted
+            | Message::Transferring
+            | Message::Retired
+            | Message::GrantsReads
+            | Message::ReadGrant(_),
         )
         | None => {}
     }

@@ -1,0 +1,126 @@
+//! What the clients that act on Sentinel's events see of a leader change.
+
+use super::sentinel::{Member, start_cluster};
+use crate::harness::{Client, eventually};
+
+/// Long enough for any step of a test. The quiet period is then 1.5 s.
+const LONG_HOLD: [&str; 2] = ["--sentinel-switch-hold-ms", "30000"];
+
+fn subscribed(mut client: Client, command: &str) -> Client {
+    assert!(client.ask(command).ends_with(" 1]"));
+    client
+}
+
+fn client_of(member: &Member, library: &str) -> Client {
+    let mut client = Client::connect_tcp(member.port);
+    let name = format!("CLIENT SETINFO LIB-NAME {library}");
+    assert_eq!(client.ask(&name), "OK");
+    client
+}
+
+fn transfer_to(member: &Member) {
+    let mut client = member.node.client();
+    let id = client.ask("SENTINEL MYID");
+    let transfer = format!("RAFT TRANSFER {}", id.trim_start_matches('0'));
+    eventually("it leads", || {
+        client.ask(&transfer);
+        member.leads()
+    });
+}
+
+/// Returns what the client still receives.
+fn leave(client: Client) -> String {
+    client.hang_up();
+    String::from_utf8(client.rest()).expect("text")
+}
+
+/// Starts a transfer with `command`, while `listen` has subscribed at the leader or a follower.
+fn check_handover(options: &[&str], command: &str, listen: fn(&Member, &Member) -> Client) {
+    let [follower, _other, leader] = start_cluster(&[&LONG_HOLD, options].concat());
+    let mut listener = listen(&leader, &follower);
+    let [
+        mut admin,
+        mut plain,
+        mut multi,
+        mut long,
+        mut stays,
+        mut early,
+        mut late,
+    ] = [(); 7].map(|()| client_of(&leader, "any"));
+    let mut go_redis = client_of(&leader, "go-redis(,go1.24)");
+    assert_eq!(multi.ask("MULTI"), "OK");
+    assert_eq!(multi.ask("INCR resent"), "QUEUED");
+
+    admin.tell(command);
+    eventually("the transfer starts", || {
+        stays.ask("INFO replication").contains("waiting-for-sync")
+    });
+    plain.tell("INCR resent");
+    multi.tell("EXEC");
+    for _ in 0..10 {
+        long.tell(&format!("APPEND resent {}", "x".repeat(10_000)));
+    }
+    stays.tell("INCR stays");
+    early.tell("INCR early");
+    early.hang_up();
+
+    assert!(listener.next().contains(&format!(" {} ", leader.port)));
+    go_redis.tell("INCR resent");
+    late.tell("INCR late");
+    late.hang_up();
+    assert_eq!([plain, multi, long, go_redis].map(leave), [""; 4]);
+    assert_eq!([stays, early, late].map(|mut it| it.next()), ["1"; 3]);
+    assert_eq!(follower.node.client().ask("EXISTS resent"), "0");
+}
+
+#[test]
+fn a_transfer_drops_only_the_writes_of_clients_that_leave_for_the_new_leader() {
+    check_handover(&[], "FAILOVER", |leader, _| {
+        subscribed(leader.sentinel(), "SUBSCRIBE +switch-master")
+    });
+}
+
+#[test]
+fn a_shutdown_waits_for_the_listeners_of_another_node() {
+    check_handover(&[], "SHUTDOWN NOSAVE", |_, follower| {
+        subscribed(follower.sentinel(), "SUBSCRIBE +switch-master")
+    });
+}
+
+#[test]
+fn a_pattern_on_a_data_port_hears_of_a_transfer_with_io_threads() {
+    check_handover(&["--io-threads", "2"], "FAILOVER", |_, follower| {
+        subscribed(follower.node.client(), "PSUBSCRIBE [+]switch-master")
+    });
+}
+
+#[test]
+fn without_a_listener_no_write_is_dropped() {
+    let [follower, _other, leader] = start_cluster(&LONG_HOLD);
+    let _only_connected = follower.sentinel();
+    let mut application = subscribed(follower.node.client(), "PSUBSCRIBE *");
+    let mut writer = client_of(&leader, "go-redis");
+    transfer_to(&follower);
+    writer.tell("INCR n");
+    assert_eq!(leave(writer), ":1\r\n");
+    assert_eq!(application.ask("PING x"), "[pong x]");
+}
+
+#[test]
+fn a_promoted_node_makes_stackexchange_redis_ask_for_its_role() {
+    let [follower, _other, _leader] = start_cluster(&LONG_HOLD);
+    let mut listener = subscribed(
+        follower.node.client(),
+        "SUBSCRIBE __Booksleeve_MasterChanged",
+    );
+    let [mut asks, ignores, mut other] = ["SE.Redis", "SE.Redis", "ioredis"].map(|library| {
+        let mut client = client_of(&follower, library);
+        assert!(client.ask("INFO replication").contains("role:slave"));
+        client
+    });
+    transfer_to(&follower);
+    assert_eq!(listener.next(), "[message __Booksleeve_MasterChanged *]");
+    assert!(asks.ask("INFO replication").contains("role:master"));
+    assert_eq!(ignores.rest(), b"");
+    assert_eq!([asks.ask("PING"), other.ask("PING")], ["PONG"; 2]);
+}
