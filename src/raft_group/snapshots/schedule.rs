@@ -10,6 +10,9 @@ const SMALL_SNAPSHOT_BYTES_MAX: u64 = 16 << 20;
 /// The longest wait for that much log.
 const AGE_SECONDS_MAX: i64 = 3600;
 
+/// The wait also ends when the log has taken this fraction of its remaining room on the disk.
+const ROOM_DIVISOR: u64 = 8;
+
 /// The assumed rate of a snapshot. A measured one would give each node other time windows.
 const MEMORY_BYTES_PER_SECOND: u64 = 50_000_000;
 
@@ -27,6 +30,8 @@ pub(super) struct Backlog {
     pub(super) log_bytes: u64,
     /// The size of that snapshot, or of the data if it has since become smaller.
     pub(super) snapshot_bytes: u64,
+    /// How much the log can still grow.
+    pub(super) room_bytes: u64,
 }
 
 impl Backlog {
@@ -45,6 +50,7 @@ impl Backlog {
 
     fn reached_threshold(self, config: &Config, stagger: Stagger) -> Option<&'static str> {
         let is_justified = self.snapshot_bytes <= self.log_bytes.max(SMALL_SNAPSHOT_BYTES_MAX)
+            || self.log_bytes > self.room_bytes / ROOM_DIVISOR
             || self.age_seconds >= AGE_SECONDS_MAX.saturating_sub_unsigned(stagger.cycle_seconds());
         let applies = |option| is_justified || config.settings.given_text(option).is_some();
         let is_reached = |point: &SavePoint| {
@@ -127,6 +133,7 @@ mod tests {
                     age_seconds: age.cast_signed(),
                     log_bytes: log_bytes_per_second * age,
                     snapshot_bytes: data_bytes,
+                    room_bytes: 200_000 * MB,
                 };
                 let stagger = Stagger {
                     position: Some(position as u64),
@@ -157,6 +164,8 @@ mod tests {
             (&[], 1000 * MB, 70_000, 3600),
             (&[], 1000 * MB, MB, 1000),
             (&[], 20_000 * MB, 10 * MB, 2000),
+            // An eighth of the room comes first.
+            (&[], 90_000 * MB, 10 * MB, 2501),
             (&save, 1000 * MB, 70_000, 61),
             (&bytes, 20_000 * MB, 10 * MB, 108),
             (&seconds, 1000 * MB, 70_000, 90),

@@ -75,6 +75,7 @@ fn reason(
         age_seconds: wall_ms() / 1000 - stats.last_save_seconds,
         log_bytes,
         snapshot_bytes: snapshot_bytes.min(data.memory_bytes),
+        room_bytes: room_bytes.unwrap_or(u64::MAX),
     };
     backlog.reason(config, stagger(group, data))
 }
