@@ -22,6 +22,12 @@ def install() -> Path:
 
 
 def check(binary: str) -> None:
+    # LangGraph's two implementations give different indexes the same names, so they cannot share a database.
+    _run_stages(binary, [[sys.executable, "-S", "applications.py"]])
+    _run_stages(binary, [["node", "redis_om.js"], ["node", "langchain.js"]])
+
+
+def _run_stages(binary: str, programs: list[list[str]]) -> None:
     packages = install()
     # Other variables could point the libraries at another server, or turn on LangSmith's tracing.
     environment = {"PATH": os.environ["PATH"], "PYTHONPATH": packages / "python", "NODE_PATH": packages / "node_modules"}
@@ -31,9 +37,9 @@ def check(binary: str) -> None:
             # The libraries must escape this punctuation in queries.
             users.append(f"user-{len(users)}@example")
             environment["REDIS_OM_URL"] = f"redis://{node.address}"
-            for program in ([sys.executable, "-S", "applications.py"], ["node", "redis_om.js"]):
+            for program in programs:
                 subprocess.run([*program, *users], cwd=_PROGRAMS, env=environment, check=True, timeout=_STAGE_SECONDS_MAX)
-            print(f"ok: {stage}", flush=True)
+                print(f"ok: {program[-1]} {stage}", flush=True)
 
 
 def _stages(group: Group) -> Iterator[tuple[str, Node]]:

@@ -54,7 +54,7 @@ _FIXED = {
         ("test_pubsub.py", "test_asyncio/test_pubsub.py"),
         ["TestPubSubSubscriberModeProtocol::test_subscriber_mode_rejects_regular_command_after_ssubscribe"],
     ),
-    # FT.AGGREGATE, FT.CONFIG, FT.HYBRID, FT.PROFILE, other languages and SVS-VAMANA indexes, which Holdfast lacks.
+    # APPLY and most reducers, FT.CONFIG, FT.HYBRID, FT.PROFILE, other languages and SVS-VAMANA indexes, which Holdfast lacks.
     **dict.fromkeys(
         ("test_search.py", "test_asyncio/test_search.py"),
         ["TestAggregations", "TestConfig", "TestHybridSearch", "TestProfile", "TestSearchLanguages", "TestSearchWithVamana"],

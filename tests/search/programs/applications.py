@@ -13,12 +13,16 @@ from langgraph.store.redis import RedisStore
 from langgraph.types import Command, interrupt
 from redis_om import EmbeddedJsonModel, Field, HashModel, JsonModel, Migrator
 from redisvl.extensions.message_history import MessageHistory, SemanticMessageHistory
+from redisvl.extensions.router import Route, SemanticRouter
+from redisvl.index import SearchIndex
+from redisvl.query import FilterQuery
+from redisvl.query.filter import Tag, Text
 from redisvl.utils.vectorize import CustomVectorizer
 
 
 def main() -> None:
     url, users = os.environ["REDIS_OM_URL"], sys.argv[1:]
-    for application in (checkpointer, store, chat_history, message_history, semantic_history):
+    for application in (checkpointer, store, everyday_names, chat_history, message_history, semantic_history, router, bulk_changes):
         application(url, users)
     asyncio.run(async_checkpointer(url, users))
     Migrator().run()
@@ -93,6 +97,19 @@ def store(url: str, users: list[str]) -> None:
             expect([item.key for item in memories.search(space, query="which train?")], ["travel", "drink"])
 
 
+def everyday_names(url: str, users: list[str]) -> None:
+    names = ("ann", "will", "IT", "Will Smith", "Jo Smith", "O'Neil", "José", "?")
+    spaces = [(*parent, name) for parent in ((), ("users",)) for name in names]
+    with RedisStore.from_conn_string(url) as profiles:
+        for space in spaces * 2:
+            profiles.put(space, users[-1], {"owner": list(space)})
+        profiles.delete(("an",), users[-1])
+        for user in users:
+            expect([tuple(profiles.get(space, user).value["owner"]) for space in spaces], spaces)
+            expect(profiles.get(("an",), user), None)
+        expect(sorted(item.key for item in profiles.search(("IT",))), users)
+
+
 def chat_history(url: str, users: list[str]) -> None:
     # It reads FT.INFO only in the shape of RESP2, and redis-py 8 defaults to RESP3.
     url += "?protocol=2"
@@ -124,6 +141,27 @@ def semantic_history(url: str, users: list[str]) -> None:
     history.store(f"tea for {users[-1]}", "it will rain", session_tag=users[-1])
     for user in users:
         expect(history.get_relevant("more tea", session_tag=user, as_text=True), [f"tea for {user}"])
+
+
+def router(url: str, users: list[str]) -> None:
+    routes = [Route(name="IT", references=["a tea", "the tea"]), Route(name="travel & trips", references=["by train"])]
+    topics = SemanticRouter(name="router", routes=routes, vectorizer=CustomVectorizer(embed), redis_url=url)
+    expect([topics(text).name for text in (f"tea for {users[-1]}", "rain")], ["IT", "travel & trips"])
+    expect([match.name for match in topics.route_many("tea on the train", max_k=2)], ["travel & trips", "IT"])
+
+
+def bulk_changes(url: str, users: list[str]) -> None:
+    fields = [{"name": "org", "type": "tag"}, {"name": "dept", "type": "text"}]
+    staff = SearchIndex.from_dict({"index": {"name": "staff", "prefix": "staff"}, "fields": fields}, redis_url=url)
+    staff.create()
+    staff.load([{"org": users[-1], "dept": dept, "floor": 1} for dept in ("IT", "Sales", "R&D", "-", "A team", "B team")])
+    own = Tag("org") == users[-1]
+    for dept in ("-", "A team"):
+        staff.drop_by_filter(own & (Text("dept") == dept))
+    staff.update_by_filter(own & (Text("dept") != "IT"), {"floor": 2}, batch_size=2)
+    for user in users:
+        found = staff.query(FilterQuery(Tag("org") == user, return_fields=["dept", "floor"]))
+        expect({it["dept"]: it["floor"] for it in found}, {"IT": "1", "Sales": "2", "R&D": "2", "B team": "2"})
 
 
 class Session(HashModel, index=True):
