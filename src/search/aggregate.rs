@@ -16,8 +16,9 @@ mod group;
 mod parse;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
-use crate::error::SearchError;
+use crate::error::{SearchError, excerpt};
 use crate::index::Index;
 use crate::limits::Budget;
 use crate::request::Request;
@@ -41,6 +42,8 @@ pub struct Aggregation<'a> {
     pub has_cursor: bool,
     /// What the first rows have: each column's field, JSONPath or distance.
     sources: Vec<Vec<u8>>,
+    /// Those of their columns that a reducer uses.
+    reduced: BTreeSet<usize>,
     stages: Vec<Stage>,
     /// The columns of the last rows.
     names: Vec<Vec<u8>>,
@@ -78,17 +81,35 @@ impl Aggregation<'_> {
         sources.filter(|it| it.1 != KEY)
     }
 
+    /// Checks that a column may have only the first of a path's several matches in a document.
+    ///
+    /// # Errors
+    /// A reducer uses the column, and its result would lack the other matches.
+    pub fn allow_first_match(&self, column: usize, key: &[u8]) -> Result<(), SearchError> {
+        match self.reduced.contains(&column) {
+            true => Err(SearchError::SeveralMatches(excerpt(key))),
+            false => Ok(()),
+        }
+    }
+
     /// Runs it on the index for whose schema it was parsed. `load` passes on what a document has of
     /// [`Self::sources`].
     ///
     /// # Errors
-    /// The budget does not suffice, a reducer meets a value that is no number, or `load` fails.
+    /// The budget does not suffice, a total would be doubtful, or `load` fails.
     pub fn run<'i, E: From<SearchError>>(
         &self,
         index: &'i Index,
         budget: &mut Budget,
         mut load: impl FnMut(&Hit<'_>, &mut Budget, &mut dyn FnMut(usize, Loaded<'_>)) -> Result<(), E>,
     ) -> Result<Table<'i>, E> {
+        if self
+            .stages
+            .iter()
+            .any(|it| matches!(it, Stage::Group(it) if it.adds()))
+        {
+            require_complete(index, budget)?;
+        }
         let is_numeric = |source: &Vec<u8>| {
             let mut fields = index.schema.fields.iter();
             fields.any(|it| it.name == *source && it.kind == FieldKind::Numeric)
@@ -143,5 +164,17 @@ impl Aggregation<'_> {
         pairs
             .filter(|it| *it.1 != Cell::Missing)
             .map(|(name, cell)| (&name[..], cell.text()))
+    }
+}
+
+/// Nothing tells whether a key that is left out of the index would match the query.
+fn require_complete(index: &Index, budget: &mut Budget) -> Result<(), SearchError> {
+    budget.spend(4 * index.failures().len())?;
+    match index.failures().min_by_key(|it| it.0) {
+        Some((key, field)) => Err(SearchError::LeftOut {
+            key: excerpt(key),
+            field: excerpt(&field.name),
+        }),
+        None => Ok(()),
     }
 }

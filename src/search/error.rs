@@ -75,6 +75,12 @@ pub enum SearchError {
     DuplicateProperty(String),
     #[error("ERR cannot reduce '{value}' of {owner}: it is not a decimal number")]
     NotANumber { value: String, owner: String },
+    #[error("ERR cannot reduce a JSONPath that has several matches in {0}")]
+    SeveralMatches(String),
+    #[error(
+        "ERR a total could be incomplete: {key} is not indexed, because '{field}' does not fit"
+    )]
+    LeftOut { key: String, field: String },
     #[error("No such field")]
     NoField,
     #[error("Not a tag field")]

@@ -55,7 +55,7 @@ impl Lag {
         self.was_ever_caught_up |= self.is_caught_up;
     }
 
-    /// Whether this node may still be applying what was committed before it started.
+    /// Whether this node may still be applying what was committed before it loaded its data.
     pub(super) const fn is_starting(&self) -> bool {
         !self.was_ever_caught_up
     }

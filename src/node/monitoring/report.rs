@@ -52,9 +52,7 @@ const ERROR_CODES: &[&str] = &[
 ];
 
 pub(super) fn build(core: &mut Core, lag: &mut Lag) -> Report {
-    if lag.is_starting() {
-        core.group.keyspace_mut().mark_indexes_recovered();
-    }
+    readiness::note_recovery(&mut core.group, lag);
     let write_refusal = write_refusal(core);
     let status = core.group.raft().status();
     let raft = cluster::raft(core, &status);

@@ -37,6 +37,13 @@ pub(super) enum Function {
 }
 
 impl Grouping {
+    /// Whether it adds values up.
+    pub(super) fn adds(&self) -> bool {
+        self.reducers
+            .iter()
+            .any(|it| matches!(it.function, Function::Sum | Function::Avg))
+    }
+
     /// The groups, in the order of their values.
     pub(super) fn apply<'a>(
         &self,

@@ -60,6 +60,7 @@ impl<'a> Aggregation<'a> {
 
             has_cursor: pipeline.has_cursor,
             sources: pipeline.columns.sources,
+            reduced: pipeline.columns.reduced,
             stages: pipeline.stages,
             names: names.into_iter().map(|it| it.0).collect(),
         })
@@ -138,6 +139,9 @@ impl Pipeline {
                 _ => return Err(SearchError::BadValue("REDUCE")),
             };
             let column = operand.map(|it| self.columns.position(it)).transpose()?;
+            if !self.columns.is_grouped {
+                self.columns.reduced.extend(column);
+            }
             reducers.push(Reducer { function, column });
             names.push(match args.accept("AS") {
                 true => args.value("AS")?.to_vec(),
@@ -248,6 +252,8 @@ pub(super) struct Columns {
     sources: Vec<Vec<u8>>,
     /// Those of the sources that LOAD has not named.
     implied: BTreeSet<Vec<u8>>,
+    /// Those of their columns that a reducer uses.
+    reduced: BTreeSet<usize>,
     is_grouped: bool,
 }
 

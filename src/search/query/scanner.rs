@@ -150,7 +150,12 @@ impl<'a> Parser<'a> {
     /// The position of the field whose name follows an `@` or a `|`.
     pub(super) fn field(&mut self) -> Result<usize, SearchError> {
         let at = self.at - 1;
-        let name = self.word()?;
+        let mut name = self.word()?;
+        // LangChain.js does not escape the dot in `@metadata.user`.
+        while self.accept_adjacent(".") {
+            name.push(b'.');
+            name.extend(self.word()?);
+        }
         self.budget.spend(self.schema.fields.len())?;
         let unknown = || SearchError::UnknownField {
             at,

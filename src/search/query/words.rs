@@ -42,10 +42,7 @@ impl Parser<'_> {
         }
         let is_bare = self.query[start..self.at] == word;
         let word = text::lowercase(&word).into_owned();
-        if mode != self.syntax.word_mode {
-            return self.term(fields, word, mode).map(Some);
-        }
-        if self.schema.is_stopword(&word) {
+        if mode == self.syntax.word_mode && self.schema.is_stopword(&word) {
             if is_bare && !self.keeps_stopwords {
                 return Ok(None);
             }

@@ -127,6 +127,7 @@ fn errors_name_what_is_wrong() {
         ("(red", "", "Syntax error at offset 4 near the end"),
         ("@t:{}", "", "Syntax error at offset 4 near }"),
         ("a @z:b", "", "Unknown field at offset 2 near z"),
+        ("@x.y:b", "", "Unknown field at offset 0 near x.y"),
         ("$z", "", "No such parameter `z`"),
         ("@n:{1}", "", "'n' to be defined with TAG"),
         ("ismissing(@n)", "", "INDEXMISSING"),

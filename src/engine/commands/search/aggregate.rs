@@ -76,7 +76,10 @@ fn aggregate(
     let table =
         aggregation.run::<CommandError>(&index.index, &mut budget, |hit, budget, set| {
             if !loader.is_empty() {
-                loader.load(hit.key, &hit.distances, budget, |column, value| {
+                loader.load(hit.key, &hit.distances, budget, |column, value, count| {
+                    if count > 1 {
+                        aggregation.allow_first_match(column, hit.key)?;
+                    }
                     let bytes = value.text().map_or(0, <[u8]>::len);
                     loaded.spend(bytes).map(|()| set(column, value))
                 })?;

@@ -90,7 +90,7 @@ impl<'a> ContentWriter<'a> {
         };
         let fields = self
             .loader
-            .load(key, distances, &mut self.steps, |name, value| {
+            .load(key, distances, &mut self.steps, |name, value, _| {
                 write(name, value.text())
             })?;
         let others = fields.filter(|_| self.has_all_fields).into_iter();

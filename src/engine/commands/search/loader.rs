@@ -68,13 +68,14 @@ impl<'a, Label: Copy> Loader<'a, Label> {
         self.items.is_empty()
     }
 
-    /// Visits the items that a document has. Returns its fields, if it is a hash.
+    /// Visits the items that a document has, each with its first value and the number of its values.
+    /// Returns its fields, if it is a hash.
     pub(super) fn load(
         &mut self,
         key: &[u8],
         distances: &[Option<f32>],
         steps: &mut Budget,
-        mut visit: impl FnMut(Label, Loaded<'_>) -> Result<(), CommandError>,
+        mut visit: impl FnMut(Label, Loaded<'_>, usize) -> Result<(), CommandError>,
     ) -> Result<Option<UnexpiredFields<'a>>, CommandError> {
         steps.spend(KEY_STEPS + ITEM_STEPS * self.items.len())?;
         let (fields, root) = match self.context.value(self.context.key(key)) {
@@ -88,7 +89,7 @@ impl<'a, Label: Copy> Loader<'a, Label> {
         for &(label, ref source) in &self.items {
             match source {
                 Source::Distance(at) if let Some(&Some(distance)) = distances.get(*at) => {
-                    visit(label, Loaded::Number(distance_text(distance).as_bytes()))?;
+                    visit(label, Loaded::Number(distance_text(distance).as_bytes()), 1)?;
                 }
                 Source::HashField(field)
                     if let Some(value) = fields.and_then(|it| it.get(field)) =>
@@ -96,11 +97,13 @@ impl<'a, Label: Copy> Loader<'a, Label> {
                     visit(
                         label,
                         Loaded::Text(value.to_bytes(&mut DecimalBuffer::new())),
+                        1,
                     )?;
                 }
                 Source::Path(path) if let Some(root) = &root => {
-                    if let Some(node) = root.select(path, &mut self.path_steps)?.first() {
-                        with_loaded(node, |value| visit(label, value))?;
+                    let nodes = root.select(path, &mut self.path_steps)?;
+                    if let Some(node) = nodes.first() {
+                        with_loaded(node, |value| visit(label, value, nodes.len()))?;
                     }
                 }
                 _ => {}

@@ -47,6 +47,7 @@ fn a_stopword_is_left_out_only_if_it_is_bare_and_its_field_has_other_words() {
         ("@x:(it|a)", "IT,Jo A Smith"),
         ("@x:will", "Will Smith,users.will"),
         ("@x:will*", "Will Smith,users.will,willing"),
+        (r"@x:users\.jo*", "users.jo"),
         ("@x:wil*", "willing"),
         ("@x:willing", "willing"),
         ("-@x:will", "?,IT,Jo A Smith,users.jo,willing"),

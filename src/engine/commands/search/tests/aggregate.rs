@@ -97,6 +97,26 @@ fn json_numbers_and_strings_add_up_without_nulls_and_expired_keys() {
 }
 
 #[test]
+fn a_total_fails_if_it_could_lack_a_key_or_a_match() {
+    let mut harness = ledger();
+    for line in [
+        "HSET x cur EUR n 12,50",
+        "FT.CREATE j ON JSON SCHEMA $[*] AS n NUMERIC",
+        "JSON.SET y $ [5,-5]",
+    ] {
+        assert!(harness.changes(line));
+    }
+    for (index, part) in [("i", "x is not indexed"), ("j", "several matches in y")] {
+        let reply = harness.run(&format!("FT.AGGREGATE {index} * GROUPBY 0 REDUCE SUM 1 @n"));
+        assert!(reply.starts_with('-') && reply.contains(part), "{reply}");
+    }
+    assert_eq!(
+        short(&mut harness, "FT.AGGREGATE j * LOAD 1 n"),
+        "*2 :1 *2 n 5"
+    );
+}
+
+#[test]
 fn errors_name_what_is_wrong() {
     let mut harness = ledger();
     let deep = format!("FILTER {}", "(".repeat(10_000));
