@@ -63,8 +63,9 @@ _FIXED = {
     "test_asyncio/test_lock.py": ["TestLock::test_blocking_timeout"],
 }
 NODES_APART = [f"tests/{part}::{name}" for part, names in _FIXED.items() for name in names]
-# Expects a client without a protocol setting, which --protocol overrides.
+# These expect a client without a protocol setting, which --protocol overrides.
 NODES_APART.append("tests/test_search.py::TestSearchResp3BytesKeys::test_search_resp3_bytes_keys[default-resp3]")
+NODES_APART.append("tests/test_search.py::TestSearchResp3BytesKeys::test_aggregate_resp3_bytes_keys[default-resp3]")
 # What the suite itself leaves out for a server alone without TLS.
 MARKS = "not onlycluster and not ssl and not cp_integration and not replica"
 
