@@ -17,6 +17,7 @@
 //! | `discarded` | removed data that another thread frees |
 //! | `staging` | keys that leave or arrive with their hash slots |
 //! | `series_index`, `indexing` | the label index of time series; search indexes |
+//! | `defrag` | a pass of defragmentation |
 //! | `warming` | prefetching keys into the CPU caches |
 
 mod access;
@@ -25,6 +26,7 @@ mod change_capture;
 mod changed;
 mod counts;
 mod database;
+mod defrag;
 mod dirty;
 mod discarded;
 mod entry;
@@ -48,6 +50,7 @@ pub use access::{AccessClock, EvictionPolicy, Usage};
 pub use capture::{CaptureEnd, Walk};
 pub use changed::{ChangedKeys, Changes};
 pub use counts::SLOTS;
+pub use defrag::DefragPass;
 pub use dirty::DirtyTable;
 pub use discarded::Discarded;
 pub(crate) use entry::Contents;

@@ -18,6 +18,7 @@
 //! | `keyspace/` | databases, expiry, eviction, uncommitted keys, watched keys |
 //! | `value`, `values/` | the data types |
 //! | `table/`, `packed`, `hashing` | the hash tables and allocations behind them |
+//! | `relocate` | moves allocations, for defragmentation |
 //! | `notify`, `number`, `pattern` | keyspace notifications, number parsing, glob patterns |
 //! | `scripts`, `users` | replicated scripts, function libraries and ACL users |
 //! | `search` | the definitions of search indexes, and how they read keys |
@@ -50,6 +51,7 @@ pub mod options;
 pub mod origin;
 pub mod packed;
 pub mod pattern;
+pub mod relocate;
 pub mod replay;
 pub mod saved;
 pub mod scripts;

@@ -16,7 +16,7 @@
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error, realloc};
 use std::fmt;
 use std::marker::PhantomData;
-use std::mem::ManuallyDrop;
+use std::mem::{ManuallyDrop, MaybeUninit};
 use std::ptr::NonNull;
 
 /// The maximum number of bytes after the header of a [`Packed`]. Callers reject longer input.
@@ -39,6 +39,18 @@ pub(crate) fn prefetch<T>(address: *const T) {
         std::arch::asm!("prfm pldl1keep, [{}]", in(reg) address, options(nostack, readonly, preserves_flags));
     }
     let _ = address;
+}
+
+/// Moves the contents of a box to a new allocation, without cloning what they own.
+pub(crate) fn move_box<T>(boxed: &mut Box<T>) {
+    let fresh = Box::new_uninit();
+    // SAFETY: the contents are read once, and the old box is freed without dropping them. Nothing
+    // in between can panic.
+    unsafe {
+        let fresh = Box::write(fresh, std::ptr::read(&raw const **boxed));
+        let old = Box::into_raw(std::mem::replace(boxed, fresh));
+        drop(Box::from_raw(old.cast::<MaybeUninit<T>>()));
+    }
 }
 
 /// A header and bytes in one allocation. One pointer wide, also as an `Option`.
@@ -112,8 +124,14 @@ impl<H> Packed<H> {
     /// How many bytes follow the header.
     #[inline]
     pub fn len(&self) -> usize {
+        *self.len_field() as usize
+    }
+
+    /// The one part of the allocation that is never empty.
+    #[inline]
+    pub(crate) fn len_field(&self) -> &u32 {
         // SAFETY: there is an initialised, aligned `u32` at `LEN_AT`.
-        unsafe { self.start.add(Self::LEN_AT).cast::<u32>().read() as usize }
+        unsafe { self.start.add(Self::LEN_AT).cast::<u32>().as_ref() }
     }
 
     /// Whether no bytes follow the header.
@@ -163,6 +181,21 @@ impl<H> Packed<H> {
         if let Some(added) = new_len.checked_sub(old_len) {
             // SAFETY: the allocation has room for `new_len = old_len + added` bytes.
             unsafe { self.bytes_start().add(old_len).write_bytes(0, added) };
+        }
+    }
+
+    /// Moves the header and the bytes to a new allocation.
+    pub(crate) fn move_block(&mut self) {
+        let layout = Self::layout(self.len());
+        // SAFETY: both allocations have this layout, whose size is not zero. The header is moved by
+        // the copy, and the old memory is freed without dropping it.
+        unsafe {
+            let Some(start) = NonNull::new(alloc(layout)) else {
+                handle_alloc_error(layout)
+            };
+            start.copy_from_nonoverlapping(self.start, layout.size());
+            dealloc(self.start.as_ptr(), layout);
+            self.start = start;
         }
     }
 
@@ -376,6 +409,18 @@ impl<A, B> PackedEither<A, B> {
         let start = self.second_start()?;
         // SAFETY: the allocation starts with a valid `B`, and the handle is borrowed mutably.
         Some(unsafe { start.cast::<B>().as_mut() })
+    }
+
+    /// Moves a value of the second kind to a new allocation.
+    pub(crate) fn move_second(&mut self) {
+        if let Some(start) = self.second_start() {
+            let mut packed = ManuallyDrop::new(Packed::<B> {
+                start,
+                owns: PhantomData,
+            });
+            packed.move_block();
+            self.tagged = packed.start.map_addr(|address| address | Self::TAG);
+        }
     }
 
     /// Converts the tagged pointer into an enum.

@@ -10,6 +10,7 @@
 //! Invariants: the leading bits of an item's hash determine its segment, and a scan visits items in
 //! the order of those bits, regardless of earlier resizes.
 
+mod relocate;
 mod row;
 mod scan;
 mod segments;
@@ -19,6 +20,7 @@ use std::sync::Arc;
 
 use hashbrown::HashTable;
 
+pub(crate) use relocate::BucketCursor;
 pub use scan::{POSITION_BITS, position_of};
 use segments::Segments;
 

@@ -5,6 +5,7 @@ mod encoding;
 use std::ops::DerefMut;
 
 use crate::keyspace::{CompactMut, Entry};
+use crate::relocate::{Mover, Reallocate};
 use crate::values::bloom::BloomFilter;
 use crate::values::hash::{HashRef, HashValue};
 use crate::values::json::Document;
@@ -90,6 +91,27 @@ impl Value {
             Self::Bloom(value) => value.unshare(),
             Self::TimeSeries(value) => value.unshare(),
             Self::Json(value) => value.unshare(),
+        }
+    }
+
+    /// Offers its blocks for defragmentation.
+    pub(crate) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        match self {
+            Self::String(StringValue::Integer(_)) => {}
+            Self::String(StringValue::Whole(bytes) | StringValue::Edited(bytes)) => {
+                bytes.offer(mover)
+            }
+            Self::List(value) => value.relocate(mover),
+            Self::Set(value) => value.relocate(mover),
+            Self::Hash(value) => value.relocate(mover),
+            Self::SortedSet(value) => value.relocate(mover),
+            Self::Stream(value) => value.relocate(mover),
+            Self::Bloom(value) => value.offer(mover),
+            Self::TimeSeries(value) => value.offer(mover),
+            Self::Json(value) => {
+                value.offer(mover);
+                value.relocate(mover);
+            }
         }
     }
 }

@@ -55,7 +55,7 @@ pub(super) struct Database {
 /// A 16-byte expiry index item that sorts by time: 48 bits of expiry time in milliseconds, 16 of
 /// hash slot and 64 of key hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Deadline(u128);
+pub(super) struct Deadline(u128);
 
 impl Deadline {
     fn new(expires_at_ms: i64, place: KeyHash) -> Self {
@@ -134,6 +134,18 @@ impl Database {
     #[inline]
     pub(super) fn table(&self, slot: u16) -> Option<&Table<Entry>> {
         self.slots.get(usize::from(slot))
+    }
+
+    /// The tables of all slots and the expiry indexes. Their contents must not change.
+    pub(super) fn allocations_mut(
+        &mut self,
+    ) -> (&mut [Table<Entry>], [&mut BTreeSet<Deadline>; 3]) {
+        let indexes = [
+            &mut self.deadlines,
+            &mut self.record_deadlines,
+            &mut self.field_deadlines,
+        ];
+        (&mut self.slots, indexes)
     }
 
     pub(super) fn find_mut(&mut self, key: Key<'_>) -> Option<&mut Entry> {

@@ -16,6 +16,7 @@ use holdfast_formats::{Listpack, ListpackRef};
 pub use compact_mut::CompactMut;
 
 use crate::packed::{Kind, Packed, PackedEither};
+use crate::relocate::{Mover, Reallocate};
 use crate::value::{Collection, Value, ValueRef};
 use crate::values::hash::HashRef;
 use crate::values::sorted_set::SortedSetRef;
@@ -507,6 +508,13 @@ impl Entry {
                 let head_bytes = size_of::<RoomyHead>() + size_of::<u32>();
                 head_bytes + self.key().len() + self.value().allocated_bytes()
             }
+        }
+    }
+
+    pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        self.0.offer(mover);
+        if let Some(value) = self.own_value_mut() {
+            value.relocate(mover);
         }
     }
 }

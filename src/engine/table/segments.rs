@@ -87,8 +87,14 @@ impl<T, H: Hold<Item = T>> Segments<H> {
 
     #[inline]
     pub(super) fn of_mut(&mut self, hash: u64) -> &mut HashTable<T> {
+        self.held_mut(hash).items_mut()
+    }
+
+    /// Like `of_mut`, but a shared segment stays shared.
+    #[inline]
+    pub(super) fn held_mut(&mut self, hash: u64) -> &mut H {
         let index = self.index_of(hash);
-        self.segments[index].items.items_mut()
+        &mut self.segments[index].items
     }
 
     #[inline]

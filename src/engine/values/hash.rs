@@ -12,6 +12,7 @@ use holdfast_formats::{DecimalBuffer, Element, Listpack, ListpackRef};
 use super::encodings::Encodings;
 use crate::hashing::HashSeed;
 use crate::keyspace::{Compact, CompactKind};
+use crate::relocate::{Mover, Reallocate};
 use deadlines::Deadlines;
 use plain::{PlainHash, PlainRef};
 pub(crate) use unexpired::UnexpiredFields;
@@ -175,6 +176,20 @@ impl HashValue {
             Inner::Expiring(expiring) => {
                 expiring.plain.unshare();
                 expiring.deadlines.unshare();
+            }
+        }
+    }
+
+    /// Offers its blocks for defragmentation.
+    pub(crate) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        match &mut self.0 {
+            Inner::Plain(plain) => plain.relocate(mover),
+            Inner::Expiring(expiring) => {
+                expiring.offer(mover);
+                expiring.plain.relocate(mover);
+                if mover.within_value.is_none() {
+                    expiring.deadlines.relocate(mover);
+                }
             }
         }
     }

@@ -37,6 +37,7 @@ pub(crate) use text::Text;
 pub(crate) use view::View;
 
 use crate::error::{CommandError, JsonError};
+use crate::relocate::Mover;
 use crate::value::{Collection, Value, ValueRef, own_allocations};
 use object::Object;
 use packed::Packed;
@@ -195,6 +196,14 @@ impl Document {
     pub(crate) fn unshare(&mut self) {
         if let Form::Tree(root) = &mut self.form {
             root.unshare();
+        }
+    }
+
+    /// Offers its blocks for defragmentation.
+    pub(crate) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        match &mut self.form {
+            Form::Packed(packed) => packed.relocate(mover),
+            Form::Tree(root) => root.relocate(mover),
         }
     }
 }

@@ -19,6 +19,7 @@ use holdfast_formats::{Element, Listpack, parse_i64};
 
 pub use iter::Iter;
 
+use crate::relocate::{Mover, Reallocate};
 use crate::values::direction::Direction;
 use crate::values::encodings::Encodings;
 use limits::Limits;
@@ -383,6 +384,17 @@ impl ListValue {
     pub(crate) fn unshare(&mut self) {
         if let Form::Spine(spine) = &mut self.form {
             spine.unshare();
+        }
+    }
+
+    /// Offers its blocks for defragmentation.
+    pub(crate) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        match &mut self.form {
+            Form::Block(block) => block.offer(mover),
+            Form::Spine(spine) => {
+                spine.offer(mover);
+                spine.relocate(mover);
+            }
         }
     }
 }

@@ -7,6 +7,7 @@ use super::encodings::Encodings;
 use crate::hashing::HashSeed;
 use crate::options::Options;
 use crate::packed::Packed;
+use crate::relocate::{Mover, Reallocate};
 use crate::table::SharedTable;
 
 /// A set.
@@ -260,6 +261,17 @@ impl SetValue {
     pub(crate) fn unshare(&mut self) {
         if let Inner::Table(members) = &mut self.0 {
             members.table.unshare();
+        }
+    }
+
+    /// Offers its blocks for defragmentation.
+    pub(crate) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        match &mut self.0 {
+            Inner::Integers(block) => block.offer(mover),
+            Inner::Table(members) => {
+                members.offer(mover);
+                members.table.relocate(mover);
+            }
         }
     }
 }

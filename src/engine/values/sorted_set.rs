@@ -29,6 +29,7 @@ pub use shared::SharedElements;
 pub use view::SortedSetRef;
 
 use crate::keyspace::{Compact, CompactKind};
+use crate::relocate::{Mover, Reallocate};
 use crate::values::direction::Direction;
 use crate::values::encodings::Encodings;
 use indexed::Indexed;
@@ -227,6 +228,17 @@ impl SortedSet {
     pub(crate) fn unshare(&mut self) {
         if let Form::Indexed(indexed) = &mut self.form {
             indexed.unshare();
+        }
+    }
+
+    /// Offers its blocks for defragmentation.
+    pub(crate) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        match &mut self.form {
+            Form::Pairs(pairs) => pairs.relocate(mover),
+            Form::Indexed(indexed) => {
+                indexed.offer(mover);
+                indexed.relocate(mover);
+            }
         }
     }
 }

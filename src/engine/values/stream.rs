@@ -34,6 +34,7 @@ pub use idempotence::Window;
 pub use node::{Entry, Pair};
 pub use trim::{Bound, Trim};
 
+use crate::relocate::{Mover, Reallocate};
 use crate::values::direction::Direction;
 use crate::values::encodings::Encodings;
 use entries::Entries;
@@ -383,6 +384,12 @@ impl StreamValue {
         if let Some(idempotence) = &mut self.0.idempotence {
             Arc::make_mut(idempotence).unshare();
         }
+    }
+
+    /// Offers its blocks for defragmentation.
+    pub(crate) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        self.0.offer(mover);
+        self.0.entries.relocate(mover);
     }
 }
 

@@ -7,10 +7,14 @@ use std::collections::BTreeSet;
 
 use crate::hashing::HashSeed;
 use crate::packed::Packed;
+use crate::relocate::{Block, Mover};
 use crate::table::SharedTable;
 
 /// A deadline followed by the field name.
 type Deadline = Packed<i64>;
+
+/// The items that fit in one node of a `BTreeSet`.
+const NODE_COUNT_MAX: usize = 11;
 
 /// The deadlines of a hash's fields.
 #[derive(Clone, Debug)]
@@ -140,6 +144,17 @@ impl Deadlines {
     /// Copies the parts that it shares with a clone.
     pub(super) fn unshare(&mut self) {
         self.by_field.unshare();
+    }
+
+    pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        self.by_field.relocate_start(mover);
+        if self.by_time.len() <= NODE_COUNT_MAX {
+            mover.offer(
+                &mut self.by_time,
+                |it| Block::of(it.first()?),
+                |it| *it = it.clone(),
+            );
+        }
     }
 }
 

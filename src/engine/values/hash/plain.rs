@@ -6,6 +6,7 @@ use holdfast_formats::{DecimalBuffer, Element, Listpack, ListpackRef, Position};
 use super::SetField;
 use crate::hashing::HashSeed;
 use crate::packed::Packed;
+use crate::relocate::{Mover, Reallocate};
 use crate::table::SharedTable;
 use crate::values::encodings::Encodings;
 
@@ -177,6 +178,16 @@ impl PlainHash {
     pub(super) fn unshare(&mut self) {
         if let Inner::Table(fields) = &mut self.0 {
             fields.table.unshare();
+        }
+    }
+
+    pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        match &mut self.0 {
+            Inner::Listpack(block) => block.offer(mover),
+            Inner::Table(fields) => {
+                fields.offer(mover);
+                fields.table.relocate(mover);
+            }
         }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use super::Node;
+use crate::relocate::{Mover, Reallocate};
 
 /// The reference counts and the array's own fields.
 const HEAD_BYTES: usize = 16 + size_of::<Array>();
@@ -107,5 +108,10 @@ impl Array {
     /// Copies the parts that it shares with a clone.
     pub(super) fn unshare(&mut self) {
         self.elements.iter_mut().for_each(Node::unshare);
+    }
+
+    pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        self.elements.offer(mover);
+        mover.each(&mut self.elements, Node::relocate);
     }
 }

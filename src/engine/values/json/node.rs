@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::array::Array;
 use super::object::Object;
 use super::{Step, Text};
+use crate::relocate::Mover;
 
 /// A JSON value. Cloning takes constant time.
 #[derive(Clone, Debug, Default)]
@@ -212,5 +213,22 @@ impl Node {
         let mut copy = self.clone();
         copy.unshare();
         copy
+    }
+
+    pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        match self {
+            Self::String(text) => text.relocate(mover),
+            Self::Array(array) => {
+                if let Some(array) = mover.enter(array) {
+                    array.relocate(mover);
+                }
+            }
+            Self::Object(object) => {
+                if let Some(object) = mover.enter(object) {
+                    object.relocate(mover);
+                }
+            }
+            _ => {}
+        }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Node, Text};
+use crate::relocate::{Mover, Reallocate};
 
 /// Objects with at most this many places are searched without an index.
 const SCANNED_MAX: usize = 16;
@@ -162,5 +163,15 @@ impl Object {
             node.unshare();
         }
         self.compact();
+    }
+
+    pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        self.places.offer(mover);
+        mover.each(&mut self.places, |place, mover| {
+            if let Some((name, node)) = place {
+                name.relocate(mover);
+                node.relocate(mover);
+            }
+        });
     }
 }

@@ -13,6 +13,7 @@ use super::array::Array;
 use super::object::Object;
 use super::{Node, Printer, Step, Text};
 use crate::error::CommandError;
+use crate::relocate::{Mover, Reallocate};
 
 /// The largest tree that is packed, which bounds the work of unpacking and of an edit.
 const TREE_BYTES_MAX: usize = 4096;
@@ -138,6 +139,10 @@ impl Packed {
             write_head(&mut bytes[at..], kind, body.len() - old.len() + new.len());
         }
         self.bytes = bytes.into();
+    }
+
+    pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        self.bytes.offer(mover);
     }
 }
 

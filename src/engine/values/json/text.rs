@@ -4,6 +4,8 @@ use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use crate::relocate::{Mover, Reallocate};
+
 /// What fits beside the length and the discriminant in 16 bytes.
 const INLINE_BYTES_MAX: usize = 14;
 /// The reference counts and the vector's header.
@@ -61,6 +63,14 @@ impl Text {
     pub(super) fn unshare(&mut self) {
         if let Self::Shared(bytes) = self {
             Arc::make_mut(bytes);
+        }
+    }
+
+    pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        if let Self::Shared(bytes) = self
+            && let Some(bytes) = mover.enter(bytes)
+        {
+            bytes.offer(mover);
         }
     }
 }

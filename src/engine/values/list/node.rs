@@ -8,6 +8,7 @@ use std::sync::Arc;
 use holdfast_formats::{Element, Listpack, ListpackIter};
 
 use super::limits::Limits;
+use crate::relocate::{Mover, Reallocate};
 use crate::values::direction::Direction;
 
 /// The overhead of an `Arc<Listpack>`: two reference counts and the struct.
@@ -190,6 +191,17 @@ impl Node {
         match self {
             Self::Packed { block, .. } => _ = Arc::make_mut(block),
             Self::Plain(bytes) => _ = Arc::make_mut(bytes),
+        }
+    }
+
+    pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        match self {
+            Self::Packed { block, .. } => {
+                if let Some(block) = mover.enter(block) {
+                    block.offer(mover);
+                }
+            }
+            Self::Plain(bytes) => bytes.offer(mover),
         }
     }
 }

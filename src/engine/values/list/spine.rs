@@ -13,6 +13,7 @@ use holdfast_formats::{Element, Listpack};
 use super::End;
 use super::limits::Limits;
 use super::node::Node;
+use crate::relocate::{Mover, Reallocate};
 use crate::values::direction::Direction;
 
 /// The maximum number of nodes in a group. An insertion moves at most this many 24-byte handles.
@@ -446,6 +447,14 @@ impl Spine {
             node.unshare();
             self.node_bytes += node.allocated_bytes();
         }
+    }
+
+    pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        self.groups.offer(mover);
+        mover.each(&mut self.groups, |group, mover| {
+            group.nodes.offer(mover);
+            mover.each(&mut group.nodes, Node::relocate);
+        });
     }
 }
 

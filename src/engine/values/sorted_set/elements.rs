@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use crate::packed::Packed;
+use crate::relocate::{Mover, Reallocate};
 
 /// Slots of one chunk. A chunk grows by copying at most this many slots (4 KiB), so
 /// no insertion into a huge set has to move all of it.
@@ -241,6 +242,21 @@ impl Elements {
         for chunk in &mut self.chunks {
             Arc::make_mut(chunk);
         }
+    }
+
+    pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        self.chunks.offer(mover);
+        mover.each(&mut self.chunks, |chunk, mover| {
+            let Some(slots) = mover.enter(chunk) else {
+                return;
+            };
+            slots.offer(mover);
+            mover.each(slots, |slot, mover| {
+                if let Slot::Used { member, .. } = slot {
+                    member.offer(mover);
+                }
+            });
+        });
     }
 }
 

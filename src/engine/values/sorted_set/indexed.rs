@@ -12,6 +12,7 @@ use super::range::Boundary;
 use super::tree::Tree;
 use super::{Inserted, Iter};
 use crate::hashing::HashSeed;
+use crate::relocate::Mover;
 use crate::table::Table;
 use crate::values::direction::Direction;
 
@@ -279,5 +280,9 @@ impl Indexed {
     /// Copies the parts that it shares with a clone.
     pub(super) fn unshare(&mut self) {
         self.elements.unshare();
+    }
+
+    pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        self.elements.relocate(mover);
     }
 }

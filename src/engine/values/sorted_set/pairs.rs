@@ -11,6 +11,7 @@ use holdfast_formats::{DecimalBuffer, Element, Listpack, ListpackRef, Position};
 
 use super::Inserted;
 use super::range::Boundary;
+use crate::relocate::{Mover, Reallocate};
 
 /// The maximum length of a formatted score.
 pub(super) const SCORE_BYTES_MAX: usize = 32;
@@ -102,6 +103,10 @@ impl Pairs {
         if let Some(position) = self.block.positions().nth(ranks.start * 2) {
             self.block.remove_at(position, ranks.len() * 2);
         }
+    }
+
+    pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        self.block.offer(mover);
     }
 }
 

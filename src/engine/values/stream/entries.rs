@@ -11,6 +11,7 @@ use holdfast_formats::{LISTPACK_BYTES_MAX, Listpack};
 use super::node::{Entry, Node};
 use super::nodes::Nodes;
 use super::trim::{Bound, Trim};
+use crate::relocate::Mover;
 use crate::values::direction::Direction;
 use crate::values::encodings::Encodings;
 
@@ -239,6 +240,10 @@ impl Entries {
     /// Copies the parts that it shares with a clone.
     pub(super) fn unshare(&mut self) {
         self.nodes.unshare();
+    }
+
+    pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        self.nodes.relocate(mover);
     }
 }
 

@@ -20,6 +20,7 @@ use holdfast_formats::{Element, LISTPACK_BYTES_MAX, class_bytes, parse_i64};
 use smallvec::SmallVec;
 
 use super::tokens::{Reader, Tokens, number_bytes, read_number, write_number};
+use crate::relocate::{Mover, Reallocate};
 use crate::values::direction::Direction;
 
 /// Entry flags, as in Redis. They are the low bits of a frame's first byte.
@@ -326,6 +327,10 @@ impl Node {
     /// Copies the parts that it shares with a clone.
     pub(super) fn unshare(&mut self) {
         Arc::make_mut(&mut self.block);
+    }
+
+    pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        self.block.offer(mover);
     }
 }
 

@@ -6,6 +6,7 @@ use holdfast_formats::rdb::StreamId;
 
 use super::id_map::IdMap;
 use super::node::Node;
+use crate::relocate::Mover;
 
 /// A sorted map of nodes.
 #[derive(Clone, Default)]
@@ -90,5 +91,11 @@ impl Nodes {
         let earlier = self.earlier.iter_mut().flat_map(|map| map.values_mut());
         let last = self.last.iter_mut().map(|(_, node)| node);
         earlier.chain(last).for_each(Node::unshare);
+    }
+
+    pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
+        if let Some((_, node)) = &mut self.last {
+            node.relocate(mover);
+        }
     }
 }
