@@ -188,6 +188,7 @@ fn reset_statistics(
     core.group.snapshots_mut().facts.longest_step = std::time::Duration::ZERO;
     core.clients.io_threads().reset_stats();
     core.process.lazy_free_mut().reset();
+    core.process.defrag_mut().reset_stats();
     core.group.keyspace_mut().stats = Default::default();
     core.group.keyspace().observed.reset_lookups();
     for command in core.execution.registry().iter() {

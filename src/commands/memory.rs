@@ -10,7 +10,7 @@ use holdfast_resp::Reply;
 use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::platform::allocator;
+use crate::platform::allocator::{self, Footprint};
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[MEMORY];
@@ -208,18 +208,19 @@ fn write_totals(fields: &mut Fields<'_>, usage: &Usage) {
     let net = usage.used.saturating_sub(usage.at_start);
     fields.number("dataset.percentage", 100.0 * ratio(usage.dataset(), net));
     fields.number("peak.percentage", 100.0 * ratio(usage.used, usage.peak));
-    // The allocator does not report active and resident pages separately from the process.
-    fields.bytes("allocator.allocated", usage.used);
-    fields.bytes("allocator.active", usage.resident);
-    fields.bytes("allocator.resident", usage.resident);
-    let over = ratio(usage.resident, usage.used);
-    fields.number("allocator-fragmentation.ratio", over);
-    fields.bytes("allocator-fragmentation.bytes", resident_over);
+    let footprint = Footprint::measure();
+    let (allocated, active) = (footprint.allocated_bytes, footprint.active_bytes());
+    fields.bytes("allocator.allocated", allocated);
+    // The allocator does not report active and resident pages separately.
+    fields.bytes("allocator.active", active);
+    fields.bytes("allocator.resident", active);
+    fields.number("allocator-fragmentation.ratio", ratio(active, allocated));
+    fields.bytes("allocator-fragmentation.bytes", footprint.waste_bytes);
     fields.number("allocator-rss.ratio", 1.0);
     fields.bytes("allocator-rss.bytes", 0);
-    fields.number("rss-overhead.ratio", 1.0);
-    fields.bytes("rss-overhead.bytes", 0);
-    fields.number("fragmentation", over);
+    fields.number("rss-overhead.ratio", ratio(usage.resident, active));
+    fields.bytes("rss-overhead.bytes", usage.resident.saturating_sub(active));
+    fields.number("fragmentation", ratio(usage.resident, usage.used));
     fields.bytes("fragmentation.bytes", resident_over);
 }
 
@@ -281,6 +282,7 @@ fn doctor(
             text.push_str(
                 "Resident memory is far above used memory: the allocator's pages are fragmented.\n",
             );
+            text.push_str(defrag_advice(core));
         }
         if text.is_empty() {
             text.push_str("No problem was found.\n");
@@ -288,6 +290,16 @@ fn doctor(
     }
     session.out.reply.verbatim(*b"txt", text.as_bytes());
     Ok(())
+}
+
+fn defrag_advice(core: &Core) -> &'static str {
+    if !core.config.defrag.is_enabled {
+        "Turn defragmentation on with CONFIG SET activedefrag yes.\n"
+    } else if core.process.defrag().cpu_percent() > 0 {
+        "Defragmentation is running.\n"
+    } else {
+        "Defragmentation is idle: what remains is below its thresholds, or cannot be moved.\n"
+    }
 }
 
 fn purge(

@@ -10,7 +10,7 @@
 //! - `environment`, `secret_file`  options from environment variables; secrets from files
 //! - `directives`         applies the lines of all these sources
 //! - `layers`             local, replicated and configured values of an option
-//! - `groups`, `limits`, `logging`, `command_log`, `export`  the typed parts of [`Config`]
+//! - `groups`, `limits`, `logging`, `command_log`, `defrag`, `export`  the typed parts of [`Config`]
 //! - `nodes`, `renames`   the values of `cluster` and `replicaof`; `rename-command`
 //! - `hostname`           finds the node id by the host name
 //! - `generate`           the sample configuration, the manual page and completion scripts
@@ -18,6 +18,7 @@
 //! - `descriptors`        fits `maxclients` to the limit on open files
 
 mod command_log;
+mod defrag;
 pub mod descriptors;
 mod directives;
 mod environment;
@@ -57,6 +58,7 @@ use kind::{Origin, Value};
 use options::{Changes, Definition, Meaning, Settings};
 
 pub use command_log::{CommandLogOptions, EntryLimits, LogLimits};
+pub use defrag::DefragOptions;
 pub use export::{ExportOptions, ExportTarget, ReplicaFormat};
 pub use groups::{
     AclOptions, Announced, ChannelDefault, EndpointType, ForwardingLimits, HistoryLimits,
@@ -245,6 +247,8 @@ pub struct Config {
     pub maxmemory_samples: usize,
     /// `maxmemory-policy`.
     pub maxmemory_policy: EvictionPolicy,
+    /// Active defragmentation.
+    pub defrag: DefragOptions,
     /// `slowlog-log-slower-than`, in microseconds; negative: never.
     pub slowlog_slower_than_micros: i64,
     /// `slowlog-max-len`.
@@ -384,6 +388,7 @@ impl Config {
             lfu_log_factor: 0,
             lfu_decay_minutes: 0,
             maxmemory: 0,
+            defrag: DefragOptions::default(),
             maxmemory_samples: 0,
             maxmemory_policy: EvictionPolicy::NoEviction,
             slowlog_slower_than_micros: 0,

@@ -100,6 +100,10 @@ impl Pages {
         self.vacated_bytes
     }
 
+    pub(crate) fn allocated_bytes(&self) -> usize {
+        self.roles.allocated_bytes()
+    }
+
     /// The page of a block, if the block should leave it.
     pub(crate) fn to_vacate(&self, block: Option<Block<'_>>) -> Option<Page> {
         let page = (self.find)(block?)?;

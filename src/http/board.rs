@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use holdfast_files::BackupStatus;
 
 use crate::backup::Backup;
-use crate::report::{ChangeStreams, HistoryForecast, NotReady, Report, Resources};
+use crate::report::{ChangeStreams, Fragmentation, HistoryForecast, NotReady, Report, Resources};
 use crate::series::{Point, Series};
 
 #[derive(Debug)]
@@ -23,6 +23,7 @@ pub(crate) struct Board {
     resources: Mutex<Option<Resources>>,
     history_forecast: Mutex<HistoryForecast>,
     change_streams: Mutex<ChangeStreams>,
+    fragmentation: Mutex<Fragmentation>,
     data_directory: Mutex<Option<PathBuf>>,
     /// As it was read, with its range in the log's time.
     backup_file: Mutex<Option<BackupStatus>>,
@@ -44,6 +45,7 @@ pub(crate) struct View {
     pub(crate) resources: Option<Resources>,
     pub(crate) history_forecast: HistoryForecast,
     pub(crate) change_streams: ChangeStreams,
+    pub(crate) fragmentation: Fragmentation,
     pub(crate) backup: Option<Backup>,
     pub(crate) started_ms: i64,
     pub(crate) now_ms: i64,
@@ -60,6 +62,7 @@ impl Board {
             resources: Mutex::default(),
             history_forecast: Mutex::default(),
             change_streams: Mutex::default(),
+            fragmentation: Mutex::default(),
             data_directory: Mutex::default(),
             backup_file: Mutex::default(),
             backup: Mutex::default(),
@@ -82,6 +85,10 @@ impl Board {
 
     pub(crate) fn set_change_streams(&self, streams: ChangeStreams) {
         *lock(&self.change_streams) = streams;
+    }
+
+    pub(crate) fn set_fragmentation(&self, fragmentation: Fragmentation) {
+        *lock(&self.fragmentation) = fragmentation;
     }
 
     pub(crate) fn set_data_directory(&self, directory: PathBuf) {
@@ -142,6 +149,7 @@ impl Board {
             resources: *lock(&self.resources),
             history_forecast: *lock(&self.history_forecast),
             change_streams: *lock(&self.change_streams),
+            fragmentation: *lock(&self.fragmentation),
             backup: backup.map(|status| Backup::new(status, wall_ms())),
             started_ms: self.started_ms,
             now_ms: wall_ms(),

@@ -14,8 +14,8 @@ use prometheus_client::registry::Registry;
 
 use crate::board::View;
 use crate::report::{
-    ChangeStreams, Clients, Data, History, HistoryForecast, RaftState, Report, Role, Sharding,
-    Storage,
+    ChangeStreams, Clients, Data, Fragmentation, History, HistoryForecast, RaftState, Report, Role,
+    Sharding, Storage,
 };
 use writer::Writer;
 
@@ -51,6 +51,7 @@ impl Collector for Scrape {
         connections(out, &report.clients)?;
         commands(out, &report.clients)?;
         data(out, &report.data)?;
+        fragmentation(out, &self.view.fragmentation)?;
         change_streams(out, &self.view.change_streams)?;
         raft(out, &report.raft)?;
         peers(out, &report.raft)?;
@@ -160,6 +161,19 @@ fn data(out: &mut Writer<'_>, data: &Data) -> fmt::Result {
         "Whether keys are evicted at maxmemory.",
     )
     .is(data.evicts)
+}
+
+fn fragmentation(out: &mut Writer<'_>, fragmentation: &Fragmentation) -> fmt::Result {
+    out.gauge(
+        "holdfast_memory_fragmented_bytes",
+        "Resident memory that is not allocated.",
+    )
+    .is(fragmentation.bytes)?;
+    out.counter(
+        "holdfast_defrag_seconds",
+        "Time during which defragmentation was running.",
+    )
+    .is(fragmentation.defrag_time.as_secs_f64())
 }
 
 fn change_streams(out: &mut Writer<'_>, streams: &ChangeStreams) -> fmt::Result {

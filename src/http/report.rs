@@ -329,6 +329,16 @@ pub struct Disk {
     pub size_bytes: u64,
 }
 
+/// Unused resident memory, and the work to recover it.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Fragmentation {
+    /// Resident memory that is not allocated.
+    pub bytes: u64,
+    /// How long defragmentation has been running in total.
+    pub defrag_time: std::time::Duration,
+}
+
 /// The totals of the change streams.
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]

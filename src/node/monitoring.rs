@@ -67,6 +67,7 @@ pub(crate) async fn run(shared: Shared) {
     http.watch_backup(shared.borrow().config.dir.clone());
     loop {
         http.set_change_streams(report::change_streams(&shared.borrow().group));
+        http.set_fragmentation(report::fragmentation(&shared.borrow()));
         http.set_history_forecast(report::history_forecast(&shared.borrow().group));
         http.publish_backup(|log_ms| {
             let core = shared.borrow();

@@ -6,6 +6,7 @@ use holdfast_http::HttpServer;
 use crate::client::stats::Stats;
 use crate::node::listeners::Listening;
 use crate::node::settings::Settings;
+use crate::node::tasks::defrag::Defrag;
 use crate::node::tasks::eviction::Eviction;
 use crate::node::tasks::expiry::Expiry;
 use crate::node::tasks::indexing::Indexing;
@@ -27,6 +28,7 @@ pub(crate) struct Process {
     stats: Stats,
     latency: LatencyMonitor,
     lazy_free: LazyFree,
+    defrag: Defrag,
     eviction: Eviction,
     expiry: Expiry,
     indexing: Indexing,
@@ -66,6 +68,7 @@ impl Process {
             lazy_free: LazyFree::start(),
             stats: Stats::new(config),
             latency: LatencyMonitor::default(),
+            defrag: Defrag::default(),
             eviction: Eviction::default(),
             expiry: Expiry::default(),
             indexing: Indexing::default(),
@@ -182,6 +185,14 @@ impl Process {
 
     pub(crate) const fn lazy_free_mut(&mut self) -> &mut LazyFree {
         &mut self.lazy_free
+    }
+
+    pub(crate) const fn defrag(&self) -> &Defrag {
+        &self.defrag
+    }
+
+    pub(crate) const fn defrag_mut(&mut self) -> &mut Defrag {
+        &mut self.defrag
     }
 
     pub(crate) const fn eviction(&self) -> &Eviction {

@@ -7,11 +7,13 @@
 //! | `load`, `snapshot` | load snapshots; take them |
 //! | `history` | starts the history's thread; purges the history |
 //! | `expiry`, `eviction` | remove keys by TTL; by `maxmemory` |
+//! | `defrag` | defragments memory |
 //! | `indexing` | builds search indexes |
 //! | `admin`, `wait` | leadership transfers and membership changes; WAIT |
 
 pub(crate) mod admin;
 pub(crate) mod commit;
+pub(crate) mod defrag;
 pub(crate) mod events;
 pub mod eviction;
 pub(crate) mod expiry;

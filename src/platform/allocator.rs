@@ -10,6 +10,7 @@ use std::ffi::c_void;
 use std::sync::atomic::{AtomicIsize, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use holdfast_engine::relocate::{Block, Page};
 use holdfast_resp::Reply;
 use mimalloc::MiMalloc;
 
@@ -22,17 +23,22 @@ const SETTLED_BYTES_MAX: usize = 256 << 10;
 /// Every block of mimalloc has this alignment. [`MiMalloc`] requests it anyway, and the padding for
 /// that moves a block that fills its size class into the next one, which is up to 25 % larger.
 const NATURAL_ALIGNMENT: usize = align_of::<usize>();
+/// A larger block has a page of its own.
+const CLASS_BYTES_MAX: usize = 512 << 10;
 
 /// The allocated bytes that count against `maxmemory`. They have their own counter, because a
 /// difference of two would be wrong while another thread changes both.
 static COUNTED: AtomicIsize = AtomicIsize::new(0);
 /// All other allocated bytes.
 static EXEMPT: AtomicIsize = AtomicIsize::new(0);
+/// What rounding up to size classes adds to all of them. Defragmentation cannot recover it.
+static PADDING: AtomicIsize = AtomicIsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
     static FLUSHED: Cell<isize> = const { Cell::new(0) };
     static UNFLUSHED: Cell<isize> = const { Cell::new(0) };
+    static UNFLUSHED_PADDING: Cell<isize> = const { Cell::new(0) };
     /// Whether the thread is inside [`Exemption::cover`].
     static IS_EXEMPT: Cell<bool> = const { Cell::new(false) };
 }
@@ -48,6 +54,28 @@ unsafe extern "C" {
     safe fn mi_collect(force: bool);
     safe fn mi_malloc(size: usize) -> *mut c_void;
     safe fn mi_zalloc(size: usize) -> *mut c_void;
+}
+
+/// `mi_heap_area_t`.
+#[derive(Default)]
+#[repr(C)]
+struct Area {
+    blocks: usize,
+    reserved: usize,
+    committed: usize,
+    used: usize,
+    block_size: usize,
+    full_block_size: usize,
+    page: usize,
+}
+
+// These are internal, so `Cargo.toml` pins mimalloc's version. The public
+// `mi_unsafe_heap_page_is_under_utilized` ignores pages that no thread owns, which hold all data
+// from a snapshot. The public heap walk allows no other running thread.
+// SAFETY: the signatures match those of the pinned mimalloc.
+unsafe extern "C" {
+    fn _mi_safe_ptr_page(address: *const c_void) -> *mut c_void;
+    fn _mi_heap_area_init(area: *mut Area, page: *mut c_void);
 }
 
 /// Starts a thread that returns free pages to the operating system. Without it, mimalloc purges on
@@ -83,8 +111,60 @@ impl Trimmer {
         if used.abs_diff(self.used_bytes) >= SETTLED_BYTES_MAX {
             (self.used_bytes, self.is_due) = (used, true);
         } else if std::mem::take(&mut self.is_due) {
-            mi_collect(false);
+            collect();
         }
+    }
+}
+
+/// Takes back the blocks that other threads have freed in this thread's pages, and gives up the
+/// pages that are empty.
+pub(crate) fn collect() {
+    mi_collect(false);
+}
+
+/// The page of a block, if mimalloc has allocated it. Blocks that another thread has freed may
+/// count as used until [`collect`].
+pub(crate) fn page_of(block: Block<'_>) -> Option<Page> {
+    let mut area = Area::default();
+    // SAFETY: the lookup accepts any address. The block keeps its page allocated, and the page's
+    // header is only read. Another thread may be changing its two 16-bit counts, but an outdated
+    // count only makes a block move, or stay, needlessly.
+    unsafe {
+        let page = _mi_safe_ptr_page(block.as_ptr().cast());
+        if page.is_null() {
+            return None;
+        }
+        _mi_heap_area_init(&raw mut area, page);
+    }
+    Some(Page {
+        address: area.blocks,
+        block_bytes: area.full_block_size,
+        used_bytes: area.used * area.full_block_size,
+        bytes: area.committed,
+    })
+}
+
+/// How the process uses its resident memory, apart from mapped files.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Footprint {
+    /// [`used_bytes`], with each allocation rounded up to its size class.
+    pub(crate) allocated_bytes: usize,
+    /// The rest: mostly free blocks in pages that are still in use.
+    pub(crate) waste_bytes: usize,
+}
+
+impl Footprint {
+    pub(crate) fn measure() -> Self {
+        let padding = PADDING.load(Ordering::Relaxed) + UNFLUSHED_PADDING.get();
+        let allocated_bytes = used_bytes().saturating_add_signed(padding.max(0));
+        Self {
+            allocated_bytes,
+            waste_bytes: super::process_info::anonymous_bytes().saturating_sub(allocated_bytes),
+        }
+    }
+
+    pub(crate) const fn active_bytes(self) -> usize {
+        self.allocated_bytes + self.waste_bytes
     }
 }
 
@@ -210,7 +290,8 @@ fn unflushed_bytes() -> isize {
 }
 
 #[inline]
-fn count(change: isize) {
+fn count(change: isize, padding_change: isize) {
+    let _ = UNFLUSHED_PADDING.try_with(|padding| padding.set(padding.get() + padding_change));
     // An exiting thread may have lost its thread-local count. Its changes go straight to the global
     // counter.
     let left = UNFLUSHED.try_with(|unflushed| {
@@ -230,7 +311,28 @@ fn flush(bytes: isize) {
     let is_exempt = IS_EXEMPT.try_with(Cell::get).unwrap_or(false);
     let counter = if is_exempt { &EXEMPT } else { &COUNTED };
     counter.fetch_add(bytes, Ordering::Relaxed);
+    let padding = UNFLUSHED_PADDING.try_with(Cell::take).unwrap_or(0);
+    PADDING.fetch_add(padding, Ordering::Relaxed);
     let _ = FLUSHED.try_with(|flushed| flushed.set(flushed.get().wrapping_add(bytes)));
+}
+
+#[inline]
+fn padding(size: usize) -> isize {
+    signed(class_bytes(size) - size)
+}
+
+/// The size class of an allocation. There are four for each power of two, at least 16 bytes apart.
+/// This is `mi_good_size` without the cost of a call.
+#[inline]
+const fn class_bytes(size: usize) -> usize {
+    match size {
+        ..=8 => 8,
+        9..=CLASS_BYTES_MAX => {
+            let last = size - 1;
+            (last | usize::MAX >> ((last | 64).leading_zeros() + 3)) + 1
+        }
+        _ => size,
+    }
 }
 
 #[inline]
@@ -244,7 +346,7 @@ fn signed(bytes: usize) -> isize {
 unsafe impl GlobalAlloc for Counting {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        count(signed(layout.size()));
+        count(signed(layout.size()), padding(layout.size()));
         if layout.align() <= NATURAL_ALIGNMENT {
             return mi_malloc(layout.size()).cast();
         }
@@ -254,14 +356,14 @@ unsafe impl GlobalAlloc for Counting {
 
     #[inline]
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        count(-signed(layout.size()));
+        count(-signed(layout.size()), -padding(layout.size()));
         // SAFETY: mimalloc has the same requirements as this method.
         unsafe { MiMalloc.dealloc(pointer, layout) }
     }
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        count(signed(layout.size()));
+        count(signed(layout.size()), padding(layout.size()));
         if layout.align() <= NATURAL_ALIGNMENT {
             return mi_zalloc(layout.size()).cast();
         }
@@ -271,7 +373,26 @@ unsafe impl GlobalAlloc for Counting {
 
     #[inline]
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
-        count(signed(new_size) - signed(layout.size()));
+        let size = layout.size();
+        count(
+            signed(new_size) - signed(size),
+            padding(new_size) - padding(size),
+        );
+        // mimalloc would keep a block of up to twice the new size, and its page would look full.
+        if class_bytes(new_size) < size
+            && size <= CLASS_BYTES_MAX
+            && layout.align() <= NATURAL_ALIGNMENT
+        {
+            let smaller: *mut u8 = mi_malloc(new_size).cast();
+            if !smaller.is_null() {
+                // SAFETY: both blocks have at least `new_size` bytes, and the caller gives up the old one.
+                unsafe {
+                    smaller.copy_from_nonoverlapping(pointer, new_size);
+                    MiMalloc.dealloc(pointer, layout);
+                }
+            }
+            return smaller;
+        }
         // SAFETY: mimalloc has the same requirements as this method.
         unsafe { MiMalloc.realloc(pointer, layout, new_size) }
     }
@@ -281,9 +402,24 @@ unsafe impl GlobalAlloc for Counting {
 mod tests {
     use super::*;
 
-    // SAFETY: the signature matches that of the linked mimalloc.
+    // SAFETY: the signatures match those of the linked mimalloc.
     unsafe extern "C" {
+        safe fn mi_good_size(size: usize) -> usize;
         fn mi_usable_size(block: *const c_void) -> usize;
+    }
+
+    #[test]
+    fn a_block_that_shrinks_moves_to_its_new_size_class() {
+        let [large, small] = [1000, 600].map(|size| Layout::from_size_align(size, 1).unwrap());
+        // SAFETY: no size is zero, and the block is used and freed with its current layout.
+        unsafe {
+            let block = Counting.alloc(large);
+            block.write_bytes(7, large.size());
+            let block = Counting.realloc(block, large, small.size());
+            assert_eq!(mi_usable_size(block.cast()), 640);
+            assert_eq!(std::slice::from_raw_parts(block, small.size()), [7; 600]);
+            Counting.dealloc(block, small);
+        }
     }
 
     #[test]
@@ -299,5 +435,26 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn size_classes_are_those_of_mimalloc() {
+        for size in 1..=CLASS_BYTES_MAX {
+            assert_eq!(class_bytes(size), mi_good_size(size), "{size}");
+        }
+    }
+
+    #[test]
+    fn a_page_reports_its_use_after_its_thread_has_ended() {
+        const BYTES: usize = 7168;
+        // SAFETY: the block is zeroed and never freed.
+        let allocate = || unsafe { &*mi_zalloc(BYTES).cast::<[u8; BYTES]>() };
+        let thread = std::thread::spawn(move || [allocate(), allocate()]);
+        for block in thread.join().unwrap() {
+            let page = page_of(Block::of(&block[100]).unwrap()).unwrap();
+            assert_eq!((page.block_bytes, page.used_bytes), (BYTES, 2 * BYTES));
+            assert!((page.address..page.address + page.bytes).contains(&block.as_ptr().addr()));
+        }
+        assert!(page_of(Block::of("static").unwrap()).is_none());
     }
 }

@@ -9,7 +9,7 @@ use crate::node::exec::{blocking, completion};
 use crate::node::push::{replicas, tracking};
 use crate::node::routing::retry;
 use crate::node::routing::trunk::resolve;
-use crate::node::tasks::{events, eviction, expiry, history, indexing, snapshot};
+use crate::node::tasks::{defrag, events, eviction, expiry, history, indexing, snapshot};
 use crate::node::{changes, log_space, settings, sharding, source};
 use crate::platform::allocator::Trimmer;
 use crate::platform::clock;
@@ -52,6 +52,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     snapshot::plan(core);
     history::plan(core);
     indexing::plan(core);
+    defrag::plan(core);
     if core.process.debug().cron_is_paused || core.execution.scripts().is_busy() {
         return;
     }

@@ -15,7 +15,7 @@ use crate::node::core::Shared;
 use crate::node::exec::scripts::suspended;
 use crate::node::tasks::load::StartupLoad;
 use crate::node::tasks::{
-    admin, commit, events, eviction, expiry, history, indexing, snapshot, wait,
+    admin, commit, defrag, events, eviction, expiry, history, indexing, snapshot, wait,
 };
 use crate::node::{routing, sharding};
 
@@ -48,6 +48,7 @@ pub(super) fn spawn_node_tasks(
     timed::spawn(shared, expiry::run);
     timed::spawn(shared, eviction::run);
     timed::spawn(shared, indexing::run);
+    timed::spawn(shared, defrag::run);
     let is_single_node = config.cluster.is_empty();
     if is_single_node && (config.once.import.is_some() || import::is_unfinished(&config.dir)) {
         shared.borrow_mut().jobs.set_loading_import(true);

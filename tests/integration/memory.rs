@@ -2,5 +2,6 @@
 
 mod accounting;
 pub(crate) mod background_jobs;
+mod defragmentation;
 mod expired_fields;
 mod expiry_and_eviction;

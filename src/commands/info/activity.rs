@@ -288,16 +288,7 @@ pub(super) fn stats(core: &Core, session: &Session, text: &mut Text) {
     text.line("total_forks", 0);
     text.line("migrate_cached_sockets", 0);
     text.line("slave_expires_tracked_keys", 0);
-    for name in [
-        "active_defrag_hits",
-        "active_defrag_misses",
-        "active_defrag_key_hits",
-        "active_defrag_key_misses",
-        "total_active_defrag_time",
-        "current_active_defrag_time",
-    ] {
-        text.line(name, 0);
-    }
+    defragmentation(core, text);
     text.line("tracking_total_keys", counts.tracking_total_keys);
     text.line("tracking_total_items", counts.tracking_total_items);
     text.line("tracking_total_prefixes", counts.tracking_total_prefixes);
@@ -317,6 +308,20 @@ pub(super) fn stats(core: &Core, session: &Session, text: &mut Text) {
     text.line("acl_access_denied_db", denied.database);
     slow_calls(&stats.slow_calls, text);
     text.line("longest_turn_usec", stats.longest_turn_micros);
+}
+
+fn defragmentation(core: &Core, text: &mut Text) {
+    let defrag = core.process.defrag();
+    let counts = defrag.counts();
+    text.line("active_defrag_hits", counts.hits);
+    text.line("active_defrag_misses", counts.misses);
+    text.line("active_defrag_key_hits", counts.key_hits);
+    text.line("active_defrag_key_misses", counts.key_misses);
+    text.line("total_active_defrag_time", defrag.total_time().as_millis());
+    text.line(
+        "current_active_defrag_time",
+        defrag.current_time().as_millis(),
+    );
 }
 
 /// What has expired or was evicted.

@@ -201,9 +201,11 @@ pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
         "used_memory_dataset_perc",
         format_args!("{:.2}%", fraction(dataset, grown).min(1.0) * 100.0),
     );
-    text.line("allocator_allocated", used);
-    text.line("allocator_active", resident);
-    text.line("allocator_resident", resident);
+    let footprint = allocator::Footprint::measure();
+    let active = footprint.active_bytes();
+    text.line("allocator_allocated", footprint.allocated_bytes);
+    text.line("allocator_active", active);
+    text.line("allocator_resident", active);
     text.bytes("total_system_memory", process_info::machine_bytes());
     scripts(core, text);
     text.line("maxmemory", core.config.maxmemory);
@@ -211,16 +213,16 @@ pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
     let policy = core.config.settings.text("maxmemory-policy");
     let policy = String::from_utf8_lossy(policy.unwrap_or_default());
     text.line("maxmemory_policy", policy);
-    let ratio = fraction(resident, used);
-    let extra = resident as i128 - used as i128;
-    text.line("allocator_frag_ratio", format_args!("{ratio:.2}"));
-    text.line("allocator_frag_bytes", extra);
-    text.line("allocator_rss_ratio", "1.00");
-    text.line("allocator_rss_bytes", 0);
-    text.line("rss_overhead_ratio", "1.00");
-    text.line("rss_overhead_bytes", 0);
-    text.line("mem_fragmentation_ratio", format_args!("{ratio:.2}"));
-    text.line("mem_fragmentation_bytes", extra);
+    for (name, whole, part) in [
+        ("allocator_frag", active, footprint.allocated_bytes),
+        ("allocator_rss", active, active),
+        ("rss_overhead", resident, active),
+        ("mem_fragmentation", resident, used),
+    ] {
+        let ratio = fraction(whole, part);
+        text.line(&format!("{name}_ratio"), format_args!("{ratio:.2}"));
+        text.line(&format!("{name}_bytes"), whole as i128 - part as i128);
+    }
     text.line("mem_not_counted_for_evict", uncounted);
     text.line("mem_replication_backlog", 0);
     text.line("mem_total_replication_buffers", replica_bytes);
@@ -240,7 +242,7 @@ pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
 /// The allocator, and the freeing of large values in the background.
 fn allocation(core: &Core, text: &mut Text) {
     text.line("mem_allocator", "mimalloc");
-    text.line("active_defrag_running", 0);
+    text.line("active_defrag_running", core.process.defrag().cpu_percent());
     text.line(
         "lazyfree_pending_objects",
         core.process.lazy_free().pending_count(),

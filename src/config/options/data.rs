@@ -1,5 +1,7 @@
 //! Options for the keyspace: databases, eviction, encodings and notifications.
 
+use std::time::Duration;
+
 use holdfast_engine::keyspace::EvictionPolicy;
 use holdfast_engine::notify::NotifyClasses;
 use holdfast_engine::options::Compatibility;
@@ -9,7 +11,6 @@ use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words,
 use crate::parsers;
 
 const LAZY: &str = "Large values are always freed in the background.";
-const NO_DEFRAGMENTATION: &str = "There is no active defragmentation.";
 
 pub(super) const OPTIONS: &[Definition] = &[
     integer("databases", 1, INT_MAX, "16").at_start().sets(
@@ -252,13 +253,57 @@ pub(super) const OPTIONS: &[Definition] = &[
     yes_no("replica-lazy-flush", "no")
         .alias("slave-lazy-flush")
         .only("yes", LAZY),
-    yes_no("activedefrag", "no").only_default(NO_DEFRAGMENTATION),
-    integer("active-defrag-cycle-min", 1, 99, "1").ignored(NO_DEFRAGMENTATION),
-    integer("active-defrag-cycle-max", 1, 99, "25").ignored(NO_DEFRAGMENTATION),
-    integer("active-defrag-threshold-lower", 0, 1000, "10").ignored(NO_DEFRAGMENTATION),
-    integer("active-defrag-threshold-upper", 0, 1000, "100").ignored(NO_DEFRAGMENTATION),
-    integer("active-defrag-max-scan-fields", 1, LONG_MAX, "1000").ignored(NO_DEFRAGMENTATION),
-    memory("active-defrag-ignore-bytes", 1, LONG_MAX, "100mb").ignored(NO_DEFRAGMENTATION),
+    yes_no("activedefrag", "yes").sets(
+        "Whether keys and values are moved out of sparse pages, which returns memory to the operating system.",
+        |config, value| {
+            config.defrag.is_enabled = value.is_yes();
+            Ok(())
+        },
+    ),
+    integer("active-defrag-cycle-min", 1, 99, "10").sets(
+        "Percentage of the command thread's time for defragmentation at the lower threshold.",
+        |config, value| {
+            config.defrag.cpu_percent_min = value.size();
+            Ok(())
+        },
+    ),
+    integer("active-defrag-cycle-max", 1, 99, "50").sets(
+        "Percentage of the command thread's time for defragmentation at the upper threshold.",
+        |config, value| {
+            config.defrag.cpu_percent_max = value.size();
+            Ok(())
+        },
+    ),
+    integer("active-defrag-cycle-us", 0, 100_000, "500").sets(
+        "Length of a time slice of defragmentation, in microseconds. A slice that starts late may last up to 5 ms.",
+        |config, value| {
+            config.defrag.slice = Duration::from_micros(value.unsigned(u64::MAX));
+            Ok(())
+        },
+    ),
+    integer("active-defrag-threshold-lower", 0, 1000, "5").sets(
+        "Fragmentation at which defragmentation starts, as a percentage of allocated memory.",
+        |config, value| {
+            config.defrag.lower_percent = value.size();
+            Ok(())
+        },
+    ),
+    integer("active-defrag-threshold-upper", 0, 1000, "15").sets(
+        "Fragmentation at which defragmentation runs fastest, as a percentage of allocated memory.",
+        |config, value| {
+            config.defrag.upper_percent = value.size();
+            Ok(())
+        },
+    ),
+    memory("active-defrag-ignore-bytes", 1, LONG_MAX, "8mb").sets(
+        "Fragmentation below which defragmentation does not start.",
+        |config, value| {
+            config.defrag.ignored_bytes = value.size();
+            Ok(())
+        },
+    ),
+    integer("active-defrag-max-scan-fields", 1, LONG_MAX, "1000")
+        .ignored("The steps of defragmentation are bounded by bytes."),
     text("locale-collate", "").ignored("SORT ALPHA compares bytes in every locale."),
 ];
 

@@ -51,7 +51,6 @@ pub(super) const OPTIONS: &[Definition] = &[
     integer("array-sparse-kmax", 0, 256, "10").ignored(ARRAYS),
     integer("array-sparse-kmin", 0, 256, "5").ignored(ARRAYS),
     yes_no("vset-force-single-threaded-execution", "no").ignored(ARRAYS),
-    integer("active-defrag-cycle-us", 0, 100_000, "500").ignored(TUNING),
     integer("lookahead", 1, INT_MAX, "16").ignored(TUNING),
     integer("prefetch-batch-max-size", 0, 128, "16").ignored(TUNING),
     integer("max-new-connections-per-cycle", 1, 1000, "10").ignored(TUNING),

@@ -50,6 +50,11 @@ impl DefragPass {
         self.pages.vacated_bytes()
     }
 
+    /// The memory of the pass itself.
+    pub fn allocated_bytes(&self) -> usize {
+        self.pages.allocated_bytes()
+    }
+
     /// Does a bounded amount of work. Returns whether more is left.
     pub fn step(&mut self, keyspace: &mut Keyspace, counts: &mut Counts) -> bool {
         let Some(database) = keyspace.databases.get_mut(self.database) else {

@@ -7,8 +7,8 @@ use holdfast_engine::changes::Backlog;
 use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::EvictionPolicy;
 use holdfast_http::report::{
-    Calls, ChangeStreams, Clients, Data, Histogram, History, HistoryForecast, Report, Snapshot,
-    Storage, WriteTimes,
+    Calls, ChangeStreams, Clients, Data, Fragmentation, Histogram, History, HistoryForecast,
+    Report, Snapshot, Storage, WriteTimes,
 };
 use holdfast_raft::Status;
 use holdfast_wal::Durations;
@@ -171,6 +171,13 @@ pub(super) fn change_streams(group: &RaftGroup) -> ChangeStreams {
     streams.entries_count = backlog.length;
     streams.oldest_age = Duration::from_millis(backlog.oldest_age_ms);
     streams
+}
+
+pub(super) fn fragmentation(core: &Core) -> Fragmentation {
+    let mut fragmentation = Fragmentation::default();
+    fragmentation.bytes = allocator::Footprint::measure().waste_bytes as u64;
+    fragmentation.defrag_time = core.process.defrag().total_time();
+    fragmentation
 }
 
 pub(super) fn history_forecast(group: &RaftGroup) -> HistoryForecast {
