@@ -153,6 +153,53 @@ tests:
               description: "Raise maxmemory or delete keys before writes fail with OOM."
   - interval: 1m
     input_series:
+      - {series: 'process_resident_memory_bytes{job="holdfast", instance="bad"}', values: "1782579200x60"}
+      - {series: 'process_resident_memory_bytes{job="holdfast", instance="good"}', values: "1468006400x60"}
+      - {series: 'process_resident_memory_bytes{job="holdfast", instance="small"}', values: "41943040x60"}
+      - {series: 'process_resident_memory_bytes{job="holdfast", instance="unlimited"}', values: "1782579200x60"}
+      - {series: 'holdfast_memory_max_bytes{job="holdfast", instance="bad"}', values: "1073741824x60"}
+      - {series: 'holdfast_memory_max_bytes{job="holdfast", instance="good"}', values: "1073741824x60"}
+      - {series: 'holdfast_memory_max_bytes{job="holdfast", instance="small"}', values: "10485760x60"}
+      - {series: 'holdfast_memory_max_bytes{job="holdfast", instance="unlimited"}', values: "0x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastResidentMemoryHigh
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "critical"}
+            exp_annotations:
+              summary: "The resident memory of bad is over 1.5 times maxmemory"
+              description: "The node may be killed at its memory limit. Run MEMORY DOCTOR on it."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_memory_fragmented_bytes{job="holdfast", instance="bad"}', values: "2147483648x60"}
+      - {series: 'holdfast_memory_fragmented_bytes{job="holdfast", instance="good"}', values: "419430400x60"}
+      - {series: 'holdfast_memory_fragmented_bytes{job="holdfast", instance="small"}', values: "20971520x60"}
+      - {series: 'holdfast_memory_used_bytes{job="holdfast", instance="bad"}', values: "536870912x60"}
+      - {series: 'holdfast_memory_used_bytes{job="holdfast", instance="good"}', values: "8589934592x60"}
+      - {series: 'holdfast_memory_used_bytes{job="holdfast", instance="small"}', values: "5242880x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastMemoryFragmented
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "bad keeps 2GiB of resident memory that it does not use"
+              description: "Check that activedefrag is on. A restart frees what it cannot move."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_keys_evicted_total{job="holdfast", instance="bad"}', values: "0x25 1x35"}
+      - {series: 'holdfast_keys_evicted_total{job="holdfast", instance="good"}', values: "0x5 900x55"}
+      - {series: 'holdfast_keys_evicted_total{job="holdfast", instance="restarted"}', values: "900x25 0x35"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastKeysEvicted
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "bad evicts keys"
+              description: "Evicted keys are deleted on all nodes. Raise maxmemory, unless they are only a cache."
+  - interval: 1m
+    input_series:
       - {series: 'holdfast_clients_connected{job="holdfast", instance="bad"}', values: "95x60"}
       - {series: 'holdfast_clients_connected{job="holdfast", instance="good"}', values: "5x60"}
       - {series: 'holdfast_clients_max{job="holdfast", instance="bad"}', values: "100x60"}

@@ -79,6 +79,28 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses over 90% of maxmemory"
           description: "Raise maxmemory or delete keys before writes fail with OOM."
+      # The 64 MiB are for the program itself, which matters with a small maxmemory.
+      - alert: HoldfastResidentMemoryHigh
+        expr: process_resident_memory_bytes > 1.5 * (holdfast_memory_max_bytes > 0) + 64 * 2^20
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The resident memory of {{ $labels.instance }} is over 1.5 times maxmemory"
+          description: "The node may be killed at its memory limit. Run MEMORY DOCTOR on it."
+      - alert: HoldfastMemoryFragmented
+        expr: holdfast_memory_fragmented_bytes > 0.5 * holdfast_memory_used_bytes and holdfast_memory_fragmented_bytes > 256 * 2^20
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps {{ $value | humanize1024 }}B of resident memory that it does not use"
+          description: "Check that activedefrag is on. A restart frees what it cannot move."
+      - alert: HoldfastKeysEvicted
+        expr: increase(holdfast_keys_evicted_total[10m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} evicts keys"
+          description: "Evicted keys are deleted on all nodes. Raise maxmemory, unless they are only a cache."
       - alert: HoldfastTooManyClients
         expr: holdfast_clients_connected / holdfast_clients_max > 0.9
         for: 5m
