@@ -2,6 +2,7 @@
 
 mod capabilities;
 mod io_state;
+pub(crate) mod kept_scripts;
 mod origin;
 mod parts;
 mod progress;
@@ -29,6 +30,7 @@ use crate::platform::clock;
 use crate::platform::rates::Traffic;
 use capabilities::Capabilities;
 use io_state::IoState;
+use kept_scripts::KeptScripts;
 use progress::Progress;
 
 pub use crate::client::subscriptions::Subscriptions;
@@ -52,6 +54,7 @@ pub struct Session {
     pub(crate) io: IoState,
     pub(crate) progress: Progress,
     pub(crate) usage: Usage,
+    pub(crate) scripts: KeptScripts,
     /// The id that CLIENT ID reports.
     pub id: SessionId,
     /// The socket.
@@ -141,6 +144,7 @@ impl Session {
             io: IoState::new(now),
             progress: Progress::default(),
             usage: Usage::default(),
+            scripts: KeptScripts::default(),
             id,
             stream,
             out: ReplyQueue::new(Protocol::Resp2),

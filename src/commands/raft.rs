@@ -16,6 +16,7 @@ use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::client::registry::Found;
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::exec::scripts::kept;
 use crate::node::exec::{admission, blocking};
 use crate::node::probes;
 use crate::raft_group::leadership::{self, TransferRequest};
@@ -30,7 +31,7 @@ const RAFT: Command<ServerHandler> =
         .arity(AtLeast(2))
         .subcommands(&[
             STATUS, INIT, ADD, PROMOTE, REMOVE, REPLACE, TRANSFER, UPGRADE, INDEX, ADMITS, COUNTS,
-            HELP,
+            SCRIPT, HELP,
         ])
         .doc(
             "0.1.0",
@@ -179,6 +180,19 @@ const COUNTS: Command<ServerHandler> = command("counts", counts)
         "O(1)",
         "Returns the INFO counters that only the leader has. Used by followers.",
         &[],
+    );
+
+/// It is local and cannot be queued, so a follower never forwards it for a client.
+const SCRIPT: Command<ServerHandler> = command("script", script)
+    .arity(AtLeast(2))
+    .flags(INTERNAL.with(Flags::ALLOW_BUSY).with(Flags::ADMIN))
+    .flags(ANYTIME.with(Flags::NO_MULTI))
+    .flags(Flags::KEEPS_CACHING_CHOICE.with(Flags::REPORTS_STATUS))
+    .doc(
+        "0.4.0",
+        "O(N) in the length of the script",
+        "Keeps a script for a forwarded client, and returns the count of SCRIPT FLUSH. Used by followers.",
+        &[Argument::string("script").optional(), Argument::integer("flushes").optional()],
     );
 
 const HELP: Command<ServerHandler> = command("help", help)
@@ -416,6 +430,24 @@ fn counts(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<()
     Ok(())
 }
 
+fn script(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
+    // The follower has checked that its client may run EVAL.
+    if !session.is_forwarded() {
+        return Err(CommandError::Raft("only followers send RAFT SCRIPT".into()));
+    }
+    if !args.is_done() {
+        let body = args.next()?;
+        if !kept::is_flushed(core, args.next_i64()?.unsigned_abs()) {
+            kept::keep(core, session, body);
+        }
+    }
+    let keyspace = core.group.keyspace();
+    let count = i64::try_from(keyspace.scripts.flushes_count()).unwrap_or(i64::MAX);
+    session.need = keyspace.dirty.need_of_scripts();
+    session.out.reply.integer(count);
+    Ok(())
+}
+
 fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
     let lines = [
         "STATUS",
@@ -438,6 +470,8 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         "    Checks whether MULTI would queue a command on this node. Used by followers.",
         "COUNTS",
         "    Returns the INFO counters that only the leader has. Used by followers.",
+        "SCRIPT [<script> <flushes>]",
+        "    Keeps a script for a forwarded client, and returns the count of SCRIPT FLUSH. Used by followers.",
         "INDEX",
         "    Returns the read index: the number of log entries that cover all acknowledged writes.",
     ];

@@ -13,7 +13,7 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::internal;
 use crate::node::exec::scripts::run::{self, ScriptFlags, Start};
-use crate::node::exec::scripts::sandbox_limits;
+use crate::node::exec::scripts::{kept, sandbox_limits};
 
 /// The scripting commands.
 pub const COMMANDS: &[Command<ServerHandler>] = &[EVAL, EVALSHA, EVAL_RO, EVALSHA_RO, SCRIPT];
@@ -263,26 +263,10 @@ fn evaluate(
     core.execution
         .scripts_mut()
         .sync_version(core.group.keyspace().scripts.scripts_version());
-    let mut vm = take(core)?;
-    let flags = match core.execution.scripts().flags(&sha) {
-        Some(flags) => flags,
-        None => {
-            let flags = compile(core, &mut vm, sha, body);
-            let flags = match flags {
-                Ok(flags) => flags,
-                Err(error) => {
-                    core.execution.scripts_mut().put_back(Kind::Eval, vm);
-                    return Err(error);
-                }
-            };
-            if core.group.keyspace().scripts.script(&sha).is_none() {
-                let scripts = core.execution.scripts_mut();
-                let evicted_count = scripts.note_evaluated(&mut vm, sha, body);
-                core.process.stats_mut().activity.evicted_scripts += evicted_count;
-            }
-            flags
-        }
-    };
+    // Again, because a SCRIPT FLUSH may have run since the command was queued.
+    kept::keep(core, session, body);
+    let flags = cache(core, sha, body)?;
+    let vm = take(core)?;
     start(
         core,
         session,
@@ -309,10 +293,16 @@ fn evaluate_known(
         .scripts_mut()
         .sync_version(core.group.keyspace().scripts.scripts_version());
     session.need = core.group.keyspace().dirty.need_of_scripts();
-    let (flags, vm) = match core.execution.scripts().flags(&sha) {
-        Some(flags) => (flags, take(core)?),
-        None => compile_loaded(core, sha)?,
+    recall(core, session, sha);
+    let flags = match core.execution.scripts().flags(&sha) {
+        Some(flags) => flags,
+        None => {
+            let loaded = core.group.keyspace().scripts.script(&sha);
+            let body = Arc::clone(loaded.ok_or(CommandError::NoScript)?);
+            cache(core, sha, &body)?
+        }
     };
+    let vm = take(core)?;
     start(
         core,
         session,
@@ -327,18 +317,28 @@ fn evaluate_known(
     )
 }
 
-/// Compiles a stored script.
-fn compile_loaded(core: &mut Core, sha: ScriptSha) -> Result<(ScriptFlags, Box<Vm>), CommandError> {
-    let loaded = core.group.keyspace().scripts.script(&sha);
-    let body = Arc::clone(loaded.ok_or(CommandError::NoScript)?);
-    let mut vm = take(core)?;
-    match compile(core, &mut vm, sha, &body) {
-        Ok(flags) => Ok((flags, vm)),
-        Err(error) => {
-            core.execution.scripts_mut().put_back(Kind::Eval, vm);
-            Err(error)
-        }
+/// Puts a script back into this node's cache, if the session has sent it.
+fn recall(core: &mut Core, session: &mut Session, sha: ScriptSha) {
+    if let Some(source) = kept::find(core, session, &sha) {
+        // A script that does not compile stays unknown, as after its EVAL.
+        drop(cache(core, sha, &source.body));
     }
+}
+
+/// Compiles a script into this node's cache, unless it is there.
+fn cache(core: &mut Core, sha: ScriptSha, body: &[u8]) -> Result<ScriptFlags, CommandError> {
+    if let Some(flags) = core.execution.scripts().flags(&sha) {
+        return Ok(flags);
+    }
+    let mut vm = take(core)?;
+    let compiled = compile(core, &mut vm, sha, body);
+    let scripts = core.execution.scripts_mut();
+    if compiled.is_ok() && core.group.keyspace().scripts.script(&sha).is_none() {
+        let evicted_count = scripts.note_evaluated(&mut vm, sha, body);
+        core.process.stats_mut().activity.evicted_scripts += evicted_count;
+    }
+    scripts.put_back(Kind::Eval, vm);
+    compiled
 }
 
 fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
@@ -424,6 +424,7 @@ fn exists(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     session.out.reply.array(names.len());
     for name in names {
         let is_known = ScriptSha::read(name).is_some_and(|sha| {
+            recall(core, session, sha);
             core.execution.scripts().flags(&sha).is_some()
                 || core.group.keyspace().scripts.script(&sha).is_some()
         });
@@ -434,12 +435,14 @@ fn exists(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
 
 fn show(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let sha = ScriptSha::read(args.next()?).ok_or(CommandError::NoScriptToShow)?;
+    let kept = kept::find(core, session, &sha);
     let keyspace = core.group.keyspace();
     let scripts = core.execution.scripts_mut();
     scripts.sync_version(keyspace.scripts.scripts_version());
     session.need = keyspace.dirty.need_of_scripts();
     let loaded = keyspace.scripts.script(&sha).map(|body| &**body);
     let body = loaded.or_else(|| scripts.evaluated_body(&sha));
+    let body = body.or(kept.as_ref().map(|source| &*source.body));
     session
         .out
         .reply
@@ -454,6 +457,7 @@ fn flush(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     }
     internal::record(&mut core.group, &[b"SCRIPT", b"FLUSH"])?;
     core.execution.scripts_mut().forget_compiled();
+    kept::flush(core, session);
     session.need = core.group.keyspace().dirty.need_of_scripts();
     session.out.reply.ok();
     Ok(())

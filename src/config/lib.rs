@@ -163,6 +163,8 @@ pub struct Config {
     pub scripts: ScriptLimits,
     /// `holdfast-script-growth-max`, in bytes.
     pub script_growth_bytes_max: usize,
+    /// `holdfast-script-kept-bytes-max`.
+    pub script_kept_bytes_max: usize,
     /// `holdfast-once-reply-bytes-max`.
     pub once_reply_bytes_max: usize,
     /// `holdfast-function-load-timeout`.
@@ -348,6 +350,7 @@ impl Config {
             busy_reply_threshold_ms: 5000,
             scripts: ScriptLimits::default(),
             script_growth_bytes_max: 0,
+            script_kept_bytes_max: 0,
             once_reply_bytes_max: 0,
             sentinel: SentinelOptions::default(),
             http: HttpOptions::default(),

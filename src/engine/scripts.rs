@@ -73,6 +73,7 @@ pub struct ScriptStore {
     libraries: BTreeMap<Box<[u8]>, Library>,
     scripts_version: u64,
     libraries_version: u64,
+    flushes_count: u64,
 }
 
 impl ScriptStore {
@@ -104,6 +105,16 @@ impl ScriptStore {
     /// Changes whenever a library is added, removed or replaced.
     pub const fn libraries_version(&self) -> u64 {
         self.libraries_version
+    }
+
+    /// How often SCRIPT FLUSH has run since format level 5. Unlike the versions, it is replicated.
+    pub const fn flushes_count(&self) -> u64 {
+        self.flushes_count
+    }
+
+    /// Sets [`Self::flushes_count`].
+    pub const fn set_flushes_count(&mut self, count: u64) {
+        self.flushes_count = count;
     }
 
     /// Stores a script. Returns whether it is new.
@@ -158,6 +169,7 @@ impl ScriptStore {
     pub(crate) fn replace_by(&mut self, other: Self) {
         self.scripts = other.scripts;
         self.libraries = other.libraries;
+        self.flushes_count = other.flushes_count;
         self.scripts_version += 1;
         self.libraries_version += 1;
     }

@@ -14,6 +14,7 @@
 //! - `follower_reads`: linearizable reads on a follower.
 //! - `read_index`: makes one command wait for the leader's read index.
 //! - `redirect`: registers the target of CLIENT TRACKING REDIRECT with the leader.
+//! - `scripts`: gives the leader the scripts that a connection has sent earlier.
 //! - `settings`: splits CONFIG SET between this node and the leader.
 //! - `counts`: fetches the leader's counters for INFO.
 //! - `host`: what a link to the leader needs from this node.
@@ -36,6 +37,7 @@ mod redirect;
 pub(crate) mod reply;
 pub(crate) mod retry;
 pub(crate) mod route;
+mod scripts;
 pub(crate) mod send;
 pub(crate) mod settings;
 pub(crate) mod step_down;

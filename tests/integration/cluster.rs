@@ -7,6 +7,7 @@ mod follower_reads;
 mod forwarding;
 mod graceful_shutdown;
 mod info;
+mod kept_scripts;
 mod secret_rotation;
 mod sentinel;
 mod sentinel_switch;

@@ -176,6 +176,11 @@ impl Upstream {
         matches!(self.link, Link::Dedicated(_))
     }
 
+    /// The id of the node at the other end.
+    pub(crate) const fn leader(&self) -> u64 {
+        self.leader
+    }
+
     pub(crate) const fn is_connected(&self) -> bool {
         !matches!(self.link, Link::None)
     }

@@ -264,6 +264,13 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    memory("holdfast-script-kept-bytes-max", 0, LONG_MAX, "4mb").sets(
+        "Maximum size of the scripts from EVAL that one connection keeps for EVALSHA across leader changes; 0 keeps none.",
+        |config, value| {
+            config.script_kept_bytes_max = value.size();
+            Ok(())
+        },
+    ),
     integer("holdfast-function-load-timeout", 1, 3_600_000, "500").sets(
         "Milliseconds that a library's code may run during FUNCTION LOAD.",
         |config, value| {

@@ -9,6 +9,7 @@ use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::DirtyTable;
+use crate::level::FormatLevel;
 
 /// Commands that replay accepts in addition to the client commands.
 pub const EFFECTS: &[Command<Handler>] = &[SCRIPT, FUNCTION];
@@ -42,7 +43,12 @@ fn flush_scripts(
     _args: &mut Args<'_>,
     _reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let has_changed = context.keyspace.scripts.clear_scripts();
+    let is_counted = context.keyspace.format_level() >= FormatLevel::FIVE;
+    let store = &mut context.keyspace.scripts;
+    if is_counted {
+        store.set_flushes_count(store.flushes_count().saturating_add(1));
+    }
+    let has_changed = store.clear_scripts() || is_counted;
     context.changed_beside_keys(has_changed, DirtyTable::mark_scripts);
     Ok(())
 }

@@ -173,8 +173,7 @@ impl Keyspace {
         for number in 0..self.allocated_databases_count() {
             self.flush(DatabaseIndex(number));
         }
-        self.scripts.clear_scripts();
-        self.scripts.clear_libraries();
+        self.scripts.replace_by(ScriptStore::default());
         self.users.replace_by(UserStore::default());
         self.settings = SettingStore::default();
         self.source = None;

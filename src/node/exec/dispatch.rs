@@ -7,6 +7,7 @@ use holdfast_engine::command::Flags;
 use smallvec::SmallVec;
 use tracing::warn;
 
+use super::scripts::kept;
 use super::{admission, assertion, backpressure, blocking, call, completion, once, transaction};
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Run};
@@ -82,6 +83,11 @@ pub(crate) fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8
     let registry = Rc::clone(core.execution.registry());
     session.commands_count += 1;
     let admitted = admission::admit(core, session, &registry, arguments);
+    let may_send_script =
+        |it: &&Registered| it.has(Flags::RUNS_SCRIPT) || it.has(Flags::WRAPS_COMMAND);
+    if admitted.as_ref().map_or(true, may_send_script) {
+        kept::note_line(core, session, arguments);
+    }
     // Admission may evict keys. Their invalidations precede this command's reply.
     push::deliver_pending(core, session);
     if core.sharding.evidence.is_in_doubt()

@@ -2,11 +2,12 @@
 //! is the `holdfast-lua` crate. The engine stores the source code of loaded scripts and libraries.
 //!
 //! `run` starts a script and executes its commands. `suspended` continues a long one in time
-//! slices.
+//! slices. `kept` keeps the scripts that each connection has sent.
 //!
 //! All effects of one script go into one batch. While a script is suspended, no other command
 //! reaches the keyspace and no batch is sealed.
 
+pub(crate) mod kept;
 pub(crate) mod run;
 pub(crate) mod suspended;
 
@@ -22,12 +23,10 @@ use holdfast_lua::{Dialect, FunctionRegistry, Job, Kind, Limits, Outcome, Vm};
 
 use crate::client::registry::Registered;
 use crate::client::session::SessionId;
+use crate::client::session::kept_scripts::EVALUATED_MAX;
 use crate::node::core::Core;
 use run::ScriptFlags;
 use suspended::Suspended;
-
-/// How many scripts EVAL caches for EVALSHA. The oldest is evicted, as in Redis 7.4.
-const EVALUATED_MAX: usize = 500;
 
 /// The scripting state that is local to this node.
 #[derive(Debug, Default)]
@@ -40,6 +39,7 @@ pub struct Scripts {
     /// source code.
     evaluated: VecDeque<(ScriptSha, Box<[u8]>)>,
     scripts_version: u64,
+    sources: kept::Sources,
     /// Functions by name.
     pub(crate) libraries: FunctionRegistry,
     /// The script that has exceeded `busy-reply-threshold`, if any.

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use holdfast_engine::Caller;
 use holdfast_engine::command::Flags;
 
+use super::scripts::{self, Stage};
 use super::send::{connect, open_link, take_silence};
 use crate::client::forwarding::upstream::Request;
 use crate::client::registry::Registered;
@@ -29,6 +30,10 @@ pub(super) fn queue(
     }
     if let Some(flow) = connect(core, session) {
         return Some(flow);
+    }
+    if let Some(mut upstream) = session.upstream.take() {
+        scripts::send_ahead(core, session, &mut upstream, arguments, Stage::Queued);
+        session.upstream = Some(upstream);
     }
     let reply_start = session.out.reply.len();
     transaction::queue(core, session, command, arguments);

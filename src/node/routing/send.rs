@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::accept::ClientIdentity;
 use super::redirect;
 use super::route::queued_in;
+use super::scripts::{self, Stage};
 use crate::client::forwarding::dedicated::Dedicated;
 use crate::client::forwarding::mirror::SessionChanges;
 use crate::client::forwarding::trunk::TrunkChannel;
@@ -70,6 +71,7 @@ pub(super) fn forward(
             &[&logged_part(core, arguments)],
         );
     } else {
+        scripts::send_ahead(core, session, &mut upstream, arguments, Stage::Alone);
         upstream.push(
             session.settings(),
             Request::Command(forwarded),
@@ -157,6 +159,9 @@ fn push_transaction(
     if transaction.is_broken {
         // An arity error aborts the transaction at the leader as well.
         queued = vec![vec![b"GET"]];
+    }
+    for line in &queued {
+        scripts::send_ahead(core, session, upstream, line, Stage::InTransaction);
     }
     let mut commands: Vec<&[&[u8]]> = vec![&[b"MULTI"]];
     commands.extend(queued.iter().map(Vec::as_slice));

@@ -21,6 +21,8 @@ use super::InstallError;
 
 /// The field that holds a loaded script, as Redis names it.
 pub(crate) const SCRIPT_FIELD: &[u8] = b"lua";
+/// The field that holds how often SCRIPT FLUSH has run.
+const FLUSHES_FIELD: &str = "hf-script-flushes";
 /// The field that holds a user: the name, a space and the rules.
 pub(crate) const USER_FIELD: &[u8] = b"hf-acl-user";
 /// The field that holds the digest of a user configuration that has been imported.
@@ -77,6 +79,9 @@ impl AuxFields {
         for (_, body) in self.scripts.scripts() {
             writer.aux(SCRIPT_FIELD, body)?;
         }
+        if let count @ 1.. = self.scripts.flushes_count() {
+            writer.aux(FLUSHES_FIELD.as_bytes(), count.to_string().as_bytes())?;
+        }
         for library in self.scripts.libraries() {
             writer.function(&library.code)?;
         }
@@ -118,6 +123,11 @@ impl AuxFields {
         match record {
             Record::Aux { name, value } if name == SCRIPT_FIELD => {
                 self.scripts.put_script(&value);
+            }
+            Record::Aux { name, value } if name == FLUSHES_FIELD.as_bytes() => {
+                let count = String::from_utf8_lossy(&value).parse();
+                let count = count.map_err(|_| InstallError::Field(FLUSHES_FIELD))?;
+                self.scripts.set_flushes_count(count);
             }
             Record::Function(code) => {
                 self.scripts
@@ -170,6 +180,9 @@ impl AuxFields {
         }
         if !self.scripts.holds_the_same(&other.scripts) {
             return Err(InstallError::Field("lua"));
+        }
+        if self.scripts.flushes_count() != other.scripts.flushes_count() {
+            return Err(InstallError::Field(FLUSHES_FIELD));
         }
         if !self.users.holds_the_same(&other.users) {
             return Err(InstallError::Field("hf-acl-user"));

@@ -154,6 +154,7 @@ impl Upstream {
         self.blocked_since = None;
         self.rewritten = None;
         self.session_changes_count = 0;
+        session.scripts.forget_leader();
         if self.take_watch() {
             // Nothing watches the keys any longer, so the transaction must not run.
             host.fail_watches(session.id);
@@ -184,7 +185,8 @@ fn own_reply(request: Request) -> Option<bytes::Bytes> {
         | Request::Internal
         | Request::Resubscribe
         | Request::ReadIndex
-        | Request::Counts => None,
+        | Request::Counts
+        | Request::FlushesCount(_) => None,
     }
 }
 

@@ -312,6 +312,11 @@ impl Upstream {
             }
             Request::Resubscribe if is_error(reply) => session.closing = Closing::Now,
             Request::ReadIndex => self.read_index = Some(read_integer(reply)),
+            Request::FlushesCount(sha) => {
+                if let Some(script) = session.scripts.by_sha(&sha) {
+                    script.flushes_count = read_integer(reply).unwrap_or(script.flushes_count);
+                }
+            }
             Request::Counts => self.counts_reply = Some(reply.to_vec()),
             Request::Resubscribe | Request::Internal | Request::Local(_) => {}
         }

@@ -1,6 +1,7 @@
 //! The requests that a follower sends for a client, and those that it must send again.
 
 use bytes::Bytes;
+use holdfast_engine::scripts::ScriptSha;
 use tokio::time::Instant;
 
 use crate::client::forwarding::mirror::SessionChanges;
@@ -22,6 +23,8 @@ pub(crate) enum Request {
     ReadIndex,
     /// RAFT COUNTS.
     Counts,
+    /// RAFT SCRIPT, whose reply is recorded with this script.
+    FlushesCount(ScriptSha),
     /// A local reply that keeps its position among the leader's replies.
     Local(Bytes),
 }

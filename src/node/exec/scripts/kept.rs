@@ -1,0 +1,118 @@
+//! Keeps the scripts that a connection sends, whether or not they run, and finds them again when
+//! this node's cache lacks them. `routing::scripts` takes them to the leader.
+
+use std::collections::HashMap;
+use std::rc::{Rc, Weak};
+
+use holdfast_engine::scripts::ScriptSha;
+
+use crate::client::registry::Found;
+use crate::client::session::Session;
+use crate::client::session::kept_scripts::{KeptScript, KeptScripts, ScriptSource};
+use crate::node::core::Core;
+use crate::node::exec::once;
+use crate::node::users;
+
+/// What a command line has to do with the script cache.
+pub(crate) enum ScriptUse<'a, T> {
+    /// It carries a script. `line` is the EVAL, without any ONCE before it.
+    Sends { body: &'a [u8], line: &'a [T] },
+    /// It names scripts by their SHA-1.
+    Names(&'a [T]),
+}
+
+impl<'a, T: AsRef<[u8]>> ScriptUse<'a, T> {
+    pub(crate) fn of(line: &'a [T]) -> Option<Self> {
+        let line = match once::is_once(line.first()?.as_ref()) {
+            true => line.get(once::PREFIX_LEN..)?,
+            false => line,
+        };
+        let [name, second, rest @ ..] = line else {
+            return None;
+        };
+        let is = |word: &T, known: &str| word.as_ref().eq_ignore_ascii_case(known.as_bytes());
+        if is(name, "eval") || is(name, "eval_ro") {
+            let body = second.as_ref();
+            (!rest.is_empty()).then_some(Self::Sends { body, line })
+        } else if is(name, "evalsha") || is(name, "evalsha_ro") {
+            Some(Self::Names(std::slice::from_ref(second)))
+        } else if is(name, "script") && (is(second, "exists") || is(second, "show")) {
+            Some(Self::Names(rest))
+        } else {
+            None
+        }
+    }
+}
+
+/// Keeps the script of a command line that may yet be refused, discarded or forwarded. A user who
+/// may only run EVALSHA must not get a script in this way.
+#[inline(never)]
+pub(crate) fn note_line(core: &mut Core, session: &mut Session, line: &[&[u8]]) {
+    if let Some(ScriptUse::Sends { body, line }) = ScriptUse::of(line)
+        && let Found::Command(command) = core.execution.registry().find(line)
+        && session.may_run_commands()
+        && users::check(core, session, command, line).is_ok()
+    {
+        keep(core, session, body);
+    }
+}
+
+/// Keeps a script for a session until the next SCRIPT FLUSH.
+pub(crate) fn keep(core: &mut Core, session: &mut Session, body: &[u8]) {
+    let flushes_count = core.group.keyspace().scripts.flushes_count();
+    let bytes_max = core.config.script_kept_bytes_max;
+    if let Some(script) = session.scripts.by_body(body) {
+        script.flushes_count = script.flushes_count.max(flushes_count);
+        script.is_at_leader = false;
+    } else if body.len() <= bytes_max {
+        let script = KeptScript {
+            source: core.execution.scripts_mut().sources.share(body),
+            flushes_count,
+            is_at_leader: false,
+        };
+        session.scripts.insert(script, bytes_max);
+    }
+}
+
+/// A script that the session has sent since the last SCRIPT FLUSH.
+pub(crate) fn find(
+    core: &Core,
+    session: &mut Session,
+    sha: &ScriptSha,
+) -> Option<Rc<ScriptSource>> {
+    let script = session.scripts.by_sha(sha)?;
+    (!is_flushed(core, script.flushes_count)).then(|| Rc::clone(&script.source))
+}
+
+/// Whether SCRIPT FLUSH has run since its count was `flushes_count`.
+pub(crate) fn is_flushed(core: &Core, flushes_count: u64) -> bool {
+    flushes_count < core.group.keyspace().scripts.flushes_count()
+}
+
+/// Drops the scripts of all sessions on this node.
+pub(crate) fn flush(core: &mut Core, running: &mut Session) {
+    for session in core.clients.sessions_mut().iter_mut().chain([running]) {
+        session.scripts = KeptScripts::default();
+    }
+}
+
+/// The source code that connections keep. A pool of connections needs only one copy.
+#[derive(Debug, Default)]
+pub(super) struct Sources(HashMap<ScriptSha, Weak<ScriptSource>>);
+
+impl Sources {
+    fn share(&mut self, body: &[u8]) -> Rc<ScriptSource> {
+        let (table, sha) = (&mut self.0, ScriptSha::of(body));
+        if let Some(source) = table.get(&sha).and_then(Weak::upgrade) {
+            return source;
+        }
+        if table.len() == table.capacity() {
+            table.retain(|_, source| source.strong_count() > 0);
+            table.reserve(table.len());
+        }
+        let body = body.into();
+        let source = Rc::new(ScriptSource { sha, body });
+        table.insert(sha, Rc::downgrade(&source));
+        source
+    }
+}
