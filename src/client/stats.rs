@@ -184,7 +184,9 @@ impl Stats {
         let code = text.split(' ').next().unwrap_or("ERR");
         // A script chooses its own error codes, and they are kept until CONFIG RESETSTAT.
         let code = &code[..code.floor_char_boundary(ERROR_CODE_BYTES_MAX)];
-        if let Some(count) = self.errors.get_mut(code) {
+        // The code becomes the name of an INFO field.
+        let code = code.replace(|it| matches!(it, ':' | '#') || may_break_line(it), "_");
+        if let Some(count) = self.errors.get_mut(code.as_str()) {
             *count += 1;
         } else if self.errors.len() < ERROR_CODES_MAX {
             self.errors.insert(code.into(), 1);
@@ -317,4 +319,9 @@ impl Stats {
         self.strict_violations = StrictViolations::default();
         self.activity = Activity::default();
     }
+}
+
+/// Whether a client that parses INFO may take this character for the end of a line.
+pub(crate) fn may_break_line(character: char) -> bool {
+    character.is_control() || matches!(character, '\u{2028}' | '\u{2029}')
 }

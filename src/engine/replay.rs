@@ -99,7 +99,10 @@ pub fn replay(
 ) -> Result<usize, ReplayError> {
     let before_ms = keyspace.go_to_ms(now_ms);
     keyspace.set_mode(Mode::Replay);
+    // Hits and misses count where the command ran, and on its client's node.
+    let lookups = keyspace.observed.lookups();
     let result = replay_all(keyspace, table, body);
+    keyspace.observed.forget_lookups(lookups);
     keyspace.set_mode(Mode::Execute);
     keyspace.set_now_ms(before_ms);
     keyspace.notices.clear();

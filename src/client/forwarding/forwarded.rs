@@ -1,10 +1,10 @@
 //! [`ForwardedClient`]: the leader's state for a client that is connected to another node.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use super::receipt::Journal;
-use super::report::{CallFlags, ReportedCall};
+use super::report::{CallFlags, HITS, MISSES, ReportedCall};
 use crate::client::registry::Registered;
 
 /// Above this report size, a script's calls are no longer reported, since it may run forever.
@@ -21,6 +21,8 @@ pub struct ForwardedClient {
     pub(crate) on_trunk: Option<OnTrunk>,
     /// The calls since the last reply.
     report: RefCell<Vec<u8>>,
+    /// Their keyspace hits and misses.
+    lookups: Cell<(u64, u64)>,
 }
 
 /// What the leader knows about a client's channel.
@@ -38,6 +40,7 @@ impl ForwardedClient {
             address,
             on_trunk,
             report: RefCell::default(),
+            lookups: Cell::default(),
         }
     }
 
@@ -54,6 +57,13 @@ impl ForwardedClient {
             error,
         };
         call.write(&mut self.report.borrow_mut());
+    }
+
+    /// Reports the hits and misses between two readings of the keyspace's counters.
+    pub(crate) fn note_lookups(&self, before: (u64, u64), after: (u64, u64)) {
+        let (hits, misses) = self.lookups.get();
+        self.lookups
+            .set((hits + after.0 - before.0, misses + after.1 - before.1));
     }
 
     /// Reports the error of a command that did not run.
@@ -79,6 +89,18 @@ impl ForwardedClient {
     /// Passes the report that precedes the current reply to `send`, and starts the next one.
     pub(crate) fn with_report<T>(&self, send: impl FnOnce(&[u8]) -> T) -> T {
         let mut report = self.report.borrow_mut();
+        let (hits, misses) = self.lookups.take();
+        for (name, count) in [(HITS, hits), (MISSES, misses)] {
+            if count > 0 {
+                let entry = ReportedCall {
+                    name,
+                    nanos: count,
+                    how: CallFlags::default(),
+                    error: "",
+                };
+                entry.write(&mut report);
+            }
+        }
         let result = send(&report);
         report.clear();
         report.shrink_to(KEPT_BYTES_MAX);

@@ -5,6 +5,11 @@
 /// The maximum length of a reported error code.
 const CODE_BYTES_MAX: usize = 64;
 
+/// The names of entries that count key lookups, in place of nanoseconds. They name no command, so
+/// older followers skip them.
+pub(super) const HITS: &str = "+";
+pub(super) const MISSES: &str = "-";
+
 /// One call in a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReportedCall<'a> {
@@ -31,6 +36,15 @@ pub(crate) struct CallFlags {
 }
 
 impl ReportedCall<'_> {
+    /// The keyspace hits and misses that this entry stands for.
+    pub(crate) fn lookups(&self) -> (u64, u64) {
+        match self.name {
+            HITS => (self.nanos, 0),
+            MISSES => (0, self.nanos),
+            _ => (0, 0),
+        }
+    }
+
     /// Appends this call to a report.
     pub(crate) fn write(&self, report: &mut Vec<u8>) {
         let CallFlags {

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use super::leader_counts::LeaderCounts;
 use super::sections::Text;
-use crate::client::pubsub::ChannelKind;
 use crate::client::session::Session;
 use crate::client::stats::Activity;
 use crate::client::stats::slow_calls::SlowCalls;
@@ -18,11 +17,10 @@ use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::{self, Purpose};
 use crate::storage::export::losses::Losses;
 
-/// `# Persistence`. Every write is synced to the Raft log, so the AOF fields exist only for tools
-/// that poll them.
+/// `# Persistence`. Every write is synced to the Raft log, whatever `appendonly` says. Programs
+/// judge durability by the AOF fields, so those describe the log.
 pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     let is_loading = core.group.phase() == Phase::Loading || core.jobs.is_loading_import();
-    let aof_enabled = core.config.settings.text("appendonly") == Some(b"yes");
     text.line("loading", u8::from(is_loading));
     no_fork(text);
     let (processed, total) = core.group.snapshots().progress();
@@ -62,7 +60,7 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
         "rdb_last_load_keys_loaded",
         loaded.load(std::sync::atomic::Ordering::Relaxed),
     );
-    text.line("aof_enabled", u8::from(aof_enabled));
+    text.line("aof_enabled", 1);
     // A snapshot serves as both BGSAVE and BGREWRITEAOF: it writes all data to a file and lets the
     // Raft log be purged.
     text.line(
@@ -85,9 +83,7 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     text.line("aof_last_cow_size", 0);
     text.line("module_fork_in_progress", 0);
     text.line("module_fork_last_cow_size", 0);
-    if aof_enabled {
-        log_as_aof(&core.group, text);
-    }
+    log_as_aof(&core.group, text);
     snapshots(&core.group, text);
     transfers(core.jobs.queue(), text);
     if is_loading {
@@ -153,7 +149,7 @@ fn snapshots(group: &RaftGroup, text: &mut Text) {
         losses.map_or_else(String::new, Losses::in_one_line),
     );
     text.line("snapshot_failures", group.snapshots().failures_count());
-    text.line("snapshot_last_error", error.replace(['\r', '\n'], " "));
+    text.line("snapshot_last_error", error);
     text.line(
         "snapshot_longest_step_cpu_usec",
         saves.longest_step.as_micros(),
@@ -171,7 +167,7 @@ fn snapshots(group: &RaftGroup, text: &mut Text) {
     text.line("log_archive_bytes", archive.bytes);
     text.line("log_archive_last_index", index(archive.last_index));
     text.line("log_archive_waiting_segments", archive.waiting_count);
-    text.line("log_archive_last_error", error.replace(['\r', '\n'], " "));
+    text.line("log_archive_last_error", error);
 }
 
 /// The status of HOLDFAST EXPORT and HOLDFAST IMPORT.
@@ -187,7 +183,7 @@ fn transfers(jobs: &Jobs, text: &mut Text) {
         None => text.line("export_last_status", "none"),
         Some(Err(error)) => {
             text.line("export_last_status", "err");
-            text.line("export_last_error", error.replace(['\r', '\n'], " "));
+            text.line("export_last_error", error);
         }
         Some(Ok(done)) => {
             text.line("export_last_status", "ok");
@@ -208,7 +204,7 @@ fn imported(jobs: &Jobs, text: &mut Text) {
         None => text.line("import_last_status", "none"),
         Some(Err(error)) => {
             text.line("import_last_status", "err");
-            text.line("import_last_error", error.replace(['\r', '\n'], " "));
+            text.line("import_last_error", error);
         }
         Some(Ok(done)) => {
             text.line("import_last_status", "ok");
@@ -279,11 +275,9 @@ pub(super) fn stats(core: &Core, session: &Session, text: &mut Text) {
     removals(core, &counts, text);
     text.line("keyspace_hits", hits);
     text.line("keyspace_misses", misses);
-    let channels = core.clients.pubsub().channels(ChannelKind::Plain).count();
-    text.line("pubsub_channels", channels);
-    text.line("pubsub_patterns", core.clients.pubsub().patterns_count());
-    let shard_channels = core.clients.pubsub().channels(ChannelKind::Shard).count();
-    text.line("pubsubshard_channels", shard_channels);
+    text.line("pubsub_channels", counts.pubsub_channels);
+    text.line("pubsub_patterns", counts.pubsub_patterns);
+    text.line("pubsubshard_channels", counts.pubsubshard_channels);
     text.line("latest_fork_usec", 0);
     text.line("total_forks", 0);
     text.line("migrate_cached_sockets", 0);

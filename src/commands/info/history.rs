@@ -46,5 +46,5 @@ pub(super) fn write(group: &RaftGroup, text: &mut Text) {
     let last_purge_ms = Some(purges.completed_ms).filter(|&it| it > 0);
     text.line("history_last_purge_time_ms", last_purge_ms.unwrap_or(-1));
     let error = purges.error.clone().or(status.error).unwrap_or_default();
-    text.line("history_last_error", error.replace(char::is_control, " "));
+    text.line("history_last_error", error);
 }

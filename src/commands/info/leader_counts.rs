@@ -1,5 +1,5 @@
 //! The INFO counters that only the leader has, because only the leader expires keys, evicts keys
-//! and knows the cached, watched and awaited keys of all clients.
+//! and knows the cached, watched and awaited keys and the subscriptions of all clients.
 //!
 //! A client whose commands a follower forwards sees the leader's counters, which the follower
 //! fetches with RAFT COUNTS. Other clients see the local counters, as do all clients while the
@@ -7,6 +7,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::client::pubsub::ChannelKind;
 use crate::client::session::Session;
 use crate::node::core::Core;
 
@@ -24,6 +25,9 @@ pub(crate) struct LeaderCounts {
     pub(crate) total_watched_keys: usize,
     pub(crate) total_blocking_keys: usize,
     pub(crate) total_blocking_keys_on_nokey: usize,
+    pub(crate) pubsub_channels: usize,
+    pub(crate) pubsub_patterns: usize,
+    pub(crate) pubsubshard_channels: usize,
     pub(crate) tracking_clients: usize,
     pub(crate) tracking_total_keys: usize,
     pub(crate) tracking_total_items: usize,
@@ -42,6 +46,7 @@ impl LeaderCounts {
     pub(crate) fn of(core: &Core) -> Self {
         let (keys, tracking) = (core.group.keyspace().stats, core.clients.tracking());
         let (activity, blocked) = (core.process.stats().activity, core.group.blocked());
+        let pubsub = core.clients.pubsub();
         Self {
             expired_keys: keys.expired,
             expired_subkeys: keys.expired_fields,
@@ -52,6 +57,9 @@ impl LeaderCounts {
             total_watched_keys: core.group.watches().keys_count(),
             total_blocking_keys: blocked.keys_count(),
             total_blocking_keys_on_nokey: blocked.keys_waking_on_removal_count(),
+            pubsub_channels: pubsub.channels(ChannelKind::Plain).count(),
+            pubsub_patterns: pubsub.patterns_count(),
+            pubsubshard_channels: pubsub.channels(ChannelKind::Shard).count(),
             tracking_clients: tracking.sessions_count(),
             tracking_total_keys: tracking.keys_count(),
             tracking_total_items: tracking.items_count(),

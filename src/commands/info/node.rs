@@ -79,7 +79,6 @@ fn listeners(core: &Core, text: &mut Text) {
     let kinds = [tcp("tcp", config.port), unix, tcp("tls", config.tls.port)];
     for (number, line) in kinds.into_iter().enumerate() {
         if let Some(line) = line {
-            let line = line.replace(char::is_control, " ");
             text.line(&format!("listener{number}"), line);
         }
     }

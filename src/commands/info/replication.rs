@@ -58,7 +58,7 @@ fn leader(core: &Core, port_kind: Port, text: &mut Text) {
         text.line("master_link_down_since_seconds", silence.as_secs());
     }
     if let Some(error) = &core.jobs.primary().error {
-        text.line("master_link_error", error.replace(char::is_control, " "));
+        text.line("master_link_error", error);
     }
     text.line("slave_priority", 100);
     text.line("slave_read_only", 1);

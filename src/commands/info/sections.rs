@@ -14,6 +14,7 @@ use std::fmt::Display;
 
 use super::{activity, changes, counters, node, replication, threads};
 use crate::client::session::Session;
+use crate::client::stats::may_break_line;
 use crate::node::core::Core;
 
 /// One section.
@@ -105,8 +106,10 @@ const SECTIONS: &[Section] = &[
 pub(super) struct Text(String);
 
 impl Text {
+    /// Writes a field. Its value may hold a path or a message, and still stays on one line.
     pub(super) fn line(&mut self, name: &str, value: impl Display) {
         use std::fmt::Write;
+        let value = value.to_string().replace(may_break_line, " ");
         // Writing to a string cannot fail.
         let _ = write!(self.0, "{name}:{value}\r\n");
     }
@@ -183,6 +186,13 @@ mod tests {
         assert_eq!(chosen(&[]), chosen(&[b"DEFAULT"]));
         assert_eq!(chosen(&[b"all"]).len(), SECTIONS.len());
         assert_eq!(chosen(&[b"cpu", b"Server", b"none"]), ["server", "cpu"]);
+    }
+
+    #[test]
+    fn a_value_stays_on_its_line() {
+        let mut text = Text::default();
+        text.line("path", "a\r\nrole:master\u{2028}b");
+        assert_eq!(text.0, "path:a  role:master b\r\n");
     }
 
     #[test]

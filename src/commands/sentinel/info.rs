@@ -3,6 +3,7 @@
 use holdfast_net::Address;
 
 use super::{Asker, nodes};
+use crate::client::stats::may_break_line;
 use crate::node::core::Core;
 use crate::node::push::sentinel;
 use crate::node::topology;
@@ -54,7 +55,7 @@ fn server(core: &Core) -> Vec<String> {
 }
 
 fn masters(core: &Core, asker: Asker) -> Vec<String> {
-    let name = sentinel::master_name(&core.config);
+    let name = sentinel::master_name(&core.config).replace(may_break_line, " ");
     let status = match topology::leader_address(core, asker.port_kind) {
         Some(_) => "ok",
         None => "odown",

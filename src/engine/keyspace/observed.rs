@@ -116,7 +116,7 @@ impl Observed {
         missing
     }
 
-    /// Drops the recorded misses and restores the counters, before a command runs again.
+    /// Drops the recorded misses and restores the counters, for a command that is not to count.
     pub fn forget_lookups(&self, (hits, misses): (u64, u64)) {
         self.take_missing();
         self.hits.set(hits);
@@ -135,6 +135,12 @@ impl Observed {
     /// Successful and failed lookups since the last reset (`keyspace_hits`, `keyspace_misses`).
     pub fn lookups(&self) -> (u64, u64) {
         (self.hits.get(), self.misses.get())
+    }
+
+    /// Counts lookups that another node has made for a client of this one.
+    pub fn add_lookups(&self, (hits, misses): (u64, u64)) {
+        self.hits.set(self.hits.get().saturating_add(hits));
+        self.misses.set(self.misses.get().saturating_add(misses));
     }
 
     /// `CONFIG RESETSTAT`.

@@ -108,11 +108,15 @@ pub(crate) fn execute(
                 let mut engine = core.group.engine();
                 engine.execute(handler, arguments, skip, session.database, caller, reply)
             };
+            let lookups = core.group.keyspace().observed.lookups();
             let outcome = if log_space::is_tight(core) {
                 tentative::run(core, session, (command, arguments), run)
             } else {
                 run(core, session)
             };
+            if let Some(forwarded) = &session.passed {
+                forwarded.note_lookups(lookups, core.group.keyspace().observed.lookups());
+            }
             if let Some(block) = outcome.block {
                 blocking::block(&mut core.group, session, *block, arguments);
             }

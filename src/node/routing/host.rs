@@ -88,6 +88,10 @@ fn count_report(core: &mut Core, session: &Session, mut report: &[u8], commands:
             core.process.stats_mut().count_error(reported.error);
         }
         let Some(command) = find_by_full_name(&registry, reported.name) else {
+            core.group
+                .keyspace()
+                .observed
+                .add_lookups(reported.lookups());
             continue;
         };
         if reported.how.rejected {

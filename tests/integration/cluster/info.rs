@@ -1,6 +1,6 @@
 //! INFO on the nodes of a cluster.
 
-use crate::harness::{Host, cluster, eventually, hand_over};
+use crate::harness::{Host, cluster, eventually, expect, hand_over};
 
 #[test]
 fn a_survivor_without_a_quorum_reports_the_term_of_its_last_entry() {
@@ -28,4 +28,60 @@ fn a_client_sees_its_watched_keys_on_every_node() {
                 && client.info("watching_clients") == 1
         });
     }
+}
+
+#[test]
+fn a_follower_counts_the_lookups_of_its_own_clients_once() {
+    let hosts = cluster(&[]);
+    let script = "EVAL \"return redis.call('GET', 'none')\" 0";
+    let mut client = hosts[1].client();
+    expect(
+        &mut client,
+        &[("SET a 1", "OK"), ("MGET a none", "[1 nil]")],
+    );
+    expect(&mut client, &[(script, "nil"), ("COPY a b", "1")]);
+    expect(
+        &mut client,
+        &[("MULTI", "OK"), ("GET none", "QUEUED"), ("EXEC", "[nil]")],
+    );
+    let lookups = hosts.each_ref().map(|host| {
+        let mut observer = host.client();
+        eventually("it has applied all", || {
+            observer.ask("INFO keyspace").contains("keys=2")
+        });
+        ["keyspace_hits", "keyspace_misses"].map(|name| observer.info(name))
+    });
+    assert_eq!(lookups, [[2, 3], [2, 3], [0, 0]]);
+}
+
+#[test]
+fn a_client_of_a_follower_sees_the_subscribed_channels() {
+    let hosts = cluster(&[]);
+    let [mut subscriber, mut client] = [(); 2].map(|()| hosts[1].client());
+    assert_eq!(subscriber.ask("SUBSCRIBE news"), "[subscribe news 1]");
+    assert_eq!(client.ask("PUBLISH news hello"), "1");
+    assert_eq!(client.info("pubsub_channels"), 1);
+}
+
+#[test]
+fn every_node_reports_its_log_as_an_aof() {
+    for host in &cluster(&[]) {
+        assert_eq!(host.client().info("aof_enabled"), 1);
+    }
+}
+
+#[test]
+fn an_error_code_from_a_script_makes_one_field() {
+    let hosts = cluster(&[]);
+    let mut client = hosts[1].client();
+    assert_eq!(client.ask("CONFIG RESETSTAT"), "OK");
+    for code in ["A:B", "A#B", r"A\x0bB", r"A\xe2\x80\xa8B"] {
+        client.ask(&format!(
+            "EVAL 'return redis.error_reply(ARGV[1])' 0 \"{code} text\""
+        ));
+    }
+    assert_eq!(
+        client.ask("INFO errorstats"),
+        "# Errorstats\r\nerrorstat_A_B:count=4\r\n"
+    );
 }
