@@ -10,6 +10,7 @@ use holdfast_resp::{Protocol, Reply};
 use indexmap::IndexMap;
 
 use crate::client::session::{Session, SessionId, Subscriptions};
+use crate::client::subscriptions::INVALIDATION_CHANNEL;
 
 /// Which sessions are subscribed to what.
 #[derive(Debug, Default)]
@@ -269,6 +270,3 @@ pub fn notification(notice: &Notice, classes: NotifyClasses) -> Vec<(Vec<u8>, Ve
     });
     messages
 }
-
-/// The channel on which RESP2 sessions receive redirected invalidations.
-pub(crate) const INVALIDATION_CHANNEL: &[u8] = b"__redis__:invalidate";

@@ -2,6 +2,9 @@
 
 use indexmap::IndexSet;
 
+/// The channel on which RESP2 sessions receive redirected invalidations.
+pub(crate) const INVALIDATION_CHANNEL: &[u8] = b"__redis__:invalidate";
+
 /// What a session is subscribed to.
 #[derive(Debug, Default)]
 pub struct Subscriptions {
@@ -17,6 +20,11 @@ impl Subscriptions {
     /// The number of channels and patterns, as replies to SUBSCRIBE report it.
     pub fn count(&self) -> usize {
         self.channels.len() + self.patterns.len()
+    }
+
+    /// Whether the session listens for the invalidations of other connections, on any node.
+    pub(crate) fn has_invalidations(&self) -> bool {
+        self.channels.contains(INVALIDATION_CHANNEL)
     }
 
     /// Whether there is no subscription of any kind.

@@ -1,6 +1,7 @@
 //! One Raft group of several nodes.
 
 mod balancer_port;
+mod connection_state;
 mod degraded_status;
 mod failover;
 mod follower_reads;

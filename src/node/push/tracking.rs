@@ -140,7 +140,8 @@ fn send_invalidation(core: &mut Core, id: SessionId, keys: Option<Vec<Bytes>>) {
 }
 
 /// Invalidates all keys after this node has stepped down, and closes the tracking clients, which
-/// the next leader does not know. Followers close their own.
+/// the next leader does not know. The receivers of their invalidations are closed too, because a
+/// library that only listens would never turn tracking on again. Followers close their own.
 pub(crate) fn invalidate_and_close_all(core: &mut Core) {
     core.clients.tracking_mut().invalidate_all();
     core.clients.tracking_mut().drop_broadcast();
@@ -162,11 +163,13 @@ pub(crate) fn invalidate_and_close_all(core: &mut Core) {
             };
             message.write_to(session);
             session.out.release_all();
+            session.closing = Closing::AfterReplies;
             session.wake();
         }
     }
     for session in core.clients.sessions_mut().iter_mut() {
-        if session.tracking.is_some() && !session.is_forwarded() && session.closing == Closing::No {
+        let caches = session.tracking.is_some() || session.subscriptions.has_invalidations();
+        if caches && !session.is_forwarded() && session.closing == Closing::No {
             session.closing = Closing::AfterReplies;
             session.wake();
         }

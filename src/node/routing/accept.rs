@@ -50,6 +50,9 @@ pub(super) struct ClientIdentity {
     user: Vec<u8>,
     name: Vec<u8>,
     library: (Vec<u8>, Vec<u8>),
+    /// Release 0.3.0 and older do not send it.
+    #[serde(default)]
+    no_evict: bool,
 }
 
 impl ClientIdentity {
@@ -62,6 +65,7 @@ impl ClientIdentity {
             user: session.user.name.to_vec(),
             name: label(&session.name),
             library: (label(&session.library.0), label(&session.library.1)),
+            no_evict: session.no_evict,
         })
     }
 }
@@ -150,6 +154,7 @@ pub(super) fn start_session(
     session.is_authenticated = found.is_some();
     session.name = identity.name.into();
     session.library = (identity.library.0.into(), identity.library.1.into());
+    session.no_evict = identity.no_evict;
     session.mark_forwarded(ForwardedClient::new(identity.address, on_trunk));
     if !resolve::announce_receipts(&core.group, &mut session) {
         core.clients.trunks_mut().has_unannounced = true;

@@ -161,6 +161,7 @@ impl Upstream {
         }
         if std::mem::take(&mut self.is_subscribed) {
             self.must_resubscribe = !session.subscriptions.is_empty();
+            self.has_feed |= session.subscriptions.has_invalidations();
         }
         // The next leader cannot continue a feed, and does not know what the client caches.
         self.replica = None;

@@ -1,0 +1,86 @@
+//! What a library has set up on a connection outlasts a leader change, or the connection ends.
+
+use crate::harness::{Client, Host, cluster, eventually, expect, hand_over};
+
+const SETUP: [&str; 6] = [
+    "AUTH app secret",
+    "SELECT 3",
+    "CLIENT SETNAME shop",
+    "CLIENT SETINFO LIB-NAME library",
+    "CLIENT NO-EVICT ON",
+    "CLIENT NO-TOUCH ON",
+];
+
+/// Checks the client's session at the leader, where a transaction with data runs.
+fn expect_setup(client: &mut Client, id: &str) {
+    expect(
+        client,
+        &[
+            ("MULTI", "OK"),
+            ("FCALL one 0", "QUEUED"),
+            ("CLIENT INFO", "QUEUED"),
+        ],
+    );
+    let reply = client.ask("EXEC");
+    assert!(reply.starts_with(&format!("[1 id={id} ")), "{reply}");
+    for field in [
+        "user=app ",
+        "db=3 ",
+        "name=shop ",
+        "lib-name=library ",
+        "eT ",
+        "resp=3 ",
+    ] {
+        assert!(reply.contains(field), "{field} in {reply}");
+    }
+}
+
+#[test]
+fn the_next_leader_knows_the_settings_of_a_connection() {
+    let mut hosts = cluster(&[]);
+    let user = "ACL SETUSER app on >secret ~* +@all";
+    let library = r##"FUNCTION LOAD "#!lua name=l\nredis.register_function('one', function() return 1 end)""##;
+    expect(&mut hosts[0].client(), &[(user, "OK"), (library, "l")]);
+    let mut clients = hosts.each_ref().map(|host| {
+        let mut client = host.client();
+        eventually("the user is known", || client.ask(SETUP[0]) == "OK");
+        expect(&mut client, &SETUP.map(|line| (line, "OK")));
+        assert!(client.ask("HELLO 3").contains("proto 3"));
+        (client.ask("CLIENT ID"), client)
+    });
+    hand_over(&hosts[2]);
+    for (id, client) in &mut clients {
+        expect_setup(client, id);
+    }
+    hosts[2].kill();
+    for (id, client) in &mut clients[..2] {
+        expect_setup(client, id);
+    }
+}
+
+/// A connection with CLIENT TRACKING, and the one that receives its invalidations.
+fn caching_pair(tracks_at: &Host, listens_at: &Host) -> [Client; 2] {
+    let [mut tracker, mut listener] = [tracks_at.client(), listens_at.client()];
+    let tracking = format!(
+        "CLIENT TRACKING ON BCAST REDIRECT {}",
+        listener.ask("CLIENT ID")
+    );
+    let subscribed = listener.ask("SUBSCRIBE __redis__:invalidate");
+    assert_eq!(subscribed, "[subscribe __redis__:invalidate 1]");
+    assert_eq!(tracker.ask(&tracking), "OK");
+    [tracker, listener]
+}
+
+#[test]
+fn the_receiver_of_invalidations_is_closed_with_its_tracking_client() {
+    let hosts = cluster(&[]);
+    let mut clients = Vec::new();
+    for tracks_at in &hosts {
+        clients.extend(hosts.iter().flat_map(|it| caching_pair(tracks_at, it)));
+    }
+    hand_over(&hosts[1]);
+    for client in clients {
+        let rest = client.rest();
+        assert!(rest.is_empty() || rest.ends_with(b"-1\r\n"), "{rest:?}");
+    }
+}
