@@ -124,7 +124,6 @@ pub(crate) fn total_bytes(session: &Session) -> usize {
         + session.out.reply.capacity()
         + session.io.pipe().map_or(0, Pipe::memory_bytes)
         + multi
-        + session.scripts.bytes()
         + names_bytes(session)
 }
 

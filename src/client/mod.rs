@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `session`, `sessions`, `describe`, `filter` | one connection's state; all of them; their CLIENT LIST line; its filters |
 //! | `types`, `transaction`, `subscriptions` | what a session shares with the modules below it |
+//! | `script_sources` | the scripts that connections keep |
 //! | `pipeline` | parses several commands at once and prefetches their keys |
 //! | `io_threads` | serves sockets on other threads |
 //! | `reply_queue`, `output_limits` | hold replies until their batch commits; bound them |
@@ -36,6 +37,7 @@ pub mod refusal;
 pub mod registry;
 pub(crate) mod replicas;
 pub mod reply_queue;
+pub(crate) mod script_sources;
 pub mod session;
 pub mod sessions;
 pub mod stats;

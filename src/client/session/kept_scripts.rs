@@ -8,15 +8,12 @@ use std::rc::Rc;
 
 use holdfast_engine::scripts::ScriptSha;
 
+use crate::client::script_sources::ScriptSource;
+
 /// How many scripts from EVAL a node caches, as in Redis 7.4, and how many a connection keeps.
 pub(crate) const EVALUATED_MAX: usize = 500;
-
-/// A script's source code, shared by all connections that have sent it.
-#[derive(Debug)]
-pub(crate) struct ScriptSource {
-    pub(crate) sha: ScriptSha,
-    pub(crate) body: Box<[u8]>,
-}
+/// In [`KeptScripts::churn`], a script counts once more for each such part of it.
+const CHURN_UNIT_BYTES: usize = 64 << 10;
 
 /// One script of one connection.
 #[derive(Debug)]
@@ -33,7 +30,7 @@ pub(crate) struct KeptScript {
 #[derive(Debug, Default)]
 pub(crate) struct KeptScripts {
     scripts: VecDeque<KeptScript>,
-    bytes: usize,
+    churn: usize,
 }
 
 impl KeptScripts {
@@ -41,9 +38,9 @@ impl KeptScripts {
         self.scripts.is_empty()
     }
 
-    /// The size of their source code.
-    pub(crate) const fn bytes(&self) -> usize {
-        self.bytes
+    /// How many scripts have been added. It keeps growing if the client builds one for each call.
+    pub(crate) const fn churn(&self) -> usize {
+        self.churn
     }
 
     /// Finds a script, and marks it as used.
@@ -63,15 +60,20 @@ impl KeptScripts {
         self.scripts.front_mut()
     }
 
-    /// Adds a script that is not kept yet, and drops the least recently used beyond the limits.
-    pub(crate) fn insert(&mut self, script: KeptScript, bytes_max: usize) {
-        self.bytes += script.source.body.len();
+    /// Adds a script that is not kept yet.
+    pub(crate) fn insert(&mut self, script: KeptScript) {
+        self.churn += 1 + script.source.body.len() / CHURN_UNIT_BYTES;
         self.scripts.push_front(script);
-        while (self.scripts.len() > EVALUATED_MAX || self.bytes > bytes_max)
-            && let Some(dropped) = self.scripts.pop_back()
-        {
-            self.bytes -= dropped.source.body.len();
-            // The session at the leader has not seen every use, so it may drop another one.
+        self.evict_while(|count| count > EVALUATED_MAX);
+    }
+
+    /// Drops the least recently used scripts while `is_full` holds for their number.
+    pub(crate) fn evict_while(&mut self, is_full: impl Fn(usize) -> bool) {
+        let count = self.scripts.len();
+        while is_full(self.scripts.len()) && self.scripts.pop_back().is_some() {}
+        if self.scripts.len() < count {
+            self.scripts.shrink_to(2 * self.scripts.len());
+            // The session at the leader has not seen every use, so it may drop other ones.
             self.forget_leader();
         }
     }

@@ -264,8 +264,8 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    memory("holdfast-script-kept-bytes-max", 0, LONG_MAX, "4mb").sets(
-        "Maximum size of the scripts from EVAL that one connection keeps for EVALSHA across leader changes; 0 keeps none.",
+    memory("holdfast-script-kept-bytes-max", 0, LONG_MAX, "8mb").sets(
+        "Maximum memory of the scripts from EVAL that all connections of a node keep for EVALSHA across leader changes; 0 keeps none.",
         |config, value| {
             config.script_kept_bytes_max = value.size();
             Ok(())

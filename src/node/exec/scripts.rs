@@ -22,6 +22,7 @@ use holdfast_engine::scripts::{ScriptSha, ScriptStore};
 use holdfast_lua::{Dialect, FunctionRegistry, Job, Kind, Limits, Outcome, Vm};
 
 use crate::client::registry::Registered;
+use crate::client::script_sources::ScriptSources;
 use crate::client::session::SessionId;
 use crate::client::session::kept_scripts::EVALUATED_MAX;
 use crate::node::core::Core;
@@ -39,7 +40,7 @@ pub struct Scripts {
     /// source code.
     evaluated: VecDeque<(ScriptSha, Box<[u8]>)>,
     scripts_version: u64,
-    sources: kept::Sources,
+    sources: ScriptSources,
     /// Functions by name.
     pub(crate) libraries: FunctionRegistry,
     /// The script that has exceeded `busy-reply-threshold`, if any.

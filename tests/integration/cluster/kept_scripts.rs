@@ -124,17 +124,18 @@ fn the_scripts_of_other_connections_do_not_evict_it() {
 }
 
 #[test]
-fn the_least_recently_used_script_gives_way() {
-    let bytes_max = (2 * body(1).len()).to_string();
-    let hosts = cluster(&["--holdfast-script-kept-bytes-max", &bytes_max]);
-    let mut client = hosts[2].client();
-    eval(&mut client, 1);
-    eval(&mut client, 2);
-    assert_eq!(client.ask(&evalsha(1)), "1");
-    eval(&mut client, 3);
+fn at_the_limit_the_connection_that_has_sent_the_most_loses_its_unused_scripts() {
+    let hosts = cluster(&["--holdfast-script-kept-bytes-max", "4kb"]);
+    let [mut steady, mut churning] = [(); 2].map(|()| hosts[2].client());
+    eval(&mut steady, 0);
+    for number in 1..=50 {
+        eval(&mut churning, number);
+        assert_eq!(churning.ask(&evalsha(1)), "1");
+    }
     hand_over(&hosts[1]);
-    let replies = [1, 2, 3].map(|number| client.ask(&evalsha(number)));
-    assert_eq!(replies, ["1", NOSCRIPT, "3"]);
+    assert_eq!(steady.ask(&evalsha(0)), "0");
+    let replies = [1, 2, 50].map(|number| churning.ask(&evalsha(number)));
+    assert_eq!(replies, ["1", NOSCRIPT, "50"]);
 }
 
 #[test]

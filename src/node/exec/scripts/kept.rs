@@ -1,14 +1,15 @@
 //! Keeps the scripts that a connection sends, whether or not they run, and finds them again when
 //! this node's cache lacks them. `routing::scripts` takes them to the leader.
 
-use std::collections::HashMap;
-use std::rc::{Rc, Weak};
+use std::cmp::Reverse;
+use std::rc::Rc;
 
 use holdfast_engine::scripts::ScriptSha;
 
 use crate::client::registry::Found;
+use crate::client::script_sources::ScriptSource;
 use crate::client::session::Session;
-use crate::client::session::kept_scripts::{KeptScript, KeptScripts, ScriptSource};
+use crate::client::session::kept_scripts::{KeptScript, KeptScripts};
 use crate::node::core::Core;
 use crate::node::exec::once;
 use crate::node::users;
@@ -64,13 +65,29 @@ pub(crate) fn keep(core: &mut Core, session: &mut Session, body: &[u8]) {
     if let Some(script) = session.scripts.by_body(body) {
         script.flushes_count = script.flushes_count.max(flushes_count);
         script.is_at_leader = false;
-    } else if body.len() <= bytes_max {
+    } else if body.len() < bytes_max / 2 {
         let script = KeptScript {
-            source: core.execution.scripts_mut().sources.share(body),
+            source: core.execution.scripts().sources.share(body),
             flushes_count,
             is_at_leader: false,
         };
-        session.scripts.insert(script, bytes_max);
+        session.scripts.insert(script);
+        if core.execution.scripts().sources.bytes() > bytes_max {
+            // With room to spare, so that the sessions are seldom sorted.
+            shrink_to(core, session, bytes_max - bytes_max / 4);
+        }
+    }
+}
+
+/// Takes scripts from the connections that have sent the most. A library with a fixed set of scripts
+/// thus loses none to an application that builds one for each call.
+fn shrink_to(core: &mut Core, running: &mut Session, bytes_max: usize) {
+    let sources = &core.execution.scripts().sources;
+    let sessions = core.clients.sessions_mut().iter_mut().chain([running]);
+    let mut all: Vec<_> = sessions.map(|session| &mut session.scripts).collect();
+    all.sort_by_key(|scripts| Reverse(scripts.churn()));
+    for scripts in all {
+        scripts.evict_while(|_| sources.bytes() > bytes_max);
     }
 }
 
@@ -93,26 +110,5 @@ pub(crate) fn is_flushed(core: &Core, flushes_count: u64) -> bool {
 pub(crate) fn flush(core: &mut Core, running: &mut Session) {
     for session in core.clients.sessions_mut().iter_mut().chain([running]) {
         session.scripts = KeptScripts::default();
-    }
-}
-
-/// The source code that connections keep. A pool of connections needs only one copy.
-#[derive(Debug, Default)]
-pub(super) struct Sources(HashMap<ScriptSha, Weak<ScriptSource>>);
-
-impl Sources {
-    fn share(&mut self, body: &[u8]) -> Rc<ScriptSource> {
-        let (table, sha) = (&mut self.0, ScriptSha::of(body));
-        if let Some(source) = table.get(&sha).and_then(Weak::upgrade) {
-            return source;
-        }
-        if table.len() == table.capacity() {
-            table.retain(|_, source| source.strong_count() > 0);
-            table.reserve(table.len());
-        }
-        let body = body.into();
-        let source = Rc::new(ScriptSource { sha, body });
-        table.insert(sha, Rc::downgrade(&source));
-        source
     }
 }
