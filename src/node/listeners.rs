@@ -50,7 +50,7 @@ impl ClientPort {
     const fn kind(self, config: &Config) -> Port {
         match self {
             Self::Own(kind) => kind,
-            Self::Balancer if config.port == 0 && config.tls.port != 0 => Port::Tls,
+            Self::Balancer if config.tls.port != 0 => Port::Tls,
             Self::Balancer => Port::Plain,
         }
     }

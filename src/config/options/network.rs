@@ -24,7 +24,7 @@ pub(super) const OPTIONS: &[Definition] = &[
     }),
     integer("balancer-port", 0, 65_535, "0").sets(
         "TCP port for clients behind a load balancer, at which a follower also calls itself a master; 0 disables it. It uses TLS \
-         if the node has only `tls-port`. It may be the same as `port` or `tls-port`.",
+         if `tls-port` is set. It may be the same as `port` or `tls-port`.",
         |config, value| {
             config.balancer_port = value.unsigned(u16::MAX);
             Ok(())
