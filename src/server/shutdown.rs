@@ -83,10 +83,13 @@ pub(super) async fn wait_for_request(shared: &Shared) -> Shutdown {
 /// accepts on the Unix socket.
 pub(super) async fn run(shared: &Shared, unix_acceptor: Option<JoinHandle<()>>) {
     let mut was_leader = give_up_leadership(shared).await;
-    if !drain_period(&shared.borrow()).is_zero() {
-        drain(shared).await;
-        // This node may have been elected meanwhile.
-        was_leader = give_up_leadership(shared).await;
+    drain(shared, |core| core.group.phase() == Phase::Leading).await;
+    // Another stopping node may have chosen this one as its successor. It passes leadership on only
+    // once, because all nodes may be stopping.
+    if !drain_period(&shared.borrow()).is_zero() && give_up_leadership(shared).await {
+        was_leader = true;
+        drain(shared, |_| false).await;
+        give_up_leadership(shared).await;
     }
     let stop_accepting = |core: &mut Core| {
         if let Some(listening) = core.process.listening_mut() {
@@ -118,10 +121,12 @@ async fn give_up_leadership(shared: &Shared) -> bool {
 }
 
 /// Serves as usual while load balancers notice that `/ready` fails, or that the role has changed.
-async fn drain(shared: &Shared) {
-    info!("shutting down: serving until load balancers have taken this node out");
+async fn drain(shared: &Shared, is_interrupted: fn(&Core) -> bool) {
+    if !drain_period(&shared.borrow()).is_zero() {
+        info!("shutting down: serving until load balancers have taken this node out");
+    }
     let began = Instant::now();
-    while began.elapsed() < drain_period(&shared.borrow()) {
+    while began.elapsed() < drain_period(&shared.borrow()) && !is_interrupted(&shared.borrow()) {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }

@@ -63,8 +63,9 @@ impl FollowUp {
     /// Whether a command will follow the reply to the last one.
     pub(super) fn predict(&mut self, session: &Session) -> bool {
         let container = session.last_command.split('|').next().unwrap_or_default();
+        let may_unwatch = self.watch == Watch::Ended && matches!(container, "exec" | "discard");
         let is_expected = self.predictions_count < PREDICTIONS_MAX
-            && (self.watch == Watch::Ended || PREAMBLE_COMMANDS.contains(&container));
+            && (may_unwatch || PREAMBLE_COMMANDS.contains(&container));
         self.predictions_count += usize::from(is_expected);
         is_expected
     }

@@ -85,12 +85,7 @@ fn the_unwatch_after_a_transaction_is_answered() {
         let mut client = watcher_in_grace(&hosts[1]);
         expect(
             &mut client,
-            &[
-                ("MULTI", "OK"),
-                (end, reply),
-                ("GET ready", "1"),
-                ("UNWATCH", "OK"),
-            ],
+            &[("MULTI", "OK"), (end, reply), ("UNWATCH", "OK")],
         );
         assert!(!client.is_open());
     }
@@ -120,6 +115,12 @@ fn a_draining_node_gives_up_leadership_and_serves_new_clients_until_a_second_sig
     ]);
     hosts[0].terminate();
     hosts[0].await_log("load balancers");
+    let mut observer = hosts[0].client();
+    let transfer = format!("RAFT TRANSFER {}", observer.info("raft_node_id"));
+    eventually("it is elected", || hosts[1].client().ask(&transfer) == "OK");
+    eventually("it drains again", || {
+        hosts[0].log().matches("load balancers").count() == 2
+    });
     for count in 1..=20 {
         let mut client = hosts[0].client();
         assert!(client.ask("ROLE").starts_with("[slave"));
