@@ -4,11 +4,18 @@
 //! Later changes to the keyspace do not affect a copy. Capturing one key copies at most a string or
 //! a packed block, or increments a reference count for each shared part of a large collection.
 
+mod large;
+mod piece;
+
 use std::io::{self, Write};
 use std::ops::Range;
 
 use holdfast_formats::rdb::{Compression, DumpWriter, RdbWriter, ValueWriter};
 
+pub(crate) use large::LargeKey;
+pub use piece::Piece;
+
+use crate::digest::streamed::{Digests, ItemSums};
 use crate::digest::{self, Digest};
 use crate::keyspace::{DatabaseIndex, Entry, Keyspace, Usage};
 use crate::options::{Compatibility, DumpFormat};
@@ -16,6 +23,7 @@ use crate::saved::{self, Beyond};
 use crate::value::{Value, ValueRef};
 use crate::values::sorted_set::SharedElements;
 use crate::values::string::{IntegerText, StringRef};
+use crate::values::unordered::{Item, Kind, Unordered, Visitor};
 
 /// The fixed overhead per key, used to bound the memory of queued keys.
 const KEY_BYTES: usize = size_of::<Captured>();
@@ -55,6 +63,33 @@ enum CapturedValue {
     Elements(SharedElements),
 }
 
+impl CapturedValue {
+    /// A copy that shares the large parts of a collection.
+    fn shared(value: ValueRef<'_>) -> Self {
+        match value {
+            ValueRef::SortedSet(set) => match set.shared_elements() {
+                Some(elements) => Self::Elements(elements),
+                None => Self::Value(Value::SortedSet(set.to_value())),
+            },
+            ValueRef::Hash(hash) => Self::Value(Value::Hash(hash.to_captured())),
+            other => Self::Value(other.to_value()),
+        }
+    }
+
+    /// Visits the items of a hash, set or sorted set.
+    fn for_each_item(&self, visit: Visitor<'_>) {
+        match self {
+            Self::String(_) => {}
+            Self::Value(value) => Unordered::of(value.as_ref())
+                .into_iter()
+                .for_each(|it| it.for_each(visit)),
+            Self::Elements(elements) => elements
+                .iter()
+                .for_each(|it| visit(Item::Scored(it.0, it.1))),
+        }
+    }
+}
+
 /// A borrowed view of one captured key.
 #[derive(Clone, Copy, Debug)]
 pub struct CapturedKey<'a> {
@@ -89,12 +124,7 @@ impl CapturedKeys {
             ValueRef::String(string) => {
                 CapturedValue::String(self.keep(string.bytes(&mut IntegerText::default())))
             }
-            ValueRef::SortedSet(set) => match set.shared_elements() {
-                Some(elements) => CapturedValue::Elements(elements),
-                None => CapturedValue::Value(Value::SortedSet(set.to_value())),
-            },
-            ValueRef::Hash(hash) => CapturedValue::Value(Value::Hash(hash.to_captured())),
-            other => CapturedValue::Value(other.to_value()),
+            other => CapturedValue::shared(other),
         };
         if !matches!(value, CapturedValue::String(_)) {
             self.values_bytes += entry.value().allocated_bytes();
@@ -260,13 +290,26 @@ impl<'a> CapturedKey<'a> {
     /// The digest of the key at the time of the capture.
     #[must_use]
     pub fn digest(&self) -> Digest {
+        self.digests().logical
+    }
+
+    /// Like [`Self::digest`], with the digest that verifies a file.
+    #[must_use]
+    pub fn digests(&self) -> Digests {
         let value = match &self.captured.value {
             CapturedValue::String(range) => {
-                digest::of_value(ValueRef::String(StringRef::Whole(self.range(range))))
+                Digests::of_value(ValueRef::String(StringRef::Whole(self.range(range))))
             }
-            CapturedValue::Value(value) => digest::of_value(value.as_ref()),
-            CapturedValue::Elements(elements) => digest::of_scored(elements.iter()),
+            CapturedValue::Value(value) => Digests::of_value(value.as_ref()),
+            elements @ CapturedValue::Elements(_) => {
+                let mut sums = ItemSums::new(Kind::SortedSet);
+                elements.for_each_item(&mut |item| sums.add(item));
+                sums.finish()
+            }
         };
-        digest::of_key(self.database(), self.key(), self.expires_at_ms(), value)
+        value.map(|it| digest::of_key(self.database(), self.key(), self.expires_at_ms(), it))
     }
 }
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -301,7 +301,7 @@ impl<'a> WriteContext<'a> {
     }
 
     /// Like [`Self::get_mut`], for a caller that changes only the fields or members in `names`. A
-    /// rollback then needs no copy of a large collection.
+    /// rollback or a snapshot then needs no copy of a large collection.
     ///
     /// # Errors
     /// As [`Self::get_mut`].
@@ -310,8 +310,16 @@ impl<'a> WriteContext<'a> {
         key: Key<'_>,
         names: impl IntoIterator<Item = &'n [u8]>,
     ) -> Result<Option<C::Mut<'_>>, CommandError> {
+        self.part_mut::<C>(key, Part::Elements(&mut names.into_iter()))
+    }
+
+    /// Like [`Self::get_mut`], for a caller that changes only `part`.
+    pub(crate) fn part_mut<C: Collection>(
+        &mut self,
+        key: Key<'_>,
+        part: Part<'_, '_>,
+    ) -> Result<Option<C::Mut<'_>>, CommandError> {
         self.expire_if_due(key);
-        let part = Part::Elements(&mut names.into_iter());
         self.keyspace
             .read_mut(self.database, key, Counts::AsWriter, part)
             .map(|entry| entry.collection_mut::<C>().ok_or(CommandError::WrongType))

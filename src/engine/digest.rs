@@ -5,6 +5,8 @@
 //! storage order of sets and hashes, and the access times of keys and consumers. Key digests are
 //! summed, so a keyspace can be traversed in any order and in parts.
 
+pub mod streamed;
+
 use std::fmt;
 use std::hash::Hasher;
 
@@ -18,9 +20,10 @@ use crate::value::ValueRef;
 use crate::values::bloom::{BloomFilter, Growth, Hashing};
 use crate::values::direction::Direction;
 use crate::values::json::Node;
-use crate::values::stream::StreamValue;
+use crate::values::stream::{self, Group, Pending, StreamValue};
 use crate::values::string::IntegerText;
 use crate::values::time_series::TimeSeries;
+use crate::values::unordered::{Item, Kind, Unordered};
 
 /// A digest of a set of keys; zero for the empty set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -112,25 +115,13 @@ pub fn of_key(
 
 /// The digest of a value alone (`DEBUG DIGEST-VALUE`).
 pub fn of_value(value: ValueRef<'_>) -> Digest {
-    let mut hash = Hash::new();
-    hash.bytes(value.type_name().as_bytes());
+    let mut hash = Hash::of_type(value.type_name());
     match value {
         ValueRef::String(string) => hash.bytes(string.bytes(&mut IntegerText::default())),
         ValueRef::List(list) => list.iter().for_each(|element| hash.element(element)),
-        ValueRef::Set(set) => {
-            hash.digest(unordered(set.iter(), Hash::element));
-        }
-        ValueRef::Hash(fields) => hash.digest(unordered(fields.iter(), |hash, (field, value)| {
-            hash.element(field);
-            hash.element(value);
-            if let Some(at_ms) = fields.deadline_of(field) {
-                hash.number(at_ms.cast_unsigned());
-            }
-        })),
-        ValueRef::SortedSet(set) => hash.digest(unordered(set.iter(), |hash, (member, score)| {
-            hash.element(member);
-            hash.number(score.to_bits());
-        })),
+        ValueRef::Set(set) => hash.digest(sum_of_items(Unordered::Set(set))),
+        ValueRef::Hash(fields) => hash.digest(sum_of_items(Unordered::Hash(fields))),
+        ValueRef::SortedSet(set) => hash.digest(sum_of_items(Unordered::SortedSet(set))),
         ValueRef::Stream(stream) => feed_stream(&mut hash, stream),
         ValueRef::Bloom(filter) => feed_bloom(&mut hash, filter),
         ValueRef::TimeSeries(series) => feed_time_series(&mut hash, series),
@@ -139,59 +130,98 @@ pub fn of_value(value: ValueRef<'_>) -> Digest {
     hash.finish()
 }
 
-/// The digest of a sorted set of these elements, which may come in any order.
-pub(crate) fn of_scored<'a>(elements: impl Iterator<Item = (&'a [u8], f64)>) -> Digest {
-    let mut hash = Hash::new();
-    hash.bytes(SORTED_SET.as_bytes());
-    hash.digest(unordered(elements, |hash, (member, score)| {
-        hash.bytes(member);
-        hash.number(score.to_bits());
-    }));
+/// The digest of a collection whose items' digests have this sum.
+fn of_unordered(kind: Kind, sum: Digest) -> Digest {
+    let mut hash = Hash::of_type(kind.type_name());
+    hash.digest(sum);
     hash.finish()
 }
 
-/// What `TYPE` answers for a sorted set.
-const SORTED_SET: &str = "zset";
+fn sum_of_items(items: Unordered<'_>) -> Digest {
+    let mut sum = Digest::default();
+    items.for_each(&mut |item| sum = sum.plus(of_item(item)));
+    sum
+}
+
+fn of_item(item: Item<&[u8]>) -> Digest {
+    let mut hash = Hash::new();
+    hash.bytes(item.name());
+    match item {
+        Item::Field(_, value, expires_at_ms) => {
+            hash.bytes(value);
+            if let Some(at_ms) = expires_at_ms {
+                hash.number(at_ms.cast_unsigned());
+            }
+        }
+        Item::Member(_) => {}
+        Item::Scored(_, score) => hash.number(score.to_bits()),
+    }
+    hash.finish()
+}
 
 /// Hashes a stream, except for the seen and active times of consumers and the order of pending
 /// entries. Payloads for Redis 7.0 and followers of older versions lack those.
 fn feed_stream(hash: &mut Hash, stream: &StreamValue) {
-    for id in [stream.last_id(), stream.max_deleted_id()] {
-        hash.id(id);
-    }
-    hash.number(stream.entries_added());
+    feed_stream_ids(hash, stream);
     hash.number(stream.len());
+    feed_stream_entries(hash, stream);
+    feed_stream_state(hash, stream);
+}
+
+fn feed_stream_ids(hash: &mut Hash, stream: &StreamValue) {
+    hash.id(stream.last_id());
+    hash.id(stream.max_deleted_id());
+    hash.number(stream.entries_added());
+}
+
+fn feed_stream_entries(hash: &mut Hash, stream: &StreamValue) {
     for entry in stream.range(StreamId::MIN, StreamId::MAX, Direction::Forward) {
-        hash.id(entry.id);
-        hash.number(entry.len() as u64);
-        for (field, value) in entry.pairs() {
-            hash.element(field);
-            hash.element(value);
-        }
+        feed_stream_entry(hash, &entry);
     }
+}
+
+fn feed_stream_entry(hash: &mut Hash, entry: &stream::Entry<'_>) {
+    hash.id(entry.id);
+    hash.number(entry.len() as u64);
+    for (field, value) in entry.pairs() {
+        hash.element(field);
+        hash.element(value);
+    }
+}
+
+/// Hashes the groups and the producers.
+fn feed_stream_state(hash: &mut Hash, stream: &StreamValue) {
     for (name, group) in stream.groups() {
-        hash.bytes(name);
-        hash.id(group.last_id);
-        hash.number(u64::from(group.entries_read.is_some()));
-        hash.number(group.entries_read.unwrap_or(0));
-        hash.number(group.consumers_count() as u64);
+        feed_group_head(hash, name, group);
         for consumer in group.consumers() {
             hash.bytes(&consumer.name);
         }
         hash.number(group.pending_count() as u64);
         for (id, pending) in group.pending_from(StreamId::MIN) {
-            hash.id(id);
-            hash.number(pending.delivered_ms.cast_unsigned());
-            hash.number(pending.deliveries);
-            match pending.is_released() {
-                // This marker cannot collide with the length prefix of a consumer name.
-                true => hash.number(u64::MAX),
-                false => hash.bytes(&group.consumer(pending.consumer).name),
-            }
+            feed_pending(hash, group, id, pending);
         }
     }
     if let Some(state) = stream.idempotence().filter(|state| !state.is_default()) {
         hash.bytes(&state.to_state().to_bytes());
+    }
+}
+
+fn feed_group_head(hash: &mut Hash, name: &[u8], group: &Group) {
+    hash.bytes(name);
+    hash.id(group.last_id);
+    hash.number(u64::from(group.entries_read.is_some()));
+    hash.number(group.entries_read.unwrap_or(0));
+    hash.number(group.consumers_count() as u64);
+}
+
+fn feed_pending(hash: &mut Hash, group: &Group, id: StreamId, pending: Pending) {
+    hash.id(id);
+    hash.number(pending.delivered_ms.cast_unsigned());
+    hash.number(pending.deliveries);
+    match pending.is_released() {
+        // This marker cannot collide with the length prefix of a consumer name.
+        true => hash.number(u64::MAX),
+        false => hash.bytes(&group.consumer(pending.consumer).name),
     }
 }
 
@@ -273,12 +303,19 @@ fn unordered<T>(items: impl Iterator<Item = T>, feed: impl Fn(&mut Hash, T)) -> 
 }
 
 /// Hashes a sequence of values. Byte strings are length-prefixed to keep the input unambiguous.
+#[derive(Debug)]
 struct Hash(SipHasher13);
 
 impl Hash {
     fn new() -> Self {
         // The key is fixed because nodes compare digests, and digests need no secrecy.
         Self(SipHasher13::new())
+    }
+
+    fn of_type(name: &str) -> Self {
+        let mut hash = Self::new();
+        hash.bytes(name.as_bytes());
+        hash
     }
 
     fn number(&mut self, number: u64) {

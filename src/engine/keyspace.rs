@@ -554,9 +554,19 @@ impl Keyspace {
     #[cold]
     fn save_before_change(&mut self, index: DatabaseIndex, key: Key<'_>, part: Part<'_, '_>) {
         self.note_for_indexes(index, key, &part);
-        self.capture_before_change(index, key);
         self.note_change(index, key, &part);
-        self.save_for_undo(index, key, part);
+        match part {
+            // Both consume the names.
+            Part::Elements(names) if self.capture.is_some() && self.undo_log.is_some() => {
+                let names: Vec<&[u8]> = names.collect();
+                self.capture_part(index, key, &mut Part::Elements(&mut names.iter().copied()));
+                self.save_for_undo(index, key, Part::Elements(&mut names.into_iter()));
+            }
+            mut part => {
+                self.capture_part(index, key, &mut part);
+                self.save_for_undo(index, key, part);
+            }
+        }
     }
 
     pub(crate) fn entry_mut(&mut self, index: DatabaseIndex, key: Key<'_>) -> Option<&mut Entry> {

@@ -4,6 +4,7 @@
 //! Small values are written and read as the same packed blocks that they use in memory. Reading
 //! rejects any value that commands could not have produced.
 
+mod copier;
 mod field_deadlines;
 mod key_prefix;
 mod streams;
@@ -16,6 +17,8 @@ use holdfast_formats::rdb::{
 };
 use holdfast_formats::{DecimalBuffer, Element, Listpack};
 
+pub use copier::ValueCopier;
+pub(crate) use field_deadlines::DeadlineChunk;
 pub use field_deadlines::{
     ArrivingDeadlines, FIELD_DEADLINES, field_deadlines, write_field_deadlines,
 };
@@ -33,7 +36,7 @@ use crate::values::hash::{HashRef, HashValue, SetField};
 use crate::values::json::Document;
 use crate::values::list::{End, ListValue, NodeBytes};
 use crate::values::set::SetValue;
-use crate::values::sorted_set::{SortedSet, SortedSetRef};
+use crate::values::sorted_set::{SortedSet, SortedSetBuilder, SortedSetRef};
 use crate::values::stream::StreamBuilder;
 use crate::values::string::{IntegerText, StringValue};
 use crate::values::time_series::TimeSeries;
@@ -261,8 +264,7 @@ pub struct ValueBuilder<'e> {
 enum State {
     Nothing,
     Value(Value),
-    /// Sorted set members in file order, collected because bulk construction is fastest.
-    Scored(Vec<(Vec<u8>, f64)>),
+    Scored(SortedSetBuilder),
     Stream(StreamBuilder),
 }
 
@@ -292,9 +294,7 @@ impl<'e> ValueBuilder<'e> {
         match self.state {
             State::Nothing => None,
             State::Value(value) => Some(value),
-            State::Scored(elements) => {
-                SortedSet::from_elements(elements, self.encodings).map(Value::SortedSet)
-            }
+            State::Scored(elements) => elements.finish(self.encodings).map(Value::SortedSet),
             State::Stream(builder) => builder.finish().map(Value::Stream),
         }
     }
@@ -350,7 +350,7 @@ impl<'e> ValueBuilder<'e> {
     fn add_scored(&mut self, member: &[u8], score: f64) -> Result<(), Refused> {
         match &mut self.state {
             State::Scored(elements) => {
-                elements.push((member.to_vec(), score));
+                elements.add(member, score);
                 Ok(())
             }
             _ => Err(MIXED),
@@ -528,7 +528,7 @@ impl ValueSink for ValueBuilder<'_> {
                 if !matches!(self.state, State::Nothing) {
                     return Err(MIXED);
                 }
-                self.state = State::Scored(Vec::with_capacity(count_hint));
+                self.state = State::Scored(SortedSetBuilder::new(count_hint));
                 Ok(())
             }
             Part::ZsetMember { member, score } => self.add_scored(member, score),

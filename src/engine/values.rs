@@ -15,3 +15,4 @@ pub mod sorted_set;
 pub mod stream;
 pub mod string;
 pub mod time_series;
+pub(crate) mod unordered;

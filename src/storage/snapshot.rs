@@ -18,7 +18,7 @@
 
 pub(crate) mod aux_fields;
 mod damage;
-mod decoder;
+pub(crate) mod decoder;
 pub mod files;
 pub(crate) mod image;
 pub mod position;

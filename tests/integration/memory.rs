@@ -5,3 +5,4 @@ pub(crate) mod background_jobs;
 mod defragmentation;
 mod expired_fields;
 mod expiry_and_eviction;
+mod large_collections;

@@ -5,12 +5,17 @@
 //! traversal has not reached is copied before its first change, and marked to be skipped. New keys
 //! are marked too. When a database is flushed, the capture takes over its old contents.
 //!
+//! A large hash, set or sorted set is only registered at that point. It is captured in pieces after
+//! the traversal, so that no other key comes between its pieces.
+//!
 //! Invariants: exactly the keys that existed at the start are captured, each once and with its
 //! value at that time. A source's `keys_left` is the number of keys still to capture.
 
-use super::database::{Database, scan_position};
-use super::{DatabaseIndex, Discarded, Entry, Key, Keyspace};
-use crate::captured::CapturedKeys;
+use std::collections::BTreeMap;
+
+use super::database::{Database, place_of, scan_position};
+use super::{DatabaseIndex, Discarded, Entry, Key, Keyspace, Part};
+use crate::captured::{CapturedKeys, LargeKey, Piece};
 use crate::hashing::HashSeed;
 use crate::table::Table;
 
@@ -26,6 +31,10 @@ pub(super) struct Capture {
     captured: CapturedKeys,
     captured_count: usize,
     seed: HashSeed,
+    /// From this length on, a collection is captured in pieces.
+    large_len_min: usize,
+    /// The memory that the sources' large keys hold.
+    large_bytes: usize,
 }
 
 /// One database as it was at the beginning.
@@ -37,6 +46,8 @@ struct Source {
     keys_left: usize,
     /// Keys ahead of the cursor that must be skipped because they are new or already captured.
     passed: Table<Mark>,
+    /// The registered keys whose last piece is still to come.
+    large: BTreeMap<Box<[u8]>, LargeKey>,
 }
 
 #[derive(Debug)]
@@ -64,6 +75,10 @@ impl Mark {
 }
 
 impl Source {
+    fn needs_database(&self) -> bool {
+        self.next.is_some() || !self.large.is_empty()
+    }
+
     fn has_reached(&self, key: Key<'_>) -> bool {
         self.next.is_none_or(|next| scan_position(key.place) < next)
     }
@@ -108,6 +123,12 @@ impl Keyspace {
     /// Starts a capture, and aborts any that is in progress. Returns, for each database, the number
     /// of keys and the number of keys with a TTL.
     pub fn begin_capture(&mut self) -> Vec<(usize, usize)> {
+        self.begin_capture_in_pieces(usize::MAX)
+    }
+
+    /// Like [`Self::begin_capture`], but leaves the hashes, sets and sorted sets of at least
+    /// `large_len_min` elements to [`Self::capture_piece`].
+    pub fn begin_capture_in_pieces(&mut self, large_len_min: usize) -> Vec<(usize, usize)> {
         self.end_capture();
         let numbers = (0..self.allocated_databases_count()).map(DatabaseIndex);
         let sources = numbers.map(|index| Source {
@@ -115,6 +136,7 @@ impl Keyspace {
             next: Some(0),
             keys_left: self.len(index),
             passed: Table::new(),
+            large: BTreeMap::new(),
         });
         self.capture = Some(Box::new(Capture {
             sources: sources.collect(),
@@ -123,6 +145,8 @@ impl Keyspace {
             captured: CapturedKeys::default(),
             captured_count: 0,
             seed: self.seed,
+            large_len_min,
+            large_bytes: 0,
         }));
         let counts = |index| (self.len(index), self.volatile_len(index));
         let stored = (0..self.stored_databases_count()).map(DatabaseIndex);
@@ -138,6 +162,21 @@ impl Keyspace {
         let walked = capture.walk(self, count);
         self.capture = Some(capture);
         walked
+    }
+
+    /// Once the walk is done, captures the next piece of a large key. `None` if all are complete.
+    pub fn capture_piece(&mut self) -> Option<Piece> {
+        let mut capture = self.capture.take()?;
+        let piece = capture.next_piece(self);
+        self.capture = Some(capture);
+        piece
+    }
+
+    /// The memory that is held for the pieces that are still to come.
+    pub fn uncaptured_pieces_bytes(&self) -> usize {
+        self.capture
+            .as_ref()
+            .map_or(0, |capture| capture.large_bytes)
     }
 
     /// Returns the keys captured since the last call. `empty` becomes the next buffer.
@@ -169,10 +208,16 @@ impl Keyspace {
             keys_count: capture.captured_count,
             missed_count: capture.sources.iter().map(|source| source.keys_left).sum(),
         };
+        let mut large = Vec::new();
         for source in capture.sources {
+            large.extend(source.large.into_values());
             if let Place::Own(database) = source.place {
                 self.discarded.push(Discarded::database(database));
             }
+        }
+        if !capture.captured.is_empty() || !large.is_empty() {
+            self.discarded
+                .push(Discarded::captured(capture.captured, large));
         }
         Some(end)
     }
@@ -180,12 +225,33 @@ impl Keyspace {
     /// Call before changing, removing or creating a key. Captures its old state if the traversal
     /// has not reached it.
     pub(super) fn capture_before_change(&mut self, index: DatabaseIndex, key: Key<'_>) {
+        self.capture_part(index, key, &mut Part::All);
+    }
+
+    /// Like [`Self::capture_before_change`], for a change of only `part`.
+    pub(super) fn capture_part(
+        &mut self,
+        index: DatabaseIndex,
+        key: Key<'_>,
+        part: &mut Part<'_, '_>,
+    ) {
         let Some(mut capture) = self.capture.take() else {
             return;
         };
         if let Some(number) = capture.held[index.0 as usize] {
             let found = self.database(index).find(key);
-            capture.before_change(self, number, key, found);
+            // A value that is about to go should not have to wait for the end of the traversal.
+            let len_min = if matches!(part, Part::All) {
+                usize::MAX
+            } else {
+                capture.large_len_min
+            };
+            capture.before_change(self, number, key, found, len_min);
+            if let Some(large) = capture.sources[number].large.get_mut(key.bytes) {
+                capture.large_bytes -= large.bytes();
+                large.before_change(found, part);
+                capture.large_bytes += large.bytes();
+            }
         }
         self.capture = Some(capture);
     }
@@ -198,7 +264,7 @@ impl Keyspace {
         };
         let number = capture.held[index.0 as usize].take();
         match number.map(|number| &mut capture.sources[number]) {
-            Some(source) if source.next.is_some() => source.place = Place::Own(database),
+            Some(source) if source.needs_database() => source.place = Place::Own(database),
             _ => self.discarded.push(Discarded::database(database)),
         }
     }
@@ -226,6 +292,7 @@ impl Capture {
         number: usize,
         key: Key<'_>,
         found: Option<&Entry>,
+        large_len_min: usize,
     ) {
         let source = &mut self.sources[number];
         if source.has_reached(key) {
@@ -237,19 +304,44 @@ impl Capture {
         }
         source.pass(mark);
         if let Some(entry) = found {
-            self.take(keyspace, number, entry);
+            self.take(keyspace, number, entry, large_len_min);
         }
     }
 
-    fn take(&mut self, keyspace: &Keyspace, number: usize, entry: &Entry) {
+    fn take(&mut self, keyspace: &Keyspace, number: usize, entry: &Entry, large_len_min: usize) {
         let database = DatabaseIndex(u32::try_from(number).expect("numbered by a u32"));
-        let usage = keyspace.access.usage(entry);
-        self.captured.take(database, entry, usage);
+        match LargeKey::of(keyspace, database, entry, large_len_min) {
+            Some(large) => drop(self.sources[number].large.insert(entry.key().into(), large)),
+            None => self
+                .captured
+                .take(database, entry, keyspace.access.usage(entry)),
+        }
         self.captured_count += 1;
         let left = &mut self.sources[number].keys_left;
         *left = left
             .checked_sub(1)
             .expect("no more keys are captured than there were");
+    }
+
+    fn next_piece(&mut self, keyspace: &Keyspace) -> Option<Piece> {
+        let source = self.sources.iter_mut().find(|it| !it.large.is_empty())?;
+        let database = match &source.place {
+            Place::Keyspace(index) => keyspace.database(*index),
+            Place::Own(database) => database,
+            Place::Done => unreachable!("a database is kept for its large keys"),
+        };
+        let (name, mut large) = source.large.pop_first()?;
+        let key = Key {
+            bytes: &name,
+            place: place_of(self.seed, &name),
+        };
+        self.large_bytes -= large.bytes();
+        let piece = large.next_piece(database.find(key));
+        if !large.is_complete() {
+            self.large_bytes += large.bytes();
+            source.large.insert(name, large);
+        }
+        Some(piece)
     }
 
     fn walk(&mut self, keyspace: &mut Keyspace, count: usize) -> Walk {
@@ -271,7 +363,7 @@ impl Capture {
             let source = &mut self.sources[self.at];
             source.next = next;
             match place {
-                Place::Own(database) if next.is_none() => {
+                Place::Own(database) if !source.needs_database() => {
                     keyspace.discarded.push(Discarded::database(database));
                 }
                 place => source.place = place,
@@ -305,7 +397,7 @@ impl Capture {
             let is_passed = !source.passed.is_empty()
                 && source.take_mark(Mark::new(seed.hash(entry.key()), entry.key()));
             if !is_passed {
-                self.take(keyspace, number, entry);
+                self.take(keyspace, number, entry, self.large_len_min);
             }
         });
         (next, visited)

@@ -2,6 +2,7 @@
 
 use super::Entry;
 use super::database::Database;
+use crate::captured::{CapturedKeys, LargeKey};
 use crate::search::Maintained;
 use crate::table::Table;
 use crate::value::Value;
@@ -27,10 +28,15 @@ impl Discarded {
         Self(Garbage::Index(Box::new(index)))
     }
 
+    pub(super) fn captured(keys: CapturedKeys, large: Vec<LargeKey>) -> Self {
+        Self(Garbage::Captured(Box::new((keys, large))))
+    }
+
     /// How many values it holds.
     pub fn objects_count(&self) -> u64 {
         match &self.0 {
             Garbage::Value(_) => 1,
+            Garbage::Captured(it) => (it.0.len() + it.1.len()) as u64,
             Garbage::Index(it) => it.index.documents_count() as u64,
             Garbage::Database(database) => database.len() as u64,
             Garbage::Slots(tables) => tables.iter().map(|table| table.len() as u64).sum(),
@@ -48,4 +54,6 @@ enum Garbage {
     Database(Box<Database>),
     Slots(Vec<Table<Entry>>),
     Index(Box<Maintained>),
+    /// What an aborted snapshot has not written.
+    Captured(Box<(CapturedKeys, Vec<LargeKey>)>),
 }

@@ -1,7 +1,7 @@
 //! Removes expired keys and hash fields. Lazy and active expiry both log each removal as a DEL or
 //! HDEL, so followers never expire anything by their own clock.
 
-use super::{DatabaseIndex, Entry, Expiry, Key, Keyspace, Mode};
+use super::{DatabaseIndex, Entry, Expiry, Key, Keyspace, Mode, Part};
 use crate::changes::Op;
 use crate::effects::Effects;
 use crate::notify::NotifyClasses;
@@ -178,7 +178,7 @@ impl Keyspace {
         count_max: usize,
     ) -> (Vec<Box<[u8]>>, bool) {
         let now_ms = self.expiry_ms();
-        let entry = self.entry_mut(index, key);
+        let entry = self.part_mut(index, key, Part::DueFields { now_ms, count_max });
         let Some(mut hash) = entry.and_then(|entry| entry.collection_mut::<HashValue>()) else {
             return (Vec::new(), false);
         };

@@ -6,11 +6,14 @@
 
 mod elements;
 
+use std::ops::Range;
+
 use hashbrown::HashTable;
 
 use super::{DatabaseIndex, Entry, Expiry, Key, KeyHash, Keyspace, KeyspaceStats};
 use crate::effects::Effects;
 use crate::value::{Collection as _, Value};
+use crate::values::sorted_set::SortedSetRef;
 use crate::values::stream::{End, StreamValue};
 use elements::Elements;
 
@@ -24,6 +27,10 @@ pub(crate) enum Part<'p, 'n> {
     StreamEnd,
     /// Only these fields or members of its hash, set or sorted set.
     Elements(&'p mut dyn Iterator<Item = &'n [u8]>),
+    /// Only the members at these ranks of its sorted set.
+    Ranks(&'p dyn Fn(SortedSetRef<'_>) -> Range<usize>),
+    /// Only the first expired fields of its hash.
+    DueFields { now_ms: i64, count_max: usize },
 }
 
 #[derive(Debug)]
@@ -158,7 +165,11 @@ impl Keyspace {
             }
             Saved::Elements(elements) => {
                 let encodings = self.encodings;
-                let entry = self.entry_mut(index, key);
+                let entry = self.part_mut(
+                    index,
+                    key,
+                    Part::Elements(&mut elements.names().into_iter()),
+                );
                 elements.restore(entry.expect("later changes are undone"), &encodings);
                 self.note_field_deadlines(index, key);
             }
@@ -207,7 +218,7 @@ impl UndoLog {
 impl Saved {
     fn of(entry: &Entry, part: Part<'_, '_>) -> Self {
         let partial = match part {
-            Part::All => None,
+            Part::All | Part::Ranks(_) | Part::DueFields { .. } => None,
             Part::Ttl => Some(Self::Ttl(entry.expires_at_ms())),
             Part::StreamEnd => StreamValue::of(entry.value()).map(|it| Self::StreamEnd(it.end())),
             Part::Elements(names) => Elements::save(entry.value(), names).map(Self::Elements),

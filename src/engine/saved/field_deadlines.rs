@@ -28,21 +28,41 @@ pub fn write_field_deadlines<W: Write>(
     let ValueRef::Hash(hash) = value else {
         return Ok(());
     };
-    let mut piece = Vec::new();
+    let mut chunk = DeadlineChunk::default();
     for (field, at_ms) in hash.deadlines() {
+        chunk.add(field, at_ms, writer)?;
+    }
+    chunk.flush(writer)
+}
+
+/// Field expiry times that have yet to be written.
+#[derive(Debug, Default)]
+pub(crate) struct DeadlineChunk(Vec<u8>);
+
+impl DeadlineChunk {
+    pub(crate) fn add<W: Write>(
+        &mut self,
+        field: &[u8],
+        at_ms: i64,
+        writer: &mut RdbWriter<W>,
+    ) -> io::Result<()> {
         let len = u32::try_from(field.len()).expect("arguments are bounded by proto-max-bulk-len");
-        piece.extend_from_slice(&at_ms.to_le_bytes());
-        piece.extend_from_slice(&len.to_le_bytes());
-        piece.extend_from_slice(field);
-        if piece.len() >= PIECE_BYTES {
-            writer.aux(FIELD_DEADLINES, &piece)?;
-            piece.clear();
+        self.0.extend_from_slice(&at_ms.to_le_bytes());
+        self.0.extend_from_slice(&len.to_le_bytes());
+        self.0.extend_from_slice(field);
+        if self.0.len() >= PIECE_BYTES {
+            self.flush(writer)?;
         }
+        Ok(())
     }
-    if piece.is_empty() {
-        return Ok(());
+
+    pub(crate) fn flush<W: Write>(&mut self, writer: &mut RdbWriter<W>) -> io::Result<()> {
+        if !self.0.is_empty() {
+            writer.aux(FIELD_DEADLINES, &self.0)?;
+            self.0.clear();
+        }
+        Ok(())
     }
-    writer.aux(FIELD_DEADLINES, &piece)
 }
 
 /// Field expiry times that were read ahead of their key.
@@ -53,6 +73,16 @@ impl ArrivingDeadlines {
     /// Buffers the next chunk.
     pub fn take(&mut self, piece: Vec<u8>) {
         self.0.push(piece);
+    }
+
+    /// The expiry times and field names, ordered by name. `None` if a chunk is truncated.
+    pub(super) fn by_name(&self) -> Option<Vec<(i64, &[u8])>> {
+        let mut all = Vec::new();
+        for piece in &self.0 {
+            all.extend(field_deadlines(piece)?);
+        }
+        all.sort_unstable_by_key(|&(_, name)| name);
+        Some(all)
     }
 
     /// Whether no chunks are pending.

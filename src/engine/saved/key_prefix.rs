@@ -3,7 +3,7 @@
 
 use std::io::{self, Write};
 
-use holdfast_formats::rdb::{RdbWriter, Refused};
+use holdfast_formats::rdb::{RdbWriter, Refused, StreamLayout};
 
 use super::field_deadlines::{ArrivingDeadlines, FIELD_DEADLINES, write_field_deadlines};
 use super::streams::{self, STREAM_STATE, StreamState};
@@ -44,6 +44,17 @@ impl KeyPrefix {
             STREAM_STATE => self.stream_state.extend(value),
             _ => self.deadlines.take(value),
         }
+    }
+
+    /// Removes the field TTLs of the next key.
+    pub fn split_off_deadlines(&mut self) -> ArrivingDeadlines {
+        std::mem::take(&mut self.deadlines)
+    }
+
+    /// The oldest layout that holds all of the next key, if that is a stream.
+    #[must_use]
+    pub fn stream_layout(&self) -> StreamLayout {
+        StreamState::parse(&self.stream_state).map_or(StreamLayout::Two, |state| state.layout())
     }
 
     /// Applies the buffered fields to the value of the following key.

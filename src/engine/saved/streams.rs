@@ -37,13 +37,24 @@ pub(super) fn write<W: Write>(
     for (id, block) in stream.to_listpacks() {
         writer.node(id, &block)?;
     }
+    write_after_nodes(stream, stream.len(), stream.first_id(), layout, writer)
+}
+
+/// Writes what follows the nodes, which held `length` entries from `first_id` on.
+pub(super) fn write_after_nodes<W: Write>(
+    stream: &StreamValue,
+    length: u64,
+    first_id: StreamId,
+    layout: StreamLayout,
+    mut writer: StreamWriter<'_, W>,
+) -> io::Result<()> {
     let counters = StreamCounters {
-        first_id: stream.first_id(),
+        first_id,
         max_deleted_id: stream.max_deleted_id(),
         entries_added: stream.entries_added(),
     };
     let groups = stream.groups();
-    writer.meta(stream.len(), stream.last_id(), counters, groups.len())?;
+    writer.meta(length, stream.last_id(), counters, groups.len())?;
     for (name, group) in groups {
         if layout < StreamLayout::Four && group.released_count() > 0 {
             let mut older = group.clone();
@@ -140,6 +151,20 @@ impl StreamState {
         Self {
             producers: producers_of(stream),
             groups: groups.collect(),
+        }
+    }
+
+    /// The oldest layout that holds this state.
+    pub(super) fn layout(&self) -> StreamLayout {
+        let producers = self.producers.as_deref().and_then(Idempotence::parse);
+        if producers.is_some_and(|state| !state.is_default())
+            || self.groups.iter().any(|group| !group.released.is_empty())
+        {
+            StreamLayout::Four
+        } else if self.groups.is_empty() {
+            StreamLayout::Two
+        } else {
+            StreamLayout::Three
         }
     }
 

@@ -360,6 +360,13 @@ impl<'a> HashRef<'a> {
             .is_some_and(|beside| beside.deadlines.are_more_due_than(count, now_ms))
     }
 
+    /// Visits at least the names that [`HashValue::take_due`] would return.
+    pub(crate) fn for_each_due(self, now_ms: i64, count_max: usize, visit: &mut dyn FnMut(&[u8])) {
+        if let Some(beside) = self.beside {
+            beside.deadlines.for_each_due(now_ms, count_max, visit);
+        }
+    }
+
     /// When the last field expires, if all of them do.
     pub fn final_deadline(self) -> Option<i64> {
         let deadlines = &self.beside?.deadlines;

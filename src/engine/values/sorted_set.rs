@@ -10,6 +10,7 @@
 //! Every range is first turned into ranks (`ranks_by_score`, `ranks_by_lex`: one or two searches),
 //! so that counting, walking with offset and limit, and removing are the same for all of them.
 
+mod builder;
 mod elements;
 mod indexed;
 mod iter;
@@ -23,6 +24,7 @@ use std::ops::Range;
 
 use holdfast_formats::{Listpack, ListpackRef};
 
+pub(crate) use builder::SortedSetBuilder;
 pub use iter::Iter;
 pub use range::{LexBound, LexRange, ScoreBound, ScoreRange};
 pub use shared::SharedElements;
@@ -200,13 +202,8 @@ impl SortedSet {
 
     /// Removes and returns the first `count` elements in `direction`, or all if there are fewer.
     pub fn pop(&mut self, count: usize, direction: Direction) -> Vec<(Vec<u8>, f64)> {
-        let len = self.as_ref().len();
-        let count = count.min(len);
-        let ranks = match direction {
-            Direction::Forward => 0..count,
-            Direction::Backward => len - count..len,
-        };
-        let mut popped = Vec::with_capacity(count);
+        let ranks = self.as_ref().first_ranks(count, direction);
+        let mut popped = Vec::with_capacity(ranks.len());
         self.remove_ranks(ranks, |member, score| popped.push((member.to_vec(), score)));
         if direction == Direction::Backward {
             popped.reverse();

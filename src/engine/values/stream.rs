@@ -72,6 +72,12 @@ impl StreamValue {
         Self::default()
     }
 
+    /// A stream that holds only the entries of one stored node, if that is valid.
+    pub(crate) fn of_node(master: StreamId, block: &Listpack) -> Option<Self> {
+        let mut stream = Self::new();
+        stream.0.entries.push_block(master, block).then_some(stream)
+    }
+
     // ---- looking -------------------------------------------------------------------------------
 
     /// How many entries there are.

@@ -168,6 +168,10 @@ pub trait ValueSink {
     /// If the sink rejects the part. Reading stops, and the sink must discard the partial value.
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused>;
 
+    /// Announces the number of nodes of a quicklist or a stream, before its first part. An empty
+    /// node of a list, which no server writes, yields no part.
+    fn nodes(&mut self, _count: u64) {}
+
     /// Offers the released entries of the last group, in the order of their release, after its
     /// consumers. Returns whether it takes them. If not, see [`super::RELEASED_ENTRIES`].
     fn released(&mut self, _entries: &[ReleasedEntry]) -> bool {

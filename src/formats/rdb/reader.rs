@@ -78,6 +78,13 @@ pub struct KeyRecord {
 }
 
 impl KeyRecord {
+    /// Whether the value has one of the encodings that Redis 7.0 gives to large collections.
+    #[must_use]
+    pub const fn is_unpacked_collection(&self) -> bool {
+        use type_code::{HASH, QUICKLIST, SET, STREAM_2, ZSET};
+        matches!(self.type_code, HASH | QUICKLIST | SET | STREAM_2 | ZSET)
+    }
+
     /// Resets the record, keeping its allocations.
     fn clear(&mut self) {
         self.key.clear();

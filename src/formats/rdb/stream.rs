@@ -112,6 +112,7 @@ fn read_nodes<R: Read>(
     receiver: &mut Receiver<'_>,
 ) -> Result<u64, FormatError> {
     let nodes = input.length()?;
+    receiver.0.nodes(nodes);
     let mut length = 0u64;
     let mut last: Option<StreamId> = None;
     let mut blob = Vec::new();

@@ -158,6 +158,7 @@ fn read_quicklist<R: Read>(
     receiver: &mut Receiver<'_>,
 ) -> Result<Content, FormatError> {
     let nodes = input.length()?;
+    receiver.0.nodes(nodes);
     let mut result = Content::Empty;
     let mut text = Vec::new();
     for _ in 0..nodes {

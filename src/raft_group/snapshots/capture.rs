@@ -31,6 +31,8 @@ use crate::storage::snapshot::writer::{self, Job, Message, Progress, SaveError};
 const STEP_TIME_MAX: Duration = Duration::from_micros(100);
 /// The keys captured between two clock reads.
 const KEYS_PER_CHUNK: usize = 64;
+/// A hash, set or sorted set of this many elements is captured in pieces.
+const LARGE_LEN_MIN: usize = 4096;
 /// The capture pauses while this much waits to be written.
 const BACKLOG_BYTES_MAX: usize = 8 << 20;
 
@@ -103,7 +105,7 @@ pub(crate) fn start(
         group.replication.effects.bytes()
     );
     group.snapshots.is_requested = false;
-    let sizes = group.keyspace.begin_capture();
+    let sizes = group.keyspace.begin_capture_in_pieces(LARGE_LEN_MIN);
     let progress = Arc::new(Progress {
         history: group.snapshots.history.clone(),
         ..Progress::default()
@@ -230,7 +232,7 @@ pub(crate) fn backlog_bytes(group: &RaftGroup) -> usize {
     let sent = group.snapshots.capture.as_ref().map_or(0, |capture| {
         capture.progress.backlog_bytes.load(Ordering::Relaxed)
     });
-    group.keyspace.captured_bytes() + sent
+    group.keyspace.captured_bytes() + group.keyspace.uncaptured_pieces_bytes() + sent
 }
 
 /// Captures some keys and sends them to the writer, which writes at most `rate_bytes_max` a second.
@@ -262,17 +264,23 @@ pub(crate) fn step(group: &mut RaftGroup, rate_bytes_max: u64) -> Step {
         return Step::Pause;
     }
     let keys = keyspace.take_captured(capture.empty_buffers.try_recv().unwrap_or_default());
-    if !keys.is_empty() {
-        progress
-            .backlog_bytes
-            .fetch_add(keys.bytes(), Ordering::AcqRel);
-        if writer.send(Message::Keys(keys)).is_err() {
+    let keys = (!keys.is_empty()).then(|| (keys.bytes(), Message::Keys(keys)));
+    let piece = match walk {
+        Walk::Done => keyspace
+            .capture_piece()
+            .map(|it| (it.bytes(), Message::Piece(it))),
+        Walk::Underway => None,
+    };
+    let is_complete = walk == Walk::Done && piece.is_none();
+    for (bytes, message) in keys.into_iter().chain(piece) {
+        progress.backlog_bytes.fetch_add(bytes, Ordering::AcqRel);
+        if writer.send(message).is_err() {
             // The writer has failed, and reports its error itself.
             abort(group);
             return Step::Stopped;
         }
     }
-    if walk == Walk::Done {
+    if is_complete {
         let end = keyspace.end_capture();
         let keys_count = end.map_or(0, |end| end.keys_count + end.missed_count) as u64;
         drop(writer.send(Message::End { keys_count }));

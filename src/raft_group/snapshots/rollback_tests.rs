@@ -220,7 +220,7 @@ fn a_damaged_snapshot_is_skipped_while_the_log_reaches_further_back() {
 #[test]
 fn a_byte_that_changed_between_writing_and_reading_back_is_found() {
     let mut node = Node::start();
-    let digest = node.commit(0..40).to_string();
+    let digest = node.commit(0..40);
     node.keyspace.scripts.put_script(b"return 1");
     let library = node.keyspace.scripts.put_library(b"#!lua name=l\nx");
     library.expect("a library");
@@ -232,18 +232,20 @@ fn a_byte_that_changed_between_writing_and_reading_back_is_found() {
     let published = node.snapshot();
     let summary = Summary {
         keys_count: published.keys_count,
-        digest,
+        digest: digest.to_string(),
     };
     let path = published.generation.path;
     let encodings = node.keyspace.encodings;
-    reader::verify(&path, &encodings, &position, &summary, &aux).expect("it was just written");
+    // Without streams and field TTLs, the streamed digest is the logical one.
+    let verify = |streamed| reader::verify(&path, &encodings, &position, &summary, streamed, &aux);
+    verify(digest).expect("it was just written");
+    verify(Digest::default()).expect_err("other keys were captured");
     let bytes = std::fs::read(&path).expect("a file");
     for at in 0..bytes.len() {
         let mut changed = bytes.clone();
         changed[at] ^= 1 << (at % 8);
         std::fs::write(&path, changed).expect("a file");
-        let found = reader::verify(&path, &encodings, &position, &summary, &aux);
-        assert!(found.is_err(), "byte {at} was changed");
+        assert!(verify(digest).is_err(), "byte {at} was changed");
     }
 }
 

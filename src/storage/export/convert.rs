@@ -1,28 +1,31 @@
 //! Converts a snapshot to another server's format. Runs on its own thread.
 //!
-//! Only one value is in memory at a time. The output is written under a temporary name, synced, and
-//! verified by key count and digest before it is renamed.
+//! Large collections are copied part by part. The output is written under a temporary name, synced,
+//! and verified by key count and digest before it is renamed.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
 use holdfast_config::ExportTarget;
-use holdfast_engine::digest::{self, Digest};
-use holdfast_engine::keyspace::{DatabaseIndex, STAGING};
-use holdfast_engine::saved::{self, Beyond, ValueBuilder};
+use holdfast_engine::digest::Digest;
+use holdfast_engine::digest::streamed::{Digests, StreamedDigest};
+use holdfast_engine::keyspace::STAGING;
+use holdfast_engine::saved::{self, ArrivingDeadlines, Beyond, KeyPrefix, ValueCopier};
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_formats::aof::{Manifest, ManifestFile};
 use holdfast_formats::rdb::{
-    Checksum, Compression, Content, KeyAttributes, KeyRecord, RdbReader, RdbWriter, Record,
+    Checksum, Compression, Content, Dialect, KeyAttributes, KeyRecord, Part, RdbReader, RdbWriter,
+    Record, StreamLayout, ValueWriter,
 };
 use holdfast_wal::durable::{self, Staged, directory_of, sync_directory};
 
-use super::losses::{Losses, file_version, keeps};
+use super::losses::{Losses, file_version, keeps, stream_layout_max};
 use super::{ExportError, Exported};
 use crate::platform::allocator;
-use crate::storage::snapshot::{InstallError, reader, write_head};
+use crate::storage::snapshot::decoder::{Decoder, key_digest, no_value};
+use crate::storage::snapshot::{InstallError, write_head};
 
 /// Redis's default file names.
 const BASE: &str = "appendonly.aof.1.base.rdb";
@@ -237,26 +240,20 @@ impl<'a> Converter<'a> {
         path: &Path,
     ) -> Result<Written, ExportError> {
         let write = || failed("write", path);
-        let mut write_error = None;
-        let read = reader::read_all(
-            snapshot,
-            size,
-            encodings,
-            |database, record, value, head| {
-                if head.is_staging && database == u64::from(STAGING.0) {
-                    return Ok(());
-                }
-                self.key(database, record, value).map_err(|error| {
-                    let copy = io::Error::from(error.kind());
-                    write_error = Some(error);
-                    InstallError::Io(copy)
-                })
-            },
-        );
-        if let Some(error) = write_error {
-            return Err(write()(error));
+        let mut decoder = Decoder::new(snapshot, size, encodings)?;
+        while let Some(prefix) = decoder.next_key(None)? {
+            let (database, record) = decoder.key();
+            if decoder.head().is_staging && database == u64::from(STAGING.0) {
+                decoder.read_parts(&mut |_: Part<'_>| Ok(()))?;
+            } else if record.is_unpacked_collection() {
+                self.copy(&mut decoder, prefix, encodings, path)?;
+            } else {
+                let value = decoder.read_value(prefix)?;
+                let written = self.key(database, decoder.key().1, value);
+                written.map_err(|error| write()(error))?;
+            }
         }
-        let read = read?;
+        let read = decoder.end_file(size)?;
         for library in read.aux.scripts.libraries() {
             self.writer.function(&library.code).map_err(write())?;
         }
@@ -272,21 +269,65 @@ impl<'a> Converter<'a> {
         })
     }
 
+    /// Writes the decoder's last key without building its value.
+    fn copy(
+        &mut self,
+        decoder: &mut Decoder<File>,
+        mut prefix: KeyPrefix,
+        encodings: &Encodings,
+        path: &Path,
+    ) -> Result<(), ExportError> {
+        let (database, record) = decoder.key();
+        let (record, needed) = (record.clone(), prefix.stream_layout());
+        let layout = needed.min(stream_layout_max(self.target));
+        if needed == StreamLayout::Four && layout < needed {
+            self.written.losses.add(Beyond::StreamState, &record.key);
+        }
+        let mut deadlines = prefix.split_off_deadlines();
+        if !deadlines.is_empty() && !keeps(self.target, Beyond::FieldDeadlines) {
+            self.written.losses.add(Beyond::FieldDeadlines, &record.key);
+            deadlines = ArrivingDeadlines::default();
+        }
+        let dialect = match self.target {
+            ExportTarget::Valkey9 => Dialect::Valkey,
+            _ => Dialect::Redis,
+        };
+        let write = |error| failed("write", path)(error);
+        let writer = self.begin_key(database, &record).map_err(write)?;
+        let mut copier = ValueCopier::new(writer, prefix, layout, encodings)
+            .with_deadlines(&deadlines, dialect)
+            .ok_or_else(|| no_value(&record))?;
+        decoder.read_parts(&mut copier)?;
+        let digest = copier.finish().map_err(write)?;
+        self.written
+            .add(database, &record, digest.ok_or_else(|| no_value(&record))?);
+        Ok(())
+    }
+
     fn key(&mut self, database: u64, record: &KeyRecord, mut value: Value) -> io::Result<()> {
-        let beyond = saved::beyond_stock(value.as_ref());
-        if let Some(beyond) = beyond.filter(|beyond| !keeps(self.target, *beyond)) {
+        let (target, beyond) = (self.target, saved::beyond_stock(value.as_ref()));
+        if let Some(beyond) = beyond.filter(|beyond| !keeps(target, *beyond)) {
             self.written.losses.add(beyond, &record.key);
-            match (beyond, &mut value) {
-                (Beyond::FieldDeadlines, Value::Hash(hash)) => {
-                    hash.forget_deadlines();
-                }
-                (Beyond::StreamState, Value::Stream(stream)) => stream.forget_newest_state(),
+            match &mut value {
+                Value::Hash(hash) => hash.forget_deadlines(),
                 _ => return Ok(()),
             }
         }
-        if let (ExportTarget::Redis7_0, Value::Stream(stream)) = (self.target, &mut value) {
-            stream.forget_active_times();
+        let writer = self.begin_key(database, record)?;
+        match target {
+            ExportTarget::Valkey9 => saved::write_value_for_valkey(value.as_ref(), writer)?,
+            _ => saved::write_value_for_redis(&record.key, value.as_ref(), writer)?,
         }
+        self.written
+            .add(database, record, Digests::of_value(value.as_ref()).streamed);
+        Ok(())
+    }
+
+    fn begin_key<'w>(
+        &'w mut self,
+        database: u64,
+        record: &'w KeyRecord,
+    ) -> io::Result<ValueWriter<'w, &'a File>> {
         if self.database != Some(database) {
             self.database = Some(database);
             self.writer.select_db(database)?;
@@ -296,22 +337,13 @@ impl<'a> Converter<'a> {
             idle_seconds: record.idle_seconds,
             frequency: record.frequency,
         };
-        let writer = self.writer.key(&record.key, attributes)?;
-        match self.target {
-            ExportTarget::Valkey9 => saved::write_value_for_valkey(value.as_ref(), writer)?,
-            _ => saved::write_value_for_redis(&record.key, value.as_ref(), writer)?,
-        }
-        self.written.add(database, record, &value);
-        Ok(())
+        self.writer.key(&record.key, attributes)
     }
 }
 
 impl Written {
-    fn add(&mut self, database: u64, record: &KeyRecord, value: &Value) {
-        let database = DatabaseIndex(u32::try_from(database).unwrap_or(u32::MAX));
-        let value = digest::of_value(value.as_ref());
-        let key = digest::of_key(database, &record.key, record.expires_at_ms, value);
-        self.digest = self.digest.plus(key);
+    fn add(&mut self, database: u64, record: &KeyRecord, value: Digest) {
+        self.digest = self.digest.plus(key_digest(database, record, value));
         self.keys_count += 1;
     }
 }
@@ -327,11 +359,10 @@ fn verify(path: &Path, encodings: &Encodings, expected: &Written) -> Result<(), 
         match record {
             Record::SelectDb(number) => database = number,
             Record::Key(record) => {
-                let mut builder = ValueBuilder::new(encodings);
-                let content = reader.read_value(&mut builder)?;
-                let value = builder.finish().filter(|_| content == Content::Some);
-                let name = || InstallError::NoValue(String::from_utf8_lossy(&record.key).into());
-                found.add(database, &record, &value.ok_or_else(name)?);
+                let mut digest = StreamedDigest::new(encodings);
+                let content = reader.read_value(&mut digest)?;
+                let value = digest.finish().filter(|_| content == Content::Some);
+                found.add(database, &record, value.ok_or_else(|| no_value(&record))?);
             }
             _ => {}
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use holdfast_config::ExportTarget;
 use holdfast_engine::saved::Beyond;
-use holdfast_formats::rdb::FileVersion;
+use holdfast_formats::rdb::{FileVersion, StreamLayout};
 
 /// How many keys are named for each kind of loss.
 const NAMED_KEYS_MAX: usize = 10;
@@ -23,6 +23,15 @@ pub(crate) const fn file_version(target: ExportTarget) -> FileVersion {
         }
         ExportTarget::Redis8_8 => FileVersion::Redis(14),
         ExportTarget::Valkey9 => FileVersion::Valkey80,
+    }
+}
+
+/// The newest layout of streams that the target loads.
+pub(crate) const fn stream_layout_max(target: ExportTarget) -> StreamLayout {
+    match target {
+        ExportTarget::Redis7_0 => StreamLayout::Two,
+        _ if keeps(target, Beyond::StreamState) => StreamLayout::Four,
+        _ => StreamLayout::Three,
     }
 }
 

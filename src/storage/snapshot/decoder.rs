@@ -7,11 +7,17 @@
 use std::io::Read;
 
 use holdfast_config::layers::replicated_encodings;
+use holdfast_engine::digest::streamed::StreamedDigest;
+use holdfast_engine::digest::{self, Digest};
+use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::saved::{KeyPrefix, ValueBuilder};
 use holdfast_engine::slots::SlotMap;
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
-use holdfast_formats::rdb::{BlockMark, Checksum, Content, KeyRecord, Next, RdbReader, Record};
+use holdfast_formats::FormatError;
+use holdfast_formats::rdb::{
+    BlockMark, Checksum, Content, KeyRecord, Next, RdbReader, Record, Refused, ValueSink,
+};
 
 use super::InstallError;
 use super::aux_fields::AuxFields;
@@ -35,22 +41,24 @@ pub(crate) struct Head {
 
 /// The start of a block, where decoding can begin.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Boundary {
+pub(crate) struct Boundary {
     pub(super) at: u64,
     /// The database that is selected there.
     pub(super) database: u64,
 }
 
+/// Receives the name and the value of a field that belongs to the next key.
+type TakePrefix<'p> = &'p mut dyn FnMut(&[u8], Vec<u8>) -> Result<(), Refused>;
+
 /// Reads keys one by one.
-pub(super) struct Decoder<R> {
+pub(crate) struct Decoder<R> {
     reader: RdbReader<R>,
     encodings: Encodings,
     /// `None` before the first key.
     head: Option<Head>,
-    /// The key of the last value.
+    /// The last key.
     key: KeyRecord,
     database: u64,
-    prefix: KeyPrefix,
     /// Where the current block starts, and how many keys came before it.
     block_start: u64,
     keys_before_block: u64,
@@ -68,7 +76,7 @@ pub(super) struct Found {
 
 impl<R: Read> Decoder<R> {
     /// Starts at the beginning of a file of `size` bytes.
-    pub(super) fn new(stream: R, size: u64, encodings: &Encodings) -> Result<Self, InstallError> {
+    pub(crate) fn new(stream: R, size: u64, encodings: &Encodings) -> Result<Self, InstallError> {
         let reader = RdbReader::new(stream, Some(size))?;
         Ok(Self::at(reader, Boundary::default(), *encodings, None))
     }
@@ -87,7 +95,6 @@ impl<R: Read> Decoder<R> {
             head,
             key: KeyRecord::default(),
             database: start.database,
-            prefix: KeyPrefix::default(),
             block_start: start.at,
             keys_before_block: 0,
             found: Found::default(),
@@ -99,32 +106,83 @@ impl<R: Read> Decoder<R> {
         &mut self,
         end: Option<Boundary>,
     ) -> Result<Option<Value>, InstallError> {
+        let prefix = self.next_key(end)?;
+        prefix.map(|prefix| self.read_value(prefix)).transpose()
+    }
+
+    /// Like [`Self::next_value`], but stops before the value, and returns what preceded the key.
+    pub(crate) fn next_key(
+        &mut self,
+        end: Option<Boundary>,
+    ) -> Result<Option<KeyPrefix>, InstallError> {
+        let mut prefix = KeyPrefix::default();
+        let has_key = self.advance(end, &mut |name, value| {
+            prefix.take(name, value);
+            Ok(())
+        })?;
+        Ok(has_key.then_some(prefix))
+    }
+
+    /// The streamed digest of the next key, whose value is not built. `None` at the end of the file.
+    pub(super) fn next_digest(&mut self) -> Result<Option<Digest>, InstallError> {
+        let encodings = self.encodings;
+        let mut digest = StreamedDigest::new(&encodings);
+        if !self.advance(None, &mut |name, value| digest.prefix(name, value))? {
+            return Ok(None);
+        }
+        self.read_parts(&mut digest)?;
+        let value = digest.finish().ok_or_else(|| no_value(&self.key))?;
+        Ok(Some(key_digest(self.database, &self.key, value)))
+    }
+
+    /// The last key and its database.
+    pub(crate) const fn key(&self) -> (u64, &KeyRecord) {
+        (self.database, &self.key)
+    }
+
+    /// Valid once there has been a key.
+    pub(crate) fn head(&self) -> Head {
+        self.head.unwrap_or_default()
+    }
+
+    /// Builds the value of the last key.
+    pub(crate) fn read_value(&mut self, mut prefix: KeyPrefix) -> Result<Value, InstallError> {
+        let encodings = self.encodings;
+        let mut builder = ValueBuilder::new(&encodings);
+        self.read_parts(&mut builder)?;
+        let mut value = builder.finish().ok_or_else(|| no_value(&self.key))?;
+        let given = prefix.give(&mut value, encodings.seed);
+        given.map_err(|_| no_value(&self.key))?;
+        Ok(value)
+    }
+
+    /// Hands the value of the last key to `sink`.
+    pub(crate) fn read_parts(&mut self, sink: &mut dyn ValueSink) -> Result<(), InstallError> {
+        match self.reader.read_value(sink)? {
+            Content::Some => Ok(()),
+            Content::Empty => Err(no_value(&self.key)),
+        }
+    }
+
+    /// Reads up to the next value, and returns whether there is one.
+    fn advance(
+        &mut self,
+        end: Option<Boundary>,
+        prefix: TakePrefix<'_>,
+    ) -> Result<bool, InstallError> {
         loop {
             let at = self.reader.position();
             let database = self.database;
             if at == self.block_start && end == Some(Boundary { at, database }) {
-                return Ok(None);
+                return Ok(false);
             }
             match self.reader.next_into(&mut self.key)? {
-                Next::Key => return self.read_value().map(Some),
-                Next::Other(record) => self.take(record, at)?,
+                Next::Key => break,
+                Next::Other(record) => self.take(record, at, prefix)?,
                 Next::End if end.is_some() => return Err(InstallError::Mark { at }),
-                Next::End => return Ok(None),
+                Next::End => return Ok(false),
             }
         }
-    }
-
-    /// The database and the key of the last value.
-    pub(super) const fn key(&self) -> (u64, &KeyRecord) {
-        (self.database, &self.key)
-    }
-
-    /// Valid once there has been a value.
-    pub(super) fn head(&self) -> Head {
-        self.head.unwrap_or_default()
-    }
-
-    fn read_value(&mut self) -> Result<Value, InstallError> {
         if self.head.is_none() {
             let Found { fields, aux, .. } = &self.found;
             self.encodings = replicated_encodings(&aux.settings, self.encodings);
@@ -133,20 +191,17 @@ impl<R: Read> Decoder<R> {
                 is_staging: aux.slots.as_ref().is_some_and(SlotMap::is_staging),
             });
         }
-        let mut builder = ValueBuilder::new(&self.encodings);
-        let name = || InstallError::NoValue(String::from_utf8_lossy(&self.key.key).into());
-        if self.reader.read_value(&mut builder)? != Content::Some {
-            return Err(name());
-        }
-        let mut value = builder.finish().ok_or_else(name)?;
-        let given = self.prefix.give(&mut value, self.encodings.seed);
-        given.map_err(|_| name())?;
         self.found.keys_count += 1;
-        Ok(value)
+        Ok(true)
     }
 
     /// Handles a record that is not a key, and that starts at byte `at`.
-    fn take(&mut self, record: Record, at: u64) -> Result<(), InstallError> {
+    fn take(
+        &mut self,
+        record: Record,
+        at: u64,
+        prefix: TakePrefix<'_>,
+    ) -> Result<(), InstallError> {
         match self.found.aux.take(record)? {
             None => self.found.has_aux = true,
             Some(Record::SelectDb(number)) => self.database = number,
@@ -155,7 +210,8 @@ impl<R: Read> Decoder<R> {
                 self.end_block(&value, at)?;
             }
             Some(Record::Aux { name, value }) if KeyPrefix::has_field(&name) => {
-                self.prefix.take(&name, value);
+                prefix(&name, value)
+                    .map_err(|Refused(reason)| FormatError::Refused { at, reason })?;
             }
             Some(Record::Aux { name, value }) => self.found.fields.take(name, value),
             Some(_) => return Err(InstallError::NotKept { at }),
@@ -184,12 +240,23 @@ impl<R: Read> Decoder<R> {
     }
 
     /// Ends a file that this decoder has read whole.
-    pub(super) fn end_file(self, size: u64) -> Result<Metadata, InstallError> {
+    pub(crate) fn end_file(self, size: u64) -> Result<Metadata, InstallError> {
         if self.reader.checksum() != Some(Checksum::Verified) {
             return Err(InstallError::NoChecksum);
         }
         self.end_section(size)?.into_metadata()
     }
+}
+
+/// The digest of a key in a file, whose value has this digest.
+pub(crate) fn key_digest(database: u64, record: &KeyRecord, value: Digest) -> Digest {
+    let database = DatabaseIndex(u32::try_from(database).unwrap_or(u32::MAX));
+    digest::of_key(database, &record.key, record.expires_at_ms, value)
+}
+
+/// The error for a key whose parts do not form a value.
+pub(crate) fn no_value(record: &KeyRecord) -> InstallError {
+    InstallError::NoValue(String::from_utf8_lossy(&record.key).into())
 }
 
 impl Found {

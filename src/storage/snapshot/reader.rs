@@ -9,15 +9,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use holdfast_engine::digest::{self, Digest};
-use holdfast_engine::keyspace::{DatabaseIndex, Replacement};
-use holdfast_engine::value::Value;
+use holdfast_engine::digest::Digest;
+use holdfast_engine::keyspace::Replacement;
 use holdfast_engine::values::encodings::Encodings;
-use holdfast_formats::rdb::KeyRecord;
 use holdfast_wal::uncached::ReadOnce;
 
 use super::aux_fields::AuxFields;
-use super::decoder::{Boundary, Decoder, Head, Metadata};
+use super::decoder::{Boundary, Decoder, Metadata};
 use super::position::{LogPosition, Summary};
 use super::sections::{self, SECTION_BYTES_MIN};
 use super::{InstallError, damage};
@@ -187,22 +185,15 @@ pub(crate) fn verify(
     encodings: &Encodings,
     position: &LogPosition,
     summary: &Summary,
+    streamed: Digest,
     aux: &AuxFields,
 ) -> Result<(), InstallError> {
     let file = File::open(path)?;
     let size = file.metadata()?.len();
-    let mut digest = Digest::default();
-    let once = ReadOnce::new(file);
-    let read = read_all(once, size, encodings, |database, record, value, _| {
-        let database = DatabaseIndex(u32::try_from(database).unwrap_or(u32::MAX));
-        let value = digest::of_value(value.as_ref());
-        let key = digest::of_key(database, &record.key, record.expires_at_ms, value);
-        digest = digest.plus(key);
-        Ok(())
-    })?;
-    if digest.to_string() != summary.digest {
+    let (read, digest) = read_all(ReadOnce::new(file), size, encodings)?;
+    if digest != streamed {
         return Err(InstallError::Differs {
-            expected: summary.digest.clone(),
+            expected: streamed.to_string(),
             found: digest.to_string(),
         });
     }
@@ -224,7 +215,7 @@ pub(crate) fn check(path: &Path, mode: ReadMode) -> Result<(), InstallError> {
     let size = file.metadata()?.len();
     let read = || {
         let stream = stream_for(mode, file);
-        read_all(stream, size, &Encodings::default(), |_, _, _, _| Ok(())).map(drop)
+        read_all(stream, size, &Encodings::default()).map(drop)
     };
     // Use a new thread, because an unprivileged thread cannot raise its priority again.
     let read = std::thread::scope(|scope| {
@@ -235,23 +226,19 @@ pub(crate) fn check(path: &Path, mode: ReadMode) -> Result<(), InstallError> {
     read.map_err(|error| locate_damage(path, error))
 }
 
-/// Reads a whole snapshot. `each` receives every key's database, record and value. The values do
-/// not count against `maxmemory`.
-///
-/// # Errors
-/// The snapshot is corrupt or incomplete, or `each` fails.
-pub(crate) fn read_all<R: Read>(
-    stream: R,
+/// Reads a whole snapshot, and computes its streamed digest. The buffers do not count against
+/// `maxmemory`.
+fn read_all(
+    stream: impl Read,
     size: u64,
     encodings: &Encodings,
-    mut each: impl FnMut(u64, &KeyRecord, Value, Head) -> Result<(), InstallError>,
-) -> Result<Metadata, InstallError> {
+) -> Result<(Metadata, Digest), InstallError> {
     allocator::exempt(|| {
         let mut decoder = Decoder::new(stream, size, encodings)?;
-        while let Some(value) = decoder.next_value(None)? {
-            let (database, record) = decoder.key();
-            each(database, record, value, decoder.head())?;
+        let mut sum = Digest::default();
+        while let Some(digest) = decoder.next_digest()? {
+            sum = sum.plus(digest);
         }
-        decoder.end_file(size)
+        Ok((decoder.end_file(size)?, sum))
     })
 }

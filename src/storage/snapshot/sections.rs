@@ -56,7 +56,7 @@ pub(super) fn load(
         ..stream(0..first_end, &unused)
     };
     let mut head = Decoder::new(head_stream, size, encodings).ok()?;
-    head.next_value(None).ok()??;
+    head.next_key(None).ok()??;
 
     let mut sections = Vec::new();
     for ((&start, end), checksum) in starts.iter().zip(ends).zip(&checksums) {

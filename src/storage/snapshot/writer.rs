@@ -12,8 +12,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender};
 use std::time::{Duration, Instant};
 
-use holdfast_engine::captured::{CapturedKey, CapturedKeys};
-use holdfast_engine::digest::Digest;
+use holdfast_engine::captured::{CapturedKey, CapturedKeys, Piece};
+use holdfast_engine::digest::streamed::Digests;
+use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::saved::Beyond;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_formats::rdb::{Compression, KeyAttributes, RdbWriter};
 use holdfast_wal::uncached;
@@ -35,6 +37,8 @@ const SYNC_INTERVAL_BYTES: u64 = 1 << 20;
 const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// How often progress is logged.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+/// The error of a large key whose capture has ended before its last piece.
+const ABORTED: io::ErrorKind = io::ErrorKind::UnexpectedEof;
 
 /// A message from the command thread.
 #[derive(Debug)]
@@ -43,6 +47,8 @@ pub(crate) enum Message {
     Begin(LogPosition),
     /// More keys.
     Keys(CapturedKeys),
+    /// The next piece of a large key.
+    Piece(Piece),
     /// The capture is complete. Without this message the snapshot is discarded.
     End {
         /// The number of keys that the snapshot must contain.
@@ -191,6 +197,10 @@ pub(crate) fn write_and_publish(
                 // ended.
                 drop(job.written.try_send(emptied));
             }
+            Ok(Message::Piece(first)) => match encoder.large_key(first, messages) {
+                Err(error) if error.kind() == ABORTED => return Err(SaveError::GivenUp),
+                written => written.map_err(failed("write"))?,
+            },
             Ok(Message::End { keys_count }) => {
                 let missed = keys_count.abs_diff(encoder.keys_count);
                 if missed != 0 {
@@ -201,7 +211,7 @@ pub(crate) fn write_and_publish(
             Ok(Message::Begin(_)) | Err(_) => return Err(SaveError::GivenUp),
         }
     }
-    let summary = encoder.summary();
+    let (summary, streamed) = (encoder.summary(), encoder.digests.streamed);
     let losses = std::mem::take(&mut encoder.losses);
     let throttled = encoder.finish(&summary).map_err(failed("write"))?;
     let bytes = throttled.written;
@@ -215,11 +225,17 @@ pub(crate) fn write_and_publish(
     }
     drop(file);
     let started = Instant::now();
-    reader::verify(&path, &job.encodings, &position, &summary, &job.aux).map_err(|source| {
-        SaveError::Unverified {
-            path: path.clone(),
-            source,
-        }
+    reader::verify(
+        &path,
+        &job.encodings,
+        &position,
+        &summary,
+        streamed,
+        &job.aux,
+    )
+    .map_err(|source| SaveError::Unverified {
+        path: path.clone(),
+        source,
     })?;
     let verified_in = started.elapsed();
     if job.progress.is_cancelled() {
@@ -250,7 +266,7 @@ struct Encoder<'j> {
     database: Option<u32>,
     /// Whether a database's sizes were written.
     is_sized: Vec<bool>,
-    digest: Digest,
+    digests: Digests,
     losses: Losses,
     keys_count: u64,
     reported: Instant,
@@ -268,7 +284,7 @@ impl<'j> Encoder<'j> {
             writer_memory: Exemption::default(),
             database: None,
             is_sized: vec![false; job.sizes.len()],
-            digest: Digest::default(),
+            digests: Digests::default(),
             losses: Losses::default(),
             keys_count: 0,
             reported: Instant::now(),
@@ -302,24 +318,58 @@ impl<'j> Encoder<'j> {
     }
 
     fn key(&mut self, key: CapturedKey<'_>) -> io::Result<()> {
-        let before = self.database.unwrap_or(0);
-        self.writer.mark_block_if_due(before.into())?;
-        let database = key.database().0;
-        if self.database != Some(database) {
-            self.select(database)?;
-        }
+        self.begin_key(key.database(), key.key(), key.beyond_stock())?;
         let usage = key.usage();
         let attributes = KeyAttributes {
             expires_at_ms: key.expires_at_ms(),
             idle_seconds: usage.idle_seconds.map(u64::from),
             frequency: usage.frequency,
         };
-        if let Some(beyond) = key.beyond_stock() {
-            self.losses.add(beyond, key.key());
-        }
         key.write_before(&mut self.writer)?;
         key.write(self.writer.key(key.key(), attributes)?)?;
-        self.digest = self.digest.plus(key.digest());
+        self.digests = self.digests.plus(key.digests());
+        Ok(())
+    }
+
+    /// Writes the key that starts with `first`, and whose other pieces are the next messages.
+    fn large_key(&mut self, first: Piece, messages: &Receiver<Message>) -> io::Result<()> {
+        self.begin_key(first.database(), first.key(), first.beyond_stock())?;
+        let progress = &self.job.progress;
+        let mut held_bytes = first.bytes();
+        let digests = first.write_key(&mut self.writer, &mut || {
+            progress
+                .backlog_bytes
+                .fetch_sub(held_bytes, Ordering::AcqRel);
+            let Ok(Message::Piece(next)) = messages.recv() else {
+                return Err(ABORTED.into());
+            };
+            held_bytes = next.bytes();
+            Ok(next)
+        })?;
+        progress
+            .backlog_bytes
+            .fetch_sub(held_bytes, Ordering::AcqRel);
+        progress
+            .keys_written
+            .store(self.keys_count, Ordering::Release);
+        self.digests = self.digests.plus(digests);
+        Ok(())
+    }
+
+    fn begin_key(
+        &mut self,
+        database: DatabaseIndex,
+        name: &[u8],
+        beyond: Option<Beyond>,
+    ) -> io::Result<()> {
+        let before = self.database.unwrap_or(0);
+        self.writer.mark_block_if_due(before.into())?;
+        if self.database != Some(database.0) {
+            self.select(database.0)?;
+        }
+        if let Some(beyond) = beyond {
+            self.losses.add(beyond, name);
+        }
         self.keys_count += 1;
         Ok(())
     }
@@ -340,7 +390,7 @@ impl<'j> Encoder<'j> {
     fn summary(&self) -> Summary {
         Summary {
             keys_count: self.keys_count,
-            digest: self.digest.to_string(),
+            digest: self.digests.logical.to_string(),
         }
     }
 

@@ -153,7 +153,7 @@ fn change_fields<'a>(
     fields: &[&'a [u8]],
     mut change: impl FnMut(&mut HashValue, &[u8]) -> bool,
 ) -> Result<Vec<&'a [u8]>, CommandError> {
-    let Some(mut hash) = context.get_mut::<HashValue>(key)? else {
+    let Some(mut hash) = context.elements_mut::<HashValue>(key, fields.iter().copied())? else {
         return Ok(Vec::new());
     };
     let changed = fields.iter().copied();
@@ -214,7 +214,7 @@ fn take(
     reply: &mut Reply,
 ) -> Result<usize, CommandError> {
     reply.array(fields.len());
-    let Some(mut hash) = context.get_mut::<HashValue>(key)? else {
+    let Some(mut hash) = context.elements_mut::<HashValue>(key, fields.iter().copied())? else {
         fields.iter().for_each(|_| reply.null());
         return Ok(0);
     };
@@ -363,7 +363,8 @@ fn set_pairs(
     expiration: Expiration,
 ) -> Result<(), CommandError> {
     let encodings = context.encodings();
-    let mut hash = context.get_or_create::<HashValue>(key)?;
+    let mut hash =
+        context.elements_or_create::<HashValue>(key, pairs.iter().step_by(2).copied())?;
     for pair in pairs.chunks_exact(2) {
         let [field, value] = pair else { continue };
         match expiration {

@@ -377,7 +377,7 @@ fn set_deadlines(
     let is_past = is_past(context, deadline);
     let seed = context.encodings().seed;
     reply.array(fields.len());
-    let Some(mut hash) = context.get_mut::<HashValue>(key)? else {
+    let Some(mut hash) = context.elements_mut::<HashValue>(key, fields.iter().copied())? else {
         fields.iter().for_each(|_| reply.integer(NO_FIELD));
         return Ok(());
     };
@@ -423,7 +423,7 @@ fn hpersist(
     let fields = read_fields(args)?;
     let seed = context.encodings().seed;
     reply.array(fields.len());
-    let Some(mut hash) = context.get_mut::<HashValue>(key)? else {
+    let Some(mut hash) = context.elements_mut::<HashValue>(key, fields.iter().copied())? else {
         fields.iter().for_each(|_| reply.integer(NO_FIELD));
         return Ok(());
     };

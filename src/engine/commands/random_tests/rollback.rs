@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{GROUPS, Harness, Random, name_of, write_commands};
-use crate::captured::CapturedKeys;
+use crate::captured::tests::finish_capture;
 use crate::command::Flags;
 use crate::commands::CommandTable;
-use crate::digest::{self, Digest};
-use crate::keyspace::{DatabaseIndex, Keyspace, Walk};
+use crate::digest;
+use crate::keyspace::DatabaseIndex;
 use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::value::ValueRef;
@@ -160,7 +160,7 @@ impl Run {
         harness.keyspace.interest.take_touched();
         let before = state(harness);
         let snapshot = (self.random.below(16) == 0).then(|| {
-            harness.keyspace.begin_capture();
+            harness.keyspace.begin_capture_in_pieces(2);
             digest::of_keys(&harness.keyspace)
         });
 
@@ -199,7 +199,7 @@ impl Run {
         harness.keyspace.discarded.clear();
         harness.keyspace.check_indexes(&harness.note);
         if let Some(digest) = snapshot {
-            let found = finish_snapshot(&mut harness.keyspace);
+            let found = finish_capture(harness, |_| ());
             assert_eq!(found, digest, "{}", harness.note);
         }
         harness.follow();
@@ -259,13 +259,4 @@ fn state(harness: &mut Harness) -> BTreeMap<(DatabaseIndex, String), KeyState> {
     harness.keyspace.set_now_ms(now_ms);
     harness.database = selected;
     state
-}
-
-/// The digest of the keys that the running snapshot has when it is complete.
-fn finish_snapshot(keyspace: &mut Keyspace) -> Digest {
-    while keyspace.walk_capture(usize::MAX) == Walk::Underway {}
-    let captured = keyspace.take_captured(CapturedKeys::default());
-    assert_eq!(keyspace.end_capture().unwrap().missed_count, 0);
-    let digests = captured.iter().map(|key| key.digest());
-    digests.fold(Digest::default(), Digest::plus)
 }

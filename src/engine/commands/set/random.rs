@@ -173,7 +173,7 @@ fn take(
     members: &[Vec<u8>],
     is_counted: bool,
 ) -> Result<(), CommandError> {
-    if let Some(set) = context.get_mut::<SetValue>(key)? {
+    if let Some(set) = context.elements_mut::<SetValue>(key, members.iter().map(Vec::as_slice))? {
         if set.len() == members.len() {
             context.remove(key);
             context.changed(key, NotifyClasses::SET, "spop");

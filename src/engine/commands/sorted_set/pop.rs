@@ -14,7 +14,7 @@ use crate::commands::waiting::{keys_to_try, parse_timeout, pass_over, wait_or_an
 use crate::context::{OnTimeout, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::keyspace::Key;
+use crate::keyspace::{Key, Part};
 use crate::notify::NotifyClasses;
 use crate::values::direction::Direction;
 use crate::values::sorted_set::SortedSet;
@@ -119,7 +119,8 @@ fn take(
     direction: Direction,
     count: usize,
 ) -> Result<Vec<(Vec<u8>, f64)>, CommandError> {
-    let set = context.get_mut::<SortedSet>(key)?;
+    let ranks = Part::Ranks(&|set| set.first_ranks(count, direction));
+    let set = context.part_mut::<SortedSet>(key, ranks)?;
     let popped = set.map_or_else(Vec::new, |mut set| set.pop(count, direction));
     if popped.is_empty() {
         return Ok(popped);

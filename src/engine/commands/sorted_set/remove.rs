@@ -12,7 +12,7 @@ use crate::commands::index_range::IndexRange;
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::keyspace::{Expiry, Key};
+use crate::keyspace::{Expiry, Key, Part};
 use crate::notify::NotifyClasses;
 use crate::value::Collection;
 use crate::values::sorted_set::{SortedSet, SortedSetRef};
@@ -109,12 +109,13 @@ fn zrem(
 fn remove_ranks(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
-    ranks: impl FnOnce(SortedSetRef<'_>) -> Range<usize>,
+    ranks: impl Fn(SortedSetRef<'_>) -> Range<usize>,
     event: &'static str,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let mut rest = None;
-    let removed = context.get_mut::<SortedSet>(key)?.map_or(0, |mut set| {
+    let set = context.part_mut::<SortedSet>(key, Part::Ranks(&ranks))?;
+    let removed = set.map_or(0, |mut set| {
         let ranks = ranks(set.as_ref());
         rest = set.small_rest(ranks.clone());
         if rest.is_some() {

@@ -56,6 +56,14 @@ impl Elements {
         }
     }
 
+    pub(super) fn names(&self) -> Vec<&[u8]> {
+        match self {
+            Self::Hash(fields) => fields.iter().map(|it| &*it.0).collect(),
+            Self::Set(members) => members.iter().map(|it| &*it.0).collect(),
+            Self::SortedSet(members) => members.iter().map(|it| &*it.0).collect(),
+        }
+    }
+
     pub(super) fn restore(self, entry: &mut Entry, encodings: &Encodings) {
         match self {
             Self::Hash(fields) => {

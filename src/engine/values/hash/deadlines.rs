@@ -72,6 +72,19 @@ impl Deadlines {
         self.iter().filter(|&(_, at_ms)| at_ms <= now_ms).count()
     }
 
+    /// Visits at least the names that `count_max` calls of [`Self::take_due`] would return.
+    pub(super) fn for_each_due(&self, now_ms: i64, count_max: usize, visit: &mut dyn FnMut(&[u8])) {
+        for &(at_ms, hash) in self.by_time.range(..=(now_ms, u64::MAX)).take(count_max) {
+            // Accepting none makes the lookup offer all fields with this hash.
+            self.by_field.get(hash, |field| {
+                if *field.header() == at_ms {
+                    visit(field.bytes());
+                }
+                false
+            });
+        }
+    }
+
     /// The latest deadline.
     pub(super) fn last(&self) -> Option<i64> {
         self.by_time.last().map(|&(at_ms, _)| at_ms)

@@ -38,6 +38,15 @@ impl Indexed {
         let ids: Vec<u32> = pairs
             .map(|(member, score)| elements.insert(score, member.as_ref()))
             .collect();
+        Self::from_sorted_ids(elements, ids, seed)
+    }
+
+    /// Like [`Self::from_sorted`], for elements that are stored already.
+    pub(super) fn from_sorted_ids(
+        elements: Elements,
+        ids: Vec<u32>,
+        seed: HashSeed,
+    ) -> Option<Self> {
         let tree = Tree::from_sorted(&elements, &ids);
         let index = Table::new();
         let mut indexed = Self {

@@ -142,6 +142,15 @@ impl<'a> SortedSetRef<'a> {
         }
     }
 
+    /// The ranks of the first `count` elements in `direction`, or of all if there are fewer.
+    pub(crate) fn first_ranks(self, count: usize, direction: Direction) -> Range<usize> {
+        let len = self.len();
+        match direction {
+            Direction::Forward => 0..count.min(len),
+            Direction::Backward => len.saturating_sub(count)..len,
+        }
+    }
+
     /// The name that `OBJECT ENCODING` reports.
     #[must_use]
     pub fn encoding_name(self) -> &'static str {

@@ -1,0 +1,158 @@
+//! One view of hashes, sets and sorted sets: named items, which can be visited in ranges of SCAN
+//! positions. Digests and snapshots use it.
+
+use holdfast_formats::{DecimalBuffer, Element};
+
+use super::hash::HashRef;
+use super::set::SetValue;
+use super::sorted_set::SortedSetRef;
+use crate::value::ValueRef;
+
+/// A collection whose items are found by name.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Unordered<'a> {
+    Hash(HashRef<'a>),
+    Set(&'a SetValue),
+    SortedSet(SortedSetRef<'a>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Hash,
+    Set,
+    SortedSet,
+}
+
+/// A field or a member. `Text` holds its bytes, or says where they are.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Item<Text> {
+    /// Name, value and expiry time.
+    Field(Text, Text, Option<i64>),
+    Member(Text),
+    Scored(Text, f64),
+}
+
+pub(crate) type Visitor<'v> = &'v mut dyn FnMut(Item<&[u8]>);
+
+impl<'a> Unordered<'a> {
+    pub(crate) const fn of(value: ValueRef<'a>) -> Option<Self> {
+        match value {
+            ValueRef::Hash(hash) => Some(Self::Hash(hash)),
+            ValueRef::Set(set) => Some(Self::Set(set)),
+            ValueRef::SortedSet(set) => Some(Self::SortedSet(set)),
+            _ => None,
+        }
+    }
+
+    pub(crate) const fn kind(self) -> Kind {
+        match self {
+            Self::Hash(_) => Kind::Hash,
+            Self::Set(_) => Kind::Set,
+            Self::SortedSet(_) => Kind::SortedSet,
+        }
+    }
+
+    pub(crate) fn len(self) -> usize {
+        match self {
+            Self::Hash(hash) => hash.len(),
+            Self::Set(set) => set.len(),
+            Self::SortedSet(set) => set.len(),
+        }
+    }
+
+    /// Whether it is one block, which [`Self::scan`] visits whole and in no order.
+    pub(crate) fn is_packed(self) -> bool {
+        match self {
+            Self::Hash(hash) => hash.as_listpack().is_some(),
+            Self::Set(set) => set.as_intset().is_some(),
+            Self::SortedSet(set) => set.as_listpack().is_some(),
+        }
+    }
+
+    /// A copy of the named item.
+    pub(crate) fn get(self, name: &[u8]) -> Option<Item<Box<[u8]>>> {
+        match self {
+            Self::Hash(hash) => {
+                let value = hash.get(name)?.to_vec();
+                Some(Item::Field(name.into(), value.into(), hash.deadline(name)))
+            }
+            Self::Set(set) => set.contains(name).then(|| Item::Member(name.into())),
+            Self::SortedSet(set) => Some(Item::Scored(name.into(), set.score(name)?)),
+        }
+    }
+
+    pub(crate) fn for_each(self, visit: Visitor<'_>) {
+        match self {
+            Self::Hash(hash) => hash.iter().for_each(|it| field(hash, it.0, it.1, visit)),
+            Self::Set(set) => set.iter().for_each(|name| member(name, visit)),
+            Self::SortedSet(set) => set.iter().for_each(|it| scored(it.0, it.1, visit)),
+        }
+    }
+
+    /// Visits about `count` items in position order. Returns the next position, if there is one.
+    pub(crate) fn scan(self, from: u64, count: usize, visit: Visitor<'_>) -> Option<u64> {
+        match self {
+            Self::Hash(hash) => {
+                hash.scan(from, count, &mut |name, it| field(hash, name, it, visit))
+            }
+            Self::Set(set) => set.scan(from, count, &mut |name| member(name, visit)),
+            Self::SortedSet(set) => set.scan(from, count, &mut |name, it| scored(name, it, visit)),
+        }
+    }
+}
+
+fn field(hash: HashRef<'_>, name: Element<'_>, value: Element<'_>, visit: Visitor<'_>) {
+    let (mut name_text, mut value_text) = (DecimalBuffer::new(), DecimalBuffer::new());
+    let (name, value) = (
+        name.to_bytes(&mut name_text),
+        value.to_bytes(&mut value_text),
+    );
+    visit(Item::Field(name, value, hash.deadline(name)));
+}
+
+fn member(name: Element<'_>, visit: Visitor<'_>) {
+    visit(Item::Member(name.to_bytes(&mut DecimalBuffer::new())));
+}
+
+fn scored(name: Element<'_>, score: f64, visit: Visitor<'_>) {
+    visit(Item::Scored(
+        name.to_bytes(&mut DecimalBuffer::new()),
+        score,
+    ));
+}
+
+impl Kind {
+    /// The name that `TYPE` answers.
+    pub(crate) const fn type_name(self) -> &'static str {
+        match self {
+            Self::Hash => "hash",
+            Self::Set => "set",
+            Self::SortedSet => "zset",
+        }
+    }
+}
+
+impl<Text> Item<Text> {
+    pub(crate) const fn name(&self) -> &Text {
+        let (Self::Field(name, ..) | Self::Member(name) | Self::Scored(name, _)) = self;
+        name
+    }
+
+    pub(crate) fn map<'s, New>(&'s self, mut convert: impl FnMut(&'s Text) -> New) -> Item<New> {
+        match self {
+            Self::Field(name, value, at_ms) => Item::Field(convert(name), convert(value), *at_ms),
+            Self::Member(name) => Item::Member(convert(name)),
+            Self::Scored(name, score) => Item::Scored(convert(name), *score),
+        }
+    }
+}
+
+impl<Text: AsRef<[u8]>> Item<Text> {
+    /// The length of its name and value.
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            Self::Field(name, value, _) => name.as_ref().len() + value.as_ref().len(),
+            Self::Member(name) | Self::Scored(name, _) => name.as_ref().len(),
+        }
+    }
+}
