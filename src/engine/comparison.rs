@@ -2,7 +2,10 @@
 //! range of hash slots. Each node that replays this effect computes its own digest at the same log
 //! position. A node whose digest differs has diverged.
 //!
-//! Each step covers few keys. All nodes skip large values by the same rule.
+//! This file has the form below format level 5, which covers only whole slots. All nodes skip large
+//! values by the same rule, and the leader skips large slots. [`ranges`] covers everything.
+
+pub mod ranges;
 
 use std::ops::RangeInclusive;
 
@@ -12,13 +15,17 @@ use crate::keyspace::{DatabaseIndex, Entry, Keyspace, SLOTS};
 use crate::value::ValueRef;
 use crate::values::stream::Idempotence;
 
-/// The name of the effect. Its arguments are the first slot, the last slot and their digest.
+/// The name of the effect. Its arguments are the first slot, the last slot and their digest. The
+/// form of [`ranges`] has more than three.
 pub const EFFECT: &[u8] = b"HOLDFAST.DIGEST";
 
 /// A step ends after the slot in which it reaches this many keys.
 const STEP_KEYS: usize = 2_000;
 /// The maximum number of slots in a step. It bounds the work on a sparse keyspace.
 const STEP_SLOTS: usize = 1_024;
+/// The most work in a step, in bytes, and what each key adds to its size.
+const STEP_BYTES_MAX: usize = 2 << 20;
+const KEY_BYTES: usize = 256;
 /// Larger collections and strings are skipped.
 const ELEMENTS_MAX: usize = 1_024;
 const STRING_BYTES_MAX: usize = 64 << 10;
@@ -56,14 +63,24 @@ pub enum ComparisonError {
 pub fn log_step(keyspace: &Keyspace, cursor: &mut Cursor, effects: &mut Effects) {
     let database = DatabaseIndex(cursor.database);
     let first = cursor.slot;
-    let (mut keys_count, mut end) = (0, first);
-    while end < SLOTS && end - first < STEP_SLOTS && keys_count < STEP_KEYS {
-        keys_count += keyspace.iter_slot(database, slot_number(end)).count();
-        end += 1;
+    let (mut keys_count, mut bytes_left, mut end) = (0, STEP_BYTES_MAX, first);
+    while end < SLOTS
+        && end - first < STEP_SLOTS
+        && keys_count < STEP_KEYS
+        && let Some(left) = left_after(keyspace, database, slot_number(end), bytes_left)
+    {
+        keys_count += keyspace.slot_len(database, slot_number(end));
+        (bytes_left, end) = (left, end + 1);
     }
-    let slots = slot_number(first)..=slot_number(end.saturating_sub(1).max(first));
-    let digest = digest_of(keyspace, database, slots.clone()).to_string();
-    let (from, to) = (slots.start().to_string(), slots.end().to_string());
+    // A slot that exceeds a whole step yields an empty range, because callers rely on an effect.
+    let (from, to) = if end > first {
+        (first, end - 1)
+    } else {
+        (1, 0)
+    };
+    let (slots, end) = (slot_number(from)..=slot_number(to), end.max(first + 1));
+    let digest = digest_of(keyspace, database, slots).to_string();
+    let (from, to) = (from.to_string(), to.to_string());
     effects.push(
         database,
         &[EFFECT, from.as_bytes(), to.as_bytes(), digest.as_bytes()],
@@ -75,10 +92,35 @@ pub fn log_step(keyspace: &Keyspace, cursor: &mut Cursor, effects: &mut Effects)
         }
     } else {
         Cursor {
-            database: (cursor.database + 1) % keyspace.databases_count(),
+            database: next_database(keyspace, database).0,
             slot: 0,
         }
     };
+}
+
+/// The next database with keys, or else the first. Other nodes may lack an unused one.
+fn next_database(keyspace: &Keyspace, after: DatabaseIndex) -> DatabaseIndex {
+    let mut later = (after.0 + 1..keyspace.databases_count()).map(DatabaseIndex);
+    later.find(|&it| keyspace.len(it) > 0).unwrap_or_default()
+}
+
+/// What hashing a slot leaves of `bytes`. `None` if they are not enough.
+fn left_after(
+    keyspace: &Keyspace,
+    database: DatabaseIndex,
+    slot: u16,
+    bytes: usize,
+) -> Option<usize> {
+    keyspace
+        .iter_slot(database, slot)
+        .try_fold(bytes, |left, entry| {
+            let hashed = if is_small(entry) {
+                entry.allocated_bytes()
+            } else {
+                0
+            };
+            left.checked_sub(KEY_BYTES + hashed)
+        })
 }
 
 /// Compares this node with what the leader logged.
@@ -91,7 +133,8 @@ pub fn check(
     words: &[&[u8]],
 ) -> Result<(), ComparisonError> {
     let [_, first, last, expected] = words else {
-        return Err(ComparisonError::Malformed);
+        let arguments = words.get(1..).unwrap_or_default();
+        return ranges::Logged::parse(arguments)?.check(keyspace, database);
     };
     let slot = |word: &[u8]| {
         let number: usize = std::str::from_utf8(word).ok()?.parse().ok()?;
@@ -197,7 +240,11 @@ mod tests {
                 break;
             }
         }
-        assert!(steps.len() > 20, "{} steps over two databases", steps.len());
+        assert_eq!(
+            steps.len(),
+            SLOTS / STEP_SLOTS,
+            "only one database has keys"
+        );
         let mut follower = keyspace(2);
         replay(&mut follower, &table, &data, 1).expect("the data");
         for step in &steps {
@@ -217,6 +264,24 @@ mod tests {
             matches!(findings.as_slice(), [ReplayError::Differs(_)]),
             "{findings:?}"
         );
+    }
+
+    #[test]
+    fn a_slot_with_too_many_keys_or_bytes_is_skipped() {
+        let table = CommandTable::default();
+        for (count, value) in [(10_000, "v".to_owned()), (40, "v".repeat(60_000))] {
+            let (mut leader, mut cursor) = (keyspace(1), Cursor::default());
+            for number in 0..count {
+                let line = format!("SET {{slot}}{number} {value}");
+                run(&table, &mut leader, &mut Effects::default(), &line);
+            }
+            let mut effects = Effects::default();
+            log_step(&leader, &mut cursor, &mut effects);
+            while cursor != Cursor::default() {
+                log_step(&leader, &mut cursor, &mut effects);
+            }
+            replay(&mut keyspace(2), &table, &effects.take(), 1).expect("no key was hashed");
+        }
     }
 
     #[test]

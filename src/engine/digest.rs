@@ -5,6 +5,7 @@
 //! storage order of sets and hashes, and the access times of keys and consumers. Key digests are
 //! summed, so a keyspace can be traversed in any order and in parts.
 
+pub(crate) mod ranges;
 pub mod streamed;
 
 use std::fmt;
@@ -145,6 +146,11 @@ fn sum_of_items(items: Unordered<'_>) -> Digest {
 
 fn of_item(item: Item<&[u8]>) -> Digest {
     let mut hash = Hash::new();
+    feed_item(&mut hash, item);
+    hash.finish()
+}
+
+fn feed_item(hash: &mut Hash, item: Item<&[u8]>) {
     hash.bytes(item.name());
     match item {
         Item::Field(_, value, expires_at_ms) => {
@@ -156,7 +162,6 @@ fn of_item(item: Item<&[u8]>) -> Digest {
         Item::Member(_) => {}
         Item::Scored(_, score) => hash.number(score.to_bits()),
     }
-    hash.finish()
 }
 
 /// Hashes a stream, except for the seen and active times of consumers and the order of pending
@@ -267,6 +272,14 @@ fn feed_bloom(hash: &mut Hash, filter: &BloomFilter) {
 }
 
 fn feed_time_series(hash: &mut Hash, series: &TimeSeries) {
+    feed_series_head(hash, series);
+    for sample in series.range(0, u64::MAX) {
+        hash.number(sample.ms);
+        hash.number(sample.value.to_bits());
+    }
+}
+
+fn feed_series_head(hash: &mut Hash, series: &TimeSeries) {
     let settings = &series.settings;
     hash.number(settings.retention_ms);
     hash.number(settings.chunk_bytes.into());
@@ -286,10 +299,6 @@ fn feed_time_series(hash: &mut Hash, series: &TimeSeries) {
         hash.number(rule.buckets.duration_ms);
         hash.number(rule.buckets.align_ms);
     }
-    for sample in series.range(0, u64::MAX) {
-        hash.number(sample.ms);
-        hash.number(sample.value.to_bits());
-    }
 }
 
 fn unordered<T>(items: impl Iterator<Item = T>, feed: impl Fn(&mut Hash, T)) -> Digest {
@@ -304,12 +313,22 @@ fn unordered<T>(items: impl Iterator<Item = T>, feed: impl Fn(&mut Hash, T)) -> 
 
 /// Hashes a sequence of values. Byte strings are length-prefixed to keep the input unambiguous.
 #[derive(Debug)]
-struct Hash(SipHasher13);
+struct Hash {
+    state: SipHasher13,
+    /// How many bytes of byte strings it has hashed.
+    text_bytes: usize,
+    /// If set, it selects the one window of a long byte string that is hashed.
+    round: Option<u64>,
+}
 
 impl Hash {
     fn new() -> Self {
         // The key is fixed because nodes compare digests, and digests need no secrecy.
-        Self(SipHasher13::new())
+        Self {
+            state: SipHasher13::new(),
+            text_bytes: 0,
+            round: None,
+        }
     }
 
     fn of_type(name: &str) -> Self {
@@ -319,12 +338,16 @@ impl Hash {
     }
 
     fn number(&mut self, number: u64) {
-        self.0.write(&number.to_le_bytes());
+        self.state.write(&number.to_le_bytes());
     }
 
     fn bytes(&mut self, bytes: &[u8]) {
         self.number(bytes.len() as u64);
-        self.0.write(bytes);
+        let bytes = self
+            .round
+            .map_or(bytes, |round| ranges::window(bytes, round));
+        self.text_bytes += bytes.len();
+        self.state.write(bytes);
     }
 
     fn id(&mut self, id: StreamId) {
@@ -337,10 +360,10 @@ impl Hash {
     }
 
     fn digest(&mut self, digest: Digest) {
-        self.0.write(&digest.0.to_le_bytes());
+        self.state.write(&digest.0.to_le_bytes());
     }
 
     fn finish(&self) -> Digest {
-        Digest(self.0.finish128().as_u128())
+        Digest(self.state.finish128().as_u128())
     }
 }

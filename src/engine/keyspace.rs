@@ -50,6 +50,7 @@ pub use access::{AccessClock, EvictionPolicy, Usage};
 pub use capture::{CaptureEnd, Walk};
 pub use changed::{ChangedKeys, Changes};
 pub use counts::SLOTS;
+pub(crate) use database::scan_position;
 pub use defrag::DefragPass;
 pub use dirty::DirtyTable;
 pub use discarded::Discarded;

@@ -1,9 +1,10 @@
-//! The consistency check. After writes, the leader logs the digest of a few hash slots once a
+//! The consistency check. After writes, the leader logs the digest of a little of the data once a
 //! second. A node that replays the entry and computes another digest has diverged, and exits.
 
 use std::time::{Duration, Instant};
 
 use holdfast_engine::comparison::{self, Cursor};
+use holdfast_engine::level::FormatLevel;
 
 use crate::platform::clock;
 use crate::raft_group::RaftGroup;
@@ -17,7 +18,7 @@ pub struct ConsistencyCheck {
     pub at: Instant,
     /// The batch that holds it.
     pub batch: u64,
-    /// Where the next digest starts.
+    /// Where the next digest starts, below format level 5.
     pub cursor: Cursor,
 }
 
@@ -41,7 +42,11 @@ pub(crate) fn log_digest_if_due(group: &mut RaftGroup) -> bool {
     }
     check.at = clock::now();
     check.batch = group.keyspace.dirty.filling();
-    comparison::log_step(&group.keyspace, &mut check.cursor, effects);
+    if group.keyspace.format_level() >= FormatLevel::FIVE {
+        comparison::ranges::log_step(&group.keyspace, &mut group.next_checked, effects);
+    } else {
+        comparison::log_step(&group.keyspace, &mut check.cursor, effects);
+    }
     effects.skip_unit(); // Redis replicas do not know this command.
     true
 }

@@ -37,6 +37,7 @@ pub mod watch;
 use std::time::Duration;
 
 use holdfast_engine::commands::CommandTable;
+use holdfast_engine::comparison::ranges;
 use holdfast_engine::{Engine, Keyspace};
 use holdfast_raft::{Event, FormatLevels, InitialImport, Raft};
 
@@ -67,6 +68,8 @@ pub(crate) struct RaftGroup {
     loading: Loading,
     leadership: Leadership,
     consistency: ConsistencyCheck,
+    /// Where the consistency check continues, since format level 5.
+    next_checked: ranges::Cursor,
     format_levels: FormatLevels,
     initial_import: InitialImport,
     blocked: BlockedKeys,
@@ -89,6 +92,7 @@ impl RaftGroup {
             loading: Loading::default(),
             leadership: Leadership::default(),
             consistency: ConsistencyCheck::default(),
+            next_checked: ranges::Cursor::default(),
             format_levels: FormatLevels::default(),
             initial_import: InitialImport::default(),
             blocked: BlockedKeys::default(),

@@ -620,7 +620,7 @@ fn noted_ms(entry: &Entry) -> Option<i64> {
 }
 
 /// A key's SCAN position. A scan that reaches it has visited all lower positions.
-pub(super) fn scan_position(place: KeyHash) -> u64 {
+pub(crate) fn scan_position(place: KeyHash) -> u64 {
     position(place.slot, crate::table::position_of(place.hash))
 }
 

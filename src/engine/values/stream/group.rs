@@ -233,6 +233,15 @@ impl Group {
 
     // ---- pending entries -----------------------------------------------------------------------
 
+    /// The pending entries up to an id, the last one first.
+    pub(crate) fn pending_back_from(
+        &self,
+        last: StreamId,
+    ) -> impl Iterator<Item = (StreamId, Pending)> {
+        let pending = self.pending.range(StreamId::MIN, last).rev();
+        pending.map(|(id, entry)| (id, entry.pending))
+    }
+
     /// The pending entries starting at an id.
     pub fn pending_from(
         &self,

@@ -179,13 +179,18 @@ impl Idempotence {
         size_of::<Self>() + self.bytes
     }
 
+    /// The producers by name, each with its ids and their entries, oldest first.
+    pub(crate) fn producers(
+        &self,
+    ) -> impl Iterator<Item = (&[u8], impl Iterator<Item = (&[u8], StreamId)>)> {
+        let producers = self.producers.iter();
+        producers.map(|(name, it)| (&**name, it.order.iter().map(|(id, entry)| (&**id, *entry))))
+    }
+
     /// Converts to the stored form.
     pub(crate) fn to_state(&self) -> ProducerState {
-        let producers = self.producers.iter().map(|(name, producer)| {
-            let ids = producer
-                .order
-                .iter()
-                .map(|(id, entry)| (id.to_vec(), *entry));
+        let producers = self.producers().map(|(name, ids)| {
+            let ids = ids.map(|(id, entry)| (id.to_vec(), entry));
             (name.to_vec(), ids.collect())
         });
         ProducerState {
