@@ -13,6 +13,7 @@
 //! | `capture`, `replacement` | taking a snapshot, and installing one |
 //! | `undo` | taking back the changes of a transaction or script |
 //! | `change_capture` | noting changes for change streams |
+//! | `budget` | the size of a step of background work |
 //! | `whole` | flushing and swapping databases |
 //! | `discarded` | removed data that another thread frees |
 //! | `staging` | keys that leave or arrive with their hash slots |
@@ -21,6 +22,7 @@
 //! | `warming` | prefetching keys into the CPU caches |
 
 mod access;
+mod budget;
 mod capture;
 mod change_capture;
 mod changed;

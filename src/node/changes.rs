@@ -90,8 +90,10 @@ pub(crate) fn trim_if_due(core: &mut Core, last_trim: &mut Instant) {
         && core.may_write_in_background()
         && !moves::is_deciding(core)
     {
-        *last_trim = clock::now();
-        changes::trim_acknowledged(&mut core.group.engine());
+        // A backlog continues on the next tick.
+        if !changes::trim_step(&mut core.group.engine()) {
+            *last_trim = clock::now();
+        }
         completion::propagate(core);
         blocking::serve_touched_keys(core);
     }

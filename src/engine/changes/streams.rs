@@ -17,6 +17,8 @@ use crate::values::stream::{Bound, Group, StreamValue, Trim};
 
 /// A stream is adopted only if both parts of its last id are below this, so its ids never run out.
 const ID_PART_MAX: u64 = 1 << 62;
+/// How many nodes of a stream one step frees. That takes about two milliseconds.
+const TRIMMED_NODES_MAX: usize = 4096;
 
 /// What a rule's stream holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -68,20 +70,29 @@ impl Rule {
 /// On the leader, removes the entries that every group has acknowledged. A stream without groups
 /// keeps all. The cost does not depend on the entries that stay.
 pub fn trim_acknowledged(engine: &mut Engine<'_>) {
+    while trim_step(engine) {}
+}
+
+/// A bounded part of [`trim_acknowledged`]. Returns whether more is left.
+pub fn trim_step(engine: &mut Engine<'_>) -> bool {
+    let mut has_more = false;
     for rule in engine.keyspace.change_rules.clone().iter() {
         let (Some(name), Some(stream)) = (&rule.stream, rule.stream_in(engine.keyspace)) else {
             continue;
         };
         let needed = stream.groups().map(|(_, group)| first_needed(group)).min();
         if let Some(id) = needed.filter(|id| stream.first().is_some_and(|first| first.id < *id)) {
+            let limit = stream.node_start(TRIMMED_NODES_MAX, id);
+            has_more |= limit.is_some();
             trim(
                 engine,
                 rule.database,
                 engine.keyspace.key(name),
-                Bound::Id(id),
+                Bound::Id(limit.unwrap_or(id)),
             );
         }
     }
+    has_more
 }
 
 fn first_needed(group: &Group) -> StreamId {

@@ -231,6 +231,19 @@ fn only_what_every_group_has_acknowledged_is_trimmed() {
 }
 
 #[test]
+fn a_long_backlog_is_trimmed_in_steps() {
+    let mut harness = with_rule("log PREFIX a");
+    harness.keyspace.encodings.stream_node_max_entries = 1;
+    let pairs: String = (0..5000).map(|number| format!(" a{number} 1")).collect();
+    harness.run(&format!("MSET{pairs}"));
+    harness.run("XGROUP CREATE log all $");
+    for (has_more, length) in [(true, ":904"), (false, ":0")] {
+        assert_eq!(trim_step(&mut harness.engine()), has_more);
+        assert_eq!(harness.run("XLEN log"), length);
+    }
+}
+
+#[test]
 fn a_stream_follows_the_slots_of_its_shard_and_overwrites_no_key() {
     let mut harness = with_rule("log PREFIX a");
     harness.run("SET log:{06S} taken");

@@ -121,7 +121,8 @@ fn searchable<'c>(
     context: &'c mut WriteContext<'_>,
     name: &[u8],
 ) -> Result<(ReadContext<'c>, &'c Maintained), SearchError> {
-    require_built(named(context, name)?.ok_or(SearchError::NoSuchIndex)?)?;
+    named(context, name)?.ok_or(SearchError::NoSuchIndex)?;
+    require_built(context.keyspace, name)?;
     expire_overdue(context, name)?;
     let context = context.looking();
     let index = context
@@ -131,8 +132,13 @@ fn searchable<'c>(
     Ok((context, index))
 }
 
-const fn require_built(index: &Maintained) -> Result<(), SearchError> {
-    match index.build_position {
+/// A transaction or script cannot wait for a build, but may create and use an index of a small
+/// database.
+fn require_built(keyspace: &mut Keyspace, name: &[u8]) -> Result<(), SearchError> {
+    if keyspace.len(DATABASE) <= define::FIRST_KEYS_COUNT {
+        keyspace.build_index(name, usize::MAX);
+    }
+    match keyspace.index(name).and_then(|index| index.build_position) {
         Some(_) => Err(SearchError::Building),
         None => Ok(()),
     }

@@ -13,11 +13,15 @@
 
 use std::collections::BTreeMap;
 
+use super::budget::Budget;
 use super::database::{Database, place_of, scan_position};
 use super::{DatabaseIndex, Discarded, Entry, Key, Keyspace, Part};
 use crate::captured::{CapturedKeys, LargeKey, Piece};
 use crate::hashing::HashSeed;
 use crate::table::Table;
+
+/// A step ends early if its keys have more than this size on average.
+const BYTES_PER_KEY: usize = 16 << 10;
 
 /// A snapshot that is being taken.
 #[derive(Debug)]
@@ -345,7 +349,11 @@ impl Capture {
     }
 
     fn walk(&mut self, keyspace: &mut Keyspace, count: usize) -> Walk {
-        let mut left = count.max(1);
+        let count = count.max(1);
+        let budget = &mut Budget {
+            count,
+            bytes: count.saturating_mul(BYTES_PER_KEY),
+        };
         while let Some(source) = self.sources.get_mut(self.at) {
             let Some(from) = source.next else {
                 self.at += 1;
@@ -353,12 +361,12 @@ impl Capture {
             };
             // Move it out temporarily so that `self` can be borrowed mutably.
             let place = std::mem::replace(&mut source.place, Place::Done);
-            let (next, visited) = match &place {
+            let next = match &place {
                 Place::Keyspace(index) => {
-                    self.walk_database(keyspace, keyspace.database(*index), from, left)
+                    self.walk_database(keyspace, keyspace.database(*index), from, budget)
                 }
-                Place::Own(database) => self.walk_database(keyspace, database, from, left),
-                Place::Done => (None, 0),
+                Place::Own(database) => self.walk_database(keyspace, database, from, budget),
+                Place::Done => None,
             };
             let source = &mut self.sources[self.at];
             source.next = next;
@@ -371,8 +379,7 @@ impl Capture {
             if next.is_none() {
                 source.passed = Table::new();
             }
-            left = left.saturating_sub(visited);
-            if left == 0 {
+            if budget.is_spent() {
                 break;
             }
         }
@@ -385,13 +392,11 @@ impl Capture {
         keyspace: &Keyspace,
         database: &Database,
         from: u64,
-        count: usize,
-    ) -> (Option<u64>, usize) {
+        budget: &mut Budget,
+    ) -> Option<u64> {
         let number = self.at;
         let seed = self.seed;
-        let mut visited = 0;
-        let next = database.walk(from, count, &mut |entry| {
-            visited += 1;
+        database.walk(from, budget, &mut |entry| {
             let source = &mut self.sources[number];
             // Skip hashing the key in the common case that there are no marks.
             let is_passed = !source.passed.is_empty()
@@ -399,8 +404,7 @@ impl Capture {
             if !is_passed {
                 self.take(keyspace, number, entry, self.large_len_min);
             }
-        });
-        (next, visited)
+        })
     }
 }
 

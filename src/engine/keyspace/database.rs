@@ -8,6 +8,7 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
+use super::budget::Budget;
 use super::counts::{SLOTS, SlotCounts};
 use super::entry::{Contents, Entry};
 use super::series_index::SeriesIndex;
@@ -28,6 +29,8 @@ const _: () = assert!(
 /// The maximum size of the entries of a segment that is visited in one step. Copying this much
 /// takes a few tenths of a millisecond.
 const WHOLE_BYTES_MAX: usize = 2 << 20;
+/// How many keys of a larger segment are put in order at a time.
+const ORDERED_COUNT: usize = 512;
 
 /// The keys of one database.
 #[derive(Debug)]
@@ -535,27 +538,6 @@ impl Database {
         count: usize,
         visit: &mut dyn FnMut(&Entry),
     ) -> Option<u64> {
-        self.visit(from, count, 0, visit)
-    }
-
-    /// Like [`Database::scan`], for a full traversal in any order. Visits a whole segment (up to
-    /// about a thousand keys) at once if its entries fit in [`WHOLE_BYTES_MAX`].
-    pub(super) fn walk(
-        &self,
-        from: u64,
-        count: usize,
-        visit: &mut dyn FnMut(&Entry),
-    ) -> Option<u64> {
-        self.visit(from, count, WHOLE_BYTES_MAX, visit)
-    }
-
-    fn visit(
-        &self,
-        from: u64,
-        count: usize,
-        whole_bytes_max: usize,
-        visit: &mut dyn FnMut(&Entry),
-    ) -> Option<u64> {
         let mut slot = u16::try_from(from >> SCAN_PLACE_BITS).ok()?;
         let mut place = from & ((1 << SCAN_PLACE_BITS) - 1);
         let mut visited = 0;
@@ -570,19 +552,8 @@ impl Database {
                 visited += 1;
                 visit(entry);
             };
-            let begun = (whole_bytes_max > 0).then(|| table.segment_at(place));
-            let whole = begun.flatten().filter(|(entries, _)| {
-                // This pass also loads the entries into the cache, with overlapping misses.
-                entries.iter().map(Entry::allocated_bytes).sum::<usize>() <= whole_bytes_max
-            });
-            let next = if let Some((entries, next)) = whole {
-                entries.iter().for_each(&mut count_and_visit);
-                next
-            } else {
-                let rehash = |entry: &Entry| seed.hash(entry.key());
-                table.scan(place, left, rehash, &mut count_and_visit)
-            };
-            match next {
+            let rehash = |entry: &Entry| seed.hash(entry.key());
+            match table.scan(place, left, rehash, &mut count_and_visit) {
                 Some(place) => return Some(position(occupied, place)),
                 None => slot = occupied + 1,
             }
@@ -593,6 +564,63 @@ impl Database {
             }
         }
         None
+    }
+
+    /// Like [`Self::scan`], but stops once `budget` is spent. `visit` returns the bytes to charge.
+    pub(super) fn scan_within(
+        &self,
+        from: u64,
+        budget: &mut Budget,
+        visit: &mut dyn FnMut(&Entry) -> usize,
+    ) -> Option<u64> {
+        let position_of = |entry: &Entry| scan_position(place_of(self.seed, entry.key()));
+        let (mut last, mut skipped) = (None, None);
+        let next = self.scan(from, budget.count, &mut |entry| {
+            if last.is_some_and(|last| skipped.is_some() || position_of(entry) != last) {
+                skipped.get_or_insert_with(|| position_of(entry));
+            } else {
+                budget.spend(1, visit(entry));
+                last = budget.is_spent().then(|| position_of(entry));
+            }
+        });
+        skipped.or(next)
+    }
+
+    /// One step of a full traversal in any order. It visits a whole segment (up to about a thousand
+    /// keys) if its entries fit in [`WHOLE_BYTES_MAX`].
+    pub(super) fn walk(
+        &self,
+        from: u64,
+        budget: &mut Budget,
+        visit: &mut dyn FnMut(&Entry),
+    ) -> Option<u64> {
+        let slot = self
+            .counts
+            .next_occupied(u16::try_from(from >> SCAN_PLACE_BITS).ok()?)?;
+        let place = from.saturating_sub(position(slot, 0));
+        let next_slot = || Some(position(self.counts.next_occupied(slot + 1)?, 0));
+        if let Some((entries, next)) = self.slots[usize::from(slot)].segment_at(place)
+            // This pass also loads the entries into the cache, with overlapping misses.
+            && let bytes @ ..=WHOLE_BYTES_MAX = entries.iter().map(Entry::budget_bytes).sum::<usize>()
+        {
+            entries.iter().for_each(visit);
+            budget.spend(entries.len(), bytes);
+            return next.map(|place| position(slot, place)).or_else(next_slot);
+        }
+        let mut ordered = Budget {
+            count: ORDERED_COUNT,
+            ..*budget
+        };
+        let next = self.scan_within(from, &mut ordered, &mut |entry| {
+            // A later slot starts with a segment that may be visited whole.
+            if hash_slot(entry.key()) != slot {
+                return usize::MAX;
+            }
+            visit(entry);
+            budget.spend(1, entry.budget_bytes());
+            entry.budget_bytes()
+        });
+        next.into_iter().chain(next_slot()).min()
     }
 }
 

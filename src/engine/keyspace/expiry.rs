@@ -1,6 +1,7 @@
 //! Removes expired keys and hash fields. Lazy and active expiry both log each removal as a DEL or
 //! HDEL, so followers never expire anything by their own clock.
 
+use super::budget::Budget;
 use super::{DatabaseIndex, Entry, Expiry, Key, Keyspace, Mode, Part};
 use crate::changes::Op;
 use crate::effects::Effects;
@@ -10,6 +11,10 @@ use crate::values::hash::HashValue;
 
 /// The maximum number of fields in one logged HDEL.
 const FIELDS_IN_ONE_EFFECT_MAX: usize = 256;
+/// A step ends after keys of this size, which search indexes and change streams may have to read.
+const STEP_BYTES: usize = 32 << 10;
+/// If notifications name the fields, a longer hash expires in steps even when all of them are due.
+const ANNOUNCED_FIELDS_MAX: usize = 16_384;
 
 impl Keyspace {
     /// Treats overdue keys and hash fields as present, until [`Self::resume_expiry`]. Another server's
@@ -147,7 +152,10 @@ impl Keyspace {
     ) -> (usize, bool) {
         let (count, is_last, names) = match self.stored(index, key).map(Entry::value) {
             Some(ValueRef::Hash(hash))
-                if hash.len() > FIELDS_IN_ONE_EFFECT_MAX && hash.is_all_due(self.expiry_ms()) =>
+                if hash.len() > FIELDS_IN_ONE_EFFECT_MAX
+                    && hash.is_all_due(self.expiry_ms())
+                    && (!self.notices_fields()
+                        || hash.len() <= count_max.max(ANNOUNCED_FIELDS_MAX)) =>
             {
                 effects.push_expiry(index, &[b"DEL", key.bytes]);
                 let mut names = Vec::new();
@@ -233,68 +241,77 @@ impl Keyspace {
     /// Each database has a key queue and a field queue, ordered by expiry time. Calls visit the
     /// queues round-robin, so that a long queue cannot starve the others.
     pub fn expire_due(&mut self, effects: &mut Effects, count_max: usize) -> usize {
+        let mut budget = Budget {
+            count: count_max,
+            bytes: usize::MAX,
+        };
+        self.expire_within(effects, &mut budget);
+        count_max - budget.count
+    }
+
+    /// Like [`Self::expire_due`], but stops early after large keys. `None` if none remain.
+    pub fn expire_step(&mut self, effects: &mut Effects, count_max: usize) -> Option<usize> {
+        let mut budget = Budget {
+            count: count_max,
+            bytes: STEP_BYTES,
+        };
+        self.expire_within(effects, &mut budget);
+        budget.is_spent().then(|| count_max - budget.count)
+    }
+
+    fn expire_within(&mut self, effects: &mut Effects, budget: &mut Budget) {
         let databases_count = self.served_databases_count();
         let (Queue::Keys(next) | Queue::Fields(next)) = self.next_to_expire;
         if next.0 >= databases_count {
             self.next_to_expire = Queue::FIRST;
         }
-        let mut removed = 0;
         for _ in 0..2 * u64::from(databases_count) {
-            if removed >= count_max {
+            if budget.is_spent() {
                 break;
             }
             let queue = self.next_to_expire;
             self.next_to_expire = queue.next(databases_count);
-            removed += match queue {
-                Queue::Keys(index) => self.expire_due_keys(effects, index, count_max - removed),
-                Queue::Fields(index) => self.expire_due_fields(effects, index, count_max - removed),
-            };
+            match queue {
+                Queue::Keys(index) => self.expire_due_keys(effects, index, budget),
+                Queue::Fields(index) => self.expire_due_fields(effects, index, budget),
+            }
         }
-        if removed < count_max {
+        if !budget.is_spent() {
             self.next_to_expire = Queue::FIRST;
         }
         self.update_indexes();
-        removed
     }
 
     fn expire_due_keys(
         &mut self,
         effects: &mut Effects,
         index: DatabaseIndex,
-        count_max: usize,
-    ) -> usize {
-        for removed in 0..count_max {
-            let due = self
-                .first_to_expire(index)
-                .filter(|entry| entry.is_expired(self.expiry_ms()));
-            let Some(name) = due.map(|entry| Box::<[u8]>::from(entry.key())) else {
-                return removed;
-            };
-            let key = self.key(&name);
-            self.expire(effects, index, key);
+        budget: &mut Budget,
+    ) {
+        while !budget.is_spent()
+            && let Some(entry) = self.first_to_expire(index)
+            && entry.is_expired(self.expiry_ms())
+        {
+            budget.spend(1, entry.budget_bytes());
+            let name = Box::<[u8]>::from(entry.key());
+            self.expire(effects, index, self.key(&name));
         }
-        count_max
     }
 
     fn expire_due_fields(
         &mut self,
         effects: &mut Effects,
         index: DatabaseIndex,
-        count_max: usize,
-    ) -> usize {
-        let mut removed = 0;
-        while removed < count_max {
-            let due = self.database(index).first_with_due_fields(self.expiry_ms());
-            let Some(name) = due.map(|entry| Box::<[u8]>::from(entry.key())) else {
-                break;
-            };
-            let key = self.key(&name);
+        budget: &mut Budget,
+    ) {
+        while !budget.is_spent()
+            && let Some(entry) = self.database(index).first_with_due_fields(self.expiry_ms())
+        {
+            let (name, bytes) = (Box::<[u8]>::from(entry.key()), entry.budget_bytes());
             // This also reindexes a hash whose indexed time was too early.
-            let fields = self.expire_fields(effects, index, key, count_max - removed);
-            // Deleting a whole hash may remove more fields than requested.
-            removed += fields.clamp(1, count_max - removed);
+            let fields = self.expire_fields(effects, index, self.key(&name), budget.count);
+            budget.spend(fields.max(1), bytes);
         }
-        removed
     }
 }
 

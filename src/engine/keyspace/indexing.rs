@@ -4,13 +4,17 @@
 
 use smallvec::SmallVec;
 
+use super::budget::Budget;
 use super::database::place_of;
-use super::{DatabaseIndex, Discarded, Key, KeyHash, Keyspace, Mode, Part};
+use super::{DatabaseIndex, Discarded, Entry, Key, KeyHash, Keyspace, Mode, Part};
 use crate::effects::Effects;
 use crate::search::{DATABASE, Definition, Maintained};
 
 /// How many noted keys keep their room between commands.
 const NOTED_KEPT_MAX: usize = 64;
+/// A step ends early if its documents have more than this size on average. Indexing 64 KiB of text
+/// takes about 6 ms.
+const BYTES_PER_DOCUMENT: usize = 256;
 
 #[derive(Debug, Default)]
 pub(super) struct Indexes {
@@ -25,6 +29,13 @@ struct Noted {
     name: SmallVec<[u8; 64]>,
     place: KeyHash,
     is_ttl_only: bool,
+}
+
+const fn budget_for(count: usize) -> Budget {
+    Budget {
+        count,
+        bytes: count.saturating_mul(BYTES_PER_DOCUMENT),
+    }
 }
 
 impl Indexes {
@@ -169,7 +180,7 @@ impl Keyspace {
         noted.shrink_to(NOTED_KEPT_MAX);
     }
 
-    /// Continues the build of an index with about `count` keys.
+    /// Continues the build of an index with about `count` keys, or fewer if they are large.
     pub fn build_index(&mut self, name: &[u8], count: usize) {
         let Ok(at) = self.indexes.position(name) else {
             return;
@@ -179,17 +190,14 @@ impl Keyspace {
             return;
         };
         let database = &self.databases[DATABASE.0 as usize];
-        index.build_position = database.scan(from, count, &mut |entry| {
+        index.build_position = database.scan_within(from, &mut budget_for(count), &mut |entry| {
             let bytes = entry.key();
-            if index.definition.schema().covers(bytes) {
-                index.update(
-                    Key {
-                        bytes,
-                        place: place_of(self.seed, bytes),
-                    },
-                    Some(entry),
-                );
+            if !index.definition.schema().covers(bytes) {
+                return 0;
             }
+            let place = place_of(self.seed, bytes);
+            index.update(Key { bytes, place }, Some(entry));
+            entry.budget_bytes()
         });
         // The scan may have seen uncommitted changes that were never noted.
         self.dirty.raise_indexes_to(self.dirty.need_of_all());
@@ -211,8 +219,29 @@ impl Keyspace {
         })
     }
 
-    /// Removes the expired parts of up to `count_max` keys of an index, and logs that. A node that
-    /// only hides them takes them out of the index instead.
+    /// Whether one call of [`Self::expire_indexed`] would leave overdue keys.
+    pub fn has_expiry_backlog(&self, name: &[u8], count_max: usize) -> bool {
+        let count = self.overdue_in_step(name, count_max);
+        self.overdue_in_index(name).nth(count).is_some()
+    }
+
+    fn overdue_in_step(&self, name: &[u8], count_max: usize) -> usize {
+        let mut budget = budget_for(count_max);
+        for key in self.overdue_in_index(name) {
+            if budget.is_spent() {
+                break;
+            }
+            budget.spend(
+                1,
+                self.stored(DATABASE, self.key(key))
+                    .map_or(0, Entry::budget_bytes),
+            );
+        }
+        count_max - budget.count
+    }
+
+    /// Removes the expired parts of up to `count_max` keys of an index, or fewer if they are large,
+    /// and logs that. A node that only hides them takes them out of the index instead.
     pub fn expire_indexed(&mut self, effects: &mut Effects, name: &[u8], count_max: usize) {
         self.update_indexes();
         let Ok(at) = self.indexes.position(name) else {
@@ -220,7 +249,7 @@ impl Keyspace {
         };
         let overdue: Vec<Box<[u8]>> = self
             .overdue_in_index(name)
-            .take(count_max)
+            .take(self.overdue_in_step(name, count_max))
             .map(Box::from)
             .collect();
         for bytes in &overdue {

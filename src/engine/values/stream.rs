@@ -350,6 +350,11 @@ impl StreamValue {
         listpacks.map(|(master, block)| (*master, block))
     }
 
+    /// The id at which the node of this number starts, unless that is after `last`.
+    pub(crate) fn node_start(&self, number: usize, last: StreamId) -> Option<StreamId> {
+        self.0.entries.node_start(number, last)
+    }
+
     /// How many nodes there are.
     #[must_use]
     pub fn nodes_count(&self) -> usize {

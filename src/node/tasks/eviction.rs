@@ -25,8 +25,6 @@ use crate::raft_group::snapshots::capture;
 
 /// How long eviction runs before clients are served again. Equal to a connection's time slice.
 const SLICE: Duration = Duration::from_micros(200);
-/// How many keys are evicted between two clock reads.
-const STEP_COUNT: usize = 16;
 /// How long eviction pauses when the log cannot keep up with its DELs.
 const LOG_PAUSE: Duration = Duration::from_millis(10);
 /// How much of the batches in flight is assumed to be in the log's cached tail. Assuming too much
@@ -188,7 +186,7 @@ fn headroom_during_backlog(core: &Core) -> Headroom {
 fn evict_slice(core: &mut Core) -> Headroom {
     let began = clock::now();
     let headroom = loop {
-        if let Some(headroom) = (0..STEP_COUNT).find_map(|_| evict_one(core)) {
+        if let Some(headroom) = evict_one(core) {
             break headroom;
         }
         if clock::elapsed(began) >= SLICE {

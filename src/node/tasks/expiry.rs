@@ -31,6 +31,8 @@ const SLICE_PAUSE: Duration = Duration::from_millis(1);
 const STEP_COUNT: usize = 32;
 /// During a backlog, how many expired keys a writer removes for each key that it has changed.
 const REMOVED_PER_CHANGE: usize = 2;
+/// The most time that this may add to a writer's time slice.
+const WRITER_SLICE: Duration = Duration::from_millis(5);
 /// How many expired fields of a hash are removed per time slice for a command that names it. That
 /// takes a few tenths of a millisecond.
 const FIELDS_PER_SLICE: usize = 512;
@@ -52,14 +54,14 @@ pub(crate) async fn run(shared: Shared) {
         backlog_begins.notified().await;
         while shared.borrow().process.expiry().has_backlog {
             tokio::time::sleep(SLICE_PAUSE).await;
-            expire_in_steps(&mut shared.borrow_mut(), STEP_COUNT, SLICE);
+            expire_in_steps(&mut shared.borrow_mut(), usize::MAX, SLICE);
         }
     }
 }
 
 /// Runs one slice of expiry, and leaves any backlog to the task. Called on each cron tick.
 pub(crate) fn expire_due(core: &mut Core) {
-    expire_in_steps(core, STEP_COUNT, SLICE);
+    expire_in_steps(core, usize::MAX, SLICE);
     if core.process.expiry().has_backlog {
         core.process.expiry().backlog_begins.notify_one();
     }
@@ -70,11 +72,7 @@ pub(crate) fn expire_due(core: &mut Core) {
 pub(crate) fn expire_for_writer(core: &mut Core, changes_count: u64) {
     if core.process.expiry().has_backlog && changes_count > 0 {
         let count = usize::try_from(changes_count).unwrap_or(usize::MAX);
-        expire_in_steps(
-            core,
-            count.saturating_mul(REMOVED_PER_CHANGE),
-            Duration::ZERO,
-        );
+        expire_in_steps(core, count.saturating_mul(REMOVED_PER_CHANGE), WRITER_SLICE);
     }
 }
 
@@ -156,9 +154,9 @@ fn expire_for_waiter(core: &mut Core, session: &mut Session, name: &[u8]) {
         .record_task_time(clock::elapsed(began));
 }
 
-/// Removes expired keys and fields, `step_count` at a time, until none remain or `time` has passed.
-/// It always takes one step.
-fn expire_in_steps(core: &mut Core, step_count: usize, time: Duration) {
+/// Removes up to `count_max` expired keys and fields, until none remain or `time` has passed. It
+/// always takes one step.
+fn expire_in_steps(core: &mut Core, mut count_max: usize, time: Duration) {
     if core.process.expiry().is_disabled
         || core.process.debug().cron_is_paused
         || changes::hold_expiry(core)
@@ -173,12 +171,15 @@ fn expire_in_steps(core: &mut Core, step_count: usize, time: Duration) {
     let before = core.group.keyspace().stats;
     // Each key may log its value, so the room is checked after each.
     let is_careful = changes::are_captured(core) && log_space::is_tight(core);
-    let step_count = if is_careful { 1 } else { step_count };
+    let step_count = if is_careful { 1 } else { STEP_COUNT };
     let is_done = loop {
         let Engine { keyspace, effects } = core.group.engine();
-        let is_done = keyspace.expire_due(effects, step_count) < step_count;
+        let removed = keyspace.expire_step(effects, step_count.min(count_max));
+        let is_done = removed.is_none();
+        count_max -= removed.unwrap_or(0);
         completion::propagate(core);
-        if is_done || clock::elapsed(began) >= time || changes::hold_expiry(core) {
+        if is_done || count_max == 0 || clock::elapsed(began) >= time || changes::hold_expiry(core)
+        {
             break is_done;
         }
     };

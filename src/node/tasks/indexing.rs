@@ -122,10 +122,7 @@ fn expires_slice(
         |_, words| {
             found = search::usage(keyspace, words).filter(|(index, usage)| {
                 matches!(usage, Usage::Searches | Usage::Counts)
-                    && keyspace
-                        .overdue_in_index(index.name())
-                        .nth(EXPIRED_PER_SLICE)
-                        .is_some()
+                    && keyspace.has_expiry_backlog(index.name(), EXPIRED_PER_SLICE)
             });
             found.is_some()
         },

@@ -17,8 +17,8 @@ use crate::search::{DATABASE, Definition};
 use crate::slots::SlotMap;
 use crate::slots::members::ShardState;
 
-/// FT.CREATE itself looks at this many keys, so an index of a small database is ready at once.
-const FIRST_KEYS_COUNT: usize = 256;
+/// FT.CREATE itself looks at up to this many keys, so an index of a small database is ready at once.
+pub(super) const FIRST_KEYS_COUNT: usize = 256;
 
 const DEFINES: Flags = Flags::WRITE.with(Flags::IRREVERSIBLE);
 
@@ -206,10 +206,10 @@ fn dropindex(
     // Older versions of redis-py send an empty argument in place of DD.
     let deletes = !args.accept("") && args.accept("DD");
     args.finish()?;
-    let index = named(context, name)?.ok_or(SearchError::UnknownIndex)?;
+    named(context, name)?.ok_or(SearchError::UnknownIndex)?;
     let mut documents = Vec::new();
     if deletes {
-        require_built(index)?;
+        require_built(context.keyspace, name)?;
         documents = current_documents(context, name);
     }
     context.keyspace.drop_index(name);

@@ -34,6 +34,10 @@ impl Entries {
         self.nodes.len()
     }
 
+    pub(super) fn node_start(&self, number: usize, last: StreamId) -> Option<StreamId> {
+        Some(self.nodes.range(StreamId::MIN, last).nth(number)?.0)
+    }
+
     pub(super) fn allocated_bytes(&self) -> usize {
         self.blocks_bytes + self.nodes.allocated_bytes()
     }

@@ -1,0 +1,111 @@
+//! `Budget`: bounds a step of background work by bytes as well as by keys. Copying, indexing and
+//! logging a key all take time in proportion to its size.
+
+use super::Entry;
+
+/// A value with more allocations than this is not measured, because that takes time too.
+const MEASURED_WEIGHT_MAX: usize = 4096;
+/// What each allocation of such a value counts.
+const ALLOCATION_BYTES: usize = 64;
+
+/// What a step may still do. The key that exhausts it is handled whole.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Budget {
+    pub(super) count: usize,
+    pub(super) bytes: usize,
+}
+
+impl Budget {
+    pub(super) const fn is_spent(self) -> bool {
+        self.count == 0 || self.bytes == 0
+    }
+
+    pub(super) const fn spend(&mut self, count: usize, bytes: usize) {
+        self.count = self.count.saturating_sub(count);
+        self.bytes = self.bytes.saturating_sub(bytes);
+    }
+}
+
+impl Entry {
+    /// About its size, in bounded time.
+    pub(super) fn budget_bytes(&self) -> usize {
+        match self.value().weight() {
+            weight if weight > MEASURED_WEIGHT_MAX => weight * ALLOCATION_BYTES,
+            _ => self.allocated_bytes(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::captured::CapturedKeys;
+    use crate::commands::testing::Harness;
+    use crate::keyspace::Walk;
+    use crate::level::FormatLevel;
+
+    const COUNT: usize = 12;
+
+    fn with_long_texts() -> Harness {
+        let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+        for number in 0..COUNT {
+            harness.run(&format!("HSET k{number} text '{}'", "word ".repeat(20_000)));
+            harness.run(&format!("PEXPIRE k{number} 5"));
+        }
+        harness.run("FT.CREATE i SCHEMA text TEXT");
+        harness
+    }
+
+    fn indexed_count(harness: &Harness) -> usize {
+        harness
+            .keyspace
+            .index(b"i")
+            .unwrap()
+            .index
+            .documents_count()
+    }
+
+    #[test]
+    fn long_texts_are_indexed_and_expired_one_by_one() {
+        let mut harness = with_long_texts();
+        for count in 1..=COUNT {
+            assert_eq!(indexed_count(&harness), count);
+            harness.keyspace.build_index(b"i", 64);
+        }
+        assert_eq!(harness.keyspace.unbuilt_indexes().count(), 0);
+        harness.keyspace.set_now_ms(harness.keyspace.now_ms() + 10);
+        assert!(harness.keyspace.has_expiry_backlog(b"i", 64));
+        harness
+            .keyspace
+            .expire_indexed(&mut harness.effects, b"i", 64);
+        assert_eq!(
+            harness.keyspace.expire_step(&mut harness.effects, 64),
+            Some(1)
+        );
+        assert_eq!(indexed_count(&harness), COUNT - 2);
+    }
+
+    #[test]
+    fn a_search_that_cannot_wait_completes_the_index_of_a_small_database() {
+        let found = with_long_texts().run("FT.SEARCH i word LIMIT 0 0");
+        assert_eq!(found, format!("*1|:{COUNT}"));
+    }
+
+    #[test]
+    fn a_step_of_a_snapshot_copies_few_long_strings() {
+        for prefix in ["apart", "{together}"] {
+            let mut harness = Harness::new();
+            for number in 0..COUNT {
+                harness.run(&format!("SETRANGE {prefix}{number} 700000 x"));
+            }
+            let (keyspace, mut counts) = (&mut harness.keyspace, Vec::new());
+            keyspace.begin_capture();
+            let mut walk = Walk::Underway;
+            while walk == Walk::Underway {
+                walk = keyspace.walk_capture(64);
+                counts.push(keyspace.take_captured(CapturedKeys::default()).len());
+            }
+            assert_eq!(counts.iter().sum::<usize>(), COUNT);
+            assert!(counts.iter().all(|&count| count <= 3), "{counts:?}");
+        }
+    }
+}
