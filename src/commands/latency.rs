@@ -126,11 +126,11 @@ fn latest(
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let reply = &mut session.out.reply;
-    reply.array(core.process.latency().iter().len());
-    for (event, history) in core.process.latency().iter() {
+    reply.array(core.process.latency().named().count());
+    for (event, history) in core.process.latency().named() {
         let last = history.samples.back();
         reply.array(4);
-        reply.bulk(event.name().as_bytes());
+        reply.bulk(event.as_bytes());
         reply.integer(last.map_or(0, |sample| sample.at_seconds));
         reply.integer(last.map_or(0, |sample| signed(sample.ms)));
         reply.integer(signed(history.max_ms));
@@ -144,8 +144,7 @@ fn history(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let reply = &mut session.out.reply;
-    let event = Event::from_name(args.next()?);
-    let Some(history) = event.and_then(|event| core.process.latency().history(event)) else {
+    let Some((_, history)) = core.process.latency().find(args.next()?) else {
         reply.array(0);
         return Ok(());
     };
@@ -160,13 +159,7 @@ fn history(
 
 fn graph(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let name = args.next()?;
-    let known = Event::from_name(name);
-    let found = known.and_then(|event| {
-        core.process
-            .latency()
-            .history(event)
-            .map(|history| (event, history))
-    });
+    let found = core.process.latency().find(name);
     let (event, history) = found
         .ok_or_else(|| CommandError::NoLatencySamples(String::from_utf8_lossy(name).into()))?;
     let drawn = draw(event, history, crate::platform::clock::wall_ms() / 1000);
@@ -175,14 +168,14 @@ fn graph(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
 }
 
 /// Draws the latest samples as a bar chart scaled to the largest one, labeled with their ages.
-fn draw(event: Event, history: &History, now_seconds: i64) -> String {
+fn draw(event: &str, history: &History, now_seconds: i64) -> String {
     let skipped = history.samples.len().saturating_sub(GRAPH_COLUMNS_MAX);
     let samples: Vec<_> = history.samples.iter().skip(skipped).collect();
     let all = || samples.iter().map(|sample| sample.ms);
     let (low, high) = (all().min().unwrap_or(0), all().max().unwrap_or(0));
     let mut text = format!(
         "{} - high {high} ms, low {low} ms (all time high {} ms)\n{}\n",
-        event.name(),
+        event,
         history.max_ms,
         "-".repeat(GRAPH_COLUMNS_MAX)
     );
@@ -229,7 +222,7 @@ fn doctor(
 }
 
 fn report(monitor: &LatencyMonitor, threshold_ms: u64) -> String {
-    if monitor.iter().len() == 0 {
+    if monitor.named().count() == 0 {
         return if threshold_ms == 0 {
             "The latency monitor is off. Turn it on with CONFIG SET latency-monitor-threshold <milliseconds>.\n"
                 .to_owned()
@@ -238,7 +231,7 @@ fn report(monitor: &LatencyMonitor, threshold_ms: u64) -> String {
         };
     }
     let mut text = format!("Events of {threshold_ms} ms or longer:\n\n");
-    for (number, (event, history)) in monitor.iter().enumerate() {
+    for (number, (event, history)) in monitor.named().enumerate() {
         let Summary {
             count,
             min_ms,
@@ -251,14 +244,17 @@ fn report(monitor: &LatencyMonitor, threshold_ms: u64) -> String {
             "{}. {}: {count} samples within {period_seconds} s, mean {mean_ms} ms, \
              mean deviation {deviation_ms} ms, shortest {min_ms} ms, longest ever {max_ms} ms. {}\n",
             number + 1,
-            event.name(),
+            event,
             advice(event)
         ));
     }
     text
 }
 
-const fn advice(event: Event) -> &'static str {
+fn advice(name: &str) -> &'static str {
+    let Some(event) = Event::from_name(name.as_bytes()) else {
+        return "Background work has delayed clients. Look for very large values, or a shortage of CPU cores.";
+    };
     match event {
         Event::Command => {
             "Use SLOWLOG GET to find them. A command that visits many elements blocks all other clients."
@@ -279,9 +275,7 @@ fn reset(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         [] => core.process.latency_mut().reset_all(),
         names => names
             .iter()
-            .filter(|name| {
-                Event::from_name(name).is_some_and(|event| core.process.latency_mut().reset(event))
-            })
+            .filter(|name| core.process.latency_mut().reset_named(name))
             .count(),
     };
     session.out.reply.integer(signed(count as u64));
@@ -387,7 +381,7 @@ mod tests {
                 .into(),
             max_ms: 50,
         };
-        let drawn = draw(Event::Command, &history, 160);
+        let drawn = draw("command", &history, 160);
         let lines: Vec<_> = drawn.lines().collect();
         assert_eq!(
             lines.first(),

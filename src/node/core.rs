@@ -5,7 +5,6 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::time::Duration;
 
 use holdfast_config::Config;
 use holdfast_engine::options::Compatibility;
@@ -18,7 +17,6 @@ use crate::node::jobs::RunningJobs;
 use crate::node::jobs::primary_link::LinkState;
 use crate::node::process::Process;
 use crate::node::sharding::Sharding;
-use crate::platform::latency::Event;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::replication::Phase;
 
@@ -114,12 +112,5 @@ impl Core {
     pub(crate) fn is_closed_to(&self, session: &Session) -> bool {
         self.process.is_exiting()
             && (!session.is_forwarded() || self.group.phase() == Phase::Leading)
-    }
-
-    /// Records the duration of an event for the LATENCY commands.
-    pub(crate) fn note_latency(&mut self, event: Event, took: Duration) {
-        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
-        let threshold_ms = self.config.latency_threshold_ms;
-        self.process.latency_mut().note(event, micros, threshold_ms);
     }
 }

@@ -39,6 +39,7 @@ use crate::client::acl::level::compared_form;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
 use crate::node::source;
+use crate::node::tasks::timed;
 use crate::raft_group::RaftGroup;
 pub(crate) use members::redirect;
 
@@ -66,7 +67,8 @@ pub(crate) fn spawn_tasks(local: &LocalSet, shared: &Shared) {
     local.spawn_local(plans::driver::run(Rc::clone(shared)));
     if !shared.borrow().config.cluster.is_empty() {
         strangers::start(&mut shared.borrow_mut());
-        local.spawn_local(moves::run(Rc::clone(shared)));
+        let moves = moves::run(Rc::clone(shared));
+        local.spawn_local(timed::task(Rc::clone(shared), "slot-move", moves));
         local.spawn_local(peers::run(Rc::clone(shared)));
         local.spawn_local(peers::maps::run(Rc::clone(shared)));
     }

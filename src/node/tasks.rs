@@ -10,6 +10,7 @@
 //! | `defrag` | defragments memory |
 //! | `indexing` | builds search indexes |
 //! | `admin`, `wait` | leadership transfers and membership changes; WAIT |
+//! | `timed` | reports their pauses to INFO and LATENCY |
 
 pub(crate) mod admin;
 pub(crate) mod commit;
@@ -21,4 +22,5 @@ pub(crate) mod history;
 pub(crate) mod indexing;
 pub(crate) mod load;
 pub(crate) mod snapshot;
+pub(crate) mod timed;
 pub(crate) mod wait;

@@ -2,12 +2,13 @@
 //! `latency-monitor-threshold`. A threshold of 0 disables it. `histogram` has the per-command
 //! distributions.
 //!
-//! Dispatch records commands. Periodic tasks record expiry, eviction and the Raft log's slowest
-//! fsync.
+//! Dispatch records commands. `node::tasks::timed` records background work under any name, and the
+//! cron task the Raft log's slowest fsync.
 
 pub mod histogram;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 /// The number of samples kept per event.
 const SAMPLES_MAX: usize = 160;
@@ -93,6 +94,9 @@ pub struct Summary {
 #[derive(Debug, Default)]
 pub struct LatencyMonitor {
     events: BTreeMap<Event, History>,
+    /// The background work that Redis has no event for.
+    others: BTreeMap<&'static str, History>,
+    background_time: Duration,
     /// The Raft log's longest fsync as of the previous check, in microseconds.
     fsync_max_micros: Option<u64>,
 }
@@ -110,6 +114,29 @@ impl LatencyMonitor {
         }
     }
 
+    /// Like [`Self::note`], for background work of any name.
+    pub(crate) fn note_background(
+        &mut self,
+        name: &'static str,
+        took: Duration,
+        threshold_ms: u64,
+    ) {
+        self.background_time += took;
+        let ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
+        if (1..=ms).contains(&threshold_ms) {
+            let history = match Event::from_name(name.as_bytes()) {
+                Some(event) => self.events.entry(event).or_default(),
+                None => self.others.entry(name).or_default(),
+            };
+            history.add(ms, crate::platform::clock::wall_ms() / 1000);
+        }
+    }
+
+    /// The total of all background work so far.
+    pub(crate) const fn background_time(&self) -> Duration {
+        self.background_time
+    }
+
     /// Records the Raft log's longest fsync if it has grown since the previous check.
     pub fn note_longest_fsync(&mut self, micros: u64, threshold_ms: u64) {
         let before = self.fsync_max_micros.replace(micros);
@@ -119,19 +146,28 @@ impl LatencyMonitor {
     }
 
     fn add(&mut self, event: Event, ms: u64, at_seconds: i64) {
-        let history = self.events.entry(event).or_default();
-        history.max_ms = history.max_ms.max(ms);
-        // Keep only the longest sample of each second.
-        if let Some(last) = history.samples.back_mut()
-            && last.at_seconds == at_seconds
-        {
-            last.ms = last.ms.max(ms);
-            return;
+        self.events.entry(event).or_default().add(ms, at_seconds);
+    }
+
+    /// All histories by name: the events first, then other background work.
+    pub(crate) fn named(&self) -> impl Iterator<Item = (&'static str, &History)> {
+        let events = self.iter().map(|(event, history)| (event.name(), history));
+        events.chain(self.others.iter().map(|(name, history)| (*name, history)))
+    }
+
+    /// Finds a history by name, ignoring case.
+    pub(crate) fn find(&self, name: &[u8]) -> Option<(&'static str, &History)> {
+        self.named()
+            .find(|(known, _)| name.eq_ignore_ascii_case(known.as_bytes()))
+    }
+
+    /// Like [`Self::reset`], by name.
+    pub(crate) fn reset_named(&mut self, name: &[u8]) -> bool {
+        match (Event::from_name(name), self.find(name)) {
+            (Some(event), _) => self.reset(event),
+            (None, Some((name, _))) => self.others.remove(name).is_some(),
+            (None, None) => false,
         }
-        if history.samples.len() == SAMPLES_MAX {
-            history.samples.pop_front();
-        }
-        history.samples.push_back(Sample { at_seconds, ms });
     }
 
     /// The events that have samples.
@@ -151,13 +187,29 @@ impl LatencyMonitor {
 
     /// Clears all histories. Returns how many there were.
     pub fn reset_all(&mut self) -> usize {
-        let count = self.events.len();
+        let count = self.events.len() + self.others.len();
         self.events.clear();
+        self.others.clear();
         count
     }
 }
 
 impl History {
+    fn add(&mut self, ms: u64, at_seconds: i64) {
+        self.max_ms = self.max_ms.max(ms);
+        // Keep only the longest sample of each second.
+        if let Some(last) = self.samples.back_mut()
+            && last.at_seconds == at_seconds
+        {
+            last.ms = last.ms.max(ms);
+            return;
+        }
+        if self.samples.len() == SAMPLES_MAX {
+            self.samples.pop_front();
+        }
+        self.samples.push_back(Sample { at_seconds, ms });
+    }
+
     /// Computes the statistics of the samples.
     pub fn summary(&self) -> Summary {
         let count = self.samples.len() as u64;

@@ -9,7 +9,7 @@ use crate::node::exec::{blocking, completion};
 use crate::node::push::{replicas, tracking};
 use crate::node::routing::retry;
 use crate::node::routing::trunk::resolve;
-use crate::node::tasks::{defrag, events, eviction, expiry, history, indexing, snapshot};
+use crate::node::tasks::{defrag, events, eviction, expiry, history, indexing, snapshot, timed};
 use crate::node::{changes, log_space, settings, sharding, source};
 use crate::platform::allocator::Trimmer;
 use crate::platform::clock;
@@ -31,8 +31,10 @@ pub(super) async fn run(shared: Shared) {
         }
         if !core.process.debug().cron_is_paused {
             run_once(&mut core, &mut last_idle_check);
-            changes::trim_if_due(&mut core, &mut last_stream_trim);
-            trimmer.tick();
+            timed::part(&mut core, "change-stream-trim", |core| {
+                changes::trim_if_due(core, &mut last_stream_trim);
+            });
+            timed::part(&mut core, "allocator-trim", |_| trimmer.tick());
         }
     }
 }
@@ -75,7 +77,9 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     core.clients.wake_pending();
     if core.may_write_in_background()
         && !core.config.cluster.is_empty()
-        && consistency::log_digest_if_due(&mut core.group)
+        && timed::part(core, "consistency-check", |core| {
+            consistency::log_digest_if_due(&mut core.group)
+        })
     {
         completion::propagate(core);
     }

@@ -33,7 +33,6 @@ pub mod simulation;
 mod startup;
 mod supervision;
 mod tasks;
-mod timed;
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -51,6 +50,7 @@ use crate::node::listeners::listen_all;
 use crate::node::monitoring;
 use crate::node::process::Shutdown;
 use crate::node::tasks::load::StartupLoad;
+use crate::node::tasks::timed;
 use crate::platform::systemd::{Stage, Systemd};
 use crate::raft_group::peer_options;
 use crate::storage::snapshot::files;
@@ -191,12 +191,12 @@ async fn serve(
         unix_listener.map(|listener| tokio::task::spawn_local(accept(Rc::clone(shared), listener)));
     tokio::task::spawn_local(accept_tcp(Rc::clone(shared), tcp_listeners));
     sentinel::spawn(shared, sentinel_listeners);
-    timed::spawn(shared, monitoring::run);
+    timed::spawn(shared, "monitoring", monitoring::run);
     if !config.cluster.is_empty() {
-        timed::spawn(shared, crate::node::probes::run);
+        timed::spawn(shared, "monitoring", crate::node::probes::run);
     }
     let supervision = systemd.map(|systemd| {
-        timed::spawn(shared, |shared| {
+        timed::spawn(shared, "monitoring", |shared| {
             supervision::run(shared, Rc::clone(systemd))
         })
     });

@@ -7,7 +7,7 @@ use holdfast_raft::{ClientLink, Events};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::{JoinHandle, LocalSet};
 
-use super::{cron, timed};
+use super::cron;
 use crate::migration::import::{self, primary};
 use crate::migration::{export, migrate, requests};
 use crate::node::connection::survey;
@@ -15,7 +15,7 @@ use crate::node::core::Shared;
 use crate::node::exec::scripts::suspended;
 use crate::node::tasks::load::StartupLoad;
 use crate::node::tasks::{
-    admin, commit, defrag, events, eviction, expiry, history, indexing, snapshot, wait,
+    admin, commit, defrag, events, eviction, expiry, history, indexing, snapshot, timed, wait,
 };
 use crate::node::{routing, sharding};
 
@@ -42,13 +42,15 @@ pub(super) fn spawn_node_tasks(
     events: Events,
     load: Option<StartupLoad>,
 ) -> JoinHandle<()> {
-    let event_task = timed::spawn(shared, |shared| events::run(shared, events, load));
-    timed::spawn(shared, commit::run);
-    timed::spawn(shared, cron::run);
-    timed::spawn(shared, expiry::run);
-    timed::spawn(shared, eviction::run);
-    timed::spawn(shared, indexing::run);
-    timed::spawn(shared, defrag::run);
+    let event_task = timed::spawn(shared, "log-apply", |shared| {
+        events::run(shared, events, load)
+    });
+    timed::spawn(shared, "group-commit", commit::run);
+    timed::spawn(shared, "cron", cron::run);
+    timed::spawn(shared, "expire-cycle", expiry::run);
+    timed::spawn(shared, "eviction-cycle", eviction::run);
+    timed::spawn(shared, "index-build", indexing::run);
+    timed::spawn(shared, "active-defrag-cycle", defrag::run);
     let is_single_node = config.cluster.is_empty();
     if is_single_node && (config.once.import.is_some() || import::is_unfinished(&config.dir)) {
         shared.borrow_mut().jobs.set_loading_import(true);
@@ -62,12 +64,12 @@ pub(super) fn spawn_node_tasks(
     if let Some(options) = config.once.export.clone() {
         tokio::task::spawn_local(export::run_and_exit(Rc::clone(shared), options));
     }
-    timed::spawn(shared, primary::run);
-    timed::spawn(shared, requests::run);
-    timed::spawn(shared, migrate::run);
-    timed::spawn(shared, snapshot::run_capture);
-    timed::spawn(shared, snapshot::run_results);
-    timed::spawn(shared, suspended::run);
-    timed::spawn(shared, history::run_purges);
+    timed::spawn(shared, "replicaof", primary::run);
+    timed::spawn(shared, "import-export", requests::run);
+    timed::spawn(shared, "migrate", migrate::run);
+    timed::spawn(shared, "snapshot", snapshot::run_capture);
+    timed::spawn(shared, "snapshot", snapshot::run_results);
+    timed::spawn(shared, "busy-script", suspended::run);
+    timed::spawn(shared, "history", history::run_purges);
     event_task
 }

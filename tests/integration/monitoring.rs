@@ -3,4 +3,5 @@
 mod command_reports;
 mod http;
 mod info;
+mod latency;
 mod profiling;

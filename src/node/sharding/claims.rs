@@ -16,6 +16,7 @@ use super::peers::maps;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{completion, internal};
 use crate::node::sharding;
+use crate::node::tasks::timed;
 
 /// How far an epoch rises when slots are taken without a move. A lost log may have raised it by one.
 const SEIZURE_STEP: u64 = 2;
@@ -178,7 +179,9 @@ pub(super) fn give_up(core: &mut Core, lost: &[SlotRange]) {
         clients::on_give(core, range.first..=range.last);
         clients::on_done(core);
         if !is_forgotten {
-            (range.first..=range.last).for_each(|slot| delete_keys(core, slot));
+            timed::part(core, "slot-flush", |core| {
+                (range.first..=range.last).for_each(|slot| delete_keys(core, slot));
+            });
         }
         completion::propagate(core);
     }

@@ -14,6 +14,7 @@ use holdfast_engine::Engine;
 use holdfast_engine::keyspace::EvictionPolicy;
 use tokio::sync::Notify;
 
+use super::timed;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion};
 use crate::node::push::tracking;
@@ -185,16 +186,16 @@ fn headroom_during_backlog(core: &Core) -> Headroom {
 
 fn evict_slice(core: &mut Core) -> Headroom {
     let began = clock::now();
-    let headroom = loop {
-        if let Some(headroom) = evict_one(core) {
-            break headroom;
+    timed::part(core, Event::EvictionCycle.name(), |core| {
+        loop {
+            if let Some(headroom) = evict_one(core) {
+                break headroom;
+            }
+            if clock::elapsed(began) >= SLICE {
+                break Headroom::Coming;
+            }
         }
-        if clock::elapsed(began) >= SLICE {
-            break Headroom::Coming;
-        }
-    };
-    core.note_latency(Event::EvictionCycle, clock::elapsed(began));
-    headroom
+    })
 }
 
 /// Evicts one key and returns `None`, or returns the headroom if no key is to be evicted now.

@@ -12,6 +12,7 @@ use std::time::Duration;
 use holdfast_engine::{Engine, Keyspace};
 use tokio::sync::Notify;
 
+use super::timed;
 use crate::client::keys;
 use crate::client::registry::Registered;
 use crate::client::replicas::Grouping;
@@ -21,6 +22,8 @@ use crate::node::exec::{blocking, completion, inspect};
 use crate::node::{changes, log_space, push};
 use crate::platform::clock;
 use crate::platform::latency::Event;
+
+const NAME: &str = Event::ExpireCycle.name();
 
 /// How long expiry runs before clients are served again.
 const SLICE: Duration = Duration::from_micros(600);
@@ -100,7 +103,7 @@ pub(crate) fn holds(
     }
     while let Some(name) = session.progress.expiring_mut().pop_first() {
         if has_many_due(core.group.keyspace(), session, &name) {
-            expire_for_waiter(core, session, &name);
+            timed::part(core, NAME, |core| expire_for_waiter(core, session, &name));
             session.progress.expiring_mut().insert(name);
             return true;
         }
@@ -140,7 +143,6 @@ fn has_many_due(keyspace: &Keyspace, session: &Session, name: &[u8]) -> bool {
 /// Removes one slice of a hash's expired fields, and parks the session.
 #[cold]
 fn expire_for_waiter(core: &mut Core, session: &mut Session, name: &[u8]) {
-    let began = clock::now();
     core.clients.replicas_mut().set_grouping(Grouping::Separate);
     let Engine { keyspace, effects } = core.group.engine();
     let key = keyspace.key(name);
@@ -149,9 +151,6 @@ fn expire_for_waiter(core: &mut Core, session: &mut Session, name: &[u8]) {
     blocking::serve_touched_keys(core);
     push::deliver_pending(core, session);
     core.clients.park(session.id);
-    core.process
-        .stats_mut()
-        .record_task_time(clock::elapsed(began));
 }
 
 /// Removes up to `count_max` expired keys and fields, until none remain or `time` has passed. It
@@ -172,17 +171,22 @@ fn expire_in_steps(core: &mut Core, mut count_max: usize, time: Duration) {
     // Each key may log its value, so the room is checked after each.
     let is_careful = changes::are_captured(core) && log_space::is_tight(core);
     let step_count = if is_careful { 1 } else { STEP_COUNT };
-    let is_done = loop {
-        let Engine { keyspace, effects } = core.group.engine();
-        let removed = keyspace.expire_step(effects, step_count.min(count_max));
-        let is_done = removed.is_none();
-        count_max -= removed.unwrap_or(0);
-        completion::propagate(core);
-        if is_done || count_max == 0 || clock::elapsed(began) >= time || changes::hold_expiry(core)
-        {
-            break is_done;
+    let is_done = timed::part(core, NAME, |core| {
+        loop {
+            let Engine { keyspace, effects } = core.group.engine();
+            let removed = keyspace.expire_step(effects, step_count.min(count_max));
+            let is_done = removed.is_none();
+            count_max -= removed.unwrap_or(0);
+            completion::propagate(core);
+            if is_done
+                || count_max == 0
+                || clock::elapsed(began) >= time
+                || changes::hold_expiry(core)
+            {
+                break is_done;
+            }
         }
-    };
+    });
     let after = core.group.keyspace().stats;
     let activity = &mut core.process.stats_mut().activity;
     activity.expired_keys += after.expired - before.expired;
@@ -190,8 +194,5 @@ fn expire_in_steps(core: &mut Core, mut count_max: usize, time: Duration) {
     // On a full disk the DELs use up the log's reserve, so run only one slice per tick.
     core.process.expiry_mut().has_backlog = !is_done && !core.group.replication().is_log_full();
     blocking::serve_touched_keys(core);
-    let took = clock::elapsed(began);
-    core.process.stats_mut().expiry_took += took;
-    core.process.stats_mut().record_task_time(took);
-    core.note_latency(Event::ExpireCycle, took);
+    core.process.stats_mut().expiry_took += clock::elapsed(began);
 }

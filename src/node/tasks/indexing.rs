@@ -9,6 +9,7 @@ use holdfast_engine::commands::search::{self, Usage};
 use holdfast_engine::{Engine, Keyspace};
 use tokio::sync::Notify;
 
+use super::timed;
 use crate::client::registry::Registered;
 use crate::client::replicas::Grouping;
 use crate::client::session::{Session, SessionId};
@@ -131,9 +132,11 @@ fn expires_slice(
         return false;
     };
     core.clients.replicas_mut().set_grouping(Grouping::Separate);
-    let Engine { keyspace, effects } = core.group.engine();
-    keyspace.expire_indexed(effects, index.name(), EXPIRED_PER_SLICE);
-    if !keyspace.hides_only {
+    timed::part(core, "index-expiry", |core| {
+        let Engine { keyspace, effects } = core.group.engine();
+        keyspace.expire_indexed(effects, index.name(), EXPIRED_PER_SLICE);
+    });
+    if !core.group.keyspace().hides_only {
         completion::propagate(core);
         blocking::serve_touched_keys(core);
         push::deliver_pending(core, session);
