@@ -53,8 +53,8 @@ struct Captured {
     usage: Usage,
 }
 
-#[derive(Debug)]
-enum CapturedValue {
+#[derive(Clone, Debug)]
+pub(crate) enum CapturedValue {
     /// A string, in `CapturedKeys::bytes`.
     String(Range<usize>),
     /// A collection. Its large parts are shared with the live value.
@@ -65,7 +65,7 @@ enum CapturedValue {
 
 impl CapturedValue {
     /// A copy that shares the large parts of a collection.
-    fn shared(value: ValueRef<'_>) -> Self {
+    pub(crate) fn shared(value: ValueRef<'_>) -> Self {
         match value {
             ValueRef::SortedSet(set) => match set.shared_elements() {
                 Some(elements) => Self::Elements(elements),
@@ -77,7 +77,7 @@ impl CapturedValue {
     }
 
     /// Visits the items of a hash, set or sorted set.
-    fn for_each_item(&self, visit: Visitor<'_>) {
+    pub(crate) fn for_each_item(&self, visit: Visitor<'_>) {
         match self {
             Self::String(_) => {}
             Self::Value(value) => Unordered::of(value.as_ref())

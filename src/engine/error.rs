@@ -11,6 +11,7 @@ mod json;
 mod moves;
 mod streams;
 mod time_series;
+mod upload;
 
 use thiserror::Error;
 
@@ -23,6 +24,7 @@ pub use json::JsonError;
 pub use moves::MoveError;
 pub use streams::StreamError;
 pub use time_series::TimeSeriesError;
+pub(crate) use upload::UploadError;
 
 use crate::scripts::HeaderError;
 

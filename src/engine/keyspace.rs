@@ -16,7 +16,7 @@
 //! | `budget` | the size of a step of background work |
 //! | `whole` | flushing and swapping databases |
 //! | `discarded` | removed data that another thread frees |
-//! | `staging` | keys that leave or arrive with their hash slots |
+//! | `outgoing`, `staging` | keys that leave or arrive with their hash slots |
 //! | `series_index`, `indexing` | the label index of time series; search indexes |
 //! | `defrag` | a pass of defragmentation |
 //! | `warming` | prefetching keys into the CPU caches |
@@ -38,6 +38,7 @@ mod indexing;
 mod interest;
 mod notices;
 mod observed;
+pub(crate) mod outgoing;
 mod replacement;
 mod series_index;
 mod staging;
@@ -78,6 +79,7 @@ use crate::level::FormatLevel;
 use crate::notify::{Notice, NotifyClasses};
 use crate::number;
 use crate::options::Options;
+use crate::pieces::Uploads;
 use crate::scripts::ScriptStore;
 use crate::settings::SettingStore;
 use crate::slots::SlotMap;
@@ -203,6 +205,8 @@ pub struct Keyspace {
     pub source: Option<Source>,
     /// The state of cluster mode, once that is on.
     pub slots: Option<SlotMap>,
+    /// Values whose pieces are still arriving.
+    pub uploads: Uploads,
     /// The number of changes to keys or whole databases.
     pub changes_count: u64,
     /// The time of the last logged purge of the history; 0 if there was none.
@@ -216,6 +220,7 @@ pub struct Keyspace {
     next_to_expire: expiry::Queue,
     /// The snapshot that is being taken.
     capture: Option<Box<Capture>>,
+    outgoing: Option<Box<outgoing::Outgoing>>,
     undo_log: Option<Box<UndoLog>>,
     /// While this is `Some`, it collects every key name that is hashed for a lookup or a change.
     #[cfg(test)]
@@ -259,12 +264,14 @@ impl Keyspace {
             settings: SettingStore::default(),
             source: None,
             slots: None,
+            uploads: Uploads::default(),
             eviction_pool: evict::EvictionPool::default(),
             indexes: indexing::Indexes::default(),
             next_to_expire: expiry::Queue::FIRST,
             last_purge_ms: 0,
             clock_records: ClockRecords::default(),
             capture: None,
+            outgoing: None,
             undo_log: None,
             #[cfg(test)]
             key_trace: std::cell::RefCell::default(),
@@ -546,6 +553,7 @@ impl Keyspace {
     #[inline(always)] // So that `part` is built only on the rare path.
     fn before_change(&mut self, index: DatabaseIndex, key: Key<'_>, part: Part<'_, '_>) {
         if self.capture.is_some()
+            | self.outgoing.is_some()
             | self.undo_log.is_some()
             | !self.change_rules.is_empty()
             | self.has_indexes()
@@ -559,13 +567,21 @@ impl Keyspace {
         self.note_for_indexes(index, key, &part);
         self.note_change(index, key, &part);
         match part {
-            // Both consume the names.
-            Part::Elements(names) if self.capture.is_some() && self.undo_log.is_some() => {
+            // Each of them consumes the names.
+            Part::Elements(names)
+                if self.outgoing.is_some() || self.capture.is_some() && self.undo_log.is_some() =>
+            {
                 let names: Vec<&[u8]> = names.collect();
+                self.copy_before_change(
+                    index,
+                    key,
+                    &mut Part::Elements(&mut names.iter().copied()),
+                );
                 self.capture_part(index, key, &mut Part::Elements(&mut names.iter().copied()));
                 self.save_for_undo(index, key, Part::Elements(&mut names.into_iter()));
             }
             mut part => {
+                self.copy_before_change(index, key, &mut part);
                 self.capture_part(index, key, &mut part);
                 self.save_for_undo(index, key, part);
             }

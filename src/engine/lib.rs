@@ -25,6 +25,7 @@
 //! | `digest`, `comparison` | content digests, and the consistency check between nodes |
 //! | `origin`, `newer` | translate the logged commands of other servers |
 //! | `saved`, `captured` | values in RDB form, and keys copied for a snapshot |
+//! | `pieces` | large collections that arrive in pieces |
 
 pub mod args;
 pub mod batch;
@@ -51,6 +52,7 @@ pub mod options;
 pub mod origin;
 pub mod packed;
 pub mod pattern;
+pub mod pieces;
 pub mod relocate;
 pub mod replay;
 pub mod saved;

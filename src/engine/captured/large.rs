@@ -101,6 +101,12 @@ impl LargeKey {
         })
     }
 
+    /// For a reader that takes each field together with its TTL.
+    pub(crate) const fn in_one_pass(mut self) -> Self {
+        self.passes_left = 1;
+        self
+    }
+
     /// The memory that it holds, including what a clone shares.
     pub(crate) fn bytes(&self) -> usize {
         self.cloned

@@ -152,7 +152,7 @@ impl Piece {
             .ok_or_else(|| io::Error::other(text()))
     }
 
-    fn for_each(&self, visit: Visitor<'_>) {
+    pub(crate) fn for_each(&self, visit: Visitor<'_>) {
         match &self.contents {
             Contents::Items(Items { texts, items }) => {
                 for item in items {

@@ -3,6 +3,7 @@
 //! The tap reads each batch once, when it is sealed or when the move asks. Recording an effect
 //! costs nothing extra.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use bytes::{Bytes, BytesMut};
@@ -14,6 +15,7 @@ use crate::control::is_control;
 use crate::error::MoveError;
 use crate::hashing::hash_slot;
 use crate::keyspace::DatabaseIndex;
+use crate::pieces::{Step, Upload};
 
 /// A piece of a move ends when it has this size. The target executes it in one step.
 pub(crate) const PIECE_BYTES_TARGET: usize = 256 << 10;
@@ -30,6 +32,8 @@ pub struct Tap {
     bytes: usize,
     bytes_max: usize,
     skips_expiry: bool,
+    /// The uploads that have begun since the start.
+    uploads: BTreeSet<Upload>,
     /// Why the collected effects no longer reproduce the range.
     fault: Option<MoveError>,
 }
@@ -46,6 +50,7 @@ impl Effects {
             bytes: 0,
             bytes_max,
             skips_expiry: false,
+            uploads: BTreeSet::new(),
             fault: None,
         }));
     }
@@ -144,6 +149,14 @@ impl Tap {
         }
         if !keys.iter().all(is_in_range) {
             return Err(MoveError::Changed);
+        }
+        match Upload::of(DatabaseIndex(0), words) {
+            Some((upload, Step::Begin)) => self.uploads.extend([upload]),
+            // The target lacks the first pieces.
+            Some((upload, step)) if !self.uploads.contains(&upload) => {
+                return (step != Step::End).then_some(()).ok_or(MoveError::Changed);
+            }
+            _ => {}
         }
         match words {
             // `DB 0` would leave the target's staging database.

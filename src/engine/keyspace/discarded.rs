@@ -2,6 +2,7 @@
 
 use super::Entry;
 use super::database::Database;
+use super::outgoing::Outgoing;
 use crate::captured::{CapturedKeys, LargeKey};
 use crate::search::Maintained;
 use crate::table::Table;
@@ -20,6 +21,10 @@ impl Discarded {
         Self(Garbage::Database(database))
     }
 
+    pub(super) const fn outgoing(copy: Box<Outgoing>) -> Self {
+        Self(Garbage::Outgoing(copy))
+    }
+
     pub(super) const fn slots(tables: Vec<Table<Entry>>) -> Self {
         Self(Garbage::Slots(tables))
     }
@@ -35,7 +40,7 @@ impl Discarded {
     /// How many values it holds.
     pub fn objects_count(&self) -> u64 {
         match &self.0 {
-            Garbage::Value(_) => 1,
+            Garbage::Value(_) | Garbage::Outgoing(_) => 1,
             Garbage::Captured(it) => (it.0.len() + it.1.len()) as u64,
             Garbage::Index(it) => it.index.documents_count() as u64,
             Garbage::Database(database) => database.len() as u64,
@@ -51,6 +56,8 @@ enum Garbage {
         reason = "held only so that its drop happens where the owner wants it"
     )]
     Value(Value),
+    #[expect(dead_code, reason = "as above")]
+    Outgoing(Box<Outgoing>),
     Database(Box<Database>),
     Slots(Vec<Table<Entry>>),
     Index(Box<Maintained>),

@@ -10,6 +10,7 @@ use crate::changes::Rules;
 use crate::clock::ClockRecords;
 use crate::digest::{self, Digest};
 use crate::level::FormatLevel;
+use crate::pieces::Uploads;
 use crate::scripts::ScriptStore;
 use crate::search::Definition;
 use crate::settings::SettingStore;
@@ -87,6 +88,7 @@ impl Replacement {
         for (database, theirs) in self.0.databases.iter_mut().zip(other.0.databases) {
             database.merge(theirs)?;
         }
+        self.0.uploads.append(other.0.uploads);
         Some(self)
     }
 
@@ -140,6 +142,11 @@ impl Replacement {
         self.0.slots = slots;
     }
 
+    /// Sets the unfinished uploads.
+    pub fn put_uploads(&mut self, uploads: Uploads) {
+        self.0.uploads = uploads;
+    }
+
     /// A database that holds keys although this node does not have it. Only the staging database
     /// can be one, and whether that exists is known once the state of cluster mode is set.
     pub fn surplus_database(&self) -> Option<DatabaseIndex> {
@@ -178,6 +185,7 @@ impl Keyspace {
         self.settings = SettingStore::default();
         self.source = None;
         self.slots = None;
+        self.drop_uploads(|_| true);
         self.format_level = FormatLevel::ONE;
         self.last_purge_ms = 0;
         self.clock_records = ClockRecords::default();
@@ -201,6 +209,9 @@ impl Keyspace {
         self.settings = fresh.settings;
         self.source = fresh.source;
         self.slots = fresh.slots;
+        self.drop_uploads(|_| true);
+        self.uploads = fresh.uploads;
+        self.end_slot_copy();
         for (index, database) in (0..).map(DatabaseIndex).zip(fresh.databases) {
             self.let_go(index, database);
         }

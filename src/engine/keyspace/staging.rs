@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 
 use super::database::Database;
 use super::{DatabaseIndex, Discarded, Keyspace, Mode};
+use crate::hashing::hash_slot;
 use crate::slots::SlotMap;
 
 /// The database that holds the keys of an incoming move. It exists even with `databases 1`.
@@ -42,6 +43,7 @@ impl Keyspace {
 
     /// Discards the staged keys.
     pub(crate) fn clear_staging(&mut self) {
+        self.drop_uploads(|upload| upload.database == STAGING);
         if self.len(STAGING) > 0 {
             let empty = Database::new(self.seed);
             let old = std::mem::replace(self.database_mut(STAGING), empty);
@@ -52,6 +54,8 @@ impl Keyspace {
 
     /// Removes the keys of `slots` from database 0.
     pub(crate) fn remove_slots(&mut self, slots: RangeInclusive<u16>) {
+        self.drop_uploads(|upload| slots.contains(&hash_slot(&upload.key)));
+        self.end_slot_copy();
         let mut tables = Vec::new();
         for slot in slots {
             if self.slot_len(SERVED, slot) == 0 {

@@ -109,6 +109,7 @@ impl Keyspace {
             return;
         };
         self.pending_changes.release_savepoint();
+        self.uploads.release_savepoint();
         for record in log.records {
             if let Saved::Whole(value, _) = record.saved {
                 self.discard(value);
@@ -128,6 +129,7 @@ impl Keyspace {
             keys.push(key);
         }
         self.pending_changes.roll_back();
+        self.roll_back_uploads();
         self.interest.truncate_touched(log.touched_count);
         self.notices.clear();
         self.changes_count = log.changes_count;

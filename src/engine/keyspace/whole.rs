@@ -9,6 +9,7 @@ impl Keyspace {
     /// holds a key of that name.
     fn mark_databases_changed(&mut self, indexes: &[DatabaseIndex]) {
         self.changes_count += 1;
+        self.end_slot_copy();
         if self.mode != Mode::Execute {
             return;
         }

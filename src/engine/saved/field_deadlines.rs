@@ -4,6 +4,7 @@
 //! Each auxiliary field holds at most one 64 KiB chunk plus a field name. The chunks of a hash
 //! directly precede its key, and contain each hash field once.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use holdfast_formats::rdb::{RdbWriter, Refused};
@@ -88,6 +89,18 @@ impl ArrivingDeadlines {
     /// Whether no chunks are pending.
     pub const fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    pub(super) fn take_by_field(&mut self) -> Result<BTreeMap<Box<[u8]>, i64>, Refused> {
+        let mut by_field = BTreeMap::new();
+        for piece in self.0.drain(..) {
+            for (at_ms, field) in field_deadlines(&piece).ok_or(Refused("a deadline cut short"))? {
+                if by_field.insert(field.into(), at_ms).is_some() {
+                    return Err(Refused("a deadline twice"));
+                }
+            }
+        }
+        Ok(by_field)
     }
 
     /// Applies the buffered expiry times to the value of the following key.

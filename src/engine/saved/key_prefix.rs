@@ -1,6 +1,7 @@
 //! The auxiliary fields that precede a key in a snapshot. They hold what Redis 7.0's format cannot
 //! represent: hash field TTLs and the newer stream state.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use holdfast_formats::rdb::{RdbWriter, Refused, StreamLayout};
@@ -55,6 +56,11 @@ impl KeyPrefix {
     #[must_use]
     pub fn stream_layout(&self) -> StreamLayout {
         StreamState::parse(&self.stream_state).map_or(StreamLayout::Two, |state| state.layout())
+    }
+
+    /// Removes the TTLs of hash fields, for a caller that never has the whole hash.
+    pub(crate) fn take_deadlines(&mut self) -> Result<BTreeMap<Box<[u8]>, i64>, Refused> {
+        self.deadlines.take_by_field()
     }
 
     /// Applies the buffered fields to the value of the following key.

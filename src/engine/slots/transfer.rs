@@ -1,6 +1,12 @@
 //! The data of a move: first a copy of the keys, then the effects that have changed them since.
 //! Both travel as [`Piece`]s, which the target executes on its staging database and logs as given.
 
+mod copy;
+#[cfg(test)]
+mod tests;
+
+pub use copy::{Copier, KeyToCompare};
+
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
@@ -17,7 +23,7 @@ use crate::effects::tap::{PIECE_BYTES_TARGET, keys_of};
 use crate::error::MoveError;
 use crate::execute::Engine;
 use crate::hashing::hash_slot;
-use crate::keyspace::{DatabaseIndex, Entry, Keyspace, Mode, STAGING};
+use crate::keyspace::{DatabaseIndex, Entry, Keyspace, Mode, STAGING, Usage};
 
 /// Starts the check of a piece of the copy, whose digest covers every value.
 const WHOLE: &str = "whole";
@@ -72,7 +78,7 @@ pub struct CopyPart {
     keys_through: usize,
 }
 
-/// Captures the keys of `slots`. Expired ones are included: their logged removal may follow.
+/// Captures the keys of `slots` in one step, including expired ones. A [`Copier`] takes many steps.
 pub fn capture(keyspace: &Keyspace, slots: RangeInclusive<u16>) -> Vec<CopyPart> {
     let database = DatabaseIndex(0);
     let (mut parts, mut part) = (Vec::new(), CopyPart::default());
@@ -120,15 +126,18 @@ impl CopyPart {
 fn encode_restore(key: CapturedKey<'_>, body: &mut BytesMut) {
     let (ttl, payload) = (key.expires_at_ms().unwrap_or(0), key.exact_payload());
     let ttl = ttl.to_string();
-    let usage = match (key.usage().frequency, key.usage().idle_seconds) {
-        (Some(frequency), _) => Some(("FREQ", frequency.to_string())),
-        (None, seconds) => seconds.map(|seconds| ("IDLETIME", seconds.to_string())),
-    };
+    let usage = usage_option(key.usage());
     let mut words: Vec<&[u8]> = vec![b"RESTORE", key.key(), ttl.as_bytes(), &payload, b"ABSTTL"];
-    if let Some((option, value)) = &usage {
-        words.extend([option.as_bytes(), value.as_bytes()]);
-    }
+    words.extend(usage.iter().map(String::as_bytes));
     encode_command(&words, body);
+}
+
+fn usage_option(usage: Usage) -> Vec<String> {
+    match (usage.frequency, usage.idle_seconds) {
+        (Some(frequency), _) => vec!["FREQ".into(), frequency.to_string()],
+        (None, Some(seconds)) => vec!["IDLETIME".into(), seconds.to_string()],
+        (None, None) => Vec::new(),
+    }
 }
 
 /// Takes the effects that the tap has collected. There is at least one piece, and the last one

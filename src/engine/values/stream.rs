@@ -6,10 +6,11 @@
 //! Files: `node` is one block of entries, encoded as `tokens`. `entries` works on all `nodes`.
 //! `id_map` is a copy-on-write sorted map. `trim` has the trim options, `group` consumers and
 //! pending entries, and `progress` read counters and lag. `idempotence` deduplicates XADD.
-//! `builder` loads streams.
+//! `builder` loads streams, and `fragments` takes large ones apart.
 
 mod builder;
 mod entries;
+mod fragments;
 mod group;
 mod id_map;
 mod idempotence;

@@ -1,4 +1,4 @@
-//! DUMP and RESTORE: one value in Redis's serialization format.
+//! DUMP and RESTORE: one value in Redis's serialization format, whole or in [`crate::pieces`].
 
 use holdfast_formats::rdb::{
     self, Compression, DumpWriter, Part, Refused, ReleasedEntry, RestoreError, ValueSink,
@@ -10,12 +10,13 @@ use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Categories, Command, Docs, Flags, Group, KeySpec, Spec};
 use crate::commands::json;
 use crate::context::{ReadContext, WriteContext};
-use crate::error::CommandError;
+use crate::error::{AtomicError, CommandError};
 use crate::execute::Handler;
 use crate::keyspace::{Expiry, Key, Mode};
 use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::number::{self, DecimalBuffer};
+use crate::pieces::{Step, Upload};
 use crate::saved::{self, ValueBuilder};
 use crate::value::{Value, ValueRef};
 use crate::values::hash::UnexpiredFields;
@@ -150,6 +151,12 @@ fn restore(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, ttl, payload) = (context.key(args.next()?), args.next()?, args.next()?);
+    let upload = match read_upload(context, args)? {
+        Some((upload, Step::End)) => Some(upload),
+        Some(step) if args.is_done() => return stage(context, step, payload).map(|()| reply.ok()),
+        Some(_) => return Err(CommandError::Syntax),
+        None => None,
+    };
     let options = Options::read(args)?;
     let is_there = context.exists(key);
     if is_there && !options.replaces {
@@ -162,20 +169,31 @@ fn restore(
         Ok(_) if options.is_absolute => Some(ttl),
         Ok(_) => Some(ttl.saturating_add(context.now_ms())),
     };
-    let value = read_payload(context, payload)?;
+    let value = match &upload {
+        Some(upload) => context.keyspace.end_upload(upload, payload)?,
+        None => read_payload(context, payload)?,
+    };
     if let Value::Json(document) = &value {
         json::admit(context.keyspace, document)?;
     }
     let is_past = deadline.is_some_and(|deadline| deadline <= context.keyspace.expiry_ms());
     if is_past && context.keyspace.mode() == Mode::Execute {
         context.keyspace.count_key_expired_on_write();
+        context.keyspace.discard(value);
+        if let Some(upload) = &upload {
+            context.keyspace.dirty.mark_batch();
+            context.log(&upload.command(Step::Drop, b""));
+        }
         if is_there {
             context.remove(key);
             context.changed(key, NotifyClasses::GENERIC, "del");
             context.log(&[b"DEL", key.bytes]);
         }
     } else {
-        let older_form = older_payload(payload, &value);
+        let older_form = upload
+            .is_none()
+            .then(|| older_payload(payload, &value))
+            .flatten();
         put(context, key, value, deadline, options.usage);
         let mut text = DecimalBuffer::new();
         let deadline = text.format(deadline.unwrap_or(0));
@@ -196,6 +214,40 @@ fn restore(
         }
     }
     reply.ok();
+    Ok(())
+}
+
+/// Reads `PIECES step id`.
+fn read_upload(
+    context: &WriteContext<'_>,
+    args: &mut Args<'_>,
+) -> Result<Option<(Upload, Step)>, CommandError> {
+    let found = Upload::of(context.database, context.given_words());
+    if found.is_some() {
+        context.keyspace.format_level().require(FormatLevel::FIVE)?;
+        let _words = [args.next()?, args.next()?, args.next()?];
+    }
+    Ok(found)
+}
+
+/// Runs a step of an upload that leaves its key as it is.
+fn stage(
+    context: &mut WriteContext<'_>,
+    (upload, step): (Upload, Step),
+    piece: &[u8],
+) -> Result<(), CommandError> {
+    let keyspace = &mut *context.keyspace;
+    match step {
+        Step::Begin => keyspace.begin_upload(upload, piece)?,
+        Step::Add => keyspace.add_piece(upload, piece)?,
+        _ if keyspace.has_undo_log() => return Err(AtomicError::Irreversible("PIECES DROP").into()),
+        _ => keyspace.drop_upload(&upload),
+    }
+    keyspace.changes_count += 1;
+    if keyspace.mode() == Mode::Execute {
+        keyspace.dirty.mark_batch();
+    }
+    context.log_as_given();
     Ok(())
 }
 

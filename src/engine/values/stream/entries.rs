@@ -96,7 +96,12 @@ impl Entries {
         true
     }
 
-    fn insert(&mut self, master: StreamId, node: Node) {
+    /// The nodes by master id.
+    pub(super) fn nodes(&self) -> impl DoubleEndedIterator<Item = (StreamId, &Node)> {
+        self.nodes.range(StreamId::MIN, StreamId::MAX)
+    }
+
+    pub(super) fn insert(&mut self, master: StreamId, node: Node) {
         self.listpacks.take();
         self.length += node.living();
         self.blocks_bytes += node.allocated_bytes();

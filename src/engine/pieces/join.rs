@@ -1,0 +1,75 @@
+//! Adds a piece to a staged value, in time proportional to the piece.
+
+use holdfast_formats::rdb::{self, Part, Refused, RestoreError, ValueSink};
+
+use crate::error::CommandError;
+use crate::saved::ValueBuilder;
+use crate::value::Value;
+use crate::values::encodings::Encodings;
+use crate::values::hash::SetField;
+use crate::values::list::End;
+use crate::values::sorted_set::Inserted;
+
+/// Decodes a piece as a value of its own.
+pub(super) fn decode(piece: &[u8], encodings: &Encodings) -> Result<Value, CommandError> {
+    let mut builder = ValueBuilder::new(encodings);
+    read(piece, &mut builder)?;
+    let value = builder
+        .finish()
+        .filter(|it| super::length(it.as_ref()).is_some());
+    value.ok_or(CommandError::DumpData)
+}
+
+/// After an error, the value may have a part of the piece.
+pub(super) fn add(
+    value: &mut Value,
+    piece: &[u8],
+    encodings: &Encodings,
+) -> Result<(), CommandError> {
+    let Value::Stream(stream) = value else {
+        return read(piece, &mut |part: Part<'_>| {
+            let fits = add_element(value, &part, encodings);
+            fits.then_some(())
+                .ok_or(Refused("an element that is repeated, or of another type"))
+        });
+    };
+    match decode(piece, encodings)? {
+        Value::Stream(fragment) if stream.add_fragment(&fragment) => Ok(()),
+        _ => Err(CommandError::DumpData),
+    }
+}
+
+fn add_element(to: &mut Value, part: &Part<'_>, encodings: &Encodings) -> bool {
+    match (to, part) {
+        (_, Part::SetStart { .. } | Part::HashStart { .. } | Part::ZsetStart { .. }) => true,
+        (Value::List(list), Part::ListElement(element)) => {
+            list.push(End::Back, element, encodings);
+            true
+        }
+        (Value::Set(set), Part::SetMember(member)) => set.add(member, encodings),
+        (Value::SortedSet(set), Part::ZsetMember { member, score }) => {
+            set.insert(member, *score, encodings) == Inserted::Added
+        }
+        (
+            Value::Hash(hash),
+            Part::HashField {
+                field,
+                value,
+                expires_at_ms,
+            },
+        ) => {
+            hash.set(field, value, encodings) == SetField::Added
+                && expires_at_ms.map(i64::try_from).is_none_or(|at_ms| {
+                    at_ms.is_ok() && hash.set_deadline(field, at_ms.ok(), encodings.seed)
+                })
+        }
+        _ => false,
+    }
+}
+
+fn read(piece: &[u8], sink: &mut dyn ValueSink) -> Result<(), CommandError> {
+    rdb::restore(piece, sink).map_err(|error| match error {
+        RestoreError::VersionOrChecksum => CommandError::DumpTrailer,
+        RestoreError::BadData(_) => CommandError::DumpData,
+    })
+}
