@@ -14,12 +14,14 @@ pub(crate) mod replconf;
 pub(crate) mod replica;
 mod stream;
 mod translate;
+pub(crate) mod uploads;
 
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use holdfast_config::ReplicaFormat;
 use holdfast_engine::Keyspace;
+use holdfast_engine::effects::Effects;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_resp::encode_command;
 use tracing::info;
@@ -143,21 +145,26 @@ impl ReplicaLinks {
         keyspace: &Keyspace,
         database: Option<DatabaseIndex>,
         effects: &[u8],
-    ) -> Vec<(ReplicaFormat, Bytes)> {
+        buffer_bytes_max: usize,
+    ) -> Result<Vec<(ReplicaFormat, Bytes)>, uploads::NeedsFullSync> {
         if effects.is_empty() && self.published.is_empty() {
-            return Vec::new();
+            return Ok(Vec::new());
         }
+        let published = std::mem::take(&mut self.published);
+        let mut rewritten =
+            uploads::as_whole_values(keyspace, database, effects, buffer_bytes_max)?;
+        let (database, effects) = rewritten
+            .as_mut()
+            .map_or((database, effects), Effects::take_unit);
         let unit = Unit {
             database,
             effects,
             grouping: self.grouping,
-            published: &self.published,
+            published: &published,
         };
         let streams = self.streams.iter_mut();
         let chunks = streams.map(|stream| (stream.format, stream.encode(keyspace, unit)));
-        let chunks = chunks.filter(|(_, bytes)| !bytes.is_empty()).collect();
-        self.published.clear();
-        chunks
+        Ok(chunks.filter(|(_, bytes)| !bytes.is_empty()).collect())
     }
 
     /// The next chunk of each stream if a PING is due, which tells replicas that the link is alive.

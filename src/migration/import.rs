@@ -7,6 +7,7 @@
 //! - `primary`: REPLICAOF, from a running server.
 //! - `source`, `files`, `modules`: find and read the input on a separate thread.
 //! - `execute`, `commands`, `libraries`, `scripts`: execute the input in short time slices.
+//! - `upload`: stores large keys in pieces.
 //! - `shards`: directories with a dump of each shard, and what strict mode refuses.
 //! - `identity`: whether a new cluster becomes the shard whose data it imports.
 //! - `dry_run`: checks the input before the node's data is erased for it.
@@ -29,6 +30,7 @@ pub(crate) mod primary;
 mod scripts;
 mod shards;
 pub(crate) mod source;
+mod upload;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -37,13 +39,15 @@ use std::time::Duration;
 use holdfast_engine::CommandError;
 use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::digest::{self, Digest};
-use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::keyspace::{DatabaseIndex, Entry};
+use holdfast_engine::pieces::SharedValue;
 use thiserror::Error;
 use tracing::{error, info};
 
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{completion, internal};
 use crate::node::jobs::queue::{Counts, Present};
+use crate::platform::allocator;
 use crate::raft_group::snapshots::{self, Purpose};
 use crate::storage::marker::Marker;
 use backup::Input;
@@ -56,6 +60,10 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// The number of batches that may wait for the command thread.
 const BATCHES_WAITING_MAX: usize = 16;
+/// How many keys the final check visits before other tasks can run.
+const VERIFIED_KEYS_PER_STEP: usize = 256;
+/// It hashes values with more parts on another thread.
+const HASHED_IN_PLACE_WEIGHT_MAX: usize = 8;
 
 /// Why an import failed.
 #[derive(Debug, Error)]
@@ -238,7 +246,7 @@ async fn load_and_verify(
         core.group.replication().uncommitted_bytes() == 0
     })
     .await;
-    verify_keyspace(shared, &counts, &tally)?;
+    verify_keyspace(shared, &counts, &tally).await?;
     Ok((tally, counts))
 }
 
@@ -248,15 +256,56 @@ async fn wait_until(shared: &Shared, condition: impl Fn(&Core) -> bool) {
     }
 }
 
+/// Runs `work` on another thread. Its memory does not count against `maxmemory`.
+async fn in_background<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, SourceError> {
+    let finished = tokio::task::spawn_blocking(|| allocator::exempt(work)).await;
+    finished.map_err(|_| SourceError::Died)
+}
+
 /// Compares the keyspace with the digest of the RDB input. That is impossible if commands were
 /// executed or keys expired during the import.
-fn verify_keyspace(shared: &Shared, counts: &Counts, tally: &Tally) -> Result<(), ImportError> {
+async fn verify_keyspace(
+    shared: &Shared,
+    counts: &Counts,
+    tally: &Tally,
+) -> Result<(), ImportError> {
     if counts.commands > 0 || tally.has_expired_keys() {
         return Ok(());
     }
-    let core = shared.borrow();
-    let digest = digest::of_keys(core.group.keyspace());
-    verify_totals(counts, core.group.keyspace().keys_count(), digest)
+    let (mut keys_count, mut digest) = (0, Digest::default());
+    let databases_count = shared.borrow().group.keyspace().stored_databases_count();
+    for database in (0..databases_count).map(DatabaseIndex) {
+        let mut cursor = Some(0);
+        while let Some(from) = cursor {
+            let mut shared_keys = Vec::new();
+            let mut visit = |entry: &Entry| {
+                keys_count += 1;
+                match entry.value() {
+                    value if value.weight() > HASHED_IN_PLACE_WEIGHT_MAX => {
+                        shared_keys.push((
+                            entry.key().to_vec(),
+                            entry.expires_at_ms(),
+                            SharedValue::of(value),
+                        ));
+                    }
+                    _ => digest = digest.plus(digest::of_entry(database, entry)),
+                }
+            };
+            cursor = shared.borrow().group.keyspace().scan(
+                database,
+                from,
+                VERIFIED_KEYS_PER_STEP,
+                &mut visit,
+            );
+            let digests = shared_keys.into_iter().map(move |(name, at_ms, value)| {
+                digest::of_key(database, &name, at_ms, value.digest())
+            });
+            digest = in_background(move || digests.fold(digest, Digest::plus)).await?;
+        }
+    }
+    verify_totals(counts, keys_count, digest)
 }
 
 fn verify_totals(counts: &Counts, keys: u64, digest: Digest) -> Result<(), ImportError> {

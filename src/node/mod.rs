@@ -8,6 +8,7 @@
 //! | `connection` | reads and writes a client's socket, and closes it at a limit |
 //! | `push` | pub/sub, MONITOR, invalidations and the feed of Redis replicas |
 //! | `changes` | when change streams are filled and trimmed |
+//! | `uploads` | drops the pieces of values that nobody will finish |
 //! | `users` | keeps the ACL users in step with the log |
 //! | `routing` | decides whether a command runs here or on the leader, and sends it there |
 //! | `tasks` | group commit, Raft events, snapshots, expiry, eviction, leadership transfer |
@@ -40,6 +41,7 @@ pub(crate) mod sharding;
 pub(crate) mod source;
 pub mod tasks;
 pub(crate) mod topology;
+pub(crate) mod uploads;
 pub(crate) mod users;
 
 #[doc(hidden)]

@@ -10,7 +10,7 @@ use crate::node::push::{replicas, tracking};
 use crate::node::routing::retry;
 use crate::node::routing::trunk::resolve;
 use crate::node::tasks::{defrag, events, eviction, expiry, history, indexing, snapshot, timed};
-use crate::node::{changes, log_space, settings, sharding, source};
+use crate::node::{changes, log_space, settings, sharding, source, uploads};
 use crate::platform::allocator::Trimmer;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
@@ -69,6 +69,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     snapshot::shut_down_if_isolated(core);
     expiry::expire_due(core);
     wake_timed_waiters(core);
+    uploads::drop_abandoned(core);
     eviction::check_limit(core);
     settings::compare_with_leader(core);
     source::lead(core);

@@ -30,6 +30,7 @@ use std::io::{self, Read, Write};
 
 use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::{AccessClock, ArrivingKey, DatabaseIndex, Entry, Replacement};
+use holdfast_engine::pieces::{self, Uploads};
 use holdfast_engine::saved::{self, KeyPrefix, ValueBuilder};
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
@@ -153,10 +154,12 @@ pub fn write<W: Write>(keyspace: &Keyspace, stream: W, compression: Compression)
     let mut writer = RdbWriter::new(stream, compression)?;
     write_head(&mut writer, false)?;
     writer.aux(position::IMAGE.as_bytes(), b"1")?;
-    AuxFields::of(keyspace).write(&mut writer)?;
+    let aux = AuxFields::of(keyspace);
+    aux.write(&mut writer)?;
     for number in 0..keyspace.stored_databases_count() {
         write_database(keyspace, DatabaseIndex(number), &mut writer)?;
     }
+    aux.uploads.write(&mut writer, 0)?;
     writer.finish()
 }
 
@@ -224,6 +227,7 @@ pub fn read<R: Read>(
     let mut database = 0;
     let mut aux = AuxFields::default();
     let mut prefix = KeyPrefix::default();
+    let mut uploads = Uploads::default();
     while let Some(record) = reader.next_record()? {
         let Some(record) = aux.take(record)? else {
             continue;
@@ -242,9 +246,15 @@ pub fn read<R: Read>(
                 }
             }
             Record::Aux { name, value } if KeyPrefix::has_field(&name) => prefix.take(&name, value),
+            Record::Aux { name, value } if name == pieces::FIELD => {
+                uploads
+                    .load_field(&value, encodings)
+                    .ok_or(InstallError::Field("hf-piece"))?;
+            }
             other => debug!(?other, "skipped a record in a snapshot"),
         }
     }
+    into.put_uploads(uploads);
     aux.put(into)
 }
 

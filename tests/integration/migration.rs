@@ -3,6 +3,7 @@
 mod import;
 pub(crate) mod initial_import;
 mod json_documents;
+pub(crate) mod large_keys;
 mod redis_replicas;
 mod replayed_commands;
 mod replicaof;

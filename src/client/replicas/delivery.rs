@@ -195,6 +195,18 @@ pub(crate) fn broadcast(
     }
 }
 
+/// Disconnects the replicas whose snapshot has started, so that they ask for a new one.
+pub(crate) fn force_full_sync(clients: &mut Clients) {
+    for &id in &clients.replicas.sessions {
+        if let Some(session) = clients.sessions.get_mut(id)
+            && in_stage(session, Stage::AwaitingSnapshot).is_none()
+        {
+            warn!(address = %session.address(), "disconnecting a replica: it needs a full sync for a large restored key");
+            session.close_now();
+        }
+    }
+}
+
 /// The bytes that wait to be sent to replicas.
 pub(crate) fn queued_bytes(clients: &Clients) -> usize {
     let queued = |session: &Session| {

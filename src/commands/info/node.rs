@@ -243,6 +243,10 @@ fn allocation(core: &Core, text: &mut Text) {
     text.line("mem_allocator", "mimalloc");
     text.line("active_defrag_running", core.process.defrag().cpu_percent());
     text.line(
+        "unfinished_uploads",
+        core.group.keyspace().uploads.values().count(),
+    );
+    text.line(
         "lazyfree_pending_objects",
         core.process.lazy_free().pending_count(),
     );

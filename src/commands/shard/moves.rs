@@ -1,5 +1,5 @@
 //! The requests of a slot move. A plan sends MOVE and PROGRESS to the source. The source sends
-//! OFFER, STAGE, and TAKE or ABORT to the target, and the target sends OUTCOME to the source.
+//! OFFER, STAGE, DIGEST, and TAKE or ABORT to the target, and the target sends OUTCOME to the source.
 
 use std::str::FromStr;
 
@@ -11,6 +11,7 @@ use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::sharding::moves::copy;
 use crate::node::sharding::moves::source::{self, Outcome};
 use crate::node::sharding::moves::target::{self, Offer};
 use crate::node::sharding::moves::{self, Order};
@@ -86,6 +87,15 @@ pub(super) fn stage(core: &mut Core, session: &mut Session, args: &mut Args<'_>)
     let (check, body) = (args.next()?, args.next()?);
     target::receive(core, position, (body, check))?;
     session.out.reply.ok();
+    Ok(())
+}
+
+/// `DIGEST id key`: replies with the digest of a staged key, or with nil while that is computed.
+pub(super) fn digest(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Handled {
+    match copy::staged_digest(core, number(args)?, args.next()?)? {
+        Some(digest) => session.out.reply.bulk(digest.to_string().as_bytes()),
+        None => session.out.reply.null(),
+    }
     Ok(())
 }
 

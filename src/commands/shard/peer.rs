@@ -25,6 +25,7 @@ const VERBS: &[(&str, ServerHandler)] = &[
     ("progress", moves::progress),
     ("offer", moves::offer),
     ("stage", moves::stage),
+    ("digest", moves::digest),
     ("take", moves::take),
     ("abort", moves::abort),
     ("outcome", moves::outcome),

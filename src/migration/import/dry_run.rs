@@ -15,14 +15,14 @@ use holdfast_engine::options::Options;
 use holdfast_engine::origin::is_search_command;
 use holdfast_engine::scripts::{ScriptSha, ScriptStore};
 use holdfast_engine::{CommandError, Engine, Keyspace, control};
+use holdfast_formats::rdb::{self, Part};
 use holdfast_lua::Limits;
 
 use super::commands::{self, Replayer};
-use super::source::{self, Item, SourceError};
-use super::{ImportError, scripts};
+use super::source::{self, Batch, Item, LargeKey, SourceError};
+use super::{ImportError, in_background, scripts};
 use crate::node::core::Shared;
 use crate::node::exec::scripts::sandbox_limits;
-use crate::platform::allocator;
 
 /// A key's share of the hash tables, at most.
 const TABLE_BYTES_PER_KEY: usize = 24;
@@ -63,8 +63,7 @@ pub(super) async fn validate(
         }
         Ok(())
     };
-    let finished = tokio::task::spawn_blocking(|| allocator::exempt(run)).await;
-    finished.unwrap_or(Err(SourceError::Died.into()))
+    in_background(run).await?
 }
 
 /// What the import would find on the node.
@@ -105,6 +104,8 @@ struct DryRun<'a> {
     replayer: Replayer,
     /// Hashes of the names of dropped keys.
     names: HashSet<u64>,
+    /// Hashes of the members of a large key whose pieces are dropped.
+    members: Vec<u64>,
     hasher: RandomState,
     dropped_bytes: usize,
     /// Scripts are not run, so the keys may differ from those of the import after the first one.
@@ -134,6 +135,7 @@ impl<'a> DryRun<'a> {
             table: CommandTable::default(),
             replayer: Replayer::new(settings, node.limits),
             names: HashSet::new(),
+            members: Vec::new(),
             hasher: RandomState::new(),
             dropped_bytes: 0,
             has_skipped_script: false,
@@ -144,14 +146,11 @@ impl<'a> DryRun<'a> {
     fn run(mut self) -> Result<bool, ImportError> {
         let mut outcome = Ok(true);
         let read = source::read_into(self.settings, &mut |batch| {
-            for item in &batch {
-                outcome = self.execute(item);
-                self.discard_effects();
-                if !matches!(outcome, Ok(true)) {
-                    return Err(SourceError::Stopped);
-                }
-            }
-            Ok(())
+            outcome = self.execute_batch(&batch);
+            self.discard_effects();
+            matches!(outcome, Ok(true))
+                .then_some(())
+                .ok_or(SourceError::Stopped)
         });
         if !outcome? {
             return Ok(false);
@@ -170,6 +169,71 @@ impl<'a> DryRun<'a> {
         drop(self.effects.take());
         self.keyspace.discarded.clear();
         self.keyspace.notices.clear();
+    }
+
+    fn execute_batch(&mut self, batch: &Batch) -> Result<bool, ImportError> {
+        let engine = &mut Engine {
+            keyspace: &mut self.keyspace,
+            effects: &mut self.effects,
+        };
+        let mut run =
+            |database, words: &[&[u8]]| commands::execute(engine, &self.table, database, words);
+        match (batch, self.keys) {
+            (Batch::Piece(upload, step, piece), Keys::Kept) => {
+                run(upload.database, &upload.command(*step, piece))?;
+            }
+            (Batch::End(key), Keys::Kept) => {
+                let run = |words: &[&[u8]]| run(key.upload.database, words);
+                key.upload
+                    .end(key.length, key.record.expires_at_ms, &[], run)?;
+            }
+            (Batch::Piece(_, _, piece), Keys::Dropped) => return Ok(self.note_members(piece)),
+            (Batch::End(key), Keys::Dropped) => return Ok(self.note_large_key(key)),
+            (Batch::Items(items), _) => {
+                for item in items {
+                    if !self.execute(item)? {
+                        return Ok(false);
+                    }
+                    self.discard_effects();
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns whether the piece is valid.
+    fn note_members(&mut self, piece: &[u8]) -> bool {
+        let mut note = |part: Part<'_>| {
+            if let Part::SetMember(member)
+            | Part::HashField { field: member, .. }
+            | Part::ZsetMember { member, .. } = part
+            {
+                self.members.push(self.hasher.hash_one(member));
+            }
+            Ok(())
+        };
+        rdb::restore(piece, &mut note).is_ok()
+    }
+
+    /// Returns `false` if the key or one of its members is most likely a duplicate.
+    fn note_large_key(
+        &mut self,
+        LargeKey {
+            upload,
+            record,
+            bytes,
+            ..
+        }: &LargeKey,
+    ) -> bool {
+        if !self.node.evicts_volatile || record.expires_at_ms.is_none() {
+            self.dropped_bytes += bytes;
+        }
+        let mut members = std::mem::take(&mut self.members);
+        members.sort_unstable();
+        members.is_sorted_by(|one, next| one < next)
+            && self
+                .names
+                .insert(self.hasher.hash_one((upload.database.0, &upload.key)))
     }
 
     fn execute(&mut self, item: &Item) -> Result<bool, ImportError> {

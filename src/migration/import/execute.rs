@@ -16,7 +16,8 @@ use tracing::{info, warn};
 
 use super::commands::{self, Replayer};
 use super::indexes::mirror::IndexMirror;
-use super::source::{self, Item, SourceError};
+use super::source::{self, Batch, Item, SourceError};
+use super::upload::Uploader;
 use super::{
     BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, REPORT_INTERVAL, scripts, verify_totals,
 };
@@ -48,6 +49,9 @@ pub(super) struct Tally {
     pub(super) indexes: Option<IndexMirror>,
     /// The digest of the keys at the time they were stored.
     digest: Digest,
+    /// That of the large keys, which the reader cannot compute.
+    large_digest: Digest,
+    items_count: u64,
 }
 
 impl Tally {
@@ -80,13 +84,22 @@ pub(super) async fn read_and_execute(
 ) -> Result<(Tally, Counts), ImportError> {
     let mut replayer = Replayer::new(&settings, sandbox_limits(&shared.borrow().config));
     let change_rules = Arc::clone(&settings.change_rules);
+    let uploader = Uploader::new(&settings, present);
     let (sender, receiver) = mpsc::channel(BATCHES_WAITING_MAX);
     let read = move || source::read(&settings, &sender);
     let reader = tokio::task::spawn_blocking(|| allocator::with_exemption(read));
     // The reader's exemption grows with each batch, and this one shrinks as they are freed.
     let mut freed = Exemption::default();
     shared.borrow_mut().jobs.queue_mut().script = None;
-    let mut tally = execute_all(shared, receiver, present, &mut replayer, &mut freed).await?;
+    let mut tally = execute_all(
+        shared,
+        receiver,
+        present,
+        &mut replayer,
+        uploader,
+        &mut freed,
+    )
+    .await?;
     while shared.borrow().execution.scripts().is_busy() {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -97,46 +110,40 @@ pub(super) async fn read_and_execute(
     tally.indexes = replayer.indexes;
     tally.change_rules = change_rules.get().cloned().unwrap_or_default();
     verify_totals(&counts, tally.keys, tally.digest)?;
+    counts.digest = counts.digest.plus(tally.large_digest);
     Ok((tally, counts))
 }
 
 async fn execute_all(
     shared: &Shared,
-    mut batches: mpsc::Receiver<Vec<Item>>,
+    mut batches: mpsc::Receiver<Batch>,
     present: Present,
     replayer: &mut Replayer,
+    mut uploader: Uploader,
     freed: &mut Exemption,
 ) -> Result<Tally, ImportError> {
     let started = Instant::now();
-    let (mut executed, mut reported) = (0_u64, Instant::now());
-    let mut tally = Tally::default();
+    let (mut tally, mut reported) = (Tally::default(), started);
     while let Some(batch) = batches.recv().await {
-        let mut items = batch.iter().peekable();
-        while items.peek().is_some() {
-            let must_wait = {
-                let mut core = shared.borrow_mut();
-                if core.group.phase() != Phase::Leading {
-                    return Err(ImportError::Stopped);
-                }
-                let slice_start = Instant::now();
-                while can_write(&core)
-                    && slice_start.elapsed() < TIME_SLICE_MAX
-                    && let Some(item) = items.next()
-                {
-                    core.tick();
-                    execute_item(&mut core, item, present, replayer, &mut tally)?;
-                    executed += 1;
-                }
-                core.jobs.queue_mut().items_count = executed;
-                !can_write(&core)
-            };
-            if must_wait {
-                tokio::time::sleep(POLL_INTERVAL).await;
-            } else {
-                tokio::task::yield_now().await;
+        match &batch {
+            Batch::Items(items) => {
+                execute_items(shared, items, present, replayer, &mut tally).await?;
+            }
+            Batch::Piece(upload, step, piece) => {
+                uploader.stage(shared, (upload, *step), piece).await?;
+            }
+            Batch::End(key) => {
+                tally.large_digest = tally.large_digest.plus(uploader.finish(shared, key).await?);
+                let now_ms = shared.borrow().group.keyspace().now_ms();
+                tally.expired +=
+                    u64::from(key.first_expiry_ms.is_some_and(|at_ms| at_ms <= now_ms));
+                tally.keys += 1;
+                tally.items_count += 1;
             }
         }
         freed.cover(|| drop(batch));
+        let executed = tally.items_count;
+        shared.borrow_mut().jobs.queue_mut().items_count = executed;
         if reported.elapsed() >= REPORT_INTERVAL {
             reported = Instant::now();
             let rate = executed as f64 / started.elapsed().as_secs_f64();
@@ -146,8 +153,43 @@ async fn execute_all(
     Ok(tally)
 }
 
+async fn execute_items(
+    shared: &Shared,
+    items: &[Item],
+    present: Present,
+    replayer: &mut Replayer,
+    tally: &mut Tally,
+) -> Result<(), ImportError> {
+    let mut items = items.iter().peekable();
+    while items.peek().is_some() {
+        let must_wait = {
+            let mut core = shared.borrow_mut();
+            if core.group.phase() != Phase::Leading {
+                return Err(ImportError::Stopped);
+            }
+            let slice_start = Instant::now();
+            while can_write(&core)
+                && slice_start.elapsed() < TIME_SLICE_MAX
+                && let Some(item) = items.next()
+            {
+                core.tick();
+                execute_item(&mut core, item, present, replayer, tally)?;
+                tally.items_count += 1;
+            }
+            core.jobs.queue_mut().items_count = tally.items_count;
+            !can_write(&core)
+        };
+        if must_wait {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        } else {
+            tokio::task::yield_now().await;
+        }
+    }
+    Ok(())
+}
+
 /// Whether writes may be executed now.
-fn can_write(core: &Core) -> bool {
+pub(super) fn can_write(core: &Core) -> bool {
     !core.group.replication().is_full()
         && !core.group.replication().is_log_full()
         && !core.is_quiesced()
@@ -246,27 +288,45 @@ fn restore_key(
         tally.expired += 1;
     }
     let ttl = expires_at_ms.unwrap_or(0).to_string();
-    let usage = match (idle_seconds, frequency) {
-        (Some(seconds), _) => Some((&b"IDLETIME"[..], seconds.to_string())),
-        (None, Some(frequency)) => Some((&b"FREQ"[..], frequency.to_string())),
-        (None, None) => None,
-    };
-    let mut command =
-        SmallVec::<[&[u8]; 8]>::from_slice(&[b"RESTORE", key, ttl.as_bytes(), payload, b"ABSTTL"]);
-    if present == Present::Replaced {
-        command.push(b"REPLACE");
-    }
-    if let Some((name, value)) = &usage {
-        command.extend([*name, value.as_bytes()]);
-    }
-    let (mut engine, table) = core.group.engine_with_replay_table();
-    commands::execute(&mut engine, table, DatabaseIndex(*database), &command)?;
+    with_restore_options(present, (*idle_seconds, *frequency), |options| {
+        let mut command = SmallVec::<[&[u8]; 8]>::from_slice(&[
+            b"RESTORE",
+            key,
+            ttl.as_bytes(),
+            payload,
+            b"ABSTTL",
+        ]);
+        command.extend_from_slice(options);
+        let (mut engine, table) = core.group.engine_with_replay_table();
+        commands::execute(&mut engine, table, DatabaseIndex(*database), &command)
+    })?;
     let found = digest::of_name(core.group.keyspace(), DatabaseIndex(*database), key);
     if found != Some(*digest) {
         return Err(ImportError::Key(key.escape_ascii().to_string()));
     }
     tally.digest = tally.digest.plus(*digest);
     Ok(())
+}
+
+/// Calls `run` with the options of RESTORE for a key with this idle time or LFU counter.
+pub(super) fn with_restore_options<R>(
+    present: Present,
+    usage: (Option<u64>, Option<u8>),
+    run: impl FnOnce(&[&[u8]]) -> R,
+) -> R {
+    let usage = match usage {
+        (Some(seconds), _) => Some((&b"IDLETIME"[..], seconds.to_string())),
+        (None, Some(frequency)) => Some((&b"FREQ"[..], frequency.to_string())),
+        (None, None) => None,
+    };
+    let mut options = SmallVec::<[&[u8]; 3]>::new();
+    if present == Present::Replaced {
+        options.push(b"REPLACE");
+    }
+    if let Some((name, value)) = &usage {
+        options.extend([*name, value.as_bytes()]);
+    }
+    run(&options)
 }
 
 pub(super) fn failed(name: &str) -> impl FnOnce(holdfast_engine::CommandError) -> ImportError {

@@ -49,7 +49,13 @@ async fn import_when_leading(shared: &Shared, path: &Path) -> Result<Option<Coun
         let turn = turn(&shared.borrow());
         match (turn, &input) {
             (None, _) => tokio::time::sleep(TURN_INTERVAL).await,
-            (Some(_), None) => input = Some(Input::fetch(shared, path).await?),
+            (Some(_), None) => {
+                // The doctor may need the memory of what another leader has imported.
+                if !shared.borrow().group.keyspace().is_empty() {
+                    remove_earlier_attempt(&mut shared.borrow_mut())?;
+                }
+                input = Some(Input::fetch(shared, path).await?);
+            }
             (Some(term), Some(input)) => match in_term(shared, term, input.path()).await {
                 Err(ImportError::Stopped) => warn!("leadership moved; the import starts again"),
                 result => return result.map(Some),

@@ -5,7 +5,7 @@ use holdfast_config::Config;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::newer::{Omitted, omitted_module};
 use holdfast_engine::origin::Doubt;
-use holdfast_engine::saved::ValueBuilder;
+use holdfast_engine::pieces::Splitter;
 use holdfast_formats::rdb::{Part, Refused, ReleasedEntry, ValueSink};
 use tracing::warn;
 
@@ -35,11 +35,10 @@ impl ModulePolicy {
 
 /// Builds a value, and notes what it leaves out.
 pub(super) struct ModuleFilter<'e> {
-    pub(super) builder: ValueBuilder<'e>,
+    pub(super) splitter: Splitter<'e>,
     pub(super) format_level: FormatLevel,
-    pub(super) omitted: Vec<Omitted>,
-    /// Whether the whole value is left out.
-    pub(super) is_absent: bool,
+    /// What the value is, if it is left out.
+    pub(super) absent: Option<&'static str>,
 }
 
 impl ValueSink for ModuleFilter<'_> {
@@ -47,15 +46,14 @@ impl ValueSink for ModuleFilter<'_> {
         if let Part::Module { id, .. } = part
             && let Some(what) = omitted_module(id, self.format_level)
         {
-            self.omitted.push(Omitted::Data(what));
-            self.is_absent = true;
+            self.absent = Some(what);
             return Ok(());
         }
-        self.builder.part(part)
+        self.splitter.part(part)
     }
 
     fn released(&mut self, entries: &[ReleasedEntry]) -> bool {
-        self.builder.released(entries)
+        self.splitter.released(entries)
     }
 }
 

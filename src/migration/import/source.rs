@@ -5,7 +5,10 @@
 //! Only records that do not affect the data are skipped silently. A transaction is sent only if it
 //! is complete, and only the last file may be truncated.
 
+mod keys;
 mod rdb;
+
+pub(super) use keys::LargeKey;
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -16,6 +19,7 @@ use holdfast_engine::changes::Rules;
 use holdfast_engine::digest::Digest;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::origin::Origin;
+use holdfast_engine::pieces::{Step, Upload};
 use holdfast_engine::slots::{SlotMap, SlotMode};
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_files::{
@@ -90,6 +94,11 @@ impl Settings {
         }
     }
 
+    /// Whether large keys go in pieces.
+    fn has_pieces(&self) -> bool {
+        self.format_level >= FormatLevel::FIVE
+    }
+
     fn has_commands(&self, path: &Path) -> SourceError {
         match self.slots {
             Some(_) => shards::has_commands(path),
@@ -105,6 +114,16 @@ pub(super) enum Commands {
     Executed,
     /// Fail the import: on top of other data, they could have different results.
     Refused,
+}
+
+/// What the reader sends at a time.
+#[derive(Debug)]
+pub(super) enum Batch {
+    Items(Vec<Item>),
+    /// The next piece of a large key.
+    Piece(Upload, Step, Vec<u8>),
+    /// Follows its last piece.
+    End(Box<LargeKey>),
 }
 
 /// Something to execute.
@@ -288,10 +307,7 @@ enum Position {
 ///
 /// # Errors
 /// Stops at the first unreadable, damaged or unsupported input.
-pub(super) fn read(
-    settings: &Settings,
-    batches: &Sender<Vec<Item>>,
-) -> Result<Counts, SourceError> {
+pub(super) fn read(settings: &Settings, batches: &Sender<Batch>) -> Result<Counts, SourceError> {
     read_into(settings, &mut |batch| {
         batches
             .blocking_send(batch)
@@ -302,7 +318,7 @@ pub(super) fn read(
 /// Like [`read`], but hands the items to a function.
 pub(super) fn read_into(
     settings: &Settings,
-    batches: &mut dyn FnMut(Vec<Item>) -> Result<(), SourceError>,
+    batches: &mut dyn FnMut(Batch) -> Result<(), SourceError>,
 ) -> Result<Counts, SourceError> {
     let dumps = shards::dumps(&settings.path, settings.slots.as_ref())?;
     // Dumps are independent of each other, so each is a last file.
@@ -386,7 +402,7 @@ fn format_error(path: &Path) -> impl Fn(FormatError) -> SourceError {
 /// Turns files into batches of items.
 struct Reader<'s> {
     settings: &'s Settings,
-    batches: &'s mut dyn FnMut(Vec<Item>) -> Result<(), SourceError>,
+    batches: &'s mut dyn FnMut(Batch) -> Result<(), SourceError>,
     batch: Vec<Item>,
     batch_bytes: usize,
     counts: Counts,
@@ -416,7 +432,7 @@ impl Reader<'_> {
     fn send_batch(&mut self) -> Result<(), SourceError> {
         self.batch_bytes = 0;
         let batch = std::mem::take(&mut self.batch);
-        (self.batches)(batch)
+        (self.batches)(Batch::Items(batch))
     }
 
     fn read_file(&mut self, path: &Path, position: Position) -> Result<(), SourceError> {

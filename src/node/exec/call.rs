@@ -3,6 +3,7 @@
 
 use holdfast_engine::command::{Categories, Flags, KeySpec, UnnamedKeys};
 use holdfast_engine::commands::search::{self, Usage};
+use holdfast_engine::pieces::Owner;
 use holdfast_engine::{Args, Caller, CommandError};
 
 use super::{blocking, costs, once, tentative};
@@ -117,6 +118,10 @@ pub(crate) fn execute(
             if let Some(forwarded) = &session.passed {
                 forwarded.note_lookups(lookups, core.group.keyspace().observed.lookups());
             }
+            core.group
+                .keyspace_mut()
+                .uploads
+                .claim(|| Owner::Client(session.id.0));
             if let Some(block) = outcome.block {
                 blocking::block(&mut core.group, session, *block, arguments);
             }

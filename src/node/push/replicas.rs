@@ -16,6 +16,7 @@ use tokio::task::{spawn_blocking, spawn_local};
 use tracing::warn;
 
 use crate::client::replicas::delivery::{self, Chunk};
+use crate::client::replicas::uploads::NeedsFullSync;
 use crate::client::session::{Closing, SessionId};
 use crate::node::core::{Core, Shared};
 use crate::storage::export::convert;
@@ -37,6 +38,7 @@ pub(crate) fn feed(core: &mut Core) {
     if core.execution.can_roll_back() {
         return;
     }
+    let buffer_bytes_max = core.config.output_limits.replica.hard_bytes;
     let engine = core.group.engine();
     let (database, effects) = engine.effects.take_unit();
     // An effect that marks no key as dirty (FLUSHALL without keys) must still commit first.
@@ -45,11 +47,14 @@ pub(crate) fn feed(core: &mut Core) {
     } else {
         engine.keyspace.dirty.filling()
     };
-    let chunks = core
-        .clients
-        .replicas_mut()
-        .encode(engine.keyspace, database, effects);
-    broadcast(core, &chunks, required_seq);
+    let chunks =
+        core.clients
+            .replicas_mut()
+            .encode(engine.keyspace, database, effects, buffer_bytes_max);
+    match chunks {
+        Ok(chunks) => broadcast(core, &chunks, required_seq),
+        Err(NeedsFullSync) => delivery::force_full_sync(&mut core.clients),
+    }
 }
 
 /// Pings the replicas every `repl-ping-replica-period`, and keeps those alive that wait for their

@@ -2,11 +2,13 @@
 //!
 //! - here: the state in memory, starting a move, and the task that drives both sides
 //! - `source`, `target`: the two sides of the protocol
+//! - `copy`: sends the keys, and compares the large ones
 //! - `clients`: what the clients of the source see
 //!
 //! Everything here belongs to one leadership. What must outlast it is in the log.
 
 pub(crate) mod clients;
+pub(crate) mod copy;
 pub(crate) mod source;
 pub(crate) mod target;
 
@@ -46,6 +48,8 @@ pub(crate) struct Moves {
     pause: Option<Pause>,
     /// On the target: the move whose pieces this leader accepts, and the number of the next one.
     incoming: Option<(u64, u64)>,
+    /// On the target: the digest that the source has asked for since the last piece.
+    staged_digest: Option<copy::PendingDigest>,
     /// The last GIVE or TAKE that this leader has executed, and its batch.
     decision: Option<(Step, u64)>,
     held_until: Option<Instant>,

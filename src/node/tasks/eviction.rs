@@ -238,9 +238,9 @@ pub(crate) fn uncounted_bytes(group: &RaftGroup) -> usize {
     buffered_bytes(group) + allocator::exempt_bytes()
 }
 
-/// The memory of the log, and of the keys that a snapshot has yet to write.
+/// The memory of the log, and of the keys that a snapshot has yet to write or a move to send.
 fn buffered_bytes(group: &RaftGroup) -> usize {
-    log_bytes(group) + capture::backlog_bytes(group)
+    log_bytes(group) + capture::backlog_bytes(group) + group.keyspace().slot_copy_bytes()
 }
 
 /// The log's memory. A batch in flight shares its bytes with the cached tail once it is synced.

@@ -70,6 +70,9 @@ fn reason(
     if group.raft().is_disk_full() {
         return Some("the disk is full, and a snapshot lets the log be purged");
     }
+    if group.keyspace.is_receiving_table() {
+        return None;
+    }
     let backlog = Backlog {
         changes_count: changes,
         age_seconds: wall_ms() / 1000 - stats.last_save_seconds,

@@ -3,12 +3,14 @@
 //! skips the other fields.
 
 use std::io::{self, Write};
+use std::sync::Arc;
 
 use holdfast_engine::Keyspace;
 use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::clock::{self, ClockRecords};
 use holdfast_engine::keyspace::Replacement;
 use holdfast_engine::level::FormatLevel;
+use holdfast_engine::pieces::CapturedUploads;
 use holdfast_engine::scripts::ScriptStore;
 use holdfast_engine::search::{self, Definition};
 use holdfast_engine::settings::SettingStore;
@@ -18,6 +20,7 @@ use holdfast_engine::users::UserStore;
 use holdfast_formats::rdb::{RdbWriter, Record};
 
 use super::InstallError;
+use crate::platform::allocator::Exemption;
 
 /// The field that holds a loaded script, as Redis names it.
 pub(crate) const SCRIPT_FIELD: &[u8] = b"lua";
@@ -46,6 +49,10 @@ pub(crate) struct AuxFields {
     pub(crate) format_level: FormatLevel,
     pub(crate) last_purge_ms: i64,
     pub(crate) clock_records: ClockRecords,
+    /// They follow the keys, and are loaded with them.
+    pub(crate) uploads: CapturedUploads,
+    /// Further pieces make copies of what the uploads share.
+    pub(crate) _uploads_memory: Arc<Exemption>,
 }
 
 impl AuxFields {
@@ -63,6 +70,8 @@ impl AuxFields {
             format_level: keyspace.format_level(),
             last_purge_ms: keyspace.last_purge_ms,
             clock_records: keyspace.clock_records.clone(),
+            uploads: keyspace.uploads.capture(),
+            _uploads_memory: Arc::new(Exemption::of(keyspace.uploads.tables_bytes())),
         }
     }
 

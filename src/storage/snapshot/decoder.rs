@@ -10,6 +10,7 @@ use holdfast_config::layers::replicated_encodings;
 use holdfast_engine::digest::streamed::StreamedDigest;
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::pieces::{self, Uploads};
 use holdfast_engine::saved::{KeyPrefix, ValueBuilder};
 use holdfast_engine::slots::SlotMap;
 use holdfast_engine::value::Value;
@@ -63,6 +64,8 @@ pub(crate) struct Decoder<R> {
     block_start: u64,
     keys_before_block: u64,
     found: Found,
+    /// If this is `None`, the pieces of unfinished uploads are only checked.
+    pub(super) uploads: Option<Uploads>,
 }
 
 /// What a decoder has found beside the keys.
@@ -98,6 +101,7 @@ impl<R: Read> Decoder<R> {
             block_start: start.at,
             keys_before_block: 0,
             found: Found::default(),
+            uploads: None,
         }
     }
 
@@ -212,6 +216,15 @@ impl<R: Read> Decoder<R> {
             Some(Record::Aux { name, value }) if KeyPrefix::has_field(&name) => {
                 prefix(&name, value)
                     .map_err(|Refused(reason)| FormatError::Refused { at, reason })?;
+            }
+            Some(Record::Aux { name, value }) if name == pieces::FIELD => {
+                let is_valid = match &mut self.uploads {
+                    Some(uploads) => uploads.load_field(&value, &self.encodings).is_some(),
+                    None => pieces::is_valid_field(&value, &self.encodings),
+                };
+                is_valid
+                    .then_some(())
+                    .ok_or(InstallError::Field("hf-piece"))?;
             }
             Some(Record::Aux { name, value }) => self.found.fields.take(name, value),
             Some(_) => return Err(InstallError::NotKept { at }),

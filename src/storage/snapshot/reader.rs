@@ -139,6 +139,7 @@ pub(super) fn fill<R: Read>(
 ) -> Result<(), InstallError> {
     let mut access = into.keyspace().access.clone();
     let mut unreported = 0;
+    decoder.uploads.get_or_insert_default();
     while let Some(value) = decoder.next_value(end)? {
         // Idle times count from the snapshot's time, where the log continues.
         access.set_now_ms(decoder.head().time_ms);
@@ -150,6 +151,7 @@ pub(super) fn fill<R: Read>(
             progress.keys_count.fetch_add(count, Ordering::Relaxed);
         }
     }
+    into.put_uploads(decoder.uploads.take().unwrap_or_default());
     progress.keys_count.fetch_add(unreported, Ordering::Relaxed);
     Ok(())
 }

@@ -396,6 +396,7 @@ impl<'j> Encoder<'j> {
 
     fn finish(mut self, summary: &Summary) -> io::Result<ThrottledFile> {
         let database = self.database.unwrap_or(0);
+        self.job.aux.uploads.write(&mut self.writer, database)?;
         self.writer.mark_block(database.into())?;
         summary.write(&mut self.writer)?;
         self.writer.finish()

@@ -7,6 +7,7 @@ use std::time::Duration;
 use holdfast_formats::rdb::{RdbReader, Record};
 use holdfast_resp::read_command;
 
+use super::large_keys::piece;
 use crate::atomic::transact;
 use crate::harness::{Client, Host, RespClient, eventually};
 
@@ -305,4 +306,40 @@ fn a_waiting_replica_gets_newlines_and_is_listed_with_its_own_port() {
             );
         }
     }
+}
+
+#[test]
+fn a_replica_gets_an_upload_whole_or_with_a_new_snapshot() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&[]);
+    run(&mut client, &[&piece("BEGIN", "first")]);
+    let mut replica = Replica::attach(&host, &["capa eof"]);
+    assert_eq!(replica.snapshot(), "REDIS0010 ");
+    run(
+        &mut client,
+        &[
+            &piece("ADD", "second"),
+            "RESTORE key 0 2 PIECES END id",
+            "SET end 1",
+        ],
+    );
+    let [restore] = &replica.writes()[..] else {
+        panic!("not one write");
+    };
+    assert!(
+        restore.contains("first") && restore.contains("second") && !restore.contains("PIECES"),
+        "{restore}"
+    );
+
+    run(
+        &mut client,
+        &["CONFIG SET client-output-buffer-limit 'replica 16mb 0 0'"],
+    );
+    for (step, letter) in [("BEGIN", "a"), ("ADD", "b"), ("ADD", "c")] {
+        run(&mut client, &[&piece(step, &letter.repeat(1 << 20))]);
+    }
+    run(&mut client, &["RESTORE key 0 3 PIECES END id REPLACE"]);
+    eventually("it is disconnected", || {
+        client.info("connected_slaves") == 0
+    });
 }

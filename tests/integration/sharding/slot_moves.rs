@@ -1,5 +1,6 @@
 //! What clients see when slots move between two shards. All keys have the hash tag `{a}`.
 
+mod large_keys;
 mod maxmemory;
 
 use crate::atomic::{FAIL, transact};

@@ -1,44 +1,28 @@
 //! Turns RDB data into items.
 
 use std::path::Path;
-use std::sync::atomic::Ordering;
 
 use holdfast_engine::changes::{self, Rules};
-use holdfast_engine::digest;
-use holdfast_engine::hashing::hash_slot;
-use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::level::{FormatLevel, NewerFormat};
-use holdfast_engine::newer::{Omitted, reduce_stream};
-use holdfast_engine::saved::{self, KeyPrefix, ValueBuilder};
+use holdfast_engine::saved::KeyPrefix;
 use holdfast_engine::search::{self, Definition};
 use holdfast_engine::slots::{self, SlotMap, SlotMode};
 use holdfast_engine::source::{self, Source};
 use holdfast_engine::value::Value;
 use holdfast_files::Opened;
 use holdfast_formats::parse_i64;
-use holdfast_formats::rdb::{
-    Compression, Content, DumpWriter, KeyRecord, ModuleAux, RdbReader, Record,
-};
+use holdfast_formats::rdb::{ModuleAux, RdbReader, Record};
 use tracing::warn;
 
+use super::keys::OpenKey;
 use super::{Item, Reader, SourceError, format_error};
+use crate::migration::import::indexes;
 use crate::migration::import::indexes::saved::SavedIndex;
-use crate::migration::import::modules::{KEY_METADATA, ModuleFilter, ModulePolicy};
-use crate::migration::import::{indexes, shards};
 use crate::storage::snapshot::aux_fields::{SCRIPT_FIELD, USER_FIELD, split_user};
 
 /// After a key, KeyDB writes these two fields for each of its members that has a TTL.
 const KEYDB_MEMBER: &[u8] = b"keydb-subexpire-key";
 const KEYDB_MEMBER_TTL: &[u8] = b"keydb-subexpire-when";
-
-/// The last key, which is held back until the fields that follow it have been read.
-struct LastKey {
-    database: u32,
-    record: KeyRecord,
-    value: Value,
-    /// The member that KeyDB's next TTL is for.
-    member: Option<Vec<u8>>,
-}
 
 impl Reader<'_> {
     /// Keys that have expired by `now_ms` are dropped.
@@ -50,7 +34,7 @@ impl Reader<'_> {
     ) -> Result<(), SourceError> {
         let mut database = 0;
         let mut prefix = KeyPrefix::default();
-        let mut last: Option<LastKey> = None;
+        let mut last: Option<(OpenKey, Value)> = None;
         // In a shard's snapshot, other databases hold only the copies of an unfinished slot move.
         let mut is_of_shard = false;
         loop {
@@ -63,32 +47,29 @@ impl Reader<'_> {
             let record = rdb.next_record().map_err(format_error(path))?;
             if let (Some(Record::Aux { name, value }), Some(last)) = (&record, &mut last) {
                 if name == KEYDB_MEMBER {
-                    last.member = Some(value.clone());
+                    last.0.member = Some(value.clone());
                     continue;
                 } else if name == KEYDB_MEMBER_TTL {
                     self.add_member_ttl(path, last, value)?;
                     continue;
                 }
             }
-            if let Some(last) = last.take().filter(|it| it.database == 0 || !is_of_shard) {
-                self.add_key(path, last, now_ms)?;
+            if let Some(last) = last.take() {
+                self.add_key(path, last)?;
             }
             match record {
                 None => return Ok(()),
                 Some(Record::SelectDb(number)) => database = number,
+                Some(Record::Key(_)) if is_of_shard && database != 0 => {
+                    prefix = KeyPrefix::default();
+                }
                 Some(Record::Key(record)) => {
-                    if let Some(mut value) = self.read_value(path, rdb, &record)? {
-                        let given = prefix.give(&mut value, self.settings.encodings.seed);
-                        given.map_err(|refused| unsupported(refused.0))?;
-                        self.reduce_to_level(path, &record.key, &mut value)?;
-                        let database = self.database(path, database)?;
-                        last = Some(LastKey {
-                            database,
-                            record,
-                            value,
-                            member: None,
-                        });
-                    }
+                    let database =
+                        u32::try_from(database).or_else(|_| self.database(path, database))?;
+                    let mut key = self.open_key(database, record, now_ms);
+                    let value =
+                        self.read_value(path, rdb, &mut key, std::mem::take(&mut prefix))?;
+                    last = value.map(|value| (key, value));
                 }
                 Some(Record::Aux { name, value }) => match &name[..] {
                     name if KeyPrefix::has_field(name) => prefix.take(name, value),
@@ -143,71 +124,6 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// The value of a key. `None` if it is empty or skipped.
-    fn read_value(
-        &mut self,
-        path: &Path,
-        rdb: &mut RdbReader<Opened>,
-        record: &KeyRecord,
-    ) -> Result<Option<Value>, SourceError> {
-        let settings = self.settings;
-        let mut sink = ModuleFilter {
-            builder: ValueBuilder::new(&settings.encodings),
-            format_level: settings.format_level,
-            omitted: Vec::new(),
-            is_absent: false,
-        };
-        let at = rdb.position();
-        let content = rdb.read_value(&mut sink).map_err(format_error(path))?;
-        if !record.metadata.is_empty() && !sink.is_absent {
-            sink.omitted.push(Omitted::Data(KEY_METADATA));
-        }
-        for omitted in sink.omitted {
-            self.omit(path, settings.modules, &record.key, omitted)?;
-        }
-        if sink.is_absent || content == Content::Empty {
-            return Ok(None);
-        }
-        let value = sink.builder.finish();
-        value.map(Some).ok_or_else(|| SourceError::NotKept {
-            path: path.to_owned(),
-            at,
-            what: "a value",
-        })
-    }
-
-    /// Takes from a stream what the cluster's format level cannot hold.
-    fn reduce_to_level(
-        &mut self,
-        path: &Path,
-        key: &[u8],
-        value: &mut Value,
-    ) -> Result<(), SourceError> {
-        let settings = self.settings;
-        if let Value::Stream(stream) = value
-            && settings.format_level < FormatLevel::THREE
-        {
-            for omitted in reduce_stream(stream, settings.wall_ms) {
-                self.omit(path, settings.modules, key, omitted)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn omit(
-        &mut self,
-        path: &Path,
-        policy: ModulePolicy,
-        key: &[u8],
-        omitted: Omitted,
-    ) -> Result<(), SourceError> {
-        let noted = self.omissions.note(policy, key, omitted);
-        noted.map_err(|source| SourceError::Unsupported {
-            path: path.to_owned(),
-            source,
-        })
-    }
-
     fn read_aux(&mut self, path: &Path, id: u64, payload: &[u8]) -> Result<(), SourceError> {
         let Some(mut aux) = ModuleAux::of(id, payload) else {
             return Ok(());
@@ -245,79 +161,6 @@ impl Reader<'_> {
                 database,
                 arguments,
             })
-        })
-    }
-
-    /// Keeps the TTL of a hash field. That of another member is skipped, as Redis does, and logged.
-    fn add_member_ttl(
-        &mut self,
-        path: &Path,
-        last: &mut LastKey,
-        at_ms: &[u8],
-    ) -> Result<(), SourceError> {
-        if let (Value::Hash(hash), Some(field), Some(at_ms)) =
-            (&mut last.value, last.member.take(), parse_i64(at_ms))
-        {
-            if hash.as_ref().get(&field).is_some() {
-                hash.set_deadline(&field, Some(at_ms.max(1)), self.settings.encodings.seed);
-            }
-            return Ok(());
-        }
-        let omitted = Omitted::Data("KeyDB's TTL of a member; the member is kept without it");
-        self.omit(path, ModulePolicy::Skipped, &last.record.key, omitted)
-    }
-
-    fn add_key(&mut self, path: &Path, key: LastKey, now_ms: i64) -> Result<(), SourceError> {
-        let LastKey {
-            database,
-            record,
-            mut value,
-            ..
-        } = key;
-        // A captured key that is overdue expires after the import, so that it gets its entry.
-        let rules = self.settings.change_rules.get();
-        let is_captured = self.settings.restores_change_rules
-            && rules.is_some_and(|it| it.cover(DatabaseIndex(database), &record.key));
-        let now_ms = if is_captured { 0 } else { now_ms };
-        let expires_at_ms = record.expires_at_ms;
-        let is_left_empty = match &mut value {
-            Value::Hash(hash) => {
-                hash.take_due(now_ms, usize::MAX);
-                hash.as_ref().is_empty()
-            }
-            _ => false,
-        };
-        if is_left_empty || expires_at_ms.is_some_and(|at| at <= now_ms) {
-            self.counts.expired += 1;
-            return Ok(());
-        }
-        if let Some(map) = &self.settings.slots {
-            shards::check_key(path, database, &record.key, value.as_ref())?;
-            if !map.owns(hash_slot(&record.key)) {
-                self.settings.foreign_count.fetch_add(1, Ordering::Relaxed);
-                return Ok(());
-            }
-        }
-        let of_value = digest::of_value(value.as_ref());
-        let index = DatabaseIndex(database);
-        let of_key = digest::of_key(index, &record.key, expires_at_ms, of_value);
-        self.counts.digest = self.counts.digest.plus(of_key);
-        self.counts.keys += 1;
-        let mut writer = DumpWriter::new(Compression::None);
-        saved::write_value(value.as_ref(), writer.value()).expect("writing to memory cannot fail");
-        let field_expires_at_ms = match &value {
-            Value::Hash(hash) => hash.as_ref().first_deadline(),
-            _ => None,
-        };
-        self.push(Item::Key {
-            database,
-            key: record.key,
-            payload: writer.finish(),
-            expires_at_ms,
-            field_expires_at_ms,
-            idle_seconds: record.idle_seconds,
-            frequency: record.frequency,
-            digest: of_key,
         })
     }
 }

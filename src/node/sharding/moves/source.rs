@@ -9,19 +9,17 @@ use std::time::Duration;
 use holdfast_engine::error::MoveError;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::moves::{OpenMove, Side, Step};
-use holdfast_engine::slots::transfer::{self, CopyPart, Piece};
+use holdfast_engine::slots::transfer::{self, Piece};
 use holdfast_wal::mutants::{Mutant, has};
-use tokio::sync::oneshot;
 use tracing::{debug, warn};
 
 use super::{
-    ABORTED_AT, Attempt, call, clients, is_overtaken, log, open_as, slot_map, stage, writable,
+    ABORTED_AT, Attempt, call, clients, copy, is_overtaken, log, open_as, slot_map, stage, writable,
 };
 use crate::node::changes;
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::{self, link};
-use crate::platform::allocator::{self, Exemption};
-use crate::platform::thread;
+use crate::platform::allocator::Exemption;
 
 /// Writes pause once the target lacks no more than this.
 const FREEZE_BYTES_MAX: usize = 32 << 10;
@@ -86,6 +84,7 @@ pub(super) fn abort(core: &mut Core, id: u64, error: MoveError) {
         open.peer
     ));
     core.group.replication_mut().effects.end_tap();
+    core.group.keyspace_mut().end_slot_copy();
     clients::resume(core);
 }
 
@@ -198,37 +197,29 @@ fn time_and_level(answer: &link::Answer) -> Option<(i64, FormatLevel)> {
 }
 
 async fn copy(shared: &Shared, open: OpenMove) -> Result<(), MoveError> {
-    let parts = step(shared, open, "copy", |core| {
+    step(shared, open, "copy", |core| {
         let bytes_max = core.config.sharding.moves.backlog_bytes_max;
         let engine = core.group.engine();
         engine.effects.start_tap(open.slots(), bytes_max);
-        let parts = transfer::capture(engine.keyspace, open.slots());
-        core.sharding.moves.keys = (0, parts.last().map_or(0, CopyPart::keys_through));
-        Ok(parts)
+        core.sharding.moves.keys = (0, engine.keyspace.begin_slot_copy(open.slots()));
+        Ok(())
     })
     .await?;
-    // This includes shared collections, because writes to them make copies.
-    let mut memory = Exemption::of(parts.iter().map(CopyPart::bytes).sum());
     committed(shared).await?;
-    for part in parts {
-        let keys_sent = part.keys_through();
-        let (sender, encoded) = oneshot::channel();
-        let encode = || allocator::with_exemption(|| part.encode());
-        thread::spawn("slot-copy", move || drop(sender.send(encode())))
-            .map_err(|error| MoveError::Thread(error.to_string()))?;
-        let (piece, piece_memory) = encoded
-            .await
-            .expect("a panic on any thread ends the process");
-        memory.absorb(piece_memory);
-        send(shared, open, &piece).await?;
-        memory.cover(|| drop(piece));
-        let core = &mut *shared.borrow_mut();
-        running(core, open)?;
-        // Reading the effects of a suspended script would make its rollback abort the move.
-        if !core.execution.can_roll_back() {
-            core.group.engine().effects.tap()?;
-        }
-        core.sharding.moves.keys.0 = keys_sent;
+    copy::send_all(shared, open, async |piece| {
+        send_copy(shared, open, piece).await
+    })
+    .await
+}
+
+/// Sends a piece of the copy, and checks that the move can still succeed.
+async fn send_copy(shared: &Shared, open: OpenMove, piece: &Piece) -> Result<(), MoveError> {
+    send(shared, open, piece).await?;
+    let core = &mut *shared.borrow_mut();
+    running(core, open)?;
+    // Reading the effects of a suspended script would make its rollback abort the move.
+    if !core.execution.can_roll_back() {
+        core.group.engine().effects.tap()?;
     }
     Ok(())
 }

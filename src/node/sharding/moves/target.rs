@@ -103,6 +103,7 @@ pub(crate) fn receive(
     transfer::stage(&mut engine, table, open.slots(), piece)
         .inspect_err(|error| warn!(source = open.peer, %error, "cannot stage moving keys"))?;
     core.sharding.moves.incoming = Some((id, number + 1));
+    core.sharding.moves.staged_digest = None;
     core.sharding.moves.counts.received_bytes += piece.0.len() as u64;
     Ok(())
 }

@@ -1,0 +1,299 @@
+//! Turns a key of RDB data into an item, or into pieces if it is large.
+
+use std::path::Path;
+use std::sync::atomic::Ordering;
+
+use holdfast_engine::digest;
+use holdfast_engine::hashing::hash_slot;
+use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::level::FormatLevel;
+use holdfast_engine::newer::{Omitted, reduce_stream};
+use holdfast_engine::pieces::{self, Checksum, SharedValue, Splitter, Step, Upload};
+use holdfast_engine::saved::{self, KeyPrefix};
+use holdfast_engine::value::Value;
+use holdfast_files::Opened;
+use holdfast_formats::parse_i64;
+use holdfast_formats::rdb::{Compression, Content, DumpWriter, KeyRecord, RdbReader, Refused};
+
+use super::{Batch, Item, Reader, SourceError, format_error};
+use crate::migration::import::modules::{KEY_METADATA, ModuleFilter, ModulePolicy};
+use crate::migration::import::shards;
+use crate::platform::random;
+
+/// A key that is being read. It is held back until the fields that follow it have been read.
+pub(super) struct OpenKey {
+    database: u32,
+    record: KeyRecord,
+    /// What has expired by this time is dropped.
+    now_ms: i64,
+    /// Whether any fragment had something that has not expired.
+    is_alive: bool,
+    sent: Option<Box<LargeKey>>,
+    /// The member that KeyDB's next TTL is for.
+    pub(super) member: Option<Vec<u8>>,
+    /// Commands that set the TTLs of fields that were sent already.
+    late_ttls: Vec<Item>,
+}
+
+/// A key whose value was sent in pieces.
+#[derive(Debug)]
+pub(in crate::migration::import) struct LargeKey {
+    pub(crate) upload: Upload,
+    pub(crate) record: KeyRecord,
+    pub(crate) length: u64,
+    pub(crate) checksum: Checksum,
+    /// About how much memory the value takes.
+    pub(crate) bytes: usize,
+    /// When the key or its first field expires.
+    pub(crate) first_expiry_ms: Option<i64>,
+}
+
+impl Reader<'_> {
+    pub(super) fn open_key(&self, database: u32, record: KeyRecord, now_ms: i64) -> OpenKey {
+        // A captured key that is overdue expires after the import, so that it gets its entry.
+        let rules = self.settings.change_rules.get();
+        let is_captured = self.settings.restores_change_rules
+            && rules.is_some_and(|it| it.cover(DatabaseIndex(database), &record.key));
+        OpenKey {
+            database,
+            record,
+            now_ms: if is_captured { 0 } else { now_ms },
+            is_alive: false,
+            sent: None,
+            member: None,
+            late_ttls: Vec::new(),
+        }
+    }
+
+    /// Sends all fragments of a value but the last, which it returns. `None` if the value is empty
+    /// or skipped.
+    pub(super) fn read_value(
+        &mut self,
+        path: &Path,
+        rdb: &mut RdbReader<Opened>,
+        key: &mut OpenKey,
+        prefix: KeyPrefix,
+    ) -> Result<Option<Value>, SourceError> {
+        let (settings, at) = (self.settings, rdb.position());
+        let mut failure = None;
+        let mut emit = |mut fragment| {
+            let sent = self
+                .admit(path, key, &mut fragment)
+                .and_then(|is_wanted| match is_wanted {
+                    true => self.send_fragment(key, &fragment),
+                    false => Ok(()),
+                });
+            failure = sent.err();
+            failure
+                .is_none()
+                .then_some(())
+                .ok_or(Refused("the import has failed"))
+        };
+        let mut sink = ModuleFilter {
+            splitter: Splitter::new(&settings.encodings, prefix, &mut emit),
+            format_level: settings.format_level,
+            absent: None,
+        };
+        if !settings.has_pieces() {
+            sink.splitter.keep_whole();
+        }
+        let content = rdb.read_value(&mut sink);
+        let (absent, last) = (sink.absent, sink.splitter.finish());
+        let content =
+            content.map_err(|error| failure.unwrap_or_else(|| format_error(path)(error)))?;
+        let (name, has_metadata) = (&key.record.key, !key.record.metadata.is_empty());
+        if let Some(what) = absent.or(has_metadata.then_some(KEY_METADATA)) {
+            self.omit(path, settings.modules, name, Omitted::Data(what))?;
+        }
+        if absent.is_some() || content == Content::Empty {
+            return Ok(None);
+        }
+        let mut last = last.map_err(|Refused(what)| SourceError::NotKept {
+            path: path.to_owned(),
+            at,
+            what,
+        })?;
+        self.reduce_to_level(path, name, &mut last)?;
+        Ok(Some(last))
+    }
+
+    /// Takes from a stream what the cluster's format level cannot hold.
+    fn reduce_to_level(
+        &mut self,
+        path: &Path,
+        key: &[u8],
+        value: &mut Value,
+    ) -> Result<(), SourceError> {
+        let settings = self.settings;
+        if let Value::Stream(stream) = value
+            && settings.format_level < FormatLevel::THREE
+        {
+            for omitted in reduce_stream(stream, settings.wall_ms) {
+                self.omit(path, settings.modules, key, omitted)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn omit(
+        &mut self,
+        path: &Path,
+        policy: ModulePolicy,
+        key: &[u8],
+        omitted: Omitted,
+    ) -> Result<(), SourceError> {
+        let noted = self.omissions.note(policy, key, omitted);
+        noted.map_err(|source| SourceError::Unsupported {
+            path: path.to_owned(),
+            source,
+        })
+    }
+
+    /// Keeps the TTL of a hash field. That of another member is skipped, as Redis does, and logged.
+    pub(super) fn add_member_ttl(
+        &mut self,
+        path: &Path,
+        (key, last): &mut (OpenKey, Value),
+        time: &[u8],
+    ) -> Result<(), SourceError> {
+        let name = &key.record.key;
+        let (Value::Hash(hash), Some(field), Some(at_ms)) =
+            (last, key.member.take(), parse_i64(time))
+        else {
+            let omitted = Omitted::Data("KeyDB's TTL of a member; the member is kept without it");
+            return self.omit(path, ModulePolicy::Skipped, name, omitted);
+        };
+        let (at_ms, seed) = (at_ms.max(1), self.settings.encodings.seed);
+        if !hash.set_deadline(&field, Some(at_ms), seed) && key.sent.is_some() {
+            let time = at_ms.to_string();
+            let words: [&[u8]; 6] = [
+                b"HPEXPIREAT",
+                name,
+                time.as_bytes(),
+                b"FIELDS",
+                b"1",
+                &field,
+            ];
+            key.late_ttls.push(Item::Command {
+                database: key.database,
+                arguments: words.map(<[u8]>::to_vec).into(),
+            });
+        }
+        Ok(())
+    }
+
+    /// Ends a key with its last fragment.
+    pub(super) fn add_key(
+        &mut self,
+        path: &Path,
+        (mut key, mut last): (OpenKey, Value),
+    ) -> Result<(), SourceError> {
+        if self.admit(path, &mut key, &mut last)? {
+            let is_large = self.settings.has_pieces() && pieces::is_large(last.as_ref());
+            if key.sent.is_none() && !is_large {
+                return self.add_whole(key, &last);
+            }
+            self.send_fragment(&mut key, &last)?;
+        }
+        match key.sent {
+            Some(large) => {
+                self.counts.keys += 1;
+                self.counts.commands += key.late_ttls.len() as u64;
+                (self.batches)(Batch::End(large))?;
+            }
+            None if key.is_alive => {
+                self.settings.foreign_count.fetch_add(1, Ordering::Relaxed);
+            }
+            None => self.counts.expired += 1,
+        }
+        key.late_ttls.into_iter().try_for_each(|it| self.push(it))
+    }
+
+    /// Removes the expired fields of a fragment. Returns whether the rest is to be imported.
+    fn admit(
+        &self,
+        path: &Path,
+        key: &mut OpenKey,
+        fragment: &mut Value,
+    ) -> Result<bool, SourceError> {
+        self.database(path, key.database.into())?;
+        if let Value::Hash(hash) = fragment {
+            hash.take_due(key.now_ms, usize::MAX);
+            if hash.as_ref().is_empty() {
+                return Ok(false);
+            }
+        }
+        if key.record.expires_at_ms.is_some_and(|at| at <= key.now_ms) {
+            return Ok(false);
+        }
+        key.is_alive = true;
+        let Some(map) = &self.settings.slots else {
+            return Ok(true);
+        };
+        shards::check_key(path, key.database, &key.record.key, fragment.as_ref())?;
+        Ok(map.owns(hash_slot(&key.record.key)))
+    }
+
+    fn send_fragment(&mut self, key: &mut OpenKey, fragment: &Value) -> Result<(), SourceError> {
+        let mut step = Step::Add;
+        if key.sent.is_none() {
+            step = Step::Begin;
+            self.send_batch()?;
+        }
+        let large = key.sent.get_or_insert_with(|| {
+            let id = random::random_u64().to_string();
+            Box::new(LargeKey {
+                upload: Upload::new(DatabaseIndex(key.database), &key.record.key, id.as_bytes()),
+                record: key.record.clone(),
+                length: 0,
+                checksum: Checksum::default(),
+                bytes: 0,
+                first_expiry_ms: key.record.expires_at_ms,
+            })
+        });
+        let value = SharedValue::of(fragment.as_ref());
+        large.length += value.length();
+        large.checksum.add(&value);
+        large.bytes += fragment.as_ref().allocated_bytes();
+        large.first_expiry_ms = large
+            .first_expiry_ms
+            .into_iter()
+            .chain(first_field_expiry(fragment))
+            .min();
+        value.cut(&mut |piece| {
+            (self.batches)(Batch::Piece(large.upload.clone(), step.advance(), piece))
+        })
+    }
+
+    fn add_whole(
+        &mut self,
+        OpenKey {
+            database, record, ..
+        }: OpenKey,
+        value: &Value,
+    ) -> Result<(), SourceError> {
+        let (index, of_value) = (DatabaseIndex(database), digest::of_value(value.as_ref()));
+        let digest = digest::of_key(index, &record.key, record.expires_at_ms, of_value);
+        self.counts.digest = self.counts.digest.plus(digest);
+        self.counts.keys += 1;
+        let mut writer = DumpWriter::new(Compression::None);
+        saved::write_value(value.as_ref(), writer.value()).expect("writing to memory cannot fail");
+        self.push(Item::Key {
+            database,
+            key: record.key,
+            payload: writer.finish(),
+            expires_at_ms: record.expires_at_ms,
+            field_expires_at_ms: first_field_expiry(value),
+            idle_seconds: record.idle_seconds,
+            frequency: record.frequency,
+            digest,
+        })
+    }
+}
+
+fn first_field_expiry(value: &Value) -> Option<i64> {
+    match value {
+        Value::Hash(hash) => hash.as_ref().first_deadline(),
+        _ => None,
+    }
+}
