@@ -19,12 +19,13 @@ sys.path[1:1] = [str(TESTS), str(TESTS / "cluster")]
 
 from case import Case
 from flushes import Flushes
+from large_keys import LargeKeys
 from nodes import Cluster, eventually
 from reports import Reports
 from selections import Selections
 from servers import doctor_program, free_port, target_directory
 
-__all__ = ["Flushes", "Reports", "Selections", "Undo"]
+__all__ = ["Flushes", "LargeKeys", "Reports", "Selections", "Undo"]
 
 EVERY_TYPE = [
     "SET string value",

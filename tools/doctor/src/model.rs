@@ -22,13 +22,14 @@ pub(crate) mod json_text;
 pub mod key_stats;
 pub(crate) mod kind;
 pub mod memory_estimate;
+pub(crate) mod stored;
 mod stream;
 mod stream_state;
 mod value;
 
 pub use aux_fields::AuxField;
 pub use digest::{digest, name_digest};
-pub(crate) use image::{ImageError, has_commands_behind, read_image, read_image_and_fields};
+pub(crate) use image::{ImageError, has_commands_behind, read_image, read_image_except};
 pub use item::Item;
 pub(crate) use item::Sink;
 pub use kind::Kind;

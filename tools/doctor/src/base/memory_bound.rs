@@ -57,7 +57,7 @@ impl fmt::Display for Bytes {
 #[derive(Args, Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryBound {
     /// Memory limit for keys while replaying commands or comparing files, such as 512M;
-    /// the rest spills to temporary files in TMPDIR
+    /// the rest spills to temporary files in TMPDIR. From 1G on, the largest key does not count
     #[arg(long = "memory", value_name = "SIZE", default_value = BYTES_DEFAULT)]
     pub bytes_max: Bytes,
 }
@@ -74,6 +74,13 @@ impl MemoryBound {
         Self {
             bytes_max: Bytes(self.bytes_max.0 / 2),
         }
+    }
+
+    /// Whether the largest key is held beside the limit. Only a limit below the default is strict.
+    pub(crate) fn exempts_largest_key(self) -> bool {
+        BYTES_DEFAULT
+            .parse()
+            .is_ok_and(|Bytes(default)| self.bytes_max.0 >= default)
     }
 
     /// The error for keys that must be in memory at the same time and do not fit.

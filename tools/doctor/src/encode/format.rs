@@ -19,6 +19,7 @@ use super::{csv, json, rdb_value};
 use crate::base::report::printable;
 use crate::base::stdio::note;
 use crate::base::text_options::TextOptions;
+use crate::model::stored::LargeKey;
 use crate::model::{AuxField, Item, Key, Value, document, json_text};
 
 /// The maximum number of keys listed per kind of loss.
@@ -205,6 +206,32 @@ impl<W: Write> FormWriter<W> {
                 Ok(())
             }
         }
+    }
+
+    /// Writes a large key. Only RDB files from version 10 on need no decoded copy of it.
+    pub(crate) fn large_key(&mut self, key: LargeKey<'_>) -> io::Result<()> {
+        let Stream::Rdb(writer, version @ (FileVersion::Redis(10..) | FileVersion::Valkey80)) =
+            &mut self.stream
+        else {
+            return self.key(&key.decode());
+        };
+        let LargeKey { database, entry } = key;
+        self.keys += 1;
+        if self.database.replace(database) != Some(database) {
+            writer.select_db(database)?;
+        }
+        let attributes = KeyAttributes {
+            expires_at_ms: entry.expires_at_ms(),
+            ..KeyAttributes::default()
+        };
+        for loss in rdb_value::write_stored(
+            entry.value(),
+            *version,
+            writer.key(entry.key(), attributes)?,
+        )? {
+            self.lose(loss.name(), Some(entry.key()));
+        }
+        Ok(())
     }
 
     fn key(&mut self, key: &Key) -> io::Result<()> {

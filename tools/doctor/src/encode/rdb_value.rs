@@ -7,10 +7,13 @@
 use std::borrow::Cow;
 use std::io::{self, Write};
 
+use holdfast_engine::saved::{self, Beyond};
+use holdfast_engine::value::ValueRef;
 use holdfast_formats::rdb::{
     FileVersion, RELEASED_ENTRIES, StreamCounters, StreamId, StreamLayout, ValueWriter,
 };
 
+use crate::model::stored::{decode_payload, payload_of};
 use crate::model::{Field, Stream, Value, entries};
 
 /// The RDB version that passes values to the engine without loss.
@@ -87,6 +90,35 @@ pub fn write<W: Write>(
         Value::Module { id, payload } => writer.module(*id, payload)?,
     }
     writer.finish();
+    Ok(losses)
+}
+
+/// Like [`write`], for a collection in the engine and a version from 10 on.
+pub(super) fn write_stored<W: Write>(
+    value: ValueRef<'_>,
+    version: FileVersion,
+    writer: ValueWriter<'_, W>,
+) -> io::Result<Vec<Loss>> {
+    let mut losses = Vec::new();
+    match (saved::beyond_stock(value), version) {
+        (None, _) => saved::write_stock_value(value, writer)?,
+        (Some(Beyond::FieldDeadlines), FileVersion::Valkey80) => {
+            saved::write_value_for_valkey(value, writer)?;
+        }
+        (Some(Beyond::FieldDeadlines), FileVersion::Redis(12..))
+        | (_, FileVersion::Redis(14..)) => saved::write_value(value, writer)?,
+        _ => {
+            saved::write_stock_value(value, writer)?;
+            if let ValueRef::Stream(stream) = value
+                && let Value::Stream(rest) =
+                    decode_payload(&payload_of(ValueRef::Stream(&stream.without_entries())))
+            {
+                losses.extend(newest_losses(&rest));
+            } else {
+                losses.push(Loss::FieldDeadlines);
+            }
+        }
+    }
     Ok(losses)
 }
 

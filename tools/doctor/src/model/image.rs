@@ -23,6 +23,18 @@ pub(crate) enum ImageError {
     Doctor(DoctorError),
 }
 
+impl From<FormatError> for ImageError {
+    fn from(error: FormatError) -> Self {
+        Self::Format(error)
+    }
+}
+
+impl From<DoctorError> for ImageError {
+    fn from(error: DoctorError) -> Self {
+        Self::Doctor(error)
+    }
+}
+
 impl ImageError {
     pub(crate) fn at(self, path: &Path) -> DoctorError {
         match self {
@@ -49,20 +61,19 @@ pub(crate) fn read_image<R: std::io::Read>(
     step: &mut dyn FnMut(u64) -> Result<(), DoctorError>,
     sink: Sink<'_>,
 ) -> Result<(), ImageError> {
-    read_image_and_fields(reader, step, sink, &mut |_, _| {}, &mut |_, _| true)
+    read_image_except(reader, step, sink, |_, _, _| Ok(false))
 }
 
-/// Like `read_image`, and passes the name and value of each file metadata field to `field`. Keys
-/// whose database and name `wants` rejects are skipped without decoding.
+/// Like `read_image`, but first offers each key, with its database, to `takes`. That returns whether
+/// it has read the value itself.
 ///
 /// # Errors
 /// See `read_image`.
-pub(crate) fn read_image_and_fields<R: std::io::Read>(
+pub(crate) fn read_image_except<R: std::io::Read>(
     reader: &mut RdbReader<R>,
     step: &mut dyn FnMut(u64) -> Result<(), DoctorError>,
     sink: Sink<'_>,
-    field: &mut dyn FnMut(Vec<u8>, Vec<u8>),
-    wants: &mut dyn FnMut(u64, &[u8]) -> bool,
+    mut takes: impl FnMut(&mut RdbReader<R>, u64, &KeyRecord) -> Result<bool, FormatError>,
 ) -> Result<(), ImageError> {
     let mut database = 0;
     let mut deadlines = PendingFieldTtls::default();
@@ -75,8 +86,7 @@ pub(crate) fn read_image_and_fields<R: std::io::Read>(
                 database = number;
                 continue;
             }
-            Some(Record::Key(record)) if !wants(database, &record.key) => {
-                reader.pass_over_value().map_err(ImageError::Format)?;
+            Some(Record::Key(record)) if takes(reader, database, &record)? => {
                 (deadlines, stream_state) = Default::default();
                 continue;
             }
@@ -116,11 +126,7 @@ pub(crate) fn read_image_and_fields<R: std::io::Read>(
             Some(Record::Aux { name, .. }) if name == b"keydb-subexpire-key" => {
                 Item::Note("when members of KeyDB's collections expire".to_owned())
             }
-            Some(Record::Aux { name, value }) => {
-                field(name, value);
-                continue;
-            }
-            Some(Record::ResizeDb { .. } | Record::SlotInfo { .. }) => {
+            Some(Record::Aux { .. } | Record::ResizeDb { .. } | Record::SlotInfo { .. }) => {
                 continue;
             }
         };

@@ -3,6 +3,7 @@
 //! | file | job |
 //! |---|---|
 //! | `keys` | reads and compares keys |
+//! | `ranges` | compares a large key with the server's |
 //! | `layout` | finds the nodes and databases that have keys |
 //! | `nodes`, `server` | route commands to shards; one connection |
 //! | `address`, `tls` | a server's URL; the certificates |
@@ -11,5 +12,6 @@ mod address;
 pub(crate) mod keys;
 pub(crate) mod layout;
 pub(crate) mod nodes;
+pub(crate) mod ranges;
 pub(crate) mod server;
 pub(crate) mod tls;

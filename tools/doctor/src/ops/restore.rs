@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `target` | the state that is asked for, and its keys once it is rebuilt |
 //! | `rebuild` | picks the base for a target, and says why a target cannot be reached |
-//! | `state`, `replay`, `scope` | load a base and replay the log after it, for the keys that are needed |
+//! | `state`, `base`, `replay`, `scope` | load a base and replay the log after it, for the keys that are needed |
 //! | `flush` | finds the FLUSHALL or FLUSHDB to undo |
 //! | `skip_flush` | replays the effects after a flush on the values from before it |
 //! | `into`, `output` | send keys to a running server; write them to a file |
@@ -19,6 +19,7 @@
 //! Only the output is written, and it is verified before it gets its final name. A state is
 //! reported as complete only if it is exactly the requested one.
 
+mod base;
 mod flush;
 pub(crate) mod into;
 mod moment;

@@ -5,8 +5,10 @@ use std::path::Path;
 use clap::{Args, ValueEnum};
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::pattern;
+use holdfast_engine::value::ValueRef;
 
 use crate::model::Key;
+use crate::model::stored::Stored;
 
 /// The type of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -82,12 +84,38 @@ impl Selection {
     /// Whether a key is wanted.
     #[must_use]
     pub fn wants(&self, key: &Key) -> bool {
-        let is_typed = self.types.is_empty() || self.types.contains(&type_of(key));
-        let expires = key.expires_at_ms.is_some();
+        self.wants_database(key.database)
+            && self.wants_name(&key.name)
+            && self.wants_value(type_of(key), key.expires_at_ms, || key.value.len())
+    }
+
+    pub(crate) fn wants_stored(&self, stored: &Stored<'_>) -> bool {
+        let key = match stored {
+            Stored::Decoded(key) => return self.wants(key),
+            Stored::Large(key) => key,
+        };
+        let kind = match key.entry.value() {
+            ValueRef::List(_) => Type::List,
+            ValueRef::Set(_) => Type::Set,
+            ValueRef::Hash(_) => Type::Hash,
+            ValueRef::SortedSet(_) => Type::Zset,
+            _ => Type::Stream,
+        };
+        self.wants_database(key.database)
+            && self.wants_name(stored.name())
+            && self.wants_value(kind, key.entry.expires_at_ms(), || key.len())
+    }
+
+    fn wants_value(
+        &self,
+        kind: Type,
+        expires_at_ms: Option<i64>,
+        length: impl Fn() -> u64,
+    ) -> bool {
+        let is_typed = self.types.is_empty() || self.types.contains(&kind);
+        let expires = expires_at_ms.is_some();
         let is_timed = !(self.expiring && !expires || self.persistent && expires);
-        let is_long = self.min_length.is_none_or(|min| key.value.len() >= min);
-        let is_named = self.wants_database(key.database) && self.wants_name(&key.name);
-        is_named && is_typed && is_timed && is_long
+        is_typed && is_timed && self.min_length.is_none_or(|min| length() >= min)
     }
 
     pub(crate) fn wants_database(&self, database: u64) -> bool {

@@ -321,7 +321,8 @@ pub(crate) fn hand_over(part: &Replay, is_first: bool, sink: Sink<'_>) -> Result
     part.for_each_key(&mut |key| sink(Item::Key(key)))
 }
 
-fn hand_over_others(replay: &Replay, sink: Sink<'_>) -> Result<(), DoctorError> {
+/// Passes on all of a state but its keys.
+pub(crate) fn hand_over_others(replay: &Replay, sink: Sink<'_>) -> Result<(), DoctorError> {
     for beside in replay.fields() {
         sink(Item::Beside(beside))?;
     }

@@ -32,6 +32,8 @@ pub struct Build {
     seed: HashSeed,
     /// Memory in use before the first key was added, in bytes.
     used_before: u64,
+    /// The size of the largest key when it was last measured, if that does not count.
+    exempt_bytes: u64,
     held: Storage,
     /// The server that wrote the append-only files. `None` for a Raft log.
     origin: Option<Origin>,
@@ -86,6 +88,7 @@ impl Build {
             times_sorted,
             seed,
             used_before: used_bytes(),
+            exempt_bytes: 0,
             held: Storage::Keys(replay),
             origin: None,
         }
@@ -182,7 +185,8 @@ impl Build {
         }
     }
 
-    fn execute_in(&mut self, database: u64, words: &[&[u8]]) -> Result<(), DoctorError> {
+    /// Executes a command that must succeed; see `Replay::first_failure`.
+    pub(crate) fn execute_in(&mut self, database: u64, words: &[&[u8]]) -> Result<(), DoctorError> {
         match &mut self.held {
             Storage::Keys(replay) => replay.execute_in(database, words),
             Storage::Commands(spill) => return spill.execute_in(database, words),
@@ -206,8 +210,19 @@ impl Build {
     /// Spills all keys to disk if they exceed the memory limit.
     fn make_room(&mut self) -> Result<(), DoctorError> {
         let keys_bytes = used_bytes().saturating_sub(self.used_before);
-        if keys_bytes <= self.bound.keys_bytes_max() {
+        let bytes_max = self.bound.keys_bytes_max();
+        if keys_bytes.saturating_sub(self.exempt_bytes) <= bytes_max {
             return Ok(());
+        }
+        if let Some(replay) = self
+            .in_memory()
+            .filter(|_| self.bound.exempts_largest_key())
+        {
+            self.exempt_bytes = replay.largest_key_bytes();
+            // The margin keeps these walks over all keys rare.
+            if keys_bytes.saturating_sub(self.exempt_bytes) <= bytes_max / 8 * 7 {
+                return Ok(());
+            }
         }
         if self.times_sorted == SORTED_TIMES_MAX {
             let what = "one key, or all keys that commands use together, must fit in addition to the database tables";

@@ -20,6 +20,7 @@ use holdfast_engine::hashing::HashSeed;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::origin::{Origin, is_script_call};
+use holdfast_engine::pieces::Step;
 use holdfast_engine::replay::{ReplayError, replay};
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_engine::values::json;
@@ -31,6 +32,7 @@ use holdfast_resp::{Protocol, Reply};
 use super::command_names;
 use super::skipped::{Fate, Skipped, is_rejection};
 use crate::base::clock::replay_ms;
+use crate::model::stored::Stored;
 use crate::model::{AuxField, Item, Key, ValueBuilder};
 
 /// More databases than any server is configured with. A higher index is treated as damage.
@@ -266,6 +268,9 @@ impl Replay {
         if let Some(database) = command_names::database(words, DATABASES) {
             self.make_database(database);
         }
+        if Step::of(words).is_some() {
+            return self.run(words);
+        }
         if let Some(ran) = self.execute_on_foreign(words) {
             return ran;
         }
@@ -412,10 +417,10 @@ impl Replay {
     }
 
     /// One key, if the engine holds it.
-    pub(crate) fn key(&self, database: u64, name: &[u8]) -> Option<Key> {
+    pub(crate) fn key(&self, database: u64, name: &[u8]) -> Option<Stored<'_>> {
         let index = self.databases().nth(usize::try_from(database).ok()?)?;
         let entry = self.keyspace.stored(index, self.keyspace.key(name))?;
-        Some(commands::key_of(index, entry))
+        Some(Stored::of(index, entry))
     }
 
     /// The names in one hash slot of database 0.
@@ -499,12 +504,24 @@ impl Replay {
     /// # Panics
     /// Only on a bug: if a DUMP payload written by the engine cannot be decoded.
     pub fn for_each_key<E>(&self, each: &mut dyn FnMut(Key) -> Result<(), E>) -> Result<(), E> {
+        self.for_each_stored(&mut |key| each(key.decode()))
+    }
+
+    /// Like [`Self::for_each_key`], without copying large keys.
+    pub(crate) fn for_each_stored<E>(
+        &self,
+        each: &mut dyn FnMut(Stored<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
         for index in self.databases() {
             for entry in self.keyspace.iter(index) {
-                each(commands::key_of(index, entry))?;
+                each(Stored::of(index, entry))?;
             }
         }
-        self.beside.values().cloned().try_for_each(each)
+        self.beside
+            .values()
+            .cloned()
+            .map(Stored::Decoded)
+            .try_for_each(each)
     }
 }
 

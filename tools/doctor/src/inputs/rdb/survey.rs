@@ -367,7 +367,7 @@ impl Survey {
         let code = match record {
             Record::Key(_) => return,
             Record::Aux { name, value } => {
-                if self.aux.len() < AUX_MAX {
+                if self.aux.len() < AUX_MAX && name != holdfast_engine::pieces::FIELD {
                     self.aux.push((name, value));
                 }
                 250

@@ -2,6 +2,7 @@
 
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::pattern;
+use holdfast_engine::pieces;
 use holdfast_engine::slots::moves::Step;
 
 use crate::inputs::aof::command_names::{changed_keys, is_flush, other_database, swapped};
@@ -19,7 +20,9 @@ impl Filter {
     /// The wanted keys that an effect in `database` changes, or `None` if it is not listed. An
     /// effect on whole databases or slots names no keys, and is listed because it may change any.
     pub(crate) fn select<'w>(&self, database: u64, words: &[&'w [u8]]) -> Option<Vec<&'w [u8]>> {
-        let name = *words.first()?;
+        let name = *words
+            .first()
+            .filter(|_| !pieces::Step::is_invisible(words))?;
         let is_wanted = |database| self.database.is_none_or(|wanted| wanted == database);
         let is_keyless_match = match swapped(words) {
             Some((one, other)) => is_wanted(one) || is_wanted(other),

@@ -79,6 +79,11 @@ impl<'i> Nodes<'i> {
         self.nodes[node].endpoint.address().to_string()
     }
 
+    /// Closes the connection to a node. The next request opens another.
+    pub(crate) fn disconnect(&mut self, node: NodeId) {
+        self.nodes[node].server = None;
+    }
+
     /// Sends a command without keys.
     pub(crate) fn call(&mut self, node: NodeId, command: &[&[u8]]) -> Result<Reply, String> {
         self.nodes[node].connected()?.0.call(command)

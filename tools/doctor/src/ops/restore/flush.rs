@@ -54,7 +54,7 @@ pub(crate) fn before_flush<'t>(
     for at in 0..flushes.len() {
         let flush = &flushes[at];
         let mut state = target.rebuild_within(&flush.before)?;
-        if state.has_any(|key| flush.empties(key.database) && selection.wants(key))? {
+        if state.has_any(|key| flush.empties(key.database()) && selection.wants_stored(key))? {
             describe(&mut state, &flushes, at);
             let mut earlier = flushes.split_off(at + 1);
             let chosen = flushes.swap_remove(at);
@@ -68,7 +68,7 @@ pub(crate) fn before_flush<'t>(
     };
     if otherwise == IfNothingRemoved::TakeLast {
         let mut state = target.rebuild_within(&last.before)?;
-        if state.has_any(|key| selection.wants(key))? {
+        if state.has_any(|key| selection.wants_stored(key))? {
             describe(&mut state, &flushes[..1], 0);
             state
                 .warnings

@@ -1,6 +1,6 @@
 //! Puts keys of a past state back into a running server.
 //!
-//! Each key is one RESTORE, so it appears whole or not at all, and the server decides atomically
+//! One RESTORE stores each key, so it appears whole or not at all, and the server decides atomically
 //! whether it exists. Nothing is deleted, and a run that was cut short can be repeated.
 //!
 //! | file | job |
@@ -59,9 +59,9 @@ pub(crate) fn put_selected(
     let interrupt = state.interrupt;
     state.for_each_part(&mut |part, _| {
         let (progress, mut seen) = (Progress::of_keys("Restoring", part.len(), interrupt), 0);
-        part.for_each_key(&mut |key| {
-            if selection.wants(&key) {
-                let is_stream = part.is_change_stream(key.database, &key.name);
+        part.for_each_stored(&mut |key| {
+            if selection.wants_stored(&key) {
+                let is_stream = part.is_change_stream(key.database(), key.name());
                 restorer.put(
                     key,
                     if is_stream {

@@ -12,15 +12,14 @@ use holdfast_engine::effects::Effects;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::replay::ReplayError;
 use holdfast_engine::slots::moves::Step;
+use holdfast_engine::value::Value;
 
 use crate::base::error::DoctorError;
 use crate::inputs::aof::command_names::{
     changed_keys, for_each_independent, is_of_series, keys, other_database, reads_any_key, swapped,
 };
 use crate::inputs::timeline::batches::{for_each_change, move_step};
-use crate::model::Value;
 use crate::ops::selection::Selection;
-use holdfast_formats::rdb::{JSON_TYPE, module_version};
 
 /// Beyond either of these, replaying every key is the cheaper way. The result is the same.
 const NARROW_PASSES_MAX: u32 = 3;
@@ -77,7 +76,7 @@ impl Scope {
 
     /// Notes a value that was loaded. A time series may be written by a compaction rule of any other.
     pub(super) fn note_value(&mut self, value: &Value) {
-        if matches!(value, Value::Module { id, .. } if module_version(*id, JSON_TYPE).is_none()) {
+        if matches!(value, Value::TimeSeries(_)) {
             self.add_all_names();
         }
     }

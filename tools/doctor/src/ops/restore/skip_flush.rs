@@ -25,8 +25,8 @@ use crate::base::progress::{Interrupt, Progress};
 use crate::inputs::timeline::Timeline;
 use crate::inputs::timeline::batch_cursor::{Batch, BatchCursor};
 use crate::inputs::timeline::batches::Chain;
-use crate::model::Key;
 use crate::model::memory_estimate::memory_of;
+use crate::model::stored::Stored;
 use crate::ops::selection::Selection;
 
 pub(crate) use earlier::check_earlier_flushes;
@@ -62,20 +62,23 @@ impl<'t> Repair<'t> {
         removed: &Selection,
         bound: MemoryBound,
     ) -> Result<Self, DoctorError> {
-        let (mut merge, mut bytes) = (Merge::new(removed), 0);
+        let (mut merge, mut bytes, mut largest) = (Merge::new(removed), 0, 0);
         state.for_each_part(&mut |part, _| {
-            part.for_each_key(&mut |key| {
-                if part.is_change_stream(key.database, &key.name) {
-                    merge.change_streams.insert((key.database, key.name));
+            part.for_each_stored(&mut |key| {
+                if part.is_change_stream(key.database(), key.name()) {
+                    merge
+                        .change_streams
+                        .insert((key.database(), key.name().to_vec()));
                     return Ok(());
                 }
-                bytes += if removed.wants(&key) {
-                    memory_of(&key)
-                } else {
-                    0
+                let key_bytes = match &key {
+                    _ if !removed.wants_stored(&key) => 0,
+                    Stored::Decoded(key) => memory_of(key),
+                    Stored::Large(key) => key.entry.allocated_bytes() as u64,
                 };
+                (bytes, largest) = (bytes + key_bytes, key_bytes.max(largest));
                 merge.add_old(key);
-                check_memory(bound, bytes)
+                check_memory(bound, bytes, largest)
             })
         })?;
         let chain = Chain::continuing(std::mem::take(&mut state.lineage));
@@ -95,12 +98,16 @@ impl<'t> Repair<'t> {
     }
 
     fn replay_to(&mut self, last: u64) -> Result<(), DoctorError> {
-        let used_before = used_bytes();
+        let (used_before, mut largest) = (used_bytes(), 0);
         let progress = Progress::of_entries("Replaying the later changes", self.interrupt);
         while let Some(batch) = self.batches.next(last, self.interrupt)? {
             progress.at(batch.index)?;
             self.add(&batch)?;
-            check_memory(self.bound, used_bytes().saturating_sub(used_before))?;
+            let bytes = used_bytes().saturating_sub(used_before);
+            if check_memory(self.bound, bytes, largest).is_err() {
+                largest = self.merge.actual.largest_key_bytes();
+                check_memory(self.bound, bytes, largest)?;
+            }
         }
         self.batches.check_is_complete()
     }
@@ -129,7 +136,7 @@ impl<'t> Repair<'t> {
             restorer.tally.note(*database, name, reason.clone());
         }
         restorer.tally.kept += self.merge.already_restored_count;
-        self.merge.repaired.for_each_key(&mut |key| {
+        self.merge.repaired.for_each_stored(&mut |key| {
             self.put(key, restorer);
             self.interrupt.check()
         })?;
@@ -160,15 +167,22 @@ impl<'t> Repair<'t> {
         Ok(())
     }
 
-    fn put(&self, key: Key, restorer: &mut Restorer<'_>) {
-        let expected = self.merge.actual.key(key.database, &key.name);
+    fn put(&self, key: Stored<'_>, restorer: &mut Restorer<'_>) {
+        let expected = self
+            .merge
+            .actual
+            .key(key.database(), key.name())
+            .map(Stored::decode);
         restorer.put(key, OnExisting::Expect(expected.map(Box::new)));
     }
 }
 
-fn check_memory(bound: MemoryBound, bytes: u64) -> Result<(), DoctorError> {
+fn check_memory(bound: MemoryBound, bytes: u64, largest_key_bytes: u64) -> Result<(), DoctorError> {
     let what = "--skip-flush holds the selected keys in memory; it can run for one range of --slots at a time";
-    match bytes > bound.keys_bytes_max() {
+    let bytes_max = bound.keys_bytes_max();
+    match bytes > bytes_max
+        && !(bound.exempts_largest_key() && bytes - bytes_max <= largest_key_bytes)
+    {
         true => Err(bound.exceeded(what.to_owned())),
         false => Ok(()),
     }

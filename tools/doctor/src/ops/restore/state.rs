@@ -1,7 +1,5 @@
 //! `State`: a keyspace while it is rebuilt, starting from a base or from nothing.
 
-use std::io::{BufReader, Seek as _};
-
 use holdfast_engine::batch::BatchId;
 use holdfast_engine::effects::Effects;
 use holdfast_engine::hashing::HashSeed;
@@ -10,22 +8,19 @@ use holdfast_engine::lineage::Lineage;
 use holdfast_engine::slots::moves::Step;
 use holdfast_engine::slots::{self, SlotMap};
 use holdfast_engine::source::{self, Source};
-use holdfast_formats::rdb::{Checksum, RdbReader};
 
 use super::report::Restored;
 use super::scope::Scope;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::output_file::private_folder;
-use crate::base::progress::{Interrupt, Progress};
+use crate::base::progress::Interrupt;
 use crate::inputs::aof::build::{Build, Built};
-use crate::inputs::log::snapshot_position::{SnapshotFields, position_in};
+use crate::inputs::log::snapshot_position::position_in;
 use crate::inputs::rdb::{self, Method, RepairPaths};
 use crate::inputs::timeline::BaseFile;
 use crate::inputs::timeline::batches::follow_slots;
-use crate::model::{AuxField, ImageError, Item, read_image_and_fields};
-
-const BUFFER_BYTES: usize = 1 << 20;
+use crate::model::{AuxField, ImageError, Item};
 
 /// A state while it is built.
 pub(super) struct State {
@@ -157,57 +152,7 @@ fn load_into(
     base: &BaseFile,
     interrupt: &Interrupt,
 ) -> Result<(Source, Option<SlotMap>), ImageError> {
-    let (path, mut file) = (base.path(), &base.file);
-    let wrong = |what: &str| {
-        ImageError::Doctor(DoctorError::NothingDone {
-            path: path.to_path_buf(),
-            what: what.to_owned(),
-        })
-    };
-    let doctor = ImageError::Doctor;
-    let size = file.rewind().and_then(|()| file.metadata());
-    let size = size.map_err(|error| doctor(DoctorError::io("read", path)(error)))?;
-    let size = size.len();
-    let stream = BufReader::with_capacity(BUFFER_BYTES, file);
-    let mut reader = RdbReader::new(stream, Some(size)).map_err(ImageError::Format)?;
-    let progress = Progress::new("Loading", size, interrupt);
-    let mut fields = SnapshotFields::default();
-    let (mut keys, mut skipped, loaded) = (0, 0, scope.clone());
-    let mut wants = |database, name: &[u8]| {
-        let is_wanted = loaded.contains(database, name);
-        skipped += u64::from(!is_wanted);
-        is_wanted
-    };
-    let mut put = |item| {
-        if let Item::Key(key) = &item {
-            keys += 1;
-            scope.note_value(&key.value);
-        }
-        build.put_item(item)
-    };
-    let mut field = |name, value| fields.take(name, value);
-    read_image_and_fields(
-        &mut reader,
-        &mut |at| progress.at(at),
-        &mut put,
-        &mut field,
-        &mut wants,
-    )?;
-    if reader.checksum() != Some(Checksum::Verified) || reader.position() != size {
-        return Err(wrong("the file has an invalid ending"));
-    }
-    let keys_said = fields.text("hf-keys").and_then(|text| text.parse().ok());
-    // Keys that were skipped or spilled are covered only by the checksum and the count.
-    let is_same = build
-        .in_memory()
-        .filter(|_| skipped == 0)
-        .is_none_or(|replay| {
-            let digest = replay.digest_of_keys().to_string();
-            replay.len() == keys && fields.text("hf-digest") == Some(&digest)
-        });
-    if keys_said != Some(keys + skipped) || !is_same {
-        return Err(wrong("its keys do not match its recorded count or digest"));
-    }
+    let fields = super::base::load(build, scope, base, interrupt)?;
     let source = fields.text("hf-source").map(str::as_bytes);
     let map = fields
         .text("hf-slots")

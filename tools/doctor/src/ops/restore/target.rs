@@ -14,7 +14,8 @@ use crate::inputs::aof::build::Built;
 use crate::inputs::aof::replay::Replay;
 use crate::inputs::timeline::wall_clock::WallClock;
 use crate::inputs::timeline::{Next, Timeline};
-use crate::model::{Item, Key};
+use crate::model::Item;
+use crate::model::stored::Stored;
 use crate::ops::selection::Selection;
 
 #[derive(Clone)]
@@ -156,13 +157,13 @@ impl Rebuilt<'_> {
 
     pub(super) fn has_any(
         &mut self,
-        is_wanted: impl Fn(&Key) -> bool,
+        is_wanted: impl Fn(&Stored<'_>) -> bool,
     ) -> Result<bool, DoctorError> {
         let mut is_found = false;
         let visit = self.for_each_part(&mut |part, _| {
-            part.for_each_key(&mut |key| {
+            part.for_each_stored(&mut |key| {
                 // A change stream is back after each flush, so it does not show that one removed anything.
-                is_found = is_wanted(&key) && !part.is_change_stream(key.database, &key.name);
+                is_found = is_wanted(&key) && !part.is_change_stream(key.database(), key.name());
                 // Only an error ends a visit.
                 if is_found {
                     Err(DoctorError::Interrupted)

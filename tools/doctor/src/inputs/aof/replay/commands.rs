@@ -3,23 +3,27 @@
 
 use holdfast_engine::control::{CHANGES, INDEX, MOVE};
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
-use holdfast_engine::saved;
+use holdfast_engine::pieces::{self, SharedValue, Upload};
 use holdfast_engine::{Caller, Keyspace};
 use holdfast_formats::parse_i64;
-use holdfast_formats::rdb::{Compression, DumpWriter, restore};
+use holdfast_formats::rdb::{Compression, DumpWriter};
 
 use super::{DATABASES, Ran, Replay, databases, keyspace};
 use crate::base::report::printable;
 use crate::encode::rdb_value;
 use crate::inputs::aof::command_names;
 use crate::inputs::aof::skipped::Fate;
-use crate::model::{Key, Value, ValueBuilder};
+use crate::model::Key;
+use crate::model::stored::{LargeKey, Stored, payload_of};
 
 /// Pseudo-commands that preserve replay state across a spill: the counts of skipped commands, the
 /// keys that they created, and the keys that they changed.
 const SKIPPED: &[u8] = b"(skipped)";
 const OPAQUE_KEY: &[u8] = b"(opaque)";
 const NOT_EXECUTED_KEY: &[u8] = b"(key)";
+
+/// The id of the uploads with which large keys are copied.
+const COPY_ID: &[u8] = b"copy";
 
 /// A callback that receives each command with its database.
 type Commands<'e, E> = &'e mut dyn FnMut(u64, &[&[u8]]) -> Result<(), E>;
@@ -42,15 +46,56 @@ impl Replay {
         more.change_rules = self.keyspace.change_rules.clone();
         let before = std::mem::replace(&mut self.keyspace, more);
         let selected = self.database;
-        let moved = restore_all(&before, &mut |database, words| {
-            self.database = u32::try_from(database).unwrap_or(0);
-            match self.run(words) {
-                Ran::Done => Ok(()),
-                ran => Err(ran),
+        for index in databases(&before) {
+            self.database = index.0;
+            before.iter(index).for_each(|entry| self.put_entry(entry));
+        }
+        (self.database, self.keyspace.uploads) = (selected, before.uploads);
+    }
+
+    /// Adds a key of another state.
+    pub(crate) fn put_stored(&mut self, key: Stored<'_>) {
+        match key {
+            Stored::Decoded(key) => self.put(key),
+            Stored::Large(LargeKey { database, entry }) => {
+                self.database = u32::try_from(database).expect("an engine holds the key");
+                self.make_database(self.database);
+                self.put_entry(entry);
             }
+        }
+    }
+
+    /// Adds a key of another engine to the selected database. A large one shares its memory.
+    fn put_entry(&mut self, entry: &Entry) {
+        let (name, value, expires_at_ms) = (entry.key(), entry.value(), entry.expires_at_ms());
+        let ran = if pieces::is_large(value) {
+            let upload = Upload::new(DatabaseIndex(self.database), name, COPY_ID);
+            self.keyspace.uploads.put(upload.clone(), value.to_value());
+            upload.end(
+                SharedValue::of(value).length(),
+                expires_at_ms,
+                &[b"REPLACE"],
+                |it| self.run(it),
+            )
+        } else {
+            restore_command((name, expires_at_ms, payload_of(value)), |it| self.run(it))
+        };
+        assert_eq!(ran, Ran::Done, "the engine takes what it gave");
+    }
+
+    /// The memory of the largest key, with that of a value that is about to replace it.
+    pub(crate) fn largest_key_bytes(&self) -> u64 {
+        let keyspace = &self.keyspace;
+        let stored = databases(keyspace).flat_map(|index| keyspace.iter(index));
+        let staged = keyspace.uploads.values().map(|(upload, value)| {
+            let old = keyspace.stored(upload.database, keyspace.key(&upload.key));
+            value.allocated_bytes() + old.map_or(0, Entry::allocated_bytes)
         });
-        assert_eq!(moved, Ok(()), "the engine takes what it gave");
-        self.database = selected;
+        stored
+            .map(Entry::allocated_bytes)
+            .chain(staged)
+            .max()
+            .unwrap_or(0) as u64
     }
 
     /// Emits the RESTORE command for a key.
@@ -58,7 +103,7 @@ impl Replay {
         let mut payload = DumpWriter::new(Compression::None);
         rdb_value::native(&key.value, payload.value());
         let words = (key.name.as_slice(), key.expires_at_ms, payload.finish());
-        restore_command(key.database, words, each)
+        restore_command(words, |words| each(key.database, words))
     }
 
     /// Emits commands that recreate this state, except for functions, auxiliary fields and the open
@@ -158,53 +203,31 @@ impl Replay {
     }
 }
 
-/// Emits a RESTORE command for every key in the engine.
+/// Emits RESTORE commands for every key in the engine, and for its unfinished uploads.
 fn restore_all<E>(keyspace: &Keyspace, each: Commands<'_, E>) -> Result<(), E> {
     for index in databases(keyspace) {
+        let mut run = |words: &[&[u8]]| each(index.0.into(), words);
         for entry in keyspace.iter(index) {
-            let words = (entry.key(), entry.expires_at_ms(), payload_of(entry));
-            restore_command(index.0.into(), words, each)?;
+            let (name, value, expires_at_ms) = (entry.key(), entry.value(), entry.expires_at_ms());
+            if pieces::is_large(value) {
+                let (upload, value) = (Upload::new(index, name, COPY_ID), SharedValue::of(value));
+                let length = value.length();
+                upload.stage(&value, &mut run)?;
+                upload.end(length, expires_at_ms, &[b"REPLACE"], &mut run)?;
+            } else {
+                restore_command((name, expires_at_ms, payload_of(value)), &mut run)?;
+            }
         }
     }
-    Ok(())
+    let uploads = keyspace.uploads.capture();
+    uploads.for_each_command(|index, words| each(index.0.into(), words))
 }
 
-/// Decodes a key of the engine.
-pub(super) fn key_of(database: DatabaseIndex, entry: &Entry) -> Key {
-    let mut builder = ValueBuilder::default();
-    restore(&payload_of(entry), &mut builder).expect("what was written is read");
-    let mut value = builder.finish().unwrap_or(Value::String(Vec::new()));
-    if let Value::Stream(stream) = &mut value {
-        // Commands do not record consumers' active times, so these are artifacts of the replay.
-        stream.forget_active_times();
-    }
-    Key {
-        database: database.0.into(),
-        name: entry.key().to_vec(),
-        expires_at_ms: entry.expires_at_ms(),
-        idle_seconds: None,
-        frequency: None,
-        metadata: Vec::new(),
-        value,
-    }
-}
-
-/// Serializes a value as a DUMP payload.
-fn payload_of(entry: &Entry) -> Vec<u8> {
-    let mut payload = DumpWriter::new(Compression::None);
-    saved::write_value(entry.value(), payload.value()).expect("memory takes every write");
-    payload.finish()
-}
-
-fn restore_command<E>(
-    database: u64,
+fn restore_command<R>(
     (name, expires_at_ms, payload): (&[u8], Option<i64>, Vec<u8>),
-    each: Commands<'_, E>,
-) -> Result<(), E> {
+    run: impl FnOnce(&[&[u8]]) -> R,
+) -> R {
     let deadline = expires_at_ms.unwrap_or(0).to_string();
     let deadline = deadline.as_bytes();
-    each(
-        database,
-        &[b"RESTORE", name, deadline, &payload, b"ABSTTL", b"REPLACE"],
-    )
+    run(&[b"RESTORE", name, deadline, &payload, b"ABSTTL", b"REPLACE"])
 }

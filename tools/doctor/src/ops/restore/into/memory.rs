@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::restorer::Plan;
+use crate::base::report::printable;
 use crate::ops::live::nodes::{NodeId, Nodes};
 
 const EVICTION_ADVICE: &str = "raise maxmemory, select fewer keys, or add --allow-eviction";
@@ -12,6 +13,10 @@ const EVICTION_ADVICE: &str = "raise maxmemory, select fewer keys, or add --allo
 pub(super) const PIPELINE_BYTES: u64 = 1 << 20;
 const PIPELINE_BYTES_UNDER_LIMIT: u64 = 32 << 10;
 const BUFFERED_COPIES: u64 = 4;
+/// A key up to this size is read with DUMP even from a full node.
+const DUMPED_ANYWAY_BYTES_MAX: u64 = 64 << 20;
+/// A key that takes at most this part of `maxmemory` may go in one piece.
+const WHOLE_KEY_DIVISOR: u64 = 16;
 
 /// What a node's INFO says.
 #[derive(Clone, Copy, Default)]
@@ -89,6 +94,62 @@ impl Memory {
                 Ok(())
             };
         }
+        self.note_eviction(plan, &what)
+    }
+
+    /// Whether a large key is better sent whole. A nearly full node takes one more write, but not many.
+    pub(super) fn fits_only_whole(
+        &mut self,
+        nodes: &mut Nodes<'_>,
+        key: &[u8],
+        bytes: u64,
+    ) -> bool {
+        let usage = self.usage(nodes, nodes.owner(key));
+        !usage.has_room_for(bytes) && bytes <= usage.bytes_max / WHOLE_KEY_DIVISOR
+    }
+
+    /// Whether a node can afford the copy that DUMP makes of a key of this size.
+    pub(super) fn can_dump(&mut self, nodes: &mut Nodes<'_>, key: &[u8], bytes: u64) -> bool {
+        let node = nodes.owner(key);
+        bytes <= DUMPED_ANYWAY_BYTES_MAX || self.usage(nodes, node).has_room_for(bytes)
+    }
+
+    /// Like [`Self::reserve`] for a key in pieces, which must fit beside its old value.
+    pub(super) fn reserve_pieces(
+        &mut self,
+        nodes: &mut Nodes<'_>,
+        plan: &Plan<'_>,
+        key: &[u8],
+        [old_bytes, new_bytes]: [u64; 2],
+    ) -> Result<(), String> {
+        let node = nodes.owner(key);
+        let usage = self.usage(nodes, node);
+        let has_room = usage.has_room_for(new_bytes);
+        usage.used_bytes = usage
+            .used_bytes
+            .saturating_add(new_bytes)
+            .saturating_sub(old_bytes);
+        if has_room {
+            return Ok(());
+        }
+        let what = format!(
+            "{} ({new_bytes} bytes) is estimated not to fit into the maxmemory of {} ({} bytes){}",
+            printable(key),
+            nodes.name(node),
+            usage.bytes_max,
+            if old_bytes > 0 {
+                " beside its old value"
+            } else {
+                ""
+            }
+        );
+        match usage.evicts {
+            true => self.note_eviction(plan, &what),
+            false => Err(format!("OOM {what}")),
+        }
+    }
+
+    fn note_eviction(&mut self, plan: &Plan<'_>, what: &str) -> Result<(), String> {
         let what = format!("{what}, so it would evict keys");
         if !plan.allows_eviction {
             return Err(format!("{what}; {EVICTION_ADVICE}"));
@@ -126,6 +187,11 @@ impl Memory {
 }
 
 impl Usage {
+    fn has_room_for(&self, bytes: u64) -> bool {
+        self.bytes_max == 0
+            || self.used_bytes.saturating_add(bytes + PIPELINE_BYTES) <= self.bytes_max
+    }
+
     fn read(nodes: &mut Nodes<'_>, node: NodeId) -> Result<Self, String> {
         let mut info = nodes.info(node)?;
         // A follower forwards writes, so its leader's memory counts.

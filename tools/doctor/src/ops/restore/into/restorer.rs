@@ -3,6 +3,8 @@
 //! A dry run sends the same commands with invalid payloads of the same size. The server then
 //! checks permissions, redirects, memory and disk space as for the real ones, and changes nothing.
 
+mod large;
+
 use holdfast_formats::rdb::{Compression, DumpWriter, FileVersion};
 
 use super::memory::{Memory, PIPELINE_BYTES};
@@ -13,6 +15,7 @@ use crate::base::progress::Interrupt;
 use crate::base::report::printable;
 use crate::encode::rdb_value;
 use crate::model::memory_estimate::memory_of;
+use crate::model::stored::Stored;
 use crate::model::{Key, Value};
 use crate::ops::live::keys::{self, Live, is_same, unexpired};
 use crate::ops::live::layout::primaries;
@@ -49,6 +52,74 @@ pub(crate) enum OnExisting {
 struct Job {
     key: Key,
     on_existing: OnExisting,
+}
+
+impl Job {
+    fn subject(&self) -> Subject<'_> {
+        Subject {
+            database: self.key.database,
+            name: &self.key.name,
+            on_existing: &self.on_existing,
+        }
+    }
+}
+
+/// A key to restore, without its value.
+#[derive(Clone, Copy)]
+struct Subject<'k> {
+    database: u64,
+    name: &'k [u8],
+    on_existing: &'k OnExisting,
+}
+
+impl Subject<'_> {
+    /// The request that writes the key. `create` is a RESTORE without REPLACE.
+    fn request(self, create: &[&[u8]], live: &Live) -> Request {
+        let (name, replace) = (self.name, [create, &[b"REPLACE"]].concat());
+        match (self.on_existing, live) {
+            (OnExisting::Replace, _) => Request::new(name, &[&replace]),
+            (OnExisting::Expect(_), Live::Present(live)) => Request::new(
+                name,
+                &[
+                    &[b"MULTI"],
+                    &[b"ASSERT", name, b"DUMP", b"EQ", &live.payload],
+                    &[b"ASSERT", name, b"PEXPIRETIME", b"EQ", &live.expiry],
+                    &replace,
+                    &[b"EXEC"],
+                ],
+            ),
+            _ => Request::new(name, &[create]),
+        }
+    }
+}
+
+/// What [`Live`] means for a key.
+enum Found {
+    Absent,
+    /// It was compared with the expected key, or else with the restored one.
+    Compared {
+        is_same: bool,
+    },
+    Unreadable(String),
+    Unknown(String),
+}
+
+impl Found {
+    fn of(on_existing: &OnExisting, live: &Live, is_restored: impl FnOnce(&Key) -> bool) -> Self {
+        let expected = match on_existing {
+            OnExisting::Expect(Some(key)) => unexpired((**key).clone()),
+            _ => None,
+        };
+        let is_same = match (live, on_existing) {
+            (Live::Unreadable(error), _) => return Self::Unreadable(error.clone()),
+            (Live::Unknown(error), _) => return Self::Unknown(error.clone()),
+            (Live::Absent, _) if expected.is_none() => return Self::Absent,
+            (Live::Absent, _) => false,
+            (Live::Present(live), OnExisting::Keep | OnExisting::Replace) => is_restored(&live.key),
+            (Live::Present(live), _) => expected.is_some_and(|key| is_same(&key, &live.key)),
+        };
+        Self::Compared { is_same }
+    }
 }
 
 pub(crate) struct Restorer<'p> {
@@ -92,14 +163,14 @@ impl<'p> Restorer<'p> {
     }
 
     /// Restores a key, unless the restore has stopped.
-    pub(crate) fn put(&mut self, key: Key, on_existing: OnExisting) {
+    pub(crate) fn put(&mut self, key: Stored<'_>, on_existing: OnExisting) {
         let database = self
             .plan
             .endpoint
             .address()
             .database
-            .unwrap_or(key.database);
-        if database != key.database && !self.plan.changes_database {
+            .unwrap_or(key.database());
+        if database != key.database() && !self.plan.changes_database {
             self.tally.other_databases += 1;
             return;
         }
@@ -110,18 +181,29 @@ impl<'p> Restorer<'p> {
             self.flush();
             self.database = database;
         }
-        // RESTORE would create nothing, and with REPLACE it would delete the key that is there now.
+        match key {
+            Stored::Decoded(key) => self.put_whole(key, on_existing),
+            Stored::Large(key) => self.put_large(key, on_existing),
+        }
+    }
+
+    fn put_whole(&mut self, key: Key, on_existing: OnExisting) {
         let Some(key) = unexpired(key) else {
-            match on_existing {
-                OnExisting::Expect(Some(live)) if let Some(live) = unexpired((*live).clone()) => {
-                    self.note(&live, Reason::Outlived);
-                }
-                _ => self.tally.expired += 1,
-            }
-            return;
+            return self.note_expired(on_existing);
         };
         self.jobs_bytes += memory_of(&key);
         self.jobs.push(Job { key, on_existing });
+    }
+
+    /// RESTORE would create nothing, and with REPLACE it would delete the key that is there now.
+    fn note_expired(&mut self, on_existing: OnExisting) {
+        if let OnExisting::Expect(Some(live)) = on_existing
+            && let Some(live) = unexpired(*live)
+        {
+            self.tally.note(live.database, &live.name, Reason::Outlived);
+        } else {
+            self.tally.expired += 1;
+        }
     }
 
     /// Sends what is pending, and returns the keys that were not as expected. They are not counted.
@@ -157,7 +239,8 @@ impl<'p> Restorer<'p> {
         let found = keys::read(&mut self.nodes, self.database, &names)?;
         let (mut writes, mut fits) = (Vec::new(), Ok(()));
         for (job, live) in jobs.iter().zip(&found) {
-            if !self.needs_write(job, live) {
+            let found = Found::of(&job.on_existing, live, |live| is_same(&job.key, live));
+            if !self.needs_write(job.subject(), &found) {
                 continue;
             }
             let old_bytes = match live {
@@ -173,19 +256,19 @@ impl<'p> Restorer<'p> {
             if fits.is_err() {
                 break;
             }
-            writes.push((job, live));
+            writes.push((job, live, found));
         }
-        self.check_transactions(&writes)?;
+        self.check_transactions(writes.iter().map(|(job, live, _)| (job.subject(), *live)))?;
         let requests: Vec<Request> = writes
             .iter()
-            .map(|(job, live)| self.request(job, live))
+            .map(|(job, live, _)| self.request(job, live))
             .collect();
         let mut result = Ok(());
-        for ((job, live), reply) in writes
+        for ((job, _, found), reply) in writes
             .into_iter()
             .zip(self.nodes.exchange(self.database, &requests))
         {
-            result = result.and(self.count(job, live, reply));
+            result = result.and(self.count(job.subject(), &found, reply));
         }
         if !self.plan.is_dry_run {
             result = result.and(self.memory.count_evictions(&mut self.nodes, &self.plan));
@@ -194,50 +277,44 @@ impl<'p> Restorer<'p> {
     }
 
     /// If not, the key is counted here.
-    fn needs_write(&mut self, Job { key, on_existing }: &Job, live: &Live) -> bool {
-        match (on_existing, live) {
+    fn needs_write(&mut self, key: Subject<'_>, found: &Found) -> bool {
+        match (key.on_existing, found) {
             (OnExisting::Replace, _)
-            | (OnExisting::Keep, Live::Absent | Live::Unknown(_))
-            | (OnExisting::Skip, Live::Absent) => {
-                return true;
-            }
-            (OnExisting::Skip, _) => self.tally.kept += 1,
-            (OnExisting::Keep, Live::Present(live)) if is_same(key, &live.key) => {
+            | (_, Found::Absent)
+            | (OnExisting::Keep, Found::Unknown(_))
+            | (OnExisting::Expect(_), Found::Compared { is_same: true }) => return true,
+            (OnExisting::Skip, _) | (OnExisting::Keep, Found::Compared { is_same: true }) => {
                 self.tally.kept += 1;
             }
-            (OnExisting::Keep, Live::Present(_)) => self.note(key, Reason::KeptDiffers),
-            (OnExisting::Keep, Live::Unreadable(error)) => {
+            (OnExisting::Keep, Found::Compared { .. }) => self.note(key, Reason::KeptDiffers),
+            (OnExisting::Keep, Found::Unreadable(error)) => {
                 self.note(key, Reason::KeptUnread(error.clone()));
             }
-            (OnExisting::Expect(_), Live::Unreadable(error) | Live::Unknown(error)) => {
+            (OnExisting::Expect(_), Found::Unreadable(error) | Found::Unknown(error)) => {
                 self.note(key, Reason::Refused(error.clone()));
             }
-            (OnExisting::Expect(expected), _) => {
-                match (expected.as_deref().cloned().and_then(unexpired), live) {
-                    (None, Live::Absent) => return true,
-                    (Some(expected), Live::Present(live)) if is_same(&expected, &live.key) => {
-                        return true;
-                    }
-                    _ => self.unexpected.push((key.database, key.name.clone())),
-                }
+            (OnExisting::Expect(_), Found::Compared { .. }) => {
+                self.unexpected.push((key.database, key.name.to_vec()));
             }
         }
         false
     }
 
     /// If a node refused MULTI, the RESTORE after it would run without its conditions.
-    fn check_transactions(&mut self, writes: &[(&Job, &Live)]) -> Result<(), String> {
-        let conditional = writes.iter().filter(|(job, live)| {
-            matches!(
-                (&job.on_existing, live),
-                (OnExisting::Expect(_), Live::Present(_))
-            )
-        });
-        let empty =
-            |(job, _): &(&Job, &Live)| Request::new(&job.key.name, &[&[b"MULTI"], &[b"EXEC"]]);
+    fn check_transactions<'k>(
+        &mut self,
+        writes: impl IntoIterator<Item = (Subject<'k>, &'k Live)>,
+    ) -> Result<(), String> {
+        let conditional =
+            writes
+                .into_iter()
+                .filter_map(|(key, live)| match (key.on_existing, live) {
+                    (OnExisting::Expect(_), Live::Present(_)) => Some(key.name),
+                    _ => None,
+                });
+        let empty = |name| Request::new(name, &[&[b"MULTI"], &[b"EXEC"]]);
         let mut owners = std::collections::HashSet::new();
-        let one_per_node =
-            conditional.filter(|(job, _)| owners.insert(self.nodes.owner(&job.key.name)));
+        let one_per_node = conditional.filter(|name| owners.insert(self.nodes.owner(name)));
         let requests: Vec<Request> = one_per_node.map(empty).collect();
         self.nodes
             .exchange(self.database, &requests)
@@ -245,64 +322,37 @@ impl<'p> Restorer<'p> {
             .try_for_each(|reply| reply.map(drop))
     }
 
-    fn request(&self, Job { key, on_existing }: &Job, live: &Live) -> Request {
+    fn request(&self, job @ Job { key, .. }: &Job, live: &Live) -> Request {
         let (name, mut payload) = (key.name.as_slice(), payload(&key.value));
         if self.plan.is_dry_run {
             payload.fill(u8::MAX);
         }
         let expiry = key.expires_at_ms.unwrap_or(0).to_string();
-        let replace: [&[u8]; 6] = [
-            b"RESTORE",
-            name,
-            expiry.as_bytes(),
-            &payload,
-            b"ABSTTL",
-            b"REPLACE",
-        ];
-        let [create @ .., _] = replace;
-        match (on_existing, live) {
-            (OnExisting::Replace, _) => Request::new(name, &[&replace]),
-            (OnExisting::Expect(_), Live::Present(live)) => Request::new(
-                name,
-                &[
-                    &[b"MULTI"],
-                    &[b"ASSERT", name, b"DUMP", b"EQ", &live.payload],
-                    &[b"ASSERT", name, b"PEXPIRETIME", b"EQ", &live.expiry],
-                    &replace,
-                    &[b"EXEC"],
-                ],
-            ),
-            _ => Request::new(name, &[&create]),
-        }
+        let create: [&[u8]; 5] = [b"RESTORE", name, expiry.as_bytes(), &payload, b"ABSTTL"];
+        job.subject().request(&create, live)
     }
 
     /// Fails if the reply is an error of the server, such as OOM, and not of this key.
-    fn count(
-        &mut self,
-        Job { key, on_existing }: &Job,
-        live: &Live,
-        reply: Reply,
-    ) -> Result<(), String> {
+    fn count(&mut self, key: Subject<'_>, found: &Found, reply: Reply) -> Result<(), String> {
         let error = reply.as_ref().err().map(|error| cause_of(error));
         let Some(error) =
             error.filter(|it| !(self.plan.is_dry_run && it.starts_with(INVALID_PAYLOAD)))
         else {
-            match (on_existing, live) {
-                (OnExisting::Replace, Live::Unknown(error)) => {
+            match (key.on_existing, found) {
+                (OnExisting::Replace, Found::Unknown(error)) => {
                     self.note(key, Reason::WrittenUnread(error.clone()));
                 }
-                (_, Live::Absent | Live::Unknown(_)) => self.tally.restored += 1,
-                (OnExisting::Expect(_), _) => self.tally.replaced += 1,
-                (_, Live::Present(live)) if is_same(key, &live.key) => self.tally.replaced += 1,
+                (_, Found::Absent | Found::Unknown(_)) => self.tally.restored += 1,
+                (_, Found::Compared { is_same: true }) => self.tally.replaced += 1,
                 _ => self.note(key, Reason::Replaced),
             }
             return Ok(());
         };
-        match (code_of(error), on_existing, live) {
+        match (code_of(error), key.on_existing, found) {
             ("BUSYKEY" | "ASSERT", OnExisting::Expect(_), _) => {
-                self.unexpected.push((key.database, key.name.clone()));
+                self.unexpected.push((key.database, key.name.to_vec()));
             }
-            ("BUSYKEY", _, Live::Unknown(error)) => {
+            ("BUSYKEY", _, Found::Unknown(error)) => {
                 self.note(key, Reason::KeptUnread(error.clone()));
             }
             ("BUSYKEY", ..) => self.note(
@@ -315,8 +365,8 @@ impl<'p> Restorer<'p> {
         Ok(())
     }
 
-    fn note(&mut self, key: &Key, reason: Reason) {
-        self.tally.note(key.database, &key.name, reason);
+    fn note(&mut self, key: Subject<'_>, reason: Reason) {
+        self.tally.note(key.database, key.name, reason);
     }
 }
 

@@ -31,12 +31,12 @@ pub(crate) fn check_earlier_flushes(
                 continue;
             }
         };
-        merge.repaired.for_each_key(&mut |key| match merge.actual.has(key.database, &key.name) {
+        merge.repaired.for_each_stored(&mut |key| match merge.actual.has(key.database(), key.name()) {
             false => Ok(()),
             true => Err(failed(target, format!(
                 "{} was removed by {earlier}, and written again before {chosen}; `--skip-flush --to-index {}` undoes both, \
                  and `--to-index {}` only the later one",
-                printable(&key.name), earlier.before.index, chosen.before.index
+                printable(key.name()), earlier.before.index, chosen.before.index
             ))),
         })?;
         if let count @ 1.. = merge.repaired.len() {

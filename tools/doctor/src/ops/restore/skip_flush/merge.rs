@@ -6,6 +6,7 @@ use std::convert::Infallible;
 use holdfast_engine::changes::Rules;
 use holdfast_engine::control::CHANGES;
 use holdfast_engine::hashing::hash_slot;
+use holdfast_engine::pieces;
 use holdfast_engine::slots::moves::{OpenMove, Step};
 use holdfast_resp::{Token, tokens};
 
@@ -18,7 +19,7 @@ use crate::inputs::aof::command_names::{
 use crate::inputs::aof::replay::Replay;
 use crate::inputs::timeline::batch_cursor::Batch;
 use crate::inputs::timeline::batches::{for_each_change, move_step};
-use crate::model::Key;
+use crate::model::stored::Stored;
 use crate::ops::restore::into::Reason;
 use crate::ops::selection::Selection;
 
@@ -65,10 +66,11 @@ impl Merge {
     }
 
     /// Takes a key of the state before the flush.
-    pub(super) fn add_old(&mut self, key: Key) {
-        let is_record = self.selection.wants_database(key.database) && self.once.add_old(&key);
-        match self.selection.wants(&key) {
-            true => self.repaired.put(key),
+    pub(super) fn add_old(&mut self, key: Stored<'_>) {
+        let is_record = self.selection.wants_database(key.database())
+            && matches!(&key, Stored::Decoded(key) if self.once.add_old(key));
+        match self.selection.wants_stored(&key) {
+            true => self.repaired.put_stored(key),
             false => self.unselected_records_count += u64::from(is_record),
         }
     }
@@ -120,6 +122,14 @@ impl Merge {
             self.change_streams.extend(streams);
             return Ok(());
         }
+        if let [_, name, ..] = words
+            && pieces::Step::is_invisible(words)
+        {
+            if self.follows(&(database, name.to_vec())) {
+                effect.run(&mut self.actual);
+            }
+            return Ok(());
+        }
         let other = other_database(words);
         let is_derived = other.is_some() || keys(words).len() > 1;
         let databases = match other {
@@ -129,11 +139,7 @@ impl Merge {
         };
         for name in changed_keys(words) {
             for id in databases.iter().map(|database| (*database, name.to_vec())) {
-                if !self.selection.wants_database(id.0)
-                    || !self.selection.wants_name(name)
-                    || self.conflicts.contains_key(&id)
-                    || self.change_streams.contains(&id)
-                {
+                if !self.follows(&id) {
                     continue;
                 }
                 let applied = if is_derived {
@@ -161,6 +167,14 @@ impl Merge {
         Ok(())
     }
 
+    /// Whether the effects on a key matter.
+    fn follows(&self, id: &KeyId) -> bool {
+        self.selection.wants_database(id.0)
+            && self.selection.wants_name(&id.1)
+            && !self.conflicts.contains_key(id)
+            && !self.change_streams.contains(id)
+    }
+
     /// Applies an effect on one key to both states.
     fn apply(&mut self, effect: Effect<'_>, name: &[u8]) -> Result<(), Reason> {
         let Self {
@@ -173,8 +187,12 @@ impl Merge {
                 return Err(Reason::Outlived);
             }
             // No flush has removed it, or it would have expired anyway.
-            effect.run(actual);
-            return Ok(());
+            let has_failed = effect.run(actual).is_none();
+            return match pieces::Step::of(effect.words) {
+                // Its first pieces precede the flush, so its value is unknown.
+                Some(_) if has_failed => Err(Reason::Overwritten(effect.label())),
+                _ => Ok(()),
+            };
         }
         let (rule, overwritten) = (rule(effect.words), || Reason::Overwritten(effect.label()));
         let is_allowed = match &rule {
@@ -224,13 +242,13 @@ impl Merge {
             return Err("is another flush, after slots have moved to this shard");
         }
         self.flushes_count += 1;
-        let Ok(()) = self.actual.for_each_key(&mut |key| {
-            let is_removed = only.is_none_or(|database| database == key.database);
+        let Ok(()) = self.actual.for_each_stored(&mut |key| {
+            let is_removed = only.is_none_or(|database| database == key.database());
             if is_removed
-                && self.selection.wants(&key)
-                && !self.repaired.has(key.database, &key.name)
+                && self.selection.wants_stored(&key)
+                && !self.repaired.has(key.database(), key.name())
             {
-                self.repaired.put(key);
+                self.repaired.put_stored(key);
             }
             Ok::<(), Infallible>(())
         });

@@ -1,0 +1,168 @@
+//! Restores a large key in pieces. Its last RESTORE stores the value, under the same conditions as that
+//! of a small key.
+
+use std::hash::{BuildHasher as _, RandomState};
+
+use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::pieces::{Step, Upload};
+use holdfast_engine::value::ValueRef;
+use holdfast_formats::parse_i64;
+
+use super::{Found, INVALID_PAYLOAD, OnExisting, Restorer, Subject, cause_of};
+use crate::base::clock::now_ms;
+use crate::model::stored::LargeKey;
+use crate::ops::live::keys::{self, Live};
+use crate::ops::live::nodes::{Request, code_of};
+use crate::ops::live::ranges;
+use crate::ops::live::server::Reply;
+
+/// How often an upload begins. A failover or a slot move discards its pieces.
+const ATTEMPTS_MAX: usize = 3;
+
+impl Restorer<'_> {
+    pub(super) fn put_large(&mut self, key: LargeKey<'_>, on_existing: OnExisting) {
+        let LargeKey { database, entry } = key;
+        let name = entry.key();
+        let last_field_ms = match entry.value() {
+            ValueRef::Hash(hash) => hash.final_deadline(),
+            _ => None,
+        };
+        if entry
+            .expires_at_ms()
+            .into_iter()
+            .chain(last_field_ms)
+            .any(|at| at <= now_ms())
+        {
+            return self.note_expired(on_existing);
+        }
+        self.flush();
+        if self.tally.stopped.is_some() {
+            return;
+        }
+        // An invalid piece changes nothing. A server that takes no pieces objects to something else.
+        let probe = self.send(name, &new_upload(name).command(Step::Begin, b""));
+        let is_unknown =
+            |error: &String| code_of(error) == "ERR" && !error.starts_with(INVALID_PAYLOAD);
+        if probe.as_ref().is_err_and(is_unknown)
+            || self
+                .memory
+                .fits_only_whole(&mut self.nodes, name, entry.allocated_bytes() as u64)
+        {
+            return self.put_whole(key.decode(), on_existing);
+        }
+        let subject = Subject {
+            database,
+            name,
+            on_existing: &on_existing,
+        };
+        self.tally.stopped = self.restore_large(key, subject, probe).err();
+    }
+
+    /// `probe` is the reply that counts in a dry run.
+    fn restore_large(
+        &mut self,
+        key: LargeKey<'_>,
+        subject: Subject<'_>,
+        probe: Reply,
+    ) -> Result<(), String> {
+        let name = subject.name;
+        let (found, live) = self.look_at(key, subject)?;
+        if !self.needs_write(subject, &found) {
+            return Ok(());
+        }
+        let old_bytes = self.send(name, &[b"MEMORY", b"USAGE", name]).ok();
+        let old_bytes = old_bytes
+            .and_then(|it| parse_i64(&it))
+            .map_or(0, i64::unsigned_abs);
+        let sizes = [old_bytes, key.entry.allocated_bytes() as u64];
+        self.memory
+            .reserve_pieces(&mut self.nodes, &self.plan, name, sizes)?;
+        self.check_transactions([(subject, &live)])?;
+        if self.plan.is_dry_run {
+            return self.count(subject, &found, probe);
+        }
+        let mut reply = self.upload(key, subject, &live);
+        for _ in 1..ATTEMPTS_MAX {
+            if reply
+                .as_ref()
+                .is_err_and(|error| code_of(cause_of(error)) == "NOUPLOAD")
+            {
+                reply = self.upload(key, subject, &live);
+            }
+        }
+        let counted = self.count(subject, &found, reply);
+        counted.and(self.memory.count_evictions(&mut self.nodes, &self.plan))
+    }
+
+    /// Reads the server's whole value only for a conditional write, or as a last resort.
+    fn look_at(
+        &mut self,
+        key: LargeKey<'_>,
+        subject: Subject<'_>,
+    ) -> Result<(Found, Live), String> {
+        let exists = keys::exists(&self.send(subject.name, &[b"EXISTS", subject.name]));
+        let is_same = match subject.on_existing {
+            OnExisting::Skip if exists => Some(false),
+            OnExisting::Keep | OnExisting::Replace if exists => {
+                ranges::is_same(&mut self.nodes, self.database, key)
+            }
+            _ => None,
+        };
+        if let Some(is_same) = is_same {
+            return Ok((
+                Found::Compared { is_same },
+                Live::Unreadable("it is large".to_owned()),
+            ));
+        }
+        let bytes = key.entry.allocated_bytes() as u64;
+        if exists
+            && !matches!(subject.on_existing, OnExisting::Expect(_))
+            && !self.memory.can_dump(&mut self.nodes, subject.name, bytes)
+        {
+            let why = "maxmemory has no room for its DUMP".to_owned();
+            return Ok((Found::Unreadable(why.clone()), Live::Unreadable(why)));
+        }
+        let live = keys::read(&mut self.nodes, self.database, &[subject.name])?.swap_remove(0);
+        let is_same =
+            |other: &_| keys::unexpired(key.decode()).is_some_and(|it| keys::is_same(&it, other));
+        Ok((Found::of(subject.on_existing, &live, is_same), live))
+    }
+
+    fn upload(&mut self, key: LargeKey<'_>, subject: Subject<'_>, live: &Live) -> Reply {
+        let (name, value) = (subject.name, key.shared());
+        let (upload, length) = (new_upload(name), value.length());
+        let staged = upload.stage(&value, |command| {
+            self.plan
+                .interrupt
+                .check()
+                .map_err(|error| error.to_string())?;
+            self.send(name, command)?;
+            self.memory.count_evictions(&mut self.nodes, &self.plan)
+        });
+        let reply = staged.and_then(|()| {
+            let request = upload.end(length, key.entry.expires_at_ms(), &[], |it| {
+                subject.request(it, live)
+            });
+            self.nodes
+                .exchange(self.database, &[request])
+                .swap_remove(0)
+        });
+        if reply.is_err() {
+            // The server drops the pieces of a closed connection, even while it refuses writes.
+            self.nodes.disconnect(self.nodes.owner(name));
+        }
+        reply
+    }
+
+    fn send(&mut self, name: &[u8], command: &[&[u8]]) -> Reply {
+        let request = Request::new(name, &[command]);
+        self.nodes
+            .exchange(self.database, &[request])
+            .swap_remove(0)
+    }
+}
+
+fn new_upload(name: &[u8]) -> Upload {
+    let id = RandomState::new().hash_one(name).to_string();
+    Upload::new(DatabaseIndex::default(), name, id.as_bytes())
+}
