@@ -89,9 +89,9 @@ pub struct Started {
 /// # Errors
 /// As [`Raft::start`].
 pub async fn start(options: Options, disk: SimulatedDisk) -> Result<Started, RaftError> {
-    let mut opened = None;
+    let (mut opened, covered) = (None, options.covered());
     let (prepared, handle_parts) = start::prepare(options, |options| {
-        let (wal, recovery, stepper) = Wal::open_stepped(options, disk)?;
+        let (wal, recovery, stepper) = Wal::open_stepped_skipping(options, disk, covered)?;
         opened = Some((wal.clone(), stepper, promise_of(&wal)));
         Ok((wal, recovery))
     })?;

@@ -22,6 +22,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use holdfast_config::Config;
+use holdfast_wal::Lsn;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::{error, info, warn};
@@ -110,8 +111,8 @@ pub struct Snapshots {
     loaded_log_id: Option<[u8; 16]>,
     /// The size of the newest snapshot.
     last_size: Option<SizeSample>,
-    /// The approximate size of the log when the process started.
-    log_bytes_at_start: u64,
+    /// Where the log on disk began when the process started.
+    log_start: Lsn,
     /// The simulation has none.
     history: Option<History>,
     started: Rc<Notify>,
@@ -146,7 +147,7 @@ impl Default for Snapshots {
             generations: VecDeque::new(),
             loaded_log_id: None,
             last_size: None,
-            log_bytes_at_start: 0,
+            log_start: Lsn(0),
             history: None,
             started: Rc::default(),
             results: Mailbox::default(),
@@ -195,8 +196,8 @@ impl Snapshots {
         self.results.take_receiver()
     }
 
-    pub(crate) const fn set_log_bytes_at_start(&mut self, bytes: u64) {
-        self.log_bytes_at_start = bytes;
+    pub(crate) const fn set_log_start(&mut self, start: Lsn) {
+        self.log_start = start;
     }
 
     /// The history, which keeps some snapshots as its bases.
@@ -438,9 +439,11 @@ pub(crate) fn purge_through_newest(group: &mut RaftGroup) {
     }
 }
 
-/// The bytes that the log held when the process started, plus those written since.
+/// The bytes that the log held when the process started, plus those appended since. Each group
+/// commit counts with its padding, as it does on disk and for a restart.
 pub(crate) fn log_written_bytes(group: &RaftGroup) -> u64 {
-    group.snapshots.log_bytes_at_start + group.raft().status().wal.written_bytes
+    let end = group.raft().wal().stats().durable_through;
+    end.0.saturating_sub(group.snapshots.log_start.0)
 }
 
 #[cfg(test)]

@@ -46,7 +46,8 @@ impl StartPoint {
 
 /// Opens the log and starts Raft. A missing log is recreated only if its loss was accepted.
 pub(super) fn start_raft(config: &Config, options: Options) -> Result<(Raft, Events), ServerError> {
-    let open = |wal| history::open_log(config, wal);
+    let covered = options.covered();
+    let open = |wal| history::open_log(config, wal, covered);
     let started = match options.loss {
         Loss::Nothing => Raft::start_with(options, |wal| first_log::open(&config.dir, wal, open)),
         _ => Raft::start_with(options, open),
@@ -130,7 +131,7 @@ pub(super) fn build_core(
     source::start(&mut core);
     core.group
         .snapshots_mut()
-        .set_log_bytes_at_start(raft.wal().filled_bytes());
+        .set_log_start(raft.wal().first_lsn());
     core.clients.users_mut().is_loading = Marker::USERS.is_set(&config.dir);
     let configured = ConfiguredUsers::read(config, core.execution.registry())?;
     configured.warn_if_open(config, core.execution.registry());

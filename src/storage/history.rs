@@ -31,7 +31,7 @@ use std::time::Duration;
 
 use holdfast_config::{Config, HistoryLimits};
 use holdfast_wal::archive::{Control, HISTORY_DIRECTORY, directory_of};
-use holdfast_wal::{GroupId, Recovery, Wal, WalError, WalOptions};
+use holdfast_wal::{Covered, GroupId, Recovery, Wal, WalError, WalOptions};
 
 use crate::storage::snapshot::lower_priority;
 use forecast::{Forecast, Outlook};
@@ -123,15 +123,20 @@ pub(crate) fn archive_of(config: &Config) -> PathBuf {
 }
 
 /// Opens the log with the archive that `options` names, or else with the default history.
-pub(crate) fn open_log(config: &Config, options: WalOptions) -> Result<(Wal, Recovery), WalError> {
+pub(crate) fn open_log(
+    config: &Config,
+    options: WalOptions,
+    covered: Option<Covered>,
+) -> Result<(Wal, Recovery), WalError> {
     let first_bytes = config.first_segment_bytes();
     match options.archive {
-        Some(_) => Wal::open_growing(options, first_bytes, None),
+        Some(_) => Wal::open_skipping(options, first_bytes, None, covered),
         None => {
             let archive = archive_of(config);
             let is_kept = !config.history.window.is_zero()
                 && directory_of(&archive, &options.log_id).is_dir();
-            let (wal, recovery) = Wal::open_growing(options, first_bytes, Some(&archive))?;
+            let (wal, recovery) =
+                Wal::open_skipping(options, first_bytes, Some(&archive), covered)?;
             // Starting Raft may purge the log.
             wal.archive()
                 .iter()

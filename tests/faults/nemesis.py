@@ -295,13 +295,13 @@ class BitRot(Fault):
             time.sleep(0.02)
         has_ended = not self.victim.is_alive()
         self.victim.kill()
-        self.was_effective = has_ended and self.victim.count_lines(path.name) > named_before
+        self.was_effective = self.victim.count_lines(path.name) > named_before
         # A node that ran had no need of that byte, and may have written something else there since.
         if has_ended:
             with open(path, "r+b", buffering=0) as file:
                 file.seek(at)
                 file.write(old)
-        outcome = "refused by name" if self.was_effective else "ended for another reason" if has_ended else "not read"
+        outcome = "reported by name" if self.was_effective else "ended for another reason" if has_ended else "not read"
         self.outcome = f"{path.name} byte {at}: {outcome}"
 
 

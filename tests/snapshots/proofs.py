@@ -67,7 +67,10 @@ def lossy(flavour, dice):
             if image == "behind":
                 link.save()
             server.kill()
-            _spoil_log(server, dice, whole=False)
+            if image == "behind":
+                _spoil_last_keys(server)
+            else:
+                _spoil_log(server, dice, whole=False)
             refuses(server, "is damaged at byte")
             left = _goes_on(server)
             # What is there is what was written up to some moment, or what the newest snapshot holds.
@@ -85,6 +88,12 @@ def lossy(flavour, dice):
     _refused_to_lose(flavour, dice)
     _nothing_is_lost_to_other_mistakes(flavour, dice)
     _goes_on_from_an_older_snapshot(flavour, dice)
+
+
+def _spoil_last_keys(server):
+    """Damages the last batches before the snapshot. A start skips earlier segments."""
+    for path in server.directory.glob("wal/*.seg"):
+        path.write_bytes(path.read_bytes().replace(b"key:29", b"KEY:29"))
 
 
 def _spoil_log(server, dice, whole):

@@ -10,3 +10,4 @@ mod model;
 mod optional_archive;
 mod power_loss;
 mod scrub;
+mod skipping;

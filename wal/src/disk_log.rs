@@ -36,7 +36,7 @@ pub(crate) struct DiskLog {
     points: VecDeque<IndexPoint>,
     /// Set by a truncation. The next entry replaces an older one and needs its own index point to hide it.
     needs_point: bool,
-    /// Entries up to this index lie before the first segment; a purge must cover them.
+    /// Entries up to this index lie before the first frame that was replayed, and have no index points.
     missing_until: Option<u64>,
     /// The last purge that went past the end of the log. The entries just before it were never written.
     resumed_after: Option<u64>,
@@ -155,14 +155,29 @@ impl DiskLog {
         self.points.clear();
     }
 
-    /// The last lost entry, if any: the first segment's checkpoint names earlier entries, and no purge covers them.
+    /// Adds the index points of the skipped frames. `earlier` is the result of replaying those.
+    pub(crate) fn prepend(&mut self, mut earlier: Self) {
+        self.resumed_after = self.resumed_after.max(earlier.resumed_after);
+        earlier.truncate_after(self.missing_until.take());
+        if let Some(purged) = self.checkpoint.purged {
+            earlier.purge(purged);
+        }
+        earlier.points.append(&mut self.points);
+        self.points = earlier.points;
+    }
+
+    /// The last entry that the first replayed checkpoint names and no purge covers. It is lost, unless recovery has
+    /// skipped its segment.
     pub(crate) fn missing_until(&self) -> Option<u64> {
         self.missing_until
     }
 
     /// The group needs nothing before this frame.
     pub(crate) fn first_needed(&self) -> Option<Lsn> {
-        self.points.front().map(|point| point.frame)
+        match self.missing_until {
+            Some(_) => Some(Lsn(0)),
+            None => self.points.front().map(|point| point.frame),
+        }
     }
 
     /// Where the entry with this index is found.

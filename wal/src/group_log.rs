@@ -77,6 +77,30 @@ impl GroupLog {
         self.terms.extend(last);
     }
 
+    /// After [`Self::start_at`], sets the first index of each term among the entries that recovery has skipped.
+    pub(crate) fn set_terms(&mut self, terms: &[LogPosition]) {
+        self.terms = terms.iter().copied().collect();
+        if let (Some(last), Some(newest)) = (&mut self.last, terms.last()) {
+            last.term = newest.term;
+        }
+    }
+
+    /// The term of an entry, if the log has it.
+    pub(crate) fn term_at(&self, index: u64) -> Option<u64> {
+        if self.purged.is_some_and(|it| index <= it.index) || index > self.last?.index {
+            return None;
+        }
+        let after = self.terms.partition_point(|start| start.index <= index);
+        Some(self.terms.get(after.checked_sub(1)?)?.term)
+    }
+
+    /// The first index of each term among the entries from `index` on.
+    pub(crate) fn terms_from(&self, index: u64) -> Vec<LogPosition> {
+        let first = self.term_at(index).map(|term| LogPosition { index, term });
+        let later = self.terms.iter().filter(|start| start.index > index);
+        first.into_iter().chain(later.copied()).collect()
+    }
+
     /// Checks that `entries` continue the log.
     pub(crate) fn check_append(&self, group: GroupId, entries: &[Entry]) -> Result<(), WalError> {
         let mut last = self.last;

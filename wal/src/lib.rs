@@ -11,6 +11,7 @@
 //! | `preallocator` | the thread that creates and recycles segments |
 //! | `reader`, `disk_log` | reads of entries that left memory, and their sparse index |
 //! | `recovery`, `replay` | opens a log, replays its records and truncates a torn tail |
+//! | `skipped` | skips the segments that a snapshot covers, and checks them later |
 //! | `scan`, `segments` | the read-only scan, and the segments as one byte stream |
 //! | `frame`, `record`, `segment`, `fields` | the on-disk format |
 //! | `newer` | recognizes segment files of a newer format |
@@ -45,6 +46,7 @@ pub mod scan;
 mod scrub;
 mod segment;
 mod segments;
+mod skipped;
 mod state;
 #[cfg(any(test, feature = "simulated-disk"))]
 mod stepped;
@@ -66,6 +68,7 @@ pub use record::{Checkpoint, PAYLOAD_BYTES_MAX, Record};
 pub use scrub::{Scrub, ScrubStage};
 pub use segment::{SegmentHeader, is_unfinished_name};
 pub use segments::Frame;
+pub use skipped::Covered;
 #[cfg(any(test, feature = "simulated-disk"))]
 pub use stepped::{Seal, Stepper};
 pub use storage::{DESCRIPTORS_MAX, RemovedFile, create_directory, is_in_use, is_log_file};

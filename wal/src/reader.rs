@@ -11,7 +11,7 @@ use crate::group_log::Lookup;
 use crate::record::Record;
 use crate::segments::{Frame, Segments, corrupt};
 use crate::state::Shared;
-use crate::{Entry, GroupId, Lsn, WalError};
+use crate::{Entry, GroupId, WalError};
 
 /// How often a read is attempted. It fails if its segment is recycled meanwhile.
 const ATTEMPTS_MAX: usize = 8;
@@ -113,17 +113,11 @@ fn read_frames(
                 Err(Fault::Stale)
             }
         })?;
-        let frame = read.map_err(|fault| {
-            let place = segments
-                .find(lsn)
-                .map(|segment| (segment.name(), segment.offset_of(lsn)));
-            let (file, offset) = place.unwrap_or_default();
-            corrupt(file, offset, fault)
-        })?;
+        let frame = read.map_err(|fault| segments.damage(lsn, fault))?;
         if take_entries(&frame, wanted, &mut entries, &mut budget)? {
             return Ok(entries);
         }
-        lsn = Lsn(lsn.0.saturating_add(frame.header().extent()));
+        lsn = frame.end();
     }
 }
 

@@ -339,6 +339,12 @@ impl RawRecord {
         (self.kind == kinds::ENTRY).then_some(self.index)
     }
 
+    /// The index and term, if this is an entry.
+    pub(crate) fn entry_position(&self) -> Option<LogPosition> {
+        let (index, term) = (self.entry_index()?, self.term);
+        Some(LogPosition { index, term })
+    }
+
     /// The index that the record truncates after, if it is a truncation.
     pub(crate) fn truncation(&self) -> Option<Option<u64>> {
         let index = Some(self.index).filter(|index| *index != NO_INDEX);

@@ -15,6 +15,7 @@ use crate::replay::{Groups, Replay};
 use crate::scan::{FoundFile, Later, Scan, ScanEnd};
 use crate::segment::{BLOCK, HEADER_BYTES, file_name, is_unfinished_name, sequence_of};
 use crate::segments::Segments;
+use crate::skipped::{Boundary, Covered, Skipped};
 use crate::storage::{SegmentFile, Storage};
 use crate::{Cut, Lsn, WalError, WalOptions};
 
@@ -37,6 +38,7 @@ pub(crate) struct Recovered {
     pub(crate) frames_count: u64,
     pub(crate) records_count: u64,
     pub(crate) cut: Option<Cut>,
+    pub(crate) skipped: Skipped,
 }
 
 /// What recovery finds where the next frame should be.
@@ -70,7 +72,11 @@ pub(crate) fn decide(found: Found, later: Later) -> Verdict {
 }
 
 /// Recovers the log in a locked directory.
-pub(crate) fn recover(options: &WalOptions, storage: &dyn Storage) -> Result<Recovered, WalError> {
+pub(crate) fn recover(
+    options: &WalOptions,
+    storage: &dyn Storage,
+    covered: Option<Covered>,
+) -> Result<Recovered, WalError> {
     remove_unfinished(storage)?;
     let parted = match options.on_damage {
         OnDamage::Refuse => None,
@@ -83,7 +89,13 @@ pub(crate) fn recover(options: &WalOptions, storage: &dyn Storage) -> Result<Rec
         });
     }
     let mut replay = Replay::new(options.tail_bytes_max);
-    let mut end = scan.for_each_frame(|frame| replay.apply(frame))?;
+    let boundary = covered.and_then(|covered| Boundary::find(&scan, covered));
+    let mut start = scan.start();
+    if let Some(boundary) = &boundary {
+        replay.skip(boundary.group, boundary.terms.clone());
+        start = boundary.chain;
+    }
+    let mut end = scan.for_each_frame_from(start, |frame| replay.apply(frame))?;
     if options.on_damage == OnDamage::Refuse {
         scan.refuse_missing_end(&end)?;
     }
@@ -105,17 +117,18 @@ pub(crate) fn recover(options: &WalOptions, storage: &dyn Storage) -> Result<Rec
     if end.frames_count == 0 {
         check_may_be_empty(options, &scan, &end)?;
     }
-    let groups = replay.finish(
-        &scan
-            .files
-            .first()
-            .map_or_else(String::new, |file| file_name(file.sequence)),
-    )?;
+    let first_file = scan.files.first().map(|file| file_name(file.sequence));
+    let groups = match replay.finish(&first_file.unwrap_or_default()) {
+        // Only a full scan proves that entries are missing.
+        Err(_) if boundary.is_some() => return recover(options, storage, None),
+        finished => finished?,
+    };
     let cut = (verdict == Verdict::Cut).then(|| describe_cut(&scan, &end));
     if is_refused {
         copy_aside(storage, &scan, &end)?;
     }
     make_end_durable(&scan, &end, verdict)?;
+    let skipped = boundary.map_or_else(Skipped::default, |it| Skipped::before(it, &scan));
     let (segments, spares) = divide(scan, &end);
     Ok(Recovered {
         groups,
@@ -125,6 +138,7 @@ pub(crate) fn recover(options: &WalOptions, storage: &dyn Storage) -> Result<Rec
         frames_count: end.frames_count,
         records_count: end.records_count,
         cut: cut.or(parted),
+        skipped,
     })
 }
 

@@ -9,7 +9,7 @@ use crate::frame::Fault;
 use crate::group_log::GroupLog;
 use crate::record::{Checkpoint, Record};
 use crate::segments::{Frame, corrupt};
-use crate::{GroupId, Lsn, WalError};
+use crate::{GroupId, LogPosition, Lsn, WalError};
 
 /// A group as callers see it (`log`) and as the records on disk describe it (`disk`).
 #[derive(Default)]
@@ -26,6 +26,8 @@ pub(crate) struct Replay {
     pub(crate) groups: Groups,
     tail_bytes_max: usize,
     is_first_frame: bool,
+    /// The group whose earlier entries are skipped, and the first index of each of their terms.
+    skipped: Option<(GroupId, Vec<LogPosition>)>,
 }
 
 impl Replay {
@@ -34,7 +36,13 @@ impl Replay {
             groups: Groups::new(),
             tail_bytes_max,
             is_first_frame: true,
+            skipped: None,
         }
+    }
+
+    /// Declares that the frames before the first one hold entries of `group`, whose terms begin at these indexes.
+    pub(crate) fn skip(&mut self, group: GroupId, terms: Vec<LogPosition>) {
+        self.skipped = Some((group, terms));
     }
 
     /// Applies the next frame.
@@ -99,9 +107,12 @@ impl Replay {
         }
         let last = checkpoint.last_index.map(|index| {
             let known = checkpoint.purged.filter(|purged| purged.index == index);
-            known.unwrap_or(crate::LogPosition { index, term: 0 })
+            known.unwrap_or(LogPosition { index, term: 0 })
         });
         log.start_at(checkpoint.purged, last);
+        if let Some((_, terms)) = self.skipped.as_ref().filter(|(group, _)| *group == id) {
+            log.set_terms(terms);
+        }
         if let Some(state) = checkpoint.state.clone() {
             log.set_state(state);
         }
@@ -117,8 +128,14 @@ impl Replay {
     /// # Errors
     /// `Corrupt` if entries that were not purged lie before the first segment.
     pub(crate) fn finish(self, first_file: &str) -> Result<Groups, WalError> {
-        for group in self.groups.values() {
-            if let Some(until) = group.disk.missing_until() {
+        let first_skipped = self.skipped.as_ref().and_then(|(_, terms)| terms.first());
+        for Group { disk, .. } in self.groups.values() {
+            let lost_until = match first_skipped {
+                Some(first) => disk.missing_until().min(first.index.checked_sub(1)),
+                None => disk.missing_until(),
+            };
+            if let Some(until) = lost_until.filter(|_| lost_until >= disk.checkpoint().first_index)
+            {
                 let fault = Fault::broken(
                     "entries before the first segment",
                     "a purge that covers them".to_string(),

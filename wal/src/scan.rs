@@ -128,9 +128,18 @@ impl Scan {
     /// `Io`, and any error of `visit`. Damage is reported in `ScanEnd` instead.
     pub fn for_each_frame(
         &self,
+        visit: impl FnMut(&Frame) -> Result<(), WalError>,
+    ) -> Result<ScanEnd, WalError> {
+        self.for_each_frame_from(self.start(), visit)
+    }
+
+    /// Like [`Self::for_each_frame`], from the frame at `start` on.
+    pub(crate) fn for_each_frame_from(
+        &self,
+        start: Chain,
         mut visit: impl FnMut(&Frame) -> Result<(), WalError>,
     ) -> Result<ScanEnd, WalError> {
-        let mut frames = self.frames();
+        let mut frames = self.frames_from(start);
         let (mut vouched, mut reach) = (Lsn(0), Lsn(0));
         let (mut frames_count, mut records_count) = (0u64, 0u64);
         let fault = loop {
@@ -162,7 +171,10 @@ impl Scan {
 
     /// The valid frames, in order.
     pub(crate) fn frames(&self) -> Frames<'_> {
-        let chain = self.start();
+        self.frames_from(self.start())
+    }
+
+    fn frames_from(&self, chain: Chain) -> Frames<'_> {
         Frames {
             scan: self,
             chain,
@@ -198,16 +210,9 @@ impl Scan {
 
     /// Locates the first frame from the segment headers. Segments are recycled one at a time, so the first ones may
     /// hold only the remainder of a frame whose start is gone.
-    fn start(&self) -> Chain {
-        let begins = |segment: &Arc<LiveSegment>| {
-            let header = &segment.header;
-            header.first_frame.map(|lsn| Chain {
-                lsn,
-                sequence: header.first_frame_sequence,
-                checksum: header.previous_checksum,
-            })
-        };
-        self.run.list.iter().find_map(begins).unwrap_or_default()
+    pub(crate) fn start(&self) -> Chain {
+        let first = self.run.list.iter().find_map(|it| it.first_chain());
+        first.unwrap_or_default()
     }
 
     /// File and offset of a stream position, which may lie after the run.
@@ -306,16 +311,7 @@ impl Frames<'_> {
             scan.run.will_read(hinted, READ_AHEAD_BYTES);
             self.hinted = Lsn(hinted.0.saturating_add(READ_AHEAD_BYTES));
         }
-        let check = |header: &FrameHeader, nonce| header.check_place(&chain, nonce);
-        let read = scan.run.read_frame(&scan.log_id, chain.lsn, check)?;
-        if let Ok(frame) = &read {
-            self.chain = Chain {
-                lsn: Lsn(chain.lsn.0.saturating_add(frame.header().extent())),
-                sequence: chain.sequence.saturating_add(1),
-                checksum: frame.checksum(),
-            };
-        }
-        Ok(read)
+        scan.run.next_frame(&scan.log_id, &mut self.chain)
     }
 
     /// Skips to the first valid frame after the damage, and returns whether there is one. Only for salvage tools: a log

@@ -28,6 +28,15 @@ impl LiveSegment {
         file_name(self.header.sequence)
     }
 
+    /// The first frame that begins in this segment, according to its header.
+    pub(crate) fn first_chain(&self) -> Option<Chain> {
+        Some(Chain {
+            lsn: self.header.first_frame?,
+            sequence: self.header.first_frame_sequence,
+            checksum: self.header.previous_checksum,
+        })
+    }
+
     /// The byte position in the file of a stream position in this segment.
     pub(crate) fn offset_of(&self, lsn: Lsn) -> u64 {
         lsn.0
@@ -65,6 +74,11 @@ impl Frame {
         self.records
             .iter()
             .map(|raw| Ok((raw.group, self.decode(raw)?)))
+    }
+
+    /// Where the next frame begins.
+    pub(crate) fn end(&self) -> Lsn {
+        Lsn(self.header.lsn.0.saturating_add(self.header.extent()))
     }
 
     pub(crate) fn checksum(&self) -> u32 {
@@ -182,6 +196,31 @@ impl Segments {
             .filter(|(header, _)| header.check_place(chain, segment.header.nonce).is_ok())
             .map_or(0, |(header, _)| header.extent());
         Ok(Lsn(chain.lsn.0.saturating_add(extent)))
+    }
+
+    /// The error for a fault in the frame at `lsn`.
+    pub(crate) fn damage(&self, lsn: Lsn, fault: Fault) -> WalError {
+        let place = self.find(lsn).map(|it| (it.name(), it.offset_of(lsn)));
+        let (file, offset) = place.unwrap_or_default();
+        corrupt(file, offset, fault)
+    }
+
+    /// Reads the frame that continues `chain`, and advances that. The inner error says why there is none.
+    pub(crate) fn next_frame(
+        &self,
+        log_id: &[u8; 16],
+        chain: &mut Chain,
+    ) -> Result<Result<Frame, Fault>, WalError> {
+        let check = |header: &FrameHeader, nonce| header.check_place(chain, nonce);
+        let read = self.read_frame(log_id, chain.lsn, check)?;
+        if let Ok(frame) = &read {
+            *chain = Chain {
+                lsn: frame.end(),
+                sequence: chain.sequence.saturating_add(1),
+                checksum: frame.checksum(),
+            };
+        }
+        Ok(read)
     }
 
     /// Reads the frame at `lsn`. The inner error says why there is no valid frame. `check` can reject the header before

@@ -17,12 +17,13 @@ use crate::preallocator::Preallocator;
 use crate::record::PAYLOAD_BYTES_MAX;
 use crate::recovery;
 use crate::replay::Group;
+use crate::skipped::{Covered, Skipped};
 use crate::state::{Op, Phase, Shared};
 use crate::storage::{FileStorage, Storage};
 use crate::writer::Writer;
 use crate::{
-    Bounds, Entry, Failure, GroupId, LogPosition, Method, Recovery, Scrub, Shortage, Space, Synced,
-    WalError, WalOptions, WalStats, reader, writer,
+    Bounds, Entry, Failure, GroupId, LogPosition, Lsn, Method, Recovery, Scrub, Shortage, Space,
+    Synced, WalError, WalOptions, WalStats, reader, writer,
 };
 
 /// The maximum size of a state or hint. Every segment repeats them.
@@ -41,6 +42,7 @@ struct Inner {
     preallocator: Arc<Preallocator>,
     archiver: Option<Arc<Archiver>>,
     storage: Arc<dyn Storage>,
+    skipped: Skipped,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
@@ -65,6 +67,20 @@ impl Wal {
         first_segment_bytes: u64,
         optional_archive: Option<&Path>,
     ) -> Result<(Wal, Recovery), WalError> {
+        Self::open_skipping(options, first_segment_bytes, optional_archive, None)
+    }
+
+    /// Like `open_growing`, but leaves the segments that hold only `covered` entries to [`Wal::check_skipped`]. The
+    /// group must have Raft's log matching property: an index and a term identify an entry and all before it.
+    ///
+    /// # Errors
+    /// As `open`.
+    pub fn open_skipping(
+        options: WalOptions,
+        first_segment_bytes: u64,
+        optional_archive: Option<&Path>,
+        covered: Option<Covered>,
+    ) -> Result<(Wal, Recovery), WalError> {
         let first = WalOptions {
             segment_bytes: first_segment_bytes,
             ..options.clone()
@@ -83,7 +99,7 @@ impl Wal {
             (None, None) => Archiving::Off,
         };
         let failure = options.failure.clone();
-        let (wal, writer, recovery) = Self::recover(options, storage, archive)?;
+        let (wal, writer, recovery) = Self::recover(options, storage, archive, covered)?;
         wal.inner.preallocator.start_small(first_segment_bytes);
         wal.start_threads(writer, failure)?;
         Ok((wal, recovery))
@@ -142,7 +158,7 @@ impl Wal {
         archive: Archiving<'_>,
     ) -> Result<(Wal, Recovery), WalError> {
         let failure = options.failure.clone();
-        let (wal, writer, recovery) = Self::recover(options, storage, archive)?;
+        let (wal, writer, recovery) = Self::recover(options, storage, archive, None)?;
         wal.start_threads(writer, failure)?;
         Ok((wal, recovery))
     }
@@ -177,8 +193,21 @@ impl Wal {
         options: WalOptions,
         storage: impl Storage,
     ) -> Result<(Wal, Recovery, crate::Stepper), WalError> {
+        Self::open_stepped_skipping(options, storage, None)
+    }
+
+    /// Like `open_stepped`, and skips segments as `open_skipping` does.
+    ///
+    /// # Errors
+    /// As `open`.
+    #[cfg(any(test, feature = "simulated-disk"))]
+    pub fn open_stepped_skipping(
+        options: WalOptions,
+        storage: impl Storage,
+        covered: Option<Covered>,
+    ) -> Result<(Wal, Recovery, crate::Stepper), WalError> {
         let failure = options.failure.clone();
-        let (wal, writer, recovery) = Self::recover(options, storage, Archiving::Off)?;
+        let (wal, writer, recovery) = Self::recover(options, storage, Archiving::Off, covered)?;
         let (preallocator, shared) = (
             Arc::clone(&wal.inner.preallocator),
             Arc::clone(&wal.inner.shared),
@@ -192,6 +221,7 @@ impl Wal {
         options: WalOptions,
         storage: impl Storage,
         archive: Archiving<'_>,
+        covered: Option<Covered>,
     ) -> Result<(Wal, Writer, Recovery), WalError> {
         let started = Instant::now();
         options.check()?;
@@ -203,7 +233,7 @@ impl Wal {
             Err(source) => return Err(WalError::io("lock", directory, source)),
         }
         let archiver = archive.open(&options)?;
-        let recovered = recovery::recover(&options, &*storage)?;
+        let recovered = recovery::recover(&options, &*storage, covered)?;
         let groups = recovered
             .groups
             .iter()
@@ -245,6 +275,7 @@ impl Wal {
             preallocator,
             archiver,
             storage,
+            skipped: recovered.skipped,
             threads: Mutex::new(Vec::new()),
         };
         Ok((
@@ -262,7 +293,7 @@ impl Wal {
         options: WalOptions,
         storage: impl Storage,
     ) -> Result<(Wal, Recovery), WalError> {
-        let (wal, _, recovery) = Self::recover(options, storage, Archiving::Off)?;
+        let (wal, _, recovery) = Self::recover(options, storage, Archiving::Off, None)?;
         Ok((wal, recovery))
     }
 
@@ -368,7 +399,8 @@ impl Wal {
     }
 
     /// Reads a contiguous prefix of `range`: at least one entry if the first is there, further ones while
-    /// their payloads fit in `max_bytes`. Empty if the range starts after the last entry.
+    /// their payloads fit in `max_bytes`. Empty if the range starts after the last entry. A read of a
+    /// [skipped](Wal::is_skipped) entry first finishes the check of all skipped segments.
     ///
     /// # Errors
     /// `Purged` if the range starts at a purged entry; `Corrupt` or `Io` when the disk fails.
@@ -378,6 +410,7 @@ impl Wal {
         range: Range<u64>,
         max_bytes: usize,
     ) -> Result<Vec<Entry>, WalError> {
+        while self.is_skipped(group, range.start) && self.check_skipped()? {}
         reader::read(
             &self.inner.shared,
             &self.inner.log_id,
@@ -385,6 +418,29 @@ impl Wal {
             range,
             max_bytes,
         )
+    }
+
+    /// The term of an entry, if the log has it. Never reads the disk.
+    pub fn term_at(&self, group: GroupId, index: u64) -> Option<u64> {
+        let state = self.inner.shared.lock();
+        state.groups.get(&group)?.log.term_at(index)
+    }
+
+    /// Whether this entry is in the segments that recovery has skipped, and those have not passed their check.
+    pub fn is_skipped(&self, group: GroupId, index: u64) -> bool {
+        let state = self.inner.shared.lock();
+        state.groups.get(&group).is_some_and(|found| {
+            Some(index) <= found.disk.missing_until() && found.log.term_at(index).is_some()
+        })
+    }
+
+    /// Checks about a megabyte of the segments that recovery has skipped. Returns whether more is left.
+    ///
+    /// # Errors
+    /// `Corrupt`, `Newer` or `Io`. This call and reads of skipped entries then fail until those are purged. The rest of
+    /// the log keeps working.
+    pub fn check_skipped(&self) -> Result<bool, WalError> {
+        self.inner.skipped.step(&self.inner.shared)
     }
 
     /// Keeps the entries from `index` on in memory, beyond [`WalOptions::tail_bytes_max`], and releases the earlier ones.
@@ -484,6 +540,16 @@ impl Wal {
         let segments = Arc::clone(&self.inner.shared.lock().segments);
         let filled = segments.list.iter().rev().skip(1);
         filled.map(|segment| segment.header.segment_bytes).sum()
+    }
+
+    /// The position at which the log's oldest segment begins.
+    pub fn first_lsn(&self) -> Lsn {
+        let state = self.inner.shared.lock();
+        state
+            .segments
+            .list
+            .first()
+            .map_or(Lsn(0), |it| it.header.base)
     }
 
     /// The total size of the log's segments, without the spares.

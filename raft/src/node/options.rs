@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use holdfast_wal::WalOptions;
+use holdfast_wal::{Covered, WalOptions};
+
+use crate::storage::log_store::GROUP;
 
 /// Options for [`Raft::start`](crate::Raft::start). Create them with [`Options::new`], since fields
 /// may be added.
@@ -79,5 +81,15 @@ impl Options {
             lagging_log_bytes_max: 1 << 30,
             snapshot: None,
         }
+    }
+
+    /// The entries that recovery need not read, because [`Self::snapshot`] holds them.
+    #[must_use]
+    pub fn covered(&self) -> Option<Covered> {
+        let index = self.snapshot.as_ref()?.index;
+        Some(Covered {
+            group: GROUP,
+            index,
+        })
     }
 }

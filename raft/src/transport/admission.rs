@@ -93,8 +93,7 @@ impl Admission {
         if vote.leader_id.term < position_check.term().max(self.store.current_term()) {
             return Ok(false);
         }
-        // An unreadable log stops the node elsewhere.
-        let logged = |index| self.store.term_at(index).ok().flatten();
+        let logged = |index| self.store.term_at(index);
         let positions = committed.into_iter().chain(positions);
         position_check
             .check(vote.leader_id, positions, logged)

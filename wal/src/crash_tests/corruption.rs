@@ -9,7 +9,7 @@ fn sealed() -> (SimulatedDisk, Model) {
     sealed_after(script())
 }
 
-fn sealed_after(steps: Vec<(usize, Step)>) -> (SimulatedDisk, Model) {
+pub(super) fn sealed_after(steps: Vec<(usize, Step)>) -> (SimulatedDisk, Model) {
     let disk = SimulatedDisk::new(Method::Direct);
     let (wal, _) = open(&disk).expect("an empty disk");
     let mut run = Run::new(wal, Model::new(), std::sync::Arc::default());

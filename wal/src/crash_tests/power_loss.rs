@@ -10,13 +10,13 @@ use crate::Method;
 use crate::storage::{Crash, SimulatedDisk};
 
 /// The disk before one operation, and how many steps had been reported durable by then.
-struct Moment {
-    disk: SimulatedDisk,
-    reported: usize,
+pub(super) struct Moment {
+    pub(super) disk: SimulatedDisk,
+    pub(super) reported: usize,
 }
 
 /// Runs a script and copies the disk before each operation. A sync every `wait_every` steps varies the frame size.
-fn moments(
+pub(super) fn moments(
     disk: &SimulatedDisk,
     model: Model,
     steps: &[(usize, Step)],

@@ -29,7 +29,7 @@ pub(super) fn catch_up(
     };
     let (last, purged) = store.ends();
     let is_purged = purged.is_some_and(|purged| snapshot.index <= purged.index);
-    if is_purged || logged_term(store, snapshot.index)? == Some(snapshot.term) {
+    if is_purged || store.term_at(snapshot.index) == Some(snapshot.term) {
         return Ok(());
     }
     tracing::info!(
@@ -74,7 +74,7 @@ pub(super) fn check(
     let logged = if snapshot.index < purged_end {
         purged.map(|purged| purged.leader_id.term)
     } else {
-        logged_term(store, snapshot.index)?
+        store.term_at(snapshot.index)
     };
     match logged {
         Some(term) if term != snapshot.term => refuse(format!(
@@ -83,11 +83,6 @@ pub(super) fn check(
         )),
         _ => Ok(()),
     }
-}
-
-fn logged_term(store: &LogStore, index: u64) -> Result<Option<u64>, RaftError> {
-    let term = store.term_at(index);
-    term.map_err(|error| log_failed("reading the snapshot's last entry", error))
 }
 
 #[cfg(test)]

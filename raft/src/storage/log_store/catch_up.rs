@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{LogStore, READ_BYTES_MAX};
+use super::{GROUP, LogStore, READ_BYTES_MAX};
 use crate::types::runtime::run_blocking;
 use crate::types::{EntryPayload, LogEntry};
 
@@ -59,6 +59,8 @@ impl LogStore {
             // The stream was closed during the read, which released a pending purge. Returning the
             // error would stop the node.
             Err(_) if start < self.lock().first => Vec::new(),
+            // The server reports the damage and purges these entries. The follower then gets the snapshot.
+            Err(_) if self.wal.is_skipped(GROUP, start) => Vec::new(),
             read => read?,
         };
         let sent_count = entries.len() as u64;

@@ -9,7 +9,7 @@ use openraft::OptionalSend;
 use openraft::storage::RaftLogReader;
 
 use super::{GROUP, LogStore, READ_BYTES_MAX, Reading};
-use crate::types::{LogEntry, TypeConfig, Vote};
+use crate::types::{EntryPayload, LogEntry, LogId, TypeConfig, Vote};
 
 /// The most that the state machine reads at once. The log reads whole frames, of up to this size.
 const APPLIED_BYTES_MAX: usize = 4 << 20;
@@ -23,6 +23,14 @@ impl RaftLogReader<TypeConfig> for LogStore {
         let reading = self.lock().reading;
         if reading == Reading::Memberships && end.saturating_sub(start) > 1 {
             return self.read_memberships(start, end);
+        }
+        if reading == Reading::Memberships && start < end && self.wal.is_skipped(GROUP, start) {
+            // openraft bisects the log for the first entry of each term, and uses only the ids.
+            let entry = self.term_at(start).map(|term| LogEntry {
+                log_id: LogId::new(term.into(), start),
+                payload: EntryPayload::Blank { leader: 0 },
+            });
+            return Ok(entry.into_iter().collect());
         }
         self.read_all(start, end)
     }

@@ -31,27 +31,23 @@ impl LogStore {
     /// Drops all entries and continues the log after `last`, which is not in the log. Entries that
     /// may be uncommitted are truncated first, so that the archive does not record them as history.
     pub(crate) fn reset_to(&self, last: LogId) -> Result<(), io::Error> {
-        let committed = self.hinted_commit()?.filter(|it| it.index < last.index);
+        let committed = self.hinted_commit().filter(|it| it.index < last.index);
         let (_, purged) = self.ends();
         self.truncate_suffix(committed.max(purged))?;
         self.purge_through(last)
     }
 
     /// The last commit hint saved before this start, if the log has that entry.
-    fn hinted_commit(&self) -> Result<Option<LogId>, io::Error> {
-        let mut hint = self.wal.bounds(GROUP).committed_hint.unwrap_or_default();
-        let (Ok(term), Ok(index)) = (hint.try_get_u64_le(), hint.try_get_u64_le()) else {
-            return Ok(None);
-        };
-        let is_there = self.term_at(index)? == Some(term);
-        Ok(is_there.then(|| LogId::new(term.into(), index)))
+    fn hinted_commit(&self) -> Option<LogId> {
+        let mut hint = self.wal.bounds(GROUP).committed_hint?;
+        let (term, index) = (hint.try_get_u64_le().ok()?, hint.try_get_u64_le().ok()?);
+        (self.term_at(index) == Some(term)).then(|| LogId::new(term.into(), index))
     }
 
     /// The term of an entry, if the log has it.
-    pub(crate) fn term_at(&self, index: u64) -> Result<Option<u64>, io::Error> {
+    pub(crate) fn term_at(&self, index: u64) -> Option<u64> {
         let (start, end) = self.bounds_of(&(index..=index));
-        let entries = self.read(start, end, 1)?;
-        Ok(entries.first().map(|entry| entry.log_id.leader_id.term))
+        self.wal.term_at(GROUP, index).filter(|_| start < end)
     }
 
     /// Drops all entries up to `upto`, which need not be in the log. The log continues after it.

@@ -265,12 +265,16 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
     fn send_or_hold(&mut self, mut request: AppendEntriesRequest<TypeConfig>) -> io::Result<()> {
         // This request supersedes the held one.
         let held = self.held.take();
-        if let Some(last) = request.entries.last().map(|entry| entry.log_id) {
-            if !self.peer.retention.reaches(last.index) {
-                return Err(io::Error::other(
-                    "the follower needs entries that are being purged",
-                ));
-            }
+        let last = request.entries.last().map(|entry| entry.log_id);
+        // A stream whose next entries are damaged continues with empty requests.
+        let is_continued = self.peer.purpose == Purpose::Append && self.sent_commit.is_some();
+        let index = last.or(request.prev_log_id).map_or(0, |it| it.index);
+        if (last.is_some() || is_continued) && !self.peer.retention.reaches(index) {
+            return Err(io::Error::other(
+                "the follower needs entries that are being purged",
+            ));
+        }
+        if let Some(last) = last {
             self.last_sent = Some(last);
             // A follower behind the commit index is catching up, and is not batched.
             let is_recent = Some(last) >= request.leader_commit;
