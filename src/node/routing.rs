@@ -8,6 +8,7 @@
 //!
 //! - `trunk`: opens and serves trunks, and resolves the commands on a broken one from the log.
 //! - `route`: decides whether a command runs locally, is forwarded, or waits.
+//! - `reloading`: which commands wait while this node reloads its data.
 //! - `send`: connects to the leader and sends a command.
 //! - `retry`: dispatches commands again that no leader has executed.
 //! - `admission`: local replies that the leader may replace with an error.
@@ -34,6 +35,7 @@ mod follower_reads;
 pub(crate) mod host;
 mod read_index;
 mod redirect;
+pub(crate) mod reloading;
 pub(crate) mod reply;
 pub(crate) mod retry;
 pub(crate) mod route;

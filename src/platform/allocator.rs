@@ -116,6 +116,12 @@ impl Trimmer {
     }
 }
 
+/// Returns all free pages to the operating system now. Too slow for the command thread.
+pub(crate) fn purge() {
+    mi_thread_init();
+    mi_collect(true);
+}
+
 /// Takes back the blocks that other threads have freed in this thread's pages, and gives up the
 /// pages that are empty.
 pub(crate) fn collect() {

@@ -17,3 +17,23 @@ pub(crate) fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Res
     let thread = std::thread::Builder::new().name(name.to_owned());
     thread.spawn(work).map(drop)
 }
+
+/// Like [`spawn`], and waits for the result.
+///
+/// # Errors
+/// The thread cannot be started.
+pub(crate) async fn run<T: Send + 'static>(
+    name: &str,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> io::Result<T> {
+    let (sender, result) = tokio::sync::oneshot::channel();
+    // Nobody receives the result once the process is exiting.
+    spawn(name, move || drop(sender.send(work())))?;
+    #[cfg(feature = "simulation")]
+    if simulation::is_running() {
+        // Events and faults must be able to come in between.
+        let took_ms = 1 << (simulation::random_u64() % 8);
+        tokio::time::sleep(std::time::Duration::from_millis(took_ms)).await;
+    }
+    result.await.map_err(io::Error::other)
+}

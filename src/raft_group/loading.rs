@@ -1,5 +1,5 @@
-//! The progress of startup, in which a snapshot is loaded and the log after it is replayed.
-//! Clients get LOADING until both are done. `node::tasks::load` reads the snapshot.
+//! The progress of startup or of a reload, in which a snapshot is loaded and the log after it is
+//! replayed. `node::tasks::load` and `node::tasks::reload` do the work.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,11 +7,14 @@ use std::time::{Duration, Instant};
 
 use holdfast_config::Config;
 use holdfast_engine::keyspace::Replacement;
+use holdfast_raft::Event;
 use tracing::info;
 
 use crate::platform::clock::{self, wall_ms};
 use crate::raft_group::RaftGroup;
 use crate::raft_group::replication::Phase;
+use crate::raft_group::replication::rebuild::Rebuild;
+use crate::raft_group::snapshots::capture;
 use crate::storage::snapshot::InstallError;
 use crate::storage::snapshot::files::Generation;
 use crate::storage::snapshot::position::LogPosition;
@@ -92,6 +95,10 @@ impl Loading {
 
 /// The log entries that have been replayed.
 pub(crate) fn log_replayed(group: &RaftGroup) -> Fraction {
+    if let Some(reload) = group.replication.reload() {
+        let [done, total] = reload.replayed();
+        return Fraction { done, total };
+    }
     let first = group.loading.first_index;
     let count = |index: Option<u64>| index.map_or(0, |index| index + 1).saturating_sub(first);
     Fraction {
@@ -155,11 +162,49 @@ pub(crate) fn report(group: &mut RaftGroup, config: &Config) {
     }
 }
 
-/// Empties the keyspace for a snapshot from the leader. The old and the new data might not fit
-/// into memory together, and the old data is still on disk.
-pub(crate) fn restart(group: &mut RaftGroup) {
-    group.replication.begin_install();
-    group.keyspace.reset();
+/// Whether this node has more to load before it could lead.
+pub(crate) fn is_incomplete(group: &RaftGroup) -> bool {
+    group.replication.reload().is_some() || !group.replication.has_replayed_log()
+}
+
+/// Like [`is_incomplete`], but not while the node only waits to learn which entries are committed.
+pub(crate) fn is_underway(group: &RaftGroup) -> bool {
+    is_incomplete(group)
+        && group.phase() != Phase::Leading
+        && (group.replication.reload().is_some()
+            || !group.loading.snapshot_read().is_complete()
+            || group.raft().status().committed_index > group.replication.applied_index())
+}
+
+/// Whether this node is reloading, and knows its users from the data that it had before.
+pub(crate) const fn forwards_commands(group: &RaftGroup) -> bool {
+    group.replication.reload().is_some() && group.replication.applied_index().is_some()
+}
+
+/// Begins a reload from the leader's snapshot.
+pub(crate) fn begin_install(group: &mut RaftGroup, position: &LogPosition, generation: Generation) {
+    capture::abort_if_uncommitted(group);
+    group
+        .replication
+        .begin_install(&mut group.keyspace, position);
+    group.snapshots.loaded(generation, position.log_id);
+}
+
+/// The work of the reload in progress. INFO and the server log show its progress.
+pub(crate) fn begin_rebuild(group: &mut RaftGroup) -> Option<Rebuild> {
+    let loading = Loading::default();
+    let progress = Arc::clone(&loading.progress);
+    let rebuild = group.replication.begin_rebuild(&group.keyspace, progress)?;
+    group.loading = loading;
+    Some(rebuild)
+}
+
+/// Ends the reload. Returns the event that has waited for the data.
+pub(crate) fn finish_rebuild(group: &mut RaftGroup, rebuild: Rebuild) -> Option<Event> {
+    info!(took = ?clock::elapsed(group.loading.started), "data reloaded");
+    group
+        .replication
+        .finish_rebuild(&mut group.keyspace, rebuild)
 }
 
 /// Replaces the keyspace with a snapshot's data. The log is replayed from `position` on.

@@ -207,7 +207,7 @@ impl RaftGroup {
     /// The log has failed or this node has diverged from it: the process must exit.
     pub(crate) fn apply(&mut self, event: Event) -> Result<Option<Change>, ReplicationError> {
         self.replication
-            .apply_event(event, &mut self.keyspace, &self.replay_table)
+            .on_event(event, &mut self.keyspace, &self.replay_table)
     }
 
     /// Fences a leader whose lease has expired, and resumes it when the lease is renewed.
@@ -216,17 +216,14 @@ impl RaftGroup {
     }
 
     /// Rolls back the open batch, which an interrupted script has left incomplete.
-    ///
-    /// # Errors
-    /// The committed state cannot be rebuilt: the process must exit.
-    pub(crate) fn discard_open_batch(&mut self) -> Result<(), ReplicationError> {
-        let rolled_back = self
+    pub(crate) fn discard_open_batch(&mut self) {
+        if self
             .replication
-            .drop_open_batch(&mut self.keyspace, &self.replay_table)?;
-        if rolled_back.is_some() {
+            .drop_open_batch(&mut self.keyspace)
+            .is_some()
+        {
             snapshots::capture::abort_if_uncommitted(self);
         }
-        Ok(())
     }
 
     pub(crate) const fn raft(&self) -> &Raft {

@@ -2,7 +2,7 @@
 //! log decides which replies may be sent.
 //!
 //! Dispatch executes commands into [`Replication::effects`], and the commit task calls
-//! [`Replication::seal`]. The event task passes every Raft event to [`Replication::apply_event`]
+//! [`Replication::seal`]. The event task passes every Raft event to `Replication::on_event`
 //! and acts on the returned [`Change`].
 //!
 //! The keyspace always equals the committed log, plus the batches in flight, plus the open batch.
@@ -17,7 +17,7 @@
 //! | `progress` | reports how far execution, commit and apply have come |
 //! | `fencing`, `leader` | watch this leader's lease; track which node leads |
 //! | `receipts` | logs the replies of forwarded writes, and finds them in committed batches |
-//! | `rollback` | rebuilds the keyspace when uncommitted batches were superseded |
+//! | `reload`, `rebuild` | replace the keyspace after a rollback or a snapshot from the leader |
 //! | `snapshots` | says where a snapshot may start, and resumes from one |
 //! | `timing` | measures how long batches take to execute and to commit |
 //! | `errors` | fatal errors, and the replies while the log cannot grow |
@@ -29,28 +29,31 @@ mod events;
 mod fencing;
 mod leader;
 mod progress;
+pub(crate) mod rebuild;
 pub(crate) mod receipts;
-mod rollback;
+mod reload;
 mod snapshots;
 mod timing;
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_config::ReplicationLimits;
 use holdfast_engine::Keyspace;
 use holdfast_engine::batch::{BatchId, Epoch};
-use holdfast_engine::commands::CommandTable;
 use holdfast_engine::effects::Effects;
 use holdfast_engine::lineage::Lineage;
 use holdfast_raft::{Lease, Node, Raft, Shortage};
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::storage::identity::Owner;
 use leader::Leader;
 use receipts::Receipts;
+use reload::Reload;
 use timing::BatchTimes;
 
 pub(crate) use errors::write_refusal;
@@ -130,9 +133,11 @@ pub struct Replication {
     leader: Leader,
     /// When the lease was first seen to have expired.
     lease_expired_since: Option<Instant>,
+    reload: Option<Reload>,
+    reload_begun: Arc<Notify>,
     times: BatchTimes,
     limits: ReplicationLimits,
-    /// The data directory, whose snapshots a rollback reads.
+    /// The data directory, whose snapshots a reload reads.
     dir: PathBuf,
     owner: Owner,
 }
@@ -163,6 +168,8 @@ impl Replication {
             is_held_open: false,
             leader: Leader::unknown(),
             lease_expired_since: None,
+            reload: None,
+            reload_begun: Arc::default(),
             times: BatchTimes::default(),
             limits,
             dir,
@@ -231,18 +238,9 @@ impl Replication {
 
     /// Rolls back all uncommitted writes if the open batch is not empty. Called when this node
     /// stops serving in the middle of a script, whose effects are incomplete.
-    ///
-    /// # Errors
-    /// The committed state cannot be rebuilt.
-    pub(crate) fn drop_open_batch(
-        &mut self,
-        keyspace: &mut Keyspace,
-        table: &CommandTable,
-    ) -> Result<Option<Change>, ReplicationError> {
-        match self.applied_index {
-            Some(applied) if !self.effects.is_empty() => self.roll_back(keyspace, table, applied),
-            _ => Ok(None),
-        }
+    pub(crate) fn drop_open_batch(&mut self, keyspace: &mut Keyspace) -> Option<Change> {
+        let applied = self.applied_index.filter(|_| !self.effects.is_empty())?;
+        Some(self.roll_back(keyspace, applied))
     }
 
     /// The last term in which this node started to lead.

@@ -16,7 +16,7 @@ use crate::platform::clock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::{consistency, leadership, loading};
 
-/// Runs until the process exits or replication fails.
+/// Runs until the process exits.
 pub(super) async fn run(shared: Shared) {
     let mut last_idle_check = clock::now();
     let mut last_stream_trim = clock::now();
@@ -26,9 +26,7 @@ pub(super) async fn run(shared: Shared) {
         let hz = shared.borrow().config.hz.clamp(1, 500);
         tokio::time::sleep(Duration::from_millis(u64::from(1000 / hz))).await;
         let mut core = shared.borrow_mut();
-        if let Err(error) = events::check_lease(&mut core) {
-            return events::fail(&mut core.process, &error);
-        }
+        events::check_lease(&mut core);
         if !core.process.debug().cron_is_paused {
             run_once(&mut core, &mut last_idle_check);
             timed::part(&mut core, "change-stream-trim", |core| {
@@ -47,7 +45,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     core.group.replication_mut().propose_again();
     completion::release_committed(core);
     resolve::advance(core);
-    if matches!(core.group.phase(), Phase::Following | Phase::Frozen) {
+    if core.group.phase() != Phase::Leading {
         retry::wake_waiting(core);
     }
     loading::report(&mut core.group, &core.config);

@@ -15,7 +15,8 @@ use crate::node::core::Shared;
 use crate::node::exec::scripts::suspended;
 use crate::node::tasks::load::StartupLoad;
 use crate::node::tasks::{
-    admin, commit, defrag, events, eviction, expiry, history, indexing, snapshot, timed, wait,
+    admin, candidacy, commit, defrag, events, eviction, expiry, history, indexing, log_check,
+    snapshot, timed, wait,
 };
 use crate::node::{routing, sharding};
 
@@ -30,6 +31,7 @@ pub(super) fn spawn_cluster_tasks(
     local.spawn_local(routing::accept::run(Rc::clone(shared), forwarded));
     local.spawn_local(routing::trunk::follower::run(Rc::clone(shared)));
     local.spawn_local(survey::run_completions(Rc::clone(shared)));
+    local.spawn_local(candidacy::run(Rc::clone(shared)));
     local.spawn_local(wait::run(Rc::clone(shared)));
     sharding::spawn_tasks(local, shared);
 }
@@ -71,5 +73,6 @@ pub(super) fn spawn_node_tasks(
     timed::spawn(shared, "snapshot", snapshot::run_results);
     timed::spawn(shared, "busy-script", suspended::run);
     timed::spawn(shared, "history", history::run_purges);
+    timed::spawn(shared, "log-check", log_check::run);
     event_task
 }

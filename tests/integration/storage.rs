@@ -6,3 +6,4 @@ mod format_level;
 mod history;
 mod log_growth;
 mod shared_directory;
+mod skipped_log;

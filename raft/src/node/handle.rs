@@ -468,6 +468,18 @@ impl Raft {
         self.shared.store.leadership.allow_long_leases();
     }
 
+    /// Says whether the server is loading its data. The node then campaigns only after the others
+    /// have had their turn.
+    pub fn set_loading(&self, is_loading: bool) {
+        self.shared.store.leadership.set_loading(is_loading);
+    }
+
+    /// Whether this node still leads in `term`, and has not offered its leadership to another.
+    #[must_use]
+    pub fn leads_in(&self, term: u64) -> bool {
+        self.shared.store.leadership.leads_in(term)
+    }
+
     /// The latest membership in the log, committed or not.
     #[must_use]
     pub fn membership(&self) -> crate::Membership {

@@ -270,7 +270,7 @@ async fn start_campaigning(
             let grace_period = options.election_timeout_max.saturating_mul(2);
             let forming = async move {
                 match bootstrap::run(&local, &raft, grace_period).await {
-                    Ok(()) => campaign_while_disk_has_space(&raft, &wal, &leader_contact).await,
+                    Ok(()) => campaign_while_fit(&raft, &wal, &leader_contact, &leadership).await,
                     Err(error) => leadership.failed(error),
                 }
             };
@@ -321,22 +321,32 @@ async fn start_campaigning(
         parts.wal.clone(),
         parts.leader_contact.clone(),
     );
+    let leadership = Arc::clone(&parts.leadership);
     Ok(Some(tokio::spawn(async move {
         tokio::time::sleep_until(delay_ends).await;
-        campaign_while_disk_has_space(&raft, &wal, &leader_contact).await;
+        campaign_while_fit(&raft, &wal, &leader_contact, &leadership).await;
     })))
 }
 
-/// Enables or disables campaigning according to disk space.
+/// Enables or disables campaigning according to disk space and the server's load of its data.
 ///
 /// A leader with a full disk can serve only reads, so such a node campaigns only if no other does.
 /// Once it has used its reserve it never campaigns, because it could win and be unable to lead.
-async fn campaign_while_disk_has_space(raft: &OpenRaft, wal: &Wal, leader_contact: &LeaderContact) {
-    let silence_min = ElectionTimeout::of(raft.config()).scale(FULL_CAMPAIGNS_AFTER);
+async fn campaign_while_fit(
+    raft: &OpenRaft,
+    wal: &Wal,
+    leader_contact: &LeaderContact,
+    leadership: &Leadership,
+) {
+    let timeout = ElectionTimeout::of(raft.config());
+    let silence_min = timeout.scale(FULL_CAMPAIGNS_AFTER);
+    // A ready node campaigns within two timeouts.
+    let others_turn = timeout.duration() * 5 / 2;
     loop {
         let is_last_resort = !wal.has_drawn_on_reserve() && leader_contact.silence() >= silence_min;
+        let defers = leadership.is_loading() && leader_contact.silence() < others_turn;
         raft.runtime_config()
-            .elect(!wal.is_exhausted() || is_last_resort);
+            .elect(!defers && (!wal.is_exhausted() || is_last_resort));
         tokio::time::sleep(SPACE_INTERVAL).await;
     }
 }

@@ -3,7 +3,8 @@
 //! openraft campaigns after the election timeout plus a random wait of up to as much again. That
 //! wait rides out a leader that is only slow. A leader whose process has died is different: its
 //! connections close. Then the followers campaign as soon as their promises have expired, in the
-//! order of their ids. A pre-vote comes first, so a false alarm deposes nobody.
+//! order of their ids, and those that are loading last. A pre-vote comes first, so a false alarm
+//! deposes nobody.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -90,6 +91,9 @@ impl Timers {
             }
         }
         sleep_until(own_turn).await;
+        if self.leadership.is_loading() {
+            sleep(timeout / 2).await;
+        }
         if self.other_survivors(disconnected_at).is_some() && !self.wal.is_exhausted() {
             // If openraft has stopped, the metrics watcher reports why.
             drop(self.raft.trigger().elect(true).await);

@@ -54,6 +54,8 @@ struct State {
     /// The length of the lease at its latest renewal.
     lease_length: Duration,
     awake: Awake,
+    /// The server is loading its data, and could not serve as leader.
+    is_loading: bool,
 }
 
 /// Leadership state. Shared by the log store, the state machine and the metrics watcher on the raft
@@ -231,6 +233,26 @@ impl Leadership {
         let state = self.lock();
         let shortest = self.promises.shortest_timeout(state.leading?)?;
         Some(shortest.min(self.timeout_max(&state))).filter(|it| *it < self.election_timeout)
+    }
+
+    /// See [`Raft::set_loading`](crate::Raft::set_loading).
+    pub(crate) fn set_loading(&self, is_loading: bool) {
+        self.lock().is_loading = is_loading;
+    }
+
+    pub(crate) fn is_loading(&self) -> bool {
+        self.lock().is_loading
+    }
+
+    /// Whether the server has left events in the queue because it is loading.
+    pub(crate) fn defers_events(&self) -> bool {
+        self.is_loading() && !self.queue.is_empty()
+    }
+
+    /// See [`Raft::leads_in`](crate::Raft::leads_in).
+    pub(crate) fn leads_in(&self, term: u64) -> bool {
+        let state = self.lock();
+        state.leading == Some(term) && state.transferred != Some(term)
     }
 
     /// Whether this node is the leader and its lease is valid.

@@ -208,6 +208,7 @@ impl Service {
                 &self.raft,
                 &self.admission,
                 caller,
+                &self.leadership,
             );
             if let Err(error) = self.leader_contact.receiving_snapshot(transfer).await {
                 return Err(unavailable(&mut link, 0, &error.to_string()).await);

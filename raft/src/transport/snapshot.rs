@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::SnapshotPosition;
+use crate::state::leadership::Leadership;
 use crate::storage::state_machine::{self, OpenRaft, SnapshotFile};
 use crate::transport::admission::Admission;
 use crate::transport::frame::{Frame, Link, malformed};
@@ -43,6 +44,8 @@ const CACHED_BYTES_MAX: u64 = 4 << 20;
 const PART_MAX: Duration = Duration::from_secs(10);
 /// How often a busy receiver reports that it is alive.
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a receiver checks whether its server has finished starting.
+const SERVER_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The name prefix of a partially received file.
 const INCOMING_PREFIX: &str = "incoming-";
 const INCOMING_SUFFIX: &str = ".tmp";
@@ -307,6 +310,7 @@ pub(crate) async fn receive(
     raft: &OpenRaft,
     admission: &Admission,
     caller: &Caller,
+    leadership: &Leadership,
 ) -> io::Result<()> {
     if offered.kind != kind::SNAPSHOT_OFFER {
         return Err(malformed(format!(
@@ -363,6 +367,10 @@ pub(crate) async fn receive(
         local
             .check_snapshot_position(path.clone(), offer.position.clone())
             .await?;
+        // openraft answers no heartbeat from here until the server has taken the file.
+        while leadership.defers_events() {
+            tokio::time::sleep(SERVER_POLL_INTERVAL).await;
+        }
         install(raft, admission, &offer, path.clone()).await
     });
     let installed = installed.await;

@@ -48,7 +48,8 @@ pub enum Event {
         leader: Option<(u64, Node)>,
     },
     /// This node is too far behind to catch up from the log, and has received a snapshot. The
-    /// server loads the file, renames it into place and completes the ticket. Later entries follow.
+    /// server renames the file into place and completes the ticket; until then no heartbeat is
+    /// answered. Later entries follow.
     Install {
         /// The snapshot's position in the log.
         position: SnapshotPosition,

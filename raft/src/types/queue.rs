@@ -111,6 +111,11 @@ impl EventQueue {
         }
     }
 
+    /// Whether the server has taken every event.
+    pub(crate) fn is_empty(&self) -> bool {
+        !self.shared.filled.load(Ordering::Acquire)
+    }
+
     fn has_capacity(&self) -> bool {
         self.shared.queued_bytes.load(Ordering::Acquire) < self.shared.bytes_max
             || self.shared.closed.load(Ordering::Acquire)

@@ -8,9 +8,11 @@
 use super::{DatabaseIndex, Entry, Keyspace, Mode};
 use crate::changes::Rules;
 use crate::clock::ClockRecords;
+use crate::commands::CommandTable;
 use crate::digest::{self, Digest};
 use crate::level::FormatLevel;
 use crate::pieces::Uploads;
+use crate::replay::{ReplayError, replay};
 use crate::scripts::ScriptStore;
 use crate::search::Definition;
 use crate::settings::SettingStore;
@@ -155,6 +157,21 @@ impl Replacement {
         surplus.find(|database| self.0.len(*database) > 0)
     }
 
+    /// Executes a committed batch on top of what it holds.
+    ///
+    /// # Errors
+    /// As [`replay`].
+    pub fn replay(
+        &mut self,
+        table: &CommandTable,
+        body: &[u8],
+        now_ms: i64,
+    ) -> Result<(), ReplayError> {
+        replay(&mut self.0, table, body, now_ms)?;
+        self.0.discarded.clear();
+        Ok(())
+    }
+
     /// The digest of what it holds.
     pub fn digest(&self) -> Digest {
         digest::of_keyspace(&self.0)
@@ -167,31 +184,40 @@ impl Keyspace {
         let mut fresh = Self::new(self.databases_count(), self.encodings, self.random());
         fresh.access = self.access.clone();
         fresh.format_level = self.format_level;
+        fresh.options = self.options;
+        fresh.string_bytes_max = self.string_bytes_max;
+        fresh.output_bytes_max = self.output_bytes_max;
         fresh.set_now_ms(self.now_ms);
         fresh.set_mode(Mode::Replay);
         Replacement(fresh)
     }
 
-    /// Resets to the empty state before the first batch, for a rebuild from the Raft log.
-    pub fn reset(&mut self) {
+    /// Removes all keys, with their indexes and change rules, to make room for a replacement.
+    pub fn discard_keys(&mut self) {
         self.change_rules = Rules::default();
         self.pending_changes.clear();
         self.close_undo_log();
         for number in 0..self.allocated_databases_count() {
             self.flush(DatabaseIndex(number));
         }
+        self.drop_uploads(|_| true);
+        self.end_slot_copy();
+        self.dirty.clear();
+        self.notices.clear();
+        self.observed.take_need();
+    }
+
+    /// Resets to the empty state before the first batch.
+    pub fn reset(&mut self) {
+        self.discard_keys();
         self.scripts.replace_by(ScriptStore::default());
         self.users.replace_by(UserStore::default());
         self.settings = SettingStore::default();
         self.source = None;
         self.slots = None;
-        self.drop_uploads(|_| true);
         self.format_level = FormatLevel::ONE;
         self.last_purge_ms = 0;
         self.clock_records = ClockRecords::default();
-        self.dirty.clear();
-        self.notices.clear();
-        self.observed.take_need();
     }
 
     /// Replaces all data. Dirty keys stay dirty, so reads still wait for the same batches.

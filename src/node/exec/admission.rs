@@ -240,6 +240,7 @@ fn check_phase(core: &Core, command: &Registered) -> Result<(), Refusal> {
     match core.group.phase() {
         Phase::Leading | Phase::Following | Phase::Frozen => Ok(()),
         Phase::Loading if command.has(Flags::LOADING) => Ok(()),
+        Phase::Loading if loading::forwards_commands(&core.group) => Ok(()),
         Phase::Loading if !loading::awaits_quorum(&core.group, &core.config) => {
             Err(Refusal::Loading)
         }

@@ -14,11 +14,11 @@ use crate::client::registry::{Found, Registered, Run};
 use crate::client::session::{Closing, NO_COMMAND, Session};
 use crate::node::core::Core;
 use crate::node::push;
-use crate::node::routing::{route, send};
+use crate::node::routing::{reloading, route, send};
 use crate::node::sharding::strangers::{self, Objection};
 use crate::node::sharding::{self, moves, strict};
 use crate::raft_group::replication::Phase;
-use crate::raft_group::{RaftGroup, watch};
+use crate::raft_group::{RaftGroup, loading, watch};
 
 /// What the connection does after a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,6 +76,10 @@ fn inner_command_at(line: &[&[u8]]) -> Option<usize> {
 /// only if it has seen an uncommitted write.
 pub(crate) fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) -> Flow {
     if session.upstream.is_some() && route::awaits_replies(core, session, arguments) {
+        return Flow::Park;
+    }
+    if loading::forwards_commands(&core.group) && reloading::holds(core, session, arguments) {
+        core.clients.park(session.id);
         return Flow::Park;
     }
 

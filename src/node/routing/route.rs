@@ -151,8 +151,9 @@ fn route_data_command(
         // reads must see those writes. And the leader sends invalidations only for keys that were
         // read there.
         _ if is_observed || !command.only_reads() => {}
-        // The keyspace may hold writes that will be rolled back.
+        // The keyspace may hold writes that will be rolled back, or is empty during a reload.
         _ if core.group.phase() == Phase::Frozen => {}
+        _ if core.group.replication().reload().is_some() => {}
         Reads::Stale if !core.group.replication().has_replayed_log() => {
             let refusal = match core.group.replication().live_leader() {
                 Some(_) => Refusal::Loading,
@@ -258,7 +259,7 @@ fn overrides_local(
 }
 
 /// Whether EXEC must be forwarded. If not, the transaction runs locally.
-fn must_forward_exec(core: &Core, session: &Session) -> bool {
+pub(super) fn must_forward_exec(core: &Core, session: &Session) -> bool {
     let Some(transaction) = &session.transaction else {
         return false;
     };

@@ -19,6 +19,7 @@ use super::peers::{self, report::NodeReport};
 use super::{ownerless, strangers};
 use crate::node::core::Core;
 use crate::node::topology;
+use crate::raft_group::loading;
 use crate::raft_group::replication::Phase;
 
 /// What a node says about itself, in JSON. An empty text or a port of 0 is not set.
@@ -41,6 +42,9 @@ pub(crate) struct Description {
     /// It has led, and has stopped serving. Raft may still name it as the leader.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_stepping_down: bool,
+    /// It has more to load before it could lead.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_loading: bool,
     /// It leads, and knows no other shard.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) leads_alone: bool,
@@ -109,6 +113,7 @@ impl Description {
             offset: topology::replication_offset(core),
             lags: BTreeMap::new(),
             is_stepping_down: core.group.phase() == Phase::Frozen,
+            is_loading: loading::is_incomplete(&core.group),
             leads_alone: strangers::leads_alone(core),
             needs_login: (!users.is_loading).then(|| !users.default_user().is_passwordless()),
         }

@@ -142,7 +142,7 @@ async fn find_successor(
     loop {
         let candidates = match request.to {
             Some(to) => vec![to],
-            None => shared.borrow().group.replication().successors(),
+            None => successors(&shared.borrow()),
         };
         let mut failure = refused("no other voter is reachable and has free disk space");
         for to in candidates {
@@ -159,6 +159,14 @@ async fn find_successor(
     }
 }
 
+/// The voters that could lead, with those last that were loading at their latest probe.
+fn successors(core: &Core) -> Vec<u64> {
+    let probes = &core.process.topology().probes;
+    let mut ids = core.group.replication().successors();
+    ids.sort_by_key(|id| probes.description(*id).is_some_and(|it| it.is_loading));
+    ids
+}
+
 /// Seals the open batch. Returns whether every executed command is committed and released.
 fn drain(core: &mut Core) -> bool {
     commit::seal(core);
@@ -173,7 +181,7 @@ fn advance(shared: &Shared, stage: TransferStage) -> Result<(), ChangeError> {
     has_advanced.then_some(()).ok_or_else(|| refused(ABORTED))
 }
 
-async fn change(shared: &Shared, change: Change) -> Result<(), ChangeError> {
+pub(super) async fn change(shared: &Shared, change: Change) -> Result<(), ChangeError> {
     let (sender, outcome) = oneshot::channel();
     let report = move |changed| drop(sender.send(changed));
     shared.borrow().group.raft().change(change, report);

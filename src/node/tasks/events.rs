@@ -4,79 +4,107 @@
 //! When this node stops leading, `routing::step_down` leaves each client in a state that the next
 //! leader can continue from, or tells it that the outcome of its write is unknown.
 
+use std::convert::Infallible;
+use std::time::Duration;
+
 use holdfast_raft::{Event, Events};
+use tokio::sync::Mutex;
 use tracing::{error, info};
 
 use super::load::{self, StartupLoad};
-use super::{commit, eviction, snapshot};
+use super::{commit, eviction, reload, snapshot};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
 use crate::node::exec::pause;
 use crate::node::exec::scripts::suspended;
-use crate::node::process::Process;
 use crate::node::push::{replicas, sentinel, tracking};
 use crate::node::routing::step_down;
 use crate::node::routing::trunk::resolve;
 use crate::node::users;
 use crate::node::{settings, sharding, source};
+use crate::platform::clock::now;
 use crate::raft_group::leadership::TransferStage;
 use crate::raft_group::replication::{Change, ReplicationError};
 use crate::raft_group::snapshots::capture;
 use crate::raft_group::{clock, read_index};
 
+/// How long a backlog of entries is applied before clients are served again.
+const TIME_SLICE: Duration = Duration::from_millis(2);
+
 /// Loads the snapshot, if there is one, and then applies events until the process exits.
-pub(crate) async fn run(shared: Shared, mut events: Events, startup: Option<StartupLoad>) {
+pub(crate) async fn run(shared: Shared, events: Events, startup: Option<StartupLoad>) {
     if let Some(startup) = startup
         && !load::at_startup(&shared, startup).await
     {
         return;
     }
+    let turn = Mutex::new(());
+    let Err(error) = tokio::select! {
+        biased;
+        failed = apply_events(&shared, events, &turn) => failed,
+        failed = complete_reloads(&shared, &turn) => failed,
+    };
+    error!(%error, "replication failed; this node must exit");
+    shared
+        .borrow_mut()
+        .process
+        .request_shutdown(1, "replication failed");
+}
+
+/// Applies events in time slices. A snapshot among them is accepted at its position in the sequence.
+async fn apply_events(
+    shared: &Shared,
+    mut events: Events,
+    turn: &Mutex<()>,
+) -> Result<Infallible, ReplicationError> {
+    let is_install = |event: &Event| matches!(event, Event::Install { .. });
     let mut ready = Vec::new();
     loop {
-        commit::await_events(&shared, &events).await;
+        commit::await_events(shared, &events).await;
+        let _guard = turn.lock().await;
         events.drain(&mut ready);
-        if let Err(error) = apply_in_order(&shared, &mut ready).await {
-            return fail(&mut shared.borrow_mut().process, &error);
-        }
-    }
-}
-
-/// Exits the process after an error that leaves this node unable to lead or to follow.
-pub(crate) fn fail(process: &mut Process, error: &ReplicationError) {
-    error!(%error, "replication failed; this node must exit");
-    process.request_shutdown(1, "replication failed");
-}
-
-/// Applies the events. A snapshot among them is installed at its position in the sequence.
-async fn apply_in_order(shared: &Shared, events: &mut Vec<Event>) -> Result<(), ReplicationError> {
-    let is_install = |event: &Event| matches!(event, Event::Install { .. });
-    while let Some(at) = events.iter().position(is_install) {
-        let later = events.split_off(at + 1);
-        let install = events.pop();
-        apply(&mut shared.borrow_mut(), events)?;
-        if let Some(Event::Install {
-            position,
-            path,
-            ticket,
-        }) = install
-        {
-            for trunk in shared.borrow().clients.trunks().opened() {
-                trunk.note_skipped_entries();
+        let mut rest = ready.drain(..).peekable();
+        while rest.peek().is_some() {
+            let due = now() + TIME_SLICE;
+            let slice = std::iter::from_fn(|| rest.next_if(|it| !is_install(it) && now() < due));
+            apply(&mut shared.borrow_mut(), slice)?;
+            if let Some(Event::Install {
+                position,
+                path,
+                ticket,
+            }) = rest.next_if(is_install)
+            {
+                load::from_leader(shared, position.index, path, ticket).await;
+            } else if rest.peek().is_some() || now() >= due {
+                tokio::task::yield_now().await;
             }
-            load::from_leader(shared, position.index, path, ticket).await;
         }
-        *events = later;
     }
-    apply(&mut shared.borrow_mut(), events)
 }
 
-fn apply(core: &mut Core, events: &mut Vec<Event>) -> Result<(), ReplicationError> {
+async fn complete_reloads(
+    shared: &Shared,
+    turn: &Mutex<()>,
+) -> Result<Infallible, ReplicationError> {
+    loop {
+        let (_guard, deferred) = reload::next(shared, turn).await?;
+        let core = &mut *shared.borrow_mut();
+        apply(core, deferred)?;
+        core.clients.wake_parked();
+    }
+}
+
+fn apply(core: &mut Core, events: impl IntoIterator<Item = Event>) -> Result<(), ReplicationError> {
     resolve::listen(&mut core.group, core.clients.trunks());
-    for event in events.drain(..) {
+    for event in events {
+        // The term may have ended during a load. Its first batch would then force a rollback.
+        if matches!(event, Event::LeaderStarted { term } if !core.group.raft().leads_in(term)) {
+            continue;
+        }
         let names_leader = matches!(event, Event::LeaderKnown { .. });
         let joins = matches!(event, Event::Joined(_));
         let change = core.group.apply(event)?;
-        on_change(core, change)?;
+        on_change(core, change);
         if joins {
             source::sync(core);
         }
@@ -102,22 +130,20 @@ fn apply(core: &mut Core, events: &mut Vec<Event>) -> Result<(), ReplicationErro
 }
 
 /// Fences or resumes this leader according to its lease. Called by the cron task.
-pub(crate) fn check_lease(core: &mut Core) -> Result<(), ReplicationError> {
+pub(crate) fn check_lease(core: &mut Core) {
     // During a transfer the lease is given up on purpose, and commands wait for the outcome.
-    if core.group.leadership().stage() == Some(TransferStage::Told) {
-        return Ok(());
-    }
-    match core.group.check_lease() {
-        None => Ok(()),
-        change => on_change(core, change),
+    if core.group.leadership().stage() != Some(TransferStage::Told)
+        && let Some(change) = core.group.check_lease()
+    {
+        on_change(core, Some(change));
     }
 }
 
-fn on_change(core: &mut Core, change: Option<Change>) -> Result<(), ReplicationError> {
+fn on_change(core: &mut Core, change: Option<Change>) {
     match change {
         None | Some(Change::Committed) => capture::fix_position(&mut core.group),
         Some(Change::Leading) => start_leading(core),
-        Some(Change::Frozen) => stop_leading(core)?,
+        Some(Change::Frozen) => stop_leading(core),
         Some(Change::RolledBack) => {
             capture::abort_if_uncommitted(&mut core.group);
             sharding::moves::stop_leading(core);
@@ -126,7 +152,6 @@ fn on_change(core: &mut Core, change: Option<Change>) -> Result<(), ReplicationE
             step_down::release_sessions(&mut core.clients);
         }
     }
-    Ok(())
 }
 
 fn on_leader_known(core: &mut Core) {
@@ -167,11 +192,11 @@ fn start_leading(core: &mut Core) {
     info!(keys, "ready to accept commands");
 }
 
-fn stop_leading(core: &mut Core) -> Result<(), ReplicationError> {
+fn stop_leading(core: &mut Core) {
     step_down::return_forwarded(core);
     if core.execution.scripts().is_busy() {
         suspended::discard(core);
-        core.group.discard_open_batch()?;
+        core.group.discard_open_batch();
     }
     sharding::moves::stop_leading(core);
     core.clients.close_replicas();
@@ -183,5 +208,4 @@ fn stop_leading(core: &mut Core) -> Result<(), ReplicationError> {
     core.group.watches_mut().fail_all();
     core.jobs.migrations_mut().abort_all();
     source::sync(core);
-    Ok(())
 }

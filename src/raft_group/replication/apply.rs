@@ -14,12 +14,12 @@ use holdfast_wal::mutants::{Mutant, has};
 use super::{Change, Phase, Replication, ReplicationError};
 
 /// A valid batch from the committed log.
-pub(super) struct ValidBatch {
-    pub(super) id: BatchId,
-    pub(super) time_ms: i64,
-    pub(super) body: Body,
-    pub(super) term: u64,
-    pub(super) index: u64,
+struct ValidBatch {
+    id: BatchId,
+    time_ms: i64,
+    body: Body,
+    term: u64,
+    index: u64,
 }
 
 impl Replication {
@@ -50,61 +50,45 @@ impl Replication {
     ) -> Result<Option<Change>, ReplicationError> {
         let (term, index) = (entry.term, entry.index);
         let change = match entry.kind {
-            EntryKind::Normal(payload) => match self.check_chain(index, term, &payload)? {
-                Verdict::Valid { id, time_ms, body } => {
-                    self.log_time_ms = self.log_time_ms.max(time_ms);
-                    if self.receipts.is_listening() {
-                        self.receipts.collect(&body.joined());
+            EntryKind::Normal(payload) => {
+                match check_chain(&mut self.lineage, index, term, &payload)? {
+                    Verdict::Valid { id, time_ms, body } => {
+                        self.log_time_ms = self.log_time_ms.max(time_ms);
+                        if self.receipts.is_listening() {
+                            self.receipts.collect(&body.joined());
+                        }
+                        let batch = ValidBatch {
+                            id,
+                            time_ms,
+                            body,
+                            term,
+                            index,
+                        };
+                        self.apply_batch(batch, keyspace, table)?
                     }
-                    let batch = ValidBatch {
-                        id,
-                        time_ms,
-                        body,
-                        term,
-                        index,
-                    };
-                    self.apply_batch(batch, keyspace, table)?
+                    Verdict::Incomplete if self.in_flight.is_empty() => {
+                        self.lineage.join_received();
+                        None
+                    }
+                    Verdict::Incomplete | Verdict::Void(_) => None,
                 }
-                Verdict::Incomplete if self.in_flight.is_empty() => {
-                    self.lineage.join_received();
-                    None
-                }
-                Verdict::Incomplete | Verdict::Void(_) => None,
-            },
+            }
             EntryKind::Blank { .. } if term > self.term && self.has_uncommitted() => {
-                self.roll_back(keyspace, table, index)?
+                Some(self.roll_back(keyspace, index))
             }
             EntryKind::Blank { .. } | EntryKind::Membership(_) => None,
         };
-        self.applied_index = Some(index);
-        self.raft.applied(index);
+        self.advance_to(index);
         Ok(change)
     }
 
-    /// Runs the batch chain check on a committed entry.
-    pub(super) fn check_chain(
-        &mut self,
-        index: u64,
-        term: u64,
-        payload: &Bytes,
-    ) -> Result<Verdict, ReplicationError> {
-        if has(Mutant::GapsAccepted)
-            && let Ok((header, _)) = BatchHeader::decode(payload)
-            && header.id > self.lineage.last()
-            && header.prev != self.lineage.last()
-        {
-            self.lineage = Lineage::from(header.prev);
+    /// Records that the entries through `index` are applied, or left to the reload in progress.
+    pub(super) fn advance_to(&mut self, index: u64) {
+        if let Some(reload) = &self.reload {
+            return reload.extend_through(index);
         }
-        self.lineage
-            .judge(payload)
-            .map_err(|source| match newer_batch(payload) {
-                Some(source) => ReplicationError::Newer { index, source },
-                None => ReplicationError::Batch {
-                    index,
-                    term,
-                    source: source.into(),
-                },
-            })
+        self.applied_index = Some(index);
+        self.raft.applied(index);
     }
 
     /// Applies a valid batch. This node's own batch has been executed already; another leader's is
@@ -155,16 +139,18 @@ impl Replication {
             batch.id,
             self.in_flight.front().map(|front| front.id)
         );
-        if self.has_uncommitted() {
-            // The rollback replays the log through this batch.
-            return self.roll_back(keyspace, table, batch.index);
+        let change = self
+            .has_uncommitted()
+            .then(|| self.roll_back(keyspace, batch.index));
+        match &mut self.reload {
+            Some(reload) => reload.inspect(&batch.body.joined()),
+            None => self.replay_batch(&batch, keyspace, table)?,
         }
-        self.replay_batch(&batch, keyspace, table)?;
         self.tip = batch.id;
-        Ok(None)
+        Ok(change)
     }
 
-    pub(super) fn replay_batch(
+    fn replay_batch(
         &self,
         batch: &ValidBatch,
         keyspace: &mut Keyspace,
@@ -177,16 +163,45 @@ impl Replication {
             self.uncommitted_bytes()
         );
         let replayed = replay(keyspace, table, &batch.body.joined(), batch.time_ms);
-        replayed.map(drop).map_err(|source| match source {
-            ReplayError::Newer(source) => ReplicationError::Newer {
-                index: batch.index,
-                source,
-            },
-            source => ReplicationError::Diverged {
-                index: batch.index,
-                term: batch.term,
-                source,
+        replayed
+            .map(drop)
+            .map_err(|source| replay_failed(batch.index, batch.term, source))
+    }
+}
+
+/// Runs the batch chain check on a committed entry.
+pub(super) fn check_chain(
+    lineage: &mut Lineage,
+    index: u64,
+    term: u64,
+    payload: &Bytes,
+) -> Result<Verdict, ReplicationError> {
+    if has(Mutant::GapsAccepted)
+        && let Ok((header, _)) = BatchHeader::decode(payload)
+        && header.id > lineage.last()
+        && header.prev != lineage.last()
+    {
+        *lineage = Lineage::from(header.prev);
+    }
+    lineage
+        .judge(payload)
+        .map_err(|source| match newer_batch(payload) {
+            Some(source) => ReplicationError::Newer { index, source },
+            None => ReplicationError::Batch {
+                index,
+                term,
+                source: source.into(),
             },
         })
+}
+
+pub(super) fn replay_failed(index: u64, term: u64, source: ReplayError) -> ReplicationError {
+    match source {
+        ReplayError::Newer(source) => ReplicationError::Newer { index, source },
+        source => ReplicationError::Diverged {
+            index,
+            term,
+            source,
+        },
     }
 }

@@ -10,7 +10,7 @@ use tracing::{info, warn};
 use super::{Change, Phase, Replication, ReplicationError};
 
 impl Replication {
-    /// Applies one Raft event.
+    /// Applies one Raft event. A rollback blocks the caller until the keyspace is rebuilt.
     ///
     /// # Errors
     /// This node can neither lead nor follow: the process must exit.
@@ -20,9 +20,25 @@ impl Replication {
         keyspace: &mut Keyspace,
         table: &CommandTable,
     ) -> Result<Option<Change>, ReplicationError> {
+        let change = self.on_event(event, keyspace, table)?;
+        self.reload_now(keyspace)?;
+        Ok(change)
+    }
+
+    /// Like [`Self::apply_event`], but a rollback only begins a reload.
+    pub(crate) fn on_event(
+        &mut self,
+        event: Event,
+        keyspace: &mut Keyspace,
+        table: &CommandTable,
+    ) -> Result<Option<Change>, ReplicationError> {
         match event {
             Event::Committed(entry) => self.on_committed(entry, keyspace, table),
             Event::Decided { payload } => Ok(self.on_local_commit(&payload)),
+            Event::LeaderStarted { term } if let Some(reload) = &mut self.reload => {
+                reload.elected_in = Some(term);
+                Ok(None)
+            }
             Event::LeaderStarted { term } => Ok(Some(self.start_leading(term, keyspace))),
             Event::LeaderStopped { term } => Ok(self.stop_leading(term)),
             Event::LeaseHeld => Ok(None), // The caller releases replies after every event.
@@ -88,7 +104,7 @@ impl Replication {
             address = node.client_address,
             "following the leader"
         );
-        if self.phase == Phase::Loading {
+        if self.phase == Phase::Loading && self.reload.is_none() {
             self.phase = Phase::Following;
         }
     }

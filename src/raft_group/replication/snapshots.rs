@@ -39,21 +39,7 @@ impl Replication {
         })
     }
 
-    /// Stops serving while a snapshot from the leader replaces the keyspace.
-    ///
-    /// A former leader that was partitioned for longer than the new leader retains its log may
-    /// still have uncommitted batches. Those that committed are in the snapshot, and the others are
-    /// stale. Their clients have been told that the outcome is unknown.
-    pub(crate) fn begin_install(&mut self) {
-        assert!(
-            self.phase != Phase::Leading,
-            "a leader must not install a snapshot"
-        );
-        self.forget_uncommitted();
-        self.phase = Phase::Loading;
-    }
-
-    /// Continues after the snapshot at `snapshot`, which the keyspace now contains.
+    /// Continues after the snapshot at `snapshot`, which is loaded or left to a reload.
     pub(crate) fn resume_from(&mut self, snapshot: &LogPosition) {
         assert!(
             self.in_flight.is_empty(),
@@ -63,13 +49,6 @@ impl Replication {
         self.lineage = Lineage::from(snapshot.batch);
         self.tip = snapshot.batch;
         self.log_time_ms = self.log_time_ms.max(snapshot.log_time_ms);
-        let index = snapshot.position.index;
-        self.applied_index = Some(index);
-        self.raft.applied(index);
-    }
-
-    /// Resumes following after an install, whether or not it succeeded.
-    pub(crate) fn end_install(&mut self) {
-        self.phase = Phase::Following;
+        self.advance_to(snapshot.position.index);
     }
 }

@@ -88,6 +88,11 @@ pub(crate) fn can_start(group: &RaftGroup) -> bool {
     group.snapshots.is_requested && group.replication.is_at_boundary()
 }
 
+/// Whether a snapshot has started and not ended.
+pub(crate) const fn is_running(group: &RaftGroup) -> bool {
+    group.snapshots.capture.is_some()
+}
+
 /// Starts the requested snapshot and its writer thread. Unless `dump_file` is empty, it becomes a
 /// second name of the finished file.
 ///

@@ -159,8 +159,9 @@ impl Node {
         self.execute("SET key:1 never-committed");
         self.execute("FLUSHALL");
         let through = self.replication.applied_index().expect("much was applied");
+        self.replication.roll_back(&mut self.keyspace, through);
         self.replication
-            .roll_back(&mut self.keyspace, &self.table, through)
+            .reload_now(&mut self.keyspace)
             .expect("snapshot and log are there");
         assert_eq!(self.replication.phase(), Phase::Following);
         digest::of_keyspace(&self.keyspace)

@@ -10,12 +10,14 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 
 use holdfast_engine::batch::BatchId;
+use holdfast_engine::hashing::HashSeed;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::saved::KeyPrefix;
 use holdfast_formats::rdb::{RdbReader, RdbWriter, Record};
 use holdfast_raft::SnapshotPosition;
 
 use super::InstallError;
+use crate::storage::identity::Owner;
 
 /// The prefix of Holdfast's field names.
 const PREFIX: &[u8] = b"hf-";
@@ -96,6 +98,17 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 impl LogPosition {
+    /// Checks that the snapshot belongs to `owner`'s log, and fits a keyspace with this seed.
+    pub(crate) fn check_origin(&self, owner: Owner, seed: HashSeed) -> Result<(), InstallError> {
+        if !owner.has_name(self.log_id) {
+            return Err(InstallError::Field("hf-log-id"));
+        }
+        if self.hash_seed != seed.0 {
+            return Err(InstallError::Field("hf-hash-seed"));
+        }
+        Ok(())
+    }
+
     /// Writes the fields that precede the keys.
     ///
     /// # Errors

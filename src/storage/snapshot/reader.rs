@@ -109,12 +109,7 @@ pub fn load(
             read.map_err(|error| locate_damage(path, error))?
         }
     };
-    if !owner.has_name(read.position.log_id) {
-        return Err(InstallError::Field("hf-log-id"));
-    }
-    if read.position.hash_seed != encodings.seed.0 {
-        return Err(InstallError::Field("hf-hash-seed"));
-    }
+    read.position.check_origin(owner, encodings.seed)?;
     into.put_format_level(read.aux.format_level);
     read.aux.put(&mut into)?;
     Ok((into, read.position))

@@ -1,0 +1,65 @@
+//! Lets a ready node lead in place of one that is loading its data.
+//!
+//! A loading node campaigns after the others have had their turn. It still wins if its log is the
+//! longest, and then transfers leadership as soon as a ready voter has caught up.
+
+use std::time::Duration;
+
+use holdfast_raft::{Change, NodeState, Raft};
+use tokio::sync::oneshot;
+use tracing::{info, warn};
+
+use super::admin;
+use crate::node::core::Shared;
+use crate::node::sharding::members::Description;
+use crate::raft_group::loading;
+
+/// A leader that loads for less than this keeps its leadership.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+/// Runs until the process exits.
+pub(crate) async fn run(shared: Shared) {
+    if shared.borrow().config.cluster.is_empty() {
+        return;
+    }
+    let raft = shared.borrow().group.raft().clone();
+    let mut was_blocking = false;
+    loop {
+        let is_loading = loading::is_underway(&shared.borrow().group);
+        raft.set_loading(is_loading);
+        let is_blocking = is_loading && raft.status().state == NodeState::Leader;
+        if is_blocking && was_blocking {
+            transfer(&shared, &raft).await;
+        }
+        was_blocking = is_blocking;
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+/// Nothing has to be drained, because this node has executed no command in its term.
+async fn transfer(shared: &Shared, raft: &Raft) {
+    let successors = shared.borrow().group.replication().successors();
+    for to in successors {
+        if is_ready(raft, to).await
+            && admin::change(shared, Change::TryTransfer { to })
+                .await
+                .is_ok()
+            && loading::is_underway(&shared.borrow().group)
+        {
+            info!(to, "this node is loading: transferring leadership");
+            if let Err(error) = admin::change(shared, Change::Transfer { to }).await {
+                warn!(to, %error, "the leadership transfer failed");
+            }
+            return;
+        }
+    }
+}
+
+/// Asks a member whether it has loaded its data. Older releases do not say, and count as ready.
+async fn is_ready(raft: &Raft, id: u64) -> bool {
+    let (sender, answer) = oneshot::channel();
+    raft.probe(id, |answer| drop(sender.send(answer)));
+    answer.await.ok().flatten().is_some_and(|answer| {
+        !serde_json::from_slice(&answer.description).is_ok_and(|it: Description| it.is_loading)
+    })
+}
