@@ -21,7 +21,7 @@ use bytes::{Buf, BytesMut};
 use holdfast_net::Stream;
 use holdfast_resp::CommandParser;
 use tokio::time::Sleep;
-use tracing::debug;
+use tracing::{debug, info};
 
 use crate::client::forwarding::upstream;
 use crate::client::input_buffer::make_room;
@@ -253,6 +253,11 @@ impl Connection {
             Received::End => {
                 session.has_hung_up = true;
                 if self.has_backlog && handover::will_resend(core, session) {
+                    info!(
+                        id = session.id.0,
+                        bytes = self.input.len(),
+                        "dropped the held commands of a client that left for the new leader"
+                    );
                     session.close_after_replies();
                 }
                 return Next::Again;
@@ -311,6 +316,7 @@ impl Connection {
             && (self.input.len() >= core.config.held_bytes_max
                 || !handover::reads_ahead(core, session));
         waits
+            || self.has_backlog && handover::is_undecided(core, session)
             || self.input.len() >= core.config.query_buffer_bytes_max && !session.origin.is_shard()
             || session.out.len() >= core.config.held_bytes_max && session.out.is_holding()
     }

@@ -128,7 +128,7 @@ pub(crate) async fn run(shared: Shared) {
         check_quorum(&mut core, &status);
         report(&mut core, &status);
         events::announce_changes(&mut core, &status);
-        promotion::close_misinformed(&mut core);
+        promotion::finish_if_due(&mut core);
     }
 }
 

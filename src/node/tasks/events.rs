@@ -170,7 +170,7 @@ fn start_leading(core: &mut Core) {
     sharding::start_leading(core);
     core.group.keyspace_mut().hides_only = core.has_primary();
     sentinel::announce_leader(core);
-    sentinel::promotion::announce(core);
+    sentinel::promotion::begin(core);
     core.clients.wake_parked_and_forwarding();
     if clock::start_term(&mut core.group, core.config.clock_ahead_max).is_err() {
         core.process

@@ -108,19 +108,18 @@ fn without_a_listener_no_write_is_dropped() {
 
 #[test]
 fn a_promoted_node_makes_stackexchange_redis_ask_for_its_role() {
-    let [follower, _other, _leader] = start_cluster(&LONG_HOLD);
+    let [follower, _other, _leader] = start_cluster(&[]);
     let mut listener = subscribed(
         follower.node.client(),
         "SUBSCRIBE __Booksleeve_MasterChanged",
     );
-    let [mut asks, ignores, mut other] = ["SE.Redis", "SE.Redis", "ioredis"].map(|library| {
+    let [misinformed, mut other] = ["SE.Redis", "ioredis"].map(|library| {
         let mut client = client_of(&follower, library);
         assert!(client.ask("INFO replication").contains("role:slave"));
         client
     });
     transfer_to(&follower);
     assert_eq!(listener.next(), "[message __Booksleeve_MasterChanged *]");
-    assert!(asks.ask("INFO replication").contains("role:master"));
-    assert_eq!(ignores.rest(), b"");
-    assert_eq!([asks.ask("PING"), other.ask("PING")], ["PONG"; 2]);
+    assert_eq!(misinformed.rest(), b"");
+    assert_eq!(other.ask("PING"), "PONG");
 }

@@ -86,6 +86,12 @@ pub(crate) fn reads_ahead(core: &Core, session: &Session) -> bool {
     core.group.leadership().holds_commands() || hold_of(core, session).is_some()
 }
 
+/// Whether the election is still open. What a close means depends on its outcome, so a connection
+/// with a held write is not read until then.
+pub(crate) fn is_undecided(core: &Core, session: &Session) -> bool {
+    hold_of(core, session).is_some_and(|hold| hold.elected.is_none())
+}
+
 /// Whether any client's writes would still be held.
 pub(crate) fn is_holding(core: &Core) -> bool {
     let mut sessions = core.clients.sessions().iter();
@@ -147,13 +153,8 @@ fn hold_of(core: &Core, session: &Session) -> Option<Hold> {
 fn length_for(config: &Config, session: &Session) -> Duration {
     match is_known_to_resend(session) {
         true => config.sentinel.switch_hold,
-        false => short_hold(config),
+        false => config.sentinel.switch_hold * SHORT_HOLD_PERCENT / 100,
     }
-}
-
-/// The time that any client gets to act on an announcement.
-pub(super) fn short_hold(config: &Config) -> Duration {
-    config.sentinel.switch_hold * SHORT_HOLD_PERCENT / 100
 }
 
 fn is_known_to_resend(session: &Session) -> bool {
