@@ -1,0 +1,148 @@
+"""Has the program of one library make numbered bookings over one route, and counts what became of them.
+
+A program gets the arguments `KEY direct|sentinel PORT...`. For each number `n` on its standard input, it appends
+`-n` and `n` to the ledger `KEY`, and prints a line: `ok`, or `error` and a text. It retries nothing itself. Where the
+ledger is a list, an odd number is one command and an even number a transaction.
+"""
+
+import itertools
+import subprocess
+import threading
+import time
+from collections import Counter
+from dataclasses import dataclass, field
+
+from deployment import Deployment, Route
+from libraries import Library
+
+_WAIT_SECONDS_MAX = 90
+# Jobs run after they were acknowledged.
+_CATCH_UP_SECONDS_MAX = 10
+# So many bookings in a row show that a client works.
+_STREAK = 4
+
+
+@dataclass(frozen=True)
+class Booking:
+    number: int
+    error: str | None
+    ended: float
+
+
+@dataclass
+class Counts:
+    acknowledged: int = 0
+    lost: int = 0
+    half_done: int = 0
+    doubled: int = 0
+    errors: Counter[str] = field(default_factory=Counter)
+    # The longest time without an acknowledgement.
+    gap_seconds: float = 0
+
+    def add(self, other: "Counts") -> None:
+        self.acknowledged += other.acknowledged
+        self.lost += other.lost
+        self.half_done += other.half_done
+        self.doubled += other.doubled
+        self.errors += other.errors
+        self.gap_seconds = max(self.gap_seconds, other.gap_seconds)
+
+
+class Workload:
+    def __init__(
+        self, deployment: Deployment, library: Library, route: Route, environment: dict[str, str], pause_seconds: float
+    ) -> None:
+        self.library, self.route = library, route
+        self.key = f"{library.name}-{route.value}"
+        self._deployment, self._environment, self._pause_seconds = deployment, environment, pause_seconds
+        self._numbers = itertools.count(1)
+        self._processes: list[subprocess.Popen[str]] = []
+        self._threads: list[threading.Thread] = []
+        self._is_stopping = threading.Event()
+        self._bookings: list[Booking] = []
+        self._counted = 0
+        # How often the ledger had each counted booking. No later event may change that.
+        self._settled: Counter[int] = Counter()
+        self._counts = Counts()
+
+    def start(self) -> None:
+        """Returns once it works. If all programs started at once, their connection timeouts might expire."""
+        library, directory = self.library, self._deployment.directory
+        arguments = self._deployment.arguments(self.route, needs_balancer_port=library.needs_balancer_port)
+        command = [*library.command, self.key, *arguments]
+        self._is_stopping.clear()
+        with (directory / f"{self.key}.log").open("ab") as log:
+            streams = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": log}
+            for _ in range(library.processes):
+                process = subprocess.Popen(command, cwd=directory, env=self._environment, text=True, **streams)
+                self._processes.append(process)
+        self._threads = [threading.Thread(target=self._drive, args=(it,), daemon=True) for it in self._processes]
+        for thread in self._threads:
+            thread.start()
+        self.await_streak(time.monotonic())
+
+    def _drive(self, process: subprocess.Popen[str]) -> None:
+        while not self._is_stopping.wait(self._pause_seconds):
+            number = next(self._numbers)
+            print(number, file=process.stdin, flush=True)
+            if not (line := process.stdout.readline().strip()):
+                return
+            error = None if line == "ok" else line.removeprefix("error ")
+            self._bookings.append(Booking(number, error, time.monotonic()))
+
+    def await_streak(self, since: float) -> None:
+        """Waits until bookings succeed again."""
+        while True:
+            latest = self._bookings[-_STREAK:]
+            if sum(it.error is None and it.ended > since for it in latest) == _STREAK:
+                return
+            assert all(thread.is_alive() for thread in self._threads), f"{self.key} has exited"
+            assert time.monotonic() < since + _WAIT_SECONDS_MAX, f"{self.key} does not recover: {latest}"
+            time.sleep(0.02)
+
+    def take_counts(self) -> Counts:
+        """The counts since the last call."""
+        self._count()
+        counts, self._counts = self._counts, Counts()
+        return counts
+
+    def _count(self) -> None:
+        bookings = self._bookings[self._counted :]
+        self._counted += len(bookings)
+        acknowledged = [it for it in bookings if it.error is None]
+        entries = self._await_entries({it.number for it in acknowledged})
+        numbers = [it.number for it in self._bookings[: self._counted]]
+        counts = Counts(
+            acknowledged=len(acknowledged),
+            lost=sum(it.number not in entries for it in acknowledged) + len(self._settled - entries),
+            half_done=sum(entries[it.number] != entries[-it.number] for it in bookings),
+            doubled=sum(entries[it] > max(1, self._settled[it]) for it in numbers),
+            errors=Counter(it.error for it in bookings if it.error is not None),
+            gap_seconds=max((b.ended - a.ended for a, b in itertools.pairwise(acknowledged)), default=0),
+        )
+        self._counts.add(counts)
+        self._settled = Counter({it: entries[it] for it in numbers})
+
+    def _await_entries(self, numbers: set[int]) -> Counter[int]:
+        deadline = time.monotonic() + _CATCH_UP_SECONDS_MAX
+        while True:
+            entries = Counter(self.library.read_ledger(self._deployment, self.key))
+            if numbers <= entries.keys() or time.monotonic() > deadline:
+                return entries
+            time.sleep(0.05)
+
+    def stop(self) -> None:
+        """Ends the processes once their bookings are done. The time until the next start is no gap."""
+        self._is_stopping.set()
+        for thread in self._threads:
+            thread.join(_WAIT_SECONDS_MAX)
+            assert not thread.is_alive(), f"{self.key} hangs"
+        self._count()
+        self.kill()
+
+    def kill(self) -> None:
+        self._is_stopping.set()
+        while self._processes:
+            process = self._processes.pop()
+            process.kill()
+            process.wait()
