@@ -27,7 +27,11 @@ fn source() -> Harness {
         run(format!("SADD set {text} {number}"));
         run(format!("HSET hash {number} {text}"));
         run(format!("ZADD zset {}.5 {text}", number % 100));
-        run(format!("XADD stream {number}-1 text {text}"));
+        run(format!("XADD stream 2000000000000-{number} text {text}"));
+        run(format!(
+            "XIDMPRECORD stream {} {text} 2000000000000-{number}",
+            number % 30
+        ));
         if number % 7 == 0 {
             run(format!("HEXPIRE hash {number} FIELDS 1 {number}"));
         }
@@ -39,8 +43,8 @@ fn source() -> Harness {
         "XGROUP CREATECONSUMER stream busy nobody",
         "XREADGROUP GROUP busy one COUNT 5000 STREAMS stream >",
         "XREADGROUP GROUP busy two STREAMS stream >",
-        "XNACK stream busy FAIL IDS 2 5500-1 3-1",
-        "XDEL stream 9-1",
+        "XNACK stream busy FAIL IDS 2 2000000000000-5500 2000000000000-3",
+        "XDEL stream 2000000000000-9",
     ] {
         run(line.to_owned());
     }

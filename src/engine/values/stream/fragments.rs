@@ -1,14 +1,15 @@
 //! Takes a stream apart into small streams, and puts it together again.
 //!
 //! The entries come first. Each group follows with its consumers, its pending entries and its released
-//! ones. A fragment repeats the groups and consumers that its pending entries belong to.
+//! ones. A fragment repeats the groups and consumers that its pending entries belong to. Idempotent ids
+//! come last.
 
 use holdfast_formats::rdb::StreamId;
 
 use super::group::{Consumer, ConsumerId, Group, Pending};
-use super::{Stream, StreamValue};
+use super::{Idempotence, Stream, StreamValue};
 
-/// What a group, a consumer or a pending entry adds to the size of a fragment, besides its name.
+/// What a group, a consumer, a pending entry or an id adds to the size of a fragment, besides its name.
 const RECORD_BYTES: usize = 64;
 
 type Emit<'e, E> = &'e mut dyn FnMut(&StreamValue) -> Result<(), E>;
@@ -62,7 +63,15 @@ impl StreamValue {
                     .copy_pending(group, id, pending);
             }
         }
-        next.fragment.0.idempotence.clone_from(&self.0.idempotence);
+        if let Some(state) = self.idempotence() {
+            for (producer, ids) in state.producers() {
+                for (id, entry) in ids {
+                    let fragment = next.with_room_for(RECORD_BYTES + producer.len() + id.len())?;
+                    fragment.idempotence_like(state).record(producer, id, entry);
+                }
+            }
+            next.fragment.idempotence_like(state);
+        }
         (next.emit)(&next.fragment)
     }
 
@@ -79,7 +88,14 @@ impl StreamValue {
         }
         (to.last_id, to.max_deleted_id) = (from.last_id, from.max_deleted_id);
         to.entries_added = from.entries_added;
-        to.idempotence.clone_from(&from.idempotence);
+        if let Some(state) = fragment.idempotence() {
+            for (producer, ids) in state.producers() {
+                ids.for_each(|(id, entry)| {
+                    self.idempotence_like(state).record(producer, id, entry)
+                });
+            }
+            self.idempotence_like(state);
+        }
         for (name, from) in fragment.groups() {
             let group = self.group_like(name, from);
             for consumer in from.consumers() {
@@ -90,6 +106,14 @@ impl StreamValue {
             }
         }
         self.last().is_none_or(|entry| entry.id <= self.last_id())
+    }
+
+    /// Its idempotence state, after taking the settings and the counters of `other`.
+    fn idempotence_like(&mut self, other: &Idempotence) -> &mut Idempotence {
+        let state = self.idempotence_mut();
+        state.set_window(other.window());
+        (state.added_count, state.duplicates_count) = (other.added_count, other.duplicates_count);
+        state
     }
 
     /// The group of this name. A new one starts at the position of `other`.
