@@ -145,7 +145,7 @@ pub(super) const OPTIONS: &[Definition] = &[
     integer("auto-aof-rewrite-percentage", 0, INT_MAX, "100").ignored(LOG),
     memory("auto-aof-rewrite-min-size", 0, LONG_MAX, "64mb").ignored(LOG),
     yes_no("aof-load-truncated", "yes")
-        .only_default("An unacknowledged partial write at the end of the log is always truncated. Any other damage stops the startup."),
+        .only_default("An unacknowledged partial write at the end of the log is always truncated. Any other damage to what the startup reads stops it."),
     yes_no("aof-use-rdb-preamble", "yes").ignored(LOG),
     yes_no("aof-timestamp-enabled", "no").only_default(LOG),
     yes_no("aof-rewrite-incremental-fsync", "yes").ignored(LOG),
