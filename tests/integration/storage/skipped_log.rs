@@ -60,9 +60,9 @@ fn damage_before_the_snapshot_is_reported_after_the_start_and_replaced() {
     expect(&mut client, &[("SET other 1", "OK")]);
     host.kill();
     fs::write(host.path("data/dump.rdb"), "not a snapshot").expect("written");
-    host.start(&LOGGED);
-    await_all_items(&host);
+    host.spawn(&LOGGED);
     host.await_log("falling back to older data");
+    await_all_items(&host);
 }
 
 #[test]
@@ -72,9 +72,9 @@ fn the_fallback_reads_the_segments_that_a_damaged_snapshot_covers() {
     fill_and_save(&host);
     host.kill();
     damage(&host, "data", ".rdb", b"list");
-    host.start(&LOGGED);
-    await_all_items(&host);
+    host.spawn(&LOGGED);
     host.await_log("falling back to older data");
+    await_all_items(&host);
 }
 
 #[test]
