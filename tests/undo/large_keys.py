@@ -5,8 +5,9 @@ import json
 from case import Case, reasons, run_lines
 
 NAMES = ["hash", "list", "set", "stream", "zset"]
-FILL = """for i = 1, 3000 do
-    local v = redis.sha1hex(i):rep(20)
+FILL = """for i = 1, ARGV[1] do
+    local v = ''
+    for j = 1, 20 do v = v .. redis.sha1hex(i * 20 + j) end
     redis.call('rpush', 'list', v) redis.call('sadd', 'set', v) redis.call('hset', 'hash', i, v)
     redis.call('zadd', 'zset', i / 7, v) redis.call('xadd', 'stream', i, 'f', v)
 end"""
@@ -17,15 +18,16 @@ def digests(client):
 
 
 class LargeKeys(Case):
-    def filled(self):
+    def filled(self, count=700):
+        """A node with a key of each type, whose elements have 800 bytes."""
         client = self.start("--proto-max-bulk-len", "1mb", "--enable-debug-command", "yes")
-        client.eval(FILL, 0)
+        client.eval(FILL, 0, count)
         run_lines(client, "HEXPIRE hash 5000 FIELDS 1 7", "EXPIRE set 5000", "XGROUP CREATE stream group 0")
         run_lines(client, "XREADGROUP GROUP group worker COUNT 9 STREAMS stream >", "SAVE")
         return client
 
     def test_a_user_with_only_restore_brings_back_every_type(self):
-        client = self.filled()
+        client = self.filled(1500)
         before = digests(client)
         run_lines(client, "ACL SETUSER blind on nopass ~* +restore", "FLUSHALL")
         self.assertEqual(self.predicted("--before-flush", "--user", "blind")["into"]["restored"], 5)
@@ -37,7 +39,7 @@ class LargeKeys(Case):
         client = self.filled()
         before, moment = digests(client), self.moment()
         self.assertEqual(self.counts(moment), {"kept": 5})
-        run_lines(client, "LSET list 2999 x", "SPOP set", "SADD set x", "HPERSIST hash FIELDS 1 7", "ZPOPMAX zset", "ZADD zset 1 x")
+        run_lines(client, "LSET list 699 x", "SPOP set", "SADD set x", "HPERSIST hash FIELDS 1 7", "ZPOPMAX zset", "ZADD zset 1 x")
         run_lines(client, "XACK stream group 1", "XCLAIM stream group worker 0 20 FORCE")
         self.assertEqual(reasons(self.predicted("--to-time", moment, status=1)), dict.fromkeys(NAMES, "kept-differs"))
         self.assertEqual(reasons(self.predicted("--to-time", moment, "--replace")), dict.fromkeys(NAMES, "replaced"))
@@ -45,22 +47,22 @@ class LargeKeys(Case):
         self.assertNotIn("cmdstat_dump", client.info("commandstats"))
 
     def test_a_key_is_replaced_only_if_both_values_fit(self):
-        client = self.filled()
+        client = self.filled(1500)
         moment, memory = self.moment(), client.info("memory")
         client.rpush("list", "later")
         client.config_set("maxmemory", memory["used_memory"] - memory["mem_not_counted_for_evict"] + 1_000_000)
         self.assertIn("beside its old value", self.doctor(moment, "--replace", "--pattern", "list", status=4).stdout)
-        self.assertEqual(client.llen("list"), 3001)
+        self.assertEqual(client.llen("list"), 1501)
 
     def test_a_flush_is_skipped_once(self):
         client = self.filled()
         run_lines(client, "FLUSHALL", "RPUSH list later", "XADD stream * f later")
-        first, second = (self.predicted("--skip-flush")["into"] for _ in range(2))
+        first, second = (self.predicted("--skip-flush", "--pattern", "*")["into"] for _ in range(2))
         self.assertEqual((first["restored"], first["replaced"], second["kept"]), (3, 2, 5))
-        self.assertEqual((client.llen("list"), client.xlen("stream"), client.hlen("hash")), (3001, 3001, 3000))
+        self.assertEqual((client.llen("list"), client.xlen("stream"), client.hlen("hash")), (701, 701, 700))
 
     def test_every_replay_follows_the_pieces_in_a_snapshot_and_in_the_log(self):
-        client, folder = self.filled(), self.folder()
+        client, folder = self.filled(3000), self.folder()
         run_lines(client, "SADD one a", "SADD two b")
         client.execute_command("RESTORE", "both", 0, client.dump("one"), "PIECES", "BEGIN", "id")
         run_lines(client, "SAVE")

@@ -16,7 +16,7 @@ use crate::storage::snapshot::files::IMPORT_FOLDER;
 
 const DOCTOR: &str = "holdfast-doctor";
 /// The default of the doctor's `--memory`.
-const DOCTOR_BYTES_MIN: usize = 1 << 30;
+const DOCTOR_BYTES_DEFAULT: usize = 1 << 30;
 /// The file in the root of a backup.
 const BACKUP_FILE: &str = "holdfast-backup";
 const URL_PREFIX: &[u8] = b"s3://";
@@ -103,8 +103,10 @@ fn restore_command(config: &Config, source: &Path, output: &Path) -> Command {
     command.args(["--to", "rdb14"]);
     // The node is empty until the doctor has exited, so the doctor may use its memory. Only a part of
     // the doctor's limit is for keys.
-    let memory = config.maxmemory.saturating_mul(2).max(DOCTOR_BYTES_MIN);
-    command.args(["--memory", &memory.to_string()]);
+    let memory = config.maxmemory.saturating_mul(2);
+    if memory > DOCTOR_BYTES_DEFAULT {
+        command.args(["--memory", &memory.to_string()]);
+    }
     if let Some(time) = &config.import_time {
         command.args(["--to-time", time]);
     }

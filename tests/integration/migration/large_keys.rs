@@ -135,7 +135,7 @@ fn file_with_set(members: &[usize]) -> Vec<u8> {
     writer.set_members(members.len()).expect("memory");
     for member in members {
         writer
-            .member(format!("{member:x<10000}").as_bytes())
+            .member(format!("{member:x<9999}\n").as_bytes())
             .expect("memory");
     }
     writer.finish();
