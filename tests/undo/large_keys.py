@@ -33,7 +33,7 @@ class LargeKeys(Case):
         self.assertEqual(self.predicted("--before-flush", "--user", "blind")["into"]["restored"], 5)
         self.assertEqual(digests(client), before)
         self.assertGreater(client.ttl("set"), 0)
-        self.assertEqual(self.run_doctor("history", self.directory, "--key", "hash").stdout.count("RESTORE"), 1)
+        self.assertEqual(self.run_doctor("history", self.directory, "hash").stdout.count("RESTORE"), 1)
 
     def test_existing_keys_are_compared_without_dump(self):
         client = self.filled()
@@ -41,7 +41,7 @@ class LargeKeys(Case):
         self.assertEqual(self.counts(moment), {"kept": 5})
         run_lines(client, "LSET list 699 x", "SPOP set", "SADD set x", "HPERSIST hash FIELDS 1 7", "ZPOPMAX zset", "ZADD zset 1 x")
         run_lines(client, "XACK stream group 1", "XCLAIM stream group worker 0 20 FORCE")
-        self.assertEqual(reasons(self.predicted("--to-time", moment, status=1)), dict.fromkeys(NAMES, "kept-differs"))
+        self.assertEqual(reasons(self.predicted("--to-time", moment)), dict.fromkeys(NAMES, "kept-differs"))
         self.assertEqual(reasons(self.predicted("--to-time", moment, "--replace")), dict.fromkeys(NAMES, "replaced"))
         self.assertEqual(digests(client), before)
         self.assertNotIn("cmdstat_dump", client.info("commandstats"))

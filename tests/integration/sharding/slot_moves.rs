@@ -404,7 +404,7 @@ fn slots_move_to_a_lower_format_level_only_after_its_upgrade() {
     let levels = hosts
         .each_ref()
         .map(|it| it.client().info("raft_format_level"));
-    assert_eq!(levels, [2, 4]);
+    assert_eq!(levels, [2, 5]);
     move_to(&hosts, 1);
 
     begin_move(&hosts, 0);
@@ -426,7 +426,7 @@ fn a_group_at_a_lower_format_level_is_added_only_after_its_upgrade() {
     for line in ["SHARD INIT", "SHARD MODE STRICT"] {
         eventually(line, || client.ask(line) == "OK");
     }
-    let refusal = "it is at format level 2, and this shard is at 4; upgrade its nodes, then run RAFT UPGRADE there";
+    let refusal = "it is at format level 2, and this shard is at 5; upgrade its nodes, then run RAFT UPGRADE there";
     eventually(refusal, || client.ask(&add).ends_with(refusal));
     let status = client.ask("SHARD STATUS");
     assert!(!status.contains("[shard 2 "), "{status}");
