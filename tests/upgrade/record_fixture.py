@@ -11,18 +11,22 @@ import socket
 import subprocess
 import sys
 import tempfile
+import time
 from pathlib import Path
 
 from members import IDS, Cluster
 
 # Commands with the replies that every node must give. A map may have more fields than these.
 READS = [
-    (["RAFT", "STATUS"], {"level": 4}),
+    (["RAFT", "STATUS"], {"level": 5}),
     (["SHARD", "STATUS"], {"shard": 1, "mode": "open"}),
     (["CONFIG", "GET", "maxmemory-policy"], {"maxmemory-policy": "volatile-ttl"}),
     (["CONFIG", "GET", "set-max-intset-entries"], {"set-max-intset-entries": "7"}),
     (["CONFIG", "GET", "holdfast-json-depth-max"], {"holdfast-json-depth-max": "64"}),
-    (["DBSIZE"], 11),
+    (["DBSIZE"], 12),
+    (["LRANGE", "uploaded", "0", "-1"], ["x", "y"] * 3),
+    (["FT.TAGVALS", "saved:index", "added"], ["texts"]),
+    (["FT.TAGVALS", "logged:index", "added"], ["texts"]),
     (["MGET", "in-snapshot", "in-both"], ["one", "2"]),
     (["LRANGE", "in-log", "0", "-1"], ["a", "b"]),
 ]
@@ -30,13 +34,14 @@ CONTINUATION = [(["INCR", "in-both"], 3)]
 
 # Entry ids of the year 2100, so that their idempotent ids never expire.
 FAR = 4_102_444_800_000
-# Every effect of levels 3 and 4. They run twice, with `@` as `saved` before the snapshot and as `logged` after it.
+# Every effect of levels 3 to 5, except for uploads and checks. They run twice, with `@` as `saved` before the snapshot and as `logged` after it.
 NEWER_WRITES = f"""
 CHANGES CREATE @:changes PREFIX @:doc PREFIX @:later OPS put,del VALUES BOTH MAXLEN 5
 JSON.SET @:doc $ {{"z":[1,2.0,3,4,5,6],"a":"text","gone":null,"n":1}}
 JSON.SET @:doc $.new true
 FT.CREATE @:index ON JSON PREFIX 1 @:doc STOPWORDS 1 x SCHEMA $.new AS new TAG $.a AS a TEXT WEIGHT 2 $.n NUMERIC
 FT.CREATE @:vectors PREFIX 1 @:vector SCHEMA v VECTOR HNSW 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC COSINE
+FT.ALTER @:index SCHEMA ADD $.a AS added TAG
 FT.CREATE @:dropped SCHEMA f TAG
 FT.DROPINDEX @:dropped
 JSON.MERGE @:doc $ {{"m":{{"k":1e100}}}}
@@ -123,6 +128,14 @@ def write(cluster, server):
     for command in commands(NEWER_WRITES, "saved"):
         follower(*command)
     follower("CONFIG", "SET", "holdfast-json-depth-max", "64")
+    follower("SCRIPT", "FLUSH")
+    # One upload ends after the snapshot. The failover drops the other.
+    follower("RPUSH", "uploaded", "x", "y")
+    piece, uploader = follower("DUMP", "uploaded"), cluster.client(1)
+    follower("DEL", "uploaded")
+    for step in ("BEGIN", "ADD"):
+        follower("RESTORE", "uploaded", 0, piece, "PIECES", step, 1)
+    uploader("RESTORE", "abandoned", 0, piece, "PIECES", "BEGIN", 2)
     follower("SHARD", "INIT")
     follower("SHARD", "MODE", "STRICT")
     for node in IDS:
@@ -131,9 +144,14 @@ def write(cluster, server):
     follower("SHARD", "MODE", "OPEN")
     cluster.wait_until_current(2)
     follower("CONFIG", "SET", "set-max-intset-entries", "7")
+    follower("RESTORE", "uploaded", 0, piece, "PIECES", "ADD", 1)
+    follower("RESTORE", "uploaded", 0, 6, "PIECES", "END", 1)
+    follower("SCRIPT", "FLUSH")
     follower("RPUSH", "in-log", "a", "b")
     for command in commands(NEWER_WRITES, "logged"):
         follower(*command)
+    # The leader logs a consistency check each second.
+    time.sleep(1.5)
     # A failover with a command in flight makes the follower resolve its connection.
     follower.socket.sendall(b"BLPOP absent 0\r\n")
     cluster.kill(1)
