@@ -23,10 +23,10 @@ READS = [
     (["CONFIG", "GET", "maxmemory-policy"], {"maxmemory-policy": "volatile-ttl"}),
     (["CONFIG", "GET", "set-max-intset-entries"], {"set-max-intset-entries": "7"}),
     (["CONFIG", "GET", "holdfast-json-depth-max"], {"holdfast-json-depth-max": "64"}),
-    (["DBSIZE"], 12),
+    (["DBSIZE"], 18),
     (["LRANGE", "uploaded", "0", "-1"], ["x", "y"] * 3),
-    (["FT.TAGVALS", "saved:index", "added"], ["texts"]),
-    (["FT.TAGVALS", "logged:index", "added"], ["texts"]),
+    (["FT.TAGVALS", "saved:index", "weight"], ["texts"]),
+    (["FT.TAGVALS", "logged:index", "weight"], ["texts"]),
     (["MGET", "in-snapshot", "in-both"], ["one", "2"]),
     (["LRANGE", "in-log", "0", "-1"], ["a", "b"]),
 ]
@@ -41,7 +41,7 @@ JSON.SET @:doc $ {{"z":[1,2.0,3,4,5,6],"a":"text","gone":null,"n":1}}
 JSON.SET @:doc $.new true
 FT.CREATE @:index ON JSON PREFIX 1 @:doc STOPWORDS 1 x SCHEMA $.new AS new TAG $.a AS a TEXT WEIGHT 2 $.n NUMERIC
 FT.CREATE @:vectors PREFIX 1 @:vector SCHEMA v VECTOR HNSW 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC COSINE
-FT.ALTER @:index SCHEMA ADD $.a AS added TAG
+FT.ALTER @:index SCHEMA ADD $.a AS weight TAG
 FT.CREATE @:dropped SCHEMA f TAG
 FT.DROPINDEX @:dropped
 JSON.MERGE @:doc $ {{"m":{{"k":1e100}}}}
@@ -75,7 +75,7 @@ XTRIM @:groups MAXLEN 2 ACKED
 XNACK @:groups g FAIL IDS 1 4-1
 XNACK @:groups g FATAL IDS 1 3-1
 XREADGROUP GROUP g reader STREAMS @:groups 0
-ACL SETUSER @-user on nopass ~* +@json +xnack db=0,2
+ACL SETUSER @-user on nopass ~* +@json +xnack +ft.aggregate db=0,2
 ACL SETUSER @-teller on nopass ~* +@transaction -assert (~account:* +atomic)
 """
 # Their replies contain times, so they are recorded from the leader.
@@ -98,6 +98,17 @@ NEWER_CONTINUATION = [
     ("XADD @:producers IDMPAUTO q * f 2", f"{FAR}-2"),
     ("XADD @:producers IDMP p forgotten * f 3", f"{FAR}-4"),
 ]
+LARGE_VALUES = """
+for number = 1, 300 do
+    local text = number .. string.rep('x', 1000)
+    redis.call('APPEND', 'large:string', text)
+    redis.call('RPUSH', 'large:list', text)
+    redis.call('SADD', 'large:set', text)
+    redis.call('HSET', 'large:hash', number, text)
+    redis.call('ZADD', 'large:zset', number % 7, text)
+    redis.call('XADD', 'large:stream', number, 'field', text)
+end
+"""
 LOCAL_FIELDS = ("seen-time", "radix-tree-keys", "radix-tree-nodes")
 PREFIXES = ("saved", "logged")
 
@@ -150,8 +161,11 @@ def write(cluster, server):
     follower("RPUSH", "in-log", "a", "b")
     for command in commands(NEWER_WRITES, "logged"):
         follower(*command)
-    # The leader logs a consistency check each second.
-    time.sleep(1.5)
+    # Each second with a write has a consistency check. They must begin and end within values of each type.
+    follower("EVAL", LARGE_VALUES, 0)
+    for _ in range(20):
+        follower("SET", "in-snapshot", "one")
+        time.sleep(1)
     # A failover with a command in flight makes the follower resolve its connection.
     follower.socket.sendall(b"BLPOP absent 0\r\n")
     cluster.kill(1)

@@ -14,7 +14,7 @@ fn expect_newest_level(host: &Host) {
         client.info("raft_format_level") == 5
     });
     let identity = fs::read_to_string(host.path("data/identity")).expect("an identity");
-    assert!(identity.starts_with("holdfast-identity 4\n"), "{identity}");
+    assert!(identity.starts_with("holdfast-identity 5\n"), "{identity}");
 }
 
 #[test]
