@@ -14,7 +14,7 @@
 use std::collections::BTreeMap;
 
 use super::budget::Budget;
-use super::database::{Database, place_of, scan_position};
+use super::database::{Database, place_of, position, scan_position};
 use super::{DatabaseIndex, Discarded, Entry, Key, Keyspace, Part};
 use crate::captured::{CapturedKeys, LargeKey, Piece};
 use crate::hashing::HashSeed;
@@ -85,6 +85,10 @@ impl Source {
 
     fn has_reached(&self, key: Key<'_>) -> bool {
         self.next.is_none_or(|next| scan_position(key.place) < next)
+    }
+
+    fn has_left(&self, slot: u16) -> bool {
+        self.next.is_none_or(|next| position(slot + 1, 0) <= next)
     }
 
     fn is_passed(&self, mark: Mark) -> bool {
@@ -244,18 +248,19 @@ impl Keyspace {
         };
         if let Some(number) = capture.held[index.0 as usize] {
             let found = self.database(index).find(key);
-            // A value that is about to go should not have to wait for the end of the traversal.
-            let len_min = if matches!(part, Part::All) {
-                usize::MAX
-            } else {
-                capture.large_len_min
-            };
-            capture.before_change(self, number, key, found, len_min);
-            if let Some(large) = capture.sources[number].large.get_mut(key.bytes) {
-                capture.large_bytes -= large.bytes();
-                large.before_change(found, part);
-                capture.large_bytes += large.bytes();
-            }
+            capture.before_part_changes(self, number, key, found, part);
+        }
+        self.capture = Some(capture);
+    }
+
+    /// Like [`Self::capture_before_change`] in database `index`, for each key of a slot of `holder`.
+    /// Once the traversal has left the slot, only its large keys are visited.
+    pub(super) fn capture_slot(&mut self, index: DatabaseIndex, holder: DatabaseIndex, slot: u16) {
+        let Some(mut capture) = self.capture.take() else {
+            return;
+        };
+        if let Some(number) = capture.held[index.0 as usize] {
+            capture.before_slot_changes(self, number, index, self.database(holder), slot);
         }
         self.capture = Some(capture);
     }
@@ -290,6 +295,52 @@ impl Keyspace {
 }
 
 impl Capture {
+    fn before_slot_changes(
+        &mut self,
+        keyspace: &Keyspace,
+        number: usize,
+        index: DatabaseIndex,
+        holder: &Database,
+        slot: u16,
+    ) {
+        let source = &self.sources[number];
+        let entries: Box<dyn Iterator<Item = &Entry> + '_> = if source.has_left(slot) {
+            let keys = source.large.keys().map(|name| keyspace.key(name));
+            let in_slot = keys.filter(|key| key.place.slot == slot);
+            let large: Vec<&Entry> = in_slot.filter_map(|key| holder.find(key)).collect();
+            Box::new(large.into_iter())
+        } else {
+            Box::new(holder.iter_slot(slot))
+        };
+        for entry in entries {
+            let key = keyspace.key(entry.key());
+            let found = keyspace.database(index).find(key);
+            self.before_part_changes(keyspace, number, key, found, &mut Part::All);
+        }
+    }
+
+    fn before_part_changes(
+        &mut self,
+        keyspace: &Keyspace,
+        number: usize,
+        key: Key<'_>,
+        found: Option<&Entry>,
+        part: &mut Part<'_, '_>,
+    ) {
+        // A value that is about to go should not have to wait for the end of the traversal.
+        let len_min = if matches!(part, Part::All) {
+            usize::MAX
+        } else {
+            self.large_len_min
+        };
+        self.before_change(keyspace, number, key, found, len_min);
+        if let Some(large) = self.sources[number].large.get_mut(key.bytes) {
+            self.large_bytes -= large.bytes();
+            large.before_change(found, part);
+            self.large_bytes += large.bytes();
+        }
+    }
+
     fn before_change(
         &mut self,
         keyspace: &Keyspace,

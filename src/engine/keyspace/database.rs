@@ -652,7 +652,7 @@ pub(crate) fn scan_position(place: KeyHash) -> u64 {
     position(place.slot, crate::table::position_of(place.hash))
 }
 
-fn position(slot: u16, place: u64) -> u64 {
+pub(super) fn position(slot: u16, place: u64) -> u64 {
     u64::from(slot) << SCAN_PLACE_BITS | place
 }
 

@@ -61,7 +61,7 @@ impl Keyspace {
             if self.slot_len(SERVED, slot) == 0 {
                 continue;
             }
-            self.before_slot_changes(SERVED, slot, &[SERVED]);
+            self.capture_slot(SERVED, SERVED, slot);
             let table = self.database_mut(SERVED).take_slot(slot);
             self.changes_count += table.len() as u64;
             if self.mode == Mode::Execute {
@@ -81,7 +81,8 @@ impl Keyspace {
             if self.slot_len(STAGING, slot) == 0 {
                 continue;
             }
-            self.before_slot_changes(STAGING, slot, &[STAGING, SERVED]);
+            self.capture_slot(STAGING, STAGING, slot);
+            self.capture_slot(SERVED, STAGING, slot);
             let table = self.database_mut(STAGING).take_slot(slot);
             self.changes_count += table.len() as u64;
             self.database_mut(SERVED).put_slot(slot, table);
@@ -90,27 +91,6 @@ impl Keyspace {
         if self.mode == Mode::Execute {
             // Even the absence of a key in these slots is known only once this commits.
             self.dirty.mark_all();
-        }
-    }
-
-    /// Tells a running snapshot that the keys of a slot of `holder` are about to change in each of
-    /// `databases`.
-    fn before_slot_changes(
-        &mut self,
-        holder: DatabaseIndex,
-        slot: u16,
-        databases: &[DatabaseIndex],
-    ) {
-        if self.capture.is_none() {
-            return;
-        }
-        let entries = self.iter_slot(holder, slot);
-        let names: Vec<Box<[u8]>> = entries.map(|entry| entry.key().into()).collect();
-        for name in &names {
-            let key = self.key(name);
-            for &database in databases {
-                self.capture_before_change(database, key);
-            }
         }
     }
 }

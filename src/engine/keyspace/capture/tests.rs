@@ -204,3 +204,37 @@ fn idle_time_is_captured_under_an_lru_policy() {
         .collect();
     assert_eq!(idle, [Some(100)]);
 }
+
+#[test]
+fn a_handover_at_any_point_leaves_the_capture_complete() {
+    let (table, slot) = (CommandTable::default(), crate::hashing::hash_slot(b"slot"));
+    for steps in 0..24 {
+        let mut keyspace = keyspace();
+        for database in 0..2 {
+            for number in 0..3000 {
+                let name = format!("{{slot}}{database}:{number}");
+                let name = name.as_bytes();
+                run(&mut keyspace, &table, database, &[b"SET", name, b"v"]);
+                run(
+                    &mut keyspace,
+                    &table,
+                    database,
+                    &[b"HSET", b"{slot}", name, b"v"],
+                );
+            }
+        }
+        keyspace.begin_capture_in_pieces(100);
+        for _ in 0..steps {
+            keyspace.walk_capture(1);
+        }
+        keyspace.adopt_staged(slot..=slot);
+        while keyspace.walk_capture(64) == Walk::Underway {}
+        let whole_count = keyspace.take_captured(CapturedKeys::default()).len();
+        // A registered hash has left its database, so the capture must hold it.
+        let holds_hash = keyspace.uncaptured_pieces_bytes() > 0;
+        assert_eq!(holds_hash, whole_count < 6002, "{steps}");
+        while keyspace.capture_piece().is_some() {}
+        let end = keyspace.end_capture().expect("a capture");
+        assert_eq!((end.keys_count, end.missed_count), (6002, 0), "{steps}");
+    }
+}
