@@ -24,7 +24,7 @@ READS = [
     (["CONFIG", "GET", "set-max-intset-entries"], {"set-max-intset-entries": "7"}),
     (["CONFIG", "GET", "holdfast-json-depth-max"], {"holdfast-json-depth-max": "64"}),
     (["DBSIZE"], 18),
-    (["LRANGE", "uploaded", "0", "-1"], ["x", "y"] * 3),
+    (["SMEMBERS", "uploaded"], ["x", "y", "z"]),
     (["FT.TAGVALS", "saved:index", "weight"], ["texts"]),
     (["FT.TAGVALS", "logged:index", "weight"], ["texts"]),
     (["MGET", "in-snapshot", "in-both"], ["one", "2"]),
@@ -141,12 +141,14 @@ def write(cluster, server):
     follower("CONFIG", "SET", "holdfast-json-depth-max", "64")
     follower("SCRIPT", "FLUSH")
     # One upload ends after the snapshot. The failover drops the other.
-    follower("RPUSH", "uploaded", "x", "y")
-    piece, uploader = follower("DUMP", "uploaded"), cluster.client(1)
-    follower("DEL", "uploaded")
-    for step in ("BEGIN", "ADD"):
+    pieces, uploader = [], cluster.client(1)
+    for member in "xyz":
+        follower("SADD", "uploaded", member)
+        pieces.append(follower("DUMP", "uploaded"))
+        follower("DEL", "uploaded")
+    for step, piece in zip(("BEGIN", "ADD"), pieces[:2], strict=True):
         follower("RESTORE", "uploaded", 0, piece, "PIECES", step, 1)
-    uploader("RESTORE", "abandoned", 0, piece, "PIECES", "BEGIN", 2)
+    uploader("RESTORE", "abandoned", 0, pieces[0], "PIECES", "BEGIN", 2)
     follower("SHARD", "INIT")
     follower("SHARD", "MODE", "STRICT")
     for node in IDS:
@@ -155,8 +157,8 @@ def write(cluster, server):
     follower("SHARD", "MODE", "OPEN")
     cluster.wait_until_current(2)
     follower("CONFIG", "SET", "set-max-intset-entries", "7")
-    follower("RESTORE", "uploaded", 0, piece, "PIECES", "ADD", 1)
-    follower("RESTORE", "uploaded", 0, 6, "PIECES", "END", 1)
+    follower("RESTORE", "uploaded", 0, pieces[2], "PIECES", "ADD", 1)
+    follower("RESTORE", "uploaded", 0, 3, "PIECES", "END", 1)
     follower("SCRIPT", "FLUSH")
     follower("RPUSH", "in-log", "a", "b")
     for command in commands(NEWER_WRITES, "logged"):
