@@ -27,6 +27,10 @@ impl ChangedKeys {
         }
     }
 
+    pub(super) const fn is_followed(&self) -> bool {
+        self.is_followed
+    }
+
     #[inline]
     pub(super) fn note(&mut self, key: &[u8]) {
         if self.is_followed {

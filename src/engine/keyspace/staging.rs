@@ -2,13 +2,16 @@
 //! a shard cannot select, until they move to database 0 in one step.
 //!
 //! Nothing here sends notifications or wakes blocked clients: the keys have not changed.
+//!
+//! Each key that changes its database is indexed anew. So where the slots hold most of the keys, the
+//! database goes with them, and the other keys change over.
 
 use std::ops::RangeInclusive;
 
 use super::database::Database;
 use super::{DatabaseIndex, Discarded, Keyspace, Mode};
 use crate::hashing::hash_slot;
-use crate::slots::SlotMap;
+use crate::slots::{LAST_SLOT, SlotMap};
 
 /// The database that holds the keys of an incoming move. It exists even with `databases 1`.
 pub const STAGING: DatabaseIndex = DatabaseIndex(1);
@@ -56,41 +59,62 @@ impl Keyspace {
     pub(crate) fn remove_slots(&mut self, slots: RangeInclusive<u16>) {
         self.drop_uploads(|upload| slots.contains(&hash_slot(&upload.key)));
         self.end_slot_copy();
-        let mut tables = Vec::new();
-        for slot in slots {
-            if self.slot_len(SERVED, slot) == 0 {
-                continue;
-            }
+        let mut count = 0;
+        for slot in slots.clone() {
+            count += self.slot_len(SERVED, slot);
             self.capture_slot(SERVED, SERVED, slot);
-            let table = self.database_mut(SERVED).take_slot(slot);
-            self.changes_count += table.len() as u64;
-            if self.mode == Mode::Execute {
-                table.iter().for_each(|it| self.changed.note(it.key()));
+            if self.mode == Mode::Execute && self.changed.is_followed() {
+                let entries = self.databases[SERVED.0 as usize].iter_slot(slot);
+                entries.for_each(|it| self.changed.note(it.key()));
             }
-            tables.push(table);
         }
-        if !tables.is_empty() {
-            self.discarded.push(Discarded::slots(tables));
+        if count == 0 {
+            return;
         }
+        self.changes_count += count as u64;
+        let seed = self.seed;
+        let served = self.database_mut(SERVED);
+        let removed = if count > served.len() / 2 {
+            let mut old = Box::new(std::mem::replace(served, Database::new(seed)));
+            let others = (0..=LAST_SLOT).filter(|it| !slots.contains(it));
+            transfer(others, &mut old, served);
+            Discarded::database(old)
+        } else {
+            Discarded::slots(slots.map(|slot| served.take_slot(slot)).collect())
+        };
+        self.discarded.push(removed);
     }
 
     /// Replaces the keys of `slots` in database 0 by the staged ones.
     pub(crate) fn adopt_staged(&mut self, slots: RangeInclusive<u16>) {
         self.remove_slots(slots.clone());
-        for slot in slots {
-            if self.slot_len(STAGING, slot) == 0 {
-                continue;
-            }
+        let mut count = 0;
+        for slot in slots.clone() {
+            count += self.slot_len(STAGING, slot);
             self.capture_slot(STAGING, STAGING, slot);
             self.capture_slot(SERVED, STAGING, slot);
-            let table = self.database_mut(STAGING).take_slot(slot);
-            self.changes_count += table.len() as u64;
-            self.database_mut(SERVED).put_slot(slot, table);
+        }
+        self.changes_count += count as u64;
+        if let [served, staged, ..] = &mut self.databases[..] {
+            if count == staged.len() && count > served.len() {
+                std::mem::swap(served, staged);
+                transfer(0..=LAST_SLOT, staged, served);
+            } else {
+                transfer(slots, staged, served);
+            }
         }
         self.clear_staging();
         if self.mode == Mode::Execute {
             // Even the absence of a key in these slots is known only once this commits.
             self.dirty.mark_all();
+        }
+    }
+}
+
+fn transfer(slots: impl Iterator<Item = u16>, from: &mut Database, to: &mut Database) {
+    for slot in slots {
+        if from.slot_len(slot) > 0 {
+            to.put_slot(slot, from.take_slot(slot));
         }
     }
 }

@@ -238,3 +238,33 @@ fn a_handover_at_any_point_leaves_the_capture_complete() {
         assert_eq!((end.keys_count, end.missed_count), (6002, 0), "{steps}");
     }
 }
+
+#[test]
+fn a_slot_with_few_or_most_keys_comes_and_goes_during_a_capture() {
+    let (table, slot) = (CommandTable::default(), crate::hashing::hash_slot(b"slot"));
+    for moved_count in [3, 300] {
+        let mut keyspace = keyspace();
+        for (database, tag, count) in [(0, "other", 30), (1, "slot", moved_count)] {
+            for number in 0..count {
+                let name = format!("{{{tag}}}{number}");
+                run(
+                    &mut keyspace,
+                    &table,
+                    database,
+                    &[b"SETEX", name.as_bytes(), b"99", b"v"],
+                );
+            }
+        }
+        let lengths = |it: &Keyspace| [0, 1].map(|number| it.len(DatabaseIndex(number)));
+        keyspace.begin_capture_in_pieces(100);
+        keyspace.adopt_staged(slot..=slot);
+        keyspace.check_indexes("taken");
+        assert_eq!(lengths(&keyspace), [30 + moved_count, 0]);
+        keyspace.remove_slots(slot..=slot);
+        keyspace.check_indexes("given");
+        assert_eq!(lengths(&keyspace), [30, 0]);
+        while keyspace.walk_capture(64) == Walk::Underway {}
+        let captured = keyspace.take_captured(CapturedKeys::default());
+        assert_eq!(captured.len(), 30 + moved_count);
+    }
+}
