@@ -99,7 +99,7 @@ impl Value {
         match self {
             Self::String(StringValue::Integer(_)) => {}
             Self::String(StringValue::Whole(bytes) | StringValue::Edited(bytes)) => {
-                bytes.offer(mover)
+                bytes.offer(mover);
             }
             Self::List(value) => value.relocate(mover),
             Self::Set(value) => value.relocate(mover),

@@ -312,14 +312,7 @@ pub(crate) async fn receive(
     caller: &Caller,
     leadership: &Leadership,
 ) -> io::Result<()> {
-    if offered.kind != kind::SNAPSHOT_OFFER {
-        return Err(malformed(format!(
-            "got frame kind {}, expected a snapshot offer",
-            offered.kind
-        )));
-    }
-    let offer: Offer =
-        serde_json::from_slice(&offered.body).map_err(|error| malformed(error.to_string()))?;
+    let offer = parse_offer(&offered)?;
     admission.check_vote(caller, &offer.vote())?;
     offer.check()?;
     let name = offer.file_name(&caller.info.dir_id);
@@ -384,6 +377,16 @@ pub(crate) async fn receive(
         message::put_vote_alone(out, &vote);
     })?;
     link.flush().await
+}
+
+fn parse_offer(offered: &Frame) -> io::Result<Offer> {
+    if offered.kind != kind::SNAPSHOT_OFFER {
+        return Err(malformed(format!(
+            "got frame kind {}, expected a snapshot offer",
+            offered.kind
+        )));
+    }
+    serde_json::from_slice(&offered.body).map_err(|error| malformed(error.to_string()))
 }
 
 /// Reports a damaged snapshot. Installing it would stop this node, and the leader has or will have

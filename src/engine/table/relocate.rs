@@ -48,6 +48,10 @@ impl<T> Table<T> {
 
 impl<H: Clone + Default> SharedTable<Packed<H>> {
     /// Offers the segments and elements of a hash or set, from [`Mover::within_value`] on.
+    #[expect(
+        clippy::redundant_closure_for_method_calls,
+        reason = "the method fixes the mover's lifetime"
+    )]
     pub(crate) fn relocate(&mut self, mover: &mut Mover<'_>) {
         let mut cursor = mover.within_value.unwrap_or_default();
         let flow = self.relocate_segments(

@@ -189,28 +189,7 @@ pub(crate) fn write_and_publish(
     let file = File::create(&path).map_err(failed("create"))?;
     let throttled = ThrottledFile::new(file, Arc::clone(&job.progress));
     let mut encoder = Encoder::begin(job, &position, throttled).map_err(failed("write"))?;
-    loop {
-        match messages.recv() {
-            Ok(Message::Keys(keys)) => {
-                let emptied = encoder.keys(keys).map_err(failed("write"))?;
-                // The command thread needs only one spare buffer, and none after the capture has
-                // ended.
-                drop(job.written.try_send(emptied));
-            }
-            Ok(Message::Piece(first)) => match encoder.large_key(first, messages) {
-                Err(error) if error.kind() == ABORTED => return Err(SaveError::GivenUp),
-                written => written.map_err(failed("write"))?,
-            },
-            Ok(Message::End { keys_count }) => {
-                let missed = keys_count.abs_diff(encoder.keys_count);
-                if missed != 0 {
-                    return Err(SaveError::Missed(usize::try_from(missed).unwrap_or(0)));
-                }
-                break;
-            }
-            Ok(Message::Begin(_)) | Err(_) => return Err(SaveError::GivenUp),
-        }
-    }
+    encode_all(&mut encoder, messages, |source| failed("write")(source))?;
     let (summary, streamed) = (encoder.summary(), encoder.digests.streamed);
     let losses = std::mem::take(&mut encoder.losses);
     let throttled = encoder.finish(&summary).map_err(failed("write"))?;
@@ -254,6 +233,36 @@ pub(crate) fn write_and_publish(
         wrote_in,
         verified_in,
     })
+}
+
+/// Encodes what the command thread sends, up to the end of its capture.
+fn encode_all(
+    encoder: &mut Encoder<'_>,
+    messages: &Receiver<Message>,
+    failed: impl Fn(io::Error) -> SaveError,
+) -> Result<(), SaveError> {
+    loop {
+        match messages.recv() {
+            Ok(Message::Keys(keys)) => {
+                let emptied = encoder.keys(keys).map_err(&failed)?;
+                // The command thread needs only one spare buffer, and none after the capture has
+                // ended.
+                drop(encoder.job.written.try_send(emptied));
+            }
+            Ok(Message::Piece(first)) => match encoder.large_key(first, messages) {
+                Err(error) if error.kind() == ABORTED => return Err(SaveError::GivenUp),
+                written => written.map_err(&failed)?,
+            },
+            Ok(Message::End { keys_count }) => {
+                let missed = keys_count.abs_diff(encoder.keys_count);
+                if missed != 0 {
+                    return Err(SaveError::Missed(usize::try_from(missed).unwrap_or(0)));
+                }
+                return Ok(());
+            }
+            Ok(Message::Begin(_)) | Err(_) => return Err(SaveError::GivenUp),
+        }
+    }
 }
 
 /// Encodes keys into the snapshot file, and accumulates their digest.

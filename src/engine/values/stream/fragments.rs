@@ -91,7 +91,7 @@ impl StreamValue {
         if let Some(state) = fragment.idempotence() {
             for (producer, ids) in state.producers() {
                 ids.for_each(|(id, entry)| {
-                    self.idempotence_like(state).record(producer, id, entry)
+                    self.idempotence_like(state).record(producer, id, entry);
                 });
             }
             self.idempotence_like(state);
