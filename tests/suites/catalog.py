@@ -25,6 +25,7 @@ def ci(server: Path) -> list[Suite]:
     xtask = "cargo run --quiet --release --package xtask --"
     packages = f'{xtask} package --binaries {shlex.quote(str(server))} "$HOLDFAST_DOCTOR"'
     return [
+        Suite("rehearsal at size", run("rehearsal --megabytes 90"), 2, 1500),
         Suite("resharding under faults", run("resharding"), 1, 800),
         Suite("faults", run("faults --mode fast --change-stream always"), 1),
         Suite("tcl", run("compat/tcl --units fast"), 1, 900),
@@ -78,6 +79,9 @@ def long_checks(server: Path) -> list[Suite]:
         f"micromamba create --quiet --yes --prefix {kubernetes} --override-channels --channel conda-forge"
         f' kubernetes-server kubernetes-client etcd; PATH={kubernetes}/bin:"$PATH" python3 tests/install --only control-plane'
     )
+    # A debug build of the doctor is too slow for this much data.
+    doctor = shlex.quote(str(target_directory().resolve() / "release" / "holdfast-doctor"))
+    rehearsal = f"cargo build --release -p holdfast-doctor; HOLDFAST_DOCTOR={doctor} {run('rehearsal')}"
     # Each commit gets new seeds. A failing seed is printed and reproduces the failure.
     simulation = (
         "cargo test --profile simulation -p holdfast-simulation; first=$((1 + $(git rev-list --count HEAD) * 1000));"
@@ -99,6 +103,8 @@ def long_checks(server: Path) -> list[Suite]:
         Suite("leader changes by client and route", run("clients"), 2, _HOUR),
         Suite("snapshots", run("snapshots"), 1, _HOUR),
         Suite("moving a large set", run("large_move"), 1, _HOUR),
+        Suite("rehearsal at size", rehearsal, 2, 2 * _HOUR),
+        Suite("restoring a journal of 3 GB", f"{rehearsal} --restore-only --shape journal --megabytes 3000", 2, _HOUR),
         Suite("rolling upgrades", run("upgrade"), 2, _HOUR, is_online=True),
         Suite("Kubernetes rollouts", rollouts, 1, _HOUR, is_online=True),
         Suite("Rust API", "python3 tests/api", 2, _HOUR, is_online=True),
