@@ -24,6 +24,8 @@ pub(crate) struct KeptScript {
     pub(crate) flushes_count: u64,
     /// On a follower: whether the client's session at the leader has it too.
     pub(crate) is_at_leader: bool,
+    /// Whether the client has named it by its SHA-1, and so relies on it.
+    pub(crate) is_named: bool,
 }
 
 /// A connection's scripts, the most recently used first.
@@ -48,6 +50,13 @@ impl KeptScripts {
         self.touch(|source| source.sha == *sha)
     }
 
+    /// Like [`Self::by_sha`], for a command of the client.
+    pub(crate) fn named(&mut self, sha: &ScriptSha) -> Option<&mut KeptScript> {
+        let script = self.by_sha(sha)?;
+        script.is_named = true;
+        Some(script)
+    }
+
     /// Like [`Self::by_sha`]. Comparing source code is faster than hashing it.
     pub(crate) fn by_body(&mut self, body: &[u8]) -> Option<&mut KeptScript> {
         self.touch(|source| *source.body == *body)
@@ -65,6 +74,15 @@ impl KeptScripts {
         self.churn += 1 + script.source.body.len() / CHURN_UNIT_BYTES;
         self.scripts.push_front(script);
         self.evict_while(|count| count > EVALUATED_MAX);
+    }
+
+    /// Drops the scripts that no other connection has sent and this one has never named, except
+    /// for the latest.
+    pub(crate) fn evict_one_offs(&mut self) {
+        let mut is_latest = true;
+        self.scripts.retain(|it| {
+            std::mem::take(&mut is_latest) || it.is_named || Rc::strong_count(&it.source) > 1
+        });
     }
 
     /// Drops the least recently used scripts while `is_full` holds for their number.

@@ -67,7 +67,7 @@ fn note_sent(
 /// Sends a script that the leader may lack.
 fn supply(core: &Core, session: &mut Session, upstream: &mut Upstream, sha: ScriptSha) {
     let settings = session.settings();
-    let Some(script) = session.scripts.by_sha(&sha).filter(|it| !it.is_at_leader) else {
+    let Some(script) = session.scripts.named(&sha).filter(|it| !it.is_at_leader) else {
         return;
     };
     script.is_at_leader = true;

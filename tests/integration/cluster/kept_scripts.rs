@@ -139,6 +139,25 @@ fn at_the_limit_the_connection_that_has_sent_the_most_loses_its_unused_scripts()
 }
 
 #[test]
+fn scripts_in_use_outlast_the_one_offs_of_connections_that_have_sent_fewer() {
+    let hosts = cluster(&["--holdfast-script-kept-bytes-max", "4kb"]);
+    let mut library = hosts[2].client();
+    for number in 0..6 {
+        eval(&mut library, number);
+        assert_eq!(library.ask(&evalsha(number)), number.to_string());
+    }
+    let mut others = [(); 6].map(|()| hosts[2].client());
+    for number in 10..40 {
+        eval(&mut others[number % 6], number);
+    }
+    hand_over(&hosts[1]);
+    assert_eq!(others[10 % 6].ask(&evalsha(10)), NOSCRIPT);
+    for number in 0..6 {
+        assert_eq!(library.ask(&evalsha(number)), number.to_string());
+    }
+}
+
+#[test]
 fn only_eval_with_permission_brings_a_script_in() {
     let hosts = cluster(&[]);
     for host in &hosts[..2] {

@@ -14,7 +14,7 @@ use super::{Link, Request, Upstream, sizes};
 use crate::client::forwarding::frame::{FrameKind, HEAD_BYTES, read_head};
 use crate::client::forwarding::host::Host;
 use crate::client::forwarding::link_state::Disconnect;
-use crate::client::forwarding::mirror;
+use crate::client::forwarding::{mirror, report};
 use crate::client::input_buffer::make_room;
 use crate::client::session::{Closing, Session};
 
@@ -209,7 +209,7 @@ impl Upstream {
     }
 
     /// Counts the calls reported for the client's command, but not those for the setup before it.
-    fn on_report(&self, report: &[u8], host: &mut impl Host, session: &Session) {
+    fn on_report(&self, mut report: &[u8], host: &mut impl Host, session: &mut Session) {
         let Some(pending) = self.pending.front() else {
             return;
         };
@@ -217,6 +217,11 @@ impl Upstream {
         if is_prepared && pending.command().is_some() {
             let commands = self.commands.get(pending.state_bytes..pending.bytes);
             host.count_report(session, report, commands.unwrap_or_default());
+        }
+        // The leader keeps the scripts of all nodes' clients, so it may reach its limit first.
+        let mut calls = std::iter::from_fn(|| report::read(&mut report));
+        if !session.scripts.is_empty() && calls.any(|call| call.error.starts_with("NOSCRIPT")) {
+            session.scripts.forget_leader();
         }
     }
 

@@ -70,6 +70,7 @@ pub(crate) fn keep(core: &mut Core, session: &mut Session, body: &[u8]) {
             source: core.execution.scripts().sources.share(body),
             flushes_count,
             is_at_leader: false,
+            is_named: false,
         };
         session.scripts.insert(script);
         if core.execution.scripts().sources.bytes() > bytes_max {
@@ -79,13 +80,16 @@ pub(crate) fn keep(core: &mut Core, session: &mut Session, body: &[u8]) {
     }
 }
 
-/// Takes scripts from the connections that have sent the most. A library with a fixed set of scripts
-/// thus loses none to an application that builds one for each call.
+/// Takes scripts from the connections that have sent the most, one-off scripts first. A library with
+/// a fixed set thus loses none to an application that builds one for each call.
 fn shrink_to(core: &mut Core, running: &mut Session, bytes_max: usize) {
     let sources = &core.execution.scripts().sources;
     let sessions = core.clients.sessions_mut().iter_mut().chain([running]);
     let mut all: Vec<_> = sessions.map(|session| &mut session.scripts).collect();
     all.sort_by_key(|scripts| Reverse(scripts.churn()));
+    for scripts in all.iter_mut().take_while(|_| sources.bytes() > bytes_max) {
+        scripts.evict_one_offs();
+    }
     for scripts in all {
         scripts.evict_while(|_| sources.bytes() > bytes_max);
     }
@@ -97,7 +101,7 @@ pub(crate) fn find(
     session: &mut Session,
     sha: &ScriptSha,
 ) -> Option<Rc<ScriptSource>> {
-    let script = session.scripts.by_sha(sha)?;
+    let script = session.scripts.named(sha)?;
     (!is_flushed(core, script.flushes_count)).then(|| Rc::clone(&script.source))
 }
 
