@@ -231,12 +231,7 @@ impl Keyspace {
     }
 
     /// Call before changing, removing or creating a key. Captures its old state if the traversal
-    /// has not reached it.
-    pub(super) fn capture_before_change(&mut self, index: DatabaseIndex, key: Key<'_>) {
-        self.capture_part(index, key, &mut Part::All);
-    }
-
-    /// Like [`Self::capture_before_change`], for a change of only `part`.
+    /// has not reached it. Only `part` is about to change.
     pub(super) fn capture_part(
         &mut self,
         index: DatabaseIndex,
@@ -253,7 +248,7 @@ impl Keyspace {
         self.capture = Some(capture);
     }
 
-    /// Like [`Self::capture_before_change`] in database `index`, for each key of a slot of `holder`.
+    /// Like [`Self::capture_part`] in database `index`, for each key of a slot of `holder`.
     /// Once the traversal has left the slot, only its large keys are visited.
     pub(super) fn capture_slot(&mut self, index: DatabaseIndex, holder: DatabaseIndex, slot: u16) {
         let Some(mut capture) = self.capture.take() else {

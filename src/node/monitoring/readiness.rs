@@ -16,9 +16,7 @@ use crate::raft_group::{RaftGroup, loading};
 
 /// After it has loaded its data, a node waits for all indexes that it meets until it has caught up.
 pub(super) fn note_recovery(group: &mut RaftGroup, lag: &mut Lag) {
-    if matches!(group.phase(), Phase::Loading | Phase::Frozen)
-        || group.raft().is_receiving_snapshot()
-    {
+    if group.phase() == Phase::Loading || group.raft().is_receiving_snapshot() {
         *lag = Lag::default();
     }
     if lag.is_starting() {

@@ -54,7 +54,7 @@ pub(super) async fn next<'t>(
 fn release_memory(core: &mut Core) -> bool {
     if core.group.replication().is_about_to_lead() {
         // All writes wait for this node.
-        capture::abort(&mut core.group);
+        capture::cancel(&mut core.group);
     }
     completion::propagate(core);
     let is_free =

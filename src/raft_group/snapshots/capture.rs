@@ -225,7 +225,7 @@ pub(crate) fn abort(group: &mut RaftGroup) {
 }
 
 /// Like [`abort`], and also stops a writer that has been sent every key.
-pub(super) fn cancel(group: &mut RaftGroup) {
+pub(crate) fn cancel(group: &mut RaftGroup) {
     if let Some(capture) = &group.snapshots.capture {
         capture.progress.is_cancelled.store(true, Ordering::Relaxed);
     }
