@@ -43,10 +43,9 @@ def _rolling_restart(deployment: Deployment, workloads: list[Workload]) -> None:
 
 def _kill(deployment: Deployment, workloads: list[Workload]) -> None:
     """All clients must recover while the former leader is still down."""
-    if deployment.leader() == HOME:
+    while (leader := deployment.leader()) == HOME:
         deployment.transfer_to(1)
         await_calm(workloads)
-    leader = deployment.leader()
     deployment.kill(leader)
     await_calm(workloads)
     deployment.rejoin(leader)
