@@ -33,6 +33,7 @@ class Node:
         self.number = number
         self.cluster = cluster
         self.binary = binary
+        self.damaged_segments = set()
         self.host = cluster.network.host(number)
         self.directory = cluster.scratch / f"node{number}"
         self.directory.mkdir()
@@ -128,7 +129,9 @@ class Node:
     def deadly_lines(self):
         """What it printed that must never be printed, whatever the faults."""
         lines = self.log_path.read_text(errors="replace").splitlines()
-        return [line for line in lines if _DEADLY.search(line)]
+        # Damage before the snapshot does not stop a node, which must then raise an alarm about that very file.
+        expected = [re.compile(f"ALARM: .*{name} is damaged") for name in self.damaged_segments]
+        return [line for line in lines if _DEADLY.search(line) and not any(it.search(line) for it in expected)]
 
 
 class Cluster:

@@ -286,6 +286,8 @@ class BitRot(Fault):
         if self.place is None:
             return
         path, at, old = self.place
+        damaged = path.read_bytes()[: at + 1]
+        self.victim.damaged_segments.add(path.name)
         named_before = self.victim.count_lines(path.name)
         self.victim.may_die = True
         self.victim.start()
@@ -296,8 +298,8 @@ class BitRot(Fault):
         has_ended = not self.victim.is_alive()
         self.victim.kill()
         self.was_effective = self.victim.count_lines(path.name) > named_before
-        # A node that ran had no need of that byte, and may have written something else there since.
-        if has_ended:
+        # A node that ran had no need of that byte, and may have reused the segment since.
+        if has_ended or path.exists() and path.read_bytes().startswith(damaged):
             with open(path, "r+b", buffering=0) as file:
                 file.seek(at)
                 file.write(old)
