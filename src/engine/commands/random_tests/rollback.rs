@@ -54,7 +54,14 @@ fn run_all(encoding: Encoding, seed: u64) {
     let missing: Vec<_> = write_commands().difference(&covered).cloned().collect();
     assert_eq!(
         missing,
-        ["flushall", "flushdb", "ft.create", "ft.dropindex", "swapdb"]
+        [
+            "flushall",
+            "flushdb",
+            "ft.alter",
+            "ft.create",
+            "ft.dropindex",
+            "swapdb"
+        ]
     );
 }
 
