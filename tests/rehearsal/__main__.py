@@ -90,7 +90,7 @@ class Rehearsal:
             events.start_empty(node)
             wait_for(lambda: node.call("DBSIZE") == 0, "the empty node")
             with self.step("restore --into", [node]):
-                events.doctor("restore", self.backup, "--into", node.address)
+                events.doctor("restore", self.backup, "--into", f"redis://{node.address}")
             assert events.slow_call(node, "DEBUG", "DIGEST") == digest
 
     def finish_backup(self, leader: Node) -> object:
