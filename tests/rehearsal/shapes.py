@@ -27,19 +27,13 @@ def run(port: int, statement: str, numbers: range) -> None:
 
 
 def fill(port: int, statement: str, target_bytes: int, item_bytes: int = 100) -> int:
-    """Runs it until the data has this size. Returns how often."""
+    """Runs it until the node uses this much memory. Returns how often."""
     count, step = 0, STEP_BYTES // item_bytes // ITEMS_PER_SCRIPT * ITEMS_PER_SCRIPT
     with Client(port) as client:
-        while data_bytes(client) < target_bytes:
+        while int(client.info()["used_memory"]) < target_bytes:
             run(port, statement, range(count, count + step))
             count += step
     return count
-
-
-def data_bytes(client: Client) -> int:
-    """What counts against maxmemory."""
-    info = client.info()
-    return int(info["used_memory"]) - int(info["mem_not_counted_for_evict"])
 
 
 def open_accounts(port: int) -> None:
