@@ -1,7 +1,9 @@
 """Checks of a backup that runs unattended: outages, its requests, and what the node reports about it."""
 
 import base64
+import contextlib
 import hashlib
+import json
 import random
 import re
 import shutil
@@ -61,6 +63,59 @@ def large_objects_have_checksums_and_an_outage_is_no_damage(scene: Scene) -> Non
     gateway.fault = lambda request: SLOW_DOWN if f"={8 * MIB}-" in request.headers.get("range", "") else None
     output = scene.run("check", scene.url, status=4, variables={**gateway.variables, "HOLDFAST_S3_RETRY_TIME": "0s"})
     expect("SlowDown" in output and "damage" not in output, output)
+
+
+def uploads_outlast_throttling_and_need_no_bulk_delete(scene: Scene) -> None:
+    timeout = (400, "RequestTimeout")
+    faults = {"partNumber=2": [SLOW_DOWN] * 7 + [timeout], "manifest": [timeout], "/log/": [timeout]}
+
+    def fault(request: Request) -> Fault | None:
+        if "?delete" in request.path:
+            return (501, "NotImplemented")
+        due = [left for text, left in faults.items() if left and text in request.path and request.method == "PUT"]
+        return due[0].pop() if due else None
+
+    node, gateway = scene.node(), scene.gateway
+    node.client.set("large", random.randbytes(9 * MIB))
+    node.client.save()
+    write(node, 1)
+    gateway.fault = fault
+    scene.backup(node, "--keep", "1ms", variables=gateway.variables)
+    expect(not any(faults.values()), f"faults were not met: {faults}")
+    expect(gateway.count("DELETE", "/uploads/") == 1, "the upload began again, or left its marker")
+    scene.expect_backup_equals(node)
+
+
+def a_run_that_follows_replaces_lost_objects(scene: Scene) -> None:
+    node, scene.url, backup = scene.node("--holdfast-history-seconds", "0"), "backup", scene.directory / "backup"
+
+    def status() -> dict[str, object]:
+        # The file is overwritten in place.
+        with contextlib.suppress(json.JSONDecodeError):
+            return json.loads((node.directory / "backup-status").read_bytes())
+        return {}
+
+    write(node, 3)
+    node.client.save()
+    scene.backup(node, "--keep", "1ms")
+    write(node, 3)
+    scene.follow(node, "--interval", "10ms", "--keep", "1d")
+    for pattern in ("holdfast-backup", "bases/*", "log/*"):
+        errors = wait_for("the status", status)["errors_count"]
+        lost = max(backup.glob(pattern))
+        lost.unlink()
+        wait_for("an error", lambda errors=errors: status().get("errors_count", errors) != errors)
+        wait_for("the end of the error", lambda: status().get("error", "unread") is None)
+        scene.run("check", scene.url)
+
+    # The node keeps two snapshots, so it can only upload a newer base.
+    (base,) = backup.glob("bases/*")
+    (snapshot,) = node.directory.glob("snapshot-*.rdb")
+    wait_for("the snapshot to go", lambda: write(node, 1) or (node.client.save() and not snapshot.exists()))
+    base.unlink()
+    wait_for("a new base", lambda: list(backup.glob("bases/base-*")))
+    scene.run("restore", scene.url)
+    wait_for("a lasting error", lambda: str(status().get("error")).startswith("the backup has lost bases/"))
 
 
 def one_run_uploads_and_seldom_writes_the_manifest(scene: Scene) -> None:
@@ -169,6 +224,8 @@ def the_node_publishes_the_state_of_its_backup(scene: Scene) -> None:
 CHECKS = [
     reads_outlast_throttling_and_stalls,
     large_objects_have_checksums_and_an_outage_is_no_damage,
+    uploads_outlast_throttling_and_need_no_bulk_delete,
+    a_run_that_follows_replaces_lost_objects,
     one_run_uploads_and_seldom_writes_the_manifest,
     a_log_that_diverges_after_the_last_manifest_is_refused,
     a_lost_chunk_that_no_manifest_names_is_noticed,

@@ -27,7 +27,7 @@ S3 is configured by the environment:
   AWS_REGION                         the bucket's region (default us-east-1)
   AWS_ENDPOINT_URL                   another S3 server, such as http://127.0.0.1:8333
   HOLDFAST_INSTANCE_CREDENTIALS=yes  use the role of the EC2 instance
-  HOLDFAST_S3_RETRY_TIME             how long a read outlasts an outage (default 15m)
+  HOLDFAST_S3_RETRY_TIME             how long a request outlasts an outage (default 15m)
 
 Examples:
   holdfast-doctor backup /var/lib/holdfast --to /mnt/backup/holdfast

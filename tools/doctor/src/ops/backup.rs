@@ -241,6 +241,7 @@ impl<'o> Run<'o> {
         let source = self.options.reopen_source()?;
         let mut destination = self.open_destination(&*source, interrupt)?;
         drop(source);
+        self.report.note_losses(destination.catalog());
         let (mut rounds_behind, mut bases_cleared) = (0, None);
         loop {
             let source = self.options.reopen_source()?;
@@ -300,6 +301,10 @@ impl<'o> Run<'o> {
         let mut idle_rounds = 0;
         while idle_rounds < IDLE_ROUNDS_MAX && interval.saturating_mul(idle_rounds) < IDLE_TIME_MAX
         {
+            if destination.is_audit_due() && destination.audit(&mut self.report)? {
+                // The next copier starts at the oldest state, and replaces what is lost.
+                return Ok(());
+            }
             let (began, chunks) = (Instant::now(), self.report.chunks_uploaded);
             let began_ms = now_ms();
             copier.copy(destination, Goal::READY, &mut self.report, interrupt)?;

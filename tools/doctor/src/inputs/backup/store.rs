@@ -27,7 +27,8 @@ pub(crate) struct Access {
     pub(crate) key_file: Option<PathBuf>,
     /// Further public keys for new objects.
     pub(crate) recipients: Vec<String>,
-    /// Whether reads from S3 wait for an outage to end. Otherwise the caller retries.
+    /// Whether all requests to S3 wait for an outage to end. Otherwise the caller retries, and only
+    /// the parts of a large object wait.
     pub(crate) outlasts_outages: bool,
     /// Ends such a wait.
     pub(crate) interrupt: Interrupt,

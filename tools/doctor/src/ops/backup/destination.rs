@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_wal::archive::Base;
 
-use super::{BackupOptions, agreement, recipients};
+use super::{BackupOptions, BackupReport, agreement, recipients};
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::inputs::backup::base_object;
@@ -29,7 +29,8 @@ use crate::inputs::backup::store::Store;
 use crate::inputs::timeline::{BaseFile, Timeline};
 
 const KEEP_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
-/// A run that follows writes the manifest once in this many intervals, or in this time if it is shorter.
+/// A run that follows writes the manifest and lists the backup once in this many intervals, or in
+/// this time if it is shorter.
 const MANIFEST_INTERVALS: u32 = 60;
 const MANIFEST_PERIOD_MAX: Duration = Duration::from_secs(60);
 
@@ -44,6 +45,7 @@ pub(super) struct Destination<'o> {
     manifest: Manifest,
     /// When this session last wrote the manifest.
     written_at: Option<Instant>,
+    listed_at: Instant,
 }
 
 impl<'o> Destination<'o> {
@@ -78,6 +80,7 @@ impl<'o> Destination<'o> {
             manifest: catalog.manifest.clone().unwrap_or_default(),
             catalog,
             written_at: None,
+            listed_at: Instant::now(),
         };
         match root {
             Some(log_id) if log_id != destination.log_id => {
@@ -184,9 +187,40 @@ impl<'o> Destination<'o> {
 
     /// Whether it is time to store the changes of the manifest.
     pub(super) fn is_manifest_due(&self) -> bool {
+        self.written_at
+            .is_none_or(|at| at.elapsed() >= self.period())
+    }
+
+    pub(super) fn is_audit_due(&self) -> bool {
+        self.listed_at.elapsed() >= self.period() && self.catalog.version.is_some()
+    }
+
+    fn period(&self) -> Duration {
         let interval = self.options.follow.unwrap_or_default();
-        let period = MANIFEST_PERIOD_MAX.min(interval.saturating_mul(MANIFEST_INTERVALS));
-        self.written_at.is_none_or(|at| at.elapsed() >= period)
+        MANIFEST_PERIOD_MAX.min(interval.saturating_mul(MANIFEST_INTERVALS))
+    }
+
+    /// Lists the backup again. Returns whether it has lost bases or entries since the last listing;
+    /// the catalog then lacks them too.
+    pub(super) fn audit(&mut self, report: &mut BackupReport) -> Result<bool, BackupError> {
+        self.listed_at = Instant::now();
+        self.write_manifest()?;
+        let listed = Catalog::load(&*self.store)?;
+        if listed.version != self.catalog.version {
+            return Err(self.conflict());
+        }
+        // A lifecycle rule takes the oldest object first. The manifest shows that this is our backup.
+        if self.store.get(ROOT_NAME)?.is_none() {
+            report.note_error(&format!("the backup has lost {ROOT_NAME}"));
+            self.write_root()?;
+        }
+        let known = self.catalog.lacks();
+        let has_lost = listed.lacks().iter().any(|lack| !known.contains(lack));
+        if has_lost {
+            report.note_losses(&listed);
+            self.catalog = listed;
+        }
+        Ok(has_lost)
     }
 
     /// Ends the session if the manifest was replaced or removed.
@@ -232,9 +266,7 @@ impl<'o> Destination<'o> {
             return Ok(());
         }
         if !self.has_root.get() {
-            let root = manifest::root_text(&*self.store, &self.log_id);
-            self.store.swap(ROOT_NAME, None, root.as_bytes())?;
-            self.has_root.set(true);
+            self.write_root()?;
         }
         if self.written_at.is_none() {
             self.check_listing()?;
@@ -243,6 +275,13 @@ impl<'o> Destination<'o> {
         self.catalog.version = Some(self.store.swap(MANIFEST_NAME, old, text.as_bytes())?);
         self.catalog.manifest = Some(self.manifest.clone());
         self.written_at = Some(Instant::now());
+        Ok(())
+    }
+
+    fn write_root(&self) -> Result<(), BackupError> {
+        let root = manifest::root_text(&*self.store, &self.log_id);
+        self.store.swap(ROOT_NAME, None, root.as_bytes())?;
+        self.has_root.set(true);
         Ok(())
     }
 

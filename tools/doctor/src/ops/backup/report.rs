@@ -42,6 +42,9 @@ pub(crate) struct BackupReport {
     /// When a log line said that the backup is up to date, unless it has failed since.
     #[serde(skip)]
     status_at: Option<Instant>,
+    /// What the backup lacked when it was last looked at.
+    #[serde(skip)]
+    losses: Vec<String>,
     #[serde(skip)]
     status_file: Option<StatusFile>,
 }
@@ -166,25 +169,24 @@ impl BackupReport {
     /// Publishes that the backup has all that the node had committed at `at_ms`. Logs that at first,
     /// after each failure, and now and then.
     pub(super) fn note_current(&mut self, catalog: &Catalog, at_ms: i64) {
+        self.note_losses(catalog);
         if let Some(file) = &mut self.status_file {
-            file.note_current(catalog, at_ms);
+            file.note_current(catalog, at_ms, self.losses.first());
         }
         if self
             .status_at
             .is_none_or(|at| at.elapsed() >= STATUS_PERIOD)
+            && let Some(range) = catalog.ranges().last()
         {
-            self.note_losses(catalog);
-            if let Some(range) = catalog.ranges().last() {
-                self.status_at = Some(Instant::now());
-                let (to, latest) = (&self.destination, range.latest);
-                let age = latest
-                    .time_ms
-                    .map(|time_ms| format!(", {} s ago", (now_ms() - time_ms).max(0) / 1000));
-                let age = age.unwrap_or_default();
-                self.log(&format!(
-                    "{to} is up to date with this node; its newest write is of {latest}{age}"
-                ));
-            }
+            self.status_at = Some(Instant::now());
+            let (to, latest) = (&self.destination, range.latest);
+            let age = latest
+                .time_ms
+                .map(|time_ms| format!(", {} s ago", (now_ms() - time_ms).max(0) / 1000));
+            let age = age.unwrap_or_default();
+            self.log(&format!(
+                "{to} is up to date with this node; its newest write is of {latest}{age}"
+            ));
         }
     }
 
@@ -195,13 +197,22 @@ impl BackupReport {
             range.convert_to_wall_time(clock);
         }
         self.restorable = Some(ranges.into());
-        self.note_losses(catalog);
+        for loss in losses_of(catalog) {
+            self.note_damage(&loss);
+        }
     }
 
-    fn note_losses(&mut self, catalog: &Catalog) {
-        for lack in catalog.lacks() {
-            self.note_damage(&format!("the backup has lost {lack}"));
+    /// Reports each new loss as an error, which lasts until the objects are replaced or expire.
+    pub(super) fn note_losses(&mut self, catalog: &Catalog) {
+        let losses = losses_of(catalog);
+        for loss in &losses {
+            if !self.losses.contains(loss) {
+                self.note_error(&format!(
+                    "damage: {loss}; uploading what the node still has"
+                ));
+            }
         }
+        self.losses = losses;
     }
 
     pub(crate) fn to_text(&self) -> String {
@@ -228,4 +239,11 @@ impl BackupReport {
         text.extend(self.restorable.as_ref().map(Restorable::to_string));
         text
     }
+}
+
+fn losses_of(catalog: &Catalog) -> Vec<String> {
+    let lacks = catalog.lacks().into_iter();
+    lacks
+        .map(|lack| format!("the backup has lost {lack}"))
+        .collect()
 }

@@ -57,15 +57,15 @@ impl StatusFile {
         Some(file)
     }
 
-    /// Records that the backup has all that the node had committed at `at_ms`.
-    pub(super) fn note_current(&mut self, catalog: &Catalog, at_ms: i64) {
+    /// Records that the backup has all that the node had committed at `at_ms`, apart from `loss`.
+    pub(super) fn note_current(&mut self, catalog: &Catalog, at_ms: i64, loss: Option<&String>) {
         let Some(range) = catalog.ranges().pop() else {
             return;
         };
         self.status.current_at_ms = Some(at_ms);
         self.status.earliest_ms = range.earliest.time_ms;
         self.status.latest_ms = range.latest.time_ms;
-        self.status.error.clone_from(&self.lasting_error);
+        self.status.error = self.lasting_error.as_ref().or(loss).cloned();
         self.publish();
     }
 

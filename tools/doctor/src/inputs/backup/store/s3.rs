@@ -6,14 +6,14 @@
 
 use std::io::{self, Cursor, Read};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use object_store::aws::AmazonS3;
 use object_store::multipart::MultipartStore as _;
 use object_store::path::Path as Key;
 use object_store::{
     Error, GetOptions, GetRange, ObjectMeta, ObjectStore as _, ObjectStoreExt as _, PutMode,
-    UpdateVersion,
+    PutPayload, UpdateVersion,
 };
 use tokio::runtime::Runtime;
 
@@ -28,6 +28,7 @@ const PART_BYTES_MIN: u64 = 8 << 20;
 /// S3 allows 10,000 parts. The rest is for content that is larger than announced.
 const PARTS_PLANNED_MAX: u64 = 9000;
 const DELETES_AT_ONCE: usize = 16;
+const ABORT: &str = "abort the upload of";
 const UPLOADS_FOLDER: &str = "uploads";
 const MARKER_SUFFIX: &str = ".holdfast-upload";
 /// An upload of this age is aborted even if its object is still wanted.
@@ -39,6 +40,7 @@ pub(super) struct S3Store {
     client: AmazonS3,
     settings: S3Settings,
     retry: Retry,
+    outlasts_outages: bool,
     runtime: Runtime,
 }
 
@@ -66,10 +68,7 @@ impl S3Store {
             DoctorError::NothingDone { path, what }
         };
         let client = settings.client(bucket).map_err(invalid)?;
-        let retry_time = match access.outlasts_outages {
-            true => settings.retry_time().map_err(invalid)?,
-            false => Duration::ZERO,
-        };
+        let retry_time = settings.retry_time().map_err(invalid)?;
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
@@ -80,6 +79,7 @@ impl S3Store {
             client,
             settings,
             retry: Retry::new(retry_time, &access.interrupt),
+            outlasts_outages: access.outlasts_outages,
             runtime,
         })
     }
@@ -94,14 +94,29 @@ impl S3Store {
         &self,
         doing: &'static str,
         name: &str,
+        request: impl AsyncFn() -> Result<T, Error>,
+    ) -> Result<T, BackupError> {
+        match self.outlasts_outages {
+            true => self.call_with_retries(doing, name, request),
+            false => self.call_once(doing, name, request()),
+        }
+    }
+
+    fn call_once<T>(
+        &self,
+        doing: &'static str,
+        name: &str,
         request: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, BackupError> {
         let result = self.runtime.block_on(request);
-        result.map_err(|error| self.failure(doing, name, &error))
+        result
+            .inspect(|_| self.retry.note_connected())
+            .map_err(|error| self.failure(doing, name, &error))
     }
 
-    /// Like `call`, for a request that changes nothing. It outlasts throttling and outages.
-    fn read<T>(
+    /// Outlasts throttling and outages. If only a response was lost, a conditional write or the end
+    /// of an upload then fails as in a race, after which callers list the backup again.
+    fn call_with_retries<T>(
         &self,
         doing: &'static str,
         name: &str,
@@ -144,7 +159,7 @@ impl S3Store {
     fn objects(&self, folder: &str) -> Result<Vec<ObjectMeta>, BackupError> {
         let key = self.key(folder);
         let listing = async || self.client.list_with_delimiter(Some(&key)).await;
-        Ok(self.read("list", folder, listing)?.objects)
+        Ok(self.call("list", folder, listing)?.objects)
     }
 
     /// Downloads the part of an object that begins at `offset`.
@@ -161,20 +176,24 @@ impl S3Store {
             if_match: e_tag,
             ..GetOptions::default()
         };
-        self.read("read", name, async || {
+        let request = async || {
             let response = self.client.get_opts(&key, options.clone()).await?;
             Ok((response.meta.clone(), response.bytes().await?.into()))
-        })
+        };
+        match offset {
+            0 => self.call("read", name, request),
+            _ => self.call_with_retries("read", name, request),
+        }
     }
 
     fn is_empty(&self, name: &str) -> bool {
-        let object = self.call("read", name, self.client.head(&self.key(name)));
+        let object = self.call_once("read", name, self.client.head(&self.key(name)));
         object.is_ok_and(|object| object.size == 0)
     }
 
     fn put_whole(&self, name: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
-        let key = self.key(name);
-        self.call("upload", name, self.client.put(&key, bytes.into()))?;
+        let (key, payload) = (self.key(name), PutPayload::from(bytes));
+        self.call("upload", name, || self.client.put(&key, payload.clone()))?;
         Ok(())
     }
 
@@ -185,34 +204,38 @@ impl S3Store {
         next_part: &mut dyn FnMut() -> Result<Vec<u8>, BackupError>,
     ) -> Result<(), BackupError> {
         let key = self.key(name);
-        let id = self.call("upload", name, self.client.create_multipart(&key))?;
+        let id = self.call("upload", name, || self.client.create_multipart(&key))?;
         let tag = crc32fast::hash(id.as_bytes());
         let marker = format!("{UPLOADS_FOLDER}/{tag:08x}{MARKER_SUFFIX}");
         let upload = || {
             self.put_whole(&marker, format!("{name}\n{id}").into_bytes())?;
             let mut parts = Vec::new();
             while !part.is_empty() {
-                let request = self.client.put_part(&key, &id, parts.len(), part.into());
-                parts.push(self.call("upload", name, request)?);
+                let (number, payload) = (parts.len(), PutPayload::from(part));
+                let request = || self.client.put_part(&key, &id, number, payload.clone());
+                parts.push(self.call_with_retries("upload", name, request)?);
                 part = next_part()?;
             }
-            let request = self.client.complete_multipart(&key, &id, parts);
-            self.call("upload", name, request)
+            let request = || self.client.complete_multipart(&key, &id, parts.clone());
+            self.call_with_retries("upload", name, request)
         };
         match upload() {
             Ok(_) => self.delete(&[marker]),
             Err(error) => {
                 // If this fails too, the marker stays for a later run.
-                drop(self.abort(name, &id, marker));
+                let request = self.client.abort_multipart(&key, &id);
+                drop(self.finish_abort(self.call_once(ABORT, name, request), marker));
                 Err(error)
             }
         }
     }
 
-    fn abort(&self, name: &str, id: &String, marker: String) -> Result<(), BackupError> {
-        let key = self.key(name);
-        let request = self.client.abort_multipart(&key, id);
-        match self.call("abort the upload of", name, request) {
+    fn finish_abort(
+        &self,
+        aborted: Result<(), BackupError>,
+        marker: String,
+    ) -> Result<(), BackupError> {
+        match aborted {
             Ok(()) | Err(BackupError::Missing { .. }) => self.delete(&[marker]),
             Err(error) => Err(error),
         }
@@ -275,7 +298,7 @@ impl Store for S3Store {
             let version = version_of(response.meta.e_tag.clone());
             Ok((response.bytes().await?.to_vec(), version))
         };
-        match self.read("read", name, request) {
+        match self.call("read", name, request) {
             Err(BackupError::Missing { .. }) => Ok(None),
             result => result.map(Some),
         }
@@ -289,8 +312,12 @@ impl Store for S3Store {
             })
         });
         let (key, payload) = (self.key(name), || new.to_vec().into());
-        let request = async {
-            match self.client.put_opts(&key, payload(), mode.into()).await {
+        let request = async || {
+            match self
+                .client
+                .put_opts(&key, payload(), mode.clone().into())
+                .await
+            {
                 // AWS_CONDITIONAL_PUT=disabled, for a server without conditional writes.
                 Err(Error::NotImplemented { .. }) => self.client.put(&key, payload()).await,
                 result => result,
@@ -305,7 +332,7 @@ impl Store for S3Store {
             result => result,
         };
         for group in names.chunks(DELETES_AT_ONCE) {
-            let requests = futures_util::future::try_join_all(group.iter().map(&delete));
+            let requests = || futures_util::future::try_join_all(group.iter().map(&delete));
             self.call("delete", &group[0], requests)?;
         }
         Ok(())
@@ -325,7 +352,9 @@ impl Store for S3Store {
             if let Some((name, id)) = text.split_once('\n')
                 && (is_needless(name) || age_ms > UPLOAD_AGE_MS_MAX)
             {
-                self.abort(name, &id.to_owned(), marker)?;
+                let (key, id) = (self.key(name), id.to_owned());
+                let request = || self.client.abort_multipart(&key, &id);
+                self.finish_abort(self.call(ABORT, name, request), marker)?;
                 count += 1;
             }
         }

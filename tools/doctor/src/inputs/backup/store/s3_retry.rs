@@ -1,4 +1,4 @@
-//! `Retry`: decides whether a failed read from S3 is tried again, and waits for that.
+//! `Retry`: decides whether a failed request to S3 is tried again, and waits for that.
 //!
 //! `object_store` retries for a second or two by itself. It could go on for longer, but only
 //! silently, and a signal would not stop it.
@@ -17,6 +17,8 @@ pub(super) const RETRY_TIME_VARIABLE: &str = "HOLDFAST_S3_RETRY_TIME";
 pub(super) const RETRY_TIME_DEFAULT: Duration = Duration::from_secs(15 * 60);
 const PAUSE_MIN: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// These can come with a status that looks final: 400, or 200 at the end of a multipart upload.
+const TRANSIENT_CODES: [&str; 3] = ["RequestTimeout", "SlowDown", "InternalError"];
 
 pub(super) struct Retry {
     /// For one request.
@@ -48,7 +50,10 @@ impl Retry {
         let is_transient = match transport {
             // A wrong address or certificate should fail at once.
             Some(_) => self.has_connected.load(Ordering::Relaxed),
-            None => matches!(status_of(error), Some(408 | 429 | 500 | 502..=504)),
+            None => {
+                matches!(status_of(error), Some(408 | 429 | 500 | 502..=504))
+                    || has_transient_code(error)
+            }
         };
         is_transient && began.elapsed() < self.time_max
     }
@@ -64,6 +69,13 @@ impl Retry {
         let left = self.time_max.saturating_sub(waited);
         self.interrupt.sleep(pause.min(left))
     }
+}
+
+fn has_transient_code(error: &dyn Error) -> bool {
+    let text = error.to_string();
+    TRANSIENT_CODES
+        .iter()
+        .any(|code| text.contains(&format!("<Code>{code}</Code>")))
 }
 
 /// The HTTP status. `object_store` keeps the type that holds it private.

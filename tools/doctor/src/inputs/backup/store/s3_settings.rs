@@ -71,6 +71,8 @@ impl S3Settings {
         let options = self.client_options()?.with_allow_http(is_plain);
         let mut builder = AmazonS3Builder::new()
             .with_client_options(options.with_no_system_certificates(!needs_roots))
+            // Some servers lack DeleteObjects.
+            .with_disable_bulk_delete(true)
             .with_retry(RetryConfig {
                 max_retries: RETRIES_MAX,
                 retry_timeout: RETRY_TIME_MAX,
@@ -90,7 +92,7 @@ impl S3Settings {
         built.map_err(|error| self.describe(&error))
     }
 
-    /// How long one read may be retried.
+    /// How long one request may be retried.
     pub(super) fn retry_time(&self) -> Result<Duration, String> {
         let given = self.0.get(RETRY_TIME_VARIABLE);
         let parsed = given.map_or(Ok(RETRY_TIME_DEFAULT), |it| humantime::parse_duration(it));
