@@ -18,8 +18,8 @@ from typing import NamedTuple
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[2] / "tests"))
 
-from cluster.nodes import Cluster
 from servers import repository_root, target_directory
+from servers.group import Group, Node
 
 _KEYS_COUNT = 10_000
 _MODES = {"Forwarded": [], "`READONLY LINEARIZABLE`": ["--linearizable"]}
@@ -45,14 +45,13 @@ def main() -> None:
     load = f"--keys {_KEYS_COUNT} --writes 0 --connections {options.clients} --pipeline {options.pipeline}"
     command = [options.pace or _build_pace(), *load.split(), "--seconds", str(options.seconds)]
 
-    with Cluster(options.server) as cluster:
-        cluster.all_follow()
+    with Group(options.server) as cluster:
         _fill(cluster)
         rounds = [[_measure(cluster, command + mode) for mode in _MODES.values()] for _ in range(options.rounds)]
         leader = cluster.leader()
-        before = _cpu_micros(cluster, leader)
+        before = _cpu_micros(leader)
         time.sleep(1)
-        idle_micros = _cpu_micros(cluster, leader) - before
+        idle_micros = _cpu_micros(leader) - before
 
     costs = [Cost(*map(statistics.median, zip(*of_mode, strict=True))) for of_mode in zip(*rounds, strict=True)]
     print("| Reads | Leader, µs | Follower, µs | Reads/s |\n|---|---|---|---|")
@@ -67,18 +66,18 @@ def _build_pace() -> str:
     return str(target_directory() / "release" / "pace")
 
 
-def _fill(cluster: Cluster) -> None:
-    with cluster.client(cluster.leader()) as client, client.pipeline(transaction=False) as pipeline:
+def _fill(cluster: Group) -> None:
+    with cluster.leader().redis_py() as client, client.pipeline(transaction=False) as pipeline:
         for number in range(_KEYS_COUNT):
             pipeline.set(f"key:{number:012}", "v" * 100, ex=86_400)
         pipeline.execute()
 
 
-def _measure(cluster: Cluster, command: list[str]) -> Cost:
-    nodes = cluster.leader(), cluster.follower()
-    before = [_cpu_micros(cluster, node) for node in nodes]
-    report = subprocess.check_output([*command, "--port", str(cluster.ports[nodes[1]])], text=True)
-    used = [_cpu_micros(cluster, node) - start for node, start in zip(nodes, before, strict=True)]
+def _measure(cluster: Group, command: list[str]) -> Cost:
+    nodes = cluster.leader(), cluster.followers()[0]
+    before = [_cpu_micros(node) for node in nodes]
+    report = subprocess.check_output([*command, "--port", str(nodes[1].port)], text=True)
+    used = [_cpu_micros(node) - start for node, start in zip(nodes, before, strict=True)]
     if cluster.leader() != nodes[0]:
         sys.exit("the leader changed during a measurement")
     figures = {name: float(value) for name, value in re.findall(r"(\w+)=([\d.]+)", report)}
@@ -86,8 +85,8 @@ def _measure(cluster: Cluster, command: list[str]) -> Cost:
     return Cost(used[0] / count, used[1] / count, figures["rate"])
 
 
-def _cpu_micros(cluster: Cluster, node: int) -> float:
-    threads = pathlib.Path(f"/proc/{cluster.processes[node].pid}/task").glob("*/schedstat")
+def _cpu_micros(node: Node) -> float:
+    threads = pathlib.Path(f"/proc/{node.pid}/task").glob("*/schedstat")
     return sum(int(thread.read_text().split()[0]) for thread in threads) / 1000
 
 

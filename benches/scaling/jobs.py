@@ -35,7 +35,7 @@ def connections(place: Place, count: int) -> Cost:
     def work() -> None:
         _crowd(place, count, lambda n: ("GET", n))
         place.disconnect_all()
-        place.wait_for("connected_clients", 1)
+        place.await_count("connected_clients", 1)
 
     return place.cost_of(count, work)
 
@@ -53,11 +53,11 @@ def _blocked(wait: Callable[[int], Command], wake: Callable[[int], Command]) -> 
         writer.call("XGROUP", "CREATE", "stream", "group", "$", "MKSTREAM")
         for n in range(count):
             place.connect().send(*wait(n))
-        place.wait_for("blocked_clients", count)
+        place.await_count("blocked_clients", count)
 
         def work() -> None:
             writer.pipeline([wake(n) for n in range(COMMANDS)])
-            place.wait_for("blocked_clients", count - COMMANDS)
+            place.await_count("blocked_clients", count - COMMANDS)
 
         return place.cost_of(COMMANDS, work)
 
@@ -88,7 +88,7 @@ def subscribers_leaving(place: Place, count: int) -> Cost:
 
     def work() -> None:
         place.disconnect_all()
-        place.wait_for("connected_clients", 1)
+        place.await_count("connected_clients", 1)
         time.sleep(0.1)  # For the leader's sessions.
 
     return place.cost_of(count, work)

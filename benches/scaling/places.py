@@ -8,8 +8,9 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
-from cluster.nodes import Cluster
 from servers import Server, flavour_of
+from servers.group import Group
+from servers.polling import wait_for
 from servers.wire import encode
 
 Command = tuple[object, ...]
@@ -82,14 +83,11 @@ class Place:
         while self.clients:
             self.clients.pop().close()
 
-    def wait_for(self, name: str, count: int) -> None:
+    def await_count(self, name: str, count: int) -> None:
         """Waits until a counter of INFO has this value."""
-        deadline = time.monotonic() + TIMEOUT_SECONDS
+        line = f"\n{name}:{count}\r".encode()
         with contextlib.closing(Client(self.port)) as client:
-            while f"\n{name}:{count}\r".encode() not in client.call("INFO", "clients"):
-                if time.monotonic() > deadline:
-                    raise TimeoutError(f"{name} is not {count}")
-                time.sleep(0.02)
+            wait_for(lambda: line in client.call("INFO", "clients"), f"{count} {name}", TIMEOUT_SECONDS, tolerated=())
 
     def cost_of(self, units: int, work: Callable[[], object]) -> Cost:
         """The CPU time of `work`, and how far resident memory rose during it."""
@@ -128,9 +126,5 @@ def one_node(binary: str) -> Iterator[Place]:
 @contextlib.contextmanager
 def follower(binary: str) -> Iterator[Place]:
     """A follower among three nodes."""
-    with Cluster(binary, options=("--maxclients", "12000")) as cluster:
-        cluster.all_follow()
-        leader = cluster.leader()
-        port = next(port for node, port in cluster.ports.items() if node != leader)
-        with _place(port, [process.pid for process in cluster.processes.values()]) as place:
-            yield place
+    with Group(binary) as group, _place(group.followers()[0].port, [node.pid for node in group.nodes]) as place:
+        yield place

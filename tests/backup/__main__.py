@@ -24,6 +24,7 @@ from harness import Failure
 from scene import Scene
 from seaweedfs import SeaweedFS
 from servers import doctor_program, target_directory, temporary_directory
+from servers.polling import TimedOut
 
 CHECKS_AT_ONCE = 2
 LOG_BYTES_SHOWN = 1500
@@ -33,7 +34,7 @@ def attempt(check, scene):
     began = time.monotonic()
     try:
         remark = check(scene)
-    except (Failure, OSError, redis.RedisError, subprocess.SubprocessError):
+    except (Failure, TimedOut, OSError, redis.RedisError, subprocess.SubprocessError):
         print(f"FAILED {check.__name__}\n{traceback.format_exc()}", flush=True)
         for log in sorted(scene.directory.glob("*.log")):
             print(f"--- {log.name}\n{scene.log(log.name)[-LOG_BYTES_SHOWN:]}", flush=True)

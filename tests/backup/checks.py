@@ -9,8 +9,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import redis
-from harness import expect, wait_for
+from harness import expect
 from seaweedfs import KEY_ID, SECRET
+from servers.polling import wait_for
 
 MIB = 1 << 20
 PAGE_OBJECTS = 1000
@@ -53,7 +54,7 @@ def killed_and_cut_multipart_uploads(scene):
     # With this retention the backup starts at the base, not at entry 1.
     command = [scene.doctor, "backup", node.name, "--to", scene.url, "--keep", "1ms"]
     upload = scene.spawn(command, "killed.log", scene.through_proxy)
-    wait_for("the second part", scene.proxy.stalled.is_set)
+    wait_for(scene.proxy.stalled.is_set, "the second part")
     upload.kill()
     upload.wait()
     expect(scene.s3.unfinished_uploads(scene.prefix), "no multipart upload was under way")
@@ -73,16 +74,16 @@ def following_across_outages_and_restarts(scene):
     write(node, 1)
     follower = scene.follow(node, "--interval", "20ms", variables=scene.through_proxy)
     scene.proxy.cut_every_bytes = 9000
-    wait_for("cut connections", lambda: write(node, 5) or scene.proxy.cuts >= 8)
+    wait_for(lambda: write(node, 5) or scene.proxy.cuts >= 8, "cut connections")
     scene.proxy.cut_every_bytes, scene.proxy.is_down = None, True
     failures = scene.log("follow-node.log").count("retrying in")
-    wait_for("a log line", lambda: write(node, 1) or scene.log("follow-node.log").count("retrying in") > failures)
+    wait_for(lambda: write(node, 1) or scene.log("follow-node.log").count("retrying in") > failures, "a log line")
     scene.run("check", scene.url)
     node.kill()
-    node.start()
+    node.launch()
     scene.proxy.is_down = False
     node.wait_until_serving().client.set("after", "the restart")
-    wait_for("the upload", lambda: "the restart" in scene.run("history", scene.url, "after"))
+    wait_for(lambda: "the restart" in scene.run("history", scene.url, "after"), "the upload")
     write(node, 5)
     scene.stop(follower)
     scene.expect_backup_equals(node)
@@ -93,16 +94,16 @@ def following_a_replaced_directory(scene):
     write(node, 3)
     node.kill()
     shutil.copytree(node.directory, scene.directory / "older")
-    node.start()
+    node.launch()
     write(node.wait_until_serving(), 5)
     follower = scene.follow(node, "--interval", "50ms")
     node.kill()
-    wait_for("a warning", lambda: "not running" in scene.log("follow-node.log"))
+    wait_for(lambda: "not running" in scene.log("follow-node.log"), "a warning")
     node.directory.rename(scene.directory / "newer")
     (scene.directory / "older").rename(node.directory)
-    node.start()
+    node.launch()
     write(node.wait_until_serving(), 10)
-    wait_for("the refusal", lambda: follower.poll() is not None)
+    wait_for(lambda: follower.poll() is not None, "the refusal")
     expect(follower.returncode == 4 and "diverged" in scene.log("follow-node.log"), "the older copy was accepted")
 
 
@@ -111,7 +112,7 @@ def following_to_an_unmounted_volume(scene):
     write(node, 1)
     follower = scene.follow(node, "--interval", "50ms")
     volume.rename(scene.directory / "unmounted")
-    wait_for("an error", lambda: write(node, 1) or "disappeared" in scene.log("follow-node.log"))
+    wait_for(lambda: write(node, 1) or "disappeared" in scene.log("follow-node.log"), "an error")
     expect(not volume.exists(), "a new backup was begun")
     (scene.directory / "unmounted").rename(volume)
     scene.stop(follower)
@@ -213,7 +214,7 @@ def all_disks_lost(scene):
 
     def write_more(count):
         goal = len(writer.times) + count
-        wait_for("writes", lambda: len(writer.times) >= goal)
+        wait_for(lambda: len(writer.times) >= goal, "writes")
 
     # All nodes upload at once, and then the third continues alone.
     followers = [scene.follow(node, "--interval", "100ms") for node in nodes[:2]]

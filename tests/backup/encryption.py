@@ -6,8 +6,9 @@ import subprocess
 from pathlib import Path
 
 from checks import MIB, write
-from harness import expect, next_port, wait_for
+from harness import expect
 from scene import KEY_FILE, Node, Scene
+from servers.polling import wait_for
 
 AGE_BLOCK_BYTES = (64 << 10) + 16
 
@@ -138,7 +139,7 @@ def an_object_of_another_key_is_kept_and_stays_reported(scene: Scene) -> None:
     expect("no given key" in scene.log("node/backup-status"), "the next upload has cleared the error")
 
     (scene.directory / "both.key").write_text(scene.log("backup.key") + scene.log("other.key"))
-    importer = Node(scene, "importer", next_port(), ["--import", scene.url])
+    importer = Node(scene, "importer", ["--import", scene.url]).launch()
     scene.wait_for_line("importer.log", "no given key")
     importer.kill()
     scene.environment[KEY_FILE] = "both.key"
@@ -204,7 +205,7 @@ def keys_rotate_while_the_backup_follows(scene: Scene) -> None:
 
     node.client.save()
     follower = scene.follow(node, "--interval", "50ms", "--keep", "1s", "--drop-recipient", old)
-    wait_for("the old objects to expire", lambda: write(node, 1) or needed()[old] == 0)
+    wait_for(lambda: write(node, 1) or needed()[old] == 0, "the old objects to expire")
     scene.stop(follower)
     use("new.key")
     follow_one_write()

@@ -1,11 +1,9 @@
-"""Ports, waiting and failures."""
+"""Ports and failures."""
 
 import itertools
-import time
 
 from servers import free_port
 
-WAIT_SECONDS_MAX = 90
 _ports = itertools.count(7821)
 
 
@@ -25,11 +23,3 @@ def next_port():
             return free_port(next(_ports), 1)
         except RuntimeError:
             continue
-
-
-def wait_for(what, condition):
-    deadline = time.monotonic() + WAIT_SECONDS_MAX
-    while not (result := condition()):
-        expect(time.monotonic() < deadline, f"gave up waiting for {what}")
-        time.sleep(0.05)
-    return result

@@ -11,8 +11,9 @@ import urllib.request
 
 from checks import MIB, write
 from gateway import HALF_A_BODY, SLOW_DOWN, STALL, Fault, Request
-from harness import WAIT_SECONDS_MAX, expect, next_port, wait_for
+from harness import expect, next_port
 from scene import Node, Scene
+from servers.polling import WAIT_SECONDS_MAX, wait_for
 
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
@@ -35,7 +36,7 @@ def reads_outlast_throttling_and_stalls(scene: Scene) -> None:
     gateway.fault = lambda request: SLOW_DOWN if "/log/" in request.path else None
     scene.environment.update(gateway.variables)
     restore = scene.spawn([scene.doctor, "restore", scene.url], "stopped.log")
-    importer = Node(scene, "importer", next_port(), ["--import", scene.url])
+    importer = Node(scene, "importer", ["--import", scene.url]).launch()
     scene.wait_for_line("stopped.log", "waiting for S3")
     restore.terminate()
     expect(restore.wait(WAIT_SECONDS_MAX) == 4, "a signal did not end the wait")
@@ -101,21 +102,21 @@ def a_run_that_follows_replaces_lost_objects(scene: Scene) -> None:
     write(node, 3)
     scene.follow(node, "--interval", "10ms", "--keep", "1d")
     for pattern in ("holdfast-backup", "bases/*", "log/*"):
-        errors = wait_for("the status", status)["errors_count"]
+        errors = wait_for(status, "the status")["errors_count"]
         lost = max(backup.glob(pattern))
         lost.unlink()
-        wait_for("an error", lambda errors=errors: status().get("errors_count", errors) != errors)
-        wait_for("the end of the error", lambda: status().get("error", "unread") is None)
+        wait_for(lambda errors=errors: status().get("errors_count", errors) != errors, "an error")
+        wait_for(lambda: status().get("error", "unread") is None, "the end of the error")
         scene.run("check", scene.url)
 
     # The node keeps two snapshots, so it can only upload a newer base.
     (base,) = backup.glob("bases/*")
     (snapshot,) = node.directory.glob("snapshot-*.rdb")
-    wait_for("the snapshot to go", lambda: write(node, 1) or (node.client.save() and not snapshot.exists()))
+    wait_for(lambda: write(node, 1) or (node.client.save() and not snapshot.exists()), "the snapshot to go")
     base.unlink()
-    wait_for("a new base", lambda: list(backup.glob("bases/base-*")))
+    wait_for(lambda: list(backup.glob("bases/base-*")), "a new base")
     scene.run("restore", scene.url)
-    wait_for("a lasting error", lambda: str(status().get("error")).startswith("the backup has lost bases/"))
+    wait_for(lambda: str(status().get("error")).startswith("the backup has lost bases/"), "a lasting error")
 
 
 def one_run_uploads_and_seldom_writes_the_manifest(scene: Scene) -> None:
@@ -131,11 +132,11 @@ def one_run_uploads_and_seldom_writes_the_manifest(scene: Scene) -> None:
         logs = {node: scene.log(f"follow-{node.name}.log") for node in runs}
         return [node for node, log in logs.items() if log.rfind("standing by") > log.rfind("taking over")]
 
-    wait_for("twelve chunks without a manifest", lambda: all("/log/" in path for path in last_uploads()))
-    standby = runs.pop(wait_for("a run that stands by", standing_by)[0])
+    wait_for(lambda: all("/log/" in path for path in last_uploads()), "twelve chunks without a manifest")
+    standby = runs.pop(wait_for(standing_by, "a run that stands by")[0])
     runs.popitem()[1].kill()
     nodes[0].client.set("after", "the takeover")
-    wait_for("the takeover", lambda: "the takeover" in scene.run("history", scene.url, "after"))
+    wait_for(lambda: "the takeover" in scene.run("history", scene.url, "after"), "the takeover")
     scene.stop(standby)
     scene.expect_backup_equals(nodes[0])
 
@@ -145,11 +146,11 @@ def a_log_that_diverges_after_the_last_manifest_is_refused(scene: Scene) -> None
     write(node, 1)
     node.kill()
     shutil.copytree(node.directory, scene.directory / "copy")
-    node.start()
-    copy = Node(scene, "copy", next_port(), []).wait_until_serving()
+    node.launch()
+    copy = Node(scene, "copy", []).launch().wait_until_serving()
     follower = scene.follow(node.wait_until_serving())
     node.client.set("side", "original")
-    wait_for("the upload", lambda: "original" in scene.run("history", scene.url, "side"))
+    wait_for(lambda: "original" in scene.run("history", scene.url, "side"), "the upload")
     follower.kill()
     write(copy, 3)
     expect("diverged" in scene.run("backup", copy.name, "--to", scene.url, status=4), "the copy was accepted")
@@ -192,27 +193,27 @@ def the_node_publishes_the_state_of_its_backup(scene: Scene) -> None:
     write(node, 3)
     expect(not metrics(), "a node without a backup reports one")
     follower = scene.follow(node, "--interval", "50ms", variables=gateway.variables)
-    wait_for("an idle node's backup to be current", is_idle_and_current)
+    wait_for(is_idle_and_current, "an idle node's backup to be current")
     expect(0 < metrics()["earliest_timestamp_seconds"] <= metrics()["latest_timestamp_seconds"], "there is no range")
     gateway.fault = lambda _: (403, "AccessDenied")
-    wait_for("the failure", lambda: metrics()["failing"] == 1)
+    wait_for(lambda: metrics()["failing"] == 1, "the failure")
     gateway.fault = lambda _: None
-    wait_for("the recovery", lambda: metrics()["failing"] == 0)
+    wait_for(lambda: metrics()["failing"] == 0, "the recovery")
 
     gateway.fault = lambda _: (400, "ExpiredToken")
     expect(follower.wait(WAIT_SECONDS_MAX) == 4, "an expired token did not end the run")
-    wait_for("the reason", lambda: "AWS_SESSION_TOKEN has expired" in get("status.json"))
+    wait_for(lambda: "AWS_SESSION_TOKEN has expired" in get("status.json"), "the reason")
     before = metrics()
-    wait_for("the lag to grow", lambda: metrics()["lag_seconds"] > before["lag_seconds"])
+    wait_for(lambda: metrics()["lag_seconds"] > before["lag_seconds"], "the lag to grow")
     follower = scene.follow(node, "--interval", "50ms")
-    wait_for("the next run", lambda: metrics()["failing"] == 0)
+    wait_for(lambda: metrics()["failing"] == 0, "the next run")
     expect(metrics()["errors_total"] >= before["errors_total"] >= 2, "the errors were not counted")
     scene.stop(follower)
     scene.run("check", node.name)
 
     status = node.directory / "backup-status"
     status.unlink()
-    wait_for("the node to forget the backup", lambda: not metrics())
+    wait_for(lambda: not metrics(), "the node to forget the backup")
     status.mkdir()
     write(node, 1)
     follower = scene.follow(node)

@@ -7,38 +7,35 @@ import subprocess
 
 import redis
 from gateway import Gateway
-from harness import WAIT_SECONDS_MAX, expect, next_port, wait_for
+from harness import expect, next_port
 from proxy import Proxy
 from seaweedfs import BUCKET, KEY_ID, REGION, SECRET
+from servers import group
+from servers.polling import WAIT_SECONDS_MAX, wait_for
 
 KEY_FILE = "HOLDFAST_BACKUP_KEY_FILE"
 
 
-class Node:
-    def __init__(self, scene, name, port, options):
-        self.scene, self.name, self.port, self.options = scene, name, port, options
-        self.directory = scene.directory / name
-        self.client = redis.Redis("127.0.0.1", port, socket_timeout=WAIT_SECONDS_MAX)
-        self.start()
+class Node(group.Node):
+    """A node in the directory and the environment of a scene. Scenes run side by side, so it takes any free ports."""
 
-    def start(self):
-        command = [self.scene.server, "--port", str(self.port), "--bind", "127.0.0.1", "--dir", self.name]
-        self.process = self.scene.spawn([*command, *self.options], f"{self.name}.log")
+    def __init__(self, scene, name, options):
+        super().__init__(scene.server, options=options, port=next_port(), directory=scene.directory.resolve() / name)
+        self.scene, self.name, self.environment, self.peer_port = scene, name, scene.environment, next_port()
+        self.client = self.redis_py(socket_timeout=WAIT_SECONDS_MAX, decode_responses=False)
+
+    def launch(self):
+        super().launch(cwd=self.scene.directory)
+        self.scene.processes.append(self.process)
+        return self
 
     def wait_until_serving(self):
         def serves():
-            expect(self.process.poll() is None, f"{self.name} has ended")
-            try:
-                return self.client.exists("x") == 0
-            except redis.RedisError:
-                return False
+            expect(self.alive(), f"{self.name} has ended")
+            return self.client.exists("x") == 0
 
-        wait_for(self.name, serves)
+        wait_for(serves, self.name, tolerated=redis.RedisError)
         return self
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
 
 
 class Scene:
@@ -91,18 +88,16 @@ class Scene:
         return (self.directory / name).read_text(errors="replace")
 
     def wait_for_line(self, name: str, pattern: str) -> None:
-        wait_for(f"{pattern!r} in {name}", lambda: re.search(pattern, self.log(name)))
+        wait_for(lambda: re.search(pattern, self.log(name)), f"{pattern!r} in {name}")
 
     def node(self, *options):
-        return Node(self, "node", next_port(), options).wait_until_serving()
+        return Node(self, "node", options).launch().wait_until_serving()
 
     def cluster(self, name, *options):
-        ports = {node_id: next_port() for node_id in (1, 2, 3)}
-        members = " ".join(f"{node_id}=127.0.0.1:{port}:{next_port()}" for node_id, port in ports.items())
-        nodes = [
-            Node(self, f"{name}{node_id}", port, ["--node-id", str(node_id), "--cluster", members, *options])
-            for node_id, port in ports.items()
-        ]
+        nodes = [Node(self, f"{name}{node_id}", options) for node_id in (1, 2, 3)]
+        for node in nodes:
+            node.join(nodes)
+            node.launch()
         return [node.wait_until_serving() for node in nodes]
 
     def run(self, *arguments, status=0, variables=None):

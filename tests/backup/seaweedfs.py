@@ -10,8 +10,9 @@ import time
 from urllib.parse import quote
 from xml.etree import ElementTree
 
-from harness import Failure, next_port, wait_for
+from harness import Failure, next_port
 from servers import target_directory
+from servers.polling import wait_for
 
 KEY_ID = "holdfast-test-key"
 SECRET = "holdfast-test-secret"
@@ -56,8 +57,8 @@ class SeaweedFS:
                 return False
             return True
 
-        wait_for("the bucket", lambda: succeeds("PUT"))
-        wait_for("the first object", lambda: succeeds("PUT", "ready", b"yes"))
+        wait_for(lambda: succeeds("PUT"), "the bucket")
+        wait_for(lambda: succeeds("PUT", "ready", b"yes"), "the first object")
 
     def kill(self):
         self.process.kill()

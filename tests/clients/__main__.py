@@ -30,7 +30,6 @@ def main() -> int:
     libraries = [it for it in LIBRARIES if not options.library or it.name in options.library]
     events = [it for it in EVENTS if not options.event or it.name in options.event]
     with Deployment(options.server) as deployment, contextlib.ExitStack() as stack:
-        deployment.all_follow()
         stack.enter_context(deployment.haproxy())
         workloads = [
             Workload(deployment, library, route, environment, options.pause_ms / 1000)

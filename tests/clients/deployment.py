@@ -9,17 +9,16 @@ import time
 from collections.abc import Iterator
 
 import redis
-from cluster.nodes import FIRST_PORT, Cluster, eventually
-from servers import repository_root
+from servers import free_port, repository_root
+from servers.group import Group, Node
+from servers.polling import wait_for
 
 _HAPROXY_FILE = repository_root() / "tools" / "haproxy.cfg"
 # Each node's further ports, as distances from its data port.
-_SENTINEL, _BALANCER, _HTTP = 20, 30, 40
+_SENTINEL, _BALANCER = 80, 100
 # Long enough for HAProxy's next check, and for Sentinel clients to subscribe again.
 _REJOIN_SECONDS = 1
 _TRANSFER_SECONDS_MAX = 30
-# The node of the route `FOLLOWER`.
-HOME = 3
 
 
 class Route(enum.Enum):
@@ -30,47 +29,51 @@ class Route(enum.Enum):
     HAPROXY = "HAProxy"
 
 
-class Deployment(Cluster):
-    def start(self, node: int) -> None:
-        offsets = {"--sentinel-port": _SENTINEL, "--balancer-port": _BALANCER, "--http-port": _HTTP}
-        ports = [word for option, offset in offsets.items() for word in (option, str(self.ports[node] + offset))]
+class Deployment(Group):
+    def __init__(self, binary: str) -> None:
         drain = re.search(r"--holdfast-shutdown-drain-ms \d+", _HAPROXY_FILE.read_text())[0]
-        super().start(node, *ports, *drain.split())
+        super().__init__(binary, options=drain.split())
+        for node in self.nodes:
+            node.extra += ("--sentinel-port", str(node.port + _SENTINEL), "--balancer-port", str(node.port + _BALANCER))
+            node.enable_http()
+        # The node of the route `FOLLOWER`.
+        self.home = self.nodes[-1]
+        self._haproxy_port = free_port()
 
-    def rejoin(self, node: int) -> None:
-        self.start(node)
-        self.all_follow()
+    def rejoin(self, node: Node) -> None:
+        self.restart(node)
         time.sleep(_REJOIN_SECONDS)
 
-    def transfer_to(self, node: int) -> None:
+    def transfer_to(self, node: Node) -> None:
         def leads() -> bool:
             # It is refused while the node is behind.
             with contextlib.suppress(redis.ResponseError):
-                self.ask("RAFT", "TRANSFER", node)
+                self.ask("RAFT", "TRANSFER", node.id)
             return self.leader() == node
 
-        eventually(leads, _TRANSFER_SECONDS_MAX)
-        self.all_follow()
+        wait_for(leads, f"node {node.id} to lead", _TRANSFER_SECONDS_MAX)
+        self.followers()
 
     def ask(self, *command: str | int):
-        with self.client(HOME) as client:
+        with self.home.redis_py() as client:
             return client.execute_command(*command)
 
     def arguments(self, route: Route, *, needs_balancer_port: bool) -> list[str]:
         """The mode and the ports for a program."""
         match route:
             case Route.FOLLOWER:
-                return ["direct", str(self.ports[HOME] + (_BALANCER if needs_balancer_port else 0))]
+                return ["direct", str(self.home.port + (_BALANCER if needs_balancer_port else 0))]
             case Route.SENTINEL:
-                return ["sentinel", *(str(port + _SENTINEL) for port in self.ports.values())]
+                return ["sentinel", *(str(node.port + _SENTINEL) for node in self.nodes)]
             case Route.HAPROXY:
-                return ["direct", str(FIRST_PORT)]
+                return ["direct", str(self._haproxy_port)]
 
     @contextlib.contextmanager
     def haproxy(self) -> Iterator[None]:
-        addresses = {"LISTEN": f"127.0.0.1:{FIRST_PORT}"}
-        for node, port in self.ports.items():
-            addresses |= {f"NODE_{node}": f"127.0.0.1:{port + _BALANCER}", f"HTTP_PORT_{node}": str(port + _HTTP)}
+        addresses = {"LISTEN": f"127.0.0.1:{self._haproxy_port}"}
+        for node in self.nodes:
+            addresses[f"NODE_{node.id}"] = f"127.0.0.1:{node.port + _BALANCER}"
+            addresses[f"HTTP_PORT_{node.id}"] = str(node.http_port)
         defaults = re.findall(r"presetenv (\w+)", _HAPROXY_FILE.read_text())
         assert set(defaults) == set(addresses), "HAProxy would use an example address"
         command = ["haproxy", "-db", "-f", _HAPROXY_FILE]
@@ -79,13 +82,8 @@ class Deployment(Cluster):
             subprocess.Popen(command, env=os.environ | addresses, stdout=log, stderr=log) as process,
         ):
             try:
-                eventually(_haproxy_answers)
+                with redis.Redis("127.0.0.1", self._haproxy_port) as client:
+                    wait_for(client.ping, "HAProxy", tolerated=redis.ConnectionError)
                 yield
             finally:
                 process.kill()
-
-
-def _haproxy_answers() -> bool:
-    with contextlib.suppress(redis.ConnectionError), redis.Redis("127.0.0.1", FIRST_PORT) as client:
-        return client.ping()
-    return False

@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from deployment import HOME, Deployment, Route
+from deployment import Deployment, Route
 from workload import Counts, Workload
 
 # Clients run at least this long between two disturbances.
@@ -19,22 +19,22 @@ def await_calm(workloads: list[Workload]) -> None:
 
 def _transfers(deployment: Deployment, workloads: list[Workload]) -> None:
     """Leadership goes round, so that each Sentinel is once on the old leader, on the new one, and on neither."""
-    for _ in deployment.ports:
-        deployment.transfer_to(deployment.leader() % len(deployment.ports) + 1)
+    for _ in deployment.nodes:
+        deployment.transfer_to(deployment.nodes[deployment.leader().id % len(deployment.nodes)])
         await_calm(workloads)
 
 
 def _rolling_restart(deployment: Deployment, workloads: list[Workload]) -> None:
     """Stops the leader whenever it is still due. Clients that know only one node are restarted with it."""
-    due = set(deployment.ports)
+    due = list(deployment.nodes)
     while due:
-        node = leader if (leader := deployment.leader()) in due else min(due)
+        node = leader if (leader := deployment.leader()) in due else due[0]
         due.remove(node)
-        stranded = [it for it in workloads if it.route == Route.FOLLOWER and node == HOME]
+        stranded = [it for it in workloads if it.route == Route.FOLLOWER and node == deployment.home]
         for workload in stranded:
             workload.stop()
-        status = deployment.terminate(node)
-        assert status == 0, f"node {node} exited with status {status}"
+        status = node.stop()
+        assert status == 0, f"node {node.id} exited with status {status}"
         deployment.rejoin(node)
         for workload in stranded:
             workload.start()
@@ -43,10 +43,10 @@ def _rolling_restart(deployment: Deployment, workloads: list[Workload]) -> None:
 
 def _kill(deployment: Deployment, workloads: list[Workload]) -> None:
     """All clients must recover while the former leader is still down."""
-    while (leader := deployment.leader()) == HOME:
-        deployment.transfer_to(1)
+    while (leader := deployment.leader()) == deployment.home:
+        deployment.transfer_to(deployment.nodes[0])
         await_calm(workloads)
-    deployment.kill(leader)
+    leader.kill()
     await_calm(workloads)
     deployment.rejoin(leader)
     await_calm(workloads)

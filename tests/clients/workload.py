@@ -5,6 +5,7 @@ A program gets the arguments `KEY direct|sentinel PORT...`. For each number `n` 
 ledger is a list, an odd number is one command and an even number a transaction.
 """
 
+import contextlib
 import itertools
 import subprocess
 import threading
@@ -14,6 +15,7 @@ from dataclasses import dataclass, field
 
 from deployment import Deployment, Route
 from libraries import Library
+from servers.polling import TimedOut, wait_for
 
 _WAIT_SECONDS_MAX = 90
 # Jobs run after they were acknowledged.
@@ -92,13 +94,16 @@ class Workload:
 
     def await_streak(self, since: float) -> None:
         """Waits until bookings succeed again."""
-        while True:
-            latest = self._bookings[-_STREAK:]
-            if sum(it.error is None and it.ended > since for it in latest) == _STREAK:
-                return
+
+        def has_streak() -> bool:
             assert all(thread.is_alive() for thread in self._threads), f"{self.key} has exited"
-            assert time.monotonic() < since + _WAIT_SECONDS_MAX, f"{self.key} does not recover: {latest}"
-            time.sleep(0.02)
+            return sum(it.error is None and it.ended > since for it in self._bookings[-_STREAK:]) == _STREAK
+
+        try:
+            wait_for(has_streak, f"{self.key} to recover", since + _WAIT_SECONDS_MAX - time.monotonic())
+        except TimedOut as error:
+            error.add_note(str(self._bookings[-_STREAK:]))
+            raise
 
     def take_counts(self) -> Counts:
         """The counts since the last call."""
@@ -124,12 +129,13 @@ class Workload:
         self._settled = Counter({it: entries[it] for it in numbers})
 
     def _await_entries(self, numbers: set[int]) -> Counter[int]:
-        deadline = time.monotonic() + _CATCH_UP_SECONDS_MAX
-        while True:
-            entries = Counter(self.library.read_ledger(self._deployment, self.key))
-            if numbers <= entries.keys() or time.monotonic() > deadline:
-                return entries
-            time.sleep(0.05)
+        def read() -> Counter[int]:
+            return Counter(self.library.read_ledger(self._deployment, self.key))
+
+        # The caller counts what is missing.
+        with contextlib.suppress(TimedOut):
+            wait_for(lambda: numbers <= read().keys(), "the entries", _CATCH_UP_SECONDS_MAX)
+        return read()
 
     def stop(self) -> None:
         """Ends the processes once their bookings are done. The time until the next start is no gap."""

@@ -22,12 +22,13 @@ import sys
 import time
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path[1:1] = [str(TESTS), str(TESTS / "cluster"), str(TESTS / "compat" / "differential")]
+sys.path[1:1] = [str(TESTS), str(TESTS / "compat" / "differential")]
 
 from link import Link
-from nodes import Cluster
 from pairs import Difference
 from servers import Server, flavour_of, target_directory
+from servers.group import Group
+from servers.polling import TimedOut
 from steps import ClusterRound
 from tables import Table
 
@@ -44,8 +45,7 @@ def main():
         return 2
     print(f"seed {options.seed}", flush=True)
     counts = collections.Counter()
-    with Server(flavour_of(options.peer), mode="volatile") as peer, Cluster(options.server, options=OPTIONS) as cluster:
-        cluster.all_follow()
+    with Server(flavour_of(options.peer), mode="volatile") as peer, Group(options.server, options=OPTIONS) as cluster:
         with contextlib.closing(Link(peer.port)) as link:
             table = Table(link.beside())
         deadline = time.monotonic() + options.seconds
@@ -54,7 +54,7 @@ def main():
             with contextlib.closing(ClusterRound(cluster, peer.port, table, source, counts)) as this:
                 try:
                     this.play(options.faults)
-                except (Difference, OSError) as error:
+                except (Difference, TimedOut, OSError) as error:
                     print(*this.trace[-STEPS_SHOWN:], sep="\n")
                     print(f"FAILED --seed {options.seed} --first-round {number} --rounds 1: {error}")
                     cluster.is_kept = True

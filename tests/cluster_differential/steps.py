@@ -6,22 +6,22 @@ that block on the same key may be served in another order, and a message is miss
 
 import collections
 import re
-import time
 
 import compare
 import known
 from coverage import Coverage
 from generator import Generator
 from link import Link
-from pairs import Difference, Pair, differ
+from pairs import Pair, differ
 from rounds import Diverged, Round, apart
+from servers.polling import TimedOut, wait_for
 from specials import SPECIALS
 from words import SCRIPTS
 
 _CLIENTS_COUNT = 7
 _STEPS_COUNT = 200
 _FAULTS_COUNT = {"transfer": 6, "kill": 1}
-_SETTLE_SECONDS_MAX = 20
+_SETTLING = {"seconds": 20, "pause_seconds": 0.002, "tolerated": ()}
 _CHANNELS = ("news:a", "news:b", "news:c")
 _GROUPS = ("string", "bitmap", "hyperloglog", "list", "set", "sorted-set", "hash", "geo", "stream", "generic")
 _SCRIPTING = ("eval", "eval_ro", "evalsha", "evalsha_ro")
@@ -37,7 +37,7 @@ class ClusterRound(Round):
     def __init__(self, cluster, peer_port, table, source, counts):
         self.cluster, self.peer_port, self.random, self.counts = cluster, peer_port, source, counts
         self.leader = cluster.leader()
-        super().__init__([Link(peer_port), Link(cluster.ports[self.leader])], None, Coverage(), 2)
+        super().__init__([Link(peer_port), Link(self.leader.port)], None, Coverage(), 2)
         self.generator = Generator(table, self.coverage, source, apart(table.docs))
         self.names = [
             name
@@ -51,7 +51,7 @@ class ClusterRound(Round):
 
     def play(self, faults):
         """Raises `Difference` at the first one."""
-        self._lead_at(self.random.choice(list(self.cluster.ports)))
+        self._lead_at(self.random.choice(self.cluster.nodes))
         for link in self.links:
             self.generator.words.shas = [sha for _, sha in link.all([["SCRIPT", "LOAD", text] for text in SCRIPTS])]
         self._fill(self.generator)
@@ -188,14 +188,14 @@ class ClusterRound(Round):
         self._compare_messages()
         self._note(client, "closes")
         client.close()
-        self._await("redis-server notices a close", lambda: not self._peer_describes(client))
+        wait_for(lambda: not self._peer_describes(client), "redis-server notices a close", **_SETTLING)
         self._settle()
         self.clients[client.number] = self._connect(client.number, nodes)
         self.counts["closes"] += 1
 
     def _connect(self, number, nodes=None):
-        node = self.random.choice(nodes or list(self.cluster.ports))
-        return Pair(number, self.peer_port, node, self.cluster.ports[node])
+        node = self.random.choice(nodes or self.cluster.nodes)
+        return Pair(number, self.peer_port, node.id, node.port)
 
     # Commands -----------------------------------------------------------------------------------
 
@@ -221,27 +221,24 @@ class ClusterRound(Round):
     # Faults -------------------------------------------------------------------------------------
 
     def _transfer(self):
-        target = self.random.choice([node for node in self.cluster.ports if node != self.leader])
+        target = self.random.choice([node for node in self.cluster.nodes if node != self.leader])
         self._change_leader(lambda: self._lead_at(target))
         self.counts["transfers"] += 1
 
     def _kill(self):
         victim = self.leader
-        survivors = [node for node in self.cluster.ports if node != victim]
+        survivors = [node for node in self.cluster.nodes if node != victim]
         for client in list(self.clients):
-            if client.node == victim:
+            if client.node == victim.id:
                 self._close(client, survivors)
         # The election is not seeded, so the next leader is chosen here.
         successor = self.random.choice(survivors)
 
         def kill():
-            self.trace.append(f"kill of node {victim}")
-            self.cluster.kill(victim)
-            self.cluster.start(victim)
-            self.cluster.all_follow()
+            self.trace.append(f"kill of node {victim.id}")
+            victim.kill()
+            self.cluster.restart(victim)
             self._lead_at(successor)
-            # `Cluster` writes this key to find the leader.
-            self.links[1].ask(["DEL", "leader-check"])
 
         self._change_leader(kill)
         self.counts["kills"] += 1
@@ -272,18 +269,18 @@ class ClusterRound(Round):
         return next((clients[0] for clients in waiters.values() if len(clients) > 1), None)
 
     def _lead_at(self, target):
-        self.trace.append(f"transfer to node {target}")
+        self.trace.append(f"transfer to node {target.id}")
         self.links[1].close()
-        self.links[1] = link = Link(self.cluster.ports[target])
+        self.links[1] = link = Link(target.port)
 
         def leads():
             if link.ask(["ROLE"])[1][0] == ("$", "master"):
                 return True
             # This is refused while the target is catching up.
-            link.ask(["RAFT", "TRANSFER", str(target)])
+            link.ask(["RAFT", "TRANSFER", str(target.id)])
             return False
 
-        self._await(f"node {target} takes over", leads)
+        wait_for(leads, f"node {target.id} takes over", **_SETTLING)
         self.leader = target
 
     # Comparison ---------------------------------------------------------------------------------
@@ -350,17 +347,9 @@ class ClusterRound(Round):
         """Waits until the leader has as many blocked clients and subscribers as redis-server."""
         expected = _waiters(self.links[0])
         try:
-            self._await("the same waiters", lambda: _waiters(self.links[1]) == expected)
-        except Difference:
+            wait_for(lambda: _waiters(self.links[1]) == expected, "the same waiters", **_SETTLING)
+        except TimedOut:
             raise differ("subscribers and blocked clients", expected, _waiters(self.links[1])) from None
-
-    @staticmethod
-    def _await(what, condition):
-        deadline = time.monotonic() + _SETTLE_SECONDS_MAX
-        while not condition():
-            if time.monotonic() > deadline:
-                raise Difference(f"this does not happen: {what}")
-            time.sleep(0.002)
 
 
 def _waiters(link):

@@ -14,6 +14,7 @@ Exit status: 0 all is well, 1 a check failed, 2 a tool is missing.
 
 import argparse
 import contextlib
+import functools
 import pathlib
 import shutil
 import statistics
@@ -21,13 +22,14 @@ import sys
 import time
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path[1:1] = [str(TESTS), str(TESTS / "cluster")]
+sys.path.insert(1, str(TESTS))
 
 import redis
 from applications import Launcher, Tally
-from nodes import Cluster, eventually
 from packages import install
 from servers import target_directory
+from servers.group import Group
+from servers.polling import wait_for
 
 # How long all clients run on a complete cluster before the next node is stopped.
 CALM_SECONDS = 0.5
@@ -42,8 +44,7 @@ def main():
         return 2
     packages = install()
     tally = Tally()
-    with Cluster(options.server) as cluster, contextlib.closing(Launcher(cluster, packages, options.pause_ms)) as launcher:
-        cluster.all_follow()
+    with Group(options.server) as cluster, contextlib.closing(Launcher(cluster, packages, options.pause_ms)) as launcher:
         trial = Trial(cluster, launcher, tally)
         if options.part in (None, "kills"):
             trial.kills(options.rounds)
@@ -71,13 +72,13 @@ class Trial:
 
     def __init__(self, cluster, launcher, tally):
         self.cluster, self.launcher, self.tally = cluster, launcher, tally
-        self.pinned = {node: launcher.pinned(node) for node in cluster.ports}
+        self.pinned = {node: launcher.pinned(node) for node in cluster.nodes}
         for application in self.pinned.values():
             application.await_ready()
 
     def kills(self, rounds):
         """Kills the leader, and starts it again once the others accept writes."""
-        with self.cluster.client(1) as client:
+        with self.cluster.nodes[0].redis_py() as client:
             has_once = "once" in {name.lower() for name in client.command_list()}
         if not has_once:
             self.tally.fail("ONCE", "the server does not have this command")
@@ -87,22 +88,22 @@ class Trial:
                 leader = self.cluster.leader()
                 with self._replaced(leader):
                     seconds.append(self._kill(leader))
-                print(f"kill {number}: node {leader}, next write after {seconds[-1]:.2f} s", flush=True)
+                print(f"kill {number}: node {leader.id}, next write after {seconds[-1]:.2f} s", flush=True)
         print(f"from kill to next write: median {statistics.median(seconds):.2f} s, worst {max(seconds):.2f} s")
 
     def restarts(self, rounds):
         """Restarts every node with SIGTERM, the leader first, so that most stops transfer leadership."""
         with self._roaming("sentinel"):
             for number in range(1, rounds + 1):
-                waiting, seconds = set(self.cluster.ports), []
+                waiting, seconds = list(self.cluster.nodes), []
                 while waiting:
                     leader = self.cluster.leader()
-                    node = leader if leader in waiting else min(waiting)
+                    node = leader if leader in waiting else waiting[0]
                     waiting.remove(node)
                     with self._replaced(node):
                         began = time.monotonic()
-                        if status := self.cluster.terminate(node):
-                            self.tally.fail(f"node {node}", f"exit status {status} after SIGTERM")
+                        if (status := node.stop()) != 0:
+                            self.tally.fail(f"node {node.id}", f"exit status {status} after SIGTERM")
                         seconds.append(time.monotonic() - began)
                 print(f"rolling restart {number}: the slowest node stopped in {max(seconds):.2f} s", flush=True)
 
@@ -113,18 +114,16 @@ class Trial:
 
     def _kill(self, leader):
         """Returns the seconds until a survivor has acknowledged a write."""
-        with self.cluster.client(next(node for node in self.cluster.ports if node != leader)) as client:
+        with self.cluster.others(leader)[0].redis_py() as client:
 
-            def writes():
-                try:
-                    return client.set("after-kill", leader)
-                except redis.RedisError:
-                    return False
+            def await_write():
+                write = functools.partial(client.set, "after-kill", leader.id)
+                wait_for(write, "a write", RECOVERY_SECONDS_MAX, tolerated=redis.RedisError, pause_seconds=0.01)
 
-            eventually(writes, RECOVERY_SECONDS_MAX)
+            await_write()
             began = time.monotonic()
-            self.cluster.kill(leader)
-            eventually(writes, RECOVERY_SECONDS_MAX)
+            leader.kill()
+            await_write()
             return time.monotonic() - began
 
     @contextlib.contextmanager
@@ -132,8 +131,7 @@ class Trial:
         """The body stops the node. Its application leaves before that, and a new one starts afterwards."""
         self.pinned.pop(node).finish(self.tally)
         yield
-        self.cluster.start(node)
-        self.cluster.all_follow()
+        self.cluster.restart(node)
         self.pinned[node] = self.launcher.pinned(node)
         self.pinned[node].await_ready()
         time.sleep(CALM_SECONDS)

@@ -18,9 +18,9 @@ import select
 import signal
 import subprocess
 import sys
-import time
 
 from packages import PROGRAMS
+from servers.polling import TimedOut, wait_for
 
 _WAIT_SECONDS_MAX = 90
 _JOBS_SECONDS_MAX = 30
@@ -61,8 +61,8 @@ class Launcher:
 
     def pinned(self, node):
         """Clients and workers that know only this node."""
-        application = self._application("pinned", [self.cluster.ports[node]])
-        name, url = application.name, f"redis://127.0.0.1:{self.cluster.ports[node]}"
+        application = self._application("pinned", [node.port])
+        name, url = application.name, f"redis://127.0.0.1:{node.port}"
         celery = ["celery", "--app", "tasks", "worker", "--concurrency", "1", "--queues", f"{name}-celery", "-n", name]
         application.start_worker("Celery", [sys.executable, "-m", *celery])
         application.start_worker("RQ", [sys.executable, "-m", "rq.cli", "worker", "--url", url, f"{name}-rq"])
@@ -70,7 +70,7 @@ class Launcher:
 
     def roaming(self, mode):
         """Clients that follow the leader through Sentinel, among them the redis-py that runs this suite."""
-        application = self._application(mode, list(self.cluster.ports.values()))
+        application = self._application(mode, [node.port for node in self.cluster.nodes])
         application.start_clients("installed-redis-py", [sys.executable, PROGRAMS / "clients.py"], PYTHONPATH="")
         return application
 
@@ -160,7 +160,7 @@ class Application:
                 tally.fail(client, f"{counts[fault]} {fault} in {self.name}")
 
     def _count_increments(self, report):
-        with self.cluster.client(self.cluster.leader()) as client:
+        with self.cluster.leader().redis_py() as client:
             excess = int(client.get(report["key"]) or 0) - report["acknowledged"]
         # A command that failed may have been executed, and is already counted as an error.
         doubled = max(0, excess - len(report["errors"]))
@@ -175,13 +175,14 @@ class Application:
 
     def _await_jobs(self, queue, numbers, seconds):
         """Returns whether all of these jobs have run."""
-        deadline = time.monotonic() + seconds
         workers = [process for label, process in self.workers.items() if queue.endswith(label.lower())]
-        while not set(numbers) <= set(self._runs(queue)):
-            if time.monotonic() > deadline or any(map(_has_exited, workers)):
-                return False
-            time.sleep(0.05)
-        return True
+
+        def have_run():
+            return set(numbers) <= set(self._runs(queue))
+
+        with contextlib.suppress(TimedOut):
+            wait_for(lambda: have_run() or any(map(_has_exited, workers)), "the jobs", seconds)
+        return have_run()
 
     def _runs(self, queue):
         path = self.directory / queue

@@ -12,7 +12,8 @@ from cluster import PORT
 from failovers import FAULTS, wait_for_all
 from failures import Stuck, Wrong, require
 from link import Link, LinkBroken, Refused
-from scenarios import SECONDS_MAX, wait_until
+from scenarios import SECONDS_MAX
+from servers.polling import wait_for
 
 # Longer than any jump of a clock, so that no record expires before its retry.
 _ONCE_TTL_MS = 10 * 365 * 86_400_000
@@ -110,7 +111,7 @@ def _count_through(cluster, name, fault):
 
 def _await_progress(counters):
     goals = {counter: counter.acknowledged + 20 for counter in counters}
-    wait_until(lambda: all(it.findings or it.acknowledged >= goal for it, goal in goals.items()), "a counter stands still")
+    wait_for(lambda: all(it.findings or it.acknowledged >= goal for it, goal in goals.items()), "the counters", SECONDS_MAX)
 
 
 SCENARIOS = (clients_of_survivors_see_no_error_and_no_double,)

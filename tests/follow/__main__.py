@@ -9,8 +9,6 @@ reference as a replica of Holdfast, and an export. `tests/servers/references.py`
 import argparse
 import subprocess
 import sys
-import time
-from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -19,10 +17,10 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 import contents
 import workloads
 from servers import Flavour, Server, doctor_program, flavour_of, target_directory
+from servers.polling import TimedOut, wait_for
 from servers.references import REDIS_8, VALKEY_9, Reference
 from servers.resp3 import Client, ReplyError
 
-WAIT_SECONDS_MAX = 120
 # Key prefixes: written before a full sync or an AOF rewrite, and after it.
 SAVED, REPLAYED = "saved:", "replayed:"
 MODE_8 = ("--holdfast-compatibility", "8")
@@ -47,18 +45,10 @@ CASES = {
 }
 
 
-def wait_for(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + WAIT_SECONDS_MAX
-    while not condition():
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"timed out waiting for {what}")
-        time.sleep(0.02)
-
-
 def rewrite_aof(client: Client) -> None:
     client("BGREWRITEAOF")
     fields = ("aof_rewrite_in_progress", "aof_rewrite_scheduled")
-    wait_for("the AOF rewrite", lambda: all(client.info()[field] == "0" for field in fields))
+    wait_for(lambda: all(client.info()[field] == "0" for field in fields), "the AOF rewrite", tolerated=())
 
 
 def save(client: Client) -> None:
@@ -70,7 +60,7 @@ def save(client: Client) -> None:
                 raise
             return False
 
-    wait_for("a snapshot", has_saved)
+    wait_for(has_saved, "a snapshot", tolerated=())
 
 
 def catch_up(primary: Client, replica: Server) -> None:
@@ -84,8 +74,8 @@ def catch_up(primary: Client, replica: Server) -> None:
             return info["loading"] == "0" and info["master_link_status"] == "up" and client("GET", "marker") == marker
 
         try:
-            wait_for("the replica", has_marker)
-        except TimeoutError as error:
+            wait_for(has_marker, "the replica", tolerated=())
+        except TimedOut as error:
             error.add_note(replica.log_tail())
             raise
 

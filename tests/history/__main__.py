@@ -17,7 +17,7 @@ import sys
 import time
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path[1:1] = [str(TESTS), str(TESTS / "cluster")]
+sys.path.insert(1, str(TESTS))
 
 import clock_steps
 import flushall

@@ -3,39 +3,37 @@
 import contextlib
 import http.client
 import json
-import os
 import subprocess
 import time
 from pathlib import Path
-from unittest.mock import patch
 
 from doctor import Doctor
-from ledger import QuietCluster
 from moments import save
 from servers.clock import SteppingClock
-from servers.shards import wait_for
+from servers.group import Group
+from servers.polling import wait_for
 
 STEP_SECONDS = 500
 # More than the error that a clock record may have.
 MARGIN_SECONDS = 0.05
-HTTP_OFFSET = 40
 
 
-class SteppingCluster(QuietCluster):
+class SteppingCluster(Group):
     """Three nodes that share a wall clock, which can be set."""
+
+    def __init__(self, binary: str) -> None:
+        super().__init__(binary)
+        for node in self.nodes:
+            node.environment |= SteppingClock(self.directory).environment()
+            node.enable_http()
 
     def set_clock(self, offset_seconds: int) -> None:
         """Steps the clock to this offset from the true time."""
         SteppingClock(self.directory).set(offset_seconds)
 
-    def start(self, node: int, *once: str) -> None:
-        """Starts a node on that clock."""
-        with patch.dict(os.environ, SteppingClock(self.directory).environment()):
-            super().start(node, *once, "--http-port", str(self.ports[node] + HTTP_OFFSET))
-
     def add_key(self, key: str) -> int:
         """Writes a new key, and returns a true time at which it was the newest."""
-        self.client(self.leader()).set(key, 1)
+        self.leader().redis_py().set(key, 1)
         time.sleep(MARGIN_SECONDS)
         time_ms = time.time_ns() // 1_000_000
         time.sleep(MARGIN_SECONDS)
@@ -43,7 +41,7 @@ class SteppingCluster(QuietCluster):
 
     def has_logged_true_time(self) -> bool:
         """Whether the newest entry has the corrected time."""
-        latest_ms: int = self.client(self.leader()).info("persistence")["history_latest_time_ms"]
+        latest_ms: int = self.leader().redis_py().info("persistence")["history_latest_time_ms"]
         return abs(latest_ms / 1000 - time.time()) < STEP_SECONDS / 2
 
 
@@ -54,7 +52,7 @@ def run(binary: str, doctor: Doctor, _seed: int) -> str:
         cluster.set_clock(offset_seconds)
         with cluster:
             times_ms = write_across_a_step(cluster)
-            data, backup = cluster.data(cluster.leader()), cluster.directory / "backup"
+            data, backup = cluster.leader().directory, cluster.directory / "backup"
             doctor.output("backup", data, "--to", backup)
             for source in (data, backup):
                 check_times_after_the_step(doctor, source, times_ms)
@@ -69,24 +67,21 @@ def run(binary: str, doctor: Doctor, _seed: int) -> str:
 
 def write_across_a_step(cluster: SteppingCluster) -> dict[str, int]:
     """Adds a key after each event, and returns their times."""
-    cluster.all_follow()
     times_ms = {key: cluster.add_key(key) for key in ("early", "before")}
     cluster.set_clock(0)
     wait_for(cluster.has_logged_true_time, "the clock record")
     times_ms["stepped"] = cluster.add_key("stepped")
-    for node in cluster.ports:
-        save(cluster.client(node))
+    for node in cluster.nodes:
+        save(node.redis_py())
     times_ms["saved"] = cluster.add_key("saved")
-    cluster.kill(cluster.leader())
+    cluster.leader().kill()
     times_ms["failover"] = cluster.add_key("failover")
-    for node in list(cluster.processes):
-        cluster.kill(node)
-    for node in cluster.ports:
-        cluster.start(node)
+    cluster.kill()
+    cluster.start()
     times_ms["restarted"] = cluster.add_key("restarted")
-    cluster.client(cluster.leader()).flushall()
+    cluster.leader().redis_py().flushall()
     times_ms["flushed"] = cluster.add_key("flushed")
-    cluster.client(cluster.leader()).flushall()
+    cluster.leader().redis_py().flushall()
     return times_ms
 
 
@@ -108,18 +103,18 @@ def check_times_after_the_step(doctor: Doctor, source: Path, times_ms: dict[str,
 def check_status_page(cluster: SteppingCluster, doctor: Doctor) -> None:
     """A history that begins after the step, and a backup that ends after it, show the true time."""
     node, began_ms = cluster.leader(), (time.time() - MARGIN_SECONDS) * 1000
-    cluster.client(node).execute_command("HOLDFAST", "HISTORY", "PURGE")
+    node.redis_py().execute_command("HOLDFAST", "HISTORY", "PURGE")
     cluster.add_key("backed up")
 
     def shows_now() -> bool:
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", cluster.ports[node] + HTTP_OFFSET)) as connection:
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.http_port)) as connection:
             connection.request("GET", "/status.json")
             status = json.load(connection.getresponse())
         history, backup = status["report"]["history"], status["backup"] or {}
         times_ms = (history["earliest_ms"], history["gapless_from_ms"], backup.get("latest_ms"))
         return all(began_ms <= (time_ms or 0) <= time.time() * 1000 for time_ms in times_ms)
 
-    command = [doctor.program, "backup", cluster.data(node), "--to", cluster.directory / "followed", "--follow"]
+    command = [doctor.program, "backup", node.directory, "--to", cluster.directory / "followed", "--follow"]
     with subprocess.Popen(command, stderr=subprocess.DEVNULL) as uploader:
         try:
             wait_for(shows_now, "the true time on the status page")

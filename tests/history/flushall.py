@@ -6,8 +6,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from doctor import Doctor
-from ledger import QuietCluster
 from moments import save
+from servers.group import Group
 
 ACCOUNTS = 2000
 SNAPSHOTS = 10
@@ -15,9 +15,8 @@ SNAPSHOTS = 10
 
 def run(binary: str, doctor: Doctor, _seed: int) -> str:
     """Runs the trial, and says what came back."""
-    with QuietCluster(binary) as cluster, ThreadPoolExecutor(1) as pool:
-        cluster.all_follow()
-        client = cluster.client(cluster.leader())
+    with Group(binary) as cluster, ThreadPoolExecutor(1) as pool:
+        client = cluster.leader().redis_py()
         accounts = {f"acct:{number}": str(number * 7) for number in range(ACCOUNTS)}
         client.mset(accounts)
         stop = threading.Event()
@@ -28,9 +27,9 @@ def run(binary: str, doctor: Doctor, _seed: int) -> str:
             client.set("later", "stays")
             for _ in range(SNAPSHOTS):
                 time.sleep(0.05)
-                for node in cluster.ports:
-                    save(cluster.client(node))
-            data, url = cluster.data(cluster.follower()), f"redis://127.0.0.1:{cluster.ports[1]}"
+                for node in cluster.nodes:
+                    save(node.redis_py())
+            data, url = cluster.followers()[0].directory, f"redis://127.0.0.1:{cluster.nodes[0].port}"
             changes = doctor.history(data, "acct:7")
             assert [change["command"][0] for change in changes] == ["MSET", "FLUSHALL"], changes
             doctor.output("restore", data, "--before-flush", "--into", url)
@@ -44,9 +43,9 @@ def run(binary: str, doctor: Doctor, _seed: int) -> str:
     return f"{ACCOUNTS} accounts and {written} steady writes are there after {SNAPSHOTS} more snapshots"
 
 
-def write_steadily(cluster: QuietCluster, stop: threading.Event) -> int:
+def write_steadily(cluster: Group, stop: threading.Event) -> int:
     """Writes a new key every few milliseconds, and returns how many."""
-    client = cluster.client(1)
+    client = cluster.nodes[0].redis_py()
     for number in itertools.count():
         if stop.wait(0.002):
             break

@@ -6,7 +6,8 @@ import time
 from typing import Any
 
 import redis
-from nodes import Cluster
+from servers.group import Group
+from servers.polling import wait_for
 
 # A repeated or late attempt finds another step number, and does nothing.
 STEP = """
@@ -39,27 +40,12 @@ def arguments_of(seed: int, step: int) -> list[Any]:
     return ["EVAL", STEP, 0, step, str(commands).replace("'", '"')]
 
 
-class QuietCluster(Cluster):
-    """A cluster that finds its leader without a write."""
-
-    def _writes(self, node: int) -> bool:
-        try:
-            self.client(node, socket_timeout=2).exists("step")
-        except redis.RedisError:
-            return False
-        return True
-
-    def data(self, node: int) -> Any:
-        """A node's data directory."""
-        return self.directory / f"node{node}"
-
-
 class Ledger(threading.Thread):
     """Writes steps up to a goal. `times_ms[step]` is a time at which that step was the last one."""
 
-    def __init__(self, cluster: Cluster, seed: int) -> None:
+    def __init__(self, cluster: Group, seed: int) -> None:
         super().__init__(daemon=True)
-        self.clients = [cluster.client(node, socket_timeout=2) for node in cluster.ports]
+        self.clients = [node.redis_py(socket_timeout=2) for node in cluster.nodes]
         self.seed = seed
         self.times_ms: dict[int, int] = {}
         self.goal = 0
@@ -74,15 +60,15 @@ class Ledger(threading.Thread):
             time.sleep(0.003)
 
     def _write(self, step: int) -> None:
-        deadline = time.monotonic() + RETRY_SECONDS_MAX
-        while True:
+        def is_written() -> bool:
             try:
                 self.clients[0].execute_command(*arguments_of(self.seed, step))
-                return
             except redis.RedisError:
-                assert time.monotonic() < deadline, f"no node takes step {step}"
                 self.clients.append(self.clients.pop(0))
-                time.sleep(0.02)
+                return False
+            return True
+
+        wait_for(is_written, f"step {step}", RETRY_SECONDS_MAX)
 
     def order(self, steps: int) -> None:
         """Has that many more steps written in the background."""
@@ -90,9 +76,8 @@ class Ledger(threading.Thread):
 
     def wait(self) -> None:
         """Returns when all ordered steps are acknowledged."""
-        while len(self.times_ms) < self.goal:
-            assert self.is_alive(), "the writer has failed"
-            time.sleep(0.005)
+        wait_for(lambda: len(self.times_ms) >= self.goal or not self.is_alive(), "the ordered steps")
+        assert self.is_alive(), "the writer has failed"
 
     def write(self, steps: int) -> None:
         """Writes that many steps."""

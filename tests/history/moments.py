@@ -11,8 +11,10 @@ from typing import Any
 
 import redis
 from doctor import Doctor
-from ledger import Ledger, QuietCluster, arguments_of
+from ledger import Ledger, arguments_of
 from servers import Server, flavour_of
+from servers.group import Group, Node
+from servers.polling import wait_for
 
 MOMENTS = 100
 ATTEMPTS_MAX = 20
@@ -24,8 +26,7 @@ OPTIONS = ("--wal-segment-bytes", "1mb", "--holdfast-lagging-log-bytes-max", "1"
 def run(binary: str, doctor: Doctor, seed: int) -> str:
     """Runs the trial, and says what was compared."""
     dice = random.Random(seed)
-    with QuietCluster(binary, options=OPTIONS) as cluster, ThreadPoolExecutor(2) as pool:
-        cluster.all_follow()
+    with Group(binary, options=OPTIONS) as cluster, ThreadPoolExecutor(2) as pool:
         ledger, reader = Ledger(cluster, seed), Reader(cluster, doctor)
         ledger.start()
         ledger.write(20)
@@ -33,7 +34,7 @@ def run(binary: str, doctor: Doctor, seed: int) -> str:
         try:
             for fault in (transfer, kill_while_archiving, install_snapshot, lose_uncommitted_write, kill_while_archiving):
                 fault(cluster, ledger, doctor)
-                cluster.all_follow()
+                assert len(cluster.followers()) == 2, "a node has ended"
             ledger.write(50)
         finally:
             ledger.is_finished = True
@@ -42,28 +43,28 @@ def run(binary: str, doctor: Doctor, seed: int) -> str:
         digests = replay(binary, seed, len(ledger.times_ms))
         assert reader.digests, "nothing was restored during the faults"
         assert reader.digests <= set(digests.values()), "a restore during the faults gave a state that never was"
-        ranges = {node: doctor.report("check", cluster.data(node))["restorable"]["ranges"] for node in cluster.ports}
+        ranges = {node.id: doctor.report("check", node.directory)["restorable"]["ranges"] for node in cluster.nodes}
         assert any(len(of_node) > 1 for of_node in ranges.values()), f"no snapshot install left a gap: {ranges}"
 
-        def compare(step: int, nodes: list[int]) -> None:
-            digest = restore(cluster, doctor, ranges, nodes, ledger.times_ms[step])
-            assert digest == digests[step], f"step {step} at {ledger.times_ms[step]} differs; nodes {nodes}"
+        def compare(step: int, nodes: list[Node]) -> None:
+            digest = restore(doctor, ranges, nodes, ledger.times_ms[step])
+            assert digest == digests[step], f"step {step} at {ledger.times_ms[step]} differs; nodes {[it.id for it in nodes]}"
 
         steps = dice.sample(sorted(ledger.times_ms), MOMENTS)
-        list(pool.map(compare, steps, [dice.sample(sorted(cluster.ports), 3) for _ in steps]))
-        for node in cluster.ports:
-            assert not doctor.history(cluster.data(node), "never"), f"node {node} lists an uncommitted write"
+        list(pool.map(compare, steps, [dice.sample(cluster.nodes, 3) for _ in steps]))
+        for node in cluster.nodes:
+            assert not doctor.history(node.directory, "never"), f"node {node.id} lists an uncommitted write"
     return f"{MOMENTS} moments of {len(digests)} steps, and {len(reader.digests)} states during the faults, equal a live replay"
 
 
-def restore(cluster: QuietCluster, doctor: Doctor, ranges: dict[int, Any], nodes: list[int], time_ms: int) -> str:
+def restore(doctor: Doctor, ranges: dict[int, Any], nodes: list[Node], time_ms: int) -> str:
     """The digest at a moment, from the first node that has it. The others must say what they have."""
     for node in nodes:
-        done = doctor.run("restore", cluster.data(node), "--to-time", time_ms, "--json")
+        done = doctor.run("restore", node.directory, "--to-time", time_ms, "--json")
         if done.returncode == 0:
             return json.loads(done.stdout)["digest"]
         assert done.returncode == 4, done.stderr
-        for known in ranges[node]:
+        for known in ranges[node.id]:
             first, last = known["earliest"], known["latest"]
             assert not first["time_ms"] <= time_ms <= last["time_ms"], f"check promised {time_ms}: {done.stderr}"
             assert first["time"] in done.stderr, done.stderr
@@ -83,8 +84,8 @@ def replay(binary: str, seed: int, steps: int) -> dict[int, str]:
 class Reader:
     """Checks, lists and restores each data directory in turn, whether or not its node is running."""
 
-    def __init__(self, cluster: QuietCluster, doctor: Doctor) -> None:
-        self.directories = [cluster.data(node) for node in cluster.ports]
+    def __init__(self, cluster: Group, doctor: Doctor) -> None:
+        self.directories = [node.directory for node in cluster.nodes]
         self.doctor = doctor
         self.digests: set[str] = set()
         self.stop = threading.Event()
@@ -102,19 +103,19 @@ class Reader:
                 assert json.loads(listed.stderr)["gaps"] or steps == list(range(1, len(steps) + 1)), f"{data} skips a step"
 
 
-def transfer(cluster: QuietCluster, ledger: Ledger, _: Doctor) -> None:
+def transfer(cluster: Group, ledger: Ledger, _: Doctor) -> None:
     """Leadership moves under load."""
     ledger.order(SEGMENT_STEPS)
     # An election may get there first.
     with contextlib.suppress(redis.ResponseError):
-        cluster.client(cluster.leader()).execute_command("RAFT", "TRANSFER", cluster.follower())
+        cluster.leader().redis_py().execute_command("RAFT", "TRANSFER", cluster.followers()[0].id)
     ledger.wait()
 
 
-def kill_while_archiving(cluster: QuietCluster, ledger: Ledger, _: Doctor) -> None:
+def kill_while_archiving(cluster: Group, ledger: Ledger, _: Doctor) -> None:
     """The leader is killed while it has an unfinished file in its history."""
     leader = cluster.leader()
-    [history] = (cluster.data(leader) / "history").iterdir()
+    [history] = (leader.directory / "history").iterdir()
     ledger.order(SEGMENT_STEPS)
     for _attempt in range(ATTEMPTS_MAX):
         while not (is_archiving := any(history.glob("0*.tmp"))) and len(ledger.times_ms) < ledger.goal:
@@ -124,52 +125,54 @@ def kill_while_archiving(cluster: QuietCluster, ledger: Ledger, _: Doctor) -> No
             break
         ledger.order(SEGMENT_STEPS // 2)
     assert is_archiving, "no segment was seen being archived"
-    cluster.kill(leader)
+    leader.kill()
     ledger.wait()
-    cluster.start(leader)
+    leader.start()
 
 
-def install_snapshot(cluster: QuietCluster, ledger: Ledger, _: Doctor) -> None:
+def install_snapshot(cluster: Group, ledger: Ledger, _: Doctor) -> None:
     """A follower misses entries that the others then purge."""
-    follower = cluster.follower()
-    cluster.kill(follower)
+    follower = cluster.followers()[0]
+    follower.kill()
     for _round in range(4):
         ledger.write(SEGMENT_STEPS // 4)
-        for node in cluster.processes:
-            save(cluster.client(node))
-    cluster.start(follower)
+        for node in cluster.others(follower):
+            save(node.redis_py())
+    follower.start()
     ledger.write(SEGMENT_STEPS // 4)
 
 
-def lose_uncommitted_write(cluster: QuietCluster, ledger: Ledger, doctor: Doctor) -> None:
+def lose_uncommitted_write(cluster: Group, ledger: Ledger, doctor: Doctor) -> None:
     """The leader logs a write that no other node gets, and later has to truncate it."""
     # The leader logs nothing if it has lost its lease by then.
     for _attempt in range(ATTEMPTS_MAX):
         leader = cluster.leader()
-        followers = [node for node in cluster.ports if node != leader]
-        with socket.create_connection(("127.0.0.1", cluster.ports[leader])) as link:
+        followers = cluster.others(leader)
+        with socket.create_connection(("127.0.0.1", leader.port)) as link:
             for node in followers:
-                cluster.kill(node)
+                node.kill()
             link.sendall(b"SET never committed\r\n")
-            assert not doctor.history(cluster.data(leader), "never"), "an uncommitted write is listed"
-            cluster.kill(leader)
-        is_logged = "SET never" in doctor.output("inspect", cluster.data(leader), "--commands", "--pattern", "never")
+            assert not doctor.history(leader.directory, "never"), "an uncommitted write is listed"
+            leader.kill()
+        is_logged = "SET never" in doctor.output("inspect", leader.directory, "--commands", "--pattern", "never")
         for node in followers:
-            cluster.start(node)
+            node.start()
         ledger.write(20)
-        cluster.start(leader)
+        leader.start()
         if is_logged:
             return
-        cluster.all_follow()
+        cluster.followers()
     raise AssertionError("no leader logged the write")
 
 
 def save(client: redis.Redis) -> None:
     """Takes a snapshot, after any that is in progress."""
-    while True:
+
+    def has_saved() -> bool:
         try:
-            client.save()
-            return
+            return client.save()
         except redis.ResponseError as error:
             assert "in progress" in str(error), error
-            time.sleep(0.01)
+            return False
+
+    wait_for(has_saved, "a snapshot")

@@ -5,8 +5,9 @@ import shutil
 import threading
 
 import redis
-from harness import await_backup, eventually, run
+from harness import NOT_READY, await_backup, run
 from manifests import SECRETS, Compose, Kubernetes
+from servers.polling import wait_for
 
 from engine import Engine
 
@@ -16,24 +17,24 @@ def check_compose(packages, scratch):
     compose = Compose(engine)
     first, *others = (name for name in compose.services if name != "backup")
     nodes = {first: compose.start(first)}
-    eventually("the first node looks for the others", lambda: engine.dns.denied >= set(others))
+    wait_for(lambda: engine.dns.denied >= set(others), "the first node looks for the others")
     assert not compose.is_healthy(first, nodes[first])
     nodes |= {name: compose.start(name) for name in others}
 
     def await_health():
         for name, node in nodes.items():
-            eventually(f"{name} is healthy", lambda name=name, node=node: compose.is_healthy(name, node))
+            wait_for(lambda name=name, node=node: compose.is_healthy(name, node), f"{name} is healthy")
 
     await_health()
     for number, (name, node) in enumerate(nodes.items(), 1):
         ports = compose.published_ports(name)
         assert set(ports) <= engine.image.ports
         _check_identity(node, ports[0], number)
-        eventually("a write succeeds", lambda name=name, node=node, port=ports[0]: _client(node, port).set(name, "kept"))
+        wait_for(lambda name=name, node=node, port=ports[0]: _client(node, port).set(name, "kept"), "a write succeeds", tolerated=NOT_READY)
 
     assert compose.services["backup"]["mem_limit"]
     backup = compose.start("backup")
-    eventually("a write succeeds", lambda: _client(nodes[first], 6379).set("backed-up", "yes"))
+    wait_for(lambda: _client(nodes[first], 6379).set("backed-up", "yes"), "a write succeeds", tolerated=NOT_READY)
     await_backup(engine.image.programs / "holdfast-doctor", scratch / "volume-backup", "backed-up")
     backup.stop()
 
@@ -44,7 +45,7 @@ def check_compose(packages, scratch):
     nodes = {name: compose.start(name) for name in reversed(nodes)}
     await_health()
     client = _client(nodes[first], compose.published_ports(first)[0])
-    assert eventually("a read succeeds", lambda: client.mget(nodes)) == ["kept"] * len(nodes)
+    assert wait_for(lambda: client.mget(nodes), "a read succeeds", tolerated=NOT_READY) == ["kept"] * len(nodes)
 
 
 def check_kubernetes(packages, scratch):
@@ -61,7 +62,7 @@ def check_kubernetes(packages, scratch):
     for name in kubernetes.pod_names:
         own_copy = pods.client(name, single_connection_client=True)
         own_copy.readonly()
-        eventually(f"{name} has every acknowledged write", lambda client=own_copy: client.exists(*keys) == len(keys))
+        wait_for(lambda client=own_copy: client.exists(*keys) == len(keys), f"{name} has every acknowledged write", tolerated=NOT_READY)
     _check_sidecar(engine, kubernetes, pods)
 
 
@@ -74,7 +75,7 @@ def _check_sidecar(engine: Engine, kubernetes: Kubernetes, pods: "Pods") -> None
     doctor, key = engine.image.programs / "holdfast-doctor", engine.scratch / "backup.key"
     run(doctor, "keygen", "--output", key)
     sidecar = kubernetes.start_sidecar(name)
-    eventually("the sidecar is idle", lambda: "there is no backup" in log.read_text())
+    wait_for(lambda: "there is no backup" in log.read_text(), "the sidecar is idle")
 
     def configure(flags: str) -> None:
         settings = f'BACKUP_TO=/data/copy\r\nBACKUP_FLAGS="{flags}"\r\n'
@@ -82,11 +83,11 @@ def _check_sidecar(engine: Engine, kubernetes: Kubernetes, pods: "Pods") -> None
         kubernetes.volume(name, "backup")
 
     configure("--mistyped")
-    eventually("the doctor fails", lambda: "--mistyped" in log.read_text())
-    eventually("a write succeeds", lambda: pods.client(name).set("first", "kept"))
+    wait_for(lambda: "--mistyped" in log.read_text(), "the doctor fails")
+    wait_for(lambda: pods.client(name).set("first", "kept"), "a write succeeds", tolerated=NOT_READY)
     configure("--interval 1h")
     await_backup(doctor, backup, "first", "--key-file", key)
-    eventually("a write succeeds", lambda: pods.client(name).set("last", "kept"))
+    wait_for(lambda: pods.client(name).set("last", "kept"), "a write succeeds", tolerated=NOT_READY)
     await_backup(doctor, backup.parent, "last")
     pods.running[name].stop()
     sidecar.stop()
@@ -119,7 +120,7 @@ class Pods:
         return _client(self.running[name], self._kubernetes.ports["redis"], **options)
 
     def _await(self, name, probe):
-        eventually(f"{name} passes its {probe} probe", lambda: self._kubernetes.probe(self.running[name], probe) == 200)
+        wait_for(lambda: self._kubernetes.probe(self.running[name], probe) == 200, f"{name} passes its {probe} probe")
 
     def _recreate(self, name):
         """The new pod runs for a moment while its name still has the old address."""
@@ -131,12 +132,12 @@ class Pods:
         def find():
             return next((name for name in self.running if self.client(name).info("raft")["raft_role"] == "leader"), None)
 
-        return eventually("a pod leads", find)
+        return wait_for(find, "a pod leads", tolerated=NOT_READY)
 
     def bootstrap(self, dns):
         """The pods start before any of their names resolve."""
         names = {self._kubernetes.dns_name(name) for name in self.running}
-        eventually("the pods look for each other", lambda: dns.denied >= names)
+        wait_for(lambda: dns.denied >= names, "the pods look for each other")
         for name, pod in self.running.items():
             self._await(name, "liveness")
             assert self._kubernetes.probe(pod, "readiness") == 503
@@ -188,7 +189,7 @@ class Pods:
                 self.client(first).execute_command("RAFT", "PROMOTE", 3)
             return False
 
-        eventually(f"{name} votes again", replace)
+        wait_for(replace, f"{name} votes again", tolerated=NOT_READY)
         self._await(name, "readiness")
 
 
@@ -212,7 +213,7 @@ class Writer:
 
     def await_progress(self):
         count = len(self._keys)
-        eventually("writes go on", lambda: len(self._keys) > count + 3)
+        wait_for(lambda: len(self._keys) > count + 3, "writes go on")
 
     def finish(self):
         self._is_done.set()

@@ -7,7 +7,8 @@ import os
 import subprocess
 from pathlib import Path
 
-from harness import WAIT_SECONDS_MAX, eventually, run
+from harness import run
+from servers.polling import WAIT_SECONDS_MAX, wait_for
 
 from engine import FILES
 
@@ -17,9 +18,9 @@ PODS = {"holdfast-0", "holdfast-1", "holdfast-2"}
 def check_rollouts(_packages: Path, scratch: Path) -> None:
     _start(scratch)
     run("kubectl", "apply", "--validate=strict", "--filename", FILES / "kubernetes.yaml")
-    eventually("all pods exist before any is ready", lambda: set(_uids()) == PODS)
+    wait_for(lambda: set(_uids()) == PODS, "all pods exist before any is ready")
     run("kubectl", "delete", "pods", "--all")
-    eventually("all pods return before any is ready", lambda: set(_uids()) == PODS)
+    wait_for(lambda: set(_uids()) == PODS, "all pods return before any is ready")
     for name in PODS:
         _set_ready(name, str(name != "holdfast-0"))
     _await_healthy(2)
@@ -32,7 +33,7 @@ def check_rollouts(_packages: Path, scratch: Path) -> None:
 
     rollout, done = subprocess.Popen([FILES / "roll-out"]), set()
     while done != PODS:
-        [name] = eventually("the next pod is replaced", lambda: _replaced(before) - done)
+        [name] = wait_for(lambda: _replaced(before) - done, "the next pod is replaced")
         assert rollout.poll() is None
         _set_ready(name, "True")
         done.add(name)
@@ -58,7 +59,7 @@ def _start(scratch: Path) -> None:
         " --service-account-key-file key.pem --service-account-signing-key-file key.pem"
     )
     ready = ["kubectl", "get", "--raw", "/readyz"]
-    eventually("the API server is ready", lambda: subprocess.run(ready, capture_output=True, check=False).returncode == 0)
+    wait_for(lambda: subprocess.run(ready, capture_output=True, check=False).returncode == 0, "the API server is ready")
     _spawn(
         "kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0"
         " --controllers statefulset,disruption,serviceaccount"

@@ -1,16 +1,17 @@
 """What the checks share: running programs, waiting, and finding the packages."""
 
 import subprocess
-import time
 import tomllib
 from pathlib import Path
 
 import redis
+from servers.polling import wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
 WORKSPACE = tomllib.loads((ROOT / "Cargo.toml").read_text())
 VERSION = WORKSPACE["workspace"]["package"]["version"]
-WAIT_SECONDS_MAX = 60
+# What redis-py raises while a node starts or has no leader.
+NOT_READY = (redis.RedisError, OSError)
 
 
 def run(*command, **options):
@@ -18,19 +19,6 @@ def run(*command, **options):
     done = subprocess.run(command, capture_output=True, text=True, check=False, **options)
     assert done.returncode == 0, f"{command} ended with {done.returncode}:\n{done.stdout}{done.stderr}"
     return done.stdout
-
-
-def eventually(what, attempt):
-    """Repeats `attempt` until it returns something true, and returns that. A node's errors count as "not yet"."""
-    deadline = time.monotonic() + WAIT_SECONDS_MAX
-    while True:
-        try:
-            if last := attempt():
-                return last
-        except (redis.RedisError, OSError) as error:
-            last = error
-        assert time.monotonic() < deadline, f"waited in vain until {what}: {last!r}"
-        time.sleep(0.1)
 
 
 def package_in(directory, suffix):
@@ -42,7 +30,7 @@ def package_in(directory, suffix):
 def await_backup(doctor: Path, backup: Path, key: str, *options: str | Path) -> None:
     """Waits until a backup has a SET of the key."""
     command = [doctor, "history", backup, key, *options]
-    eventually(f"the backup has {key}", lambda: b" SET " in subprocess.run(command, capture_output=True, check=False).stdout)
+    wait_for(lambda: b" SET " in subprocess.run(command, capture_output=True, check=False).stdout, f"the backup has {key}")
 
 
 def child_of(pid):
@@ -54,4 +42,4 @@ def child_of(pid):
                 return int(stat.parent.name)
         return None
 
-    return eventually(f"process {pid} has a child", find)
+    return wait_for(find, f"process {pid} has a child")

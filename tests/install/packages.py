@@ -8,7 +8,8 @@ import subprocess
 from pathlib import Path
 
 import redis
-from harness import ROOT, VERSION, await_backup, eventually, package_in, run
+from harness import NOT_READY, ROOT, VERSION, await_backup, package_in, run
+from servers.polling import wait_for
 from unit import Service, Unit
 
 CONFIGURATION = Path("/etc/holdfast/holdfast.conf")
@@ -71,7 +72,7 @@ def check_deb(packages, scratch):
     assert _client().mget(written) == list(written.values())
     run("logrotate", "--force", "/etc/logrotate.d/holdfast")
     assert Path(f"{LOG}.1").read_text()
-    eventually("the node writes a new server log", lambda: _client().eval(LOG_SCRIPT, 0) and "rotated" in LOG.read_text())
+    wait_for(lambda: _client().eval(LOG_SCRIPT, 0) and "rotated" in LOG.read_text(), "the node writes a new server log", tolerated=NOT_READY)
     service.stop()
     _dpkg("--purge", "holdfast")
 
@@ -197,7 +198,7 @@ def _use(client):
 
 def _expect(written):
     client = _client()
-    assert eventually("the node serves", lambda: client.mget(written)) == list(written.values())
+    assert wait_for(lambda: client.mget(written), "the node serves", tolerated=NOT_READY) == list(written.values())
     assert client.config_get("maxmemory") == {"maxmemory": "123456789"}
 
 

@@ -10,7 +10,8 @@ import subprocess
 from collections import defaultdict
 from pathlib import Path
 
-from harness import WAIT_SECONDS_MAX, child_of, run
+from harness import child_of, run
+from servers.polling import WAIT_SECONDS_MAX
 
 _DIRECTORIES = {"StateDirectory": "/var/lib", "LogsDirectory": "/var/log", "RuntimeDirectory": "/run"}
 

@@ -8,8 +8,8 @@ import base64
 import contextlib
 import json
 import re
-import socket
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -18,8 +18,13 @@ import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 
+sys.path.insert(1, str(Path(__file__).resolve().parents[1]))
+
 import redis
 from browser import Browser
+from servers import free_port
+from servers.group import Group
+from servers.polling import wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
 TOOLS = ROOT / "tools" / "monitoring"
@@ -27,22 +32,6 @@ PASSWORD = "private-password"
 KEY = "private-key"
 METRIC = re.compile(r"\b(?:holdfast|process)_[a-z_]+")
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-
-
-def free_ports(count):
-    with contextlib.ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
-
-
-def eventually(what, condition):
-    deadline = time.monotonic() + 120
-    while time.monotonic() < deadline:
-        with contextlib.suppress(OSError, redis.RedisError):
-            if result := condition():
-                print("ok:", what, flush=True)
-                return result
-        time.sleep(0.2)
-    raise AssertionError(f"never happened: {what}")
 
 
 def get(port, path):
@@ -63,30 +52,26 @@ def spawn(stack, *command):
     return adopt(stack, subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
 
 
-class Cluster:
-    def __init__(self, stack, server, folder, ports):
-        self.ports, peers, self.http = ports[:3], ports[3:6], ports[6:9]
-        members = " ".join(f"{at + 1}=127.0.0.1:{self.ports[at]}:{peers[at]}" for at in range(3))
-        self.processes = [
-            spawn(
-                stack, server, "--bind", "127.0.0.1", "--port", self.ports[at], "--http-port", self.http[at],
-                "--node-id", at + 1, "--cluster", members, "--dir", folder / f"node{at}", "--cluster-enabled", "yes",
-                "--requirepass", PASSWORD, "--cluster-secret", f"{PASSWORD}-of-the-cluster",
-            )
-            for at in range(3)
-        ]
+class Cluster(Group):
+    def __init__(self, server):
+        secrets = ("--requirepass", PASSWORD, "--cluster-secret", f"{PASSWORD}-of-the-cluster")
+        super().__init__(server, options=("--cluster-enabled", "yes", *secrets))
 
-    def report(self, at):
-        return json.loads(get(self.http[at], "/status.json"))["report"] or {}
+    def __enter__(self):
+        for node in self.nodes:
+            node.enable_http()
+            node.launch()
+        return self
 
-    def leader(self):
-        """The leader's id, once all three vote."""
-        raft = self.report(0).get("raft", {})
+    def reported_leader(self):
+        """The leader on the status page, once all three vote."""
+        report = json.loads(get(self.nodes[0].http_port, "/status.json"))["report"] or {}
+        raft = report.get("raft", {})
         voters = [member for member in raft.get("members", []) if member["role"] != "learner"]
-        return len(voters) == 3 and raft["leader"]
+        return len(voters) == 3 and raft["leader"] and self.nodes[raft["leader"] - 1]
 
-    def load(self, at, stopped):
-        client = redis.Redis("127.0.0.1", self.ports[at], password=PASSWORD, socket_timeout=5)
+    def load(self, node, stopped):
+        client = node.redis_py(password=PASSWORD, socket_timeout=5)
         count = 0
         while not stopped.wait(0.01):
             count += 1
@@ -101,7 +86,7 @@ def start_prometheus(stack, folder, port, cluster):
     job = {
         "job_name": "holdfast",
         "basic_auth": {"username": "default", "password": PASSWORD},
-        "static_configs": [{"targets": [f"127.0.0.1:{http}" for http in cluster.http]}],
+        "static_configs": [{"targets": [f"127.0.0.1:{node.http_port}" for node in cluster.nodes]}],
     }
     config = {
         "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
@@ -139,7 +124,7 @@ def check_prometheus(query, dead_id):
         f'holdfast_peer_lag_entries{{peer="{dead_id}"}} > 0',
         "histogram_quantile(0.5, rate(holdfast_commit_duration_seconds_bucket[1m])) > 0",
     ):
-        eventually(expression, lambda expression=expression: query(expression))
+        wait_for(lambda expression=expression: query(expression), expression)
     # Prometheus answers an invalid expression with an error.
     for panel in json.loads((TOOLS / "grafana.json").read_text())["panels"]:
         for target in panel["targets"]:
@@ -155,9 +140,9 @@ def check_page(browser, dead_id, screenshots):
             ("#events li", f"Node {dead_id}"),
             ("#nodes tr[data-state=down]", f"Node {dead_id} 127.0.0.1"),
         ):
-            eventually(f"{text!r} at {width} px", lambda s=selector, t=text: t in "".join(browser.texts(s)))
+            wait_for(lambda s=selector, t=text: t in "".join(browser.texts(s)), f"{text!r} at {width} px")
         drawn = "[...document.querySelectorAll('path')].filter((it) => it.getBBox().width > 0).length"
-        eventually("both charts are drawn", lambda drawn=drawn: browser.evaluate(drawn) == 5)
+        wait_for(lambda drawn=drawn: browser.evaluate(drawn) == 5, "both charts are drawn")
         assert browser.evaluate("document.documentElement.scrollWidth") <= width
         assert browser.evaluate("[...document.querySelectorAll('section')].every((s) => s.scrollWidth <= s.clientWidth)")
         if screenshots:
@@ -172,48 +157,47 @@ def check_page(browser, dead_id, screenshots):
 def check_short_history(browser: Browser, query: Callable[[str], object], port: int) -> None:
     with redis.Redis("127.0.0.1", port, password=PASSWORD) as client:
         client.config_set("holdfast-history-bytes-max", "10mb")
-    eventually("the page warns of a short history", lambda: "room for 10.0 MiB" in "".join(browser.texts("#history .notice")))
-    eventually("so does an alert", lambda: query('ALERTS{alertname="HoldfastHistoryShort"}'))
+    wait_for(lambda: "room for 10.0 MiB" in "".join(browser.texts("#history .notice")), "the page warns of a short history")
+    wait_for(lambda: query('ALERTS{alertname="HoldfastHistoryShort"}'), "an alert for the short history")
 
 
 def check_stale_backup(browser: Browser, query: Callable[[str], object], directory: Path) -> None:
     """Writes the file that a dead uploader leaves. tests/backup has a real one."""
-    eventually("an alert for the absent backup", lambda: query('ALERTS{alertname="HoldfastBackupAbsent"}'))
+    wait_for(lambda: query('ALERTS{alertname="HoldfastBackupAbsent"}'), "an alert for the absent backup")
     assert browser.texts("#backup .figure") == ["None on this node"]
     at_ms = int(time.time() - 3600) * 1000
     status = {"destination": "s3://backups/<b>ledger", "is_encrypted": True, "lag_ms_max": 62000, "errors_count": 0}
     times = {"current_at_ms": at_ms, "earliest_ms": at_ms - 86_400_000, "latest_ms": at_ms}
     (directory / "backup-status").write_text(json.dumps(status | times).ljust(4096))
-    eventually("the page warns of a stale backup", lambda: "backup is stale" in "".join(browser.texts("#notices")))
+    wait_for(lambda: "backup is stale" in "".join(browser.texts("#notices")), "the page warns of a stale backup")
     assert browser.texts("#backup small") == ["s3://backups/<b>ledger · encrypted"]
-    eventually("so does an alert", lambda: query('ALERTS{alertname="HoldfastBackupStale"}'))
+    wait_for(lambda: query('ALERTS{alertname="HoldfastBackupStale"}'), "an alert for the stale backup")
 
 
 def run(stack, server, screenshots):
+    cluster = stack.enter_context(Cluster(server))
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
-    ports = free_ports(10)
-    cluster = Cluster(stack, server, folder, ports)
-    query = start_prometheus(stack, folder, ports[9], cluster)
+    query = start_prometheus(stack, folder, free_port(), cluster)
     browser = Browser(folder / "profile")
     adopt(stack, browser.process)
     for arguments in (["check", "config", "prometheus.yml"], ["test", "rules", "alerts-test.yml"]):
         subprocess.run(["promtool", *arguments], cwd=TOOLS, check=True)
-    watched = eventually("three nodes vote", cluster.leader) - 1
-    dead = (watched + 1) % 3
+    watched = wait_for(cluster.reported_leader, "three nodes vote")
+    dead = cluster.others(watched)[0]
     stopped = threading.Event()
     stack.callback(stopped.set)
     threading.Thread(target=cluster.load, args=(watched, stopped), daemon=True).start()
-    browser.open(f"http://default:{PASSWORD}@127.0.0.1:{cluster.http[watched]}/")
-    eventually("the page shows a healthy cluster", lambda: browser.texts("#state") == ["Healthy"])
-    eventually("Prometheus scrapes all nodes", lambda: query("sum(up) == 3"))
-    check_names(get(cluster.http[watched], "/metrics"))
-    check_short_history(browser, query, cluster.ports[watched])
-    check_stale_backup(browser, query, folder / f"node{watched}")
-    cluster.processes[dead].kill()
-    check_prometheus(query, dead + 1)
-    check_page(browser, dead + 1, screenshots)
-    cluster.processes[watched].kill()
-    eventually("the page notices that its node is gone", lambda: browser.texts("#state") == ["No contact"])
+    browser.open(f"http://default:{PASSWORD}@127.0.0.1:{watched.http_port}/")
+    wait_for(lambda: browser.texts("#state") == ["Healthy"], "the page shows a healthy cluster")
+    wait_for(lambda: query("sum(up) == 3"), "Prometheus scrapes all nodes")
+    check_names(get(watched.http_port, "/metrics"))
+    check_short_history(browser, query, watched.port)
+    check_stale_backup(browser, query, watched.directory)
+    dead.kill()
+    check_prometheus(query, dead.id)
+    check_page(browser, dead.id, screenshots)
+    watched.kill()
+    wait_for(lambda: browser.texts("#state") == ["No contact"], "the page notices that its node is gone")
     assert not browser.errors(), browser.errors()
 
 

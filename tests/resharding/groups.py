@@ -1,10 +1,12 @@
 """Three Raft groups of three nodes, on the networks and disks of `tests/faults`, and the faults between shards."""
 
+import contextlib
 import time
 
 from cluster import PORT, Cluster
 from link import Link, LinkBroken, Refused
 from nemesis import Fault, Isolation, Kill, OneWay, Pause, PowerLoss, PowerLossOfAll
+from servers.polling import TimedOut, wait_for
 from servers.resp3 import Client
 from worker import SECONDS_MAX
 
@@ -50,14 +52,14 @@ class Groups(Cluster):
 
     def await_moves(self, count, seconds_max):
         """Waits for some moves to finish, so that faults do not starve them on a slow machine."""
-        deadline, leaders = time.monotonic() + seconds_max, self.leaders()
+        leaders = self.leaders()
 
         def done_count():
             return sum(int(_cluster_info(node).get("shard_moves_done", 0)) for node in leaders)
 
         wanted = done_count() + count
-        while done_count() < wanted and time.monotonic() < deadline:
-            time.sleep(0.1)
+        with contextlib.suppress(TimedOut):
+            wait_for(lambda: done_count() >= wanted, "the moves", seconds_max, pause_seconds=0.1)
 
     def seconds_until_writing(self, seconds_max):
         """How long it takes until every group has had a leader that serves; None if one has none.
@@ -65,11 +67,14 @@ class Groups(Cluster):
         `tests/faults` checks how long that takes. Nine nodes on a busy machine get more time.
         """
         began, served = time.monotonic(), set()
-        while time.monotonic() < began + max(seconds_max, SECONDS_MAX):
-            served |= {(node.number - 1) // GROUP_SIZE for node in self.leaders()}
-            if len(served) == len(self.groups):
-                return time.monotonic() - began
-            time.sleep(0.1)
+
+        def have_all_served():
+            served.update((node.number - 1) // GROUP_SIZE for node in self.leaders())
+            return len(served) == len(self.groups)
+
+        with contextlib.suppress(TimedOut):
+            wait_for(have_all_served, "the leaders", max(seconds_max, SECONDS_MAX), pause_seconds=0.1)
+            return time.monotonic() - began
         return None
 
 

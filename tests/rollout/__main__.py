@@ -15,18 +15,17 @@ sys.path.insert(1, str(Path(__file__).resolve().parents[1]))
 
 from servers.shards import Deployment, Node, wait_for
 
-HTTP_OFFSET = 60
 READY = "ready\n"
 
 
 def with_http(deployment: Deployment) -> Deployment:
     for node in deployment.nodes:
-        node.extra += ("--http-port", str(node.port + HTTP_OFFSET))
+        node.enable_http()
     return deployment
 
 
 def get(node: Node, path: str) -> str:
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.port + HTTP_OFFSET, timeout=60)) as connection:
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=60)) as connection:
         connection.request("GET", path)
         return connection.getresponse().read().decode()
 
@@ -65,7 +64,7 @@ def check_learner(server: str) -> None:
         third.extra += ("--rejoin",)
         third.start()
         assert get(third, "/ready") != READY
-        wait_for(lambda: first.call("RAFT", "ADD", 3, f"{third.address}:{third.peer_port}"), "the learner")
+        wait_for(lambda: first.call("RAFT", "ADD", 3, third.member_address), "the learner")
         await_answer(third, READY)
         await_answer(third, "learner: ", "/ready?voter")
         wait_for(lambda: first.call("RAFT", "PROMOTE", 3), "the promotion")

@@ -19,7 +19,8 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from servers import free_port
-from servers.resp3 import Client, ReplyError
+from servers.polling import wait_for
+from servers.resp3 import Client
 
 EXPIRES_AT_MS = 32503680000000
 COLUMNS = [
@@ -48,14 +49,8 @@ def serve(program, directory, *options):
     command = [program, "--bind", "127.0.0.1", "--port", str(port), "--dir", directory, "--save", ""]
     process = subprocess.Popen([*command, *OPTIONS, *options], stdout=subprocess.DEVNULL)
     try:
-        client = None
-        while client is None and process.poll() is None:
-            time.sleep(0.05)
-            with contextlib.suppress(ConnectionError, ReplyError):
-                candidate = Client(port)
-                candidate("DBSIZE")
-                client = candidate
-        yield client
+        wait_for(lambda: process.poll() is not None or Client(port)("DBSIZE") >= 0, "the server")
+        yield Client(port) if process.poll() is None else None
     finally:
         process.kill()
         process.wait()
@@ -152,8 +147,7 @@ def record_aof(name, program, output):
     with serve(program, output / base, "--appendonly", "yes", "--appendfsync", "always") as client:
         write_keys(client, "base:")
         client("BGREWRITEAOF")
-        while client.info()["aof_last_rewrite_time_sec"] == "-1":
-            time.sleep(0.05)
+        wait_for(lambda: client.info()["aof_last_rewrite_time_sec"] != "-1", "the rewrite")
         write_keys(client, "")
         for command in (["SET", "victim", "v"], ["MULTI"], ["INCR", "one"], ["INCR", "two"], ["EXEC"]):
             client(*command)

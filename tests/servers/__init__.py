@@ -5,6 +5,8 @@ started here listens on 127.0.0.1 only, lives in its own data directory, is ende
 id, and never outlives the Python process that started it.
 
 - `process.py`  one server process: start, wait until it serves, kill, restart
+- `group.py`    the nodes of one Raft group
+- `polling.py`  waiting for a condition
 - `flavour.py`  which options make Redis or Holdfast durable or volatile
 - `changes.py`  the entries of a change stream, from all shards
 - `postgres.py`  a temporary PostgreSQL server

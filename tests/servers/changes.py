@@ -3,8 +3,8 @@
 import itertools
 from collections.abc import Iterable, Sequence
 
+from .polling import wait_for
 from .resp3 import Client
-from .shards import wait_for
 
 Address = tuple[str, int]
 # The fields of an entry, and its `id`.

@@ -87,15 +87,20 @@ class Server:
 
     def start(self, wait_seconds=60.0):
         """Starts the process and returns once it serves; see `seconds_to_serve`."""
-        command = self.flavour.command(self.port, self.directory, self.mode, self.extra)
         began = time.monotonic()
-        with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(
-                command, stdout=log, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL, env=self.environment
-            )
-        _running.add(self)
+        self.launch()
         self._wait_until_serving(began + wait_seconds)
         self.seconds_to_serve = time.monotonic() - began
+        return self
+
+    def launch(self, cwd=None):
+        """Starts the process and returns at once."""
+        command = self.flavour.command(self.port, self.directory, self.mode, self.extra)
+        with open(self.log_path, "ab") as log:
+            self.process = subprocess.Popen(
+                command, stdout=log, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL, env=self.environment, cwd=cwd
+            )
+        _running.add(self)
         return self
 
     def _wait_until_serving(self, deadline):

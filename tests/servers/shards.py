@@ -1,23 +1,15 @@
-"""Raft groups on loopback, and the commands that make shards of them.
-
-Callers: `tests/sharding`, `tests/resharding`, `benches/sharding`.
-"""
+"""Several Raft groups on loopback, and the commands that make shards of them."""
 
 import binascii
-import contextlib
 import itertools
-import os
-import time
 
-from .flavour import flavour_of
-from .process import Server
-from .resp3 import Client, ReplyError
+from .group import Group, Node
+from .polling import WAIT_SECONDS_MAX, wait_for
+from .resp3 import ReplyError
+
+__all__ = ["SLOTS_COUNT", "WAIT_SECONDS_MAX", "Deployment", "Group", "Node", "slot_of_tag", "spread_tags", "wait_for"]
 
 SLOTS_COUNT = 16384
-WAIT_SECONDS_MAX = 120
-_FIRST_PORT = int(os.environ.get("HOLDFAST_PROOF_PORT", "7821")) + 100
-_PORTS_OF_A_KIND = 20
-_POLL_SECONDS = 0.05
 
 
 def slot_of_tag(tag):
@@ -34,72 +26,6 @@ def spread_tags(count):
             return [found[part] for part in range(count)]
 
 
-def wait_for(probe, what, seconds=WAIT_SECONDS_MAX):
-    """Returns the first true result of `probe`. A refusal or a broken connection means "not yet"."""
-    deadline, last = time.monotonic() + seconds, None
-    while time.monotonic() < deadline:
-        try:
-            if last := probe():
-                return last
-        except (OSError, ReplyError) as error:
-            last = error
-        time.sleep(_POLL_SECONDS)
-    raise AssertionError(f"waited {seconds} s for {what}; last result: {last}")
-
-
-class Node(Server):
-    """A server in cluster mode. `start` returns once it listens, which is before its group has a leader."""
-
-    def __init__(self, binary, number, options=()):
-        super().__init__(flavour_of(binary), extra=options, port=_FIRST_PORT + number)
-        self.peer_port = self.port + _PORTS_OF_A_KIND
-        self.tls_port = self.port + 2 * _PORTS_OF_A_KIND
-        self.address = f"127.0.0.1:{self.port}"
-
-    def serves(self):
-        with contextlib.suppress(OSError, ReplyError):
-            return f"process_id:{self.pid}\r\n" in self.call("INFO", "server")
-        return False
-
-    def call(self, *words):
-        """One command on a connection of its own."""
-        with Client(self.port) as client:
-            return client(*words)
-
-    def info(self):
-        """Every INFO field, by name."""
-        with Client(self.port) as client:
-            return client.info()
-
-
-class Group:
-    """One Raft group. `tls` holds the options for its certificates, if it is to have TLS ports."""
-
-    def __init__(self, binary, numbers, options, tls):
-        self.nodes = [Node(binary, number) for number in numbers]
-        members = " ".join(
-            f"{node_id}={node.address}:{node.peer_port}" + (f"/{node.tls_port}" if tls else "")
-            for node_id, node in enumerate(self.nodes, 1)
-        )
-        for node_id, node in enumerate(self.nodes, 1):
-            node.extra = ("--node-id", str(node_id), "--cluster", members, "--cluster-secret", "shards", *options)
-            node.extra += ("--tls-port", str(node.tls_port), *tls) if tls else ()
-
-    def start(self):
-        """Starts the nodes that do not run."""
-        for node in self.nodes:
-            if not node.alive():
-                node.start()
-
-    def leader(self):
-        """Waits until a node leads and serves, and returns it."""
-
-        def leads(node):
-            return node.alive() and node.call("ROLE")[0] == "master" and node.call("DBSIZE") >= 0
-
-        return wait_for(lambda: next(filter(leads, self.nodes), None), "a leader")
-
-
 class Deployment:
     """Empty groups that run from `with` to its end. The first one takes the SHARD commands.
 
@@ -107,7 +33,6 @@ class Deployment:
     """
 
     def __init__(self, binary, groups_count, nodes_count=3, options=(), tls=()):
-        assert groups_count * nodes_count <= _PORTS_OF_A_KIND
         firsts = range(0, groups_count * nodes_count, nodes_count)
         self.groups = [Group(binary, range(first, first + nodes_count), options, tls) for first in firsts]
         self.nodes = [node for group in self.groups for node in group.nodes]
@@ -116,18 +41,12 @@ class Deployment:
         for group in self.groups:
             group.start()
         for group in self.groups:
-            if len(group.nodes) == 1:
-                wait_for(lambda node=group.nodes[0]: node.call("RAFT", "INIT"), "RAFT INIT")
-            group.leader()
+            group.bootstrap()
         return self
 
-    def __exit__(self, error, *_):
-        for node in self.nodes:
-            node.kill()
-            if error:
-                print(f"log of port {node.port}: {node.log_path}")
-            else:
-                node.remove()
+    def __exit__(self, *exception):
+        for group in self.groups:
+            group.__exit__(*exception)
 
     def shard(self, *words):
         """Sends a SHARD command that is safe to repeat, until it succeeds."""

@@ -15,15 +15,16 @@ import time
 import unittest
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path[1:1] = [str(TESTS), str(TESTS / "cluster")]
+sys.path.insert(1, str(TESTS))
 
 from case import Case
 from flushes import Flushes
 from large_keys import LargeKeys
-from nodes import Cluster, eventually
 from reports import Reports
 from selections import Selections
 from servers import doctor_program, free_port, target_directory
+from servers.group import Group
+from servers.polling import wait_for
 
 __all__ = ["Flushes", "LargeKeys", "Reports", "Selections", "Undo"]
 
@@ -115,28 +116,27 @@ class Undo(Case):
         client.flushall()
         write_past_the_log()
         index = json.loads(self.doctor("now", "--before-flush", "--pattern", "a", "--dry-run", "--json").stdout)["last_index"]
-        eventually(lambda: client.info()["history_segments"] >= 9)
+        wait_for(lambda: client.info()["history_segments"] >= 9, "the archiver")
         segments = sorted(self.directory.glob("history/*/*.*-*.seg.zst"))
         with_flush = next(path for path in segments if int(path.name.split("-")[1][:20]) > index)
-        eventually(lambda: not (self.directory / "wal" / f"{with_flush.name[:16]}.seg").exists())
+        wait_for(lambda: not (self.directory / "wal" / f"{with_flush.name[:16]}.seg").exists(), "the purge")
         with_flush.unlink()
         self.assertIn("may be in the gap", self.doctor("now", "--before-flush", status=4).stderr)
 
     def test_a_time_that_the_log_cannot_vouch_for_is_refused(self):
-        with Cluster(OPTIONS.server) as cluster:
-            cluster.all_follow()
-            stopped, running = [node for node in cluster.ports if node != cluster.leader()]
-            cluster.client(running).set("a", 1)
-            cluster.kill(stopped)
-            cluster.client(running).set("a", 2)
-            moment, self.url = self.moment(), f"redis://127.0.0.1:{cluster.ports[running]}"
-            cluster.client(running).set("a", 3)
-            self.directory = cluster.directory / f"node{stopped}"
+        with Group(OPTIONS.server) as cluster:
+            stopped, running = cluster.followers()
+            running.redis_py().set("a", 1)
+            stopped.kill()
+            running.redis_py().set("a", 2)
+            moment, self.url = self.moment(), f"redis://127.0.0.1:{running.port}"
+            running.redis_py().set("a", 3)
+            self.directory = stopped.directory
             self.assertIn("may lack writes", self.doctor(moment, "--replace", status=4).stderr)
-            self.directory = cluster.directory / f"node{running}"
+            self.directory = running.directory
             self.assertIn("in the future", self.doctor("2099-01-01 12:00", "--replace", status=2).stderr)
             self.assertEqual(self.counts(moment, "--replace", "--pattern", "a"), {"replaced": 1})
-            self.assertEqual(cluster.client(running).get("a"), "2")
+            self.assertEqual(running.redis_py().get("a"), "2")
 
     def test_a_key_that_has_expired_since_replaces_nothing(self):
         client = self.start()

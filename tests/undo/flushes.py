@@ -5,7 +5,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from case import Case, reasons, run_lines
-from nodes import eventually
+from servers.polling import wait_for
 
 SKIP = ("--skip-flush", "--pattern", "*")
 # For each key: its commands before the flush, those after it, and why it cannot be repaired.
@@ -80,7 +80,7 @@ class Flushes(Case):
     def test_a_key_that_has_outlived_its_old_ttl_is_named(self):
         client = self.start()
         client.pipeline().psetex("a", 500, 100).psetex("b", 500, 100).flushall().incr("a").incr("b").psetex("timer", 600, 1).execute()
-        eventually(lambda: not client.exists("timer"))
+        wait_for(lambda: not client.exists("timer"), "the expiry")
         client.incr("b")
         self.assertEqual(reasons(self.predicted(*SKIP, status=1)), dict.fromkeys("ab", "outlived"))
 
@@ -145,7 +145,7 @@ class Flushes(Case):
         with ThreadPoolExecutor(1) as pool:
             writing = pool.submit(increment)
             try:
-                eventually(lambda: client.dbsize() == len(names))
+                wait_for(lambda: client.dbsize() == len(names), "all keys")
                 self.doctor("now", *SKIP, status=(0, 1))
             finally:
                 stop.set()

@@ -7,7 +7,8 @@ import subprocess
 from datetime import datetime
 
 from case import Case, reasons, run_lines
-from nodes import Cluster, eventually
+from servers.group import Group
+from servers.polling import wait_for
 
 
 class Reports(Case):
@@ -69,10 +70,10 @@ class Reports(Case):
         self.assertIn("exists", self.run_doctor(*words, "--dry-run", status=4).stderr)
 
     def test_live_keys_are_evicted_only_on_request(self):
-        cluster = self.enterContext(Cluster(self.binary, options=("--maxmemory-policy", "allkeys-lru")))
-        follower, leader = cluster.follower(), cluster.leader()
-        self.url, self.directory = f"redis://127.0.0.1:{cluster.ports[follower]}", cluster.directory / f"node{leader}"
-        client = cluster.client(leader)
+        cluster = self.enterContext(Group(self.binary, options=("--maxmemory-policy", "allkeys-lru")))
+        follower, leader = cluster.followers()[0], cluster.leader()
+        self.url, self.directory = f"redis://127.0.0.1:{follower.port}", leader.directory
+        client = leader.redis_py()
         for number in range(500):
             client.set(f"old:{number}", os.urandom(20_000))
         client.execute_command("FLUSHALL", "SYNC")
@@ -80,7 +81,7 @@ class Reports(Case):
         client.connection_pool.disconnect()
         info = client.info()
         client.config_set("maxmemory", info["used_memory"] - info["mem_not_counted_for_evict"] + (3 << 20))
-        eventually(lambda: cluster.client(follower).info()["maxmemory"])
+        wait_for(lambda: follower.redis_py().info()["maxmemory"], "the limit at the follower")
         self.assertIn("would evict keys", self.predicted("--before-flush", status=4)["into"]["stopped"])
         self.assertEqual(client.dbsize(), 1000)
         self.assertEqual(self.predicted("--before-flush", "--pattern", "old:?")["into"]["restored"], 10)

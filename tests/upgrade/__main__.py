@@ -14,8 +14,9 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from forwarding import check_forwarding
 from load import Load
-from members import IDS, Cluster, wait_for
+from members import IDS, NEWCOMER, Cluster
 from servers import target_directory, temporary_directory
+from servers.polling import wait_for
 from servers.releases import COMMITS, build_release
 from servers.resp3 import ReplyError
 
@@ -35,7 +36,7 @@ def answer(client, command):
                 raise
             return str(error)
 
-    return wait_for("a leader", attempt)
+    return wait_for(attempt, "a leader")
 
 
 def expect_refusal(client, command, *parts):
@@ -45,7 +46,7 @@ def expect_refusal(client, command, *parts):
 
 def expect_level(cluster, level):
     for node in IDS:
-        wait_for(f"level {level} at node {node}", lambda node=node: cluster.level(node) == level)
+        wait_for(lambda node=node: cluster.level(node) == level, f"level {level} at node {node}")
         assert cluster.identity(node) == f"holdfast-identity {level}"
 
 
@@ -117,10 +118,11 @@ def old_version_is_refused(cluster, old, new, new_level):
     cluster.start(2, new)
 
     step("the cluster refuses an old node")
-    cluster.launch(4, old)
-    wait_for("the old node's complaint", lambda: "newer than node 4 supports" in cluster.log(4))
-    expect_refusal(cluster.client(1), ["RAFT", "ADD", 4, cluster.address(4)], "newer than node 4 supports")
-    cluster.kill(4)
+    cluster.launch(NEWCOMER, old)
+    wait_for(lambda: "newer than node 4 supports" in cluster.log(NEWCOMER), "the old node's complaint")
+    address = cluster.nodes[NEWCOMER].member_address
+    expect_refusal(cluster.client(1), ["RAFT", "ADD", NEWCOMER, address], "newer than node 4 supports")
+    cluster.kill(NEWCOMER)
 
 
 def mixed_bootstrap(cluster, programs, new, old_level):

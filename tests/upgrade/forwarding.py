@@ -3,7 +3,8 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import redis
-from members import IDS, WAIT_SECONDS_MAX, wait_for
+from members import IDS
+from servers.polling import WAIT_SECONDS_MAX, wait_for
 
 ATTEMPTS_MAX = 5
 
@@ -39,7 +40,7 @@ def check_all_nodes(cluster):
 def check_blocking(client, other):
     with ThreadPoolExecutor(1) as pool:
         popped = pool.submit(client.blpop, ["key"], WAIT_SECONDS_MAX // 2)
-        wait_for("BLPOP to block", lambda: popped.done() or client.info("clients")["blocked_clients"] > 0)
+        wait_for(lambda: popped.done() or client.info("clients")["blocked_clients"] > 0, "BLPOP to block")
         other.rpush("key", "job")
         assert popped.result() == ("key", "job")
     assert client.blpop(["key"], 0.01) is None
@@ -83,5 +84,5 @@ def check_session(client: redis.Redis, other: redis.Redis) -> None:
             assert reader.get("key") == str(number)
         assert other.pttl("key") >= reader.pttl("key") > 0
         other.pexpire("key", 20)
-        wait_for("the session to expire", lambda: reader.get("key") is None)
+        wait_for(lambda: reader.get("key") is None, "the session to expire")
         assert other.get("key") is None

@@ -3,7 +3,8 @@
 import threading
 import time
 
-from members import IDS, wait_for
+from members import IDS
+from servers.polling import wait_for
 from servers.resp3 import ReplyError
 
 PAUSE_SECONDS = 0.005
@@ -78,7 +79,7 @@ class Load:
 
     def wait_for_progress(self):
         goals = [(writer, len(writer.transfers) + WRITES_PER_STEP) for writer in self.writers]
-        wait_for("writes through all nodes", lambda: all(len(writer.transfers) >= goal for writer, goal in goals))
+        wait_for(lambda: all(len(writer.transfers) >= goal for writer, goal in goals), "writes through all nodes")
 
     def check(self):
         for node in IDS:

@@ -1,62 +1,41 @@
 """A cluster whose nodes can each run a different program."""
 
-import os
-import subprocess
-import time
-
-from servers.resp3 import Client, ReplyError
+from servers import flavour_of
+from servers.group import Node
+from servers.polling import WAIT_SECONDS_MAX, wait_for
+from servers.resp3 import Client
 
 IDS = (1, 2, 3)
-PEER_PORT_OFFSET = 10
-WAIT_SECONDS_MAX = 60
-
-
-def wait_for(what, condition):
-    """Returns the first true result of `condition`."""
-    deadline = time.monotonic() + WAIT_SECONDS_MAX
-    last_error = None
-    while time.monotonic() < deadline:
-        try:
-            if result := condition():
-                return result
-        except (OSError, ReplyError) as error:
-            last_error = error
-        time.sleep(0.05)
-    raise TimeoutError(f"timed out waiting for {what}; last error: {last_error}")
+# A node that is not a member.
+NEWCOMER = 4
+OPTIONS = ("--cluster-secret", "fixture", "--save", "", "--wal-segment-bytes", "1mb")
 
 
 class Cluster:
     """Leaving the `with` block kills all nodes."""
 
     def __init__(self, folder):
-        folder.mkdir()
         self.folder = folder
-        self.processes = {}
+        self.nodes = {it: Node("holdfast", it, OPTIONS, directory=folder / f"node-{it}") for it in (*IDS, NEWCOMER)}
+        for node_id, node in self.nodes.items():
+            node.join([self.nodes[it] for it in sorted({*IDS, node_id})])
 
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
-        for node in list(self.processes):
+        for node in self.nodes:
             self.kill(node)
 
     def port(self, node):
-        return int(os.environ.get("HOLDFAST_PROOF_PORT", "7821")) + node
-
-    def address(self, node):
-        return f"127.0.0.1:{self.port(node)}:{self.port(node) + PEER_PORT_OFFSET}"
+        return self.nodes[node].port
 
     def directory(self, node):
-        return self.folder / f"node-{node}"
+        return self.nodes[node].directory
 
     def launch(self, node, program):
-        members = " ".join(f"{one}={self.address(one)}" for one in sorted({*IDS, node}))
-        command = [program, "--bind", "127.0.0.1", "--port", str(self.port(node)), "--dir", self.directory(node)]
-        command += ["--node-id", str(node), "--cluster", members, "--cluster-secret", "fixture"]
-        command += ["--save", "", "--wal-segment-bytes", "1mb"]
-        with (self.folder / f"log-{node}").open("a") as log:
-            self.processes[node] = subprocess.Popen(command, stdout=log, stderr=log)
-        return self.processes[node]
+        self.nodes[node].flavour = flavour_of(program)
+        return self.nodes[node].launch().process
 
     def start(self, node, program):
         self.launch(node, program)
@@ -76,17 +55,13 @@ class Cluster:
             client("READONLY", "LINEARIZABLE")
             return client("EXISTS", "absent") == 0 and client.info()["loading"] == "0"
 
-        wait_for(f"node {node} to catch up", read)
+        wait_for(read, f"node {node} to catch up")
 
     def stop(self, node):
-        process = self.processes[node]
-        process.terminate()
-        assert process.wait(timeout=WAIT_SECONDS_MAX) == 0
+        assert self.nodes[node].stop(WAIT_SECONDS_MAX) == 0
 
     def kill(self, node):
-        process = self.processes.pop(node)
-        process.kill()
-        process.wait()
+        self.nodes[node].kill()
 
     def transfer(self, node):
         """Makes `node` the leader, and waits until the others follow it."""
@@ -97,7 +72,7 @@ class Cluster:
                 client("RAFT", "TRANSFER", node)
             return all(self.client(one).info()["raft_leader"] == str(node) for one in IDS)
 
-        wait_for(f"node {node} to lead", leads)
+        wait_for(leads, f"node {node} to lead")
         for one in IDS:
             self.wait_until_current(one)
 
@@ -114,4 +89,4 @@ class Cluster:
         return {path: path.read_bytes() for path in self.directory(node).rglob("*") if path.is_file()}
 
     def log(self, node):
-        return (self.folder / f"log-{node}").read_text()
+        return self.nodes[node].log_path.read_text()

@@ -14,23 +14,18 @@ import subprocess
 import sys
 import tempfile
 import unittest
-from collections.abc import Callable
 from typing import Any
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path[1:1] = [str(TESTS), str(TESTS / "cluster")]
+sys.path.insert(1, str(TESTS))
 
 import redis
-from nodes import eventually
 from servers import Server, doctor_program, flavour_of, target_directory
+from servers.polling import wait_for
 
 MIB = 1 << 20
 DISK_BYTES = 96 * MIB
 WARNING = "may push this moment out of the history"
-
-
-def wait_for(condition: Callable[[], object]) -> None:
-    eventually(condition, 60)
 
 
 class Window(unittest.TestCase):
@@ -53,7 +48,7 @@ class Window(unittest.TestCase):
             self.client.mset({f"key:{number}": os.urandom(MIB // 8) for number in range(16)})
             self.client.save()
             # The archiver has a low priority, and the disk is too small for a backlog.
-            wait_for(lambda: self.info("state") != "on" or self.is_archived())
+            wait_for(lambda: self.info("state") != "on" or self.is_archived(), "the archiver")
 
     def is_archived(self) -> bool:
         """Whether the purged log is archived, but for the entries of a few segments."""
@@ -68,10 +63,10 @@ class Window(unittest.TestCase):
 
     def hold(self) -> int:
         """Restores the current state, and returns its index."""
-        wait_for(lambda: self.info("bases"))
+        wait_for(lambda: self.info("bases"), "a base")
         index = int(self.info("latest_index"))
         self.assertNotIn(WARNING, self.restore(index).stderr)
-        wait_for(lambda: self.info("holds") == 1)
+        wait_for(lambda: self.info("holds") == 1, "the hold")
         return index
 
     def expect_warning(self, reason: str) -> None:
@@ -82,19 +77,19 @@ class Window(unittest.TestCase):
     def test_the_history_fills_the_free_space_mostly_with_log_and_says_that_it_is_short(self) -> None:
         self.start()
         self.write(5)
-        wait_for(lambda: self.info("outlook") == "will-be-short")
+        wait_for(lambda: self.info("outlook") == "will-be-short", "the forecast")
         self.assertGreater(self.info("needed_bytes"), DISK_BYTES)
         self.assertLess(self.info("forecast_seconds"), 86400)
         self.write(35)
-        wait_for(lambda: self.info("outlook") == "short")
-        wait_for(lambda: shutil.disk_usage(self.disk).free > 0.14 * DISK_BYTES)
+        wait_for(lambda: self.info("outlook") == "short", "a short history")
+        wait_for(lambda: shutil.disk_usage(self.disk).free > 0.14 * DISK_BYTES, "free space")
         self.assertGreater(self.info("bytes"), DISK_BYTES / 3)
         self.assertLess(self.info("base_bytes"), 0.4 * self.info("bytes"))
         self.restore((self.info("gapless_from_index") + self.info("latest_index")) // 2, "--dry-run")
         self.client.config_set("holdfast-history-seconds", 1)
-        wait_for(lambda: self.info("outlook") == "met")
+        wait_for(lambda: self.info("outlook") == "met", "the target to be met")
         self.client.config_set("holdfast-history-seconds", 0)
-        wait_for(lambda: self.info("outlook") == "no-target")
+        wait_for(lambda: self.info("outlook") == "no-target", "the target to be gone")
 
     def test_the_source_of_a_restore_outlives_the_size_limit_and_a_restart_until_the_hold_ends(self) -> None:
         self.start("--holdfast-history-bytes-max", "7mb")
@@ -106,20 +101,20 @@ class Window(unittest.TestCase):
         self.server.kill()
         self.server.start()
         self.write(6)
-        wait_for(lambda: self.info("bytes") > 14 * MIB)
+        wait_for(lambda: self.info("bytes") > 14 * MIB, "the history to grow")
         self.restore(index)
         self.assertEqual(self.client.get("key:0"), value)
         self.client.config_set("holdfast-history-hold-seconds", 1)
-        wait_for(lambda: self.info("bytes") <= 7 * MIB and self.info("holds") == 0)
+        wait_for(lambda: self.info("bytes") <= 7 * MIB and self.info("holds") == 0, "the history to shrink")
 
     def test_a_hold_gives_way_to_writes_and_to_a_purge(self) -> None:
         self.start()
         self.write(2)
         index = self.hold()
         self.write(50)
-        wait_for(lambda: self.info("holds") == 0 and self.info("earliest_index") > index)
+        wait_for(lambda: self.info("holds") == 0 and self.info("earliest_index") > index, "the hold to yield")
         self.client.config_set("holdfast-history-bytes-max", "30mb")
-        wait_for(lambda: shutil.disk_usage(self.disk).free > 20 * MIB)
+        wait_for(lambda: shutil.disk_usage(self.disk).free > 20 * MIB, "free space")
         index = self.hold()
         self.client.execute_command("HOLDFAST HISTORY PURGE")
         self.assertEqual(self.info("holds"), 0)
@@ -128,7 +123,7 @@ class Window(unittest.TestCase):
     def test_a_restore_warns_if_its_source_may_not_be_kept(self) -> None:
         self.start("--holdfast-history-hold-seconds", "0")
         self.write(1)
-        wait_for(lambda: self.info("bases"))
+        wait_for(lambda: self.info("bases"), "a base")
         self.expect_warning("holdfast-history-hold-seconds is 0")
         view = self.disk / "view"
         view.mkdir()
@@ -137,7 +132,7 @@ class Window(unittest.TestCase):
         self.data = view
         self.expect_warning("cannot be written")
         self.client.config_set("holdfast-history-seconds", 0)
-        wait_for(lambda: not (self.data / "history").exists())
+        wait_for(lambda: not (self.data / "history").exists(), "the history's removal")
         self.expect_warning("keeps no history")
 
 

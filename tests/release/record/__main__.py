@@ -19,8 +19,9 @@ sys.path[1:1] = [str(Path(__file__).resolve().parents[2] / folder) for folder in
 
 import interface
 import workload
-from nodes import Nodes, address, wait_for
+from nodes import Nodes
 from servers.clock import SteppingClock
+from servers.polling import wait_for
 from servers.resp3 import Client
 
 # A leader logs the digest of 1,024 hash slots each second in which something was written.
@@ -66,7 +67,7 @@ def record_cluster(arguments, scratch):
         workload.set_options(follower, workload.SETTINGS_IN_LOG)
         follower("CONFIG", "UNSET", "maxmemory-samples")
         leader("RAFT", "TRANSFER", follower.info()["raft_node_id"])
-        wait_for("the transfer", lambda: follower.info()["raft_phase"] == "leading")
+        wait_for(lambda: follower.info()["raft_phase"] == "leading", "the transfer")
         for _ in range(2 * DIGESTS_PER_DATABASE):
             follower("INCR", "ticks")
             time.sleep(1)
@@ -108,12 +109,12 @@ def record_shards(arguments, scratch):
         slot = first("CLUSTER", "KEYSLOT", tag)
         first("SHARD", "MOVE", slot, slot, shard)
         meanwhile()
-        wait_for("the move", lambda: (first, second)[shard - 1]("EXISTS", f"{tag}int"))
-        wait_for("its plan", lambda: first("SHARD", "STATUS")["state"] == "stable")
+        wait_for(lambda: (first, second)[shard - 1]("EXISTS", f"{tag}int"), "the move")
+        wait_for(lambda: first("SHARD", "STATUS")["state"] == "stable", "its plan")
 
     def save_open_move():
         # The source runs in short steps, until the target has staged some keys. Only its digest shows them.
-        [process] = source.processes
+        process = source.nodes[0].process
         process.send_signal(signal.SIGSTOP)
         while second("DEBUG", "DIGEST") == digest:
             process.send_signal(signal.SIGCONT)
@@ -126,15 +127,15 @@ def record_shards(arguments, scratch):
 
     with start(1) as source, start(2) as target:
         for port in ports:
-            wait_for("a new cluster", lambda port=port: Client(port)("RAFT", "INIT"))
+            wait_for(lambda port=port: Client(port)("RAFT", "INIT"), "a new cluster")
         [first], [second] = source.clients(), target.clients()
         first("SHARD", "INIT")
         first("SHARD", "MODE", "STRICT")
         first("CHANGES", "CREATE", "changes", "PREFIX", "{stays}:doc", "PREFIX", "{after}:later")
         for tag in TAGS_BY_SHARD[1] + TAGS_BY_SHARD[2]:
             workload.fill_slot(first, tag)
-        first("SHARD", "ADD", address(ports[1]), "NOREBALANCE")
-        wait_for("the new shard", lambda: first("SHARD", "STATUS")["state"] == "stable")
+        first("SHARD", "ADD", target.nodes[0].member_address, "NOREBALANCE")
+        wait_for(lambda: first("SHARD", "STATUS")["state"] == "stable", "the new shard")
         move("{before}", 2)
         move("{returns}", 2)
         first("SAVE")
@@ -189,7 +190,7 @@ def record_history(arguments, scratch):
             ends = (path.name.split(".")[1].split("-")[1] for path in directory.glob("history/*/*-*.seg.zst"))
             return any(int(end) >= flush_index for end in ends)
 
-        wait_for("the history", is_archived)
+        wait_for(is_archived, "the history")
         doctor(arguments, "backup", directory, "--to", backup)
         doctor(arguments, "keygen", "--output", scratch / "backup.key")
         doctor(arguments, "backup", directory, "--to", scratch / "encrypted", "--key-file", scratch / "backup.key")
@@ -242,7 +243,7 @@ def main():
     parser.add_argument("--server", required=True, help="the released holdfast binary")
     parser.add_argument("--doctor", required=True, help="the released holdfast-doctor binary")
     parser.add_argument("--output", required=True, type=Path, help="the folder to create")
-    parser.add_argument("--port", type=int, default=21590, help="the first of nine free ports")
+    parser.add_argument("--port", type=int, default=21590, help="the first of 80 free ports")
     arguments = parser.parse_args()
     if arguments.output.exists():
         parser.error(f"{arguments.output} exists; the fixtures of a release never change")

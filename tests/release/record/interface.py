@@ -5,7 +5,7 @@ import json
 import re
 import subprocess
 
-from nodes import HTTP_PORT_OFFSET
+from servers.group import HTTP_PORT_OFFSET
 
 # What neither CONFIG GET nor the option table of --help shows, each with sample arguments.
 FLAGS = [
