@@ -176,9 +176,9 @@ pub(crate) fn is_underway(group: &RaftGroup) -> bool {
             || group.raft().status().committed_index > group.replication.applied_index())
 }
 
-/// Whether this node is reloading, and knows its users from the data that it had before.
+/// Whether this node is reloading. Unlike at startup, it then forwards or holds commands.
 pub(crate) const fn forwards_commands(group: &RaftGroup) -> bool {
-    group.replication.reload().is_some() && group.replication.applied_index().is_some()
+    group.replication.reload().is_some()
 }
 
 /// Begins a reload from the leader's snapshot.

@@ -116,7 +116,8 @@ impl Replication {
             backlog: Arc::default(),
             mode,
             elected_in: None,
-            is_admission_stale: false,
+            // A new member knows no users yet.
+            is_admission_stale: self.applied_index.is_none(),
         };
         if let Some(earlier) = &self.reload {
             earlier.backlog.is_superseded.store(true, Ordering::Release);

@@ -134,3 +134,33 @@ fn logins_wait_for_the_reload_if_the_users_have_changed() {
         }
     }
 }
+
+#[test]
+fn commands_wait_while_a_new_member_loads_its_first_snapshot() {
+    let [leader, _second, mut new] = cluster(&OPTIONS.split(' ').collect::<Vec<_>>());
+    let has_snapshot = |host: &Host| {
+        !host
+            .client()
+            .ask("INFO raft")
+            .contains("raft_purged_index:-1")
+    };
+    let mut client = leader.client();
+    expect(&mut client, &[("RAFT REMOVE 3", "OK"), ("INCR n", "1")]);
+    new.kill();
+    fs::remove_dir_all(new.path("data")).expect("removed");
+    expect(
+        &mut client,
+        &[("DEBUG POPULATE 50000", "OK"), ("SAVE", "OK")],
+    );
+    eventually("the log is purged", || has_snapshot(&leader));
+    new.spawn(&[]);
+    let mut words = leader.options.iter().flat_map(|it| it.split(' '));
+    let address = words.find_map(|it| it.strip_prefix("3=")).expect("listed");
+    let mut reader = new.client();
+    eventually("the node is added", || {
+        client.ask(&format!("RAFT ADD 3 {address}"));
+        client.ask("INFO raft").contains("raft_learners:3")
+    });
+    eventually("it has the snapshot", || has_snapshot(&new));
+    expect(&mut reader, &[("GET n", "1")]);
+}
