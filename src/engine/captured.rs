@@ -17,6 +17,7 @@ pub use piece::Piece;
 
 use crate::digest::streamed::{Digests, ItemSums};
 use crate::digest::{self, Digest};
+use crate::keyspace::loans::Loan;
 use crate::keyspace::{DatabaseIndex, Entry, Keyspace, Usage};
 use crate::options::{Compatibility, DumpFormat};
 use crate::saved::{self, Beyond};
@@ -37,8 +38,9 @@ pub struct CapturedKeys {
     /// Keys, and the values that are strings.
     bytes: Vec<u8>,
     keys: Vec<Captured>,
-    /// The size of the values that are not in `bytes`, including shared parts.
+    /// The size of the values that are not in `bytes`, including shared parts, unless they have a loan.
     values_bytes: usize,
+    loans: Vec<Loan>,
     /// Selects the format of DUMP payloads.
     compatibility: Compatibility,
     dump_format: DumpFormat,
@@ -119,6 +121,17 @@ impl CapturedKeys {
 
     /// Captures the current state of a key.
     pub(crate) fn take(&mut self, database: DatabaseIndex, entry: &Entry, usage: Usage) {
+        self.take_with(database, entry, usage, None);
+    }
+
+    /// Like [`Self::take`]. With a loan, the keyspace accounts for the value's memory.
+    pub(crate) fn take_with(
+        &mut self,
+        database: DatabaseIndex,
+        entry: &Entry,
+        usage: Usage,
+        loan: Option<Loan>,
+    ) {
         let key = self.keep(entry.key());
         let value = match entry.value() {
             ValueRef::String(string) => {
@@ -126,7 +139,9 @@ impl CapturedKeys {
             }
             other => CapturedValue::shared(other),
         };
-        if !matches!(value, CapturedValue::String(_)) {
+        if let Some(loan) = loan {
+            self.loans.push(loan);
+        } else if !matches!(value, CapturedValue::String(_)) {
             self.values_bytes += entry.value().allocated_bytes();
         }
         self.keys.push(Captured {
@@ -149,6 +164,7 @@ impl CapturedKeys {
         }
         self.bytes.clear();
         self.keys.clear();
+        self.loans.clear();
         self.values_bytes = 0;
         self
     }
@@ -171,7 +187,8 @@ impl CapturedKeys {
         self.keys.is_empty()
     }
 
-    /// The approximate memory held, including shared values and unused capacity.
+    /// The approximate memory held, including shared values and unused capacity. For a snapshot's large
+    /// lists and streams, see [`Keyspace::unshared_bytes`].
     #[must_use]
     pub const fn bytes(&self) -> usize {
         self.bytes.capacity() + self.keys.capacity() * KEY_BYTES + self.values_bytes

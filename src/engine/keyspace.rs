@@ -16,6 +16,7 @@
 //! | `budget` | the size of a step of background work |
 //! | `whole` | flushing and swapping databases |
 //! | `discarded` | removed data that another thread frees |
+//! | `loans` | the memory that snapshots and moves share with large values |
 //! | `outgoing`, `staging` | keys that leave or arrive with their hash slots |
 //! | `series_index`, `indexing` | the label index of time series; search indexes |
 //! | `defrag` | a pass of defragmentation |
@@ -36,6 +37,7 @@ mod evict;
 mod expiry;
 mod indexing;
 mod interest;
+pub(crate) mod loans;
 mod notices;
 mod observed;
 pub(crate) mod outgoing;
@@ -221,6 +223,7 @@ pub struct Keyspace {
     /// The snapshot that is being taken.
     capture: Option<Box<Capture>>,
     outgoing: Option<Box<outgoing::Outgoing>>,
+    loans: loans::Loans,
     undo_log: Option<Box<UndoLog>>,
     /// While this is `Some`, it collects every key name that is hashed for a lookup or a change.
     #[cfg(test)]
@@ -272,6 +275,7 @@ impl Keyspace {
             clock_records: ClockRecords::default(),
             capture: None,
             outgoing: None,
+            loans: loans::Loans::default(),
             undo_log: None,
             #[cfg(test)]
             key_trace: std::cell::RefCell::default(),
@@ -554,6 +558,7 @@ impl Keyspace {
     fn before_change(&mut self, index: DatabaseIndex, key: Key<'_>, part: Part<'_, '_>) {
         if self.capture.is_some()
             | self.outgoing.is_some()
+            | !self.loans.is_empty()
             | self.undo_log.is_some()
             | !self.change_rules.is_empty()
             | self.has_indexes()
@@ -566,6 +571,7 @@ impl Keyspace {
     fn save_before_change(&mut self, index: DatabaseIndex, key: Key<'_>, part: Part<'_, '_>) {
         self.note_for_indexes(index, key, &part);
         self.note_change(index, key, &part);
+        self.note_for_loans(key);
         match part {
             // Each of them consumes the names.
             Part::Elements(names)

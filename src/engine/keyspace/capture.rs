@@ -362,9 +362,10 @@ impl Capture {
         let database = DatabaseIndex(u32::try_from(number).expect("numbered by a u32"));
         match LargeKey::of(keyspace, database, entry, large_len_min) {
             Some(large) => drop(self.sources[number].large.insert(entry.key().into(), large)),
-            None => self
-                .captured
-                .take(database, entry, keyspace.access.usage(entry)),
+            None => {
+                let (usage, loan) = (keyspace.access.usage(entry), keyspace.lend(database, entry));
+                self.captured.take_with(database, entry, usage, loan);
+            }
         }
         self.captured_count += 1;
         let left = &mut self.sources[number].keys_left;

@@ -7,8 +7,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 
 use super::budget::Budget;
-use super::database::scan_position;
-use super::{DatabaseIndex, Discarded, Entry, Key, KeyHash, Keyspace, Part, Usage};
+use super::database::{position, scan_position};
+use super::loans::Loan;
+use super::{DatabaseIndex, Discarded, Entry, Key, Keyspace, Part, Usage};
 use crate::captured::{CapturedKeys, LargeKey, Piece};
 use crate::effects::tap::PIECE_BYTES_TARGET;
 use crate::error::MoveError;
@@ -45,7 +46,9 @@ pub(crate) enum Portion {
     Shared {
         head: KeyHead,
         value: SharedValue,
+        /// Zero with a loan.
         bytes: usize,
+        loan: Option<Loan>,
     },
     /// Some items of a large hash, set or sorted set. Its portions follow each other.
     Items {
@@ -77,6 +80,21 @@ pub(crate) struct KeyHead {
 }
 
 impl Keyspace {
+    /// The memory of the next few keys of a slot, and the cursor that follows. The first cursor is 0.
+    pub fn measure_slot(&self, slot: u16, cursor: u64) -> (usize, Option<u64>) {
+        let (mut bytes, from) = (0, cursor.max(position(slot, 0)));
+        let mut budget = Budget {
+            count: KEYS_PER_PORTION,
+            bytes: usize::MAX,
+        };
+        let next = self.database(SERVED).walk(from, &mut budget, &mut |entry| {
+            if hash_slot(entry.key()) == slot {
+                bytes += entry.allocated_bytes();
+            }
+        });
+        (bytes, next.filter(|&next| next < position(slot + 1, 0)))
+    }
+
     /// Starts to copy the keys of `slots`, and returns their number. Expired ones are included: their
     /// logged removal may follow.
     pub fn begin_slot_copy(&mut self, slots: RangeInclusive<u16>) -> usize {
@@ -84,10 +102,7 @@ impl Keyspace {
         self.outgoing = Some(Box::new(Outgoing {
             last_slot: *slots.end(),
             has_pieces: self.format_level >= FormatLevel::FIVE,
-            next: Some(scan_position(KeyHash {
-                slot: *slots.start(),
-                hash: 0,
-            })),
+            next: Some(position(*slots.start(), 0)),
             ..Outgoing::default()
         }));
         slots.map(|slot| self.slot_len(SERVED, slot)).sum()
@@ -224,9 +239,16 @@ impl Outgoing {
             self.live
                 .insert(head.name.clone(), (head, items.kind(), large.in_one_pass()));
         } else {
-            let (value, bytes) = (SharedValue::of(value), value.allocated_bytes());
+            let loan = keyspace.lend(SERVED, entry);
+            let bytes = loan.as_ref().map_or(value.allocated_bytes(), |_| 0);
+            let value = SharedValue::of(value);
             self.held_bytes += bytes;
-            self.ready.push_back(Portion::Shared { head, value, bytes });
+            self.ready.push_back(Portion::Shared {
+                head,
+                value,
+                bytes,
+                loan,
+            });
         }
     }
 }

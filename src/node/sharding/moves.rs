@@ -16,6 +16,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use holdfast_engine::error::MoveError;
+use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::members::ShardState;
 use holdfast_engine::slots::moves::{self, OpenMove, Side, Step};
@@ -78,7 +79,8 @@ pub(crate) struct Counts {
 #[derive(Clone, Copy, Debug)]
 struct Attempt {
     open: OpenMove,
-    size: Size,
+    /// The memory of the keys. `None` for one slot with too many to measure in one step.
+    bytes: Option<usize>,
     stage: &'static str,
     /// The target's format level, once it has answered the offer.
     target_level: Option<FormatLevel>,
@@ -134,7 +136,14 @@ pub(crate) fn start(core: &mut Core, order: Order) -> Result<u16, MoveError> {
         keys: limits.keys_target,
         bytes: limits.bytes_target,
     };
-    let (last, size) = transfer::prefix(keyspace, first..=order.last.min(range.last), target_size);
+    let (last, keys, bytes) = match keyspace.slot_len(DatabaseIndex(0), first) {
+        keys if keys > target_size.keys => (first, keys, None),
+        _ => {
+            let slots = first..=order.last.min(range.last);
+            let (last, size) = transfer::prefix(keyspace, slots, target_size);
+            (last, size.keys, Some(size.bytes))
+        }
+    };
     pinned::check_move(map, &keyspace.change_rules.slots(), (first, last))?;
     let open = OpenMove {
         side: Side::Giving,
@@ -148,13 +157,13 @@ pub(crate) fn start(core: &mut Core, order: Order) -> Result<u16, MoveError> {
     let moves = &mut core.sharding.moves;
     moves.attempt = Some(Attempt {
         open,
-        size,
+        bytes,
         stage: "offer",
         target_level: None,
         pieces_count: 0,
         sent_bytes: 0,
     });
-    (moves.keys, moves.error) = ((0, size.keys), None);
+    (moves.keys, moves.error) = ((0, keys), None);
     moves.work.notify_one();
     Ok(last)
 }

@@ -240,7 +240,11 @@ pub(crate) fn uncounted_bytes(group: &RaftGroup) -> usize {
 
 /// The memory of the log, and of the keys that a snapshot has yet to write or a move to send.
 fn buffered_bytes(group: &RaftGroup) -> usize {
-    log_bytes(group) + capture::backlog_bytes(group) + group.keyspace().slot_copy_bytes()
+    let keyspace = group.keyspace();
+    log_bytes(group)
+        + capture::backlog_bytes(group)
+        + keyspace.slot_copy_bytes()
+        + keyspace.unshared_bytes()
 }
 
 /// The log's memory. A batch in flight shares its bytes with the cached tail once it is synced.

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use holdfast_config::{Config, FIRST_SEGMENT_BYTES};
+use holdfast_engine::keyspace::STAGING;
 use holdfast_raft::Status;
 
 use super::disk_space::DataSize;
@@ -19,6 +20,10 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// A snapshot is due when the log since the last one has reached this fraction of its remaining
 /// room. The log is only purged up to the oldest snapshot that is kept, so one is not enough.
 const ROOM_DIVISOR: u64 = 3;
+
+/// A scheduled snapshot waits while more keys than this are staged, because it would copy them in one
+/// step when their move ends.
+const STAGED_KEYS_MAX: usize = 20_000;
 
 /// Requests a snapshot if one is due, given the room for the log. Called by the cron task.
 pub(crate) fn request_if_due(
@@ -70,7 +75,9 @@ fn reason(
     if group.raft().is_disk_full() {
         return Some("the disk is full, and a snapshot lets the log be purged");
     }
-    if group.keyspace.is_receiving_table() {
+    let is_receiving_slot =
+        group.keyspace.is_staging() && group.keyspace.len(STAGING) > STAGED_KEYS_MAX;
+    if group.keyspace.is_receiving_table() || is_receiving_slot {
         return None;
     }
     let backlog = Backlog {

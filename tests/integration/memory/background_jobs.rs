@@ -65,7 +65,48 @@ fn migrate_evicts_nothing() {
     let source = Node::start();
     let (mut mover, mut client) = (source.client(), source.client());
     fill_memory(&mut client);
-    mover.tell(&format!("MIGRATE 127.0.0.1 {port} {{a}} 0 60000"));
+    mover.tell(&format!(
+        "MIGholdfast-snapshot-log-seconds 127.0.0.1 {port} {{a}} 0 60000"
+    ));
     expect_no_eviction_until(&mut client, "EXISTS {a}", "0");
     assert_eq!(mover.next(), "OK");
+}
+
+#[test]
+fn a_snapshot_exempts_only_what_a_large_list_or_stream_has_lost() {
+    for (add, replace) in [
+        ("c('rpush', 'k', v)", "c('lpop', 'k') c('rpush', 'k', v)"),
+        (
+            "c('xadd', 'k', '*', 'f', v)",
+            "c('xadd', 'k', 'maxlen', 3000, '*', 'f', v)",
+        ),
+    ] {
+        let node = Node::start_with(&[
+            "--rdbcompression",
+            "no",
+            "--holdfast-snapshot-rate-limit",
+            "64kb",
+        ]);
+        let mut client = node.client();
+        let repeat = |count: usize, body: &str| {
+            format!(
+                "EVAL \"local c, v = redis.call, ('x'):rep(8000) for i = 1, {count} do {body} end\" 1 k"
+            )
+        };
+        expect(&mut client, &[("DBSIZE", "0")]);
+        let empty = counted_bytes(&mut client);
+        expect(&mut client, &[(&repeat(3000, add), "nil")]);
+        assert!(client.ask("BGSAVE").ends_with("started"));
+        for (line, live_bytes) in [
+            (repeat(1, replace), LARGE_BYTES),
+            (repeat(1500, replace), LARGE_BYTES),
+            ("DEL k".to_owned(), 0),
+        ] {
+            assert!(matches!(&*client.ask(&line), "nil" | "1"));
+            eventually(&line, || {
+                counted_bytes(&mut client).abs_diff(empty + live_bytes) < LARGE_BYTES / 4
+            });
+            assert_eq!(client.info("rdb_bgsave_in_progress"), 1);
+        }
+    }
 }

@@ -8,6 +8,7 @@ use super::{CopyPart, Piece, usage_option};
 use crate::digest::streamed::ItemSums;
 use crate::digest::{self, Digest};
 use crate::error::MoveError;
+use crate::keyspace::loans::Loan;
 use crate::keyspace::outgoing::{KeyHead, Portion};
 use crate::keyspace::{DatabaseIndex, Keyspace, STAGING};
 use crate::pieces::{self, SharedValue, Step, Upload};
@@ -18,6 +19,8 @@ const UPLOAD_ID: &[u8] = b"move";
 #[derive(Debug, Default)]
 pub struct Copier {
     portion: Option<Portion>,
+    /// Of the last portion, whose value is held until its digest is known.
+    loan: Option<Loan>,
     keys_count: usize,
     /// Of a key that takes several portions: its next step, and the digest of its items so far.
     unfinished: Option<(Step, ItemSums)>,
@@ -43,6 +46,7 @@ impl Copier {
     /// # Errors
     /// The database was flushed or replaced.
     pub fn fill(&mut self, keyspace: &mut Keyspace) -> Result<bool, MoveError> {
+        self.loan = None;
         self.portion = keyspace.next_portion()?;
         Ok(self.portion.is_some())
     }
@@ -73,7 +77,10 @@ impl Copier {
                 let keys_through = self.keys_count;
                 return emit(CopyPart { keys, keys_through }.encode()).map(|()| None);
             }
-            Some(Portion::Shared { head, value, .. }) => {
+            Some(Portion::Shared {
+                head, value, loan, ..
+            }) => {
+                self.loan = loan;
                 upload_of(&head).stage(&value, |words| emit(unchecked(words)))?;
                 (head, Contents::Value(value))
             }

@@ -150,7 +150,22 @@ async fn committed(shared: &Shared) -> Result<(), MoveError> {
     is_committed.then_some(()).ok_or(MoveError::LeaderChanged)
 }
 
-async fn offer(shared: &Shared, Attempt { open, size, .. }: Attempt) -> Result<(), MoveError> {
+/// The memory of a slot's keys. Clients are served meanwhile.
+async fn measure(shared: &Shared, slot: u16) -> usize {
+    let (mut total, mut next) = (0, Some(0));
+    while let Some(cursor) = next {
+        let (bytes, rest) = shared.borrow().group.keyspace().measure_slot(slot, cursor);
+        (total, next) = (total + bytes, rest);
+        tokio::task::yield_now().await;
+    }
+    total
+}
+
+async fn offer(shared: &Shared, Attempt { open, bytes, .. }: Attempt) -> Result<(), MoveError> {
+    let bytes = match bytes {
+        Some(bytes) => bytes,
+        None => measure(shared, open.first).await,
+    };
     committed(shared).await?;
     let (words, sent_ms) = step(shared, open, "offer", |core| {
         let expected = OpenMove {
@@ -161,7 +176,7 @@ async fn offer(shared: &Shared, Attempt { open, size, .. }: Attempt) -> Result<(
         let definitions = sharding::definitions_digest(core);
         let words = [
             expected.to_string(),
-            size.bytes.to_string(),
+            bytes.to_string(),
             definitions.to_string(),
         ];
         Ok((words, core.group.keyspace().now_ms()))

@@ -18,6 +18,7 @@ use crate::node::log_space;
 use crate::node::sharding;
 use crate::node::sharding::link::Answer;
 use crate::node::tasks::eviction;
+use crate::raft_group::snapshots::capture;
 
 /// How often the source is asked for the outcome.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);
@@ -75,9 +76,16 @@ fn check_offer(
     if definitions != sharding::definitions_digest(core) {
         return Err(MoveError::Definitions(open.peer, shard));
     }
+    // The copy from an aborted attempt counts until it is freed, and a snapshot may still hold it.
+    let may_shrink =
+        core.process.lazy_free().pending_count() > 0 || capture::is_running(&core.group);
     let needed = eviction::counted_bytes(&core.group).saturating_add(bytes);
     if bytes > 0 && (1..needed).contains(&core.config.maxmemory) {
-        return Err(MoveError::Memory { shard, bytes });
+        let reason = "it has no room below its maxmemory until it has freed old keys";
+        return Err(match may_shrink {
+            true => MoveError::Unavailable { shard, reason },
+            false => MoveError::Memory { shard, bytes },
+        });
     }
     Ok(())
 }

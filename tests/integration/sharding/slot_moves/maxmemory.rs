@@ -47,3 +47,32 @@ fn writes_to_a_moving_collection_evict_nothing() {
     assert!(!reply.contains("OOM"), "{reply}");
     expect_no_eviction_until(&mut source, "EXISTS {a}", "MOVED");
 }
+
+#[test]
+fn a_slot_of_many_keys_moves_once_the_target_has_freed_enough() {
+    let hosts = two_shards(&["--rdbcompression", "no"]);
+    let [mut source, mut target] = hosts.each_ref().map(Host::client);
+    let fill = |tag: &str| {
+        format!(
+            "EVAL \"for i = 1, 6000 do redis.call('set', KEYS[1] .. i, ('x'):rep(4000)) end\" 1 {tag}"
+        )
+    };
+    let [first, second] = ["b", "a"].map(|tag| {
+        let slot = source.ask(&format!("CLUSTER KEYSLOT {tag}"));
+        format!("SHARD MOVE {slot} {slot} 2")
+    });
+    let [slow, fast] =
+        ["64kb", "0"].map(|it| format!("CONFIG SET holdfast-snapshot-rate-limit {it}"));
+    expect(&mut source, &[(&fill("{a}"), "nil"), (&fill("{b}"), "nil")]);
+    limit_memory(&mut target);
+    expect(&mut source, &[(&first, "OK")]);
+    eventually("it has moved", || target.ask("EXISTS {b}1") == "1");
+    await_status(&hosts[0], "state stable");
+    expect(&mut target, &[(&slow, "OK")]);
+    assert!(target.ask("BGSAVE").ends_with("started"));
+    expect(&mut source, &[(&second, "OK")]);
+    await_status(&hosts[0], "until it has freed old keys");
+    expect(&mut target, &[("FLUSHDB ASYNC", "OK"), (&fast, "OK")]);
+    eventually("it has moved", || target.ask("EXISTS {a}1") == "1");
+    expect(&mut target, &[("DBSIZE", "6000")]);
+}
