@@ -2,7 +2,7 @@
 //! client-side caching and COMMAND GETKEYS.
 
 use holdfast_engine::CommandError;
-use holdfast_engine::command::{Flags, KeyAccess, KeySpec};
+use holdfast_engine::command::{Channels, Flags, KeyAccess, KeySpec, Reach};
 use holdfast_engine::commands::generic::slots;
 
 use crate::client::registry::{Found, Registered, Registry};
@@ -46,10 +46,19 @@ pub(crate) fn accesses(command: &Registered, arguments: &[&[u8]]) -> Vec<(usize,
 
 /// The slot of a command line that works on a whole slot instead of on named keys.
 pub(crate) fn whole_slot(command: &Registered, arguments: &[&[u8]]) -> Option<u16> {
-    match (command.full_name, arguments) {
-        ("clusterscan", [_, cursor, ..]) => slots::cursor_slot(cursor),
-        ("cluster|flushslot", [_, _, slot, ..]) => slots::parse_slot(slot),
+    let first = arguments.get(command.name_words)?;
+    match command.rules.reach {
+        Reach::CursorSlot => slots::cursor_slot(first),
+        Reach::Slot => slots::parse_slot(first),
         _ => None,
+    }
+}
+
+/// The shard channels that a command line publishes or subscribes to.
+pub(crate) fn shard_channels<'a>(command: &Registered, line: &'a [&'a [u8]]) -> &'a [&'a [u8]] {
+    match command.rules.has_channels(Channels::Shard) {
+        true => &line[command.rules.channel_positions(line.len())],
+        false => &[],
     }
 }
 

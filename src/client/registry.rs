@@ -8,7 +8,9 @@ use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
 use holdfast_engine::Handler;
-use holdfast_engine::command::{Arity, Categories, Command, Flags, Group, Spec};
+use holdfast_engine::command::{
+    Arity, Categories, Command, Databases, Flags, Group, Needs, Rules, Spec,
+};
 use holdfast_engine::options::Compatibility;
 
 use crate::client::stats::slow_calls::SlowCalls;
@@ -58,6 +60,8 @@ pub struct Registered {
     pub(crate) slow_calls: SlowCalls,
     /// Whether the slot of its first argument is all that strict mode has to check.
     pub(crate) has_one_key: bool,
+    /// Its own declarations, and those that it inherits from its container.
+    pub(crate) rules: Rules,
     /// The flags and the arity that apply in the current mode.
     flags: Cell<Flags>,
     arity: Cell<Arity>,
@@ -105,6 +109,37 @@ impl Registered {
             || self.spec.categories.has(Categories::SEARCH) && self.has(Flags::READONLY)
     }
 
+    /// The databases that it uses.
+    pub(crate) fn databases(&self) -> Databases {
+        let is_about_data = || {
+            [Categories::KEYSPACE, Categories::READ, Categories::WRITE]
+                .into_iter()
+                .any(|category| self.categories().has(category))
+                || self.spec.keys.iter().any(|keys| !keys.not_key)
+        };
+        match self.rules.databases {
+            Some(declared) => declared,
+            None if is_about_data() => Databases::Selected,
+            None if self.has(Flags::ADMIN) || self.has(Flags::LOGGED) => Databases::All,
+            None => Databases::None,
+        }
+    }
+
+    /// Whether it changes the session's database.
+    pub(crate) fn selects_database(&self) -> bool {
+        self.rules.databases == Some(Databases::Selects)
+    }
+
+    /// What it needs of a node that reloads.
+    pub(crate) const fn needs(&self) -> Needs {
+        match self.rules.needs {
+            Some(Needs::Nothing) | None if !self.has(Flags::LOCAL) => Needs::UsersAndSlots,
+            Some(declared) => declared,
+            None if self.has(Flags::LOADING) || self.has(Flags::FAST) => Needs::Nothing,
+            None => Needs::Keys,
+        }
+    }
+
     /// How many arguments it takes.
     pub(crate) const fn arity(&self) -> Arity {
         self.arity.get()
@@ -145,15 +180,20 @@ impl Registered {
 
     fn of<R: Copy>(
         command: &'static Command<R>,
-        container: Option<&'static str>,
+        container: Option<&Spec>,
         run: &mut impl FnMut(R) -> Run,
         ids: &mut std::ops::RangeFrom<usize>,
     ) -> Self {
         let name = command.spec.name;
         // Leaked on purpose: allocated once per subcommand at startup.
         let full_name = container.map_or(name, |container| {
-            Box::leak(format!("{container}|{name}").into_boxed_str())
+            Box::leak(format!("{}|{name}", container.name).into_boxed_str())
         });
+        let mut rules = command.spec.rules();
+        if let Some(inherited) = container.map(Spec::rules) {
+            rules.databases = rules.databases.or(inherited.databases);
+            rules.needs = rules.needs.or(inherited.needs);
+        }
         let id = ids.start;
         ids.start += 1;
         Self {
@@ -165,13 +205,14 @@ impl Registered {
             subcommands: command
                 .subcommands
                 .iter()
-                .map(|subcommand| Self::of(subcommand, Some(name), run, ids))
+                .map(|subcommand| Self::of(subcommand, Some(&command.spec), run, ids))
                 .collect(),
             calls: Calls::default(),
             slow_calls: SlowCalls::default(),
             flags: Cell::new(command.spec.flags),
             arity: Cell::new(command.spec.arity),
-            has_one_key: command.spec.has_one_key() && name != "move",
+            has_one_key: command.spec.has_one_key() && rules.databases.is_none(),
+            rules,
         }
     }
 }

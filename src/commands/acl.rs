@@ -10,7 +10,7 @@ mod tools;
 use std::rc::Rc;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Needs};
 use holdfast_engine::{Args, CommandError};
 use tracing::warn;
 
@@ -43,6 +43,8 @@ const ACL: Command<ServerHandler> =
             inspect::WHOAMI,
             HELP,
         ])
+        .databases(Databases::None)
+        .needs(Needs::UsersAndSlots)
         .doc(
             "6.0.0",
             "Depends on the subcommand",
@@ -62,6 +64,8 @@ const READ_FLAGS: Flags = ANYTIME.with(Flags::ADMIN).with(Flags::READS_OWN_WRITE
 const SETUSER: Command<ServerHandler> = command("setuser", set_user)
     .arity(AtLeast(3))
     .flags(WRITE_FLAGS.with(Flags::LOGGED))
+    .flags(Flags::ALLOW_FULL_SYNC)
+    .flags(Flags::ALLOW_EACH_SHARD)
     .doc(
         "6.0.0",
         "O(N) in the rules",
@@ -75,6 +79,8 @@ const SETUSER: Command<ServerHandler> = command("setuser", set_user)
 const DELUSER: Command<ServerHandler> = command("deluser", delete_users)
     .arity(AtLeast(3))
     .flags(WRITE_FLAGS.with(Flags::LOGGED))
+    .flags(Flags::ALLOW_FULL_SYNC)
+    .flags(Flags::ALLOW_EACH_SHARD)
     .doc(
         "6.0.0",
         "O(N) in the connections",
@@ -85,6 +91,7 @@ const DELUSER: Command<ServerHandler> = command("deluser", delete_users)
 const LOAD: Command<ServerHandler> = command("load", load)
     .arity(Exactly(2))
     .flags(WRITE_FLAGS.with(Flags::LOGGED))
+    .flags(Flags::ALLOW_FULL_SYNC)
     .doc(
         "6.0.0",
         "O(N) in the users",

@@ -23,6 +23,8 @@ const ATOMIC: Command<ServerHandler> =
         .flags(Flags::NO_MANDATORY_KEYS)
         .keys(&[KeySpec::PEEK])
         .fast()
+        .flags(Flags::CHANGES_NOTHING)
+        .flags(Flags::MAKES_ATOMIC)
         .doc(
             "7.0.0",
             "O(1)",
@@ -39,6 +41,8 @@ const ASSERT: Command<ServerHandler> = Command::<ServerHandler>::new(
 .arity(AtLeast(5))
 .flags(Flags::NO_SCRIPT.with(Flags::SAFE_TO_RETRY))
 .keys(&[KeySpec::PEEK])
+.flags(Flags::CHANGES_NOTHING)
+.flags(Flags::MAKES_ATOMIC)
 .doc(
     "7.0.0",
     "That of the command",

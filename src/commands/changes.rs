@@ -2,7 +2,7 @@
 
 use holdfast_engine::changes::{self, Rule};
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Categories, Command, Databases, Flags, Group, Reach};
 use holdfast_engine::{Args, CommandError, Keyspace};
 use holdfast_resp::Reply;
 
@@ -38,6 +38,9 @@ const CHANGES_RULES: Flags = Flags::ADMIN
 const CREATE: Command<ServerHandler> = command("create", create)
     .arity(AtLeast(5))
     .flags(CHANGES_RULES)
+    .flags(Flags::ALLOW_EACH_SHARD)
+    .reach(Reach::ChangeStream)
+    .databases(Databases::Selected)
     .doc(
         "0.3.0",
         "O(1)",
@@ -64,6 +67,9 @@ const CREATE: Command<ServerHandler> = command("create", create)
 const DROP: Command<ServerHandler> = command("drop", drop_rule)
     .arity(Exactly(3))
     .flags(CHANGES_RULES)
+    .flags(Flags::ALLOW_EACH_SHARD)
+    .reach(Reach::ChangeStream)
+    .databases(Databases::Selected)
     .doc(
         "0.3.0",
         "O(1)",
@@ -80,6 +86,7 @@ const LIST: Command<ServerHandler> = command("list", list)
             .with(Flags::REPORTS_STATUS),
     )
     .categories(Categories::STREAM)
+    .flags(Flags::ALLOW_EACH_SHARD)
     .doc(
         "0.3.0",
         "O(N) in the rules",

@@ -20,7 +20,7 @@ mod tracking;
 pub use crate::client::pause::Pause;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Categories, Command, Databases, Flags, Group};
 use holdfast_engine::error::AdminError;
 use holdfast_engine::{Args, CommandError};
 
@@ -59,6 +59,7 @@ const CLIENT: Command<ServerHandler> =
             tracking::CACHING,
             HELP,
         ])
+        .databases(Databases::None)
         .doc(
             "2.4.0",
             "Depends on the subcommand",
@@ -188,6 +189,7 @@ const NO_TOUCH: Command<ServerHandler> = command("no-touch", no_touch)
     .arity(Exactly(3))
     .flags(Flags::SENT_BY_FOLLOWER.with(Flags::SETS_UP_SESSION))
     .flags(Flags::CHANGES_CONNECTION)
+    .flags(Flags::SHOWN_BY_FOLLOWER)
     .doc(
         "7.2.0",
         "O(1)",

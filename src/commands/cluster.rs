@@ -13,7 +13,8 @@ use std::borrow::Cow;
 
 use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
 use holdfast_engine::command::{
-    Argument, ArgumentKind, Categories, Command, Flags, Group, KeySpec,
+    Argument, ArgumentKind, Categories, Command, Databases, Flags, Group, KeySpec, Needs, Reach,
+    Routing,
 };
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::slots::SlotMap;
@@ -63,6 +64,8 @@ const ASKING: Command<ServerHandler> = command("asking", Exactly(1), accept)
 const CLUSTER: Command<ServerHandler> =
     Command::<ServerHandler>::new("cluster", Group::Cluster, no_subcommand)
         .arity(AtLeast(2))
+        .databases(Databases::None)
+        .needs(Needs::UsersAndSlots)
         .doc(
             "3.0.0",
             "Depends on the subcommand",
@@ -117,6 +120,7 @@ const CLUSTER: Command<ServerHandler> =
                 "3.0.0",
                 "Returns a line for each node.",
             )
+            .flags(Flags::DESCRIBES_SHARDS)
             .tips(RANDOM),
             replicas("replicas", "5.0.0"),
             refused("replicate", Exactly(3), CHANGE, "3.0.0", NODE),
@@ -142,6 +146,7 @@ const CLUSTER: Command<ServerHandler> =
                 "7.0.0",
                 "Returns the shard with its slots and nodes.",
             )
+            .flags(Flags::DESCRIBES_SHARDS)
             .tips(RANDOM),
             replicas("slaves", "3.0.0").deprecated("5.0.0", "`CLUSTER REPLICAS`"),
             SLOT_STATS,
@@ -151,6 +156,7 @@ const CLUSTER: Command<ServerHandler> =
                 "3.0.0",
                 "Returns the slots with the nodes that serve them.",
             )
+            .flags(Flags::DESCRIBES_SHARDS)
             .deprecated("7.0.0", "`CLUSTER SHARDS`")
             .tips(RANDOM),
         ]);
@@ -160,6 +166,8 @@ const READS_KEYS: Flags = Flags::STALE.with(Flags::SAFE_TO_RETRY);
 
 const COUNTKEYSINSLOT: Command<ServerHandler> = command("countkeysinslot", Exactly(3), keys::count)
     .flags(READS_KEYS)
+    .databases(Databases::First)
+    .routing(Routing::LeaderWithSlots)
     .doc(
         "3.0.0",
         "O(1)",
@@ -170,6 +178,8 @@ const COUNTKEYSINSLOT: Command<ServerHandler> = command("countkeysinslot", Exact
 const GETKEYSINSLOT: Command<ServerHandler> = command("getkeysinslot", Exactly(4), keys::list)
     .flags(READS_KEYS)
     .tips(RANDOM)
+    .databases(Databases::First)
+    .routing(Routing::LeaderWithSlots)
     .doc(
         "3.0.0",
         "O(N) in the count",
@@ -180,6 +190,8 @@ const GETKEYSINSLOT: Command<ServerHandler> = command("getkeysinslot", Exactly(4
 const SLOT_STATS: Command<ServerHandler> = command("slot-stats", AtLeast(4), keys::stats)
     .flags(READS_KEYS)
     .tips(&["nondeterministic_output", "request_policy:all_shards"])
+    .databases(Databases::First)
+    .routing(Routing::LeaderWithSlots)
     .doc(
         "8.2.0",
         "O(N) in the slots",
@@ -198,6 +210,7 @@ const CLUSTERSCAN: Command<ServerHandler> =
             "request_policy:special",
             "response_policy:special",
         ])
+        .reach(Reach::CursorSlot)
         .doc(
             "9.1.0",
             "O(N) in the count",
@@ -222,6 +235,8 @@ const FLUSHSLOT: Command<ServerHandler> =
                 .with(Flags::NO_ASYNC_LOADING),
         )
         .categories(Categories::KEYSPACE)
+        .reach(Reach::Slot)
+        .databases(Databases::All)
         .doc(
             "9.0.0",
             "O(N) in the keys of the slot",
@@ -250,6 +265,7 @@ const KEYSLOT: Command<ServerHandler> = command("keyslot", Exactly(3), keys::key
 
 const FAILOVER: Command<ServerHandler> = command("failover", AtLeast(2), failover)
     .flags(CHANGE.with(Flags::ACTS_OUTSIDE_LOG))
+    .routing(Routing::LeaderInClusterMode)
     .doc(
         "3.0.0",
         "O(1)",

@@ -5,7 +5,7 @@ use holdfast_config::Config;
 use holdfast_config::options::Definition;
 use holdfast_config::rewrite::{self, Added};
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Routing};
 use holdfast_engine::pattern::{Case, matches_with};
 use holdfast_engine::{Args, CommandError};
 
@@ -20,6 +20,7 @@ pub const COMMANDS: &[Command<ServerHandler>] = &[CONFIG];
 const CONFIG: Command<ServerHandler> = command("config", no_subcommand)
     .arity(AtLeast(2))
     .subcommands(&[GET, SET, SET_LOCAL, UNSET, REWRITE, RESETSTAT, HELP])
+    .databases(Databases::None)
     .doc(
         "2.0.0",
         "Depends on the subcommand",
@@ -43,6 +44,7 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
 const GET: Command<ServerHandler> = command("get", get)
     .arity(AtLeast(3))
     .flags(READS_SETTINGS)
+    .flags(Flags::ALLOW_EACH_SHARD)
     .doc(
         "2.0.0",
         "O(N) in the options",
@@ -54,6 +56,8 @@ const SET: Command<ServerHandler> = command("set", set)
     .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
     .arity(AtLeast(4))
     .flags(ADMIN)
+    .flags(Flags::ALLOW_EACH_SHARD)
+    .routing(Routing::SetsOptions)
     .doc(
         "2.0.0",
         "O(N) in the options given",
@@ -64,6 +68,7 @@ const SET: Command<ServerHandler> = command("set", set)
 const SET_LOCAL: Command<ServerHandler> = command("set-local", set_local)
     .arity(AtLeast(4))
     .flags(ADMIN.with(Flags::ALLOW_BUSY))
+    .routing(Routing::SetsLocalOptions)
     .doc(
         "0.2.0",
         "O(N) in the options given",
@@ -71,12 +76,16 @@ const SET_LOCAL: Command<ServerHandler> = command("set-local", set_local)
         PAIRS,
     );
 
-const UNSET: Command<ServerHandler> = command("unset", unset).arity(AtLeast(3)).flags(ADMIN).doc(
-    "0.2.0",
-    "O(N) in the options given",
-    "Removes replicated values, so that each node's file and command line apply again.",
-    &[Argument::string("parameter").multiple()],
-);
+const UNSET: Command<ServerHandler> = command("unset", unset)
+    .arity(AtLeast(3))
+    .flags(ADMIN)
+    .routing(Routing::UnsetsOptions)
+    .doc(
+        "0.2.0",
+        "O(N) in the options given",
+        "Removes replicated values, so that each node's file and command line apply again.",
+        &[Argument::string("parameter").multiple()],
+    );
 
 const REWRITE: Command<ServerHandler> = command("rewrite", rewrite_file)
     .arity(Exactly(2))

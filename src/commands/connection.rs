@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use holdfast_config::Config;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Needs, Routing};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{Args, CommandError};
 use holdfast_resp::{Protocol, Reply};
@@ -46,6 +46,8 @@ const PING: Command<ServerHandler> = command("ping", ping)
             .with(Flags::ALLOW_REPLICA)
             .with(Flags::REPORTS_STATUS),
     )
+    .flags(Flags::CHANGES_NOTHING)
+    .routing(Routing::Probes)
     .doc(
         "1.0.0",
         "O(1)",
@@ -53,18 +55,24 @@ const PING: Command<ServerHandler> = command("ping", ping)
         &[Argument::string("message").optional()],
     );
 
-const ECHO: Command<ServerHandler> = command("echo", echo).arity(Exactly(2)).flags(FLAGS).doc(
-    "1.0.0",
-    "O(1)",
-    "Returns its argument.",
-    &[Argument::string("message")],
-);
+const ECHO: Command<ServerHandler> = command("echo", echo)
+    .arity(Exactly(2))
+    .flags(FLAGS)
+    .flags(Flags::CHANGES_NOTHING)
+    .doc(
+        "1.0.0",
+        "O(1)",
+        "Returns its argument.",
+        &[Argument::string("message")],
+    );
 
 const SELECT: Command<ServerHandler> = command("select", select)
     .arity(Exactly(2))
     .flags(FLAGS)
     .flags(Flags::SENT_BY_FOLLOWER.with(Flags::SETS_UP_SESSION))
     .flags(Flags::ALLOW_FROM_PRIMARY)
+    .flags(Flags::SHOWN_BY_FOLLOWER)
+    .databases(Databases::Selects)
     .doc(
         "1.0.0",
         "O(1)",
@@ -103,6 +111,7 @@ const AUTH: Command<ServerHandler> = command("auth", auth)
     .flags(BEFORE_AUTH)
     .flags(Flags::CHANGES_CONNECTION)
     .flags(Flags::READS_OWN_WRITES)
+    .needs(Needs::UsersAndSlots)
     .doc(
         "1.0.0",
         "O(N) in the passwords of the user",
@@ -119,6 +128,8 @@ const HELLO: Command<ServerHandler> = command("hello", hello)
     .flags(Flags::SENT_BY_FOLLOWER)
     .flags(Flags::CHANGES_CONNECTION)
     .flags(Flags::READS_OWN_WRITES)
+    .flags(Flags::SHOWN_BY_FOLLOWER)
+    .needs(Needs::UsersAndSlots)
     .doc(
         "6.0.0",
         "O(1)",

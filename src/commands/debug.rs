@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use holdfast_config::rewrite::Added;
 use holdfast_engine::command::Arity::AtLeast;
-use holdfast_engine::command::{Command, Flags, Group};
+use holdfast_engine::command::{Command, Flags, Group, Needs, Routing};
 use holdfast_engine::{Args, CommandError, number};
 use tracing::info;
 
@@ -32,6 +32,8 @@ const DEBUG: Command<ServerHandler> = Command::<ServerHandler>::new("debug", Gro
     .arity(AtLeast(2))
     .flags(super::ANYTIME.with(Flags::ADMIN).with(Flags::PROTECTED))
     .flags(Flags::ACTS_OUTSIDE_LOG)
+    .needs(Needs::Keys)
+    .routing(Routing::Debugs)
     .doc(
         "1.0.0",
         "Depends on the subcommand",

@@ -75,6 +75,7 @@ const WRITING: Flags = Flags::WRITE.with(Flags::NO_SCRIPT);
 
 const DELETE: Command<ServerHandler> = of_function("delete", delete, Exactly(3), WRITING)
     .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
+    .flags(Flags::ALLOW_EACH_SHARD)
     .doc(
         "7.0.0",
         "O(1)",
@@ -82,15 +83,18 @@ const DELETE: Command<ServerHandler> = of_function("delete", delete, Exactly(3),
         &[Argument::string("library-name")],
     );
 
-const DUMP: Command<ServerHandler> = of_function("dump", dump, Exactly(2), Flags::NO_SCRIPT).doc(
-    "7.0.0",
-    "O(N) in the libraries",
-    "Returns all libraries as a payload for RESTORE.",
-    &[],
-);
+const DUMP: Command<ServerHandler> = of_function("dump", dump, Exactly(2), Flags::NO_SCRIPT)
+    .flags(Flags::CHANGES_NOTHING)
+    .doc(
+        "7.0.0",
+        "O(N) in the libraries",
+        "Returns all libraries as a payload for RESTORE.",
+        &[],
+    );
 
 const FLUSH: Command<ServerHandler> = of_function("flush", flush, AtLeast(2), WRITING)
     .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
+    .flags(Flags::ALLOW_EACH_SHARD)
     .doc(
         "7.0.0",
         "O(N) in the functions",
@@ -98,12 +102,9 @@ const FLUSH: Command<ServerHandler> = of_function("flush", flush, AtLeast(2), WR
         FLUSH_MODES,
     );
 
-const HELP: Command<ServerHandler> = of_function("help", help, Exactly(2), HELP_FLAGS).doc(
-    "7.0.0",
-    "O(1)",
-    "Lists the subcommands.",
-    &[],
-);
+const HELP: Command<ServerHandler> = of_function("help", help, Exactly(2), HELP_FLAGS)
+    .flags(Flags::CHANGES_NOTHING)
+    .doc("7.0.0", "O(1)", "Lists the subcommands.", &[]);
 
 const KILL: Command<ServerHandler> = of_function("kill", kill, Exactly(2), KILL_FLAGS)
     .tips(&["request_policy:all_shards", "response_policy:one_succeeded"])
@@ -116,6 +117,8 @@ const KILL: Command<ServerHandler> = of_function("kill", kill, Exactly(2), KILL_
 
 const LIST: Command<ServerHandler> = of_function("list", list, AtLeast(2), Flags::NO_SCRIPT)
     .tips(&["nondeterministic_output_order"])
+    .flags(Flags::CHANGES_NOTHING)
+    .flags(Flags::ALLOW_EACH_SHARD)
     .doc(
         "7.0.0",
         "O(N) in the functions",
@@ -131,6 +134,7 @@ const LIST: Command<ServerHandler> = of_function("list", list, AtLeast(2), Flags
 const LOAD: Command<ServerHandler> =
     of_function("load", load, AtLeast(3), WRITING.with(Flags::DENY_OOM))
         .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
+        .flags(Flags::ALLOW_EACH_SHARD)
         .doc(
             "7.0.0",
             "O(1), plus the run time of the library's top-level code",
@@ -148,6 +152,7 @@ const RESTORE: Command<ServerHandler> = of_function(
     WRITING.with(Flags::DENY_OOM),
 )
 .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
+.flags(Flags::ALLOW_EACH_SHARD)
 .doc(
     "7.0.0",
     "O(N) in the functions of the payload",

@@ -3,7 +3,7 @@
 
 use holdfast_config::{ExportOptions, ExportTarget};
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Routing};
 use holdfast_engine::{Args, CommandError};
 
 use super::{ServerHandler, no_subcommand, write_help};
@@ -41,6 +41,7 @@ const FLAGS: Flags = Flags::ADMIN
 const EXPORT: Command<ServerHandler> = command("export", export)
     .arity(AtLeast(3))
     .flags(FLAGS)
+    .routing(Routing::AtReadIndex)
     .doc(
         "0.1.0",
         "O(1); the background export is O(N) in the keys",
@@ -74,6 +75,8 @@ const IMPORT: Command<ServerHandler> = command("import", import)
 const HISTORY: Command<ServerHandler> = command("history", history)
     .arity(Exactly(3))
     .flags(FLAGS.with(Flags::ACTS_OUTSIDE_LOG))
+    .databases(Databases::None)
+    .routing(Routing::Purges)
     .doc(
         "0.2.0",
         "O(N) in the keys, since it takes a snapshot",

@@ -6,7 +6,7 @@
 mod plan;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Command, Flags, Group};
+use holdfast_engine::command::{Command, Databases, Flags, Group, Needs};
 use holdfast_engine::error::AdminError;
 use holdfast_engine::slots::LAST_SLOT;
 use holdfast_engine::{Args, CommandError};
@@ -31,6 +31,8 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
 
 const HOTKEYS: Command<ServerHandler> = command("hotkeys", no_subcommand)
     .arity(AtLeast(2))
+    .databases(Databases::None)
+    .needs(Needs::Nothing)
     .doc(
         "8.6.0",
         "Depends on the subcommand",

@@ -11,7 +11,7 @@ pub mod sections;
 mod threads;
 
 use holdfast_engine::command::Arity::AtLeast;
-use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Categories, Command, Flags, Group, Routing};
 use holdfast_engine::{Args, CommandError};
 
 use super::ServerHandler;
@@ -32,6 +32,7 @@ const INFO: Command<ServerHandler> = Command::<ServerHandler>::new("info", Group
     .categories(Categories::DANGEROUS)
     .flags(Flags::REPORTS_STATUS)
     .flags(Flags::READS_OWN_WRITES)
+    .routing(Routing::ReportsCounts)
     .doc(
         "1.0.0",
         "O(1)",

@@ -2,7 +2,7 @@
 //! histograms.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Command, Databases, Flags, Group};
 use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Reply;
 
@@ -28,6 +28,7 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
 const LATENCY: Command<ServerHandler> =
     Command::<ServerHandler>::new("latency", Group::Server, no_subcommand)
         .arity(AtLeast(2))
+        .databases(Databases::None)
         .doc(
             "2.8.13",
             "Depends on the subcommand",

@@ -1,7 +1,7 @@
 //! The MEMORY command: memory usage of keys and of the process.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
+use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec, Needs};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{Args, CommandError, Keyspace};
 use holdfast_lua::Kind;
@@ -24,6 +24,7 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
 const MEMORY: Command<ServerHandler> =
     Command::<ServerHandler>::new("memory", Group::Server, no_subcommand)
         .arity(AtLeast(2))
+        .needs(Needs::Nothing)
         .doc(
             "4.0.0",
             "Depends on the subcommand",

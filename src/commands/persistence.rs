@@ -2,7 +2,7 @@
 //! three take a snapshot, which Redis can load and which lets the Raft log be purged.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Categories, Command, Databases, Flags, Group};
 use holdfast_engine::{Args, CommandError};
 
 use super::ServerHandler;
@@ -27,6 +27,7 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
 const SAVE: Command<ServerHandler> = command("save", save)
     .arity(Exactly(1))
     .flags(FLAGS.with(Flags::NO_MULTI))
+    .databases(Databases::None)
     .doc(
         "1.0.0",
         "O(N) where N is the number of keys",
@@ -37,6 +38,7 @@ const SAVE: Command<ServerHandler> = command("save", save)
 const BGSAVE: Command<ServerHandler> = command("bgsave", bgsave)
     .arity(AtLeast(1))
     .flags(FLAGS)
+    .databases(Databases::None)
     .doc(
         "1.0.0",
         "O(1)",
@@ -54,6 +56,7 @@ const BGSAVE: Command<ServerHandler> = command("bgsave", bgsave)
 const BGREWRITEAOF: Command<ServerHandler> = command("bgrewriteaof", bgrewriteaof)
     .arity(Exactly(1))
     .flags(FLAGS)
+    .databases(Databases::None)
     .doc(
         "1.0.0",
         "O(1)",

@@ -2,7 +2,7 @@
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{
-    Argument, ArgumentKind, Categories, Command, Flags, Group, KeySpec,
+    Argument, ArgumentKind, Categories, ChannelUse, Channels, Command, Flags, Group, KeySpec,
 };
 use holdfast_engine::{Args, CommandError, pattern};
 use indexmap::IndexSet;
@@ -56,6 +56,7 @@ const SUBSCRIBE: Command<ServerHandler> = command("subscribe", subscribe)
     .arity(AtLeast(2))
     .flags(SUBSCRIBER)
     .flags(Flags::CHANGES_SUBSCRIPTIONS)
+    .channels(ChannelUse::Subscribes, Channels::Plain)
     .doc(
         "2.0.0",
         "O(N) in the channels",
@@ -67,6 +68,7 @@ const UNSUBSCRIBE: Command<ServerHandler> = command("unsubscribe", unsubscribe)
     .arity(AtLeast(1))
     .flags(SUBSCRIBER)
     .flags(Flags::CHANGES_SUBSCRIPTIONS)
+    .channels(ChannelUse::Unsubscribes, Channels::Plain)
     .doc(
         "2.0.0",
         "O(N) in the channels",
@@ -78,6 +80,7 @@ const PSUBSCRIBE: Command<ServerHandler> = command("psubscribe", psubscribe)
     .arity(AtLeast(2))
     .flags(SUBSCRIBER)
     .flags(Flags::CHANGES_SUBSCRIPTIONS)
+    .channels(ChannelUse::Subscribes, Channels::Pattern)
     .doc(
         "2.0.0",
         "O(N) in the patterns",
@@ -89,6 +92,7 @@ const PUNSUBSCRIBE: Command<ServerHandler> = command("punsubscribe", punsubscrib
     .arity(AtLeast(1))
     .flags(SUBSCRIBER)
     .flags(Flags::CHANGES_SUBSCRIPTIONS)
+    .channels(ChannelUse::Unsubscribes, Channels::Pattern)
     .doc(
         "2.0.0",
         "O(N) in the patterns",
@@ -101,6 +105,7 @@ const SSUBSCRIBE: Command<ServerHandler> = command("ssubscribe", ssubscribe)
     .flags(SUBSCRIBER)
     .keys(SHARD_KEYS)
     .flags(Flags::CHANGES_SUBSCRIPTIONS)
+    .channels(ChannelUse::Subscribes, Channels::Shard)
     .doc(
         "7.0.0",
         "O(N) in the channels",
@@ -113,6 +118,7 @@ const SUNSUBSCRIBE: Command<ServerHandler> = command("sunsubscribe", sunsubscrib
     .flags(SUBSCRIBER)
     .keys(SHARD_KEYS)
     .flags(Flags::CHANGES_SUBSCRIPTIONS)
+    .channels(ChannelUse::Unsubscribes, Channels::Shard)
     .doc(
         "7.0.0",
         "O(N) in the channels",
@@ -124,6 +130,7 @@ const PUBLISH: Command<ServerHandler> = command("publish", publish)
     .arity(Exactly(3))
     .flags(PUBLISHER)
     .flags(Flags::ALLOW_FROM_PRIMARY)
+    .channels(ChannelUse::Publishes, Channels::Plain)
     .doc(
         "2.0.0",
         "O(N+M) in the subscribers and patterns",
@@ -136,6 +143,7 @@ const SPUBLISH: Command<ServerHandler> = command("spublish", spublish)
     .flags(PUBLISHER)
     .keys(&[KeySpec::PEEK.not_key()])
     .flags(Flags::ALLOW_FROM_PRIMARY)
+    .channels(ChannelUse::Publishes, Channels::Shard)
     .doc(
         "7.0.0",
         "O(N) in the subscribers",

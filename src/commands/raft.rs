@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use holdfast_config::nodes::parse_listed;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Routing};
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::{Args, CommandError};
 use holdfast_raft::Change;
@@ -33,6 +33,7 @@ const RAFT: Command<ServerHandler> =
             STATUS, INIT, ADD, PROMOTE, REMOVE, REPLACE, TRANSFER, UPGRADE, INDEX, ADMITS, COUNTS,
             SCRIPT, HELP,
         ])
+        .databases(Databases::None)
         .doc(
             "0.1.0",
             "Depends on the subcommand",
@@ -138,7 +139,8 @@ const UPGRADE: Command<ServerHandler> = change_since(
     "Raises the format level once all nodes support it. Older versions cannot be used afterwards.",
     &[],
 )
-.arity(Exactly(2));
+.arity(Exactly(2))
+.routing(Routing::Upgrades);
 
 /// The flags of subcommands that followers send on behalf of their clients. MONITOR and SLOWLOG
 /// skip them, because no client sent them.

@@ -3,7 +3,7 @@
 
 use holdfast_config::nodes::parse_primary;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Routing};
 use holdfast_engine::{Args, CommandError, Keyspace, number};
 use holdfast_formats::rdb::{Compression, RdbWriter};
 
@@ -32,6 +32,7 @@ const SYNC: Command<ServerHandler> = command("sync", sync)
     .flags(SYNC_FLAGS)
     .flags(Flags::ALLOW_REPLICA)
     .flags(Flags::SAFE_TO_RETRY)
+    .routing(Routing::FeedsReplicaOrFunctions)
     .doc(
         "1.0.0",
         "O(N) where N is the number of keys",
@@ -44,6 +45,7 @@ const PSYNC: Command<ServerHandler> = command("psync", psync)
     .flags(SYNC_FLAGS)
     .flags(Flags::ALLOW_REPLICA)
     .flags(Flags::SAFE_TO_RETRY)
+    .routing(Routing::FeedsReplica)
     .doc(
         "2.8.0",
         "O(N) where N is the number of keys",
@@ -66,6 +68,8 @@ const REPLCONF: Command<ServerHandler> = command("replconf", replconf)
     )
     .flags(Flags::ALLOW_REPLICA)
     .flags(Flags::SAFE_TO_RETRY)
+    .databases(Databases::None)
+    .routing(Routing::ConfiguresReplica)
     .doc(
         "3.0.0",
         "O(1)",
@@ -96,6 +100,8 @@ const HOST_AND_PORT: &[Argument] = &[Argument::one_of(
 const REPLICAOF: Command<ServerHandler> = command("replicaof", replicaof)
     .arity(Exactly(3))
     .flags(REPLICAOF_FLAGS)
+    .flags(Flags::ALLOW_FULL_SYNC)
+    .routing(Routing::SetsPrimary)
     .doc(
         "5.0.0",
         "O(1)",
@@ -106,6 +112,8 @@ const REPLICAOF: Command<ServerHandler> = command("replicaof", replicaof)
 const SLAVEOF: Command<ServerHandler> = command("slaveof", replicaof)
     .arity(Exactly(3))
     .flags(REPLICAOF_FLAGS)
+    .flags(Flags::ALLOW_FULL_SYNC)
+    .routing(Routing::SetsPrimary)
     .doc(
         "1.0.0",
         "O(1)",

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
+use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, KeySpec};
 use holdfast_engine::scripts::ScriptSha;
 use holdfast_engine::{Args, CommandError, number};
 use holdfast_lua::{Dialect, Job, Kind, Vm};
@@ -53,22 +53,22 @@ pub(super) use arguments;
 
 const COST: &str = "Depends on the script that is executed.";
 
-const EVAL: Command<ServerHandler> = calling("eval", eval, UPDATED_KEYS).doc(
-    "2.6.0",
-    COST,
-    "Runs a Lua script.",
-    arguments!("script"),
-);
+const EVAL: Command<ServerHandler> = calling("eval", eval, UPDATED_KEYS)
+    .flags(Flags::SENDS_SCRIPT)
+    .doc("2.6.0", COST, "Runs a Lua script.", arguments!("script"));
 
-const EVALSHA: Command<ServerHandler> = calling("evalsha", evalsha, UPDATED_KEYS).doc(
-    "2.6.0",
-    COST,
-    "Runs a cached Lua script by its SHA-1.",
-    arguments!("sha1"),
-);
+const EVALSHA: Command<ServerHandler> = calling("evalsha", evalsha, UPDATED_KEYS)
+    .flags(Flags::NAMES_SCRIPT)
+    .doc(
+        "2.6.0",
+        COST,
+        "Runs a cached Lua script by its SHA-1.",
+        arguments!("sha1"),
+    );
 
 const EVAL_RO: Command<ServerHandler> = calling("eval_ro", eval_ro, READ_KEYS)
     .flags(Flags::READONLY)
+    .flags(Flags::SENDS_SCRIPT)
     .doc(
         "7.0.0",
         COST,
@@ -78,6 +78,7 @@ const EVAL_RO: Command<ServerHandler> = calling("eval_ro", eval_ro, READ_KEYS)
 
 const EVALSHA_RO: Command<ServerHandler> = calling("evalsha_ro", evalsha_ro, READ_KEYS)
     .flags(Flags::READONLY)
+    .flags(Flags::NAMES_SCRIPT)
     .doc(
         "7.0.0",
         COST,
@@ -88,6 +89,7 @@ const EVALSHA_RO: Command<ServerHandler> = calling("evalsha_ro", evalsha_ro, REA
 const SCRIPT: Command<ServerHandler> =
     Command::<ServerHandler>::new("script", Group::Scripting, no_subcommand)
         .arity(AtLeast(2))
+        .databases(Databases::None)
         .doc(
             "2.6.0",
             "Depends on the subcommand",
@@ -126,6 +128,9 @@ const EXISTS: Command<ServerHandler> = of_script("exists", exists, AtLeast(3), F
         "request_policy:all_shards",
         "response_policy:agg_logical_and",
     ])
+    .flags(Flags::CHANGES_NOTHING)
+    .flags(Flags::NAMES_SCRIPT)
+    .flags(Flags::ALLOW_EACH_SHARD)
     .doc(
         "2.6.0",
         "O(N) in the scripts that are asked for",
@@ -146,6 +151,7 @@ pub(super) const FLUSH_MODES: &[Argument] = &[Argument::one_of(
 const FLUSH: Command<ServerHandler> = of_script("flush", flush, AtLeast(2), Flags::NO_SCRIPT)
     .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
     .flags(Flags::ALLOW_FROM_PRIMARY.with(Flags::LOGGED))
+    .flags(Flags::ALLOW_EACH_SHARD)
     .doc(
         "2.6.0",
         "O(N) in the scripts",
@@ -155,12 +161,9 @@ const FLUSH: Command<ServerHandler> = of_script("flush", flush, AtLeast(2), Flag
 
 pub(super) const HELP_FLAGS: Flags = Flags::LOADING.with(Flags::STALE);
 
-const HELP: Command<ServerHandler> = of_script("help", help, Exactly(2), HELP_FLAGS).doc(
-    "5.0.0",
-    "O(1)",
-    "Lists the subcommands.",
-    &[],
-);
+const HELP: Command<ServerHandler> = of_script("help", help, Exactly(2), HELP_FLAGS)
+    .flags(Flags::CHANGES_NOTHING)
+    .doc("5.0.0", "O(1)", "Lists the subcommands.", &[]);
 
 pub(super) const KILL_FLAGS: Flags = Flags::NO_SCRIPT.with(Flags::ALLOW_BUSY);
 
@@ -181,6 +184,8 @@ const LOAD: Command<ServerHandler> = of_script(
 )
 .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"])
 .flags(Flags::ALLOW_FROM_PRIMARY.with(Flags::LOGGED))
+.flags(Flags::SENDS_SCRIPT)
+.flags(Flags::ALLOW_EACH_SHARD)
 .doc(
     "2.6.0",
     "O(N) in the length of the script",
@@ -194,6 +199,8 @@ const SHOW: Command<ServerHandler> = of_script(
     Exactly(3),
     Flags::NO_SCRIPT.with(Flags::STALE),
 )
+.flags(Flags::CHANGES_NOTHING)
+.flags(Flags::NAMES_SCRIPT)
 .doc(
     "8.0.0",
     "O(1)",

@@ -8,7 +8,7 @@ mod nodes;
 mod subscriptions;
 
 use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Command, Databases, Flags, Group};
 use holdfast_engine::{Args, CommandError, pattern};
 use holdfast_net::Port;
 use holdfast_resp::Reply;
@@ -30,12 +30,9 @@ const SENTINEL: Command<ServerHandler> =
     Command::<ServerHandler>::new("sentinel", Group::Sentinel, no_subcommand)
         .arity(AtLeast(2))
         .subcommands(&[
-            command("get-master-addr-by-name", Exactly(3)).doc(
-                "2.8.4",
-                "O(1)",
-                "Returns the address of the leader.",
-                NAME,
-            ),
+            command("get-master-addr-by-name", Exactly(3))
+                .databases(Databases::None)
+                .doc("2.8.4", "O(1)", "Returns the address of the leader.", NAME),
             command("masters", Exactly(2)).doc(
                 "2.8.4",
                 "O(1)",

@@ -15,7 +15,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use holdfast_config::LastSnapshot;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Categories, Command, Databases, Flags, Group, Routing};
 use holdfast_engine::{Args, Block, CommandError, OnTimeout, number};
 
 use super::{ANYTIME, ServerHandler};
@@ -58,6 +58,7 @@ const TIME: Command<ServerHandler> = command("time", time)
     .tips(&["nondeterministic_output"])
     .arity(Exactly(1))
     .flags(STATUS_FLAGS)
+    .flags(Flags::CHANGES_NOTHING)
     .doc(
         "2.6.0",
         "O(1)",
@@ -83,6 +84,7 @@ const WAIT: Command<ServerHandler> = Command::<ServerHandler>::new("wait", Group
     .flags(Flags::NO_SCRIPT)
     .categories(Categories::CONNECTION)
     .flags(Flags::SAFE_TO_RETRY)
+    .routing(Routing::Waits)
     .doc(
         "3.0.0",
         "O(1)",
@@ -97,6 +99,7 @@ const MONITOR: Command<ServerHandler> = command("monitor", monitor)
     .arity(Exactly(1))
     .flags(ANYTIME.with(Flags::ADMIN))
     .flags(Flags::PREFERS_LEADER)
+    .routing(Routing::Monitors)
     .doc(
         "1.0.0",
         "O(1), and a line for each command of any client",
@@ -112,6 +115,7 @@ const SHUTDOWN: Command<ServerHandler> = command("shutdown", shutdown)
             .with(Flags::NO_MULTI)
             .with(Flags::ALLOW_BUSY),
     )
+    .databases(Databases::None)
     .doc(
         "1.0.0",
         "O(N) in the uncommitted writes",

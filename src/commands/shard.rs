@@ -17,7 +17,7 @@ pub(super) mod status;
 mod warnings;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Needs};
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
@@ -54,6 +54,7 @@ const SHARD: Command<ServerHandler> = command("shard", no_subcommand)
         STATUS,
         HELP,
     ])
+    .needs(Needs::UsersAndSlots)
     .doc(
         "0.2.0",
         "Depends on the subcommand",
@@ -72,30 +73,39 @@ const ASKS_OTHERS: Flags = CHANGE
     .with(Flags::ACTS_OUTSIDE_LOG)
     .with(Flags::OUTLASTS_LEADERSHIP);
 
-const INIT: Command<ServerHandler> = command("init", init).arity(Exactly(2)).flags(CHANGE).doc(
-    "0.2.0",
-    "O(1)",
-    "Turns cluster mode on: this Raft group becomes the shard that owns all slots.",
-    &[],
-);
+const INIT: Command<ServerHandler> = command("init", init)
+    .arity(Exactly(2))
+    .flags(CHANGE)
+    .databases(Databases::None)
+    .doc(
+        "0.2.0",
+        "O(1)",
+        "Turns cluster mode on: this Raft group becomes the shard that owns all slots.",
+        &[],
+    );
 
-const MODE: Command<ServerHandler> = command("mode", mode).arity(Exactly(3)).flags(CHANGE).doc(
-    "0.2.0",
-    "O(N) in the keys for STRICT, otherwise O(1)",
-    "Enforces the rules of Redis Cluster, or stops enforcing them.",
-    &[Argument::one_of(
-        "mode",
-        &[
-            Argument::word("open", "OPEN"),
-            Argument::word("strict", "STRICT"),
-        ],
-    )],
-);
+const MODE: Command<ServerHandler> = command("mode", mode)
+    .arity(Exactly(3))
+    .flags(CHANGE)
+    .databases(Databases::None)
+    .doc(
+        "0.2.0",
+        "O(N) in the keys for STRICT, otherwise O(1)",
+        "Enforces the rules of Redis Cluster, or stops enforcing them.",
+        &[Argument::one_of(
+            "mode",
+            &[
+                Argument::word("open", "OPEN"),
+                Argument::word("strict", "STRICT"),
+            ],
+        )],
+    );
 
 const STATUS: Command<ServerHandler> = command("status", status::status)
     .arity(Exactly(2))
     .flags(ADMIN.with(Flags::STALE).with(Flags::LOCAL))
     .flags(Flags::READS_OWN_WRITES)
+    .databases(Databases::None)
     .doc(
         "0.2.0",
         "O(N) in the shards",

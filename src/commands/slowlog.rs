@@ -2,7 +2,7 @@
 //! SLOWLOG, which is COMMANDLOG for the first of them.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Command, Databases, Flags, Group};
 use holdfast_engine::error::AdminError;
 use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Reply;
@@ -28,6 +28,7 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
 
 const SLOWLOG: Command<ServerHandler> = command("slowlog", no_subcommand)
     .arity(AtLeast(2))
+    .databases(Databases::None)
     .doc(
         "2.2.12",
         "Depends on the subcommand",
@@ -91,6 +92,7 @@ const TYPE: Argument = Argument::one_of(
 
 const COMMANDLOG: Command<ServerHandler> = command("commandlog", no_subcommand)
     .arity(AtLeast(2))
+    .databases(Databases::None)
     .doc(
         "8.1.0",
         "Depends on the subcommand",

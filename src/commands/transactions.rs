@@ -2,7 +2,7 @@
 //! or none of them survive a crash.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
+use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec, Routing};
 use holdfast_engine::{Args, CommandError};
 
 use super::ServerHandler;
@@ -28,6 +28,8 @@ const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandle
 const MULTI: Command<ServerHandler> = command("multi", multi)
     .flags(FLAGS)
     .flags(Flags::NEVER_QUEUED.with(Flags::SENT_BY_FOLLOWER))
+    .flags(Flags::SHOWN_BY_FOLLOWER)
+    .routing(Routing::OpensQueue)
     .doc(
         "1.2.0",
         "O(1)",
@@ -53,6 +55,7 @@ const EXEC: Command<ServerHandler> = command("exec", exec)
 const DISCARD: Command<ServerHandler> = command("discard", discard)
     .flags(FLAGS)
     .flags(Flags::NEVER_QUEUED)
+    .routing(Routing::DropsQueue)
     .doc(
         "2.0.0",
         "O(N) in the number of queued commands",
@@ -66,6 +69,7 @@ const WATCH: Command<ServerHandler> = command("watch", watch)
     .keys(&[KeySpec::PEEK.range(-1, 1)])
     .flags(Flags::NEVER_QUEUED)
     .flags(Flags::SAFE_TO_RETRY)
+    .routing(Routing::Watches)
     .doc(
         "2.2.0",
         "O(1) for each key",
@@ -76,6 +80,8 @@ const WATCH: Command<ServerHandler> = command("watch", watch)
 const UNWATCH: Command<ServerHandler> = command("unwatch", unwatch)
     .flags(FLAGS)
     .flags(Flags::SENT_BY_FOLLOWER)
+    .flags(Flags::CHANGES_NOTHING)
+    .routing(Routing::Unwatches)
     .doc("2.2.0", "O(1)", "Stops watching all keys.", &[]);
 
 fn multi(

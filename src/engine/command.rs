@@ -8,11 +8,13 @@ mod docs;
 mod extraction;
 mod flags;
 mod keys;
+mod rules;
 
 pub use docs::{Argument, ArgumentKind, Docs};
 pub use extraction::{KeyFinder, LinkFinder, LinkedKey, UnnamedKeys};
 pub use flags::{Categories, Flags};
 pub use keys::{Begin, Find, KeyAccess, KeySpec};
+pub use rules::{ChannelUse, Channels, Databases, Needs, Reach, Routing, Rules};
 
 /// How many arguments a command takes, its own name (and its container's) included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -184,6 +186,11 @@ impl<R: Copy + 'static> Command<R> {
     /// Marks it as taking constant or logarithmic time.
     pub const fn fast(self) -> Self {
         self.flags(Flags::FAST)
+    }
+
+    /// Promises that its effects do not grow with the stored data. See [`Flags::LOGS_ARGUMENTS`].
+    pub(crate) const fn logs_arguments(self) -> Self {
+        self.flags(Flags::LOGS_ARGUMENTS)
     }
 
     /// Adds ACL categories.

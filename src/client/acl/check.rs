@@ -1,6 +1,7 @@
 //! Checks a command's databases, name, keys and channels against one selector, and words the resulting
 //! denials.
 
+use holdfast_engine::command::Channels;
 use holdfast_engine::options::Compatibility;
 
 use super::DatabaseScope;
@@ -192,15 +193,9 @@ fn check_channels(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Result<(), Denied> {
-    // Where the channels are is particular to each command. Unsubscribing is always allowed.
-    let (count, is_pattern) = match command.spec.name {
-        "publish" | "spublish" => (1, false),
-        "subscribe" | "ssubscribe" => (usize::MAX, false),
-        "psubscribe" => (usize::MAX, true),
-        _ => return Ok(()),
-    };
-    for (at, channel) in arguments.iter().enumerate().skip(1).take(count) {
-        let is_allowed = if is_pattern {
+    for at in command.rules.channel_positions(arguments.len()) {
+        let channel = arguments[at];
+        let is_allowed = if command.rules.has_channels(Channels::Pattern) {
             selector.allows_channel_pattern(channel)
         } else {
             selector.allows_channel(channel)

@@ -3,43 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_engine::command::{Categories, Flags};
+use holdfast_engine::command::Databases as Used;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{Keyspace, number};
 
 use super::check::Denied;
 use super::rule::RuleError;
 use crate::client::registry::Registered;
-
-/// The commands that read, change or reveal the keys of every database.
-const USE_ALL: &[&str] = &[
-    "cluster|cancelslotmigrations",
-    "cluster|flushslot",
-    "cluster|migrateslots",
-    "cluster|migration",
-    "debug",
-    "flushall",
-    "holdfast|export",
-    "holdfast|import",
-    "monitor",
-    "psync",
-    "replicaof",
-    "shard|backup",
-    "shard|import",
-    "shard|move",
-    "shard|peer",
-    "shard|rebalance",
-    "shard|remove",
-    "slaveof",
-    "sync",
-];
-
-/// The commands that look at database 0, whichever is selected.
-const USE_FIRST: &[&str] = &[
-    "cluster|countkeysinslot",
-    "cluster|getkeysinslot",
-    "cluster|slot-stats",
-];
 
 /// Where a command would run.
 #[derive(Clone, Copy, Debug, Default)]
@@ -121,40 +91,21 @@ impl Databases {
         let Self::Only(allowed) = self else {
             return Ok(());
         };
-        let is_implied_allowed = match command.full_name {
-            name if USE_ALL.contains(&name) => false,
-            name if USE_FIRST.contains(&name) => allowed.contains(&0),
-            _ => !uses_selected(command) || allowed.contains(&scope.selected.0),
+        let is_implied_allowed = match command.databases() {
+            Used::None | Used::Selects | Used::Swaps => true,
+            Used::First => allowed.contains(&0),
+            Used::Selected | Used::Moves | Used::Copies => allowed.contains(&scope.selected.0),
+            _ => false,
         };
         if !is_implied_allowed {
             return Err(Denied::Database(0));
         }
         let is_denied = |&at: &usize| {
-            names_database(command, arguments, at)
-                && (scope.named(arguments[at])).is_some_and(|named| !allowed.contains(&named.0))
+            scope
+                .named(arguments[at])
+                .is_some_and(|named| !allowed.contains(&named.0))
         };
-        let denied = (1..arguments.len()).find(is_denied);
+        let denied = command.rules.database_positions(arguments).find(is_denied);
         denied.map_or(Ok(()), |at| Err(Denied::Database(at)))
-    }
-}
-
-fn uses_selected(command: &Registered) -> bool {
-    let categories = command.categories();
-    let is_about_data = [Categories::KEYSPACE, Categories::READ, Categories::WRITE]
-        .into_iter()
-        .any(|category| categories.has(category));
-    is_about_data && command.full_name != "swapdb"
-        || command.has(Flags::RUNS_SCRIPT)
-        || command.spec.keys.iter().any(|keys| !keys.not_key)
-}
-
-/// Whether the argument at `at` is the number of a database of this server. That of MIGRATE is the
-/// target's to check.
-fn names_database(command: &Registered, arguments: &[&[u8]], at: usize) -> bool {
-    match command.full_name {
-        "select" | "swapdb" => true,
-        "move" => at == 2,
-        "copy" => at > 3 && arguments[at - 1].eq_ignore_ascii_case(b"db"),
-        _ => false,
     }
 }

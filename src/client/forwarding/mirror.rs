@@ -1,7 +1,7 @@
 //! Mirrors a session's database and subscriptions from the leader to the follower, which needs them
 //! to admit the session's next commands.
 
-use holdfast_engine::command::Flags;
+use holdfast_engine::command::{ChannelUse, Channels, Flags, Routing, Rules};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_resp::Token;
 
@@ -15,8 +15,8 @@ use crate::client::types::OwnedCommand;
 #[derive(Debug, Default)]
 pub(crate) struct SessionChanges {
     database: Option<DatabaseIndex>,
-    /// The commands that change subscriptions, each with its full name.
-    subscriptions: Vec<(&'static str, OwnedCommand)>,
+    /// The commands that change subscriptions, each with its rules.
+    subscriptions: Vec<(Rules, OwnedCommand)>,
     /// The CONFIG SET commands, whose node-local options are the follower's to apply.
     pub(super) config_sets: Vec<ConfigSet>,
 }
@@ -40,11 +40,11 @@ pub(crate) enum Sent {
 }
 
 impl SessionChanges {
-    /// The change that the subscribe or unsubscribe command `name` makes.
-    pub(crate) fn of_subscription(name: &'static str, arguments: &[&[u8]]) -> Self {
+    /// The change that a subscribe or unsubscribe command makes.
+    pub(crate) fn of_subscription(rules: Rules, arguments: &[&[u8]]) -> Self {
         let owned = arguments.iter().map(|&argument| argument.into()).collect();
         Self {
-            subscriptions: vec![(name, owned)],
+            subscriptions: vec![(rules, owned)],
             ..Self::default()
         }
     }
@@ -88,15 +88,15 @@ impl SessionChanges {
             // The user may have lost the permission since the command was queued.
             let is_allowed = || user.check(command, &arguments, scope).is_ok();
             // SSUBSCRIBE is refused inside a transaction.
-            let subscribes =
-                command.has(Flags::CHANGES_SUBSCRIPTIONS) && command.full_name != "ssubscribe";
-            if command.full_name == "select" && is_allowed() {
+            let subscribes = command.has(Flags::CHANGES_SUBSCRIPTIONS)
+                && command.rules.channels != Some((ChannelUse::Subscribes, Channels::Shard));
+            if command.selects_database() && is_allowed() {
                 let named = arguments.get(1).and_then(|index| scope.named(index));
                 session_changes.database = named.or(session_changes.database);
             } else if subscribes && is_allowed() {
-                let change = (command.full_name, owned.clone());
+                let change = (command.rules, owned.clone());
                 session_changes.subscriptions.push(change);
-            } else if command.full_name == "config|set" && is_allowed() {
+            } else if command.rules.routing == Routing::SetsOptions && is_allowed() {
                 let index = (!session_changes.changes_subscriptions()).then_some(index);
                 session_changes.config_sets.push(ConfigSet {
                     command: owned.clone(),
@@ -123,9 +123,9 @@ impl SessionChanges {
     /// Applies the changes to the follower's session, once the leader has made them.
     pub(crate) fn mirror(&self, database: &mut DatabaseIndex, subscriptions: &mut Subscriptions) {
         *database = self.database.unwrap_or(*database);
-        for (name, owned) in &self.subscriptions {
+        for (rules, owned) in &self.subscriptions {
             let arguments: Vec<&[u8]> = owned.iter().map(AsRef::as_ref).collect();
-            apply_subscription(subscriptions, name, &arguments);
+            apply_subscription(subscriptions, *rules, &arguments);
         }
     }
 }
@@ -141,15 +141,18 @@ pub(super) fn note_push(subscriptions: &mut Subscriptions, message: &[u8]) {
     }
 }
 
-/// Applies the subscribe or unsubscribe command `name` to the follower's session.
-fn apply_subscription(subscriptions: &mut Subscriptions, name: &str, arguments: &[&[u8]]) {
+/// Applies a subscribe or unsubscribe command to the follower's session.
+fn apply_subscription(subscriptions: &mut Subscriptions, rules: Rules, arguments: &[&[u8]]) {
     let names = arguments.get(1..).unwrap_or_default();
-    let list = match name {
-        "subscribe" | "unsubscribe" => &mut subscriptions.channels,
-        "psubscribe" | "punsubscribe" => &mut subscriptions.patterns,
-        _ => &mut subscriptions.shard_channels,
+    let Some((usage, kind)) = rules.channels else {
+        return;
     };
-    if !name.contains("unsub") {
+    let list = match kind {
+        Channels::Pattern => &mut subscriptions.patterns,
+        Channels::Shard => &mut subscriptions.shard_channels,
+        _ => &mut subscriptions.channels,
+    };
+    if usage == ChannelUse::Subscribes {
         list.extend(names.iter().map(|&name| name.into()));
     } else if names.is_empty() {
         list.clear();

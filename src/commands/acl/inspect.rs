@@ -1,7 +1,7 @@
 //! The ACL subcommands that report on users and denials: GETUSER, LIST, USERS, WHOAMI and LOG.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command};
+use holdfast_engine::command::{Argument, Command, Flags};
 use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Reply;
 
@@ -17,6 +17,7 @@ const LOG_COUNT_DEFAULT: usize = 10;
 pub(super) const GETUSER: Command<ServerHandler> = command("getuser", get_user)
     .arity(Exactly(3))
     .flags(READ_FLAGS)
+    .flags(Flags::ALLOW_EACH_SHARD)
     .doc(
         "6.0.0",
         "O(N) in the rules of the user",
@@ -27,6 +28,7 @@ pub(super) const GETUSER: Command<ServerHandler> = command("getuser", get_user)
 pub(super) const LIST: Command<ServerHandler> = command("list", list)
     .arity(Exactly(2))
     .flags(READ_FLAGS)
+    .flags(Flags::ALLOW_EACH_SHARD)
     .doc(
         "6.0.0",
         "O(N) in the users",
@@ -37,6 +39,7 @@ pub(super) const LIST: Command<ServerHandler> = command("list", list)
 pub(super) const USERS: Command<ServerHandler> = command("users", users)
     .arity(Exactly(2))
     .flags(READ_FLAGS)
+    .flags(Flags::ALLOW_EACH_SHARD)
     .doc(
         "6.0.0",
         "O(N) in the users",

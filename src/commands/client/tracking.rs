@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Flags};
+use holdfast_engine::command::{Argument, Command, Flags, Routing};
 use holdfast_engine::{Args, CommandError};
 
 use super::command;
@@ -18,6 +18,7 @@ use crate::node::push::tracking;
 pub(super) const TRACKING: Command<ServerHandler> = command("tracking", tracking)
     .arity(AtLeast(3))
     .flags(Flags::USES_LEADER_SESSION)
+    .routing(Routing::Tracks)
     .doc(
         "6.0.0",
         "O(N) in the prefixes",
@@ -63,6 +64,7 @@ pub(super) const GETREDIR: Command<ServerHandler> = command("getredir", get_redi
 pub(super) const CACHING: Command<ServerHandler> = command("caching", caching)
     .arity(Exactly(3))
     .flags(Flags::USES_LEADER_SESSION)
+    .routing(Routing::ChoosesCaching)
     .doc(
         "6.0.0",
         "O(1)",

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Command, Databases, Flags, Group};
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::slots::plan::{Plan, PlanKind, PlanState, Step};
 use holdfast_engine::slots::{LAST_SLOT, SlotMap};
@@ -47,16 +47,20 @@ const GROUP: &[Argument] = &[
     Argument::string("node-id").token("NODE"),
 ];
 
-pub(super) const MIGRATION: Command<ServerHandler> =
-    command("migration", migration).arity(AtLeast(4)).doc(
+pub(super) const MIGRATION: Command<ServerHandler> = command("migration", migration)
+    .arity(AtLeast(4))
+    .databases(Databases::All)
+    .doc(
         "8.4.0",
         "O(N) in the slots",
         "Starts, lists or cancels moves of slots to this shard.",
         &[Argument::one_of("subcommand", ACTIONS)],
     );
 
-pub(super) const MIGRATESLOTS: Command<ServerHandler> =
-    command("migrateslots", migrate).arity(AtLeast(4)).doc(
+pub(super) const MIGRATESLOTS: Command<ServerHandler> = command("migrateslots", migrate)
+    .arity(AtLeast(4))
+    .databases(Databases::All)
+    .doc(
         "9.0.0",
         "O(N) in the slots",
         "Starts to move slots from this shard to others.",
@@ -74,6 +78,7 @@ pub(super) const GETSLOTMIGRATIONS: Command<ServerHandler> =
 pub(super) const CANCELSLOTMIGRATIONS: Command<ServerHandler> =
     command("cancelslotmigrations", cancel)
         .arity(Exactly(2))
+        .databases(Databases::All)
         .doc(
             "9.0.0",
             "O(1)",

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Categories, Command, Databases, Flags, Group, Needs};
 use holdfast_engine::{Args, CommandError};
 use holdfast_net::Address;
 
@@ -51,6 +51,8 @@ pub(super) const FAILOVER: Command<ServerHandler> =
                 .with(Flags::STALE)
                 .with(Flags::LOCAL),
         )
+        .databases(Databases::None)
+        .needs(Needs::Nothing)
         .doc(
             "6.2.0",
             "O(1)",

@@ -3,7 +3,7 @@
 
 use holdfast_config::Config;
 use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Flags, Group};
+use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Needs};
 use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Reply;
 
@@ -20,6 +20,8 @@ const fn command(name: &'static str, group: Group, run: ServerHandler) -> Comman
 
 pub(super) const MODULE: Command<ServerHandler> = command("module", Group::Server, no_subcommand)
     .arity(AtLeast(2))
+    .databases(Databases::None)
+    .needs(Needs::Nothing)
     .doc(
         "4.0.0",
         "Depends on the subcommand",

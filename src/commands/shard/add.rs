@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use holdfast_config::nodes::parse_listed;
 use holdfast_engine::command::Arity::AtLeast;
-use holdfast_engine::command::{Argument, Command};
+use holdfast_engine::command::{Argument, Command, Databases};
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::members::{ShardNode, ShardRecord, ShardState};
@@ -36,6 +36,7 @@ use crate::raft_group::peer_options;
 pub(super) const ADD: Command<ServerHandler> = command("add", add)
     .arity(AtLeast(3))
     .flags(ASKS_OTHERS)
+    .databases(Databases::None)
     .doc(
         "0.2.0",
         "O(N) in the groups",

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use holdfast_engine::command::Arity::AtLeast;
-use holdfast_engine::command::{Argument, Command};
+use holdfast_engine::command::{Argument, Command, Databases, Flags, Routing};
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::{Args, Caller, CommandError};
 use holdfast_resp::Protocol;
@@ -22,6 +22,7 @@ use crate::node::users;
 pub(super) const EACH: Command<ServerHandler> = command("each", each)
     .arity(AtLeast(4))
     .flags(ASKS_OTHERS)
+    .databases(Databases::None)
     .doc(
         "0.2.0",
         "O(N) in the shards",
@@ -32,27 +33,6 @@ pub(super) const EACH: Command<ServerHandler> = command("each", each)
         ],
     );
 
-const ALLOWED: &[&str] = &[
-    "acl|deluser",
-    "acl|getuser",
-    "acl|list",
-    "acl|setuser",
-    "acl|users",
-    "changes|create",
-    "changes|drop",
-    "changes|list",
-    "config|get",
-    "config|set",
-    "function|delete",
-    "function|flush",
-    "function|list",
-    "function|load",
-    "function|restore",
-    "script|exists",
-    "script|flush",
-    "script|load",
-];
-
 fn each(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let map = sharding::slot_map(core).ok_or(ClusterError::NoShard)?;
     let (own, others): (_, Vec<_>) = (map.shard, sharding::other_shards(&map).collect());
@@ -61,14 +41,14 @@ fn each(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     let is_known = renames.is_empty() || renames.translate(&mut line).is_some();
     let registry = Rc::clone(core.execution.registry());
     let command = match registry.find(&line) {
-        Found::Command(command) if is_known && ALLOWED.contains(&command.full_name) => command,
+        Found::Command(command) if is_known && command.has(Flags::ALLOW_EACH_SHARD) => command,
         _ => return Err(ClusterError::NotForEach.into()),
     };
     let admitted = admit(core, session, command, &line);
     admitted.map_err(|refusal| ClusterError::Refused(refusal.to_string().into()))?;
     let answer = run_here(core, session, command, &line);
     // Only this node can judge whether the client may change a protected option.
-    if let ("config|set", Answer::Error(text)) = (command.full_name, &answer) {
+    if let (Routing::SetsOptions, Answer::Error(text)) = (command.rules.routing, &answer) {
         return Err(ClusterError::Refused(text.as_str().into()).into());
     }
     let answers = vec![(own, answer)];

@@ -1,7 +1,7 @@
 //! SHARD FORGET and SHARD CLAIM: the last resorts, which make slots available without their keys.
 
 use holdfast_engine::command::Arity::AtLeast;
-use holdfast_engine::command::{Argument, Command};
+use holdfast_engine::command::{Argument, Command, Databases};
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::slots::members::ShardState;
 use holdfast_engine::slots::{LAST_SLOT, SlotMap};
@@ -18,6 +18,7 @@ const CONSENT: Argument = Argument::word("dataloss", "DATALOSS");
 pub(super) const FORGET: Command<ServerHandler> = command("forget", forget)
     .arity(AtLeast(3))
     .flags(ASKS_OTHERS)
+    .databases(Databases::None)
     .doc(
         "0.2.0",
         "O(N) in the shards",
@@ -28,6 +29,7 @@ pub(super) const FORGET: Command<ServerHandler> = command("forget", forget)
 pub(super) const CLAIM: Command<ServerHandler> = command("claim", claim)
     .arity(AtLeast(4))
     .flags(ASKS_OTHERS)
+    .databases(Databases::None)
     .doc(
         "0.2.0",
         "O(N) in the shards and the slots",

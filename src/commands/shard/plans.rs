@@ -1,7 +1,7 @@
 //! The SHARD subcommands that rearrange slots, back up all shards, or import into them.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command};
+use holdfast_engine::command::{Argument, Command, Databases};
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::slots::SlotMap;
 use holdfast_engine::slots::plan::{Plan, PlanKind, Step};
@@ -59,6 +59,7 @@ pub(super) const REMOVE: Command<ServerHandler> = command("remove", remove)
 pub(super) const CANCEL: Command<ServerHandler> = command("cancel", cancel)
     .arity(Exactly(2))
     .flags(ASKS_OTHERS)
+    .databases(Databases::None)
     .doc(
         "0.2.0",
         "O(N) in the shards",

@@ -1,24 +1,10 @@
 //! Keeps commands from adding to a rule's stream, and from replacing or removing it.
 
 use super::rule::Rules;
-use crate::command::{Flags, Spec};
+use crate::command::{Databases, Flags, Spec};
 use crate::error::{ChangesError, CommandError};
 use crate::keyspace::DatabaseIndex;
 use crate::number::parse_i64;
-
-/// The writes that consumers need.
-const ALLOWED: &[&str] = &[
-    "xack",
-    "xackdel",
-    "xautoclaim",
-    "xclaim",
-    "xdel",
-    "xdelex",
-    "xgroup",
-    "xnack",
-    "xreadgroup",
-    "xtrim",
-];
 
 impl Rules {
     /// Checks a command line that is about to run in `database`.
@@ -31,17 +17,15 @@ impl Rules {
         spec: &Spec,
         words: &[&[u8]],
     ) -> Result<(), CommandError> {
-        let ([name, arguments @ ..], true) = (words, spec.flags.has(Flags::WRITE)) else {
+        let ([_, arguments @ ..], true) = (words, spec.flags.has(Flags::WRITE)) else {
             return Ok(());
         };
         let has_rule = |word: &&[u8]| self.iter().any(|it| Some(it.database) == database_of(word));
-        if spec.name == "swapdb" && arguments.iter().any(has_rule) {
+        if spec.rules().databases == Some(Databases::Swaps) && arguments.iter().any(has_rule) {
             return Err(ChangesError::Swap.into());
         }
         let is_refused = self.is_named_in(arguments)
-            && !ALLOWED
-                .iter()
-                .any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
+            && !spec.flags.has(Flags::ALLOW_CHANGE_STREAM)
             && written_keys(database, spec, words)
                 .iter()
                 .any(|&(database, key)| self.is_stream(database, key));
@@ -75,26 +59,18 @@ fn written_keys<'a>(
     spec: &Spec,
     words: &[&'a [u8]],
 ) -> Vec<(DatabaseIndex, &'a [u8])> {
-    match (spec.name, words) {
-        ("move", [_, key, target]) => {
-            vec![
-                (selected, *key),
-                (database_of(target).unwrap_or(selected), *key),
-            ]
-        }
-        ("copy", [_, _, key, options @ ..]) => {
-            // The last number is the argument of the last DB.
-            let target = options.iter().rev().find_map(|word| database_of(word));
-            vec![(target.unwrap_or(selected), *key)]
-        }
-        _ => {
-            let accesses = spec.key_accesses(words).into_iter();
-            let written = accesses.filter(|(_, access)| access.change.is_some());
-            written
-                .filter_map(|(at, _)| Some((selected, *words.get(at)?)))
-                .collect()
-        }
-    }
+    let rules = spec.rules();
+    let named = rules.database_positions(words).last();
+    let target = named
+        .and_then(|at| database_of(words[at]))
+        .unwrap_or(selected);
+    let source = (rules.databases == Some(Databases::Moves)).then_some(selected);
+    let accesses = spec.key_accesses(words).into_iter();
+    let written = accesses.filter(|(_, access)| access.change.is_some());
+    written
+        .filter_map(|(at, _)| words.get(at))
+        .flat_map(|key| source.into_iter().chain([target]).map(|it| (it, *key)))
+        .collect()
 }
 
 fn database_of(word: &[u8]) -> Option<DatabaseIndex> {

@@ -45,6 +45,7 @@ const EXPIRE: Command<Handler> = Command::write("expire", Group::Generic, expire
     .arity(AtLeast(3))
     .keys(&[KeySpec::CHANGE])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(1)",
@@ -60,6 +61,7 @@ const PEXPIRE: Command<Handler> = Command::write("pexpire", Group::Generic, pexp
     .arity(AtLeast(3))
     .keys(&[KeySpec::CHANGE])
     .fast()
+    .logs_arguments()
     .doc(
         "2.6.0",
         "O(1)",
@@ -75,6 +77,7 @@ const EXPIREAT: Command<Handler> = Command::write("expireat", Group::Generic, ex
     .arity(AtLeast(3))
     .keys(&[KeySpec::CHANGE])
     .fast()
+    .logs_arguments()
     .doc(
         "1.2.0",
         "O(1)",
@@ -90,6 +93,7 @@ const PEXPIREAT: Command<Handler> = Command::write("pexpireat", Group::Generic, 
     .arity(AtLeast(3))
     .keys(&[KeySpec::CHANGE])
     .fast()
+    .logs_arguments()
     .doc(
         "2.6.0",
         "O(1)",
@@ -151,6 +155,7 @@ const PERSIST: Command<Handler> = Command::write("persist", Group::Generic, pers
     .arity(Exactly(2))
     .keys(&[KeySpec::CHANGE])
     .fast()
+    .logs_arguments()
     .doc(
         "2.2.0",
         "O(1)",

@@ -4,7 +4,7 @@ use holdfast_resp::Reply;
 
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
-use crate::command::{Argument, Categories, Command, Flags, Group};
+use crate::command::{Argument, Categories, Command, Databases, Flags, Group, Reach};
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -20,6 +20,8 @@ const DBSIZE: Command<Handler> = Command::read("dbsize", Group::Server, dbsize)
     .arity(Exactly(1))
     .categories(Categories::KEYSPACE)
     .fast()
+    .flags(Flags::ALLOW_STRANGER)
+    .reach(Reach::Database)
     .doc(
         "1.0.0",
         "O(1)",
@@ -32,6 +34,7 @@ const FLUSHDB: Command<Handler> = Command::write("flushdb", Group::Server, flush
     .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
     .arity(AtLeast(1))
     .categories(Categories::KEYSPACE.with(Categories::DANGEROUS))
+    .reach(Reach::Database)
     .doc(
         "1.0.0",
         "O(1); the memory is freed on another thread",
@@ -44,6 +47,9 @@ const FLUSHALL: Command<Handler> = Command::write("flushall", Group::Server, flu
     .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
     .arity(AtLeast(1))
     .categories(Categories::KEYSPACE.with(Categories::DANGEROUS))
+    .flags(Flags::ALLOW_STRANGER)
+    .reach(Reach::Database)
+    .databases(Databases::All)
     .doc(
         "1.0.0",
         "O(N) where N is the number of databases; the memory is freed on another thread",
@@ -65,6 +71,8 @@ const SWAPDB: Command<Handler> = Command::write("swapdb", Group::Server, swapdb)
     .arity(Exactly(3))
     .categories(Categories::KEYSPACE.with(Categories::DANGEROUS))
     .fast()
+    .reach(Reach::Database)
+    .databases(Databases::Swaps)
     .doc(
         "4.0.0",
         "O(N) where N is the number of keys that sessions watch or wait for",

@@ -20,7 +20,7 @@ mod tests;
 
 use holdfast_search::{Budget, SearchError};
 
-use crate::command::{Categories, Command, Flags, Group};
+use crate::command::{Categories, Command, Flags, Group, Reach};
 use crate::context::{ReadContext, WriteContext};
 use crate::execute::Handler;
 use crate::keyspace::Keyspace;
@@ -99,6 +99,7 @@ const fn command(name: &'static str, handler: Handler, flags: Flags) -> Command<
     Command::new(name, Group::Module, handler)
         .flags(flags)
         .categories(Categories::SEARCH)
+        .reach(Reach::Index)
 }
 
 /// The index that a command names, if the caller may use it.

@@ -2,7 +2,7 @@
 //! order, so that a command with several faults gets the same error as there.
 
 use holdfast_engine::CommandError;
-use holdfast_engine::command::Flags;
+use holdfast_engine::command::{Flags, Routing};
 use holdfast_engine::scripts::ScriptSha;
 
 use super::{inspect, once};
@@ -199,7 +199,7 @@ fn check_other_logged(
     };
     let scripts = &core.group.keyspace().scripts;
     let is_logged = |command: &Registered, arguments: &[&[u8]]| match arguments {
-        [_, _, body] if command.full_name == "script|load" => {
+        [_, _, body] if command.has(Flags::SENDS_SCRIPT.with(Flags::LOGGED)) => {
             scripts.script(&ScriptSha::of(body)).is_none()
         }
         _ => command.has(Flags::WRITE) || command.has(Flags::LOGGED),
@@ -224,15 +224,11 @@ pub(super) fn logged_bytes(arguments: &[impl AsRef<[u8]>]) -> usize {
 /// Whether a command is refused while an import or a full sync is being loaded.
 #[cold]
 fn must_await_import(core: &Core, command: &Registered, needs: Requirements) -> bool {
-    match command.full_name {
-        _ if core.config.cluster.is_empty() => needs.whole_data,
-        // An import would overwrite these changes. A full sync would not, and its primary may be
-        // gone for good.
-        "replicaof" | "slaveof" | "acl|setuser" | "acl|deluser" | "acl|load" => {
-            source::awaits_import(&core.group)
-        }
-        _ => needs.whole_data,
+    // An import would overwrite the change. A full sync would not, and its primary may be gone for good.
+    if command.has(Flags::ALLOW_FULL_SYNC) && !core.config.cluster.is_empty() {
+        return source::awaits_import(&core.group);
     }
+    needs.whole_data
 }
 
 /// Checks that the node's role lets it serve or forward the command.
@@ -256,7 +252,7 @@ fn check_staleness(core: &Core, session: &Session, command: &Registered) -> Resu
         return Ok(());
     }
     let is_local_read = session.reads == Reads::Stale && command.has(Flags::READONLY);
-    if (is_local_read || command.full_name == "ping") && probes::lacks_quorum(core) {
+    if (is_local_read || command.rules.routing == Routing::Probes) && probes::lacks_quorum(core) {
         return Err(Refusal::PrimaryDown);
     }
     Ok(())

@@ -112,8 +112,7 @@ impl<'r, 'a> Assertion<'r, 'a> {
         command: &Registered,
         line: &[&'a [u8]],
     ) -> Option<Self> {
-        let is_assert = command.full_name == "assert";
-        is_assert.then(|| Self::parse(registry, line).ok())?
+        is_assert(command.full_name.as_bytes()).then(|| Self::parse(registry, line).ok())?
     }
 
     /// Fails if the operator is unknown, or the command is not a valid read of the key alone.

@@ -102,25 +102,17 @@ fn take(core: &mut Core, scope: Scope) -> Option<Block> {
 /// The command acts on whole databases, on scripts, on the connection or on the node.
 pub(crate) fn check_reversible(session: &Session, command: &Registered) -> Result<(), AtomicError> {
     // A script's SELECT ends with the script.
-    if is_reversible(command) || session.is_script && command.full_name == "select" {
+    if is_reversible(command) || session.is_script && command.selects_database() {
         return Ok(());
     }
     Err(AtomicError::Irreversible(command.full_name))
 }
 
 fn is_reversible(command: &Registered) -> bool {
-    if once::admission::is_harmless(command) || command.has(Flags::WRAPS_COMMAND) {
+    if command.has(Flags::CHANGES_NOTHING) || command.has(Flags::WRAPS_COMMAND) {
         return true;
     }
-    let only_reads_scripts = || {
-        matches!(
-            command.spec.name,
-            "exists" | "show" | "list" | "dump" | "help"
-        )
-    };
     once::admission::is_about_data(command)
         && !command.has(Flags::IRREVERSIBLE)
-        && (command.spec.group != Group::Scripting
-            || command.has(Flags::RUNS_SCRIPT)
-            || only_reads_scripts())
+        && (command.spec.group != Group::Scripting || command.has(Flags::RUNS_SCRIPT))
 }

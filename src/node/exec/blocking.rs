@@ -12,7 +12,7 @@ use std::collections::BinaryHeap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use holdfast_engine::command::Group;
+use holdfast_engine::command::{Flags, Group};
 use holdfast_engine::keyspace::{DatabaseIndex, Entry, Touch};
 use holdfast_engine::value::ValueRef;
 use holdfast_engine::{Block, Caller, Keyspace, OnTimeout};
@@ -230,7 +230,7 @@ fn is_key_ready(
     key: &[u8],
 ) -> bool {
     let stored = keyspace.stored(database, keyspace.key(key));
-    command.full_name == "xreadgroup"
+    command.spec.group == Group::Stream && command.has(Flags::WRITE)
         || matches!(
             (command.spec.group, stored.map(Entry::value)),
             (Group::List, Some(ValueRef::List(_)))

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use holdfast_config::Config;
 use holdfast_engine::CommandError;
+use holdfast_engine::command::Flags;
 use holdfast_engine::scripts::{ScriptSha, ScriptStore};
 use holdfast_lua::{Dialect, FunctionRegistry, Job, Kind, Limits, Outcome, Vm};
 
@@ -231,17 +232,17 @@ pub(crate) fn known_flags(core: &Core, sha: &ScriptSha) -> Option<ScriptFlags> {
 
 /// Whether a command line may lead to writes by a script (`CLIENT PAUSE … WRITE`).
 pub(crate) fn may_write(core: &Core, command: &Registered, arguments: &[&[u8]]) -> bool {
+    if !command.has(Flags::RUNS_SCRIPT) || command.has(Flags::READONLY) {
+        return false;
+    }
     let wanted = arguments.get(1).copied().unwrap_or_default();
-    let flags = match command.spec.name {
-        "eval" => ScriptFlags::of_script(wanted).ok(),
-        "evalsha" => ScriptSha::read(wanted).and_then(|sha| known_flags(core, &sha)),
-        "fcall" => core
-            .execution
-            .scripts()
-            .libraries
-            .function(wanted)
-            .and_then(|(_, info)| ScriptFlags::read(&info.flags).ok()),
-        _ => return false,
+    let flags = if command.has(Flags::SENDS_SCRIPT) {
+        ScriptFlags::of_script(wanted).ok()
+    } else if command.has(Flags::NAMES_SCRIPT) {
+        ScriptSha::read(wanted).and_then(|sha| known_flags(core, &sha))
+    } else {
+        let function = core.execution.scripts().libraries.function(wanted);
+        function.and_then(|(_, info)| ScriptFlags::read(&info.flags).ok())
     };
     !flags.unwrap_or_default().no_writes
 }

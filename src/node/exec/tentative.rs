@@ -2,7 +2,7 @@
 //! one that may log far more runs under a savepoint, and is rolled back if its effects do not fit.
 
 use holdfast_engine::Outcome;
-use holdfast_engine::command::{Flags, Group};
+use holdfast_engine::command::Flags;
 use holdfast_engine::commands::search;
 
 use super::atomic::{self, Scope};
@@ -35,8 +35,8 @@ pub(super) fn run(
         };
     }
     // The entries of a change stream hold whole values.
-    let may_be_captured = changes::are_captured(core) && !command.has(Flags::IRREVERSIBLE);
-    if !may_be_captured && !may_log_more(command) {
+    let may_log_more = changes::are_captured(core) || !command.has(Flags::LOGS_ARGUMENTS);
+    if !may_log_more || command.has(Flags::IRREVERSIBLE) {
         return execute(core, session);
     }
     let reply_start = session.out.reply.len();
@@ -73,20 +73,4 @@ fn read(core: &mut Core, execute: impl FnOnce(&mut Core) -> Outcome) -> Outcome 
     keyspace.hides_only = hid_only;
     keyspace.options.is_log_full = false;
     outcome
-}
-
-/// Whether a write logs its results, so that its effects grow with the data.
-fn may_log_more(command: &Registered) -> bool {
-    let name = command.full_name;
-    match command.spec.group {
-        Group::Stream => true,
-        Group::Geo => name != "geoadd",
-        _ => {
-            name.starts_with("json.")
-                || matches!(
-                    name,
-                    "sort" | "spop" | "bitop" | "pfmerge" | "zunionstore" | "zinterstore"
-                )
-        }
-    }
 }

@@ -53,7 +53,7 @@ pub(crate) fn queue(
     command: &Registered,
     arguments: &[&[u8]],
 ) {
-    if command.full_name == "assert"
+    if assertion::is_assert(arguments[0])
         && let Err(refusal) = assertion::admit(core, session, arguments)
     {
         session.count_rejected(command);
@@ -61,7 +61,7 @@ pub(crate) fn queue(
     }
     let bytes_max = core.config.transactions.queued_bytes_max;
     let selected = match arguments {
-        [_, index] if command.full_name == "select" => {
+        [_, index] if command.selects_database() => {
             core.group.keyspace().database_named(index).ok()
         }
         _ => None,

@@ -18,13 +18,7 @@ pub(crate) fn feed(core: &mut Core, session: &Session, command: &Registered, arg
     if command.has(Flags::SKIP_MONITOR) || command.has(Flags::ADMIN) {
         return;
     }
-    // A follower sends these on behalf of its client, and has already shown them to its own
-    // monitors.
-    let was_shown = session.is_forwarded()
-        && matches!(
-            command.full_name,
-            "multi" | "select" | "hello" | "client|no-touch"
-        );
+    let was_shown = session.is_forwarded() && command.has(Flags::SHOWN_BY_FOLLOWER);
     let mut monitors = core.clients.monitors().to_vec();
     if was_shown {
         let is_here = |monitor: &Session| !monitor.is_forwarded();

@@ -7,7 +7,7 @@
 use std::rc::Rc;
 
 use holdfast_engine::Keyspace;
-use holdfast_engine::command::{Flags, UnnamedKeys};
+use holdfast_engine::command::{Flags, Reach, UnnamedKeys};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_wal::mutants::{Mutant, has};
 
@@ -102,7 +102,7 @@ fn next_step(
     // A retried read is forwarded again: a read index would wait for the commands behind it.
     if session.progress.is_retrying()
         || read_index::is_stalled(&core.group)
-        || uses_idle_times(command)
+        || command.has(Flags::REPORTS_IDLE_TIME)
         || reads_unnamed_keys(command, arguments) && keyspace.has_deadlines()
         || (trunk.is_none() || evicts_unread_keys(core)) && first_expiry_ms().is_some()
     {
@@ -141,14 +141,9 @@ fn await_grant(session: &mut Session, trunk: &Trunk) -> Option<ReadGrant> {
     ticket.get_or_insert_with(join).grant()
 }
 
-fn uses_idle_times(command: &Registered) -> bool {
-    command.has(Flags::REPORTS_IDLE_TIME) || command.full_name == "touch"
-}
-
 fn reads_unnamed_keys(command: &Registered, arguments: &[&[u8]]) -> bool {
     match command.spec.unnamed_keys {
-        // TS.INFO shows a compaction rule only while its other series exists.
-        UnnamedKeys::None => command.spec.keys.is_empty() || command.full_name == "ts.info",
+        UnnamedKeys::None => command.spec.keys.is_empty() || command.rules.reach != Reach::Named,
         UnnamedKeys::ReadsAny => true,
         // Only this option makes a read follow a link, to the source of a time series.
         UnnamedKeys::Linked(_) => arguments

@@ -2,6 +2,8 @@
 //! read index (RAFT INDEX), and runs the command once this node has applied that far. This works
 //! with a leader of any release, but does not tell its time.
 
+use holdfast_engine::command::Routing;
+
 use super::send::connect;
 use crate::client::forwarding::upstream::Request;
 use crate::client::refusal::Refusal;
@@ -19,9 +21,12 @@ pub(super) fn needs_read_index(core: &Core, command: &Registered, arguments: &[&
             .iter()
             .any(|name| name.eq_ignore_ascii_case(subcommand))
     };
-    command.full_name == "holdfast|export"
-        || command.full_name == "holdfast|history" && !purges::are_logged(&core.group)
-        || command.full_name == "debug" && arguments.get(1).is_some_and(inspects_key)
+    match command.rules.routing {
+        Routing::AtReadIndex => true,
+        Routing::Purges => !purges::are_logged(&core.group),
+        Routing::Debugs => arguments.get(1).is_some_and(inspects_key),
+        _ => false,
+    }
 }
 
 /// Whether the session has forwarded a write that this node may not have applied yet.

@@ -1,7 +1,10 @@
 //! CLIENT TRACKING REDIRECT names a second client that receives the invalidations. The leader can
 //! only send them to a client that has a session there, so this module creates that session first.
 
+use std::rc::Rc;
 use std::time::Duration;
+
+use holdfast_engine::command::Routing;
 
 use super::send::{Connectivity, try_connect};
 use crate::client::forwarding::upstream::Request;
@@ -9,6 +12,7 @@ use crate::client::registry::Registered;
 use crate::client::session::{Session, SessionId};
 use crate::node::core::Core;
 use crate::node::exec::dispatch::Flow;
+use crate::node::exec::inspect;
 
 /// How often to check whether the target's session exists at the leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -35,25 +39,14 @@ pub(super) fn register_targets(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Option<Flow> {
-    match command.full_name {
-        "client|tracking" => register(core, session, arguments),
-        "exec" => {
-            let queued = session.transaction.iter().flat_map(|open| &open.commands);
-            let mut queued = queued.filter(|arguments| {
-                let is = |at: usize, name: &[u8]| {
-                    arguments
-                        .get(at)
-                        .is_some_and(|argument| argument.eq_ignore_ascii_case(name))
-                };
-                is(0, b"client") && is(1, b"tracking")
-            });
-            queued.find_map(|arguments| {
-                let arguments: Vec<&[u8]> = arguments.iter().map(AsRef::as_ref).collect();
-                register(core, session, &arguments)
-            })
+    let (registry, mut flow) = (Rc::clone(core.execution.registry()), None);
+    inspect::any_about_to_run(&registry, session, command, arguments, |command, line| {
+        if command.rules.routing == Routing::Tracks {
+            flow = register(core, session, line);
         }
-        _ => None,
-    }
+        flow.is_some()
+    });
+    flow
 }
 
 /// Registers one target, if it is a client of this node.

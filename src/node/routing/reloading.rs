@@ -1,6 +1,6 @@
 //! Which commands wait for the end of a reload. The others run or are forwarded as on any follower.
 
-use holdfast_engine::command::Flags;
+use holdfast_engine::command::{Flags, Needs, Routing};
 
 use super::route::must_forward_exec;
 use crate::client::registry::Found;
@@ -19,11 +19,15 @@ pub(crate) fn holds(core: &Core, session: &Session, arguments: &[&[u8]]) -> bool
     if session.is_forwarded() || session.origin.is_shard() {
         return false;
     }
-    match command.full_name.split('|').next().unwrap_or_default() {
-        "bgrewriteaof" | "bgsave" | "debug" | "holdfast" | "save" => true,
-        "exec" if !must_forward_exec(core, session) => true,
-        "sync" if session.syncs_functions_only => true,
-        "acl" | "auth" | "cluster" | "hello" | "shard" => reload.is_admission_stale,
-        _ => reload.is_admission_stale && !command.has(Flags::LOCAL),
+    match command.needs() {
+        _ if command.has(Flags::RUNS_TRANSACTION) && !must_forward_exec(core, session) => true,
+        _ if command.rules.routing == Routing::FeedsReplicaOrFunctions
+            && session.syncs_functions_only =>
+        {
+            true
+        }
+        Needs::Nothing => false,
+        Needs::UsersAndSlots => reload.is_admission_stale,
+        _ => true,
     }
 }

@@ -2,7 +2,7 @@
 //! every command on a node that does not lead, and for every command of a session that is forwarded
 //! or has had a link to a leader.
 
-use holdfast_engine::command::Flags;
+use holdfast_engine::command::{Channels, Flags, Routing};
 use holdfast_engine::error::ClusterError;
 
 use super::admission::{ping, queue, select};
@@ -74,13 +74,15 @@ pub(crate) fn route(
     let is_queued = is_queueing && !command.has(Flags::NEVER_QUEUED);
     let is_local = command.has(Flags::LOCAL) && !overrides_local(core, session, command, arguments);
     if !session.is_forwarded() {
+        let ends_queue =
+            command.has(Flags::RUNS_TRANSACTION) || command.rules.routing == Routing::DropsQueue;
         // A transaction is queued on this node until EXEC.
-        match command.full_name {
+        match command.rules.routing {
             // The leader may still refuse a queued command.
-            "discard" | "exec" if has_pending && is_queueing && !session.progress.is_retrying() => {
+            _ if ends_queue && has_pending && is_queueing && !session.progress.is_retrying() => {
                 return Some(Flow::Park);
             }
-            "multi" | "discard" => return None,
+            Routing::OpensQueue | Routing::DropsQueue => return None,
             _ if is_queued => return queue(core, session, command, arguments),
             _ => {}
         }
@@ -100,35 +102,44 @@ pub(crate) fn route(
     if session.is_forwarded() {
         return Some(decline_dedicated(core, session));
     }
-    route_by_name(core, session, command, arguments, has_pending)
+    route_own_client(core, session, command, arguments, has_pending)
 }
 
 /// Routes a command of this node's own client that the leader may have to run.
-fn route_by_name(
+fn route_own_client(
     core: &mut Core,
     session: &mut Session,
     command: &Registered,
     arguments: &[&[u8]],
     has_pending: bool,
 ) -> Option<Flow> {
-    match command.full_name {
-        "exec" if !must_forward_exec(core, session) => return None,
-        "exec" if let Some(name) = unforwardable_in_transaction(core, session) => {
+    let is_exec = command.has(Flags::RUNS_TRANSACTION);
+    let changes_channels =
+        command.has(Flags::CHANGES_SUBSCRIPTIONS) && command.rules.has_channels(Channels::Plain);
+    match command.rules.routing {
+        _ if is_exec && !must_forward_exec(core, session) => return None,
+        _ if is_exec && let Some(name) = unforwardable_in_transaction(core, session) => {
             session.transaction = None;
             watch::clear(&mut core.group, session);
             return Some(dispatch::refuse(core, session, &Refusal::Divided(name)));
         }
         // The handler names the leader, which would reject the subcommand or stop at its own level.
-        "raft|upgrade" if crate::raft_group::format_level::is_leader_older(&core.group) => {
+        Routing::Upgrades if crate::raft_group::format_level::is_leader_older(&core.group) => {
             return has_pending.then_some(Flow::Park);
         }
-        "watch" if session.transaction.is_some() => return None, // WATCH inside MULTI is an error.
-        "sync" if session.syncs_functions_only => return read_at_index(core, session, has_pending),
+        Routing::Watches if session.transaction.is_some() => return None, // WATCH inside MULTI is an error.
+        Routing::FeedsReplicaOrFunctions if session.syncs_functions_only => {
+            return read_at_index(core, session, has_pending);
+        }
         // If this WATCH were lost, it would fail an EXEC that precedes it.
-        "watch" if has_pending && !session.progress.is_retrying() => return Some(Flow::Park),
+        Routing::Watches if has_pending && !session.progress.is_retrying() => {
+            return Some(Flow::Park);
+        }
         // UNWATCH runs locally, and tells the leader if keys are watched there.
-        "unwatch" => return (has_pending && !session.progress.is_retrying()).then_some(Flow::Park),
-        "subscribe" | "unsubscribe" if sentinel::is_for_sentinel(session, arguments) => {
+        Routing::Unwatches => {
+            return (has_pending && !session.progress.is_retrying()).then_some(Flow::Park);
+        }
+        _ if changes_channels && sentinel::is_for_sentinel(session, arguments) => {
             return has_pending.then_some(Flow::Park);
         }
         _ => {}
@@ -195,10 +206,10 @@ fn consult_leader(
     if session.progress.is_retrying() || session.is_forwarded() {
         return None;
     }
-    match command.full_name {
-        "info" => counts::fetch(session, arguments),
-        "ping" => ping(core, session, command, arguments),
-        "select" => select(core, session, command, arguments),
+    match command.rules.routing {
+        Routing::ReportsCounts => counts::fetch(session, arguments),
+        Routing::Probes => ping(core, session, command, arguments),
+        _ if command.selects_database() => select(core, session, command, arguments),
         _ => None,
     }
 }
@@ -237,18 +248,20 @@ fn overrides_local(
         // still apply to what runs on this node.
         return core.group.replication().live_leader().is_some();
     }
-    match command.full_name {
+    match command.rules.routing {
         // The leader feeds a Redis replica, so it needs its options and acknowledgements.
-        "replconf" => session.is_replica() || core.group.replication().live_leader().is_some(),
-        "config|set" | "config|unset" => settings::needs_leader(core, session, command, arguments),
-        "holdfast|history" => purges::are_logged(&core.group),
-        "cluster|failover" => sharding::is_on(core),
-        // Until the state is logged, the leader may not be in cluster mode.
-        "cluster|countkeysinslot" | "cluster|getkeysinslot" | "cluster|slot-stats" => {
-            core.group.keyspace().slots.is_some()
+        Routing::ConfiguresReplica => {
+            session.is_replica() || core.group.replication().live_leader().is_some()
         }
+        Routing::SetsOptions | Routing::UnsetsOptions => {
+            settings::needs_leader(core, session, command, arguments)
+        }
+        Routing::Purges => purges::are_logged(&core.group),
+        Routing::LeaderInClusterMode => sharding::is_on(core),
+        // Until the state is logged, the leader may not be in cluster mode.
+        Routing::LeaderWithSlots => core.group.keyspace().slots.is_some(),
         // These subcommands change the data, which only the leader may do.
-        "debug" => {
+        Routing::Debugs => {
             let subcommand = arguments.get(1).copied().unwrap_or_default();
             [&b"populate"[..], b"reload", b"loadaof"]
                 .iter()
@@ -283,7 +296,8 @@ fn unforwardable_in_transaction(core: &Core, session: &Session) -> Option<&'stat
     let mut queued = queued_in(core.execution.registry(), session.transaction.as_ref()?);
     queued
         .find(|command| {
-            command.has(Flags::CHANGES_CONNECTION) || command.full_name == "config|set-local"
+            command.has(Flags::CHANGES_CONNECTION)
+                || command.rules.routing == Routing::SetsLocalOptions
         })
         .map(|command| command.full_name)
 }

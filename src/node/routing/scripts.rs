@@ -32,7 +32,7 @@ pub(super) fn send_ahead(
     if session.scripts.is_empty() {
         return;
     }
-    match ScriptUse::of(line) {
+    match ScriptUse::of(core.execution.registry(), line) {
         Some(ScriptUse::Sends { body, .. }) => note_sent(core, session, upstream, body, stage),
         Some(ScriptUse::Names(names)) if stage != Stage::Queued => {
             for sha in names.iter().filter_map(|it| ScriptSha::read(it.as_ref())) {

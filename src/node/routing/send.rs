@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_engine::command::Flags;
+use holdfast_engine::command::{Flags, Routing};
 use holdfast_engine::level::FormatLevel;
 use tokio::time::Instant;
 
@@ -57,13 +57,13 @@ pub(super) fn forward(
         // Subscriptions are confirmed by push messages.
         is_silent: take_silence(session) && !changes_subscriptions,
         session_changes: changes_subscriptions
-            .then(|| SessionChanges::of_subscription(command.full_name, arguments).into()),
+            .then(|| SessionChanges::of_subscription(command.rules, arguments).into()),
         exec: None,
     };
     upstream.has_written |= forwarded.effect != Effect::None;
     if command.has(Flags::RUNS_TRANSACTION) {
         push_transaction(core, session, &mut upstream, forwarded, arguments);
-    } else if command.full_name == "config|set" {
+    } else if command.rules.routing == Routing::SetsOptions {
         forwarded.session_changes = Some(SessionChanges::of_config_set(arguments).into());
         upstream.push(
             session.settings(),
@@ -79,7 +79,7 @@ pub(super) fn forward(
         );
     }
     // A leader at format level 1 would take the login for its own.
-    if matches!(command.full_name, "replicaof" | "slaveof")
+    if command.rules.routing == Routing::SetsPrimary
         && core.group.format_levels().directory() >= FormatLevel::TWO.0
     {
         push_primary_login(core, session, &mut upstream);
@@ -149,7 +149,7 @@ fn push_transaction(
         forwarded.effect = forwarded.effect.max(effect_of(queued));
         // The transaction may or may not run, so assume that it can enable tracking but not
         // disable it.
-        upstream.is_tracking |= queued.full_name == "client|tracking";
+        upstream.is_tracking |= queued.rules.routing == Routing::Tracks;
     }
     let mut queued: Vec<Vec<&[u8]>> = transaction
         .commands
@@ -260,17 +260,17 @@ fn record_leader_state(
     arguments: &[&[u8]],
 ) {
     upstream.has_caching_choice &= command.has(Flags::KEEPS_CACHING_CHOICE);
-    match command.full_name {
-        "watch" => upstream.watch(session.database, &arguments[1..]),
+    match command.rules.routing {
+        Routing::Watches => upstream.watch(session.database, &arguments[1..]),
         // Also for OFF, because the leader may refuse it.
-        "client|tracking" => upstream.is_tracking = true,
-        "client|caching" => upstream.has_caching_choice = true,
-        "monitor" => {
+        Routing::Tracks => upstream.is_tracking = true,
+        Routing::ChoosesCaching => upstream.has_caching_choice = true,
+        Routing::Monitors => {
             upstream.has_feed = true;
             clients.add_monitor(session); // For the commands that run on this node.
         }
-        "replconf" => replicas::replconf::mirror(session, arguments),
-        "sync" | "psync" => {
+        Routing::ConfiguresReplica => replicas::replconf::mirror(session, arguments),
+        Routing::FeedsReplicaOrFunctions | Routing::FeedsReplica => {
             upstream.has_feed = true;
             upstream.replica = Some("wait_bgsave");
         }
@@ -307,8 +307,8 @@ fn effect_of(command: &Registered) -> Effect {
 /// Whether a command may wait for other clients or nodes without bound.
 fn may_block(command: &Registered, arguments: &[&[u8]]) -> bool {
     command.has(Flags::BLOCKING)
-        || command.full_name == "wait"
-        || command.full_name == "once" && blocked_timeout::is_present(arguments)
+        || command.rules.routing == Routing::Waits
+        || command.has(Flags::WRAPS_COMMAND) && blocked_timeout::is_present(arguments)
 }
 
 /// Holds back the local reply that starts at `reply_start` until the leader's earlier replies have

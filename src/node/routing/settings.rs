@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use holdfast_engine::CommandError;
+use holdfast_engine::command::Routing;
 use tracing::warn;
 
 use super::read_index::read_own_writes;
@@ -30,7 +31,7 @@ pub(crate) fn needs_leader(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> bool {
-    command.full_name != "config|set-local"
+    command.rules.routing != Routing::SetsLocalOptions
         && option_names(command, arguments).any(|name| change::is_logged(core, name))
         && (session.is_forwarded() || expects_leader(core))
 }
@@ -40,9 +41,9 @@ fn option_names<'a>(
     command: &Registered,
     arguments: &'a [&'a [u8]],
 ) -> impl Iterator<Item = &'a [u8]> {
-    let (words, step) = match command.full_name {
-        "config|set" | "config|set-local" => (arguments, 2),
-        "config|unset" => (arguments, 1),
+    let (words, step) = match command.rules.routing {
+        Routing::SetsOptions | Routing::SetsLocalOptions => (arguments, 2),
+        Routing::UnsetsOptions => (arguments, 1),
         _ => (&[][..], 1),
     };
     words.iter().copied().skip(2).step_by(step)
@@ -77,7 +78,7 @@ pub(super) fn route(
     let Some(&(leader, _)) = core.group.replication().live_leader() else {
         // While the node is loading, it does not know the format level yet.
         let may_be_write = core.group.phase() == Phase::Loading
-            && command.full_name != "config|set-local"
+            && command.rules.routing != Routing::SetsLocalOptions
             && expects_leader(core);
         return (is_write || may_be_write).then(|| {
             park(core, session, Some(RECHECK_INTERVAL));
@@ -92,7 +93,7 @@ pub(super) fn route(
             && core.clients.trunks().route_to(leader).is_some();
         return can_catch_up.then(|| read_own_writes(core, session, has_pending))?;
     }
-    if command.full_name != "config|set" {
+    if command.rules.routing != Routing::SetsOptions {
         return Some(forward(core, session, command, arguments));
     }
     Some(match check(core, session, arguments) {

@@ -2,19 +2,17 @@
 //! would show that others are missing.
 
 use holdfast_engine::CommandError;
+use holdfast_engine::command::Reach;
 use holdfast_engine::error::ClusterError;
 
 use crate::client::registry::Registered;
 use crate::node::core::Core;
 
-const LABEL_QUERIES: [&str; 4] = ["ts.mget", "ts.mrange", "ts.mrevrange", "ts.queryindex"];
-
 /// The error for a label query that could miss series of other shards.
 #[cold]
 pub(crate) fn refusal(core: &Core, command: &Registered) -> Option<CommandError> {
     let map = core.group.keyspace().slots.as_ref()?;
-    if core.config.sharding.answers_series_per_shard || !LABEL_QUERIES.contains(&command.full_name)
-    {
+    if core.config.sharding.answers_series_per_shard || command.rules.reach != Reach::Labels {
         return None;
     }
     if map.ranges().iter().all(|range| range.owner == map.shard) {

@@ -18,6 +18,7 @@ use tracing::error;
 use super::link::accept;
 use super::link::wire::Destination;
 use super::{members, peers};
+use crate::client::keys;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
@@ -207,20 +208,16 @@ pub(crate) fn objection(
 }
 
 /// Whether a stranger's reply to a command would mislead a client of the deployment.
-fn misleads(command: &Registered, _: &[&[u8]]) -> bool {
-    match command.full_name {
-        // An operator needs these to empty the group for SHARD ADD.
-        "dbsize" | "flushall" => false,
-        "cluster|slots" | "cluster|shards" | "cluster|nodes" | "spublish" | "ssubscribe" => true,
-        _ => [
-            Flags::READONLY,
-            Flags::WRITE,
-            Flags::RUNS_SCRIPT,
-            Flags::WRAPS_COMMAND,
-        ]
-        .into_iter()
-        .any(|flag| command.has(flag)),
-    }
+fn misleads(command: &Registered, line: &[&[u8]]) -> bool {
+    const USE_SLOTS: [Flags; 5] = [
+        Flags::READONLY,
+        Flags::WRITE,
+        Flags::RUNS_SCRIPT,
+        Flags::WRAPS_COMMAND,
+        Flags::DESCRIBES_SHARDS,
+    ];
+    USE_SLOTS.into_iter().any(|flag| command.has(flag)) && !command.has(Flags::ALLOW_STRANGER)
+        || !keys::shard_channels(command, line).is_empty()
 }
 
 /// What a stranger says about itself.

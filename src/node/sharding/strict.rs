@@ -3,7 +3,7 @@
 //!
 //! The leader checks forwarded commands again, because their follower may not know the mode yet.
 
-use holdfast_engine::command::Flags;
+use holdfast_engine::command::{Databases, Flags, Reach, Routing};
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
@@ -51,12 +51,7 @@ impl Placement {
             self.has_keys = true;
             self.add_slot(slot)?;
         }
-        let channels = match command.full_name {
-            "spublish" => line.get(1..2),
-            "ssubscribe" => line.get(1..),
-            _ => None,
-        };
-        for channel in channels.unwrap_or_default() {
+        for channel in keys::shard_channels(command, line) {
             self.add_slot(hash_slot(channel))?;
         }
         check_options(command, line)
@@ -261,19 +256,23 @@ pub(crate) const fn count(core: &mut Core, error: &ClusterError) {
 
 /// Checks the commands that can leave their slot or database 0 without naming a key there.
 fn check_options(command: &Registered, line: &[&[u8]]) -> Result<(), ClusterError> {
-    let is_other_database =
-        |index: &&[u8]| number::parse_i64(index).is_some_and(|index| index != 0);
-    let names_other_database = |pair: &[&[u8]]| matches!(pair, [word, index] if word.eq_ignore_ascii_case(b"db") && is_other_database(index));
-    let refused = match (command.full_name, line) {
-        ("sort" | "sort_ro", [_, key, options @ ..]) => return check_sort(hash_slot(key), options),
-        ("select", [_, index]) if is_other_database(index) => "SELECT",
-        ("copy", [_, _, _, options @ ..]) if options.windows(2).any(names_other_database) => {
-            "Copying to another database"
+    let rules = command.rules;
+    let names_other_database = || {
+        let mut named = rules.database_positions(line);
+        named.any(|at| number::parse_i64(line[at]).is_some_and(|index| index != 0))
+    };
+    let refused = match (rules.databases, line) {
+        (_, [_, key, options @ ..]) if rules.reach == Reach::Patterns => {
+            return check_sort(hash_slot(key), options);
         }
-        ("move", _) => "MOVE",
-        ("swapdb", _) => "SWAPDB",
+        (Some(Databases::Selects), _) if names_other_database() => "SELECT",
+        (Some(Databases::Copies), _) if names_other_database() => "Copying to another database",
+        (Some(Databases::Moves), _) => "MOVE",
+        (Some(Databases::Swaps), _) => "SWAPDB",
         // The source may have other databases.
-        ("replicaof" | "slaveof", [_, _, port]) if !port.eq_ignore_ascii_case(b"one") => {
+        (_, [_, _, port])
+            if rules.routing == Routing::SetsPrimary && !port.eq_ignore_ascii_case(b"one") =>
+        {
             "REPLICAOF"
         }
         _ => return Ok(()),

@@ -18,6 +18,7 @@ pub(super) const SETBIT: Command<Handler> = Command::write("setbit", Group::Bitm
     .arity(Exactly(4))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE])
+    .logs_arguments()
     .doc(
         "2.2.0",
         "O(1)",

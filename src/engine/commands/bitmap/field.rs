@@ -22,6 +22,7 @@ pub(super) const BITFIELD: Command<Handler> = Command::write("bitfield", Group::
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE.variable_flags()])
     .key_finder(bitfield_keys)
+    .logs_arguments()
     .doc(
         "3.2.0",
         COST,

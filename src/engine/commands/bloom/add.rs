@@ -31,6 +31,7 @@ pub(super) const RESERVE: Command<Handler> = Command::write("bf.reserve", Group:
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(1)",
@@ -49,6 +50,7 @@ pub(super) const ADD: Command<Handler> = Command::write("bf.add", Group::Module,
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(k) where k is the number of hashes",
@@ -61,6 +63,7 @@ pub(super) const MADD: Command<Handler> = Command::write("bf.madd", Group::Modul
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(k * n) where k is the number of hashes and n that of items",
@@ -73,6 +76,7 @@ pub(super) const INSERT: Command<Handler> = Command::write("bf.insert", Group::M
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(k * n) where k is the number of hashes and n that of items",

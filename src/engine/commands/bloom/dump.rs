@@ -34,6 +34,7 @@ pub(super) const LOADCHUNK: Command<Handler> =
         .arity(Exactly(4))
         .flags(Flags::DENY_OOM)
         .keys(&[KeySpec::INSERT])
+        .logs_arguments()
         .doc(
             "1.0.0",
             "O(n) where n is the size of the piece",

@@ -37,6 +37,7 @@ pub(super) const RESTORE: Command<Handler> = Command::write("restore", Group::Ge
     .flags(Flags::DENY_OOM)
     .categories(Categories::DANGEROUS)
     .keys(&[KeySpec::OVERWRITE])
+    .logs_arguments()
     .doc(
         "2.6.0",
         "O(N) where N is the size of the value, O(N*log(N)) for sorted sets",

@@ -4,7 +4,7 @@ use holdfast_resp::Reply;
 
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
-use crate::command::{Argument, Command, Group, KeySpec};
+use crate::command::{Argument, Command, Flags, Group, KeySpec};
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -14,6 +14,7 @@ pub(super) const DEL: Command<Handler> = Command::write("del", Group::Generic, r
     .tips(&["request_policy:multi_shard", "response_policy:agg_sum"])
     .arity(AtLeast(2))
     .keys(&[KeySpec::REMOVE.range(-1, 1)])
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(N) where N is the number of keys; large values are freed on another thread",
@@ -26,6 +27,7 @@ pub(super) const UNLINK: Command<Handler> = Command::write("unlink", Group::Gene
     .arity(AtLeast(2))
     .keys(&[KeySpec::REMOVE.range(-1, 1)])
     .fast()
+    .logs_arguments()
     .doc(
         "4.0.0",
         "O(N) where N is the number of keys; large values are freed on another thread",
@@ -50,6 +52,7 @@ pub(super) const TOUCH: Command<Handler> = Command::read("touch", Group::Generic
     .arity(AtLeast(2))
     .keys(&[KeySpec::PEEK.range(-1, 1)])
     .fast()
+    .flags(Flags::REPORTS_IDLE_TIME)
     .doc(
         "3.2.1",
         "O(N) where N is the number of keys",

@@ -5,7 +5,7 @@ use holdfast_resp::Reply;
 
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
-use crate::command::{Argument, ArgumentKind, Categories, Command, Group};
+use crate::command::{Argument, ArgumentKind, Categories, Command, Group, Reach};
 use crate::commands::scan_options::{self, ScanOptions};
 use crate::context::ReadContext;
 use crate::error::CommandError;
@@ -20,6 +20,7 @@ pub(super) const RANDOMKEY: Command<Handler> =
     Command::read("randomkey", Group::Generic, randomkey)
         .tips(&["request_policy:all_shards", "nondeterministic_output"])
         .arity(Exactly(1))
+        .reach(Reach::Database)
         .doc(
             "1.0.0",
             "O(1)",
@@ -31,6 +32,7 @@ pub(super) const KEYS: Command<Handler> = Command::read("keys", Group::Generic, 
     .tips(&["request_policy:all_shards", "nondeterministic_output_order"])
     .arity(Exactly(2))
     .categories(Categories::DANGEROUS)
+    .reach(Reach::Database)
     .doc(
         "1.0.0",
         "O(N) where N is the number of keys in the database",
@@ -41,6 +43,7 @@ pub(super) const KEYS: Command<Handler> = Command::read("keys", Group::Generic, 
 pub(super) const SCAN: Command<Handler> = Command::read("scan", Group::Generic, scan)
     .tips(&["nondeterministic_output", "request_policy:special"])
     .arity(AtLeast(2))
+    .reach(Reach::Database)
     .doc(
         "2.8.0",
         "O(1) for each call, O(N) for a whole walk, where N is the number of keys in the database",

@@ -7,7 +7,7 @@ use holdfast_resp::Reply;
 
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
-use crate::command::{Argument, Command, Flags, Group, KeyAccess, KeySpec, UnnamedKeys};
+use crate::command::{Argument, Command, Databases, Flags, Group, KeyAccess, KeySpec, UnnamedKeys};
 use crate::commands::time_series::{self, links};
 use crate::context::WriteContext;
 use crate::error::CommandError;
@@ -32,6 +32,7 @@ pub(super) const RENAME: Command<Handler> = Command::write("rename", Group::Gene
     .arity(Exactly(3))
     .keys(&[SOURCE, TARGET])
     .unnamed_keys(UnnamedKeys::Linked(links::of_rename))
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(1)",
@@ -44,6 +45,7 @@ pub(super) const RENAMENX: Command<Handler> = Command::write("renamenx", Group::
     .keys(&[SOURCE, NEW_TARGET])
     .unnamed_keys(UnnamedKeys::Linked(links::of_rename))
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(1)",
@@ -55,6 +57,8 @@ pub(super) const COPY: Command<Handler> = Command::write("copy", Group::Generic,
     .arity(AtLeast(3))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::READ, TARGET])
+    .logs_arguments()
+    .databases(Databases::Copies)
     .doc(
         "6.2.0",
         "O(N) where N is the number of elements; O(1) for strings",
@@ -71,6 +75,8 @@ pub(super) const MOVE: Command<Handler> = Command::write("move", Group::Generic,
     .arity(Exactly(3))
     .keys(&[KeySpec::UPDATE])
     .fast()
+    .logs_arguments()
+    .databases(Databases::Moves)
     .doc(
         "1.0.0",
         "O(1)",

@@ -11,7 +11,7 @@ use super::sort_patterns::Pattern;
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{
-    Argument, ArgumentKind, Categories, Command, Flags, Group, KeySpec, UnnamedKeys,
+    Argument, ArgumentKind, Categories, Command, Flags, Group, KeySpec, Reach, UnnamedKeys,
 };
 use crate::commands::output_budget::OutputBudget;
 use crate::context::{Caller, ReadContext, WriteContext};
@@ -36,6 +36,7 @@ pub(super) const SORT: Command<Handler> = Command::write("sort", Group::Generic,
     .keys(&[KeySpec::READ, KeySpec::READ.unknown(), KeySpec::OVERWRITE.unknown()])
     .key_finder(sort_keys)
     .unnamed_keys(UnnamedKeys::ReadsAny)
+    .reach(Reach::Patterns)
     .doc(
         "1.0.0",
         COMPLEXITY,
@@ -57,6 +58,7 @@ pub(super) const SORT_RO: Command<Handler> = Command::read("sort_ro", Group::Gen
     .not_among(Categories::KEYSPACE)
     .keys(&[KeySpec::READ, KeySpec::READ.unknown()])
     .unnamed_keys(UnnamedKeys::ReadsAny)
+    .reach(Reach::Patterns)
     .doc(
         "7.0.0",
         COMPLEXITY,

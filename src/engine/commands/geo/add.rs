@@ -15,6 +15,7 @@ pub(super) const GEOADD: Command<Handler> = Command::write("geoadd", Group::Geo,
     .arity(AtLeast(5))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::CHANGE])
+    .logs_arguments()
     .doc(
         "3.2.0",
         "O(log(N)) for each member",

@@ -24,6 +24,7 @@ pub(super) const HGETEX: Command<Handler> = Command::write("hgetex", Group::Hash
     .arity(AtLeast(5))
     .keys(&[KeySpec::UPDATE])
     .fast()
+    .logs_arguments()
     .doc(
         "8.0.0",
         "O(N) in the number of fields named",
@@ -44,6 +45,7 @@ pub(super) const HSETEX: Command<Handler> = Command::write("hsetex", Group::Hash
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::CHANGE])
     .fast()
+    .logs_arguments()
     .doc(
         "8.0.0",
         "O(N) in the number of fields set",
@@ -84,6 +86,7 @@ pub(super) const HGETDEL: Command<Handler> = Command::write("hgetdel", Group::Ha
     .arity(AtLeast(5))
     .keys(&[KeySpec::TAKE])
     .fast()
+    .logs_arguments()
     .doc(
         "8.0.0",
         "O(N) in the number of fields named",

@@ -42,6 +42,7 @@ pub(super) const HEXPIRE: Command<Handler> = Command::write("hexpire", Group::Ha
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::CHANGE])
     .fast()
+    .logs_arguments()
     .doc(
         "7.4.0",
         COMPLEXITY,
@@ -59,6 +60,7 @@ pub(super) const HPEXPIRE: Command<Handler> = Command::write("hpexpire", Group::
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::CHANGE])
     .fast()
+    .logs_arguments()
     .doc(
         "7.4.0",
         COMPLEXITY,
@@ -76,6 +78,7 @@ pub(super) const HEXPIREAT: Command<Handler> = Command::write("hexpireat", Group
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::CHANGE])
     .fast()
+    .logs_arguments()
     .doc(
         "7.4.0",
         COMPLEXITY,
@@ -94,6 +97,7 @@ pub(super) const HPEXPIREAT: Command<Handler> =
         .flags(Flags::DENY_OOM)
         .keys(&[KeySpec::CHANGE])
         .fast()
+        .logs_arguments()
         .doc(
             "7.4.0",
             COMPLEXITY,
@@ -156,6 +160,7 @@ pub(super) const HPERSIST: Command<Handler> = Command::write("hpersist", Group::
     .arity(AtLeast(5))
     .keys(&[KeySpec::CHANGE])
     .fast()
+    .logs_arguments()
     .doc(
         "7.4.0",
         COMPLEXITY,

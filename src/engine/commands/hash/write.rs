@@ -29,6 +29,7 @@ pub(super) const HSET: Command<Handler> = Command::write("hset", Group::Hash, hs
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::CHANGE])
     .fast()
+    .logs_arguments()
     .doc("2.0.0", "O(1) for each field", "Sets fields.", PAIRS);
 
 pub(super) const HMSET: Command<Handler> = Command::write("hmset", Group::Hash, hmset)
@@ -36,6 +37,7 @@ pub(super) const HMSET: Command<Handler> = Command::write("hmset", Group::Hash, 
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::CHANGE])
     .fast()
+    .logs_arguments()
     .doc("2.0.0", "O(1) for each field", "Sets fields.", PAIRS)
     .deprecated("4.0.0", "`HSET` with multiple field-value pairs");
 
@@ -44,6 +46,7 @@ pub(super) const HSETNX: Command<Handler> = Command::write("hsetnx", Group::Hash
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT])
     .fast()
+    .logs_arguments()
     .doc(
         "2.0.0",
         "O(1)",
@@ -59,6 +62,7 @@ pub(super) const HDEL: Command<Handler> = Command::write("hdel", Group::Hash, hd
     .arity(AtLeast(3))
     .keys(&[KeySpec::DELETE])
     .fast()
+    .logs_arguments()
     .doc(
         "2.0.0",
         "O(N) in the number of fields to remove",
@@ -71,6 +75,7 @@ pub(super) const HINCRBY: Command<Handler> = Command::write("hincrby", Group::Ha
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE])
     .fast()
+    .logs_arguments()
     .doc(
         "2.0.0",
         "O(1)",
@@ -88,6 +93,7 @@ pub(super) const HINCRBYFLOAT: Command<Handler> =
         .flags(Flags::DENY_OOM)
         .keys(&[KeySpec::UPDATE])
         .fast()
+        .logs_arguments()
         .doc(
             "2.6.0",
             "O(1)",

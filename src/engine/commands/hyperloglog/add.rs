@@ -17,6 +17,7 @@ pub(super) const PFADD: Command<Handler> = Command::write("pfadd", Group::HyperL
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT])
     .fast()
+    .logs_arguments()
     .doc(
         "2.8.9",
         "O(1) for each element",

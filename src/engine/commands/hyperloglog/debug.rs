@@ -19,6 +19,7 @@ pub(super) const PFDEBUG: Command<Handler> = Command::write("pfdebug", Group::Hy
     .arity(Exactly(3))
     .flags(Flags::DENY_OOM.with(Flags::ADMIN))
     .keys(&[RESHAPE.index(2)])
+    .logs_arguments()
     .doc(
         "2.8.9",
         "O(1), the number of registers being fixed",

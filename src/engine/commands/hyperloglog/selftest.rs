@@ -4,7 +4,7 @@ use holdfast_resp::Reply;
 
 use crate::args::Args;
 use crate::command::Arity::Exactly;
-use crate::command::{Command, Flags, Group};
+use crate::command::{Command, Databases, Flags, Group};
 use crate::context::ReadContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -14,6 +14,7 @@ pub(super) const PFSELFTEST: Command<Handler> =
     Command::new("pfselftest", Group::HyperLogLog, Handler::Read(pfselftest))
         .arity(Exactly(1))
         .flags(Flags::ADMIN)
+        .databases(Databases::None)
         .doc(
             "2.8.9",
             "O(1), the number of elements being fixed",

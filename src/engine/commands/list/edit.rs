@@ -18,6 +18,7 @@ pub(super) const LSET: Command<Handler> = Command::write("lset", Group::List, ls
     .arity(Exactly(4))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::CHANGE])
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(log(N)) in the parts that the list is stored in",
@@ -33,6 +34,7 @@ pub(super) const LINSERT: Command<Handler> = Command::write("linsert", Group::Li
     .arity(Exactly(5))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT])
+    .logs_arguments()
     .doc(
         "2.2.0",
         "O(N) in the elements before the pivot",
@@ -54,6 +56,7 @@ pub(super) const LINSERT: Command<Handler> = Command::write("linsert", Group::Li
 pub(super) const LREM: Command<Handler> = Command::write("lrem", Group::List, lrem)
     .arity(Exactly(4))
     .keys(&[KeySpec::DELETE])
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(N) in the size of the list",
@@ -68,6 +71,7 @@ pub(super) const LREM: Command<Handler> = Command::write("lrem", Group::List, lr
 pub(super) const LTRIM: Command<Handler> = Command::write("ltrim", Group::List, ltrim)
     .arity(Exactly(4))
     .keys(&[KeySpec::DELETE])
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(N) in the elements removed",

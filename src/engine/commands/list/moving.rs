@@ -23,6 +23,7 @@ pub(super) const RPOPLPUSH: Command<Handler> = Command::write("rpoplpush", Group
     .arity(Exactly(3))
     .flags(Flags::DENY_OOM)
     .keys(KEYS)
+    .logs_arguments()
     .doc(
         "1.2.0",
         "O(1)",
@@ -35,6 +36,7 @@ pub(super) const LMOVE: Command<Handler> = Command::write("lmove", Group::List, 
     .arity(Exactly(5))
     .flags(Flags::DENY_OOM)
     .keys(KEYS)
+    .logs_arguments()
     .doc(
         "6.2.0",
         "O(1)",
@@ -50,6 +52,7 @@ pub(super) const BRPOPLPUSH: Command<Handler> = Command::write(
 .arity(Exactly(4))
 .flags(Flags::DENY_OOM.with(Flags::NO_SCRIPT).with(Flags::BLOCKING))
 .keys(KEYS)
+.logs_arguments()
 .doc(
     "2.2.0",
     "O(1)",
@@ -62,6 +65,7 @@ pub(super) const BLMOVE: Command<Handler> = Command::write("blmove", Group::List
     .arity(Exactly(6))
     .flags(Flags::DENY_OOM.with(Flags::NO_SCRIPT).with(Flags::BLOCKING))
     .keys(KEYS)
+    .logs_arguments()
     .doc(
         "6.2.0",
         "O(1)",

@@ -28,6 +28,7 @@ pub(super) const LPOP: Command<Handler> = Command::write("lpop", Group::List, lp
     .arity(AtLeast(2))
     .keys(&[KeySpec::TAKE])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(N) in the elements returned",
@@ -39,6 +40,7 @@ pub(super) const RPOP: Command<Handler> = Command::write("rpop", Group::List, rp
     .arity(AtLeast(2))
     .keys(&[KeySpec::TAKE])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(N) in the elements returned",
@@ -49,6 +51,7 @@ pub(super) const RPOP: Command<Handler> = Command::write("rpop", Group::List, rp
 pub(super) const LMPOP: Command<Handler> = Command::write("lmpop", Group::List, lmpop)
     .arity(AtLeast(4))
     .keys(&[KeySpec::TAKE.counted()])
+    .logs_arguments()
     .doc(
         "7.0.0",
         "O(N+M) in the keys and the elements returned",
@@ -65,6 +68,7 @@ pub(super) const BLPOP: Command<Handler> = Command::write("blpop", Group::List, 
     .arity(AtLeast(3))
     .flags(Flags::NO_SCRIPT.with(Flags::BLOCKING))
     .keys(&[KeySpec::TAKE.range(-2, 1)])
+    .logs_arguments()
     .doc(
         "2.0.0",
         "O(N) in the keys",
@@ -76,6 +80,7 @@ pub(super) const BRPOP: Command<Handler> = Command::write("brpop", Group::List, 
     .arity(AtLeast(3))
     .flags(Flags::NO_SCRIPT.with(Flags::BLOCKING))
     .keys(&[KeySpec::TAKE.range(-2, 1)])
+    .logs_arguments()
     .doc(
         "2.0.0",
         "O(N) in the keys",
@@ -87,6 +92,7 @@ pub(super) const BLMPOP: Command<Handler> = Command::write("blmpop", Group::List
     .arity(AtLeast(5))
     .flags(Flags::BLOCKING)
     .keys(&[KeySpec::TAKE.index(2).counted()])
+    .logs_arguments()
     .doc(
         "7.0.0",
         "O(N+M) in the keys and the elements returned",

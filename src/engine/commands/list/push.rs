@@ -21,6 +21,7 @@ pub(super) const LPUSH: Command<Handler> = Command::write("lpush", Group::List, 
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         COST,
@@ -33,6 +34,7 @@ pub(super) const RPUSH: Command<Handler> = Command::write("rpush", Group::List, 
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         COST,
@@ -45,6 +47,7 @@ pub(super) const LPUSHX: Command<Handler> = Command::write("lpushx", Group::List
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT])
     .fast()
+    .logs_arguments()
     .doc(
         "2.2.0",
         COST,
@@ -57,6 +60,7 @@ pub(super) const RPUSHX: Command<Handler> = Command::write("rpushx", Group::List
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT])
     .fast()
+    .logs_arguments()
     .doc(
         "2.2.0",
         COST,

@@ -40,6 +40,7 @@ pub(super) const SINTERSTORE: Command<Handler> =
         .arity(AtLeast(3))
         .flags(Flags::DENY_OOM)
         .keys(&[KeySpec::CHANGE, KeySpec::READ.index(2).range(-1, 1)])
+        .logs_arguments()
         .doc(
             "1.0.0",
             "O(N*M) in the smallest set and the number of sets",
@@ -77,6 +78,7 @@ pub(super) const SUNIONSTORE: Command<Handler> =
         .arity(AtLeast(3))
         .flags(Flags::DENY_OOM)
         .keys(STORE_KEYS)
+        .logs_arguments()
         .doc(
             "1.0.0",
             "O(N) in all members",
@@ -100,6 +102,7 @@ pub(super) const SDIFFSTORE: Command<Handler> =
         .arity(AtLeast(3))
         .flags(Flags::DENY_OOM)
         .keys(STORE_KEYS)
+        .logs_arguments()
         .doc(
             "1.0.0",
             "O(N) in all members",

@@ -18,6 +18,7 @@ pub(super) const SADD: Command<Handler> = Command::write("sadd", Group::Set, sad
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(1) for each member",
@@ -29,6 +30,7 @@ pub(super) const SREM: Command<Handler> = Command::write("srem", Group::Set, sre
     .arity(AtLeast(3))
     .keys(&[KeySpec::DELETE])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(N) in the members to remove",
@@ -40,6 +42,7 @@ pub(super) const SMOVE: Command<Handler> = Command::write("smove", Group::Set, s
     .arity(Exactly(4))
     .keys(&[KeySpec::TAKE, KeySpec::INSERT.index(2)])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(1)",

@@ -18,6 +18,7 @@ pub(super) const ZADD: Command<Handler> = Command::write("zadd", Group::SortedSe
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::CHANGE])
     .fast()
+    .logs_arguments()
     .doc(
         "1.2.0",
         "O(log(N)) for each member",
@@ -49,6 +50,7 @@ pub(super) const ZINCRBY: Command<Handler> = Command::write("zincrby", Group::So
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE])
     .fast()
+    .logs_arguments()
     .doc(
         "1.2.0",
         "O(log(N))",

@@ -119,6 +119,7 @@ pub(super) const ZDIFFSTORE: Command<Handler> =
         .arity(AtLeast(4))
         .flags(Flags::DENY_OOM)
         .keys(STORE_SPECS)
+        .logs_arguments()
         .doc(
             "6.2.0",
             DIFF_COST,

@@ -30,6 +30,7 @@ pub(super) const ZPOPMIN: Command<Handler> = Command::write("zpopmin", Group::So
     .arity(AtLeast(2))
     .keys(&[KeySpec::TAKE])
     .fast()
+    .logs_arguments()
     .doc(
         "5.0.0",
         COST,
@@ -41,6 +42,7 @@ pub(super) const ZPOPMAX: Command<Handler> = Command::write("zpopmax", Group::So
     .arity(AtLeast(2))
     .keys(&[KeySpec::TAKE])
     .fast()
+    .logs_arguments()
     .doc(
         "5.0.0",
         COST,
@@ -51,6 +53,7 @@ pub(super) const ZPOPMAX: Command<Handler> = Command::write("zpopmax", Group::So
 pub(super) const ZMPOP: Command<Handler> = Command::write("zmpop", Group::SortedSet, zmpop)
     .arity(AtLeast(4))
     .keys(&[KeySpec::TAKE.counted()])
+    .logs_arguments()
     .doc(
         "7.0.0",
         SEVERAL_COST,
@@ -72,6 +75,7 @@ pub(super) const BZPOPMIN: Command<Handler> = Command::write(
 .flags(Flags::NO_SCRIPT.with(Flags::BLOCKING))
 .keys(&[KeySpec::TAKE.range(-2, 1)])
 .fast()
+    .logs_arguments()
 .doc(
     "5.0.0",
     "O(log(N))",
@@ -88,6 +92,7 @@ pub(super) const BZPOPMAX: Command<Handler> = Command::write(
 .flags(Flags::NO_SCRIPT.with(Flags::BLOCKING))
 .keys(&[KeySpec::TAKE.range(-2, 1)])
 .fast()
+    .logs_arguments()
 .doc(
     "5.0.0",
     "O(log(N))",
@@ -99,6 +104,7 @@ pub(super) const BZMPOP: Command<Handler> = Command::write("bzmpop", Group::Sort
     .arity(AtLeast(5))
     .flags(Flags::BLOCKING)
     .keys(&[KeySpec::TAKE.index(2).counted()])
+    .logs_arguments()
     .doc(
         "7.0.0",
         SEVERAL_COST,

@@ -56,6 +56,7 @@ pub(super) const ZRANGESTORE: Command<Handler> =
         .arity(AtLeast(5))
         .flags(Flags::DENY_OOM)
         .keys(&[KeySpec::OVERWRITE, KeySpec::READ.index(2)])
+        .logs_arguments()
         .doc(
             "6.2.0",
             "O(log(N)+M) with M elements stored",

@@ -23,6 +23,7 @@ pub(super) const ZREM: Command<Handler> = Command::write("zrem", Group::SortedSe
     .arity(AtLeast(3))
     .keys(&[KeySpec::DELETE])
     .fast()
+    .logs_arguments()
     .doc(
         "1.2.0",
         "O(M*log(N)) with M members to remove",
@@ -34,6 +35,7 @@ pub(super) const ZREMRANGEBYRANK: Command<Handler> =
     Command::write("zremrangebyrank", Group::SortedSet, zremrangebyrank)
         .arity(Exactly(4))
         .keys(&[KeySpec::DELETE])
+        .logs_arguments()
         .doc(
             "2.0.0",
             COST,
@@ -49,6 +51,7 @@ pub(super) const ZREMRANGEBYSCORE: Command<Handler> =
     Command::write("zremrangebyscore", Group::SortedSet, zremrangebyscore)
         .arity(Exactly(4))
         .keys(&[KeySpec::DELETE])
+        .logs_arguments()
         .doc(
             "1.2.0",
             COST,
@@ -64,6 +67,7 @@ pub(super) const ZREMRANGEBYLEX: Command<Handler> =
     Command::write("zremrangebylex", Group::SortedSet, zremrangebylex)
         .arity(Exactly(4))
         .keys(&[KeySpec::DELETE])
+        .logs_arguments()
         .doc(
             "2.8.9",
             COST,

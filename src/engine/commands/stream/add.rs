@@ -54,6 +54,7 @@ pub(super) const XTRIM: Command<Handler> = Command::write("xtrim", Group::Stream
     .tips(&["nondeterministic_output"])
     .arity(AtLeast(4))
     .keys(&[KeySpec::DELETE])
+    .flags(Flags::ALLOW_CHANGE_STREAM)
     .doc(
         "5.0.0",
         "O(N) with N entries trimmed",

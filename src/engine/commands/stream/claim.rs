@@ -10,7 +10,7 @@ use super::effects::{self, Clock, PendingBudget, Place, Position, Visit};
 use super::{ids, no_key_or_group, write_entry};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
-use crate::command::{Argument, ArgumentKind, Command, Group as CommandGroup, KeySpec};
+use crate::command::{Argument, ArgumentKind, Command, Flags, Group as CommandGroup, KeySpec};
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -30,6 +30,7 @@ pub(super) const XCLAIM: Command<Handler> =
         .arity(AtLeast(6))
         .keys(&[KeySpec::CHANGE])
         .fast()
+        .flags(Flags::ALLOW_CHANGE_STREAM)
         .doc(
             "5.0.0",
             "O(log(N)) for each entry, with N entries pending",
@@ -57,6 +58,7 @@ pub(super) const XAUTOCLAIM: Command<Handler> =
         .arity(AtLeast(6))
         .keys(&[KeySpec::DELETE])
         .fast()
+        .flags(Flags::ALLOW_CHANGE_STREAM)
         .doc(
             "6.2.0",
             "O(1) if COUNT is small",

@@ -8,7 +8,7 @@ use super::ids;
 use super::references::{self, Dropped, References};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
-use crate::command::{Argument, Command, Group, KeySpec};
+use crate::command::{Argument, Command, Flags, Group, KeySpec};
 use crate::context::WriteContext;
 use crate::error::{CommandError, StreamError};
 use crate::execute::Handler;
@@ -23,6 +23,7 @@ pub(super) const XDELEX: Command<Handler> =
         .arity(AtLeast(5))
         .keys(&[KeySpec::DELETE])
         .fast()
+        .flags(Flags::ALLOW_CHANGE_STREAM)
         .doc(
             "8.2.0",
             "O(1) for each entry",
@@ -35,6 +36,7 @@ pub(super) const XACKDEL: Command<Handler> =
         .arity(AtLeast(6))
         .keys(&[KeySpec::CHANGE_AND_DELETE])
         .fast()
+        .flags(Flags::ALLOW_CHANGE_STREAM)
         .doc(
             "8.2.0",
             "O(1) for each entry",

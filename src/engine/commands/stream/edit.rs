@@ -18,6 +18,7 @@ pub(super) const XDEL: Command<Handler> = Command::write("xdel", Group::Stream, 
     .arity(AtLeast(3))
     .keys(&[KeySpec::DELETE])
     .fast()
+    .flags(Flags::ALLOW_CHANGE_STREAM)
     .doc(
         "5.0.0",
         "O(1) for each entry",

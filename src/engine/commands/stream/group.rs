@@ -41,6 +41,7 @@ const CREATE: Command<Handler> = Command::write("create", CommandGroup::Stream, 
     .arity(AtLeast(5))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT.index(2)])
+    .flags(Flags::ALLOW_CHANGE_STREAM)
     .doc(
         "5.0.0",
         "O(1)",
@@ -57,6 +58,7 @@ const CREATE: Command<Handler> = Command::write("create", CommandGroup::Stream, 
 const SETID: Command<Handler> = Command::write("setid", CommandGroup::Stream, expiring!(setid))
     .arity(AtLeast(5))
     .keys(&[KeySpec::CHANGE.index(2)])
+    .flags(Flags::ALLOW_CHANGE_STREAM)
     .doc(
         "5.0.0",
         "O(1)",
@@ -68,6 +70,7 @@ const DESTROY: Command<Handler> =
     Command::write("destroy", CommandGroup::Stream, expiring!(destroy))
         .arity(Exactly(4))
         .keys(&[KeySpec::DELETE.index(2)])
+        .flags(Flags::ALLOW_CHANGE_STREAM)
         .doc(
             "5.0.0",
             "O(N) with N entries pending",
@@ -83,6 +86,7 @@ const CREATECONSUMER: Command<Handler> = Command::write(
 .arity(Exactly(5))
 .flags(Flags::DENY_OOM)
 .keys(&[KeySpec::INSERT.index(2)])
+.flags(Flags::ALLOW_CHANGE_STREAM)
 .doc(
     "6.2.0",
     "O(1)",
@@ -94,6 +98,7 @@ const DELCONSUMER: Command<Handler> =
     Command::write("delconsumer", CommandGroup::Stream, expiring!(delconsumer))
         .arity(Exactly(5))
         .keys(&[KeySpec::DELETE.index(2)])
+        .flags(Flags::ALLOW_CHANGE_STREAM)
         .doc(
             "5.0.0",
             "O(N) with N entries pending",

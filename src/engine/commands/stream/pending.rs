@@ -17,6 +17,7 @@ pub(super) const XACK: Command<Handler> =
         .arity(AtLeast(4))
         .keys(&[KeySpec::CHANGE])
         .fast()
+        .flags(Flags::ALLOW_CHANGE_STREAM)
         .doc(
             "5.0.0",
             "O(1) for each entry",

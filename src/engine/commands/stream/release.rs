@@ -7,7 +7,7 @@ use super::effects::{self, PendingBudget, Place};
 use super::{count, ids, no_key_or_group};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
-use crate::command::{Argument, Command, Group, KeySpec};
+use crate::command::{Argument, Command, Flags, Group, KeySpec};
 use crate::context::WriteContext;
 use crate::error::{CommandError, StreamError};
 use crate::execute::Handler;
@@ -19,6 +19,7 @@ pub(super) const XNACK: Command<Handler> = Command::write("xnack", Group::Stream
     .arity(AtLeast(7))
     .keys(&[KeySpec::CHANGE])
     .fast()
+    .flags(Flags::ALLOW_CHANGE_STREAM)
     .doc(
         "8.8.0",
         "O(1) for each entry",

@@ -26,6 +26,7 @@ pub(super) const INCREX: Command<Handler> = Command::write("increx", Group::Stri
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE])
     .fast()
+    .logs_arguments()
     .doc(
         "8.8.0",
         "O(1)",

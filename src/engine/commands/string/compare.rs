@@ -41,6 +41,7 @@ pub(super) const DELEX: Command<Handler> = Command::write("delex", Group::String
     .keys(&[KeySpec::DELETE.variable_flags()])
     .key_finder(delex_keys)
     .fast()
+    .logs_arguments()
     .doc(
         "8.4.0",
         "O(N) where N is the length of the compared string",
@@ -55,6 +56,7 @@ pub(super) const DELIFEQ: Command<Handler> = Command::write("delifeq", Group::St
     .arity(Exactly(3))
     .keys(&[KeySpec::REMOVE])
     .fast()
+    .logs_arguments()
     .doc(
         "9.0.0",
         "O(N) where N is the length of the compared string",

@@ -19,6 +19,7 @@ pub(super) const INCR: Command<Handler> = Command::write("incr", Group::String, 
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(1)",
@@ -31,6 +32,7 @@ pub(super) const DECR: Command<Handler> = Command::write("decr", Group::String, 
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(1)",
@@ -43,6 +45,7 @@ pub(super) const INCRBY: Command<Handler> = Command::write("incrby", Group::Stri
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(1)",
@@ -55,6 +58,7 @@ pub(super) const DECRBY: Command<Handler> = Command::write("decrby", Group::Stri
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(1)",
@@ -68,6 +72,7 @@ pub(super) const INCRBYFLOAT: Command<Handler> =
         .flags(Flags::DENY_OOM)
         .keys(&[KeySpec::UPDATE])
         .fast()
+        .logs_arguments()
         .doc(
             "2.6.0",
             "O(1)",

@@ -20,6 +20,7 @@ pub(super) const GETDEL: Command<Handler> = Command::write("getdel", Group::Stri
     .arity(Exactly(2))
     .keys(&[KeySpec::TAKE])
     .fast()
+    .logs_arguments()
     .doc(
         "6.2.0",
         "O(1)",
@@ -31,6 +32,7 @@ pub(super) const GETEX: Command<Handler> = Command::write("getex", Group::String
     .arity(AtLeast(2))
     .keys(&[KeySpec::UPDATE])
     .fast()
+    .logs_arguments()
     .doc(
         "6.2.0",
         "O(1)",
@@ -50,6 +52,7 @@ pub(super) const APPEND: Command<Handler> = Command::write("append", Group::Stri
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT])
     .fast()
+    .logs_arguments()
     .doc(
         "2.0.0",
         "O(1) on average, as room is reserved ahead",
@@ -61,6 +64,7 @@ pub(super) const SETRANGE: Command<Handler> = Command::write("setrange", Group::
     .arity(Exactly(4))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::CHANGE])
+    .logs_arguments()
     .doc(
         "2.2.0",
         "O(M) where M is the number of bytes written",

@@ -29,6 +29,7 @@ pub(super) const MSETEX: Command<Handler> = Command::write("msetex", Group::Stri
         },
         ..KeySpec::OVERWRITE
     }])
+    .logs_arguments()
     .doc(
         "8.4.0",
         "O(N) where N is the number of keys",

@@ -38,6 +38,7 @@ pub(super) const SET: Command<Handler> = Command::write("set", Group::String, se
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE.variable_flags()])
     .key_finder(set_keys)
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(1)",
@@ -56,6 +57,7 @@ pub(super) const SETNX: Command<Handler> = Command::write("setnx", Group::String
     .flags(Flags::DENY_OOM)
     .keys(&[INSERTED])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(1)",
@@ -67,6 +69,7 @@ pub(super) const SETEX: Command<Handler> = Command::write("setex", Group::String
     .arity(Exactly(4))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::OVERWRITE])
+    .logs_arguments()
     .doc(
         "2.0.0",
         "O(1)",
@@ -82,6 +85,7 @@ pub(super) const PSETEX: Command<Handler> = Command::write("psetex", Group::Stri
     .arity(Exactly(4))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::OVERWRITE])
+    .logs_arguments()
     .doc(
         "2.6.0",
         "O(1)",
@@ -98,6 +102,7 @@ pub(super) const GETSET: Command<Handler> = Command::write("getset", Group::Stri
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(1)",
@@ -114,6 +119,7 @@ pub(super) const MSET: Command<Handler> = Command::write("mset", Group::String, 
     .arity(AtLeast(3))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::OVERWRITE.range(-1, 2)])
+    .logs_arguments()
     .doc(
         "1.0.1",
         "O(N) where N is the number of keys",
@@ -126,6 +132,7 @@ pub(super) const MSETNX: Command<Handler> = Command::write("msetnx", Group::Stri
     .arity(AtLeast(3))
     .flags(Flags::DENY_OOM)
     .keys(&[INSERTED.range(-1, 2)])
+    .logs_arguments()
     .doc(
         "1.0.1",
         "O(N) where N is the number of keys",

@@ -28,6 +28,7 @@ pub(super) const ADD: Command<Handler> = Command::write("ts.add", Group::Module,
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT])
     .unnamed_keys(UnnamedKeys::Linked(links::of_change))
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(M) where M is the number of rules, O(N) for a sample that is not the latest",
@@ -51,6 +52,7 @@ pub(super) const MADD: Command<Handler> = Command::write("ts.madd", Group::Modul
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT.range(-1, 3)])
     .unnamed_keys(UnnamedKeys::Linked(links::of_madd))
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(N*M) where N is the number of samples and M that of rules",
@@ -83,6 +85,7 @@ pub(super) const INCRBY: Command<Handler> = Command::write("ts.incrby", Group::M
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE])
     .unnamed_keys(UnnamedKeys::Linked(links::of_change))
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(M) where M is the number of rules",
@@ -95,6 +98,7 @@ pub(super) const DECRBY: Command<Handler> = Command::write("ts.decrby", Group::M
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE])
     .unnamed_keys(UnnamedKeys::Linked(links::of_change))
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(M) where M is the number of rules",
@@ -106,6 +110,7 @@ pub(super) const DEL: Command<Handler> = Command::write("ts.del", Group::Module,
     .arity(Exactly(4))
     .keys(&[KeySpec::DELETE])
     .unnamed_keys(UnnamedKeys::Linked(links::of_change))
+    .logs_arguments()
     .doc(
         "1.6.0",
         "O(N) where N is the number of samples removed",

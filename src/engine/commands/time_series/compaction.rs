@@ -10,7 +10,7 @@ use super::create::series_mut;
 use super::range_options::{read_aggregation, timestamp};
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
-use crate::command::{Argument, ArgumentKind, Command, Flags, Group, KeySpec};
+use crate::command::{Argument, ArgumentKind, Command, Flags, Group, KeySpec, Reach};
 use crate::context::WriteContext;
 use crate::error::{CommandError, TimeSeriesError};
 use crate::execute::Handler;
@@ -25,6 +25,8 @@ pub(super) const CREATERULE: Command<Handler> =
         // The rule copies samples out of the source, so it needs read permission there.
         .keys(&[KeySpec::UPDATE, KeySpec::CHANGE.index(2)])
         .fast()
+        .logs_arguments()
+        .reach(Reach::RuleEnds)
         .doc(
             "1.0.0",
             "O(1)",
@@ -49,6 +51,8 @@ pub(super) const DELETERULE: Command<Handler> =
         .arity(Exactly(3))
         .keys(&[KeySpec::CHANGE.range(1, 1)])
         .fast()
+        .logs_arguments()
+        .reach(Reach::RuleEnds)
         .doc(
             "1.0.0",
             "O(1)",

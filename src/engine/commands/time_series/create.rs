@@ -21,6 +21,7 @@ pub(super) const CREATE: Command<Handler> = Command::write("ts.create", Group::M
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(1)",
@@ -41,6 +42,7 @@ pub(super) const ALTER: Command<Handler> = Command::write("ts.alter", Group::Mod
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::CHANGE])
     .fast()
+    .logs_arguments()
     .doc(
         "1.0.0",
         "O(N) where N is the number of labels",

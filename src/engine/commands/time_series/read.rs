@@ -7,7 +7,7 @@ use super::query::Named;
 use super::write_reply;
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
-use crate::command::{Argument, Command, Group, KeySpec, UnnamedKeys};
+use crate::command::{Argument, Command, Group, KeySpec, Reach, UnnamedKeys};
 use crate::context::ReadContext;
 use crate::error::{CommandError, TimeSeriesError};
 use crate::execute::Handler;
@@ -32,6 +32,7 @@ pub(super) const INFO: Command<Handler> = Command::read("ts.info", Group::Module
     .arity(AtLeast(2))
     .keys(&[KeySpec::READ])
     .fast()
+    .reach(Reach::RuleEnds)
     .doc(
         "1.0.0",
         "O(1)",

@@ -16,7 +16,7 @@ use super::range_options::{
 use super::write_reply::{self, Shown};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
-use crate::command::{Argument, Command, Flags, Group, KeySpec, UnnamedKeys};
+use crate::command::{Argument, Command, Flags, Group, KeySpec, Reach, UnnamedKeys};
 use crate::context::ReadContext;
 use crate::error::{CommandError, TimeSeriesError};
 use crate::execute::Handler;
@@ -44,6 +44,7 @@ pub(super) const MRANGE: Command<Handler> = Command::read("ts.mrange", Group::Mo
     .flags(Flags::TOUCHES_ARBITRARY_KEYS)
     .keys(NO_KEYS)
     .unnamed_keys(UnnamedKeys::ReadsAny)
+    .reach(Reach::Labels)
     .doc(
         "1.0.0",
         COMPLEXITY,
@@ -57,6 +58,7 @@ pub(super) const MREVRANGE: Command<Handler> =
         .flags(Flags::TOUCHES_ARBITRARY_KEYS)
         .keys(NO_KEYS)
         .unnamed_keys(UnnamedKeys::ReadsAny)
+        .reach(Reach::Labels)
         .doc(
             "1.4.0",
             COMPLEXITY,
@@ -69,6 +71,7 @@ pub(super) const MGET: Command<Handler> = Command::read("ts.mget", Group::Module
     .flags(Flags::TOUCHES_ARBITRARY_KEYS)
     .keys(NO_KEYS)
     .unnamed_keys(UnnamedKeys::ReadsAny)
+    .reach(Reach::Labels)
     .doc(
         "1.0.0",
         "O(s) where s is the number of series",
@@ -82,6 +85,7 @@ pub(super) const QUERYINDEX: Command<Handler> =
         .flags(Flags::TOUCHES_ARBITRARY_KEYS)
         .keys(NO_KEYS)
         .unnamed_keys(UnnamedKeys::ReadsAny)
+        .reach(Reach::Labels)
         .doc(
             "1.0.0",
             "O(s) where s is the number of series",

@@ -78,7 +78,9 @@ pub(crate) fn check_queued(
     let Some(key) = once_of(&transaction.commands).and_then(|line| line.get(1)) else {
         return Ok(());
     };
-    if is_harmless(command) || command.has(Flags::NEVER_QUEUED) || command.has(Flags::WRAPS_COMMAND)
+    if command.has(Flags::CHANGES_NOTHING)
+        || command.has(Flags::NEVER_QUEUED)
+        || command.has(Flags::WRAPS_COMMAND)
     {
         return Ok(());
     }
@@ -90,14 +92,6 @@ pub(super) fn once_of(commands: &[OwnedCommand]) -> Option<&OwnedCommand> {
     commands
         .first()
         .filter(|line| line.first().is_some_and(|name| is_once(name)))
-}
-
-/// Whether a command changes nothing that a replayed reply would leave undone.
-pub(crate) fn is_harmless(command: &Registered) -> bool {
-    matches!(
-        command.full_name,
-        "ping" | "echo" | "time" | "unwatch" | "atomic" | "assert"
-    )
 }
 
 /// Whether all that a command does is in its batch and its messages. A record cannot stand for a

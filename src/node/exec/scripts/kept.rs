@@ -4,9 +4,10 @@
 use std::cmp::Reverse;
 use std::rc::Rc;
 
+use holdfast_engine::command::Flags;
 use holdfast_engine::scripts::ScriptSha;
 
-use crate::client::registry::Found;
+use crate::client::registry::{Found, Registry};
 use crate::client::script_sources::ScriptSource;
 use crate::client::session::Session;
 use crate::client::session::kept_scripts::{KeptScript, KeptScripts};
@@ -23,7 +24,7 @@ pub(crate) enum ScriptUse<'a, T> {
 }
 
 impl<'a, T: AsRef<[u8]>> ScriptUse<'a, T> {
-    pub(crate) fn of(line: &'a [T]) -> Option<Self> {
+    pub(crate) fn of(registry: &Registry, line: &'a [T]) -> Option<Self> {
         let line = match once::is_once(line.first()?.as_ref()) {
             true => line.get(once::PREFIX_LEN..)?,
             false => line,
@@ -31,16 +32,18 @@ impl<'a, T: AsRef<[u8]>> ScriptUse<'a, T> {
         let [name, second, rest @ ..] = line else {
             return None;
         };
-        let is = |word: &T, known: &str| word.as_ref().eq_ignore_ascii_case(known.as_bytes());
-        if is(name, "eval") || is(name, "eval_ro") {
+        let Found::Command(command) = registry.find(&[name.as_ref(), second.as_ref()]) else {
+            return None;
+        };
+        if command.has(Flags::RUNS_SCRIPT.with(Flags::SENDS_SCRIPT)) {
             let body = second.as_ref();
             (!rest.is_empty()).then_some(Self::Sends { body, line })
-        } else if is(name, "evalsha") || is(name, "evalsha_ro") {
+        } else if command.has(Flags::RUNS_SCRIPT.with(Flags::NAMES_SCRIPT)) {
             Some(Self::Names(std::slice::from_ref(second)))
-        } else if is(name, "script") && (is(second, "exists") || is(second, "show")) {
-            Some(Self::Names(rest))
         } else {
-            None
+            command
+                .has(Flags::NAMES_SCRIPT)
+                .then_some(Self::Names(rest))
         }
     }
 }
@@ -49,7 +52,7 @@ impl<'a, T: AsRef<[u8]>> ScriptUse<'a, T> {
 /// may only run EVALSHA must not get a script in this way.
 #[inline(never)]
 pub(crate) fn note_line(core: &mut Core, session: &mut Session, line: &[&[u8]]) {
-    if let Some(ScriptUse::Sends { body, line }) = ScriptUse::of(line)
+    if let Some(ScriptUse::Sends { body, line }) = ScriptUse::of(core.execution.registry(), line)
         && let Found::Command(command) = core.execution.registry().find(line)
         && session.may_run_commands()
         && users::check(core, session, command, line).is_ok()

@@ -451,7 +451,7 @@ impl Running {
         let can_roll_back = self.is_atomic(&core.execution);
         if can_roll_back {
             atomic::check_reversible(&self.session, command).map_err(|it| it.to_string())?;
-        } else if self.has_acted && command.full_name == "atomic" {
+        } else if self.has_acted && command.has(Flags::MAKES_ATOMIC) {
             return Err(AtomicError::AfterWrite.to_string().into());
         }
         if let Err(text) = self.check_size(core, command, arguments) {

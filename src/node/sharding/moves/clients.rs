@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Instant;
 
+use holdfast_engine::command::{Flags, Reach};
 use holdfast_engine::error::{ClusterError, MoveError};
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::slots::moves::OpenMove;
@@ -112,8 +113,9 @@ pub(crate) fn parks_flush(
     (command, arguments): (&Registered, &[&[u8]]),
     checked: &mut Result<(), ClusterError>,
 ) -> bool {
-    let flushes =
-        |command: &Registered, _: &[&[u8]]| matches!(command.full_name, "flushall" | "flushdb");
+    let flushes = |command: &Registered, _: &[&[u8]]| {
+        command.rules.reach == Reach::Database && command.has(Flags::WRITE)
+    };
     let registry = core.execution.registry();
     if checked.is_err()
         || core.group.leading_term().is_none()
