@@ -9,6 +9,7 @@
 //! - `categories`: the names of command categories
 //! - `permissions`: a user's passwords and selectors
 //! - `check`: checks a command against a selector
+//! - `claims`: the keys of search indexes and change rules, which are checked too
 //! - `users`: the user table that sessions share
 //! - `accounts`: a copy of it for the HTTP thread
 //! - `configured`: users defined in configuration files
@@ -21,6 +22,7 @@
 pub(crate) mod accounts;
 pub(crate) mod categories;
 pub(crate) mod check;
+mod claims;
 pub(crate) mod configured;
 mod databases;
 pub(crate) mod level;

@@ -373,3 +373,36 @@ impl Registry {
             .map_or(Found::UnknownSubcommand(command), Found::Command)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::blocked_timeout;
+
+    #[test]
+    fn the_declarations_of_each_command_agree() {
+        let registry = Registry::new();
+        let subcommands = registry.iter().flat_map(|command| &command.subcommands);
+        for command in registry.iter().chain(subcommands) {
+            let name = command.full_name;
+            let logs = command.has(Flags::WRITE) || command.has(Flags::LOGGED);
+            for flag in [Flags::READONLY, Flags::CHANGES_NOTHING, Flags::REPEATABLE] {
+                assert!(!(logs && command.has(flag)), "{name}");
+            }
+            let uses_channels = command.has(Flags::CHANGES_SUBSCRIPTIONS)
+                || command.has(Flags::PUBSUB.with(Flags::MAY_REPLICATE));
+            assert_eq!(command.rules.channels.is_some(), uses_channels, "{name}");
+            if command.has(Flags::RUNS_SCRIPT) {
+                assert_eq!(command.databases(), Databases::Selected, "{name}");
+            }
+            // A failover shortens the timeout, so it must be found.
+            let waits_for_keys = command.has(Flags::BLOCKING) && !command.spec.keys.is_empty();
+            let line = [name, "BLOCK", "1", "STREAMS"];
+            assert_eq!(
+                blocked_timeout::is_present(&line),
+                waits_for_keys && !command.has(Flags::WRAPS_COMMAND),
+                "{name}"
+            );
+        }
+    }
+}

@@ -7,13 +7,13 @@ use holdfast_engine::CommandError;
 use holdfast_engine::level::FormatLevel;
 use tracing::{error, warn};
 
+use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::check::Denied;
 use crate::client::acl::configured::{ConfiguredUsers, UserDefinition};
 use crate::client::acl::level::{first_newer_rule, stored_form};
 use crate::client::acl::log::{Denial, DenialContext};
 use crate::client::acl::permissions::split_rules;
 use crate::client::acl::users::must_close;
-use crate::client::acl::{DEFAULT_USER, DatabaseScope};
 use crate::client::describe::describe;
 use crate::client::registry::Registered;
 use crate::client::session::{Closing, Session};
@@ -117,8 +117,8 @@ pub(crate) fn check(
     if session.user.is_unrestricted() {
         return Ok(());
     }
-    let scope = DatabaseScope::new(core.group.keyspace(), session.next_database());
-    session.user.check(command, arguments, scope)
+    let (keyspace, selected) = (core.group.keyspace(), session.next_database());
+    session.user.check(command, arguments, keyspace, selected)
 }
 
 /// Logs a command that was denied at the top level or while being queued by MULTI.

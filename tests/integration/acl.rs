@@ -1,5 +1,7 @@
 //! ACL rules, and the permissions that they give.
 
+mod command_table;
 mod database_permissions;
 mod key_permissions;
+mod prefix_permissions;
 mod rules;

@@ -1,13 +1,16 @@
 //! Checks a command's databases, name, keys and channels against one selector, and words the resulting
 //! denials.
 
-use holdfast_engine::command::Channels;
+use holdfast_engine::command::{Channels, Reach};
 use holdfast_engine::options::Compatibility;
 
 use super::DatabaseScope;
 use super::selector::{Access, Selector};
 use crate::client::keys;
 use crate::client::registry::Registered;
+
+const INDEX_DENIED: &str =
+    "NOPERM this user has no permissions to access all keys with the index's prefixes";
 
 /// The reason for a denial. If several selectors deny a command, the greatest reason is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +33,9 @@ impl Denied {
         user: &[u8],
         command: &Registered,
     ) -> String {
+        if self.concerns_index(command) {
+            return INDEX_DENIED.to_owned();
+        }
         if compatibility.is_eight() {
             return format!("NOPERM {}", self.text_of_eight(user, command));
         }
@@ -64,6 +70,9 @@ impl Denied {
         user: &[u8],
         command: &Registered,
     ) -> String {
+        if self.concerns_index(command) {
+            return INDEX_DENIED.to_owned();
+        }
         if compatibility.is_eight() {
             return format!(
                 "ERR ACL failure in script: {}",
@@ -83,6 +92,10 @@ impl Denied {
             }
         };
         text.to_owned()
+    }
+
+    fn concerns_index(self, command: &Registered) -> bool {
+        matches!(self, Self::Key(_)) && command.rules.reach == Reach::Index
     }
 
     /// How Redis 8.8 words the reason.

@@ -2,10 +2,11 @@
 //! and formatted as rules again for `ACL LIST`, the Raft log and snapshots.
 
 use holdfast_config::ChannelDefault;
-use holdfast_engine::command::{KeyAccess, LinkedKey};
+use holdfast_engine::command::LinkedKey;
 use holdfast_engine::options::Compatibility;
 
 use super::check::Denied;
+use super::claims::Claim;
 use super::databases::{DatabaseScope, Databases};
 use super::rule::{PasswordHash, RuleError};
 use super::selector::{Access, Selector};
@@ -137,19 +138,24 @@ impl Permissions {
         std::iter::once(&self.root).chain(&self.selectors)
     }
 
-    /// Checks that at least one selector allows the command with these arguments.
+    /// Checks that at least one selector allows the command with these arguments, and grants its claims.
     ///
     /// # Errors
     /// The denial of the selector that came closest to allowing it.
-    pub(crate) fn check(
+    pub(super) fn check(
         &self,
         command: &Registered,
         arguments: &[&[u8]],
         scope: DatabaseScope,
+        claims: &[Claim],
     ) -> Result<(), Denied> {
         let mut denied = Denied::Database(0);
         for selector in self.all_selectors() {
-            match super::check::check(selector, command, arguments, scope) {
+            let checked = super::check::check(selector, command, arguments, scope).and_then(|()| {
+                let refused = claims.iter().find(|claim| !claim.is_granted_by(selector));
+                refused.map_or(Ok(()), |claim| Err(Denied::Key(claim.at)))
+            });
+            match checked {
                 Ok(()) => return Ok(()),
                 Err(other) => denied = denied.max(other),
             }
@@ -183,23 +189,6 @@ impl Permissions {
             let is_allowed =
                 |key: &LinkedKey| selector.allows_key(&key.name, Access::of(key.access));
             linked.iter().all(is_allowed)
-                && super::check::check(selector, command, arguments, scope).is_ok()
-        })
-    }
-
-    /// Whether one selector allows both the command line and all keys with these prefixes.
-    pub(crate) fn allows_prefixes(
-        &self,
-        command: &Registered,
-        arguments: &[&[u8]],
-        scope: DatabaseScope,
-        prefixes: &[Vec<u8>],
-        access: KeyAccess,
-    ) -> bool {
-        self.all_selectors().any(|selector| {
-            prefixes
-                .iter()
-                .all(|prefix| selector.allows_prefix(prefix, Access::of(access)))
                 && super::check::check(selector, command, arguments, scope).is_ok()
         })
     }

@@ -8,6 +8,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use holdfast_config::{ChannelDefault, Config};
+use holdfast_engine::Keyspace;
+use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::users::UserStore;
 use tracing::error;
 
@@ -16,7 +18,7 @@ use super::configured::ConfiguredUsers;
 use super::log::AclLog;
 use super::permissions::Permissions;
 use super::rule::PasswordHash;
-use super::{DEFAULT_USER, DatabaseScope};
+use super::{DEFAULT_USER, DatabaseScope, claims};
 use crate::client::registry::{Registered, Registry};
 use crate::client::subscriptions::Subscriptions;
 use crate::storage::marker::Marker;
@@ -69,18 +71,25 @@ impl User {
         &self,
         command: &Registered,
         arguments: &[&[u8]],
-        scope: DatabaseScope,
+        keyspace: &Keyspace,
+        selected: DatabaseIndex,
     ) -> Result<(), Denied> {
         if self.is_unrestricted() {
             return Ok(());
         }
-        self.permissions().check(command, arguments, scope)
+        let scope = DatabaseScope::new(keyspace, selected);
+        let claims = claims::of(keyspace, command, arguments);
+        self.permissions().check(command, arguments, scope, &claims)
     }
 
     /// Whether the user may run a command that uses no database.
     pub(crate) fn may_run(&self, command: &Registered, arguments: &[&[u8]]) -> bool {
-        self.check(command, arguments, DatabaseScope::default())
-            .is_ok()
+        let scope = DatabaseScope::default();
+        self.is_unrestricted()
+            || self
+                .permissions()
+                .check(command, arguments, scope, &[])
+                .is_ok()
     }
 
     /// Whether the user is enabled and needs no password.

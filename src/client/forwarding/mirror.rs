@@ -1,11 +1,12 @@
 //! Mirrors a session's database and subscriptions from the leader to the follower, which needs them
 //! to admit the session's next commands.
 
+use holdfast_engine::Keyspace;
 use holdfast_engine::command::{ChannelUse, Channels, Flags, Routing, Rules};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_resp::Token;
 
-use crate::client::acl::{DatabaseScope, User};
+use crate::client::acl::User;
 use crate::client::registry::{Found, Registry};
 use crate::client::subscriptions::Subscriptions;
 use crate::client::transaction::Transaction;
@@ -70,7 +71,7 @@ impl SessionChanges {
     /// Returns `None` if the transaction leaves the session unchanged.
     pub(crate) fn of_transaction(
         registry: &Registry,
-        databases_count: u32,
+        keyspace: &Keyspace,
         user: &User,
         selected: DatabaseIndex,
         transaction: &Transaction,
@@ -81,17 +82,16 @@ impl SessionChanges {
             let Found::Command(command) = registry.find(&arguments) else {
                 continue;
             };
-            let scope = DatabaseScope {
-                selected: session_changes.database.unwrap_or(selected),
-                count: databases_count,
-            };
+            let database = session_changes.database.unwrap_or(selected);
             // The user may have lost the permission since the command was queued.
-            let is_allowed = || user.check(command, &arguments, scope).is_ok();
+            let is_allowed = || user.check(command, &arguments, keyspace, database).is_ok();
             // SSUBSCRIBE is refused inside a transaction.
             let subscribes = command.has(Flags::CHANGES_SUBSCRIPTIONS)
                 && command.rules.channels != Some((ChannelUse::Subscribes, Channels::Shard));
             if command.selects_database() && is_allowed() {
-                let named = arguments.get(1).and_then(|index| scope.named(index));
+                let named = arguments
+                    .get(1)
+                    .and_then(|index| keyspace.database_named(index).ok());
                 session_changes.database = named.or(session_changes.database);
             } else if subscribes && is_allowed() {
                 let change = (command.rules, owned.clone());

@@ -7,7 +7,7 @@ use holdfast_engine::command::{Argument, Categories, Command};
 use holdfast_engine::{Args, CommandError};
 
 use super::{READ_FLAGS, command, shown};
-use crate::client::acl::{DatabaseScope, categories};
+use crate::client::acl::categories;
 use crate::client::registry::{Found, Registered};
 use crate::client::session::Session;
 use crate::commands::{ANYTIME, ServerHandler};
@@ -123,9 +123,9 @@ fn dry_run(
     let mut lines = std::iter::once((command, words))
         .chain(wrapped)
         .chain(asserted);
-    let scope = DatabaseScope::new(core.group.keyspace(), session.database);
+    let (keyspace, selected) = (core.group.keyspace(), session.database);
     let denial = lines.find_map(|(command, words)| {
-        let denied = user.check(command, words, scope).err()?;
+        let denied = user.check(command, words, keyspace, selected).err()?;
         Some(denied.dry_run_text(core.compatibility(), name, command, words))
     });
     match denial {

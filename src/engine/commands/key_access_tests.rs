@@ -5,19 +5,19 @@
 //!
 //! - every key that the handler looks up is reported;
 //! - every key that changes is reported as written;
-//! - every key whose contents reach the reply or another key is reported as read.
+//! - every key whose contents reach the reply or another key is reported as read;
+//! - only a declared database changes;
+//! - a change is logged, by a command that says so, and with `LOGS_ARGUMENTS` without stored data.
 //!
-//! The constants below list every exception. A command fails the test if no generated line
+//! The exceptions are a command's [`Reach`] and the constants below. A command fails the test if no generated line
 //! succeeds, so a new command is either covered or noticed.
 
 mod generator;
 mod world;
 
-use std::collections::BTreeSet;
-
 use super::FAMILIES;
 use super::random_tests::Random;
-use crate::command::{Flags, KeyAccess, Spec, UnnamedKeys};
+use crate::command::{Flags, KeyAccess, Reach, Spec, UnnamedKeys};
 use generator::Generator;
 use world::{Run, World};
 
@@ -27,47 +27,9 @@ const LINES_MIN: u32 = 300;
 const MOVABLE_LINES_MIN: u32 = 5_000;
 const LINES_MAX: u32 = 100_000;
 
-/// These work on a whole database. As in Redis, ACL controls them by command and not by key.
-const WHOLE_DATABASE: &[&str] = &[
-    "dbsize",
-    "flushall",
-    "flushdb",
-    "keys",
-    "randomkey",
-    "scan",
-    "swapdb",
-];
-/// These need permission for the prefixes of their index, which the server checks.
-const SEARCH: &[&str] = &[
-    "ft._list",
-    "ft.aggregate",
-    "ft.alter",
-    "ft.create",
-    "ft.dropindex",
-    "ft.info",
-    "ft.search",
-    "ft.tagvals",
-];
-/// BY and GET read any key. A user who may not read all keys cannot use them.
-const PATTERNS: &[&str] = &["sort", "sort_ro"];
-/// These find series by label. A user who may not read all keys gets no contents. TS.QUERYINDEX
-/// returns only names, as KEYS does.
-const FILTERS: &[&str] = &["ts.mget", "ts.mrange", "ts.mrevrange", "ts.queryindex"];
-/// These read or write the other end of a compaction rule, and need permission for it.
-const FOLLOW_RULES: &[&str] = &[
-    "rename",
-    "renamenx",
-    "ts.add",
-    "ts.decrby",
-    "ts.del",
-    "ts.get",
-    "ts.incrby",
-    "ts.madd",
-    "ts.range",
-    "ts.revrange",
-];
-/// These only check that the other end of a compaction rule still exists.
-const VALIDATE_RULES: &[&str] = &["ts.createrule", "ts.deleterule", "ts.info"];
+/// What an effect may add to the arguments: framing, an absolute time, a computed number.
+const EFFECT_BYTES_PER_WORD_MAX: usize = 64;
+
 /// Redis asks for no write permission here: a cached cardinality, an encoding or a group's
 /// position changes, but no data.
 const CHANGE_WITH_READ_PERMISSION: &[&str] = &["pfcount", "pfdebug", "xreadgroup"];
@@ -94,7 +56,7 @@ fn handlers_use_only_the_keys_that_extraction_reports() {
     let mut failures = Vec::new();
     for (name, spec) in all_commands() {
         // PFSELFTEST has no arguments and takes seconds.
-        if name != "pfselftest" && ![WHOLE_DATABASE, SEARCH].concat().contains(&name.as_str()) {
+        if name != "pfselftest" && !matches!(spec.rules().reach, Reach::Database | Reach::Index) {
             let checked = check_command(&mut world, &name, spec);
             failures.extend(checked.err().map(|failure| format!("{name}: {failure}")));
         }
@@ -118,29 +80,45 @@ fn key_specifications_alone_fail_the_check() {
 }
 
 #[test]
+fn false_declarations_fail_the_check() {
+    let mut world = World::new();
+    let bounded = Flags::WRITE.with(Flags::LOGS_ARGUMENTS);
+    for (wanted, flags, reason) in [
+        ("spop", bounded, "logs more"),
+        ("move", bounded, "changes another database"),
+        ("del", Flags::READONLY, "logs, but"),
+        ("blpop", bounded, "blocks"),
+        ("ts.info", Flags::READONLY, "looks up"),
+    ] {
+        let found = all_commands().into_iter().find(|(name, _)| name == wanted);
+        let spec = Spec {
+            flags,
+            ..*found.expect("the command exists").1
+        };
+        let failure = check_command(&mut world, wanted, &spec).expect_err(wanted);
+        assert!(failure.starts_with(reason), "{wanted}: {failure}");
+    }
+}
+
+#[test]
 fn commands_declare_the_keys_that_they_do_not_name() {
-    let named = |select: fn(&Spec) -> bool| -> BTreeSet<String> {
-        let selected = all_commands().into_iter().filter(|(_, spec)| select(spec));
-        selected.map(|(name, _)| name).collect()
-    };
-    let listed = |lists: &[&[&str]]| -> BTreeSet<String> {
-        lists.concat().into_iter().map(str::to_owned).collect()
-    };
-    assert_eq!(
-        named(|spec| matches!(spec.unnamed_keys, UnnamedKeys::ReadsAny)),
-        listed(&[PATTERNS, FILTERS])
-    );
-    assert_eq!(
-        named(|spec| matches!(spec.unnamed_keys, UnnamedKeys::Linked(_))),
-        listed(&[FOLLOW_RULES])
-    );
-    assert_eq!(
-        named(|spec| {
-            let uses_data = spec.flags.has(Flags::READONLY) || spec.flags.has(Flags::WRITE);
-            uses_data && spec.keys.is_empty()
-        }),
-        listed(&[WHOLE_DATABASE, FILTERS, SEARCH])
-    );
+    for (name, spec) in all_commands() {
+        let reach = spec.rules().reach;
+        let uses_data = spec.flags.has(Flags::READONLY) || spec.flags.has(Flags::WRITE);
+        assert_eq!(
+            uses_data && spec.keys.is_empty(),
+            matches!(reach, Reach::Database | Reach::Labels | Reach::Index),
+            "{name}"
+        );
+        assert_eq!(
+            matches!(spec.unnamed_keys, UnnamedKeys::ReadsAny),
+            matches!(reach, Reach::Patterns | Reach::Labels),
+            "{name}"
+        );
+        if matches!(reach, Reach::Database | Reach::Index) && spec.flags.has(Flags::WRITE) {
+            assert!(spec.flags.has(Flags::IRREVERSIBLE), "{name}");
+        }
+    }
 }
 
 /// Runs generated lines until enough have run and one of them has had its normal effect.
@@ -170,7 +148,8 @@ fn check_command(world: &mut World, name: &str, spec: &Spec) -> Result<(), Strin
             continue;
         }
         let run = world.run(spec, &words, &mut random);
-        check_run(name, &reported, &run)
+        check_keys(name, spec, &reported, &run)
+            .and_then(|()| check_effects(spec, &words, &run).map_err(str::to_owned))
             .map_err(|failure| format!("{failure}: {}", words.join(&b' ').escape_ascii()))?;
         is_stale = run.outcome.changed;
         is_covered |= run.outcome.error.is_none()
@@ -180,15 +159,44 @@ fn check_command(world: &mut World, name: &str, spec: &Spec) -> Result<(), Strin
     Err("no generated line succeeds; add values for its arguments to the generator".to_owned())
 }
 
-fn check_run(name: &str, reported: &[(&[u8], KeyAccess)], run: &Run) -> Result<(), String> {
+fn check_effects(spec: &Spec, words: &[&[u8]], run: &Run) -> Result<(), &'static str> {
+    let has = |flag| spec.flags.has(flag);
+    let bytes_max: usize = words
+        .iter()
+        .map(|it| it.len() + EFFECT_BYTES_PER_WORD_MAX)
+        .sum();
+    if !run.changed.is_empty() && !run.outcome.changed {
+        Err("changes a key without logging it")
+    } else if run.outcome.changed && !has(Flags::WRITE) && !has(Flags::MAY_REPLICATE) {
+        Err("logs, but is declared as a read")
+    } else if has(Flags::LOGS_ARGUMENTS) && (run.logs_stored_data || run.logged_bytes > bytes_max) {
+        Err("logs more than its arguments")
+    } else if run.changes_other_database && spec.rules().database_positions(words).next().is_none()
+    {
+        Err("changes another database")
+    } else if run.outcome.block.is_some() && !has(Flags::BLOCKING) {
+        Err("blocks without saying so")
+    } else {
+        Ok(())
+    }
+}
+
+fn check_keys(
+    name: &str,
+    spec: &Spec,
+    reported: &[(&[u8], KeyAccess)],
+    run: &Run,
+) -> Result<(), String> {
     let is_reported = |key: &[u8], suffices: fn(KeyAccess) -> bool| {
         let mut all = reported.iter();
         all.any(|&(name, access)| name == key && suffices(access))
     };
     let is_in = |list: &[&str]| list.contains(&name);
     let fail = |what: &str, key: &[u8]| Err(format!("{what} `{}`", key.escape_ascii()));
-    let reads_any = !run.is_confined && (is_in(PATTERNS) || is_in(FILTERS));
-    let knows_rules = is_in(FOLLOW_RULES) || is_in(VALIDATE_RULES);
+    let reach = spec.rules().reach;
+    let reads_any = !run.is_confined && matches!(spec.unnamed_keys, UnnamedKeys::ReadsAny);
+    let knows_rules =
+        matches!(spec.unnamed_keys, UnnamedKeys::Linked(_)) || reach == Reach::RuleEnds;
 
     if let Some(key) = run.linked.first()
         && run.is_confined
@@ -199,8 +207,9 @@ fn check_run(name: &str, reported: &[(&[u8], KeyAccess)], run: &Run) -> Result<(
     for key in &run.looked_up {
         let is_other_end =
             |(from, to): &(Vec<u8>, Vec<u8>)| to == key && is_reported(from, |_| true);
-        let is_excepted =
-            reads_any || is_in(FILTERS) || (knows_rules && run.rule_ends.iter().any(is_other_end));
+        let is_excepted = reads_any
+            || reach == Reach::Labels
+            || (knows_rules && run.rule_ends.iter().any(is_other_end));
         if !is_reported(key, |_| true) && !is_excepted {
             return fail("looks up the unreported key", key);
         }

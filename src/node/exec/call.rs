@@ -1,8 +1,7 @@
 //! Runs a command's handler, and records the call for MONITOR and the statistics. Dispatch, EXEC,
 //! scripts and unblocked commands all execute through here.
 
-use holdfast_engine::command::{Categories, Flags, KeySpec, UnnamedKeys};
-use holdfast_engine::commands::search::{self, Usage};
+use holdfast_engine::command::{Flags, UnnamedKeys};
 use holdfast_engine::pieces::Owner;
 use holdfast_engine::{Args, Caller, CommandError};
 
@@ -281,23 +280,6 @@ fn is_confined(core: &Core, session: &Session, command: &Registered, arguments: 
     }
     let scope = DatabaseScope::new(core.group.keyspace(), session.database);
     match command.spec.unnamed_keys {
-        UnnamedKeys::None if command.spec.categories.has(Categories::SEARCH) => {
-            search::usage(core.group.keyspace(), arguments).is_some_and(|(index, usage)| {
-                let keys = if usage == Usage::Deletes {
-                    KeySpec::TAKE
-                } else {
-                    KeySpec::READ
-                };
-                let permissions = session.user.permissions();
-                !permissions.allows_prefixes(
-                    command,
-                    arguments,
-                    scope,
-                    index.prefixes(),
-                    keys.access,
-                )
-            })
-        }
         UnnamedKeys::None => false,
         UnnamedKeys::ReadsAny => !session
             .user

@@ -132,10 +132,9 @@ fn push_transaction(
 ) {
     let transaction = session.transaction.take().unwrap_or_default();
     let registry = core.execution.registry();
-    let databases_count = core.group.keyspace().databases_count();
     forwarded.session_changes = SessionChanges::of_transaction(
         registry,
-        databases_count,
+        core.group.keyspace(),
         &session.user,
         session.database,
         &transaction,

@@ -31,6 +31,7 @@ fn check(rules: &str, line: &str) -> Result<(), Denied> {
             count: 16,
             ..DatabaseScope::default()
         },
+        &[],
     )
 }
 

@@ -54,6 +54,10 @@ pub(super) struct Run {
     pub(super) looked_up: BTreeSet<Vec<u8>>,
     pub(super) changed: Vec<Vec<u8>>,
     pub(super) disclosed: Vec<Vec<u8>>,
+    pub(super) changes_other_database: bool,
+    pub(super) logged_bytes: usize,
+    /// Whether its effects contain the marker of a key.
+    pub(super) logs_stored_data: bool,
 }
 
 pub(super) struct World {
@@ -137,8 +141,9 @@ impl World {
             .map(|it| self.digests(it.as_bytes()))
             .collect();
 
+        let others_count = self.keyspace.len(DATABASES[1]);
         self.keyspace.key_trace.replace(Some(BTreeSet::new()));
-        let (outcome, reply) = self.execute(words, caller);
+        let (outcome, reply, effects) = self.execute(words, caller);
         let looked_up = self.keyspace.key_trace.take().expect("it was set above");
 
         self.used.extend(looked_up.iter().cloned());
@@ -150,6 +155,9 @@ impl World {
         Run {
             is_confined: caller.is_confined,
             disclosed: self.disclosed(&reply, &changed),
+            changes_other_database: self.keyspace.len(DATABASES[1]) != others_count,
+            logged_bytes: effects.len(),
+            logs_stored_data: !self.disclosed(&effects, &[]).is_empty(),
             outcome,
             linked,
             rule_ends,
@@ -207,7 +215,8 @@ impl World {
         }
     }
 
-    fn execute(&mut self, words: &[&[u8]], caller: Caller) -> (Outcome, Vec<u8>) {
+    /// Returns the reply and the effects too.
+    fn execute(&mut self, words: &[&[u8]], caller: Caller) -> (Outcome, Vec<u8>, Vec<u8>) {
         let (handler, skip) = self.table.find(words).expect("the command exists");
         let mut reply = Reply::new(Protocol::Resp2);
         let mut engine = Engine {
@@ -215,8 +224,9 @@ impl World {
             effects: &mut Effects::default(),
         };
         let outcome = engine.execute(handler, words, skip, DATABASES[0], caller, &mut reply);
+        let effects = engine.effects.take().to_vec();
         self.keyspace.discarded.clear();
-        (outcome, reply.joined().to_vec())
+        (outcome, reply.joined().to_vec(), effects)
     }
 }
 
