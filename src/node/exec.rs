@@ -7,7 +7,8 @@
 //!    `tentative` rolls a command back if the disk has no room for its effects.
 //! 3. `completion` holds the reply until its batch commits, and propagates the effects.
 //!
-//! `internal` executes the writes that the server makes without a client.
+//! `internal` executes the writes that the server makes without a client. `hiding` decides whether
+//! reads remove the expired keys that they meet.
 
 pub(crate) mod admission;
 pub(crate) mod assertion;
@@ -18,6 +19,7 @@ pub(crate) mod call;
 pub(crate) mod completion;
 mod costs;
 pub mod dispatch;
+pub(crate) mod hiding;
 pub(crate) mod inspect;
 pub mod internal;
 pub(crate) mod once;

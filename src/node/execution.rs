@@ -30,6 +30,7 @@ pub(crate) struct Execution {
     atomic_block_time: Option<SystemTime>,
     /// Set while the running transaction or script can roll back.
     block: Option<Block>,
+    lacks_room_for_expiry: bool,
 }
 
 impl Execution {
@@ -45,6 +46,7 @@ impl Execution {
             is_atomic_block_open: false,
             atomic_block_time: None,
             block: None,
+            lacks_room_for_expiry: false,
         }
     }
 
@@ -102,6 +104,15 @@ impl Execution {
     /// Whether the running or suspended transaction or script is undone if it fails.
     pub(crate) const fn can_roll_back(&self) -> bool {
         self.block.is_some()
+    }
+
+    /// Whether a read is running whose removals of expired keys would not fit into the log.
+    pub(crate) const fn lacks_room_for_expiry(&self) -> bool {
+        self.lacks_room_for_expiry
+    }
+
+    pub(crate) const fn lacks_room_for_expiry_mut(&mut self) -> &mut bool {
+        &mut self.lacks_room_for_expiry
     }
 
     /// See [`Block::delivery_bytes`].

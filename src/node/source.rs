@@ -13,7 +13,7 @@ use holdfast_net::Address;
 use tracing::{error, info, warn};
 
 use crate::node::core::Core;
-use crate::node::exec::{blocking, completion};
+use crate::node::exec::{blocking, completion, hiding};
 use crate::node::settings;
 use crate::node::users;
 use crate::platform::clock;
@@ -109,10 +109,7 @@ pub(crate) fn sync(core: &mut Core) {
 pub(crate) fn use_primary(core: &mut Core, address: Option<Address>) {
     core.config.set_primary(address);
     core.jobs.primary_mut().restart();
-    if core.group.phase() == Phase::Leading {
-        core.group.keyspace_mut().hides_only =
-            core.is_receiving_data() || core.clients.pause().is_active();
-    }
+    hiding::update(core);
 }
 
 /// Fails the commands that wait for a write, which no client can make on a replica.

@@ -12,6 +12,7 @@ use crate::client::pause::PauseScope;
 use crate::client::session::Session;
 use crate::commands::ServerHandler;
 use crate::node::core::Core;
+use crate::node::exec::hiding;
 use crate::node::exec::pause;
 use crate::platform::clock;
 
@@ -71,8 +72,7 @@ fn pause(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     core.clients
         .pause_mut()
         .start(scope, until.ok_or(CommandError::TimeoutOutOfRange)?);
-    // Lazy expiry is a write, so during the pause reads only hide expired keys.
-    core.group.keyspace_mut().hides_only = true;
+    hiding::update(core);
     session.out.reply.ok();
     Ok(())
 }

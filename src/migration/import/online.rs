@@ -13,7 +13,7 @@ use super::execute::read_and_execute;
 use super::source::{self, Commands};
 use super::{ImportError, wait_until};
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{blocking, completion, internal};
+use crate::node::exec::{blocking, completion, hiding, internal};
 use crate::node::jobs::queue::{Counts, ImportOptions, Imported, Present};
 use crate::raft_group::replication::Phase;
 
@@ -77,14 +77,15 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
                 completion::propagate(&mut core);
             }
         }
-        // Nothing expires during the import. The next leader starts without this setting.
-        core.group.keyspace_mut().hides_only = options.present != Present::Replaced;
+        core.jobs.queue_mut().replays_commands = options.present != Present::Replaced;
+        hiding::update(&mut core);
         let settings = settings(&core, options);
         core.jobs.queue_mut().foreign_count = Arc::clone(&settings.foreign_count);
         settings
     };
     let executed = read_and_execute(shared, settings, options.present).await;
-    shared.borrow_mut().group.keyspace_mut().hides_only = false;
+    shared.borrow_mut().jobs.queue_mut().replays_commands = false;
+    hiding::update(&mut shared.borrow_mut());
     let (tally, counts) = executed?;
     if !tally.skipped_users.is_empty() {
         let users = tally.skipped_users.len();

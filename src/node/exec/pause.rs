@@ -8,7 +8,7 @@ use crate::client::pause::PauseScope;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::{inspect, scripts};
+use crate::node::exec::{hiding, inspect, scripts};
 use crate::raft_group::replication::Phase;
 
 /// Whether the pause holds this command. If so, the session is woken when the pause ends.
@@ -64,7 +64,7 @@ pub(crate) fn end(core: &mut Core) {
 /// Holds writes, expiry and eviction for SHARD BACKUP.
 pub(crate) fn begin_for_backup(core: &mut Core) {
     core.clients.pause_mut().set_for_backup(true);
-    core.group.keyspace_mut().hides_only = true;
+    hiding::update(core);
 }
 
 /// Ends that pause, but not one that a client has asked for.
@@ -75,7 +75,6 @@ pub(crate) fn end_for_backup(core: &mut Core) {
 }
 
 fn resume(core: &mut Core) {
-    core.group.keyspace_mut().hides_only =
-        core.is_receiving_data() || core.clients.pause().is_active();
+    hiding::update(core);
     core.clients.wake_paused();
 }

@@ -6,6 +6,7 @@ use holdfast_engine::command::Flags;
 use holdfast_engine::commands::search;
 
 use super::atomic::{self, Scope};
+use super::hiding;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::changes;
@@ -64,13 +65,12 @@ fn read(core: &mut Core, execute: impl FnOnce(&mut Core) -> Outcome) -> Outcome 
     let is_log_full = log_space::check_can_grow(core).is_err();
     let holds_expiry =
         core.group.replication().is_reserve_spent() || is_log_full && changes::are_captured(core);
-    let keyspace = core.group.keyspace_mut();
-    let hid_only = keyspace.hides_only;
-    keyspace.hides_only |= holds_expiry;
-    keyspace.options.is_log_full = is_log_full;
+    core.group.keyspace_mut().options.is_log_full = is_log_full;
+    *core.execution.lacks_room_for_expiry_mut() = holds_expiry;
+    hiding::update(core);
     let outcome = changes::bounding_expiry(core, execute);
-    let keyspace = core.group.keyspace_mut();
-    keyspace.hides_only = hid_only;
-    keyspace.options.is_log_full = false;
+    core.group.keyspace_mut().options.is_log_full = false;
+    *core.execution.lacks_room_for_expiry_mut() = false;
+    hiding::update(core);
     outcome
 }

@@ -50,6 +50,8 @@ pub struct Jobs {
     pub(crate) foreign_count: Arc<AtomicU64>,
     /// The last script that the running import has started.
     pub(crate) script: Option<LoggedScript>,
+    /// Whether an import is reading input that may contain commands.
+    pub(crate) replays_commands: bool,
     requests: Mailbox<Job>,
 }
 

@@ -20,6 +20,7 @@ use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
+use crate::node::exec::hiding;
 use crate::node::sharding;
 use crate::raft_group::read_index;
 
@@ -70,10 +71,9 @@ pub(super) fn route(
         Step::AskForIndex => read_at_index(core, session, has_pending),
         Step::Forward => Some(forward(core, session, command, arguments)),
         Step::RunAt(time_ms) => {
+            hiding::update(core);
             // The time is not in the log, so neither stale reads nor a later term may see it.
-            let keyspace = core.group.keyspace_mut();
-            keyspace.hides_only = true;
-            let own_ms = keyspace.replace_now_ms(time_ms);
+            let own_ms = core.group.keyspace_mut().replace_now_ms(time_ms);
             let flow = dispatch::run_here(core, session, command, arguments);
             core.group.keyspace_mut().replace_now_ms(own_ms);
             Some(flow)

@@ -11,6 +11,7 @@ use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
+use crate::node::exec::hiding;
 use crate::raft_group::{purges, read_index};
 
 /// Whether a local command must see every acknowledged write: an export, a node-local purge,
@@ -75,7 +76,7 @@ pub(super) fn read_at_index(
     });
     match end {
         Some(Ok(end)) if core.group.replication().applied_end() >= end => {
-            core.group.keyspace_mut().hides_only = true;
+            hiding::update(core);
             return None;
         }
         Some(Ok(end)) => {

@@ -17,6 +17,7 @@ use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{OwnedCommand, Reads, Session, Transaction};
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
+use crate::node::exec::hiding;
 use crate::node::push::sentinel;
 use crate::node::sharding;
 use crate::raft_group::purges;
@@ -176,7 +177,7 @@ fn route_data_command(
             });
         }
         Reads::Stale => {
-            core.group.keyspace_mut().hides_only = true;
+            hiding::update(core);
             return has_pending.then_some(Flow::Park);
         }
         Reads::Linearizable => {

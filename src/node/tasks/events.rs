@@ -15,6 +15,7 @@ use super::load::{self, StartupLoad};
 use super::{commit, eviction, reload, snapshot};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
+use crate::node::exec::hiding;
 use crate::node::exec::pause;
 use crate::node::exec::scripts::suspended;
 use crate::node::push::{replicas, sentinel, tracking};
@@ -168,7 +169,7 @@ fn start_leading(core: &mut Core) {
     settings::sync(core);
     source::sync(core);
     sharding::start_leading(core);
-    core.group.keyspace_mut().hides_only = core.has_primary();
+    hiding::update(core);
     sentinel::announce_leader(core);
     sentinel::promotion::begin(core);
     core.clients.wake_parked_and_forwarding();

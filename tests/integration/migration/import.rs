@@ -106,6 +106,29 @@ impl Importer {
 }
 
 #[test]
+fn an_import_lets_no_key_expire_during_a_pause() {
+    let mut importer = Importer::start(&["--enable-debug-command", "yes"]);
+    importer.put("a.rdb", &rdb(&[KEY]));
+    let client = &mut importer.client;
+    expect(
+        client,
+        &[
+            ("DEBUG SET-ACTIVE-EXPIRE 0", "OK"),
+            ("SET session v PX 1", "OK"),
+        ],
+    );
+    // In one write, so that the pause begins before the import's task.
+    client.tell("HOLDFAST IMPORT a.rdb REPLACE\r\nCLIENT PAUSE 600000 WRITE");
+    client.next();
+    assert_eq!(client.next(), "OK");
+    eventually("the key is hidden", || client.ask("EXISTS session") == "0");
+    assert_eq!(client.info("expired_keys"), 0);
+    expect(client, &[("CLIENT UNPAUSE", "OK"), ("EXISTS session", "0")]);
+    assert_eq!(client.info("expired_keys"), 1);
+    eventually("the import has run", || client.ask("GET k") == "v");
+}
+
+#[test]
 fn flush_erases_nothing_for_a_source_that_cannot_be_loaded() {
     let mut importer = Importer::start(&[]);
     let good = rdb(&[KEY]);
