@@ -129,7 +129,7 @@ pub enum ImportError {
     #[error("cannot create a session for the import: {0}")]
     Session(#[source] io::Error),
     /// `maxmemory` is reached.
-    #[error("maxmemory is reached, and nothing can be evicted")]
+    #[error("maxmemory is reached, and an import evicts no key; raise it")]
     Memory,
     /// An imported key differs from the input.
     #[error("the imported key {0:?} differs from the input")]
@@ -246,7 +246,7 @@ async fn load_and_verify(
         core.group.replication().uncommitted_bytes() == 0
     })
     .await;
-    verify_keyspace(shared, &counts, &tally).await?;
+    verify_keyspace(shared, &counts).await?;
     Ok((tally, counts))
 }
 
@@ -265,13 +265,9 @@ async fn in_background<T: Send + 'static>(
 }
 
 /// Compares the keyspace with the digest of the RDB input. That is impossible if commands were
-/// executed or keys expired during the import.
-async fn verify_keyspace(
-    shared: &Shared,
-    counts: &Counts,
-    tally: &Tally,
-) -> Result<(), ImportError> {
-    if counts.commands > 0 || tally.has_expired_keys() {
+/// executed. Keys that have expired meanwhile count, because nothing removes them during the import.
+async fn verify_keyspace(shared: &Shared, counts: &Counts) -> Result<(), ImportError> {
+    if counts.commands > 0 {
         return Ok(());
     }
     let (mut keys_count, mut digest) = (0, Digest::default());

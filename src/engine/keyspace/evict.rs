@@ -91,6 +91,14 @@ impl Keyspace {
         Some((database, name))
     }
 
+    /// Whether any key could be evicted under this policy.
+    pub fn has_evictable_keys(&self, policy: EvictionPolicy) -> bool {
+        policy != EvictionPolicy::NoEviction
+            && self
+                .databases()
+                .any(|database| self.candidates_count(database, policy) > 0)
+    }
+
     fn databases(&self) -> impl Iterator<Item = DatabaseIndex> + use<> {
         (0..self.served_databases_count()).map(DatabaseIndex)
     }

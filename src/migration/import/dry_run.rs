@@ -10,7 +10,7 @@ use std::hash::{BuildHasher, RandomState};
 
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::effects::Effects;
-use holdfast_engine::keyspace::{DatabaseIndex, Entry, EvictionPolicy};
+use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 use holdfast_engine::options::Options;
 use holdfast_engine::origin::is_search_command;
 use holdfast_engine::scripts::{ScriptSha, ScriptStore};
@@ -35,10 +35,7 @@ pub(super) async fn validate(
     let node = {
         let core = shared.borrow();
         let (config, keyspace) = (&core.config, core.group.keyspace());
-        let policy = config.maxmemory_policy;
-        let is_bounded = config.maxmemory > 0
-            && !core.has_primary()
-            && (policy == EvictionPolicy::NoEviction || policy.is_volatile());
+        let is_bounded = config.maxmemory > 0 && !core.has_primary();
         Node {
             // A full sync flushes the libraries too.
             scripts: if core.has_primary() {
@@ -54,7 +51,6 @@ pub(super) async fn validate(
                     .maxmemory
                     .saturating_sub(core.process.startup_bytes())
             }),
-            evicts_volatile: policy.is_volatile(),
         }
     };
     let run = move || -> Result<(), ImportError> {
@@ -72,19 +68,12 @@ struct Node {
     limits: Limits,
     string_bytes_max: u64,
     options: Options,
-    /// How much memory the keys that cannot be evicted may take.
+    /// How much memory the keys may take.
     bytes_max: Option<usize>,
-    evicts_volatile: bool,
 }
 
-impl Node {
-    /// The memory that a key takes for good.
-    fn bytes_of(&self, entry: &Entry) -> usize {
-        match self.evicts_volatile && entry.has_deadline() {
-            true => 0,
-            false => entry.allocated_bytes() + TABLE_BYTES_PER_KEY,
-        }
-    }
+fn bytes_of(entry: &Entry) -> usize {
+    entry.allocated_bytes() + TABLE_BYTES_PER_KEY
 }
 
 /// What happens to the keys of RDB data.
@@ -158,7 +147,7 @@ impl<'a> DryRun<'a> {
         read?;
         let databases = (0..self.settings.databases_count).map(DatabaseIndex);
         let kept = databases.flat_map(|database| self.keyspace.iter(database));
-        let bytes = self.dropped_bytes + kept.map(|entry| self.node.bytes_of(entry)).sum::<usize>();
+        let bytes = self.dropped_bytes + kept.map(bytes_of).sum::<usize>();
         match self.node.bytes_max {
             Some(bytes_max) if bytes > bytes_max => Err(ImportError::Memory),
             _ => Ok(true),
@@ -216,18 +205,8 @@ impl<'a> DryRun<'a> {
     }
 
     /// Returns `false` if the key or one of its members is most likely a duplicate.
-    fn note_large_key(
-        &mut self,
-        LargeKey {
-            upload,
-            record,
-            bytes,
-            ..
-        }: &LargeKey,
-    ) -> bool {
-        if !self.node.evicts_volatile || record.expires_at_ms.is_none() {
-            self.dropped_bytes += bytes;
-        }
+    fn note_large_key(&mut self, LargeKey { upload, bytes, .. }: &LargeKey) -> bool {
+        self.dropped_bytes += bytes;
         let mut members = std::mem::take(&mut self.members);
         members.sort_unstable();
         members.is_sorted_by(|one, next| one < next)
@@ -303,7 +282,7 @@ impl<'a> DryRun<'a> {
         )?;
         if self.keys == Keys::Dropped {
             let stored = engine.keyspace.stored(database, engine.keyspace.key(key));
-            self.dropped_bytes += stored.map_or(0, |entry| self.node.bytes_of(entry));
+            self.dropped_bytes += stored.map_or(0, bytes_of);
             commands::execute(engine, &self.table, database, &[b"DEL", key])?;
         }
         Ok(())

@@ -20,6 +20,7 @@ use super::source::{self, Batch, Item, SourceError};
 use super::upload::Uploader;
 use super::{
     BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, REPORT_INTERVAL, scripts, verify_totals,
+    wait_until,
 };
 use crate::node::core::{Core, Shared};
 use crate::node::exec::internal;
@@ -39,8 +40,6 @@ pub(super) const TIME_SLICE_MAX: Duration = Duration::from_millis(1);
 pub(super) struct Tally {
     /// Keys that were stored.
     keys: u64,
-    /// Keys that expired, or had a field expire, between being read and being stored.
-    expired: u64,
     /// The names and rules of the ACL users that were not loaded.
     pub(super) skipped_users: Vec<(Vec<u8>, Vec<u8>)>,
     /// The rules of change streams, which were not loaded.
@@ -55,11 +54,6 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    /// Whether any key or field expired during the import.
-    pub(super) const fn has_expired_keys(&self) -> bool {
-        self.expired > 0
-    }
-
     /// Adds the rules of change streams. They come last, so that the imported keys get no entries.
     pub(super) fn add_change_rules(&self, core: &mut Core) -> Result<(), ImportError> {
         let keyspace = core.group.keyspace();
@@ -82,6 +76,7 @@ pub(super) async fn read_and_execute(
     settings: source::Settings,
     present: Present,
 ) -> Result<(Tally, Counts), ImportError> {
+    let _suspension = shared.borrow().process.eviction().suspend();
     let mut replayer = Replayer::new(&settings, sandbox_limits(&shared.borrow().config));
     let change_rules = Arc::clone(&settings.change_rules);
     let uploader = Uploader::new(&settings, present);
@@ -111,7 +106,21 @@ pub(super) async fn read_and_execute(
     tally.change_rules = change_rules.get().cloned().unwrap_or_default();
     verify_totals(&counts, tally.keys, tally.digest)?;
     counts.digest = counts.digest.plus(tally.large_digest);
+    drop(freed);
+    check_fits(shared).await?;
     Ok((tally, counts))
+}
+
+/// The last item may have crossed `maxmemory`. A copy of a primary is checked at its promotion.
+async fn check_fits(shared: &Shared) -> Result<(), ImportError> {
+    let fits = |core: &Core| core.has_primary() || !eviction::is_imminent(core);
+    wait_until(shared, |core| {
+        fits(core) || core.process.lazy_free().pending_count() == 0
+    })
+    .await;
+    fits(&shared.borrow())
+        .then_some(())
+        .ok_or(ImportError::Memory)
 }
 
 async fn execute_all(
@@ -134,9 +143,6 @@ async fn execute_all(
             }
             Batch::End(key) => {
                 tally.large_digest = tally.large_digest.plus(uploader.finish(shared, key).await?);
-                let now_ms = shared.borrow().group.keyspace().now_ms();
-                tally.expired +=
-                    u64::from(key.first_expiry_ms.is_some_and(|at_ms| at_ms <= now_ms));
                 tally.keys += 1;
                 tally.items_count += 1;
             }
@@ -273,20 +279,15 @@ fn restore_key(
         key,
         payload,
         expires_at_ms,
-        field_expires_at_ms,
         idle_seconds,
         frequency,
         digest,
+        ..
     } = item
     else {
         return Ok(());
     };
     tally.keys += 1;
-    let now_ms = core.group.keyspace().now_ms();
-    let is_due = |at_ms: &Option<i64>| at_ms.is_some_and(|at_ms| at_ms <= now_ms);
-    if is_due(expires_at_ms) || is_due(field_expires_at_ms) {
-        tally.expired += 1;
-    }
     let ttl = expires_at_ms.unwrap_or(0).to_string();
     with_restore_options(present, (*idle_seconds, *frequency), |options| {
         let mut command = SmallVec::<[&[u8]; 8]>::from_slice(&[

@@ -20,12 +20,14 @@ use std::path::Path;
 use std::rc::Rc;
 
 use holdfast_engine::CommandError;
+use holdfast_engine::error::ClusterError;
 use holdfast_engine::source::{Contents, Source};
 use holdfast_net::Address;
 use tracing::{error, info};
 
 use crate::node::core::{Core, Shared};
 use crate::node::jobs::primary_link::LinkState;
+use crate::node::tasks::eviction;
 use crate::node::{settings, source};
 use crate::storage::marker::Marker;
 
@@ -66,8 +68,8 @@ async fn replicate_until_failure(shared: &Shared) {
 /// Sets or clears the primary.
 ///
 /// # Errors
-/// An import is running, the marker cannot be removed, or the cluster cannot change its primary
-/// now. Nothing has changed in that case.
+/// An import is running, the copy would be evicted, the marker cannot be removed, or the cluster
+/// cannot change its primary now. Nothing has changed in that case.
 pub(crate) fn set_primary(core: &mut Core, address: Option<Address>) -> Result<(), CommandError> {
     if address.is_some() && core.jobs.queue().is_importing() {
         return Err(CommandError::TransferUnderway);
@@ -82,6 +84,7 @@ pub(crate) fn set_primary(core: &mut Core, address: Option<Address>) -> Result<(
         info!(host, port, "this node is now a replica");
         source::unblock_clients(core);
     } else {
+        check_copy_fits(core)?;
         clear_replica_marker(&core.config.dir)
             .map_err(|error| CommandError::StillReplica(error.to_string().into()))?;
         info!(
@@ -109,6 +112,7 @@ fn set_primary_of_cluster(core: &mut Core, address: Option<Address>) -> Result<(
         }
         (None, Contents::Partial) => return Err(CommandError::PartialCopy),
         (None, Contents::Own | Contents::Copy) => {
+            check_copy_fits(core)?;
             info!(
                 offset = core.jobs.primary().offset,
                 "this cluster is no longer a replica and accepts writes"
@@ -118,4 +122,17 @@ fn set_primary_of_cluster(core: &mut Core, address: Option<Address>) -> Result<(
         }
     }
     Ok(())
+}
+
+/// A replica ignores `maxmemory`, so its promotion could evict much of a complete copy.
+fn check_copy_fits(core: &Core) -> Result<(), CommandError> {
+    if !core.has_primary() || !eviction::is_imminent(core) {
+        return Ok(());
+    }
+    let reason = format!(
+        "OOM the copy takes {} bytes and maxmemory is {}, so a promotion would evict keys; raise maxmemory first",
+        eviction::counted_bytes(&core.group),
+        core.config.maxmemory
+    );
+    Err(ClusterError::Refused(reason.into()).into())
 }

@@ -69,10 +69,12 @@ impl Uploader {
         tokio::task::yield_now().await;
         self.wait_to_write(shared, piece.len()).await?;
         let core = &mut *shared.borrow_mut();
-        // Like any write, a key that begins below the limit may end above it.
+        // Like any write, a key that begins below the limit may end above it, unless that evicts.
         let bytes_max = core.config.maxmemory + core.config.maxmemory / OVERLAP_DIVISOR;
         if eviction::make_room(core) == eviction::Headroom::Lacking
-            && (step == Step::Begin || eviction::counted_bytes(&core.group) > bytes_max)
+            && (step == Step::Begin
+                || eviction::is_imminent(core)
+                || eviction::counted_bytes(&core.group) > bytes_max)
         {
             return Err(ImportError::Memory);
         }

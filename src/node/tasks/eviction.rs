@@ -5,7 +5,7 @@
 //! limit is exceeded by at most one command's allocations.
 //!
 //! Only a leader evicts, only between commands, and not while a pending lazy free may release
-//! enough memory.
+//! enough memory. During an import, every policy acts as `noeviction`.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -55,12 +55,36 @@ pub(crate) struct Eviction {
     /// A temporary limit that falls towards `maxmemory`. Reaching a much lower `maxmemory` takes
     /// seconds, and writes below this limit need not wait for it.
     interim_bytes_max: usize,
+    suspensions: Rc<()>,
 }
 
 impl Eviction {
     /// Whether there is memory, as of the start of the running command.
     pub(crate) const fn headroom(&self) -> Headroom {
         self.headroom
+    }
+
+    /// No key is evicted until the result is dropped.
+    #[must_use]
+    pub(crate) fn suspend(&self) -> Rc<()> {
+        Rc::clone(&self.suspensions)
+    }
+}
+
+/// Whether this node would evict keys if it served writes now.
+pub(crate) fn is_imminent(core: &Core) -> bool {
+    is_over_limit(core)
+        && core
+            .group
+            .keyspace()
+            .has_evictable_keys(core.config.maxmemory_policy)
+}
+
+fn policy_in_force(core: &Core) -> EvictionPolicy {
+    let is_suspended = Rc::strong_count(&core.process.eviction().suspensions) > 1;
+    match is_suspended || core.jobs.is_loading_import() {
+        true => EvictionPolicy::NoEviction,
+        false => core.config.maxmemory_policy,
     }
 }
 
@@ -176,7 +200,7 @@ fn continue_evicting(core: &mut Core) -> bool {
 
 /// The headroom for commands while the task is evicting.
 fn headroom_during_backlog(core: &Core) -> Headroom {
-    let evicts = core.config.maxmemory_policy != EvictionPolicy::NoEviction;
+    let evicts = policy_in_force(core) != EvictionPolicy::NoEviction;
     if evicts && !is_above(core, core.process.eviction().interim_bytes_max) {
         Headroom::Enough
     } else {
@@ -209,7 +233,7 @@ fn evict_one(core: &mut Core) -> Option<Headroom> {
     if is_freeing || core.group.replication().is_full() {
         return Some(Headroom::Coming);
     }
-    let (policy, samples) = (core.config.maxmemory_policy, core.config.maxmemory_samples);
+    let (policy, samples) = (policy_in_force(core), core.config.maxmemory_samples);
     let Engine { keyspace, effects } = core.group.engine();
     let evicted = keyspace.evict_one(effects, policy, samples);
     completion::propagate(core);

@@ -183,9 +183,39 @@ fn flush_erases_nothing_for_a_source_that_cannot_be_loaded() {
 
 #[test]
 fn flush_erases_nothing_for_a_source_above_maxmemory() {
-    let mut importer = Importer::start(&["--maxmemory", "64mb"]);
-    let error = importer.import(&aof(&["SETRANGE a 80000000 x"]));
-    assert!(error.expect_err("too large").contains("maxmemory"));
+    for policy in ["noeviction", "volatile-lru", "allkeys-lru"] {
+        let mut importer = Importer::start(&["--maxmemory", "64mb", "--maxmemory-policy", policy]);
+        let error = importer.import(&aof(&[
+            "SETRANGE a 80000000 x",
+            "PEXPIREAT a 9999999999999",
+        ]));
+        assert!(error.expect_err(policy).contains("maxmemory"));
+    }
+}
+
+#[test]
+fn an_import_that_would_evict_keys_fails() {
+    let limit = ["--maxmemory", "64mb", "--maxmemory-policy", "allkeys-lru"];
+    let (small, large) = ("SET a 1", "SETRANGE b 80000000 x");
+    for input in [aof(&[small, large]), aof(&[large, small])] {
+        let mut host = Host::new("true");
+        fs::write(host.path("input"), &input).expect("a file");
+        let log = host.refusal(&[&limit[..], &["--import", "input"]].concat());
+        assert!(log.contains("maxmemory is reached"), "{log}");
+
+        let mut importer = Importer::start(&limit);
+        importer.put("input", &input);
+        expect(
+            &mut importer.client,
+            &[("HOLDFAST IMPORT input", "Background import started")],
+        );
+        eventually("the import fails", || {
+            importer
+                .client
+                .ask("INFO persistence")
+                .contains("import_last_error:maxmemory is reached")
+        });
+    }
 }
 
 #[test]

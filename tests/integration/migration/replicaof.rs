@@ -216,3 +216,30 @@ fn an_existing_cluster_ignores_the_replicaof_option_and_logs_no_password() {
         assert!(info.contains("config_local:masterauth"), "{info}");
     }
 }
+
+#[test]
+fn a_copy_is_not_promoted_while_that_would_evict_keys() {
+    let (_node, mut writer, port) = primary(100);
+    assert_eq!(writer.ask("EXPIRE key:1 9999"), "1");
+    let mut single = Host::new("true");
+    single.start(&[]);
+    let members = Host::cluster("true", &[]);
+    for (host, remedy) in [
+        (&single, "maxmemory 0"),
+        (&members[0], "maxmemory-policy noeviction"),
+    ] {
+        start_copy(host, &port);
+        wait_for_info(host, "master_link_status:up");
+        let mut client = host.client();
+        let mut ask = |line: &str| first_answer(&mut client, line);
+        assert_eq!(
+            ask("CONFIG SET maxmemory 1 maxmemory-policy volatile-lru"),
+            "OK"
+        );
+        let refusal = ask("REPLICAOF NO ONE");
+        assert!(refusal.starts_with("OOM the copy takes"), "{refusal}");
+        assert_eq!(ask(&format!("CONFIG SET {remedy}")), "OK");
+        assert_eq!(ask("REPLICAOF NO ONE"), "OK");
+        assert_eq!(ask("DBSIZE"), "100");
+    }
+}

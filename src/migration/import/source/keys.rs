@@ -44,8 +44,6 @@ pub(in crate::migration::import) struct LargeKey {
     pub(crate) checksum: Checksum,
     /// About how much memory the value takes.
     pub(crate) bytes: usize,
-    /// When the key or its first field expires.
-    pub(crate) first_expiry_ms: Option<i64>,
 }
 
 impl Reader<'_> {
@@ -248,18 +246,12 @@ impl Reader<'_> {
                 length: 0,
                 checksum: Checksum::default(),
                 bytes: 0,
-                first_expiry_ms: key.record.expires_at_ms,
             })
         });
         let value = SharedValue::of(fragment.as_ref());
         large.length += value.length();
         large.checksum.add(&value);
         large.bytes += fragment.as_ref().allocated_bytes();
-        large.first_expiry_ms = large
-            .first_expiry_ms
-            .into_iter()
-            .chain(first_field_expiry(fragment))
-            .min();
         value.cut(&mut |piece| {
             (self.batches)(Batch::Piece(large.upload.clone(), step.advance(), piece))
         })
@@ -283,17 +275,13 @@ impl Reader<'_> {
             key: record.key,
             payload: writer.finish(),
             expires_at_ms: record.expires_at_ms,
-            field_expires_at_ms: first_field_expiry(value),
+            field_expires_at_ms: match value {
+                Value::Hash(hash) => hash.as_ref().first_deadline(),
+                _ => None,
+            },
             idle_seconds: record.idle_seconds,
             frequency: record.frequency,
             digest,
         })
-    }
-}
-
-fn first_field_expiry(value: &Value) -> Option<i64> {
-    match value {
-        Value::Hash(hash) => hash.as_ref().first_deadline(),
-        _ => None,
     }
 }
