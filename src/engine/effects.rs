@@ -3,7 +3,8 @@
 //!
 //! The write context appends them, the server takes the bytes as the body of a batch, and
 //! [`crate::replay`] reads them back. A database marker (`@` and a little-endian u32) precedes the
-//! first effect and each change of database, so the effects need no SELECT.
+//! first effect and each change of database, so the effects need no SELECT. One that repeats the
+//! current database separates two transactions, which only the doctor needs to know.
 
 pub mod tap;
 
@@ -32,6 +33,8 @@ pub struct Effects {
     unit_at: usize,
     /// The current database at `unit_at`.
     unit_database: Option<DatabaseIndex>,
+    /// The offset at which the last transaction ended.
+    boundary_at: usize,
     /// Set while slots move away.
     tap: Option<Box<Tap>>,
 }
@@ -47,13 +50,27 @@ pub struct Mark {
 impl Effects {
     /// Appends one command.
     pub fn push(&mut self, database: DatabaseIndex, command: &[&[u8]]) {
+        if let Some(current) = self.database
+            && self.boundary_at == self.body.len()
+        {
+            self.push_marker(current);
+        }
         if self.database != Some(database) {
-            self.database = Some(database);
-            self.body.extend_from_slice(&[DATABASE_MARK]);
-            self.body.extend_from_slice(&database.0.to_le_bytes());
+            self.push_marker(database);
         }
         encode_command(command, &mut self.body);
         self.count += 1;
+    }
+
+    fn push_marker(&mut self, database: DatabaseIndex) {
+        self.database = Some(database);
+        let [a, b, c, d] = database.0.to_le_bytes();
+        self.body.extend_from_slice(&[DATABASE_MARK, a, b, c, d]);
+    }
+
+    /// Ends a command or an atomic block, so that a marker separates it from the next effect.
+    pub fn end_transaction(&mut self) {
+        self.boundary_at = self.body.len();
     }
 
     /// How many commands it holds.
@@ -116,6 +133,7 @@ impl Effects {
             self.body = BytesMut::from(&self.body[..]);
         }
         (self.count, self.database) = (mark.count, mark.database);
+        self.boundary_at = self.boundary_at.min(mark.bytes);
         if self.unit_at > mark.bytes {
             (self.unit_at, self.unit_database) = (mark.bytes, mark.database);
         }
@@ -151,6 +169,7 @@ impl Effects {
         self.database = None;
         self.count = 0;
         self.unit_at = 0;
+        self.boundary_at = 0;
         self.unit_database = None;
         if self.body.len() > KEPT_BYTES_MAX {
             // After a split, the small remainder would keep the whole allocation alive.

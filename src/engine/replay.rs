@@ -179,7 +179,7 @@ impl<'a> Group<'a> {
                 next_piece(rest, &mut self.arguments).map_err(|_| ReplayError::Malformed { at })?;
             match piece {
                 Piece::Command => self.ends.push(self.arguments.len()),
-                Piece::Database(_) if !self.ends.is_empty() => break,
+                Piece::Database(index) if index != self.database && !self.ends.is_empty() => break,
                 Piece::Database(index) if index.0 >= databases_count => {
                     return Err(ReplayError::Database(index.0));
                 }
