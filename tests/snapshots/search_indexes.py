@@ -36,7 +36,7 @@ def restored_search_indexes(flavour: Flavour, _dice: random.Random) -> None:
         link.flushall()
         _create(link, "new")
         _restore(server, "--skip-flush", "--pattern", "s:*", "--into", f"redis://127.0.0.1:{server.port}")
-        expect(_found(link), {b"new": 1}, "the index after --skip-flush")
+        expect(_found(link), {b"logged": 1, b"new": 1, b"saved": 1}, "the indexes after --skip-flush")
 
 
 def _create(link: redis.Redis, name: str) -> None:

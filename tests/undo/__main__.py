@@ -21,12 +21,13 @@ from case import Case
 from flushes import Flushes
 from large_keys import LargeKeys
 from reports import Reports
+from results import Results
 from selections import Selections
 from servers import doctor_program, free_port, target_directory
 from servers.group import Group
 from servers.polling import wait_for
 
-__all__ = ["Flushes", "LargeKeys", "Reports", "Selections", "Undo"]
+__all__ = ["Flushes", "LargeKeys", "Reports", "Results", "Selections", "Undo"]
 
 EVERY_TYPE = [
     "SET string value",

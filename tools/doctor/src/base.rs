@@ -13,6 +13,7 @@
 pub(crate) mod clock;
 pub mod error;
 pub mod memory_bound;
+pub(crate) mod name_list;
 pub mod os_memory;
 pub mod outcome;
 pub mod output_file;

@@ -19,7 +19,7 @@ use crate::encode::format::Form;
 use crate::inputs::timeline::wall_clock::{self, WallClock};
 use crate::inputs::timeline::{self, Timeline};
 use crate::ops::live::server::{Endpoint, Login};
-use crate::ops::restore::into::{self, Named, OnExisting, Plan, Tally};
+use crate::ops::restore::into::{self, Named, OnExisting, OnSurplus, Others, Plan, Tally};
 use crate::ops::restore::skip_flush::{Repair, check_earlier_flushes};
 use crate::ops::restore::{
     IfNothingRemoved, Moment, OnDamage, Rebuilt, RestoreOptions, Restored, Target, Until,
@@ -32,9 +32,10 @@ Loads the newest snapshot from before the target, and replays the committed log 
 server's own code. Without --to-index, --to-time or --before-flush, the target is the newest state.
 If it cannot be reached, nothing is changed; `repair` writes the last reachable state.
 
---into puts the keys back into a running server, through any node of any shard. It deletes nothing,
-keeps keys that exist unless --replace is given, and names those that differ. --output writes a file
-instead, with users and functions. Without either, this only checks that the target can be reached.
+--into puts the keys back into a running server, through any node of any shard. It keeps keys that
+exist unless --replace is given, deletes none unless --exact is, and names those that differ. --output
+writes a file instead, with users and functions. Without either, this only checks that the target can
+be reached.
 
 --skip-flush is for counters and lists that were written after a flush: it replays those writes on
 the old values. That is a repair and not the true history. A DEL of a missing key was never logged,
@@ -91,6 +92,9 @@ pub struct RestoreArguments {
     /// Overwrite keys that exist on the server
     #[arg(long, requires = "into")]
     replace: bool,
+    /// Like --replace, and delete the selected keys that were created since
+    #[arg(long, requires = "into", conflicts_with_all = ["skip_flush", "types", "expiring", "persistent", "min_length"])]
+    exact: bool,
     /// Go on even if the server evicts keys to make room
     #[arg(long, requires = "into")]
     allow_eviction: bool,
@@ -173,6 +177,14 @@ pub(crate) fn run(
 impl RestoreArguments {
     const fn undoes_flush(&self) -> bool {
         self.before_flush || self.skip_flush
+    }
+
+    const fn on_surplus(&self) -> Option<OnSurplus> {
+        match (self.exact, self.replace) {
+            (true, _) => Some(OnSurplus::Delete),
+            (false, true) => Some(OnSurplus::Name),
+            (false, false) => None,
+        }
     }
 
     fn future_warning(&self) -> Option<String> {
@@ -297,27 +309,55 @@ impl<'r> Run<'r> {
             endpoint,
             changes_database: !arguments.selection.databases.is_empty(),
             allows_eviction: arguments.allow_eviction,
+            on_surplus: arguments.on_surplus(),
             is_dry_run: arguments.dry_run,
             interrupt: self.interrupt,
         };
-        let mut tally = if arguments.skip_flush {
-            let mut repair = Repair::new(&mut state, &selection, arguments.bound)?;
-            into::restore(plan, named, &mut |restorer| {
-                repair.put_all(restorer, arguments.attempts)
-            })
-        } else {
-            let on_existing = if arguments.replace {
-                OnExisting::Replace
-            } else {
-                OnExisting::Keep
-            };
-            into::restore(plan, named, &mut |restorer| {
-                into::put_selected(&mut state, &selection, &on_existing, restorer)
-            })
-        };
+        let mut tally = self.put(plan, named, &mut state, &selection)?;
         tally.undoes_flush = arguments.undoes_flush();
         state.warnings.append(&mut tally.warnings);
+        state.restored.missing.append(&mut tally.missing);
+        if arguments.undoes_flush() || plan.on_surplus.is_some() {
+            for shard in state.other_shards(&selection) {
+                state.warnings.push(format!(
+                    "the keys of shard {shard} are not restored; if the mistake has reached it, repeat this with its own directory or backup"
+                ));
+            }
+        }
         Ok((state, moment, Some(tally)))
+    }
+
+    fn put(
+        &self,
+        plan: Plan<'_>,
+        named: Named,
+        state: &mut Rebuilt<'r>,
+        selection: &Selection,
+    ) -> Result<Tally, DoctorError> {
+        let arguments = self.arguments;
+        let others = match arguments.undoes_flush() {
+            true => Others::before_flush(state, selection)?,
+            false => Others::default(),
+        };
+        let repair = arguments
+            .skip_flush
+            .then(|| Repair::new(state, selection, arguments.bound));
+        let mut repair = repair.transpose()?;
+        let on_existing = plan
+            .on_surplus
+            .map_or(OnExisting::Keep, |_| OnExisting::Replace);
+        Ok(into::restore(
+            plan,
+            named,
+            (state, selection),
+            &mut |state, restorer| {
+                others.put(restorer);
+                match &mut repair {
+                    Some(repair) => repair.put_all(state, restorer, arguments.attempts),
+                    None => into::put_selected(state, selection, &on_existing, restorer),
+                }
+            },
+        ))
     }
 
     /// The state, and which of its keys go to the server.

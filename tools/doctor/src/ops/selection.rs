@@ -84,9 +84,16 @@ impl Selection {
     /// Whether a key is wanted.
     #[must_use]
     pub fn wants(&self, key: &Key) -> bool {
-        self.wants_database(key.database)
-            && self.wants_name(&key.name)
-            && self.wants_value(type_of(key), key.expires_at_ms, || key.value.len())
+        self.wants_database(key.database) && self.wants_name(&key.name) && self.wants_value_of(key)
+    }
+
+    pub(crate) fn wants_value_of(&self, key: &Key) -> bool {
+        self.wants_value(type_of(key), key.expires_at_ms, || key.value.len())
+    }
+
+    /// Whether a key's name and database do not tell if it is wanted.
+    pub(crate) const fn depends_on_values(&self) -> bool {
+        !self.types.is_empty() || self.expiring || self.persistent || self.min_length.is_some()
     }
 
     pub(crate) fn wants_stored(&self, stored: &Stored<'_>) -> bool {
@@ -106,7 +113,7 @@ impl Selection {
             && self.wants_value(kind, key.entry.expires_at_ms(), || key.len())
     }
 
-    fn wants_value(
+    pub(crate) fn wants_value(
         &self,
         kind: Type,
         expires_at_ms: Option<i64>,

@@ -6,6 +6,7 @@
 
 mod commands;
 mod foreign;
+mod inspect;
 mod newer;
 mod scripts;
 

@@ -58,6 +58,24 @@ pub(crate) fn for_each_change<E>(body: &[u8], each: EachChange<'_, E>) -> Result
     })
 }
 
+/// Splits a batch into the bodies of its commands and atomic blocks. Below format level 5 the log
+/// does not separate them, and there is one part.
+pub(crate) fn transactions(mut body: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut words = Vec::new();
+    std::iter::from_fn(move || {
+        let (mut at, mut database) = (0, None);
+        while at < body.len() {
+            words.clear();
+            match next_piece(&body[at..], &mut words) {
+                Ok((Piece::Database(next), _)) if database.replace(next) == Some(next) => break,
+                Ok((_, length)) => at += length,
+                Err(_) => at = body.len(),
+            }
+        }
+        body.split_off(..at).filter(|part| !part.is_empty())
+    })
+}
+
 /// Parses an effect as a step of a slot move.
 pub(crate) fn move_step(words: &[&[u8]]) -> Option<(Step, OpenMove)> {
     moves::parse_effect(words.strip_prefix(&[MOVE])?)
@@ -125,6 +143,8 @@ fn for_each_effect<E>(mut body: &[u8], each: EachChange<'_, E>) -> Result<bool, 
 mod tests {
     use bytes::BytesMut;
     use holdfast_engine::batch::Epoch;
+    use holdfast_engine::effects::Effects;
+    use holdfast_engine::keyspace::DatabaseIndex;
 
     use super::*;
 
@@ -150,6 +170,31 @@ mod tests {
             matches!(chain.judge(&entries[0]), Ok(Verdict::Valid { .. }))
         };
         batches.iter().map(judge).collect()
+    }
+
+    #[test]
+    fn transactions_are_separated_also_across_databases_and_rollbacks() {
+        let (mut effects, written) = (Effects::default(), [&[0, 0][..], &[0], &[1, 0, 2], &[2]]);
+        for databases in written {
+            let mark = effects.mark();
+            effects.push(DatabaseIndex(7), &[b"INCR", b"a"]);
+            effects.truncate(mark);
+            for &database in databases {
+                effects.push(DatabaseIndex(database), &[b"INCR", b"a"]);
+            }
+            effects.end_transaction();
+        }
+        let databases_of = |body: &[u8]| {
+            let mut found = Vec::new();
+            let is_intact = for_each_change(body, &mut |database, _| {
+                found.push(database);
+                Ok::<(), ()>(())
+            });
+            assert_eq!(is_intact, Ok(true));
+            found
+        };
+        let read: Vec<_> = transactions(&effects.take()).map(databases_of).collect();
+        assert_eq!(read, written);
     }
 
     #[test]

@@ -1,18 +1,23 @@
 //! Puts keys of a past state back into a running server.
 //!
 //! One RESTORE stores each key, so it appears whole or not at all, and the server decides atomically
-//! whether it exists. Nothing is deleted, and a run that was cut short can be repeated.
+//! whether it exists. Only `--exact` deletes keys, and a run that was cut short can be repeated.
 //!
 //! | file | job |
 //! |---|---|
 //! | `restorer` | decides about each key, and writes it |
 //! | `memory` | keeps a restore from evicting keys |
+//! | `surplus`, `undone` | find the keys that only the server has; the ONCE records of undone requests |
+//! | `others` | brings search indexes back, and names what else is still gone |
 //! | `tally`, `named` | count what became of each key; list those that need attention |
 
 mod memory;
 mod named;
+mod others;
 mod restorer;
+mod surplus;
 mod tally;
+mod undone;
 
 use super::target::Rebuilt;
 use crate::base::error::DoctorError;
@@ -20,14 +25,22 @@ use crate::base::progress::Progress;
 use crate::ops::selection::Selection;
 
 pub(crate) use named::{Named, Reason};
-pub(crate) use restorer::{OnExisting, Plan, Restorer};
+pub(crate) use others::Others;
+pub(crate) use restorer::{OnExisting, OnSurplus, Plan, Restorer};
 pub(crate) use tally::Tally;
 
 /// Gives all keys to a restorer. It may be called twice.
-pub(crate) type Keys<'k> = &'k mut dyn FnMut(&mut Restorer<'_>) -> Result<(), DoctorError>;
+pub(crate) type Keys<'k> =
+    &'k mut dyn FnMut(&mut Rebuilt<'_>, &mut Restorer<'_>) -> Result<(), DoctorError>;
 
-/// Restores the keys. An error ends up in the tally, which must say how far the restore came.
-pub(crate) fn restore(plan: Plan<'_>, named: Named, keys: Keys<'_>) -> Tally {
+/// Restores the keys, and checks the result. An error ends up in the tally, which must say how far
+/// the restore came.
+pub(crate) fn restore(
+    plan: Plan<'_>,
+    named: Named,
+    (state, selection): (&mut Rebuilt<'_>, &Selection),
+    keys: Keys<'_>,
+) -> Tally {
     // A restore that would evict keys is refused before its first write.
     let mut trial = Restorer::new(
         Plan {
@@ -37,7 +50,7 @@ pub(crate) fn restore(plan: Plan<'_>, named: Named, keys: Keys<'_>) -> Tally {
         Named::discarding(),
     );
     if trial.may_evict() {
-        let result = keys(&mut trial);
+        let result = keys(state, &mut trial);
         if let Some(why) = trial.finish(result).stopped {
             let mut nothing = Restorer::new(plan, named).finish(Ok(()));
             nothing.stopped = Some(why);
@@ -45,8 +58,40 @@ pub(crate) fn restore(plan: Plan<'_>, named: Named, keys: Keys<'_>) -> Tally {
         }
     }
     let mut restorer = Restorer::new(plan, named);
-    let result = keys(&mut restorer);
+    let result = surplus::check_can_delete(state, selection, &mut restorer)
+        .and_then(|()| keys(state, &mut restorer))
+        .and_then(|()| check_result(state, selection, &mut restorer));
     restorer.finish(result)
+}
+
+/// Finds what the server has beyond the restored keys. A user who may not look gets a warning.
+fn check_result(
+    state: &mut Rebuilt<'_>,
+    selection: &Selection,
+    restorer: &mut Restorer<'_>,
+) -> Result<(), DoctorError> {
+    restorer.flush();
+    let (None, Some(on_surplus)) = (&restorer.tally.stopped, restorer.plan.on_surplus) else {
+        return Ok(());
+    };
+    let keys = match surplus::settle(state, selection, restorer) {
+        Err(error) if on_surplus == OnSurplus::Delete => return Err(error),
+        result => result,
+    };
+    let records = undone::name_records(state, selection, restorer);
+    for (what, result) in [
+        ("keys that were created since", keys),
+        ("ONCE records of undone requests", records),
+    ] {
+        if let Err(error) = result {
+            state.interrupt.check()?;
+            restorer
+                .tally
+                .warnings
+                .push(format!("cannot list the {what}: {}", error.with_causes()));
+        }
+    }
+    Ok(())
 }
 
 /// Gives the selected keys of a state to a restorer.

@@ -7,9 +7,11 @@
 //! |---|---|
 //! | `merge` | the repaired and the expected keys, and those that cannot be repaired |
 //! | `rules` | which effects keep their meaning on an old value |
+//! | `doubts` | finds the transactions that the old values might have prevented |
 //! | `earlier` | finds the damage of a flush shortly before the chosen one |
 //! | `once` | finds the requests that ran twice, because the flush removed their ONCE records |
 
+mod doubts;
 mod earlier;
 mod merge;
 mod once;
@@ -52,7 +54,7 @@ impl<'t> Repair<'t> {
         bound: MemoryBound,
     ) -> Result<Self, DoctorError> {
         let mut repair = Self::start(state, removed, bound)?;
-        repair.catch_up()?;
+        repair.catch_up(state)?;
         state.warnings.extend(repair.merge.warnings());
         Ok(repair)
     }
@@ -93,8 +95,16 @@ impl<'t> Repair<'t> {
     }
 
     /// Replays what has been committed since the last call.
-    fn catch_up(&mut self) -> Result<(), DoctorError> {
-        self.replay_to(self.timeline.horizon(self.interrupt)?)
+    fn catch_up(&mut self, state: &mut Rebuilt<'_>) -> Result<(), DoctorError> {
+        self.replay_to(self.timeline.horizon(self.interrupt)?)?;
+        if std::mem::take(&mut self.merge.doubts.has_unchecked) {
+            state.for_each_part(&mut |part, _| {
+                self.merge.doubts.check(part);
+                Ok(())
+            })?;
+        }
+        self.merge.give_up_doubtful();
+        Ok(())
     }
 
     fn replay_to(&mut self, last: u64) -> Result<(), DoctorError> {
@@ -129,6 +139,7 @@ impl<'t> Repair<'t> {
     /// tried again, up to `attempts_max` times in all.
     pub(crate) fn put_all(
         &mut self,
+        state: &mut Rebuilt<'_>,
         restorer: &mut Restorer<'_>,
         attempts_max: u32,
     ) -> Result<(), DoctorError> {
@@ -145,7 +156,7 @@ impl<'t> Repair<'t> {
             if unexpected.is_empty() {
                 break;
             }
-            self.catch_up()?;
+            self.catch_up(state)?;
             for id in unexpected {
                 let (database, name) = (id.0, id.1.as_slice());
                 match (

@@ -34,7 +34,7 @@ pub(super) struct State {
     /// Whether the staging database holds the keys of an unfinished slot move.
     is_staging: bool,
     /// The state of cluster mode.
-    slots: Option<SlotMap>,
+    pub(super) slots: Option<SlotMap>,
 }
 
 impl State {

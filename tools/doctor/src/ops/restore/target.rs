@@ -1,8 +1,11 @@
 //! `Target`: a state that is asked for. `Rebuilt`: its keys, which can be read repeatedly.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use holdfast_engine::digest::Digest;
 use holdfast_engine::lineage::Lineage;
+use holdfast_engine::slots::SlotMap;
 
 use super::replay::Tail;
 use super::scope::Scope;
@@ -90,6 +93,7 @@ impl<'t> Target<'t> {
                 interrupt,
                 lineage: std::mem::take(&mut state.lineage),
                 shard_field: state.shard_field(),
+                slots: state.slots.take(),
                 built: state.finish(&mut restored)?,
                 restored,
                 next_batch: start.cloned(),
@@ -105,6 +109,8 @@ pub(crate) struct Rebuilt<'t> {
     built: Built,
     /// See `State::shard_field`.
     pub(super) shard_field: Option<Item>,
+    /// The state of cluster mode.
+    slots: Option<SlotMap>,
     /// The batch chain as of `restored.last_index`.
     pub(super) lineage: Lineage,
     /// The applied prefix of the batch after that index.
@@ -153,6 +159,27 @@ impl Rebuilt<'_> {
             self.restored.digest = digest.to_string();
         }
         Ok(())
+    }
+
+    /// Whether a key of this name belonged to this state's shard.
+    pub(super) fn owns(&self, name: &[u8]) -> bool {
+        self.slots.as_ref().is_none_or(|map| map.owns_key(name))
+    }
+
+    /// The other shards that had selected slots.
+    pub(crate) fn other_shards(&self, selection: &Selection) -> BTreeSet<u32> {
+        let Some(map) = &self.slots else {
+            return BTreeSet::new();
+        };
+        let (first, last) = selection.slots.unwrap_or((0, u16::MAX));
+        let ranges = map
+            .ranges()
+            .iter()
+            .filter(|it| it.first <= last && first <= it.last);
+        ranges
+            .map(|it| it.owner)
+            .filter(|owner| *owner != map.shard)
+            .collect()
     }
 
     pub(super) fn has_any(

@@ -1,10 +1,12 @@
 //! `Side`: one of two servers that are compared.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use super::PIPELINE_KEYS;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
+use crate::base::stdio::note;
 use crate::model::Key;
 use crate::ops::live::keys::{self, Fingerprint, Live, unexpired};
 use crate::ops::live::layout::Layout;
@@ -39,6 +41,17 @@ impl<'s> Side<'s> {
     ) -> Result<Self, DoctorError> {
         let mut nodes = Nodes::new(endpoint, interrupt);
         let layout = Layout::read(&mut nodes).map_err(|what| endpoint.failed(what))?;
+        for &node in layout.primaries.keys() {
+            if nodes
+                .info(node)
+                .is_ok_and(|info| is_overfull_replica(&info))
+            {
+                note(&format!(
+                    "warning: the replica {} is above its maxmemory; raise that before its promotion",
+                    nodes.name(node)
+                ));
+            }
+        }
         Ok(Self {
             endpoint,
             nodes,
@@ -135,6 +148,17 @@ impl<'s> Side<'s> {
             format!("INCOMPLETE: the slots or primaries of {server} changed during the scan")
         }))
     }
+}
+
+fn is_overfull_replica(info: &HashMap<String, String>) -> bool {
+    let number = |name: &str| {
+        info.get(name)
+            .and_then(|it| it.parse::<u64>().ok())
+            .unwrap_or(0)
+    };
+    let used_bytes = number("used_memory").saturating_sub(number("mem_not_counted_for_evict"));
+    info.get("role").is_some_and(|role| role == "slave")
+        && (1..used_bytes).contains(&number("maxmemory"))
 }
 
 fn slices(names: &Names) -> Vec<&[u8]> {

@@ -30,6 +30,12 @@ pub(crate) enum Reason {
     Refused(String),
     ChangedMeanwhile,
     Outlived,
+    CreatedSince,
+    Deleted,
+    /// An unselected ONCE record of a request that the restore has undone.
+    UndoneOnce,
+    /// With the key that the transaction would have found otherwise, and its index.
+    InDoubt(String),
     // The rest name the effect after the flush, and its index.
     Overwritten(String),
     Failed(String),
@@ -53,6 +59,16 @@ impl fmt::Display for Reason {
                 "left alone: it has changes that are not in this log yet; pause its writers and repeat"
             ),
             Self::Outlived => write!(f, "left alone: without the flush it would have expired"),
+            Self::CreatedSince => write!(f, "kept, but the restored state does not have it"),
+            Self::Deleted => write!(f, "deleted, because the restored state does not have it"),
+            Self::UndoneOnce => write!(
+                f,
+                "not selected, but the ONCE record of an undone request; delete it, or a retry does nothing"
+            ),
+            Self::InDoubt(cause) => write!(
+                f,
+                "left alone: its transaction might not have run on the old value of {cause}"
+            ),
             Self::Overwritten(effect) => {
                 write!(f, "left alone: {effect} would overwrite or remove old data")
             }

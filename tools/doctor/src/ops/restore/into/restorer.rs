@@ -34,8 +34,25 @@ pub(crate) struct Plan<'p> {
     /// Whether keys of another database go into the one that the URL names. Else they are skipped.
     pub(crate) changes_database: bool,
     pub(crate) allows_eviction: bool,
+    /// `None` if the restore only adds keys.
+    pub(crate) on_surplus: Option<OnSurplus>,
     pub(crate) is_dry_run: bool,
     pub(crate) interrupt: &'p Interrupt,
+}
+
+impl Plan<'_> {
+    /// The server's database for one of the restored state. `None` if its keys are skipped.
+    pub(super) fn database_for(&self, source: u64) -> Option<u64> {
+        let target = self.endpoint.address().database.unwrap_or(source);
+        (target == source || self.changes_database).then_some(target)
+    }
+}
+
+/// What to do with a selected key that only the server has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnSurplus {
+    Name,
+    Delete,
 }
 
 /// What to do if a key exists on the server.
@@ -123,8 +140,8 @@ impl Found {
 }
 
 pub(crate) struct Restorer<'p> {
-    plan: Plan<'p>,
-    nodes: Nodes<'p>,
+    pub(super) plan: Plan<'p>,
+    pub(super) nodes: Nodes<'p>,
     memory: Memory,
     /// The next pipeline, its size, and its database on the server.
     jobs: Vec<Job>,
@@ -164,16 +181,10 @@ impl<'p> Restorer<'p> {
 
     /// Restores a key, unless the restore has stopped.
     pub(crate) fn put(&mut self, key: Stored<'_>, on_existing: OnExisting) {
-        let database = self
-            .plan
-            .endpoint
-            .address()
-            .database
-            .unwrap_or(key.database());
-        if database != key.database() && !self.plan.changes_database {
+        let Some(database) = self.plan.database_for(key.database()) else {
             self.tally.other_databases += 1;
             return;
-        }
+        };
         if database != self.database
             || self.jobs.len() >= PIPELINE_KEYS
             || self.jobs_bytes >= self.memory.pipeline_bytes()
@@ -219,11 +230,11 @@ impl<'p> Restorer<'p> {
         let listed = self.tally.named.finish();
         self.tally.stop_at(listed);
         self.tally.evicted = self.memory.evicted_count;
-        self.tally.warnings = self.memory.warnings;
+        self.tally.warnings.extend(self.memory.warnings);
         self.tally
     }
 
-    fn flush(&mut self) {
+    pub(super) fn flush(&mut self) {
         let jobs = std::mem::take(&mut self.jobs);
         self.jobs_bytes = 0;
         if !jobs.is_empty()

@@ -18,6 +18,15 @@ pub(crate) struct Refusal {
     pub(crate) error: String,
 }
 
+/// The keys of the server that the restored state does not have.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Surplus {
+    kept: u64,
+    deleted: u64,
+    /// The unselected ONCE records of undone requests.
+    once_records: u64,
+}
+
 /// What became of the selected keys. In a dry run, what would.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Tally {
@@ -41,6 +50,12 @@ pub(crate) struct Tally {
     pub(crate) unrepaired: u64,
     /// Any keys that the server evicted meanwhile.
     pub(crate) evicted: u64,
+    pub(crate) surplus: Surplus,
+    /// The search indexes that were created again.
+    pub(crate) indexes: Vec<String>,
+    /// What is still gone, apart from keys.
+    #[serde(skip)]
+    pub(crate) missing: Vec<String>,
     /// The keys that need attention.
     pub(crate) named: Named,
     /// Why the restore ended early.
@@ -65,6 +80,9 @@ impl Tally {
             }
             Reason::WrittenUnread(_) => self.restored += 1,
             Reason::Replaced => self.replaced += 1,
+            Reason::CreatedSince => self.surplus.kept += 1,
+            Reason::Deleted => self.surplus.deleted += 1,
+            Reason::UndoneOnce => self.surplus.once_records += 1,
             Reason::Refused(error) => {
                 self.refused += 1;
                 if self.refusals.len() < SHOWN_MAX {
@@ -118,6 +136,22 @@ impl Tally {
             ),
             (self.kept, format!("existing keys {were} kept")),
             (self.differing, format!("of them DIFFER; {remedy}")),
+            (
+                self.surplus.kept,
+                "keys that were CREATED SINCE remain; --exact deletes them".to_owned(),
+            ),
+            (
+                self.surplus.deleted,
+                format!("keys that were created since {were} deleted"),
+            ),
+            (
+                self.surplus.once_records,
+                "ONCE records of undone requests REMAIN outside the selection".to_owned(),
+            ),
+            (
+                self.indexes.len() as u64,
+                format!("search indexes {were} created: {}", self.indexes.join(", ")),
+            ),
             (self.unrepaired, "keys CANNOT BE REPAIRED".to_owned()),
             (
                 self.expired,

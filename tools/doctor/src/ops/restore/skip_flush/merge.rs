@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::rc::Rc;
 
 use holdfast_engine::changes::Rules;
 use holdfast_engine::control::CHANGES;
@@ -10,21 +11,19 @@ use holdfast_engine::pieces;
 use holdfast_engine::slots::moves::{OpenMove, Step};
 use holdfast_resp::{Token, tokens};
 
+use super::doubts::{Doubts, KeyId, Transaction};
 use super::once::{OnceKeys, Record};
-use super::rules::{Rule, rule};
+use super::rules::{Probe, Rule, is_idempotent, rule};
 use crate::base::report::printable;
 use crate::inputs::aof::command_names::{
     changed_keys, for_each_independent, is_flush, keys, other_database, swapped,
 };
 use crate::inputs::aof::replay::Replay;
 use crate::inputs::timeline::batch_cursor::Batch;
-use crate::inputs::timeline::batches::{for_each_change, move_step};
+use crate::inputs::timeline::batches::{for_each_change, move_step, transactions};
 use crate::model::stored::Stored;
 use crate::ops::restore::into::Reason;
 use crate::ops::selection::Selection;
-
-/// A key's database and name.
-type KeyId = (u64, Vec<u8>);
 
 #[derive(Default)]
 pub(super) struct Merge {
@@ -41,12 +40,25 @@ pub(super) struct Merge {
     pub(super) change_streams: BTreeSet<KeyId>,
     once: OnceKeys,
     unselected_records_count: u64,
-    /// What the batch has changed since its last ONCE record. The log marks only the end of a request.
-    request: Vec<KeyId>,
+    pub(super) doubts: Doubts,
+    open: OpenTransaction,
     has_received_slots: bool,
     /// The slots that have left, each with the index of its move.
     given_slots: BTreeMap<u16, u64>,
     flushes_count: u64,
+}
+
+/// What the current transaction has done so far.
+#[derive(Default)]
+struct OpenTransaction {
+    /// What it has changed since its last ONCE record, which ends a request.
+    request: Vec<KeyId>,
+    /// The repaired keys that are wrong if it should not have run.
+    at_stake: Vec<KeyId>,
+    written: Vec<(KeyId, Probe)>,
+    /// A key on whose old value an effect has failed, or has met other elements.
+    conflict: Option<KeyId>,
+    effects_count: usize,
 }
 
 /// An effect in the log.
@@ -84,21 +96,52 @@ impl Merge {
         batch: &Batch,
         mut skipped_count: usize,
     ) -> Result<(), &'static str> {
-        self.request.clear();
-        let is_intact = for_each_change(&batch.body, &mut |database, words| {
-            if let Some(rest) = skipped_count.checked_sub(1) {
-                skipped_count = rest;
-                return Ok(());
-            }
-            for_each_independent(words, &mut |words| {
-                self.add(Effect {
-                    batch,
-                    database,
-                    words,
+        for body in transactions(&batch.body) {
+            let is_intact = for_each_change(body, &mut |database, words| {
+                if let Some(rest) = skipped_count.checked_sub(1) {
+                    skipped_count = rest;
+                    return Ok(());
+                }
+                for_each_independent(words, &mut |words| {
+                    self.add(Effect {
+                        batch,
+                        database,
+                        words,
+                    })
                 })
-            })
-        })?;
-        is_intact.then_some(()).ok_or("is malformed")
+            })?;
+            is_intact.then_some(()).ok_or("is malformed")?;
+            self.end_transaction(batch);
+        }
+        Ok(())
+    }
+
+    fn end_transaction(&mut self, batch: &Batch) {
+        let open = std::mem::take(&mut self.open);
+        if open.effects_count < 2 || open.at_stake.is_empty() {
+            return;
+        }
+        let transaction = Rc::new(Transaction {
+            index: batch.index,
+            time_ms: batch.time_ms,
+            flushes_count: self.flushes_count,
+            keys: open.at_stake.into(),
+        });
+        if let Some(cause) = open.conflict {
+            self.doubts.found.extend(transaction.doubts(&cause));
+        }
+        for (id, probe) in open.written {
+            self.doubts.add(&transaction, &id, probe);
+        }
+    }
+
+    /// Leaves the keys of doubtful transactions alone, unless they are back already.
+    pub(super) fn give_up_doubtful(&mut self) {
+        for (id, reason) in std::mem::take(&mut self.doubts.found) {
+            if self.repaired.has(id.0, &id.1) {
+                self.give_up(id, reason);
+            }
+        }
     }
 
     fn add(&mut self, effect: Effect<'_>) -> Result<(), &'static str> {
@@ -147,24 +190,58 @@ impl Merge {
                 } else {
                     self.apply(effect, name)
                 };
-                match applied {
-                    Ok(()) => self.request.push(id),
-                    Err(reason) => self.give_up(id, reason),
-                }
+                self.note_applied(effect, id, applied);
             }
         }
-        match self.once.add_effect(database, words, effect.batch.time_ms) {
-            Some(Record::New) => self.request.clear(),
+        self.note_guards(effect);
+        Ok(())
+    }
+
+    fn note_applied(&mut self, effect: Effect<'_>, id: KeyId, applied: Result<(), Reason>) {
+        let Err(reason) = applied else {
+            if !is_idempotent(effect.name()) && self.repaired.has(id.0, &id.1) {
+                self.open.at_stake.push(id.clone());
+            }
+            return self.open.request.push(id);
+        };
+        if let (Reason::Failed(_), _)
+        | (Reason::Overwritten(_), Rule::IfSameReply | Rule::IfSameRead(_)) =
+            (&reason, rule(effect.words))
+        {
+            self.open.conflict = Some(id.clone());
+        }
+        self.give_up(id, reason);
+    }
+
+    /// Notes what may have guarded the transaction: a ONCE record, or any other thing that it sets.
+    fn note_guards(
+        &mut self,
+        Effect {
+            batch,
+            database,
+            words,
+        }: Effect<'_>,
+    ) {
+        let database = u64::from(database);
+        self.open.effects_count += 1;
+        match self.once.add_effect(database, words, batch.time_ms) {
+            Some(Record::New) => self.open.request.clear(),
             Some(Record::Repeated) => {
-                let reason =
-                    Reason::RepeatedOnce(format!("its change at index {}", effect.batch.index));
-                for id in std::mem::take(&mut self.request) {
+                let reason = Reason::RepeatedOnce(format!("its change at index {}", batch.index));
+                for id in std::mem::take(&mut self.open.request) {
                     self.give_up(id, reason.clone());
+                }
+            }
+            None if self.selection.wants_database(database) => {
+                for name in changed_keys(words) {
+                    let probes = Probe::all_of(words).into_iter();
+                    self.open
+                        .written
+                        .extend(probes.map(|probe| ((database, name.to_vec()), probe)));
                 }
             }
             None => {}
         }
-        Ok(())
     }
 
     /// Whether the effects on a key matter.

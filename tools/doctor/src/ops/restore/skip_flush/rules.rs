@@ -33,9 +33,10 @@ pub(super) fn rule<'w>(words: &[&'w [u8]]) -> Rule<'w> {
         // The log has the length that a trim left, not the rule that the client gave.
         (b"xadd", [b"MAXLEN", ..]) => Rule::Never,
         (
-            b"incr" | b"incrby" | b"decr" | b"decrby" | b"hincrby" | b"zincrby" | b"append"
-            | b"setbit" | b"pfadd" | b"lpush" | b"lpushx" | b"rpush" | b"rpushx" | b"sadd"
-            | b"srem" | b"xadd" | b"xdel" | b"persist" | b"hpersist",
+            b"incr" | b"incrby" | b"decr" | b"decrby" | b"hincrby" | b"incrbydecimal"
+            | b"hincrbydecimal" | b"zincrby" | b"append" | b"setbit" | b"pfadd" | b"lpush"
+            | b"lpushx" | b"rpush" | b"rpushx" | b"sadd" | b"srem" | b"xadd" | b"xdel" | b"persist"
+            | b"hpersist",
             _,
         ) => Rule::Always,
         (b"zadd", [option, _, _]) if option.eq_ignore_ascii_case(b"incr") => Rule::Always,
@@ -50,6 +51,72 @@ pub(super) fn rule<'w>(words: &[&'w [u8]]) -> Rule<'w> {
         (b"lpop" | b"rpop" | b"lrem" | b"zpopmin" | b"zpopmax", _) => Rule::IfSameReply,
         _ => Rule::Never,
     }
+}
+
+/// A read that tells whether a key, or an element of it, exists.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Probe {
+    name: &'static [u8],
+    element: Option<Box<[u8]>>,
+}
+
+impl Probe {
+    /// For each thing that an effect sets in its key.
+    pub(super) fn all_of(words: &[&[u8]]) -> Vec<Self> {
+        let [name, _, arguments @ ..] = words else {
+            return Vec::new();
+        };
+        let after = |keyword: &[u8], skipped: usize| {
+            let at = arguments
+                .iter()
+                .position(|word| word.eq_ignore_ascii_case(keyword));
+            at.and_then(|at| arguments.get(at + 1 + skipped..))
+                .unwrap_or_default()
+        };
+        let (name, elements, step): (&[u8], _, _) =
+            match (name.to_ascii_lowercase().as_slice(), arguments) {
+                (b"set" | b"msetnx", _) | (b"json.set", [b"$" | b".", ..]) => {
+                    return vec![Self {
+                        name: b"EXISTS",
+                        element: None,
+                    }];
+                }
+                (b"sadd", _) => (b"SISMEMBER", arguments, 1),
+                (b"hset" | b"hmset" | b"hsetnx", _) => (b"HEXISTS", arguments, 2),
+                (b"hsetex", _) => (b"HEXISTS", after(b"fields", 1), 2),
+                (b"zadd", [_, _, ..]) if rule(words) != Rule::Always => {
+                    (b"ZSCORE", &arguments[1 + arguments.len() % 2..], 2)
+                }
+                (b"setbit", _) => (b"GETBIT", arguments, 2),
+                (b"bf.add" | b"bf.madd", _) => (b"BF.EXISTS", arguments, 1),
+                (b"bf.insert", _) => (b"BF.EXISTS", after(b"items", 0), 1),
+                _ => return Vec::new(),
+            };
+        let probe = |element: &&[u8]| Self {
+            name,
+            element: Some((*element).into()),
+        };
+        elements.iter().step_by(step).map(probe).collect()
+    }
+
+    pub(super) fn command<'p>(&'p self, key: &'p [u8]) -> Vec<&'p [u8]> {
+        [self.name, key]
+            .into_iter()
+            .chain(self.element.as_deref())
+            .collect()
+    }
+
+    pub(super) fn means_absent(reply: &[u8]) -> bool {
+        matches!(reply, b":0\r\n" | b"$-1\r\n")
+    }
+}
+
+/// Whether an effect that has run twice leaves the same value as one run.
+pub(super) fn is_idempotent(name: &[u8]) -> bool {
+    matches!(
+        name.to_ascii_lowercase().as_slice(),
+        b"sadd" | b"setbit" | b"pfadd" | b"pexpireat" | b"persist"
+    )
 }
 
 /// Whether LTRIM keeps a number of elements at one end, as opposed to dropping a number.

@@ -1,0 +1,169 @@
+//! Finds the selected keys that the server has and the restored state lacks, and names or deletes them.
+//!
+//! The server's names go to a temporary file, and each part of the state strikes out its own. A
+//! shard's state says nothing about the slots of other shards.
+
+use std::collections::BTreeSet;
+
+use holdfast_formats::parse_i64;
+
+use super::named::Reason;
+use super::restorer::{OnSurplus, Restorer};
+use crate::base::clock::now_ms;
+use crate::base::error::DoctorError;
+use crate::base::name_list::NameList;
+use crate::ops::live::keys::{self, Live};
+use crate::ops::live::layout::Layout;
+use crate::ops::live::nodes::{ENTRY_NODE, NodeId, Nodes};
+use crate::ops::restore::target::Rebuilt;
+use crate::ops::selection::Selection;
+
+const SCAN_COUNT: &[u8] = b"1000";
+
+/// Refuses `--exact` before the first write, if it could not be finished or is likely a mistake.
+pub(super) fn check_can_delete(
+    state: &mut Rebuilt<'_>,
+    selection: &Selection,
+    restorer: &mut Restorer<'_>,
+) -> Result<(), DoctorError> {
+    let Restorer { plan, nodes, .. } = restorer;
+    if plan.on_surplus != Some(OnSurplus::Delete) {
+        return Ok(());
+    }
+    let failed = |what| plan.endpoint.failed(what);
+    let layout = Layout::read(nodes).map_err(failed)?;
+    nodes
+        .list(ENTRY_NODE, 0, &[b"SCAN", b"0"])
+        .map_err(failed)?;
+    // Until a group is added as a shard, it is empty and has all slots.
+    if layout.primaries.len() > 1
+        && selection.slots.is_none()
+        && state.other_shards(selection).is_empty()
+        && !state.has_any(|key| selection.wants_stored(key))?
+    {
+        return Err(failed("this state has no selected key and knows no other shard, so --exact would delete the keys of all shards; give --slots".to_owned()));
+    }
+    Ok(())
+}
+
+/// Names or deletes the keys, as the plan says.
+pub(super) fn settle(
+    state: &mut Rebuilt<'_>,
+    selection: &Selection,
+    restorer: &mut Restorer<'_>,
+) -> Result<(), DoctorError> {
+    let (began_ms, endpoint) = (now_ms(), restorer.plan.endpoint);
+    let mut names = scan(state, selection, restorer)?;
+    state.for_each_part(&mut |part, _| {
+        names.retain(|database, name| !part.has_at(database, name, began_ms))
+    })?;
+    names.for_each_group(&mut |database, names| {
+        state.interrupt.check()?;
+        settle_group(restorer, selection, database, names).map_err(|what| endpoint.failed(what))
+    })
+}
+
+/// The server's selected names, each with its database in the state.
+fn scan(
+    state: &Rebuilt<'_>,
+    selection: &Selection,
+    restorer: &mut Restorer<'_>,
+) -> Result<NameList, DoctorError> {
+    let Restorer { plan, nodes, .. } = restorer;
+    let failed = |what| plan.endpoint.failed(what);
+    let (layout, mut names) = (Layout::read(nodes).map_err(failed)?, NameList::new());
+    let pattern = selection.pattern.as_deref().unwrap_or("*").as_bytes();
+    for &(node, database) in &layout.databases {
+        let mut sources = selection.databases.iter().copied().chain([database]);
+        let is_source =
+            |it: &u64| selection.wants_database(*it) && plan.database_for(*it) == Some(database);
+        let Some(source) = sources.find(is_source) else {
+            continue;
+        };
+        let streams = change_streams(nodes, node, database);
+        let mut cursor = Some(b"0".to_vec());
+        while let Some(at) = cursor {
+            plan.interrupt.check()?;
+            let reply = nodes.list(
+                node,
+                database,
+                &[b"SCAN", &at, b"MATCH", pattern, b"COUNT", SCAN_COUNT],
+            );
+            let mut words = reply.map_err(failed)?.into_iter();
+            cursor = words.next().filter(|next| next != b"0");
+            words
+                .filter(|name| {
+                    selection.wants_name(name) && state.owns(name) && !streams.contains(name)
+                })
+                .try_for_each(|name| names.push(source, &name))?;
+        }
+    }
+    let now = Layout::read(nodes).map_err(failed)?;
+    match (now.primaries, now.ids) == (layout.primaries, layout.ids) {
+        true => Ok(names),
+        false => Err(failed(
+            "its slots or primaries changed during the scan".to_owned(),
+        )),
+    }
+}
+
+/// The keys that a node fills itself. If it does not tell, it still refuses to delete them.
+fn change_streams(nodes: &mut Nodes<'_>, node: NodeId, database: u64) -> BTreeSet<Vec<u8>> {
+    let words = nodes
+        .list(node, database, &[b"CHANGES", b"LIST"])
+        .unwrap_or_default();
+    let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+    let (mut streams, mut last) = (BTreeSet::new(), None);
+    for fields in words.windows(3) {
+        match fields {
+            [b"key", key, b"ops"] => last = Some(key.to_vec()),
+            [b"db", number, b"maxlen"] if parse_i64(number) == database.try_into().ok() => {
+                streams.extend(last.take());
+            }
+            _ => {}
+        }
+    }
+    streams
+}
+
+fn settle_group(
+    restorer: &mut Restorer<'_>,
+    selection: &Selection,
+    source: u64,
+    names: &[&[u8]],
+) -> Result<(), String> {
+    let Restorer {
+        plan, nodes, tally, ..
+    } = restorer;
+    let database = plan.database_for(source).unwrap_or(source);
+    if plan.on_surplus == Some(OnSurplus::Delete) {
+        let command = if plan.is_dry_run {
+            b"EXISTS"
+        } else {
+            b"UNLINK"
+        };
+        for (name, reply) in names
+            .iter()
+            .zip(keys::ask(nodes, database, command, names)?)
+        {
+            match reply {
+                Ok(count) if count == b"0" => {}
+                Ok(_) => tally.note(source, name, Reason::Deleted),
+                Err(error) => tally.note(source, name, Reason::Refused(error)),
+            }
+        }
+    } else if selection.depends_on_values() {
+        for (name, live) in names.iter().zip(keys::read(nodes, database, names)?) {
+            match live {
+                Live::Absent => {}
+                Live::Present(live) if !selection.wants_value_of(&live.key) => {}
+                _ => tally.note(source, name, Reason::CreatedSince),
+            }
+        }
+    } else {
+        for name in names {
+            tally.note(source, name, Reason::CreatedSince);
+        }
+    }
+    Ok(())
+}
