@@ -49,7 +49,7 @@ impl BackupError {
     }
 
     /// The error that `into_io` wrapped. Any other is the decoder's, and means damage.
-    pub(super) fn of_stream(path: PathBuf, error: io::Error) -> Self {
+    pub(crate) fn of_stream(path: PathBuf, error: io::Error) -> Self {
         error.downcast().unwrap_or_else(|error: io::Error| {
             let what = match error.kind() {
                 io::ErrorKind::UnexpectedEof => "it is truncated".to_owned(),

@@ -79,7 +79,7 @@ impl Keys {
     }
 
     /// What each identity has opened since the last call.
-    pub(super) fn take_usage(&self) -> Vec<KeyUsage> {
+    pub(crate) fn take_usage(&self) -> Vec<KeyUsage> {
         let usage = self.identities.iter().map(|(identity, count)| KeyUsage {
             public_key: identity.to_public().to_string(),
             objects: count.swap(0, Ordering::Relaxed),

@@ -214,11 +214,12 @@ pub(super) fn joined(runs: impl Iterator<Item = (u64, u64)>) -> Vec<(u64, u64)> 
     runs
 }
 
-fn sealed(body: &str) -> String {
+/// Appends a line with the checksum.
+pub(crate) fn sealed(body: &str) -> String {
     format!("{body}crc32 {:08x}\n", crc32fast::hash(body.as_bytes()))
 }
 
-fn unsealed(bytes: &[u8]) -> Option<&str> {
+pub(crate) fn unsealed(bytes: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(bytes).ok()?;
     let (body, _) = text.rsplit_once("crc32 ")?;
     (sealed(body) == text).then_some(body)

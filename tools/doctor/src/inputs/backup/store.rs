@@ -1,4 +1,4 @@
-//! `Store`: the named objects of a backup, in a directory or under a prefix of an S3 bucket.
+//! `Store`: the named objects of a backup or a journal archive, in a directory or in an S3 bucket.
 //!
 //! An object appears under its name only when it is complete and durable.
 
@@ -18,7 +18,9 @@ use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 
 const S3_SCHEME: &str = "s3://";
-pub(super) const ENCRYPTED_SUFFIX: &str = ".age";
+pub(crate) const ENCRYPTED_SUFFIX: &str = ".age";
+/// The root object of a journal archive.
+pub(crate) const JOURNAL_ROOT_NAME: &str = "holdfast-journal";
 
 /// How to open a store.
 #[derive(Clone, Debug)]
@@ -58,6 +60,9 @@ pub(crate) trait Store: Send + Sync {
         self.list(folder)
     }
 
+    /// The names of the folders directly in a folder, in any order.
+    fn folders(&self, folder: &str) -> Result<Vec<String>, BackupError>;
+
     /// The keys, if it encrypts.
     fn keys(&self) -> Option<&Keys> {
         None
@@ -69,6 +74,14 @@ pub(crate) trait Store: Send + Sync {
     /// Writes or replaces an object of about `bytes` bytes, in bounded memory. If `content` fails,
     /// nothing is written.
     fn put(&self, name: &str, content: &mut dyn Read, bytes: u64) -> Result<(), BackupError>;
+
+    /// Writes an object only if it is absent. Otherwise fails with `Conflict`.
+    fn create(&self, name: &str, content: Vec<u8>) -> Result<(), BackupError>;
+
+    /// Makes an object's name durable, even if its writer was killed before it could.
+    fn sync(&self, _name: &str) -> Result<(), BackupError> {
+        Ok(())
+    }
 
     /// Reads a small object, if it exists.
     fn get(&self, name: &str) -> Result<Option<(Vec<u8>, Version)>, BackupError>;

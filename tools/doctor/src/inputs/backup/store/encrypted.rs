@@ -1,4 +1,4 @@
-//! A store that keeps each base and chunk as an age file in another store.
+//! A store that keeps each base, chunk and journal file as an age file in another store.
 //!
 //! Callers use the names without the suffix, and see no object that lacks it. The root object and
 //! the manifest stay plaintext.
@@ -45,6 +45,10 @@ impl Store for EncryptedStore {
         self.inner.list(folder)
     }
 
+    fn folders(&self, folder: &str) -> Result<Vec<String>, BackupError> {
+        self.inner.folders(folder)
+    }
+
     fn open(&self, name: &str) -> Result<Box<dyn Read + '_>, BackupError> {
         let object = BufReader::new(self.inner.open(&stored_name(name))?);
         let path = self.path_of(name);
@@ -70,6 +74,23 @@ impl Store for EncryptedStore {
         self.inner.put(&stored_name(name), &mut encrypting, bytes)
     }
 
+    fn create(&self, name: &str, content: Vec<u8>) -> Result<(), BackupError> {
+        let stored = stored_name(name);
+        if stored == name {
+            return self.inner.create(name, content);
+        }
+        let ciphertext = self.keys.encrypt(Vec::new()).and_then(move |mut writer| {
+            writer.write_all(&content)?;
+            writer.finish()
+        });
+        let ciphertext = ciphertext.map_err(BackupError::io("encrypt", &self.path_of(name)))?;
+        self.inner.create(&stored, ciphertext)
+    }
+
+    fn sync(&self, name: &str) -> Result<(), BackupError> {
+        self.inner.sync(&stored_name(name))
+    }
+
     fn get(&self, name: &str) -> Result<Option<(Vec<u8>, Version)>, BackupError> {
         self.inner.get(name)
     }
@@ -93,7 +114,7 @@ impl Store for EncryptedStore {
     }
 }
 
-/// Bases and chunks are in folders, and the plaintext objects are not.
+/// The encrypted objects are in folders, and the plaintext objects are not.
 fn stored_name(name: &str) -> String {
     match name.contains('/') {
         true => format!("{name}{ENCRYPTED_SUFFIX}"),

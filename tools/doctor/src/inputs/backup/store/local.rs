@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
 
-use super::{Listed, Store, Version};
+use super::{JOURNAL_ROOT_NAME, Listed, Store, Version};
 use crate::base::output_file::{folder_of, sync_folder};
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::manifest::ROOT_NAME;
@@ -50,7 +50,8 @@ impl LocalStore {
     /// Excludes other writers of small objects. The root object is never replaced, so it can hold
     /// the lock.
     fn lock(&self) -> Result<File, BackupError> {
-        let path = self.path_of(ROOT_NAME);
+        let of_journal = Some(self.path_of(JOURNAL_ROOT_NAME)).filter(|path| path.is_file());
+        let path = of_journal.unwrap_or_else(|| self.path_of(ROOT_NAME));
         let file = File::options().read(true).write(true).open(&path);
         file.and_then(|file| file.lock().map(|()| file))
             .map_err(BackupError::io("lock", &path))
@@ -80,6 +81,20 @@ impl Store for LocalStore {
         Ok(listed)
     }
 
+    fn folders(&self, folder: &str) -> Result<Vec<String>, BackupError> {
+        let path = self.path_of(folder);
+        let failed = || BackupError::io("list", &path);
+        let entries = if_present(fs::read_dir(&path)).map_err(failed())?;
+        let mut names = Vec::new();
+        for entry in entries.into_iter().flatten() {
+            let entry = entry.map_err(failed())?;
+            if entry.path().is_dir() {
+                names.extend(entry.file_name().into_string());
+            }
+        }
+        Ok(names)
+    }
+
     fn open(&self, name: &str) -> Result<Box<dyn Read + '_>, BackupError> {
         let path = self.path_of(name);
         match if_present(File::open(&path)).map_err(BackupError::io("open", &path))? {
@@ -96,6 +111,30 @@ impl Store for LocalStore {
         let renamed = file.persist(&path).map_err(io::Error::from);
         renamed.map_err(BackupError::io("rename to", &path))?;
         Ok(sync_folder(folder_of(&path))?)
+    }
+
+    fn create(&self, name: &str, content: Vec<u8>) -> Result<(), BackupError> {
+        let path = self.path_of(name);
+        if name == JOURNAL_ROOT_NAME {
+            create_folder(&self.root)?;
+        }
+        let file = self.stage(&path, &mut &*content)?;
+        create_folder(folder_of(&path))?;
+        match file.persist_noclobber(&path).map_err(io::Error::from) {
+            Ok(_) => Ok(sync_folder(folder_of(&path))?),
+            // Until it is locked, another run can take the temporary file for a leftover.
+            Err(error)
+                if matches!(error.kind(), ErrorKind::AlreadyExists | ErrorKind::NotFound) =>
+            {
+                Err(BackupError::Conflict { path })
+            }
+            Err(error) => Err(BackupError::io("rename to", &path)(error)),
+        }
+    }
+
+    fn sync(&self, name: &str) -> Result<(), BackupError> {
+        let mut folders = Path::new(name).ancestors().skip(1);
+        Ok(folders.try_for_each(|folder| sync_folder(&self.root.join(folder)))?)
     }
 
     fn get(&self, name: &str) -> Result<Option<(Vec<u8>, Version)>, BackupError> {

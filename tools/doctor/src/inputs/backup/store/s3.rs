@@ -259,6 +259,14 @@ impl Store for S3Store {
             .collect())
     }
 
+    fn folders(&self, folder: &str) -> Result<Vec<String>, BackupError> {
+        let key = self.key(folder);
+        let listing = async || self.client.list_with_delimiter(Some(&key)).await;
+        let prefixes = self.read("list", folder, listing)?.common_prefixes;
+        let names = prefixes.iter().filter_map(Key::filename);
+        Ok(names.map(str::to_owned).collect())
+    }
+
     fn open(&self, name: &str) -> Result<Box<dyn Read + '_>, BackupError> {
         let (object, part) = match self.get_part(name, 0, None) {
             // No range of an empty object is valid.
@@ -290,6 +298,16 @@ impl Store for S3Store {
             true => self.put_whole(name, first),
             false => self.put_in_parts(name, first, &mut next_part),
         }
+    }
+
+    fn create(&self, name: &str, content: Vec<u8>) -> Result<(), BackupError> {
+        let (key, content) = (self.key(name), bytes::Bytes::from(content));
+        let request = async || {
+            let (payload, mode) = (content.clone().into(), PutMode::Create.into());
+            self.client.put_opts(&key, payload, mode).await
+        };
+        // It is as safe to repeat as a read: at worst it conflicts with itself.
+        self.read("create", name, request).map(drop)
     }
 
     fn get(&self, name: &str) -> Result<Option<(Vec<u8>, Version)>, BackupError> {
