@@ -9,6 +9,7 @@ mod convert;
 mod diff;
 mod history;
 mod inspect;
+mod journal;
 mod keys;
 mod man;
 mod memory;
@@ -85,7 +86,9 @@ pub enum Command {
 /// The whole command line. [`Command`] is exhaustive, so newer subcommands are added here.
 #[must_use]
 pub fn command() -> clap::Command {
-    Cli::command().subcommand(keys::KeygenArguments::command())
+    Cli::command()
+        .subcommand(keys::KeygenArguments::command())
+        .subcommand(journal::JournalCommand::command())
 }
 
 /// Runs what [`command`] has parsed.
@@ -95,6 +98,7 @@ pub fn command() -> clap::Command {
 pub fn run_matches(matches: &ArgMatches) -> Result<Outcome, DoctorError> {
     match matches.subcommand() {
         Some((keys::KEYGEN, matches)) => keys::keygen(&arguments_of(matches)?),
+        Some((journal::JOURNAL, matches)) => journal::run(&arguments_of(matches)?),
         _ => run(&arguments_of(matches)?),
     }
 }

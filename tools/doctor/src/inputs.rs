@@ -9,6 +9,7 @@
 //! | `log` | Holdfast's Raft log, its archives and data directories |
 //! | `timeline` | the bases and committed entries of a data directory, archive or backup |
 //! | `backup` | backups in a directory or in S3 |
+//! | `journal` | archives of old stream entries, in the same stores |
 //! | `shards` | a snapshot of each shard, as SHARD BACKUP writes them |
 //! | `newer` | refuses Holdfast's files of a newer format |
 //! | `payload` | DUMP payloads |
@@ -16,6 +17,7 @@
 pub mod aof;
 pub(crate) mod backup;
 pub mod detect;
+pub(crate) mod journal;
 pub mod log;
 pub(crate) mod newer;
 pub(crate) mod open;

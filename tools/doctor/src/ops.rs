@@ -10,12 +10,14 @@
 //! | `memory` | reports memory use |
 //! | `history` | lists the changes of keys in Holdfast's log |
 //! | `backup` | copies history to a directory or to S3 |
+//! | `journal` | moves old stream entries into an archive, and reads them |
 //! | `restore` | point-in-time recovery from a snapshot and the log |
 
 pub(crate) mod backup;
 pub mod convert;
 pub mod diff;
 pub(crate) mod history;
+pub(crate) mod journal;
 pub(crate) mod live;
 pub mod memory;
 pub mod restore;

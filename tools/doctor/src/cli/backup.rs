@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::keys::KeyFile;
+use super::keys::Encryption;
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
 use crate::base::stdio::{note, print};
-use crate::inputs::backup::keys::{self, KEY_FILE_VARIABLE};
 use crate::inputs::backup::store::Access;
 use crate::ops::backup::{self, BackupOptions};
 
@@ -59,13 +58,7 @@ pub struct BackupArguments {
     #[arg(long, value_name = "BYTES", default_value_t = 4 << 20, value_parser = clap::value_parser!(u64).range(1..=1 << 30))]
     chunk_bytes: u64,
     #[command(flatten)]
-    key_file: KeyFile,
-    /// A further public key that can decrypt, such as a recovery key; repeatable
-    #[arg(long, value_name = "KEY")]
-    recipient: Vec<String>,
-    /// Stop encrypting to this public key, or to the one with this fingerprint; repeatable
-    #[arg(long, value_name = "KEY")]
-    drop_recipient: Vec<String>,
+    encryption: Encryption,
     /// The log archive, if the data directory does not name it
     #[arg(long, value_name = "DIRECTORY")]
     archive: Option<PathBuf>,
@@ -88,21 +81,12 @@ pub(crate) fn run(
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
     let access = Access {
-        recipients: arguments.recipient.clone(),
         outlasts_outages: !arguments.follow,
-        ..arguments.key_file.access(interrupt)
+        ..arguments.encryption.access(interrupt)?
     };
-    let names_recipients = !arguments.recipient.is_empty() || !arguments.drop_recipient.is_empty();
-    if names_recipients && access.key_file.is_none() {
-        return Err(DoctorError::Usage(format!(
-            "--recipient and --drop-recipient need --key-file or {KEY_FILE_VARIABLE}, because a run reads its uploads back"
-        )));
-    }
-    let dropped = arguments.drop_recipient.iter();
-    let dropped = dropped.map(|text| keys::parse_fingerprint("--drop-recipient", text));
     let options = BackupOptions {
         access,
-        dropped_recipients: dropped.collect::<Result<_, _>>()?,
+        dropped_recipients: arguments.encryption.dropped_recipients()?,
         source: arguments.input.clone(),
         archive: arguments.archive.clone(),
         to: arguments.to.clone(),

@@ -14,13 +14,13 @@ use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, LostKeys, Report, Severity, shown_path};
 use crate::base::stdio::print;
 use crate::base::target::{Action, Target};
-use crate::inputs::backup::keys::KeyUsage;
+use crate::inputs::backup::keys::{KeyUsage, Keys};
 use crate::inputs::backup::reader::Backup;
 use crate::inputs::detect::{InputKind, RDB_NAME};
 use crate::inputs::open::Input;
 use crate::inputs::payload::Undone;
 use crate::inputs::timeline::ranges::Restorable;
-use crate::inputs::{aof, backup, log, payload, rdb, shards};
+use crate::inputs::{aof, backup, journal, log, payload, rdb, shards};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -32,7 +32,7 @@ Examples:
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct CheckArguments {
-    /// The file, directory or backup (a path or s3://bucket/prefix) to check; a node may be running on a data directory
+    /// The file, directory, backup or journal archive (a path or s3://bucket/prefix) to check; a node may be running on a data directory
     pub input: PathBuf,
     /// A log archive that the data directory does not name
     #[arg(long, value_name = "DIRECTORY")]
@@ -67,6 +67,9 @@ pub(crate) fn run(
     arguments: &CheckArguments,
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
+    if journal::root::is_archive(&arguments.input, &arguments.key_file.access(interrupt))? {
+        return check_journal(arguments, interrupt);
+    }
     if backup::is_backup(&arguments.input) {
         return check_backup(arguments, interrupt);
     }
@@ -148,6 +151,25 @@ fn check_backup(arguments: &CheckArguments, interrupt: &Interrupt) -> Result<Out
     if is_damaged && !arguments.json {
         print(ADVICE)?;
     }
+    Ok(report.outcome())
+}
+
+fn check_journal(
+    arguments: &CheckArguments,
+    interrupt: &Interrupt,
+) -> Result<Outcome, DoctorError> {
+    if arguments.archive.is_some() || !arguments.snapshot.is_empty() {
+        return Err(DoctorError::WrongOption {
+            option: "--archive or --snapshot",
+            path: arguments.input.clone(),
+            kind: "a journal archive",
+        });
+    }
+    let store = backup::store::open(&arguments.input, &arguments.key_file.access(interrupt))?;
+    let report = journal::check::check(&*store, interrupt)?;
+    let usage = store.keys().map(Keys::take_usage).unwrap_or_default();
+    let lost_keys = report.has(Severity::Damage).into();
+    print(&render(arguments, &report, lost_keys, None, &usage))?;
     Ok(report.outcome())
 }
 

@@ -1,4 +1,4 @@
-//! `keygen`, which makes a key for encrypted backups, and the flag that takes one.
+//! `keygen`, which makes a key for encrypted backups, and the flags that take keys.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -47,7 +47,7 @@ pub(super) fn keygen(arguments: &KeygenArguments) -> Result<Outcome, DoctorError
 
 #[derive(Args, Debug)]
 pub(super) struct KeyFile {
-    /// The age identity file of an encrypted backup; by default $HOLDFAST_BACKUP_KEY_FILE
+    /// The age identity file of an encrypted backup or journal archive; by default $HOLDFAST_BACKUP_KEY_FILE
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
 }
@@ -66,5 +66,41 @@ impl KeyFile {
             outlasts_outages: true,
             interrupt: interrupt.clone(),
         }
+    }
+}
+
+#[derive(Args, Debug)]
+pub(super) struct Encryption {
+    #[command(flatten)]
+    key_file: KeyFile,
+    /// A further public key that can decrypt, such as a recovery key; repeatable
+    #[arg(long, value_name = "KEY")]
+    recipient: Vec<String>,
+    /// Stop encrypting to this public key, or to the one with this fingerprint; repeatable
+    #[arg(long, value_name = "KEY")]
+    drop_recipient: Vec<String>,
+}
+
+impl Encryption {
+    pub(super) fn access(&self, interrupt: &Interrupt) -> Result<Access, DoctorError> {
+        let access = Access {
+            recipients: self.recipient.clone(),
+            ..self.key_file.access(interrupt)
+        };
+        let names_recipients = !self.recipient.is_empty() || !self.drop_recipient.is_empty();
+        if names_recipients && access.key_file.is_none() {
+            return Err(DoctorError::Usage(format!(
+                "--recipient and --drop-recipient need --key-file or {KEY_FILE_VARIABLE}, because a run reads its uploads back"
+            )));
+        }
+        Ok(access)
+    }
+
+    /// Their fingerprints.
+    pub(super) fn dropped_recipients(&self) -> Result<Vec<String>, DoctorError> {
+        let dropped = self.drop_recipient.iter();
+        dropped
+            .map(|text| keys::parse_fingerprint("--drop-recipient", text))
+            .collect()
     }
 }

@@ -62,7 +62,7 @@ fn number(name: &[u8], number: i64, out: &mut Vec<u8>) {
 }
 
 /// A string of the characters U+0000 to U+00FF.
-fn text(bytes: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn text(bytes: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');
     // Most strings need no escaping. A fold without early exit can be vectorized.
     if bytes.iter().fold(true, |all, byte| all & is_plain(*byte)) {

@@ -17,7 +17,7 @@ mod agreement;
 mod copier;
 mod destination;
 mod plan;
-mod recipients;
+pub(super) mod recipients;
 mod report;
 mod status;
 mod upkeep;

@@ -263,6 +263,7 @@ fn help_has_examples_and_explains_the_json_byte_encoding() {
         "man",
         "completions",
         "keygen",
+        "journal",
         "repair",
         "restore",
     ] {

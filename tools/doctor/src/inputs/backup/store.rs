@@ -119,7 +119,8 @@ pub(crate) fn open(location: &Path, access: &Access) -> Result<Arc<dyn Store>, D
     Ok(Arc::new(encrypted::EncryptedStore { inner, keys }))
 }
 
-fn open_plain(location: &Path, access: &Access) -> Result<Box<dyn Store>, DoctorError> {
+/// Like `open`, for the objects as they are stored.
+pub(crate) fn open_plain(location: &Path, access: &Access) -> Result<Box<dyn Store>, DoctorError> {
     let text = location.to_string_lossy();
     match text.split_once("://") {
         Some((_, rest)) if is_s3(location) => {
@@ -128,7 +129,7 @@ fn open_plain(location: &Path, access: &Access) -> Result<Box<dyn Store>, Doctor
         // The rest of such a URL may hold a password.
         Some((scheme, _)) if !scheme.contains('/') => Err(DoctorError::Unsupported {
             path: format!("{scheme}://").into(),
-            what: "a backup is in a directory or at s3://bucket/prefix".to_owned(),
+            what: "expected a directory or s3://bucket/prefix".to_owned(),
         }),
         _ => Ok(Box::new(local::LocalStore::new(location))),
     }

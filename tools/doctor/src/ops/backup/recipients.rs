@@ -26,7 +26,7 @@ pub(super) fn check_identities(store: &dyn Store, catalog: &Catalog) -> Result<(
 }
 
 /// The fingerprints for the next manifest. Each of `listed` must be among them, or be `dropped`.
-pub(super) fn update(
+pub(crate) fn update(
     store: &dyn Store,
     listed: &BTreeSet<String>,
     dropped: &[String],
@@ -38,7 +38,7 @@ pub(super) fn update(
         )
     } else if let Some(lacking) = listed.difference(&own).find(|it| !dropped.contains(it)) {
         format!(
-            "this backup is encrypted to a recipient that this run lacks. Give its public key with --recipient, or stop using it with --drop-recipient {}",
+            "it is encrypted to a recipient that this run lacks. Give its public key with --recipient, or stop using it with --drop-recipient {}",
             lacking.escape_debug()
         )
     } else {

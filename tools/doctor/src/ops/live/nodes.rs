@@ -11,7 +11,8 @@ use super::server::{Endpoint, Reply, Server};
 use crate::base::progress::Interrupt;
 
 /// After these errors nothing was executed, and the request is repeated until the timeout.
-const TEMPORARY_ERRORS: [&str; 5] = ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING"];
+pub(crate) const TEMPORARY_ERRORS: [&str; 5] =
+    ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING"];
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// A position in the list of nodes.
@@ -24,6 +25,8 @@ pub(crate) struct Request {
     slot: u16,
     commands: BytesMut,
     commands_count: usize,
+    /// The limit of `with_encoded_replies`.
+    encoded_bytes_max: Option<usize>,
 }
 
 impl Request {
@@ -36,7 +39,28 @@ impl Request {
             slot: hash_slot(key),
             commands: encoded,
             commands_count: commands.len(),
+            encoded_bytes_max: None,
         }
+    }
+
+    /// Its reply becomes the first error, or else all replies in RESP, each of at most `bytes_max`.
+    pub(crate) const fn with_encoded_replies(mut self, bytes_max: usize) -> Self {
+        self.encoded_bytes_max = Some(bytes_max);
+        self
+    }
+
+    fn read_reply(&self, server: &mut Server) -> Result<Reply, String> {
+        let mut reply = Ok(Vec::new());
+        for _ in 0..self.commands_count {
+            reply = match self.encoded_bytes_max {
+                None => reply.and(server.reply()?),
+                Some(bytes_max) => {
+                    let next = server.encoded_reply(bytes_max)?;
+                    reply.and_then(|earlier| Ok([earlier, next?].concat()))
+                }
+            };
+        }
+        Ok(reply)
     }
 }
 
@@ -220,11 +244,7 @@ impl Node {
         }
         server.send()?;
         for request in requests {
-            let mut reply = Ok(Vec::new());
-            for _ in 0..request.commands_count {
-                reply = reply.and(server.reply()?);
-            }
-            replies.push(reply);
+            replies.push(request.read_reply(server)?);
         }
         Ok(())
     }

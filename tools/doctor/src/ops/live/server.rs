@@ -61,7 +61,7 @@ pub(crate) type Reply = Result<Vec<u8>, String>;
 pub(crate) struct Endpoint {
     address: Address,
     tls: Option<Arc<ClientConfig>>,
-    pub(super) timeout: Duration,
+    pub(crate) timeout: Duration,
 }
 
 impl Endpoint {
@@ -168,6 +168,15 @@ impl Server {
         Ok(self
             .words()?
             .map(|mut words| words.pop().unwrap_or_default()))
+    }
+
+    /// Reads the next reply without decoding it, unless it is an error.
+    pub(super) fn encoded_reply(&mut self, bytes_max: usize) -> Result<Reply, String> {
+        let reply = read_reply(&mut self.connection, bytes_max).map_err(|error| broken(&error))?;
+        Ok(match Token::take(&mut &reply[..]) {
+            Ok(Token::Error(text)) => Err(printable(text.trim_ascii_end())),
+            _ => Ok(reply),
+        })
     }
 
     /// Reads the next reply with its arrays flattened, or its first error.

@@ -262,7 +262,7 @@ impl Store for S3Store {
     fn folders(&self, folder: &str) -> Result<Vec<String>, BackupError> {
         let key = self.key(folder);
         let listing = async || self.client.list_with_delimiter(Some(&key)).await;
-        let prefixes = self.read("list", folder, listing)?.common_prefixes;
+        let prefixes = self.call("list", folder, listing)?.common_prefixes;
         let names = prefixes.iter().filter_map(Key::filename);
         Ok(names.map(str::to_owned).collect())
     }
@@ -306,8 +306,7 @@ impl Store for S3Store {
             let (payload, mode) = (content.clone().into(), PutMode::Create.into());
             self.client.put_opts(&key, payload, mode).await
         };
-        // It is as safe to repeat as a read: at worst it conflicts with itself.
-        self.read("create", name, request).map(drop)
+        self.call("create", name, request).map(drop)
     }
 
     fn get(&self, name: &str) -> Result<Option<(Vec<u8>, Version)>, BackupError> {

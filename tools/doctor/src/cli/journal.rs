@@ -1,0 +1,195 @@
+//! `journal archive` and `journal read`.
+//!
+//! The flags of `Login` require an argument with the id `into`, so the URLs have that id.
+
+use std::ffi::OsString;
+use std::io::{self, BufWriter};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Parser};
+use holdfast_formats::rdb::StreamId;
+
+use super::keys::{Encryption, KeyFile};
+use crate::base::error::DoctorError;
+use crate::base::outcome::Outcome;
+use crate::base::progress::Interrupt;
+use crate::base::report::printable;
+use crate::base::stdio::note;
+use crate::inputs::backup::store;
+use crate::inputs::journal::line::parse_id;
+use crate::ops::journal::archive::{self, OnMismatch, Options, Trim};
+use crate::ops::journal::read::{self, Range};
+use crate::ops::live::server::{Endpoint, Login};
+
+pub(super) const JOURNAL: &str = "journal";
+
+const EXAMPLES: &str = "\
+An archive is a directory or s3://bucket/prefix. S3 and encryption are configured as for `backup`.
+Runs may be killed or overlap: an entry is trimmed only after its file has been read back.
+
+Examples:
+  holdfast-doctor journal archive redis://localhost --to /mnt/journal --pattern '*journal'
+  holdfast-doctor journal read /mnt/journal '{bank}journal' --live redis://localhost
+  holdfast-doctor check /mnt/journal
+
+Exit status:
+  0  done
+  1  a file is damaged or missing, or `archive` found lost entries or trimmed unread ones
+  2  invalid command line
+  3  a newer version wrote the archive
+  4  no such stream, an outage, a wrong key, or a refused stream";
+
+/// Move old stream entries into verified files, and read them again
+#[derive(Debug, Parser)]
+#[command(name = JOURNAL, after_help = EXAMPLES)]
+pub(super) enum JournalCommand {
+    /// Write the old entries of streams to an archive, and trim them
+    #[command(after_help = EXAMPLES)]
+    Archive(ArchiveArguments),
+    /// Print a stream's entries as JSON lines, from the archive and then from the server
+    #[command(after_help = EXAMPLES)]
+    Read(ReadArguments),
+}
+
+#[derive(Args, Debug)]
+pub(super) struct ArchiveArguments {
+    /// Any node: redis://[[user]:password@]host[:port][/database], or rediss:// for TLS
+    #[arg(id = "into", value_name = "URL")]
+    url: String,
+    /// The archive: a directory, or s3://bucket/prefix
+    #[arg(long, value_name = "PATH")]
+    to: PathBuf,
+    /// The streams, as a glob pattern like that of KEYS; repeatable
+    #[arg(long, value_name = "GLOB", required = true)]
+    pattern: Vec<OsString>,
+    /// The age from which entries are archived, by their ids and the server's clock; 0s takes all
+    #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = humantime::parse_duration)]
+    older_than: Duration,
+    /// The size before compression at which a file is complete
+    #[arg(long, value_name = "BYTES", default_value_t = 16 << 20, value_parser = clap::value_parser!(u32).range(1..=1 << 30))]
+    file_bytes: u32,
+    /// Also trim archived entries that a consumer group has not read or acknowledged
+    #[arg(long)]
+    trim_unread: bool,
+    /// After a restore, set aside the files that differ from their stream. Stop all other runs first
+    #[arg(long, conflicts_with = "accept_gap")]
+    rewind: bool,
+    /// After DEL or a flush, continue the files of the old stream with the new one
+    #[arg(long)]
+    accept_gap: bool,
+    #[command(flatten)]
+    encryption: Encryption,
+    #[command(flatten)]
+    login: Login,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct ReadArguments {
+    /// The archive: a directory, or s3://bucket/prefix
+    path: PathBuf,
+    /// The stream
+    #[arg(value_name = "KEY")]
+    stream: OsString,
+    /// Continue with the entries on this server, which also proves that no file is missing at the end
+    #[arg(id = "into", long = "live", value_name = "URL")]
+    live: Option<String>,
+    /// The stream's database [default: that of the URL, or 0]
+    #[arg(long, value_name = "NUMBER")]
+    db: Option<u64>,
+    /// Start after this id
+    #[arg(long, value_name = "ID", value_parser = |text: &str| id(text, 0))]
+    after: Option<StreamId>,
+    /// End with this id
+    #[arg(long, value_name = "ID", value_parser = |text: &str| id(text, u64::MAX))]
+    until: Option<StreamId>,
+    #[command(flatten)]
+    key_file: KeyFile,
+    #[command(flatten)]
+    login: Login,
+}
+
+/// As in XRANGE, an id may lack its sequence number.
+fn id(text: &str, sequence: u64) -> Result<StreamId, &'static str> {
+    let of_time = text.parse().ok().map(|ms| StreamId { ms, sequence });
+    of_time
+        .or_else(|| parse_id(text.as_bytes()))
+        .ok_or("expected a stream id such as 1798000000123-0, or its milliseconds alone")
+}
+
+pub(super) fn run(command: &JournalCommand) -> Result<Outcome, DoctorError> {
+    let interrupt = Interrupt::install()?;
+    match command {
+        JournalCommand::Archive(arguments) => run_archive(arguments, &interrupt),
+        JournalCommand::Read(arguments) => run_read(arguments, &interrupt),
+    }
+}
+
+fn run_archive(
+    arguments: &ArchiveArguments,
+    interrupt: &Interrupt,
+) -> Result<Outcome, DoctorError> {
+    let endpoint = Endpoint::new("the server's URL", &arguments.url, &arguments.login)?;
+    // Entries must not end up in a local directory that is named like a mistyped URL.
+    if !store::is_s3(&arguments.to) && arguments.to.to_string_lossy().starts_with("s3:") {
+        return Err(DoctorError::Usage(
+            "--to: expected s3://bucket/prefix".to_owned(),
+        ));
+    }
+    let patterns = arguments.pattern.iter().cloned();
+    let options = Options {
+        to: arguments.to.clone(),
+        access: arguments.encryption.access(interrupt)?,
+        dropped_recipients: arguments.encryption.dropped_recipients()?,
+        patterns: patterns.map(OsString::into_encoded_bytes).collect(),
+        older_than: arguments.older_than,
+        file_bytes: arguments.file_bytes as usize,
+        trim: match arguments.trim_unread {
+            true => Trim::All,
+            false => Trim::Acknowledged,
+        },
+        on_mismatch: match (arguments.rewind, arguments.accept_gap) {
+            (true, _) => OnMismatch::Rewind,
+            (_, true) => OnMismatch::AcceptGap,
+            _ => OnMismatch::Refuse,
+        },
+    };
+    Ok(
+        archive::archive(&endpoint, &options).unwrap_or_else(|error| {
+            note(&format!("holdfast-doctor: {error}"));
+            error.outcome()
+        }),
+    )
+}
+
+fn run_read(arguments: &ReadArguments, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
+    let endpoint = |url: &str| Endpoint::new("--live", url, &arguments.login);
+    let live = arguments.live.as_deref().map(endpoint).transpose()?;
+    let of_url = live.as_ref().and_then(|live| live.address().database);
+    if arguments
+        .db
+        .zip(of_url)
+        .is_some_and(|(one, other)| one != other)
+    {
+        return Err(DoctorError::Usage(
+            "--db and --live name different databases".to_owned(),
+        ));
+    }
+    let key = arguments.stream.as_encoded_bytes();
+    let range = Range {
+        database: arguments.db.or(of_url).unwrap_or(0),
+        key,
+        after: arguments.after.unwrap_or(StreamId::MIN),
+        until: arguments.until.unwrap_or(StreamId::MAX),
+    };
+    if range.after > range.until {
+        return Err(DoctorError::Usage("--after is above --until".to_owned()));
+    }
+    let store = store::open(&arguments.path, &arguments.key_file.access(interrupt))?;
+    let mut out = BufWriter::new(io::stdout().lock());
+    let result = read::read(&*store, live.as_ref(), range, &mut out, interrupt);
+    Ok(result.unwrap_or_else(|error| {
+        note(&format!("holdfast-doctor: {}: {error}", printable(key)));
+        error.outcome()
+    }))
+}

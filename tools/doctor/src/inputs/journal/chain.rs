@@ -1,0 +1,151 @@
+//! `Chain`: the files of one stream, numbered from 1. Each holds the hash of the one before it.
+
+use std::path::PathBuf;
+
+use holdfast_formats::rdb::StreamId;
+
+use super::file::{File, Header, Summary, hash_of};
+use crate::base::report::{printable, shown_path};
+use crate::inputs::backup::error::BackupError;
+use crate::inputs::backup::store::Store;
+
+const FOLDER: &str = "streams";
+const SUFFIX: &str = ".jsonl.zst";
+const NUMBER_DIGITS: usize = 12;
+const HASH_DIGITS: usize = 64;
+
+pub(crate) struct Chain<'s> {
+    store: &'s dyn Store,
+    pub(super) database: u64,
+    key_hash: String,
+}
+
+impl<'s> Chain<'s> {
+    pub(crate) fn of(store: &'s dyn Store, database: u64, key: &[u8]) -> Self {
+        let key_hash = hash_of(key);
+        Self {
+            store,
+            database,
+            key_hash,
+        }
+    }
+
+    /// Every chain of an archive.
+    pub(crate) fn all(store: &'s dyn Store) -> Result<Vec<Self>, BackupError> {
+        let mut folders = store.folders(FOLDER)?;
+        folders.sort_unstable();
+        let chain = |folder: &String| {
+            let (database, hash) = folder.split_once('-')?;
+            let (database, key_hash) = (database.parse().ok()?, hash.to_owned());
+            (hash.len() == HASH_DIGITS).then_some(Self {
+                store,
+                database,
+                key_hash,
+            })
+        };
+        Ok(folders.iter().filter_map(chain).collect())
+    }
+
+    pub(super) fn folder(&self) -> String {
+        format!("{FOLDER}/{}-{}", self.database, self.key_hash)
+    }
+
+    pub(crate) fn name(&self, number: u64) -> String {
+        format!("{}/{number:0NUMBER_DIGITS$}{SUFFIX}", self.folder())
+    }
+
+    pub(crate) fn path(&self, number: u64) -> PathBuf {
+        self.store.path_of(&self.name(number))
+    }
+
+    /// The numbers of the files that exist, in order.
+    pub(crate) fn numbers(&self) -> Result<Vec<u64>, BackupError> {
+        let listed = self.store.list(&self.folder())?;
+        let mut numbers: Vec<_> = listed.iter().filter_map(|it| number_of(&it.name)).collect();
+        numbers.sort_unstable();
+        Ok(numbers)
+    }
+
+    /// Reads a file, and verifies all that needs no other file.
+    pub(crate) fn load(&self, number: u64) -> Result<File, BackupError> {
+        let stored = self.store.open(&self.name(number))?;
+        let file = File::decode(number, stored);
+        let file = file.map_err(|error| BackupError::of_stream(self.path(number), error))?;
+        let Summary { key, header, .. } = &file.summary;
+        if hash_of(key) != self.key_hash {
+            return Err(self.damaged(
+                number,
+                &format!("it belongs to the stream {}", printable(key)),
+            ));
+        }
+        if header.previous.is_none() != (number == 1) {
+            return Err(self.damaged(number, "it was written under another number"));
+        }
+        Ok(file)
+    }
+
+    /// Like `load`, but a missing or damaged file is `None`.
+    pub(crate) fn probe(&self, number: u64) -> Result<Option<Summary>, BackupError> {
+        match self.load(number) {
+            Err(BackupError::Missing { .. } | BackupError::Damaged { .. }) => Ok(None),
+            loaded => Ok(Some(loaded?.summary)),
+        }
+    }
+
+    /// Writes a file unless it exists, and reads it back.
+    pub(crate) fn create(
+        &self,
+        number: u64,
+        header: &Header,
+        lines: Vec<u8>,
+    ) -> Result<Summary, BackupError> {
+        let encoded = File::encode(header, lines);
+        let (stored, hash) = encoded.map_err(BackupError::io("compress", &self.path(number)))?;
+        self.store.create(&self.name(number), stored)?;
+        let read_back = self.load(number)?.summary;
+        match read_back.hash == hash {
+            true => Ok(read_back),
+            false => Err(self.damaged(number, "it differs from what was just written")),
+        }
+    }
+
+    /// Bisects the files up to `last` for the last intact one that skips no entry after `after`.
+    pub(crate) fn seek(&self, after: StreamId, last: u64) -> Result<u64, BackupError> {
+        let (mut low, mut high) = (1, last);
+        while low < high && after > StreamId::MIN {
+            let middle = high - (high - low) / 2;
+            let intact = (middle..=high).find_map(|number| self.probe(number).transpose());
+            match intact.transpose()? {
+                Some(file) if file.first_id.previous() <= Some(after) => low = file.number,
+                _ => high = middle - 1,
+            }
+        }
+        Ok(low)
+    }
+
+    /// Either file can be the changed one, so the error names both.
+    pub(crate) fn verify_link(
+        &self,
+        previous: &Summary,
+        next: &Summary,
+    ) -> Result<(), BackupError> {
+        if next.follows(previous) {
+            return Ok(());
+        }
+        let next = shown_path(&self.path(next.number));
+        let what = format!("{next} does not continue it, so one of the two was changed");
+        Err(self.damaged(previous.number, &what))
+    }
+
+    pub(crate) fn damaged(&self, number: u64, what: &str) -> BackupError {
+        let (path, what) = (self.path(number), what.to_owned());
+        BackupError::Damaged { path, what }
+    }
+}
+
+pub(super) fn number_of(name: &str) -> Option<u64> {
+    let digits = name
+        .strip_suffix(SUFFIX)
+        .filter(|it| it.len() == NUMBER_DIGITS)?;
+    digits.parse().ok().filter(|number| *number > 0)
+}

@@ -1,0 +1,26 @@
+//! Moves the old entries of streams into a journal archive, and reads both as one range.
+//!
+//! The doctor is an ordinary client here. A stream's *mark*, a consumer group, names its last
+//! archived file, and so follows failovers, slot moves and restores.
+//!
+//! | file | job |
+//! |---|---|
+//! | `archive` | one run over all matching streams, and its report |
+//! | `archiver` | the steps that archive one stream |
+//! | `destination` | starts an archive, checks its keys, and sets files aside |
+//! | `read` | prints the files, and then the stream |
+//! | `mark` | the mark, and the script that moves it and trims |
+//! | `cursor`, `state` | a stream's entries in pages; its counters and groups |
+//! | `client`, `reply` | requests that outlast a failover; their nested replies |
+//! | `error` | why a stream was not finished |
+
+pub(crate) mod archive;
+mod archiver;
+mod client;
+mod cursor;
+mod destination;
+pub(crate) mod error;
+mod mark;
+pub(crate) mod read;
+mod reply;
+mod state;

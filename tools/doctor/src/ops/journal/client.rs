@@ -1,0 +1,169 @@
+//! `Client`: requests to one database. All of them are safe to repeat, so they outlast a failover.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use holdfast_engine::pattern;
+use holdfast_resp::ReplyError;
+
+use super::error::JournalError;
+use crate::base::progress::Interrupt;
+use crate::ops::live::layout;
+use crate::ops::live::nodes::{ENTRY_NODE, NodeId, Nodes, Request, TEMPORARY_ERRORS, code_of};
+use crate::ops::live::server::Endpoint;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const SCAN_COUNT: &[u8] = b"1000";
+/// Maximum number of scans while slots or leaders keep moving.
+const SCANS_MAX: usize = 4;
+
+pub(super) struct Client<'e> {
+    endpoint: &'e Endpoint,
+    pub(super) database: u64,
+    nodes: Nodes<'e>,
+    interrupt: &'e Interrupt,
+}
+
+/// The streams that match any pattern.
+#[derive(Default)]
+pub(super) struct Scan {
+    pub(super) keys: BTreeSet<Vec<u8>>,
+    /// Why there may be more.
+    pub(super) failure: Option<JournalError>,
+}
+
+impl<'e> Client<'e> {
+    pub(super) fn new(endpoint: &'e Endpoint, database: u64, interrupt: &'e Interrupt) -> Self {
+        let nodes = Nodes::new(endpoint, interrupt);
+        Self {
+            endpoint,
+            database,
+            nodes,
+            interrupt,
+        }
+    }
+
+    /// Pipelines commands about a key, and returns their encoded replies.
+    pub(super) fn ask(
+        &mut self,
+        key: &[u8],
+        commands: &[&[&[u8]]],
+        reply_bytes_max: usize,
+    ) -> Result<Bytes, JournalError> {
+        let requests = [Request::new(key, commands).with_encoded_replies(reply_bytes_max)];
+        let database = self.database;
+        self.retry(|nodes| nodes.exchange(database, &requests).remove(0))
+            .map(Bytes::from)
+    }
+
+    /// The server's clock, as the time since the Unix epoch.
+    pub(super) fn time(&mut self) -> Result<Duration, JournalError> {
+        let database = self.database;
+        let words = self.retry(|nodes| nodes.list(ENTRY_NODE, database, &[b"TIME"]))?;
+        let number = |at: usize| std::str::from_utf8(words.get(at)?).ok()?.parse().ok();
+        let (seconds, micros) = number(0)
+            .zip(number(1))
+            .ok_or_else(JournalError::malformed)?;
+        Ok(Duration::from_secs(seconds).saturating_add(Duration::from_micros(micros)))
+    }
+
+    /// Scans every shard. A stream whose slot moves meanwhile can be missed, so then it scans again.
+    pub(super) fn scan(&mut self, patterns: &[Vec<u8>]) -> Scan {
+        let (database, interrupt) = (self.database, self.interrupt);
+        let mut scan = Scan::default();
+        // The slots of the shards that are done, so that a retry repeats only the others.
+        let mut scanned = BTreeSet::new();
+        let mut scan_shards = |nodes: &mut Nodes<'_>| {
+            let before: BTreeMap<NodeId, String> = layout::primaries(nodes)?;
+            let mut result = Ok(());
+            for (&node, slots) in &before {
+                if scanned.contains(slots) {
+                    continue;
+                }
+                match scan_node(nodes, node, database, patterns, interrupt) {
+                    Ok(keys) => {
+                        scan.keys.extend(keys);
+                        scanned.insert(slots.clone());
+                    }
+                    Err(error) => {
+                        result = Err(format!("{error} (while scanning {})", nodes.name(node)));
+                    }
+                }
+            }
+            result?;
+            scanned.clear();
+            Ok(layout::primaries(nodes)? == before)
+        };
+        let mut results = (0..SCANS_MAX).map(|_| self.retry(&mut scan_shards));
+        let last = results.find(|is_stable| !matches!(is_stable, Ok(false)));
+        let unstable =
+            "slots kept moving during the scan, so some streams may be left to the next run";
+        scan.failure = last
+            .unwrap_or_else(|| Err(JournalError::Refused(unstable.to_owned())))
+            .err();
+        scan
+    }
+
+    /// Repeats a request until the timeout, as long as the node of the URL can be reached.
+    fn retry<T>(
+        &mut self,
+        mut request: impl FnMut(&mut Nodes<'e>) -> Result<T, String>,
+    ) -> Result<T, JournalError> {
+        let mut failed_at = None;
+        loop {
+            self.interrupt.check()?;
+            let error = match request(&mut self.nodes) {
+                Ok(reply) => return Ok(reply),
+                Err(error) if error.ends_with(&ReplyError::TooLarge.to_string()) => {
+                    return Err(JournalError::TooLarge);
+                }
+                Err(error) if is_reply(&error) && !is_temporary(&error) => {
+                    return Err(JournalError::Refused(error));
+                }
+                Err(error) => error,
+            };
+            // This forgets the owners of slots, which may be dead.
+            self.nodes = Nodes::new(self.endpoint, self.interrupt);
+            let ping = self.nodes.call(ENTRY_NODE, &[b"PING"]);
+            let is_late =
+                failed_at.get_or_insert_with(Instant::now).elapsed() > self.endpoint.timeout;
+            let unreachable = ping.err().filter(|error| !is_temporary(error));
+            if let Some(error) = unreachable.or(is_late.then_some(error)) {
+                return Err(JournalError::Outage(format!(
+                    "{}: {error}",
+                    self.endpoint.address()
+                )));
+            }
+            self.interrupt.sleep(RETRY_PAUSE)?;
+        }
+    }
+}
+
+fn scan_node(
+    nodes: &mut Nodes<'_>,
+    node: NodeId,
+    database: u64,
+    patterns: &[Vec<u8>],
+    interrupt: &Interrupt,
+) -> Result<Vec<Vec<u8>>, String> {
+    let (mut keys, mut cursor) = (Vec::new(), Some(b"0".to_vec()));
+    while let Some(at) = cursor {
+        interrupt.check().map_err(|error| error.to_string())?;
+        let command: [&[u8]; 6] = [b"SCAN", &at, b"TYPE", b"stream", b"COUNT", SCAN_COUNT];
+        let mut words = nodes.list(node, database, &command)?.into_iter();
+        cursor = words.next().filter(|cursor| cursor != b"0");
+        keys.extend(words.filter(|key| patterns.iter().any(|it| pattern::matches(it, key))));
+    }
+    Ok(keys)
+}
+
+/// Whether an error is the server's, and not that of a connection.
+fn is_reply(error: &str) -> bool {
+    code_of(error).bytes().all(|byte| byte.is_ascii_uppercase())
+}
+
+fn is_temporary(error: &str) -> bool {
+    let code = code_of(error);
+    TEMPORARY_ERRORS.contains(&code) || matches!(code, "UNKNOWN" | "BUSY" | "MASTERDOWN")
+}

@@ -1,0 +1,159 @@
+//! `Destination`: the archive as a whole, for a run that writes to it.
+
+use std::cell::Cell;
+use std::io::Read as _;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use super::archive::Options;
+use crate::base::clock::{now_ms, utc_text};
+use crate::inputs::backup::error::BackupError;
+use crate::inputs::backup::manifest::{self, MANIFEST_NAME};
+use crate::inputs::backup::store::{self, ENCRYPTED_SUFFIX, JOURNAL_ROOT_NAME, Store};
+use crate::inputs::journal::chain::Chain;
+use crate::inputs::journal::root::{self, Manifest};
+use crate::ops::backup::recipients;
+
+/// Maximum number of attempts to write the manifest while other runs do too.
+const SWAPS_MAX: usize = 8;
+
+pub(super) struct Destination<'o> {
+    pub(super) store: Arc<dyn Store>,
+    options: &'o Options,
+    started_ms: i64,
+    is_prepared: Cell<bool>,
+}
+
+impl<'o> Destination<'o> {
+    pub(super) fn open(options: &'o Options) -> Result<Self, BackupError> {
+        Ok(Self {
+            store: store::open(&options.to, &options.access)?,
+            options,
+            started_ms: now_ms(),
+            is_prepared: Cell::new(false),
+        })
+    }
+
+    /// Starts a new archive, unless another run just has.
+    pub(super) fn start(&self) -> Result<(), BackupError> {
+        if self.store.get(manifest::ROOT_NAME)?.is_some() {
+            return Err(self.refused(
+                "this is a backup; a journal archive needs a directory or prefix of its own",
+            ));
+        }
+        self.create_root()?;
+        match root::exists(&*self.store)? {
+            true => Ok(()),
+            false => Err(self.refused("the store has not kept the archive's root object")),
+        }
+    }
+
+    /// Returns whether the store has accepted it.
+    fn create_root(&self) -> Result<bool, BackupError> {
+        match self
+            .store
+            .create(JOURNAL_ROOT_NAME, root::text(&*self.store).into_bytes())
+        {
+            Err(BackupError::Conflict { .. }) => Ok(false),
+            created => created.map(|()| true),
+        }
+    }
+
+    /// Precedes each new file. The first call tests that the store never replaces one.
+    pub(super) fn prepare(&self) -> Result<(), BackupError> {
+        if self.is_prepared.get() {
+            return Ok(());
+        }
+        if self.create_root()? {
+            return Err(self.refused(
+                "this store ignores conditional writes (If-None-Match), so two runs could overwrite each other's files",
+            ));
+        }
+        self.store.clear_leftovers(&|_| false)?;
+        self.is_prepared.set(true);
+        Ok(())
+    }
+
+    /// Refuses a run that lacks a recipient of the archive, and records new ones.
+    pub(super) fn agree_on_keys(&self) -> Result<(), BackupError> {
+        for _ in 0..SWAPS_MAX {
+            let (bytes, version) = self.store.get(MANIFEST_NAME)?.unzip();
+            let old = bytes.and_then(|bytes| Manifest::parse(&bytes));
+            let mut new = old.clone().unwrap_or_default();
+            new.keys =
+                recipients::update(&*self.store, &new.keys, &self.options.dropped_recipients)?;
+            if old.as_ref() == Some(&new) {
+                return Ok(());
+            }
+            self.open_any_file()?;
+            match self
+                .store
+                .swap(MANIFEST_NAME, version.as_ref(), new.to_text().as_bytes())
+            {
+                Err(BackupError::Conflict { .. }) => {}
+                swapped => return swapped.map(drop),
+            }
+        }
+        Err(BackupError::Conflict {
+            path: self.store.path_of(MANIFEST_NAME),
+        })
+    }
+
+    /// A wrong key must not get into the manifest.
+    fn open_any_file(&self) -> Result<(), BackupError> {
+        for chain in Chain::all(&*self.store)? {
+            if let Some(&last) = chain.numbers()?.last()
+                && chain.probe(last)?.is_some()
+            {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves the files from `first` on into a folder, and returns its path. The newest goes first,
+    /// so an interrupted run leaves no gap.
+    pub(super) fn set_aside(&self, chain: &Chain<'_>, first: u64) -> Result<PathBuf, BackupError> {
+        let folder = format!(
+            "set-aside-{}",
+            utc_text(self.started_ms).replace(['-', ':'], "")
+        );
+        // A damaged file cannot be decrypted, so the stored bytes are copied.
+        let plain = store::open_plain(&self.options.to, &self.options.access)?;
+        let suffix = self.store.keys().map_or("", |_| ENCRYPTED_SUFFIX);
+        let read = |name: &str| {
+            let mut bytes = Vec::new();
+            let read = plain.open(name)?.read_to_end(&mut bytes);
+            read.map(|_| bytes)
+                .map_err(|error| BackupError::of_stream(plain.path_of(name), error))
+        };
+        for number in chain
+            .numbers()?
+            .into_iter()
+            .rev()
+            .take_while(|it| *it >= first)
+        {
+            let name = chain.name(number) + suffix;
+            let (copy, bytes) = (format!("{folder}/{name}"), read(&name)?);
+            match plain.create(&copy, bytes.clone()) {
+                Ok(()) | Err(BackupError::Conflict { .. }) => {}
+                Err(error) => return Err(error),
+            }
+            if read(&copy)? != bytes {
+                let (path, what) = (
+                    plain.path_of(&copy),
+                    "it differs from its original".to_owned(),
+                );
+                return Err(BackupError::Damaged { path, what });
+            }
+            plain.delete(std::slice::from_ref(&name))?;
+            plain.sync(&name)?;
+        }
+        Ok(plain.path_of(&folder))
+    }
+
+    pub(super) fn refused(&self, what: &str) -> BackupError {
+        let (path, what) = (self.options.to.clone(), what.to_owned());
+        BackupError::Refused { path, what }
+    }
+}

@@ -1,0 +1,67 @@
+#!lua flags=allow-oom
+-- Moves a stream's mark and trims the stream. `Move` in mark.rs describes the arguments and the reply.
+redis.call('ATOMIC')
+local key, WITNESS = KEYS[1], 7
+local mark, old_name, name, id, counted, trim = unpack(ARGV, 1, WITNESS - 1)
+
+local function xinfo(subject, ...)
+  local by_name = {}
+  for _, list in ipairs(redis.call('XINFO', subject, key, ...)) do
+    local fields = {}
+    for at = 1, #list, 2 do fields[list[at]] = list[at + 1] end
+    by_name[fields.name] = fields
+  end
+  return by_name
+end
+
+-- Lua's numbers cannot hold 64 bits, so ids are compared as padded text.
+local function is_below(one, other)
+  local function pad(digits) return string.rep('0', 20 - #digits) .. digits end
+  return one:gsub('%d+', pad) < other:gsub('%d+', pad)
+end
+
+local function has_witness()
+  local entry = redis.call('XRANGE', key, ARGV[WITNESS], ARGV[WITNESS])[1]
+  if not entry or #entry[2] ~= #ARGV - WITNESS then return false end
+  for at, word in ipairs(entry[2]) do
+    if word ~= ARGV[WITNESS + at] then return false end
+  end
+  return true
+end
+
+local groups = xinfo('GROUPS')
+local current = groups[mark] and next(xinfo('CONSUMERS', mark)) or ''
+local moves = current ~= name or name == ''
+if moves then
+  if current ~= old_name then return false end
+  if not has_witness() then return false end
+  redis.call('XGROUP', groups[mark] and 'SETID' or 'CREATE', key, mark, id, 'ENTRIESREAD', counted)
+  if current ~= '' then redis.call('XGROUP', 'DELCONSUMER', key, mark, current) end
+  if name ~= '' then redis.call('XGROUP', 'CREATECONSUMER', key, mark, name) end
+end
+local reply = {moves and 1 or 0, 0}
+if trim == 'nothing' then return reply end
+
+local first_kept
+local function keep(from)
+  if from and (not first_kept or is_below(from, first_kept)) then first_kept = from end
+end
+local function keep_after(last)
+  for _, entry in ipairs(redis.call('XRANGE', key, last, '+', 'COUNT', 2)) do
+    if entry[1] ~= last then keep(entry[1]) end
+  end
+end
+
+keep_after(id)
+groups[mark] = nil
+for _, group in pairs(groups) do
+  local delivered, pending = group['last-delivered-id'], redis.call('XPENDING', key, group.name)[2]
+  if trim == 'acknowledged' then
+    keep_after(delivered)
+    keep(pending)
+  elseif is_below(delivered, id) or (pending and not is_below(id, pending)) then
+    table.insert(reply, {group.name, delivered, pending})
+  end
+end
+reply[2] = redis.call('XTRIM', key, first_kept and 'MINID' or 'MAXLEN', first_kept or 0)
+return reply

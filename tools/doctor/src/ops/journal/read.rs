@@ -1,0 +1,241 @@
+//! `journal read`: prints a range of a stream from its files, and then from the server.
+//!
+//! A file is printed only after the next file or the mark has confirmed its hash. Without a server,
+//! nothing confirms the last one.
+
+use std::io::Write;
+
+use holdfast_formats::rdb::StreamId;
+
+use super::client::Client;
+use super::cursor::Cursor;
+use super::error::JournalError;
+use super::mark::Mark;
+use crate::base::error::DoctorError;
+use crate::base::outcome::Outcome;
+use crate::base::progress::Interrupt;
+use crate::base::report::shown_path;
+use crate::base::stdio::{OUTPUT, has_reader_gone, note};
+use crate::inputs::backup::error::BackupError;
+use crate::inputs::backup::store::Store;
+use crate::inputs::journal::chain::Chain;
+use crate::inputs::journal::file::{File, Summary, loss_text};
+use crate::inputs::journal::root;
+use crate::ops::live::server::Endpoint;
+
+pub(crate) struct Range<'k> {
+    pub(crate) database: u64,
+    pub(crate) key: &'k [u8],
+    pub(crate) after: StreamId,
+    /// Inclusive.
+    pub(crate) until: StreamId,
+}
+
+pub(crate) fn read(
+    store: &dyn Store,
+    live: Option<&Endpoint>,
+    range: Range<'_>,
+    out: &mut dyn Write,
+    interrupt: &Interrupt,
+) -> Result<Outcome, JournalError> {
+    let outcome = match root::exists(store) {
+        Ok(true) => Outcome::Good,
+        Ok(false) => {
+            return Err(JournalError::Refused(format!(
+                "there is no journal archive at {}",
+                shown_path(store.location())
+            )));
+        }
+        // The files do not depend on it.
+        Err(error @ (BackupError::Missing { .. } | BackupError::Damaged { .. })) => {
+            note(&format!("holdfast-doctor: {error}"));
+            Outcome::Damaged
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let client = live.map(|endpoint| Client::new(endpoint, range.database, interrupt));
+    let chain = Chain::of(store, range.database, range.key);
+    let mut reader = Reader {
+        chain,
+        range,
+        last_file: None,
+        out,
+        interrupt,
+    };
+    let result = match client {
+        Some(mut client) => reader.print_live(&mut client),
+        None => reader.print_archive(),
+    };
+    match result.and(reader.out.flush().map_err(output_error)) {
+        Err(JournalError::Store(BackupError::Doctor(error))) if has_reader_gone(&error) => {
+            Ok(outcome)
+        }
+        result => result.map(|()| outcome),
+    }
+}
+
+struct Reader<'r> {
+    chain: Chain<'r>,
+    /// What is left to print.
+    range: Range<'r>,
+    last_file: Option<Summary>,
+    out: &'r mut dyn Write,
+    interrupt: &'r Interrupt,
+}
+
+impl Reader<'_> {
+    fn print_archive(&mut self) -> Result<(), JournalError> {
+        let database = self.range.database;
+        let unknown = || {
+            JournalError::Refused(format!(
+                "the archive has no such stream in database {database}"
+            ))
+        };
+        let last = self.chain.numbers()?.pop().ok_or_else(unknown)?;
+        self.print_files(last, None)
+    }
+
+    /// Returns to the files whenever a run has moved the mark. Ends at the stream's present last id.
+    fn print_live(&mut self, client: &mut Client<'_>) -> Result<(), JournalError> {
+        let Range {
+            key, after, until, ..
+        } = self.range;
+        let (mut mark, mut line) = (Mark::default(), Vec::new());
+        let mut cursor = Cursor::new(key, after, until);
+        let mut page = cursor.next_page(client)?;
+        if page.state.mark.number == 0 {
+            self.refuse_lost_mark(client)?;
+        }
+        self.range.until = until.min(page.state.last_id.max(page.state.mark.id));
+        cursor.until = self.range.until;
+        loop {
+            if page.state.mark != mark {
+                if page.state.mark.number <= mark.number {
+                    return Err(JournalError::Changed);
+                }
+                mark = page.state.mark.clone();
+                self.print_files(mark.number, Some(&mark))?;
+                if self.range.until < mark.id {
+                    return Ok(());
+                }
+            } else if page.entries.is_empty() {
+                break;
+            }
+            for entry in &page.entries {
+                line.clear();
+                entry.write_line(key, &mut line);
+                self.print(entry.id, &line)?;
+            }
+            page = cursor.next_page(client)?;
+        }
+        match page.state.lost_since(
+            self.last_file
+                .as_ref()
+                .map_or(0, |file| file.header.counted),
+        ) {
+            Some(0) => {}
+            Some(lost) => note(&format!("warning: {}", loss_text(lost))),
+            None => note(&format!("warning: an accepted gap follows {}", mark.id)),
+        }
+        Ok(())
+    }
+
+    /// A stream without a mark is complete if it has no files, or still starts with their first entry.
+    fn refuse_lost_mark(&self, client: &mut Client<'_>) -> Result<(), JournalError> {
+        if self.chain.numbers()?.is_empty() {
+            return Ok(());
+        }
+        let page = Cursor::new(self.range.key, StreamId::MIN, StreamId::MAX).next_page(client)?;
+        let mut line = Vec::new();
+        if let Some(first) = page.entries.first() {
+            first.write_line(self.range.key, &mut line);
+        }
+        match page.state.mark.number > 0 || (!line.is_empty() && self.chain.load(1)?.lines().starts_with(&line)) {
+            true => Ok(()),
+            false => Err(JournalError::Refused(
+                "the stream has lost its mark, as after DEL or a flush; restore it, or run `journal archive --accept-gap`. Without --live, the files can be read".to_owned(),
+            )),
+        }
+    }
+
+    fn print_files(&mut self, last: u64, mark: Option<&Mark>) -> Result<(), JournalError> {
+        let (first, previous) = match self.last_file.take() {
+            Some(previous) => (previous.number + 1, Some(previous)),
+            None => match self.chain.seek(self.range.after, last)? {
+                // No later file would show that this one is out of place.
+                first if first == last && first > 1 && mark.is_none() => {
+                    (first, self.chain.probe(first - 1)?)
+                }
+                first => (first, None),
+            },
+        };
+        let mut file = self.load_after(previous.as_ref(), first)?;
+        for number in first + 1..=last {
+            let next = self.load_after(Some(&file.summary), number)?;
+            self.print_file(&file)?;
+            if next.summary.first_id > self.range.until {
+                if file.summary.last_id < self.range.until {
+                    self.warn_of_loss(&next.summary);
+                }
+                drop((file, next));
+                // The files must be this server's, even if the range ends before the mark.
+                return mark.map_or(Ok(()), |mark| {
+                    self.verify_mark(mark, &self.chain.load(last)?.summary)
+                });
+            }
+            file = next;
+        }
+        if let Some(mark) = mark {
+            self.verify_mark(mark, &file.summary)?;
+        }
+        self.print_file(&file)?;
+        self.last_file = Some(file.summary);
+        Ok(())
+    }
+
+    fn load_after(&self, previous: Option<&Summary>, number: u64) -> Result<File, JournalError> {
+        self.interrupt.check()?;
+        let file = self.chain.load(number)?;
+        if let Some(previous) = previous {
+            self.chain.verify_link(previous, &file.summary)?;
+        }
+        Ok(file)
+    }
+
+    fn verify_mark(&self, mark: &Mark, file: &Summary) -> Result<(), JournalError> {
+        match file.hash == mark.hash {
+            true => mark.verify_id(file),
+            false => Err(self
+                .chain
+                .damaged(file.number, "the stream's mark has another hash")
+                .into()),
+        }
+    }
+
+    fn print_file(&mut self, file: &File) -> Result<(), JournalError> {
+        self.warn_of_loss(&file.summary);
+        file.entries()
+            .try_for_each(|(id, line)| self.print(id, line))
+    }
+
+    fn warn_of_loss(&self, file: &Summary) {
+        if let Some(loss) = file.loss() {
+            note(&format!(
+                "warning: {} records {loss}",
+                shown_path(&self.chain.path(file.number))
+            ));
+        }
+    }
+
+    fn print(&mut self, id: StreamId, line: &[u8]) -> Result<(), JournalError> {
+        if self.range.after < id && id <= self.range.until {
+            self.range.after = id;
+            self.out.write_all(line).map_err(output_error)?;
+        }
+        Ok(())
+    }
+}
+
+fn output_error(error: std::io::Error) -> JournalError {
+    DoctorError::io("write to", OUTPUT.as_ref())(error).into()
+}
