@@ -446,6 +446,8 @@ impl Preallocator {
                     warn!(%error, "cannot preallocate a log segment; retrying");
                 }
                 pool.is_blocked = true;
+                // Nothing frees space for a log that is closing, so its writer would wait for ever.
+                pool.is_closing |= pool.is_draining && pool.is_awaited && pool.spares.is_empty();
                 pool.is_short_of_space |= error.kind() == io::ErrorKind::StorageFull;
             }
         }

@@ -143,6 +143,22 @@ fn the_log_leaves_the_requested_disk_space_free() {
 }
 
 #[test]
+fn a_log_closes_although_its_writer_waits_for_disk_space() {
+    let disk = SimulatedDisk::new(Method::Fdatasync);
+    disk.limit_bytes(4 * options().segment_bytes);
+    let (wal, _) = open(&disk).expect("an empty disk");
+    let mut run = Run::new(wal.clone(), Model::new(), Arc::default());
+    for _ in 0..100 {
+        run.step(0, &Step::Append(1000)).expect("it is queued");
+    }
+    let closed = wal.close();
+    assert!(matches!(closed, Err(WalError::Failed { .. })), "{closed:?}");
+    let (wal, _) = open(&disk.after_crash(Crash::LosesAll)).expect("a full disk is no damage");
+    let kept = run.model.matching(&wal, 1);
+    assert!(kept.is_ok(), "{kept:?}");
+}
+
+#[test]
 fn recycled_segments_are_kept_until_their_space_is_needed() {
     let disk = SimulatedDisk::new(Method::Fdatasync);
     let mut options = options();
