@@ -81,6 +81,7 @@ pub const fn has(_: Mutant) -> bool {
 #[cfg(feature = "mutants")]
 thread_local! {
     static OF_THREAD: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
+    static REGRESSION: std::cell::Cell<Option<Regression>> = const { std::cell::Cell::new(None) };
 }
 
 /// Enables a bug for this thread only. Each simulation runs on its own thread.
@@ -140,4 +141,48 @@ pub fn named(name: &str) -> Option<Mutant> {
         "follower-hides-overdue" => Mutant::FollowerHidesOverdue,
         _ => return None,
     })
+}
+
+/// A bug that was once fixed, for the staged run that guards the fix. [`Mutant`] is released as exhaustive, so it cannot
+/// grow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Regression {
+    /// `overtaken-log-kept`: a start keeps a log that its snapshot has overtaken.
+    OvertakenLogKept,
+    /// `learner-defends-log`: a learner with a newer log refuses its vote to the candidate that has promoted it.
+    LearnerDefendsLog,
+}
+
+#[cfg(not(feature = "mutants"))]
+impl Regression {
+    /// Whether this bug is enabled.
+    #[must_use]
+    pub const fn is_enabled(self) -> bool {
+        false
+    }
+}
+
+#[cfg(feature = "mutants")]
+impl Regression {
+    /// Whether this bug is enabled for this thread.
+    #[must_use]
+    pub fn is_enabled(self) -> bool {
+        REGRESSION.get() == Some(self)
+    }
+
+    /// Enables a bug for this thread only.
+    pub fn choose_for_this_thread(regression: Option<Self>) {
+        REGRESSION.set(regression);
+    }
+
+    /// The regression with this name.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        match name {
+            "overtaken-log-kept" => Some(Self::OvertakenLogKept),
+            "learner-defends-log" => Some(Self::LearnerDefendsLog),
+            _ => None,
+        }
+    }
 }

@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use holdfast_wal::mutants::Regression;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, VoteRequest};
 
@@ -128,7 +129,7 @@ impl Admission {
         request: &mut VoteRequest<TypeConfig>,
     ) -> io::Result<()> {
         let (last, _) = self.store.ends();
-        if request.last_log_id >= last {
+        if request.last_log_id >= last || Regression::LearnerDefendsLog.is_enabled() {
             return Ok(());
         }
         let (id, theirs) = (self.local.id, caller.info.named_at);

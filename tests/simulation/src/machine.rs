@@ -87,6 +87,8 @@ pub struct Machine {
     pub paused_until_ms: u64,
     /// How long its syncs take.
     pub sync_ms: (u64, u64),
+    /// What its next power loss leaves of unsynced data, if chance is not to decide.
+    pub next_power_loss: Option<Crash>,
     /// The hosts that it is started with.
     pub list: Vec<u64>,
     network: Network,
@@ -131,6 +133,7 @@ impl Machine {
             lag_percent: 0,
             paused_until_ms: 0,
             sync_ms: (0, 4),
+            next_power_loss: None,
             network,
             list,
             settings,
@@ -187,6 +190,12 @@ impl Machine {
     #[must_use]
     pub fn applied_index(&self) -> Option<u64> {
         self.process.as_ref()?.node.applied_index()
+    }
+
+    /// The Raft state that its log has synced, or has recovered at the start.
+    #[must_use]
+    pub const fn synced(&self) -> Promise {
+        self.durable.promise
     }
 
     /// The core, if the node is up.
@@ -314,6 +323,7 @@ impl Machine {
         drop(process);
         let crash = match parting {
             Parting::Process => Crash::KeepsAll,
+            Parting::Machine if let Some(crash) = self.next_power_loss.take() => crash,
             Parting::Machine if self.chance.percent(40) => Crash::LosesAll,
             Parting::Machine => Crash::Random(self.chance.number()),
         };

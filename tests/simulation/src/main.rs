@@ -33,6 +33,9 @@ struct Arguments {
     /// What the nodes do wrongly: a name of `wal/src/mutants.rs`.
     #[arg(long)]
     mutant: Option<String>,
+    /// A fixed bug to bring back: a name of the same file.
+    #[arg(long)]
+    regression: Option<String>,
     /// The only kind of fault, in its worst form.
     #[arg(long)]
     only: Option<String>,
@@ -263,6 +266,7 @@ impl Arguments {
         let wanted = Run {
             seed: self.from,
             mutant: named(self.mutant.as_deref(), mutants::named),
+            regression: named(self.regression.as_deref(), mutants::Regression::named),
             only: named(self.only.as_deref(), |name| {
                 let mut kinds = faults::ALL.iter().copied();
                 kinds.find(|kind| format!("{kind:?}") == name)

@@ -8,6 +8,7 @@ mod forwarding;
 mod membership;
 mod moves;
 mod observer;
+mod restarts;
 mod shards;
 mod staged;
 mod topology;
@@ -17,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast::server::simulation::Node;
 use holdfast_raft::{Change, EntryKind, Event, Membership};
-use holdfast_wal::mutants::{self, Mutant};
+use holdfast_wal::mutants::{self, Mutant, Regression};
 
 use crate::bank::Bank;
 use crate::chance::Chance;
@@ -45,8 +46,7 @@ const CALM_MS: u64 = 40_000;
 const FOUNDERS_COUNT: u64 = 3;
 /// No random fault starts while this many are active.
 const ACTIVE_COUNT_MAX: usize = 4;
-/// A random run of one group has a change stream if its seed ends in these two digits. The seeds of
-/// the regression tests do not, because a rule would change their traces.
+/// A random run of one group has a change stream if its seed ends in these two digits.
 const CHANGE_STREAM_SEEDS: std::ops::Range<u64> = 20..60;
 /// Likewise, these runs have expiring sessions.
 const SESSION_SEEDS: std::ops::Range<u64> = 0..40;
@@ -60,6 +60,8 @@ pub struct Run {
     pub seed: u64,
     /// A deliberate bug to enable in the nodes.
     pub mutant: Option<Mutant>,
+    /// A fixed bug to bring back.
+    pub regression: Option<Regression>,
     /// Injects only this kind of fault, in its worst form and with faster clients. This reaches
     /// states that are rare in mixed runs.
     pub only: Option<Kind>,
@@ -139,6 +141,7 @@ fn in_world(
 ) -> (Report, MoveCounts) {
     holdfast_raft::simulation::seed(Some(run.seed));
     mutants::choose_for_this_thread(run.mutant);
+    Regression::choose_for_this_thread(run.regression);
     let mut world = World::new(run, groups_count, spares_count_max);
     let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| act(&mut world)));
     if let Err(panic) = ended {
@@ -154,6 +157,7 @@ fn in_world(
     let dropped = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| drop(world)));
     drop(dropped);
     mutants::choose_for_this_thread(None);
+    Regression::choose_for_this_thread(None);
     holdfast_raft::simulation::seed(None);
     report
 }

@@ -1,10 +1,9 @@
 //! Some seeds in every test run. `cargo simulate --seeds N` runs any number.
 //!
-//! The staged runs and the mutants take minutes without optimization, so a long check runs them with
-//! `cargo test --profile simulation -p holdfast-simulation --test seeds`.
+//! The ignored tests take minutes without optimization, so CI runs them beside its other steps.
 
 use holdfast_simulation::{Report, Run, Scenario, run};
-use holdfast_wal::mutants::Mutant;
+use holdfast_wal::mutants::{Mutant, Regression};
 
 /// Executes the runs, two at a time.
 fn run_all(runs: &[Run]) -> Vec<Report> {
@@ -25,6 +24,7 @@ fn of_seed(seed: u64, mutant: Option<Mutant>) -> Run {
     Run {
         seed,
         mutant,
+        regression: None,
         only: None,
         staged: None,
         is_loud: false,
@@ -50,14 +50,36 @@ fn random_faults_violate_no_invariant() {
 
 #[test]
 fn a_node_restarts_with_a_snapshot_saved_before_its_log_was_cut() {
-    let reports = run_all(&[of_seed(300_663, None)]);
-    assert_eq!(violations(&reports), Vec::<&String>::new());
+    assert_guarded(
+        Scenario::SnapshotOvertakesLog,
+        Regression::OvertakenLogKept,
+        "in the log and term",
+    );
 }
 
 #[test]
 fn a_leader_is_elected_after_a_disk_was_lost_while_a_promotion_was_in_one_log() {
-    let reports = run_all(&[of_seed(502_887, None)]);
-    assert_eq!(violations(&reports), Vec::<&String>::new());
+    assert_guarded(
+        Scenario::PromotionInOneLog,
+        Regression::LearnerDefendsLog,
+        "no leader after the loss of a disk",
+    );
+}
+
+/// Asserts that each run of the scenario passes, and fails with this symptom without its fix.
+fn assert_guarded(scenario: Scenario, regression: Regression, symptom: &str) {
+    let mut runs = staged(scenario, None);
+    assert_eq!(violations(&run_all(&runs)), Vec::<&String>::new());
+    for run in &mut runs {
+        run.regression = Some(regression);
+    }
+    for Report {
+        seed, violations, ..
+    } in run_all(&runs)
+    {
+        let has_symptom = violations.first().is_some_and(|it| it.contains(symptom));
+        assert!(has_symptom, "seed {seed}: {violations:?}");
+    }
 }
 
 #[test]
@@ -84,19 +106,19 @@ fn is_convicted(mutant: Mutant) -> bool {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn a_leader_that_goes_on_in_its_old_term_is_detected() {
     assert!(is_convicted(Mutant::LeaderRestored));
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn replies_before_the_commit_are_detected() {
     assert!(is_convicted(Mutant::AcknowledgedEarly));
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn a_change_commits_with_its_stream_entry_and_a_late_entry_is_detected() {
     let runs = |mutant| [20, 21, 22, 23, 24, 25].map(|seed| of_seed(seed, mutant));
     assert_eq!(violations(&run_all(&runs(None))), Vec::<&String>::new());
@@ -113,6 +135,8 @@ fn staged(scenario: Scenario, mutant: Option<Mutant>) -> Vec<Run> {
         // With busy clients any timing hits the critical case, and a run costs more.
         Scenario::LeaderKilled | Scenario::LeaderLosesPower | Scenario::ConnectionsBreak => 125,
         Scenario::SessionsExpire | Scenario::FollowerAppliesFirst => 250,
+        // These wait for each of their steps.
+        Scenario::SnapshotOvertakesLog | Scenario::PromotionInOneLog => 250,
         _ => 20,
     };
     let moments = (0..500).step_by(step_ms);
@@ -134,7 +158,7 @@ fn has_stale_read(reports: &[Report]) -> bool {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn a_batch_after_a_gap_is_stale_and_applying_it_is_detected() {
     let sound = run_all(&staged(Scenario::GapInAnEpoch, None));
     assert_eq!(violations(&sound), Vec::<&String>::new());
@@ -153,7 +177,7 @@ fn assert_convicted(scenario: Scenario, mutant: Mutant, by: fn(&[Report]) -> boo
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn a_vote_right_after_a_restart_makes_reads_stale_and_is_detected() {
     assert_convicted(
         Scenario::LeaseAfterRestart,
@@ -163,7 +187,7 @@ fn a_vote_right_after_a_restart_makes_reads_stale_and_is_detected() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn a_leader_that_gave_its_leadership_away_answers_no_reads() {
     assert_convicted(
         Scenario::ReadsAfterHandOver,
@@ -173,7 +197,7 @@ fn a_leader_that_gave_its_leadership_away_answers_no_reads() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn a_leader_that_wakes_up_answers_no_reads_and_one_without_a_lease_is_detected() {
     assert_convicted(
         Scenario::ReadsAfterPause,
@@ -183,7 +207,7 @@ fn a_leader_that_wakes_up_answers_no_reads_and_one_without_a_lease_is_detected()
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn a_read_index_covers_what_another_follower_has_shown_and_a_lower_one_is_detected() {
     assert_convicted(
         Scenario::FollowerAppliesFirst,
@@ -193,7 +217,7 @@ fn a_read_index_covers_what_another_follower_has_shown_and_a_lower_one_is_detect
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn sessions_expire_on_time_and_for_good_and_followers_that_decide_alone_are_detected() {
     let sound = run_all(&staged(Scenario::SessionsExpire, None));
     assert_eq!(violations(&sound), Vec::<&String>::new());
@@ -214,7 +238,7 @@ fn has_double(reports: &[Report]) -> bool {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn clients_of_followers_survive_a_kill_of_the_leader_and_a_late_receipt_is_detected() {
     assert_convicted(
         Scenario::LeaderKilled,
@@ -224,20 +248,20 @@ fn clients_of_followers_survive_a_kill_of_the_leader_and_a_late_receipt_is_detec
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn clients_of_followers_survive_a_leader_that_loses_power() {
     let reports = run_all(&staged(Scenario::LeaderLosesPower, None));
     assert_eq!(violations(&reports), Vec::<&String>::new());
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn clients_survive_a_broken_trunk_and_a_retry_without_the_end_mark_is_detected() {
     assert_convicted(Scenario::ConnectionsBreak, Mutant::NoEndMark, has_double);
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "needs --profile simulation")]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn a_trunk_executes_nothing_in_a_later_term_and_one_that_does_is_detected() {
     assert_convicted(
         Scenario::LeaderReturns,

@@ -18,6 +18,7 @@ fn simulate(seed: u64, hazard: Option<Hazard>, mutant: Option<Mutant>) -> (Repor
     let run = Run {
         seed,
         mutant,
+        regression: None,
         only: None,
         staged: hazard.map(|hazard| (Scenario::Moves(hazard), seed)),
         is_loud: false,

@@ -2,6 +2,8 @@
 //!
 //! Afterwards the log continues from the snapshot's last entry, or the node refuses to start.
 
+use holdfast_wal::mutants::Regression;
+
 use crate::storage::log_store::LogStore;
 use crate::types::LogId;
 use crate::types::error::log_failed;
@@ -23,6 +25,7 @@ pub(super) fn catch_up(
         snapshot.membership.nodes.len() > 1
             && !store.is_uninitialized()
             && store.current_term() >= snapshot.term
+            && !Regression::OvertakenLogKept.is_enabled()
     };
     let Some(snapshot) = snapshot.filter(may_be_ahead) else {
         return Ok(());

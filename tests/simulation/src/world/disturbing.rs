@@ -313,7 +313,15 @@ impl World {
         self.disconnect_clients(node);
     }
 
-    fn request_save(&self, node: u64) {
+    pub(super) fn restart(&mut self, node: u64) {
+        self.observer.oracle.restarted(node);
+        self.observer.rested.remove(&node);
+        if let Some(machine) = self.machines.get_mut(&node) {
+            machine.start(self.now_ms, &mut self.observer);
+        }
+    }
+
+    pub(super) fn request_save(&self, node: u64) {
         if let Some(core) = self.machines.get(&node).and_then(Machine::core) {
             core.request_save();
         }

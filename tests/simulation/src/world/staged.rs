@@ -46,6 +46,11 @@ pub enum Scenario {
     SessionsExpire,
     /// A follower shows a write before the leader has applied it. Then the other follower is read.
     FollowerAppliesFirst,
+    /// A node loses power after it has saved a snapshot, and before its log has dropped the entries
+    /// that conflict with it.
+    SnapshotOvertakesLog,
+    /// A disk is lost while a learner's promotion is in one log only.
+    PromotionInOneLog,
 }
 
 impl Scenario {
@@ -61,6 +66,8 @@ impl Scenario {
         Self::LeaderReturns,
         Self::SessionsExpire,
         Self::FollowerAppliesFirst,
+        Self::SnapshotOvertakesLog,
+        Self::PromotionInOneLog,
         Self::Moves(Hazard::SourceDies),
         Self::Moves(Hazard::TargetDies),
         Self::Moves(Hazard::WritesDuringMove),
@@ -116,6 +123,8 @@ impl World {
             Scenario::LeaderReturns => self.leader_returns(leader, late_ms),
             Scenario::SessionsExpire => self.sessions_expire(leader, late_ms),
             Scenario::FollowerAppliesFirst => self.follower_applies_first(leader, late_ms),
+            Scenario::SnapshotOvertakesLog => self.snapshot_overtakes_log(leader, late_ms),
+            Scenario::PromotionInOneLog => self.promotion_in_one_log(leader, late_ms),
             Scenario::Moves(_) => {}
         }
         self.pass(REST_MS);
@@ -156,11 +165,7 @@ impl World {
         self.stop(third, Parting::Process);
         let cut = faults::cut_between(leader, third);
         self.add(Kind::PairCut, u64::MAX, None, cut);
-        self.observer.oracle.restarted(third);
-        self.observer.rested.remove(&third);
-        if let Some(machine) = self.machines.get_mut(&third) {
-            machine.start(self.now_ms, &mut self.observer);
-        }
+        self.restart(third);
         self.write_then_read(candidate, leader);
         self.pass(REST_MS);
         self.heal();
@@ -234,7 +239,7 @@ impl World {
         self.tell(2, old, vec![Request::Plain(Act::Read { keys })]);
     }
 
-    fn change(&mut self, leader: u64, change: Change) {
+    pub(super) fn change(&mut self, leader: u64, change: Change) {
         if let Some(raft) = self.machines.get(&leader).and_then(Machine::raft) {
             raft.change(change, drop);
         }

@@ -27,6 +27,7 @@ pub fn measure_topology(shards_count: usize) -> Result<TopologyTraffic, Vec<Stri
     let run = Run {
         seed: 1,
         mutant: None,
+        regression: None,
         only: None,
         staged: None,
         is_loud: false,
