@@ -118,11 +118,16 @@ pub(crate) fn recover(
         check_may_be_empty(options, &scan, &end)?;
     }
     let first_file = scan.files.first().map(|file| file_name(file.sequence));
-    let groups = match replay.finish(&first_file.unwrap_or_default()) {
+    let mut groups = match replay.finish(&first_file.unwrap_or_default()) {
         // Only a full scan proves that entries are missing.
         Err(_) if boundary.is_some() => return recover(options, storage, None),
         finished => finished?,
     };
+    if let Some(boundary) = &boundary
+        && !boundary.hide_unknown_terms(&mut groups)
+    {
+        return recover(options, storage, None);
+    }
     let cut = (verdict == Verdict::Cut).then(|| describe_cut(&scan, &end));
     if is_refused {
         copy_aside(storage, &scan, &end)?;

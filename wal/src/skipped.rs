@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::frame::{Chain, Fault};
 use crate::record::{Checkpoint, Record};
-use crate::replay::{Group, Replay};
+use crate::replay::{Group, Groups, Replay};
 use crate::scan::Scan;
 use crate::segments::{Frame, Segments};
 use crate::state::Shared;
@@ -37,11 +37,12 @@ pub(crate) struct Boundary {
     checkpoint: Checkpoint,
     /// The first index of each term.
     pub(crate) terms: Vec<LogPosition>,
+    /// False if their search met damage. `terms` is then a placeholder for the replay.
+    are_terms_known: bool,
 }
 
 impl Boundary {
-    /// The start of the last segment that precedes the snapshot's last entry. `None` if nothing can be skipped, and
-    /// after any fault, which the full scan then reports.
+    /// The start of the last segment that precedes the snapshot's last entry. `None` if nothing can be skipped.
     pub(crate) fn find(scan: &Scan, covered: Covered) -> Option<Self> {
         let first = scan.start().lsn;
         let starts = scan.run.list.iter().rev().filter_map(|it| it.first_chain());
@@ -57,13 +58,33 @@ impl Boundary {
                 .then_some((chain, checkpoint))
         })?;
         let indexes = checkpoint.first_index?..=checkpoint.last_index?;
-        let terms = terms::find(scan, covered.group, indexes, chain.lsn).ok()?;
+        let index = *indexes.start();
+        let found = terms::find(scan, covered.group, indexes, chain.lsn);
+        let are_terms_known = found.is_ok();
+        let terms = found.unwrap_or_else(|_| vec![LogPosition { index, term: 0 }]);
         (!terms.is_empty()).then_some(Self {
             group: covered.group,
             chain,
             checkpoint,
             terms,
+            are_terms_known,
         })
+    }
+
+    /// Makes skipped entries of unknown terms count as purged, up to the first replayed entry. Returns false if there is
+    /// no such entry. The disk keeps them, because the snapshot may yet prove to be damaged too.
+    pub(crate) fn hide_unknown_terms(&self, groups: &mut Groups) -> bool {
+        if !self.are_terms_known
+            && let Some(Group { log, disk }) = groups.get_mut(&self.group)
+            && let Some(last_skipped) = disk.missing_until()
+        {
+            let index = last_skipped.saturating_add(1);
+            let Some(term) = log.term_at(index) else {
+                return false;
+            };
+            log.purge(LogPosition { index, term });
+        }
+        true
     }
 }
 
@@ -156,8 +177,16 @@ impl Check {
         let terms = group
             .log
             .terms_from(boundary.terms.first().map_or(0, |it| it.index));
-        let expected = (boundary.chain, &boundary.checkpoint, &boundary.terms);
-        let found = (self.chain, group.disk.checkpoint(), &terms);
+        let expected = (
+            boundary.chain,
+            &boundary.checkpoint,
+            boundary.are_terms_known.then_some(&boundary.terms),
+        );
+        let found = (
+            self.chain,
+            group.disk.checkpoint(),
+            boundary.are_terms_known.then_some(&terms),
+        );
         if expected == found {
             return Ok(());
         }

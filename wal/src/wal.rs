@@ -71,7 +71,8 @@ impl Wal {
     }
 
     /// Like `open_growing`, but leaves the segments that hold only `covered` entries to [`Wal::check_skipped`]. The
-    /// group must have Raft's log matching property: an index and a term identify an entry and all before it.
+    /// group must have Raft's log matching property: an index and a term identify an entry and all before it. If damage
+    /// hides the terms of skipped entries, they count as purged while this log is open.
     ///
     /// # Errors
     /// As `open`.

@@ -8,6 +8,8 @@ const LOGGED: [&str; 2] = ["--logfile", "server.log"];
 const ALARM: &str = "ALARM: the log before the newest snapshot is damaged";
 /// Each takes one block of the log, so these fill several segments.
 const WRITES_COUNT: usize = 900;
+/// Texts to damage: one write, which a start seldom reads, and so many that its bisection meets one.
+const DAMAGES: [&[u8]; 2] = [b"item-350-end", b"item-1"];
 
 fn fill_and_save(host: &Host) {
     let mut client = host.client();
@@ -20,20 +22,22 @@ fn fill_and_save(host: &Host) {
     expect(&mut client, &[("SAVE", "OK")]);
 }
 
-/// Changes a byte of `text`, in the files of `folder` with this extension.
+/// Changes a byte of each `text` in the files of `folder` with this extension.
 fn damage(host: &Host, folder: &str, extension: &str, text: &[u8]) {
     let names = names_in(&host.path(folder)).into_iter();
     let mut count = 0;
     for name in names.filter(|name| name.ends_with(extension)) {
         let path = host.path(folder).join(name);
         let mut bytes = fs::read(&path).expect("a file");
-        if let Some(at) = bytes.windows(text.len()).position(|it| it == text) {
-            bytes[at] ^= 1;
-            fs::write(path, bytes).expect("written");
-            count += 1;
+        for at in 0..bytes.len() {
+            if bytes[at..].starts_with(text) {
+                bytes[at] ^= 1;
+                count += 1;
+            }
         }
+        fs::write(path, bytes).expect("written");
     }
-    assert_eq!(count, 1);
+    assert_ne!(count, 0);
 }
 
 fn await_all_items(host: &Host) {
@@ -46,11 +50,15 @@ fn await_all_items(host: &Host) {
 
 #[test]
 fn damage_before_the_snapshot_is_reported_after_the_start_and_replaced() {
+    DAMAGES.into_iter().for_each(check_damage_is_replaced);
+}
+
+fn check_damage_is_replaced(text: &[u8]) {
     let mut host = Host::new("true");
     host.start(&LOGGED);
     fill_and_save(&host);
     host.kill();
-    damage(&host, "data/wal", ".seg", b"item-350-end");
+    damage(&host, "data/wal", ".seg", text);
     let mut client = host.start(&LOGGED);
     await_all_items(&host);
     host.await_log(ALARM);
@@ -79,18 +87,22 @@ fn the_fallback_reads_the_segments_that_a_damaged_snapshot_covers() {
 
 #[test]
 fn a_follower_catches_up_from_skipped_segments_or_else_from_the_snapshot() {
-    for is_damaged in [false, true] {
+    for text in DAMAGES.map(Some).into_iter().chain([None]) {
+        let is_damaged = text.is_some();
         let [mut leader, mut second, mut lagging] = cluster(&LOGGED);
         lagging.kill();
         fill_and_save(&leader);
         second.kill();
         leader.kill();
-        if is_damaged {
-            damage(&leader, "data/wal", ".seg", b"item-350-end");
+        if let Some(text) = text {
+            damage(&leader, "data/wal", ".seg", text);
         }
         leader.spawn(&[]);
         lagging.spawn(&[]);
         await_all_items(&lagging);
+        if is_damaged {
+            leader.await_log(ALARM);
+        }
         assert_eq!(leader.log().contains(ALARM), is_damaged);
         assert_eq!(lagging.log().contains("receiving a snapshot"), is_damaged);
     }

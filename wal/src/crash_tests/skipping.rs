@@ -167,6 +167,39 @@ fn damage_is_reported_at_the_start_or_by_the_check() {
 }
 
 #[test]
+fn no_damaged_frame_in_a_skipped_segment_prevents_the_start() {
+    let (sealed, _) = plain_log();
+    let (intact, _) = open_to_read(&sealed.copy()).expect("intact");
+    let after_snapshot = |wal: &Wal| wal.read(GROUP, 29..31, usize::MAX).expect("not skipped");
+    let mut hidden_count = 0;
+    for (name, size) in sealed.files().into_iter().take(7) {
+        for offset in (4096..size).step_by(4096) {
+            let disk = sealed.copy();
+            disk.rot(&name, offset + 9, |byte| !byte, 1);
+            let (wal, _, mut stepper) = open_skipping(&disk, 28).expect("the snapshot covers it");
+            let purged = wal.bounds(GROUP).purged;
+            if let Some(purged) = purged {
+                hidden_count += 1;
+                assert!(purged.index <= 28, "{purged:?}");
+                assert_eq!(Some(purged.term), intact.term_at(GROUP, purged.index));
+            }
+            for index in purged.map_or(1, |it| it.index + 1)..31 {
+                assert_eq!(wal.term_at(GROUP, index), intact.term_at(GROUP, index));
+            }
+            assert_eq!(after_snapshot(&wal), after_snapshot(&intact));
+            assert!(check_all(&wal).is_err(), "{name} byte {offset}");
+
+            // The start has destroyed nothing.
+            sync(&mut stepper);
+            disk.rot(&name, offset + 9, |byte| !byte, 1);
+            let (repaired, _) = open_to_read(&disk.copy()).expect("the damage is undone");
+            assert_eq!(repaired.bounds(GROUP), intact.bounds(GROUP));
+        }
+    }
+    assert!(hidden_count > 0, "the search for terms met no damage");
+}
+
+#[test]
 fn a_missing_segment_is_refused_although_the_snapshot_covers_it() {
     use crate::storage::Storage as _;
     let (sealed, _) = plain_log();
