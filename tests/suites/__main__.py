@@ -25,14 +25,15 @@ from servers import doctor_program, target_directory
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--server", type=Path, default=target_directory() / "release" / "holdfast")
+    parser.add_argument("--server", type=Path, help="by default the release build, and with --long the dist build")
     parser.add_argument("--long", action="store_true")
     parser.add_argument("--only", nargs="+", default=[], metavar="TEXT")
     parser.add_argument("--list", action="store_true", help="print the commands, and run nothing")
     parser.add_argument("--cores", type=float, default=len(os.sched_getaffinity(0)), help="0 runs one suite at a time")
     options = parser.parse_args()
 
-    server = options.server.resolve()
+    profile = "dist" if options.long else "release"
+    server = (options.server or target_directory() / profile / "holdfast").resolve()
     suites = catalog.long_checks(server) if options.long else catalog.ci(server)
     for text in options.only:
         if not any(text in suite.name for suite in suites):
@@ -44,7 +45,7 @@ def main() -> int:
     if os.geteuid() != 0:
         parser.error("network namespaces need root; --list prints each suite's own command")
     if not server.is_file():
-        parser.error(f"{shlex.quote(str(server))} does not exist: run cargo build --release")
+        parser.error(f"{shlex.quote(str(server))} does not exist: run cargo build --profile {profile}")
 
     try:
         os.environ["HOLDFAST_DOCTOR"] = str(doctor_program())

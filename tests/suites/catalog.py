@@ -80,8 +80,8 @@ def long_checks(server: Path) -> list[Suite]:
         f' kubernetes-server kubernetes-client etcd; PATH={kubernetes}/bin:"$PATH" python3 tests/install --only control-plane'
     )
     # A debug build of the doctor is too slow for this much data.
-    doctor = shlex.quote(str(target_directory().resolve() / "release" / "holdfast-doctor"))
-    rehearsal = f"cargo build --release -p holdfast-doctor; HOLDFAST_DOCTOR={doctor} {run('rehearsal')}"
+    doctor = shlex.quote(str(server.with_name("holdfast-doctor")))
+    rehearsal = f"HOLDFAST_DOCTOR={doctor} {run('rehearsal')}"
     # Each commit gets new seeds. A failing seed is printed and reproduces the failure.
     simulation = (
         "cargo test --profile simulation -p holdfast-simulation; first=$((1 + $(git rev-list --count HEAD) * 1000));"

@@ -17,8 +17,6 @@ use std::time::SystemTime;
 use crate::steps;
 use programs::{at, output};
 
-const PROFILE: &str = "dist";
-
 /// What goes into the packages.
 struct Release {
     /// The root of the workspace.
@@ -102,15 +100,10 @@ fn make(root: &Path, options: Options) -> io::Result<()> {
 }
 
 fn build(root: &Path, target: &Path) -> io::Result<(PathBuf, PathBuf)> {
-    let mut build = steps::cargo_command(root);
-    build
-        .args(["build", "--locked", "--profile", PROFILE])
-        .args(["-p", "holdfast", "-p", "holdfast-doctor", "--target-dir"])
-        .arg(target);
-    if !steps::run(&mut build) {
+    if !steps::run(steps::dist_build(root).arg("--target-dir").arg(target)) {
         return Err(io::Error::other("the build failed"));
     }
-    let built = target.join(PROFILE);
+    let built = target.join(steps::DIST_PROFILE);
     Ok((built.join("holdfast"), built.join("holdfast-doctor")))
 }
 

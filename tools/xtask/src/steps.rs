@@ -4,6 +4,9 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+/// The profile of the programs that the packages ship.
+pub(crate) const DIST_PROFILE: &str = "dist";
+
 /// Whether all code has the standard format.
 pub(crate) fn format(root: &Path) -> bool {
     let mut passed = cargo(root, ["fmt", "--all", "--check"]);
@@ -57,8 +60,15 @@ pub(crate) fn fix(root: &Path) -> bool {
 pub(crate) fn long(root: &Path, arguments: &[&str]) -> bool {
     let mut suites = command_in(root, "python3".as_ref());
     suites.args(["tests/suites", "--long"]);
-    (arguments.contains(&"--list") || cargo(root, ["build", "--release"]))
-        && run(suites.args(arguments))
+    (arguments.contains(&"--list") || run(&mut dist_build(root))) && run(suites.args(arguments))
+}
+
+/// Builds the programs that the packages ship, and that the long checks test.
+pub(crate) fn dist_build(root: &Path) -> Command {
+    let mut build = cargo_command(root);
+    build.args(["build", "--locked", "--profile", DIST_PROFILE]);
+    build.args(["-p", "holdfast", "-p", "holdfast-doctor"]);
+    build
 }
 
 /// The manifests of the fuzz crates. They are separate workspaces because they need nightly Rust.
