@@ -30,6 +30,9 @@ Import and export:
             Load an RDB file, an append-only file or a data directory of Redis or Valkey, or a
             backup of holdfast-doctor (a directory or an s3:// URL) as of TIME. Requires an empty
             single node or a new cluster, in which any node may have the flag.
+    --import-setting OPTION VALUE
+            Use this value in place of the replicated setting that --import would restore, such
+            as maxmemory on smaller machines. May be repeated.
     --export PATH [--target 7.0|7.4|8|8.8|stack|valkey9]
             Write a single node's data for the given Redis version, report what that version
             cannot store, and exit. PATH becomes an RDB file if it ends in .rdb, and otherwise an

@@ -129,6 +129,8 @@ pub struct Config {
     pub once: StartupFlags,
     /// `--import-time`: the moment of a backup that `--import` restores.
     pub import_time: Option<String>,
+    /// `--import-setting`: the values that replace the replicated settings of that source.
+    pub import_settings: holdfast_engine::settings::Values,
     /// ACL options and configured users.
     pub acl: AclOptions,
     /// `maxmemory-clients`.
@@ -333,6 +335,7 @@ impl Config {
             is_running: false,
             once: StartupFlags::default(),
             import_time: None,
+            import_settings: Default::default(),
             acl: AclOptions::default(),
             clients_bound: ClientsBound::Bytes(0),
             tracking_keys_count_max: 0,

@@ -12,7 +12,7 @@ use super::directives::Source;
 use super::environment::Environment;
 use super::file::{self, FileError, Line};
 use super::kind::Origin;
-use super::{Config, SetError, directives, generate, help, hostname};
+use super::{Config, SetError, directives, generate, help, hostname, options};
 use crate::ExportTarget;
 
 /// What the parser needs to know about the server.
@@ -218,6 +218,13 @@ fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>,
             config.import_time = Some(String::from_utf8_lossy(time).into_owned());
             continue;
         }
+        if argument == b"--import-setting" {
+            lines.push(import_setting(
+                arguments.next().zip(arguments.next()),
+                config,
+            )?);
+            continue;
+        }
         if argument == b"--export" {
             let path = arguments.next().cloned();
             let path =
@@ -236,16 +243,8 @@ fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>,
             config.once.export.get_or_insert_default().target = target;
             continue;
         }
-        if argument == b"--rejoin" {
-            config.once.rejoin = true;
-            continue;
-        }
-        if argument == b"--force-new-cluster" {
-            config.once.force_new_cluster = true;
-            continue;
-        }
-        if argument == b"--accept-data-loss" {
-            config.once.accept_data_loss = true;
+        if let Some(is_given) = recovery_flag(argument, config) {
+            *is_given = true;
             continue;
         }
         if let Some(option) = argument.strip_prefix(b"--") {
@@ -269,6 +268,42 @@ fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>,
         line.words.push(argument.clone());
     }
     Ok(lines)
+}
+
+fn recovery_flag<'c>(argument: &[u8], config: &'c mut Config) -> Option<&'c mut bool> {
+    match argument {
+        b"--rejoin" => Some(&mut config.once.rejoin),
+        b"--force-new-cluster" => Some(&mut config.once.force_new_cluster),
+        b"--accept-data-loss" => Some(&mut config.once.accept_data_loss),
+        _ => None,
+    }
+}
+
+/// Notes the arguments of `--import-setting`. The returned line gives this node the value from the start.
+fn import_setting(
+    arguments: Option<(&Vec<u8>, &Vec<u8>)>,
+    config: &mut Config,
+) -> Result<Line, StartError> {
+    let place = "--import-setting".to_owned();
+    let invalid = |why: &str| StartError::Arguments(format!("{place}: {why}"));
+    let (name, value) = arguments.ok_or_else(|| invalid("give an option and its value"))?;
+    let (_, option) = options::find(name)
+        .filter(|(_, it)| it.is_replicated() && !options::PRIMARY_LOGIN.contains(&it.name))
+        .ok_or_else(|| {
+            invalid(&format!(
+                "a backup has no setting `{}`",
+                name.escape_ascii()
+            ))
+        })?;
+    let parsed = option.kind.read(b"", &[value], Origin::Command);
+    let text = parsed
+        .map_err(|why| invalid(&format!("{}: {why}", option.name)))?
+        .text;
+    config
+        .import_settings
+        .insert(option.name.as_bytes().into(), text);
+    let words = vec![name.clone(), value.clone()];
+    Ok(Line { words, place })
 }
 
 /// The argument after an option is its value, even if it starts with `--`. Only `--save` may have no value, which disables save

@@ -3,18 +3,13 @@
 //! Replay applies them here. Anything that treats effects as Redis commands, such as the stream to
 //! a Redis replica, must skip those that [`is_control`] accepts.
 
-use crate::changes::Rules;
-use crate::clock::ClockRecord;
 use crate::comparison;
 use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
 use crate::level::{FormatLevel, NewerFormat};
 use crate::replay::ReplayError;
-use crate::search;
-use crate::settings::Change;
-use crate::slots::SlotMap;
-use crate::slots::moves::{self, OpenMove, Step};
-use crate::source::Source;
+use crate::slots::moves;
+use crate::state::{Kind, Route, Update};
 
 /// Raises the format level. Its argument is the new level.
 pub const LEVEL: &[u8] = b"HOLDFAST.LEVEL";
@@ -24,40 +19,42 @@ pub const RECEIPT: &[u8] = b"HOLDFAST.RECEIPT";
 pub const RESOLVED: &[u8] = b"HOLDFAST.RESOLVED";
 /// Changes the replicated settings. Since format level 2.
 pub const CONFIG: &[u8] = b"HOLDFAST.CONFIG";
-/// Replaces the [`Source`]. Since format level 2.
+/// Replaces the state of an import or of REPLICAOF. Since format level 2.
 pub const SOURCE: &[u8] = b"HOLDFAST.SOURCE";
 /// Makes every node purge its history. Its argument is the time of the request. Since format level 2.
 pub const PURGE: &[u8] = b"HOLDFAST.PURGE";
-/// Replaces the [`SlotMap`]. Since format level 2.
+/// Replaces the state of cluster mode. Since format level 2.
 pub const SLOTS: &[u8] = b"HOLDFAST.SLOTS";
-/// A [`Step`] of a slot move. Unlike the others, it may change keys. Since format level 2.
+/// A step of a slot move. Unlike the others, it may change keys. Since format level 2.
 pub const MOVE: &[u8] = b"HOLDFAST.MOVE";
 /// Creates or drops a search index. Since format level 4.
 pub const INDEX: &[u8] = b"HOLDFAST.INDEX";
-/// Adds a [`ClockRecord`]. Since format level 4.
+/// Adds a clock record. Since format level 4.
 pub const CLOCK: &[u8] = b"HOLDFAST.CLOCK";
-/// Replaces the [`Rules`] of change streams. Since format level 4.
+/// Replaces the rules of change streams. Since format level 4.
 pub const CHANGES: &[u8] = b"HOLDFAST.CHANGES";
 
-const NAMES: &[&[u8]] = &[
-    comparison::EFFECT,
-    LEVEL,
-    RECEIPT,
-    RESOLVED,
-    CONFIG,
-    SOURCE,
-    PURGE,
-    SLOTS,
-    MOVE,
-    INDEX,
-    CLOCK,
-    CHANGES,
-];
+/// The control effects that no [`Kind`] of state declares.
+const OTHERS: &[&[u8]] = &[comparison::EFFECT, LEVEL, RECEIPT, RESOLVED, MOVE];
 
 /// Whether an effect, given as its name and arguments, is a control effect.
 #[must_use]
 pub fn is_control(words: &[&[u8]]) -> bool {
-    words.first().is_some_and(|name| NAMES.contains(name))
+    let name = words.first().filter(|name| name.starts_with(b"HOLDFAST."));
+    name.is_some_and(|name| OTHERS.contains(name) || Kind::of_effect(name).is_some())
+}
+
+/// Whether this names a control effect that may change keys or other data.
+#[must_use]
+pub fn changes_data(name: &[u8]) -> bool {
+    name == MOVE || Kind::of_effect(name).is_some_and(Kind::is_data)
+}
+
+/// Whether this names a control effect that a restore must replay.
+#[must_use]
+pub fn is_restored(name: &[u8]) -> bool {
+    let is_recovered = |kind: Kind| kind.takes(Route::Recovery);
+    is_control(&[name]) && (name == MOVE || Kind::of_effect(name).is_some_and(is_recovered))
 }
 
 /// On the leader, raises the format level and logs that. A level that is not higher changes nothing.
@@ -80,18 +77,7 @@ pub fn log_purge(keyspace: &mut Keyspace, effects: &mut Effects, now_ms: i64) {
 
 /// Checks a control effect without applying it.
 pub(crate) fn check(words: &[&[u8]]) -> Result<(), ReplayError> {
-    match words {
-        [PURGE, arguments @ ..] => purge_time_of(arguments).map(drop),
-        [LEVEL, arguments @ ..] => level_of(arguments).map(drop),
-        [CONFIG, arguments @ ..] => change_of(arguments).map(drop),
-        [SOURCE, arguments @ ..] => source_of(arguments).map(drop),
-        [SLOTS, arguments @ ..] => slots_of(arguments).map(drop),
-        [MOVE, arguments @ ..] => step_of(arguments).map(drop),
-        [INDEX, arguments @ ..] => index_change_of(arguments).map(drop),
-        [CLOCK, arguments @ ..] => clock_of(arguments).map(drop),
-        [CHANGES, arguments @ ..] => rules_of(arguments).map(drop),
-        _ => Ok(()),
-    }
+    parse(words).map(drop)
 }
 
 /// Applies a control effect from the log.
@@ -102,81 +88,28 @@ pub(crate) fn apply(
 ) -> Result<(), ReplayError> {
     match words {
         [comparison::EFFECT, ..] => comparison::check(keyspace, database, words)?,
-        [PURGE, arguments @ ..] => keyspace.last_purge_ms = purge_time_of(arguments)?,
-        [LEVEL, arguments @ ..] => keyspace.raise_format_level(level_of(arguments)?),
-        [CONFIG, arguments @ ..] => keyspace.settings.apply(change_of(arguments)?),
-        [SOURCE, arguments @ ..] => keyspace.source = Some(source_of(arguments)?),
-        [SLOTS, arguments @ ..] => keyspace.slots = Some(slots_of(arguments)?),
-        [MOVE, arguments @ ..] => {
-            let (step, open) = step_of(arguments)?;
-            moves::apply(keyspace, step, open);
-        }
-        [INDEX, arguments @ ..] => index_change_of(arguments)?.apply(keyspace),
-        [CLOCK, arguments @ ..] => keyspace.clock_records.apply(clock_of(arguments)?),
-        [CHANGES, arguments @ ..] => keyspace.change_rules = rules_of(arguments)?,
-        _ => {}
+        _ => parse(words)?(keyspace),
     }
     Ok(())
 }
 
-fn purge_time_of(arguments: &[&[u8]]) -> Result<i64, ReplayError> {
-    let time_ms = match arguments {
-        [text] => std::str::from_utf8(text)
-            .ok()
-            .and_then(|it| it.parse().ok()),
-        _ => None,
-    };
-    time_ms.ok_or_else(|| ReplayError::Unknown {
-        name: String::from_utf8_lossy(PURGE).into_owned(),
-    })
-}
-
-fn change_of(arguments: &[&[u8]]) -> Result<Change, ReplayError> {
-    Change::parse(arguments).ok_or_else(|| ReplayError::Unknown {
-        name: String::from_utf8_lossy(CONFIG).into_owned(),
-    })
-}
-
-fn index_change_of<'a>(arguments: &[&'a [u8]]) -> Result<search::Change<'a>, ReplayError> {
-    search::Change::parse(arguments).ok_or_else(|| ReplayError::Unknown {
-        name: String::from_utf8_lossy(INDEX).into_owned(),
-    })
-}
-
-fn source_of(arguments: &[&[u8]]) -> Result<Source, ReplayError> {
-    state_of(SOURCE, arguments, Source::parse)
-}
-
-fn slots_of(arguments: &[&[u8]]) -> Result<SlotMap, ReplayError> {
-    state_of(SLOTS, arguments, SlotMap::parse)
-}
-
-fn clock_of(arguments: &[&[u8]]) -> Result<ClockRecord, ReplayError> {
-    state_of(CLOCK, arguments, ClockRecord::parse)
-}
-
-fn rules_of(arguments: &[&[u8]]) -> Result<Rules, ReplayError> {
-    state_of(CHANGES, arguments, Rules::decode)
-}
-
-fn step_of(arguments: &[&[u8]]) -> Result<(Step, OpenMove), ReplayError> {
-    moves::parse_effect(arguments).ok_or_else(|| ReplayError::Unknown {
-        name: String::from_utf8_lossy(MOVE).into_owned(),
-    })
-}
-
-/// Parses the one argument of an effect that replaces a state.
-fn state_of<State>(
-    name: &[u8],
-    arguments: &[&[u8]],
-    parse: fn(&[u8]) -> Option<State>,
-) -> Result<State, ReplayError> {
-    let state = match arguments {
-        [text] => parse(text),
-        _ => None,
-    };
-    state.ok_or_else(|| ReplayError::Unknown {
+fn parse<'a>(words: &[&'a [u8]]) -> Result<Update<'a>, ReplayError> {
+    let malformed = |name| ReplayError::Unknown {
         name: String::from_utf8_lossy(name).into_owned(),
+    };
+    Ok(match words {
+        [LEVEL, arguments @ ..] => {
+            let level = level_of(arguments)?;
+            Box::new(move |keyspace| keyspace.raise_format_level(level))
+        }
+        [MOVE, arguments @ ..] => {
+            let (step, open) = moves::parse_effect(arguments).ok_or_else(|| malformed(MOVE))?;
+            Box::new(move |keyspace| moves::apply(keyspace, step, open))
+        }
+        [name, arguments @ ..] if let Some(kind) = Kind::of_effect(name) => kind
+            .parse_effect(arguments)
+            .ok_or_else(|| malformed(name))?,
+        _ => Box::new(|_| {}),
     })
 }
 

@@ -9,6 +9,7 @@
 //! | `context`, `execute` | the interface that handlers use, and the code that runs one |
 //! | `effects`, `replay` | recording the effects of commands, and applying them from the Raft log |
 //! | `control`, `level` | effects that are not data commands, and the format level |
+//! | `state` | the declaration of each kind of replicated state other than keys |
 //! | `options`, `settings` | the options that handlers read, and the values that are replicated |
 //! | `clock` | the records that relate the log's time to the wall clock |
 //! | `changes` | change streams: their rules, and the entries that the leader appends |
@@ -61,6 +62,7 @@ pub mod search;
 pub mod settings;
 pub mod slots;
 pub mod source;
+pub mod state;
 pub mod table;
 pub mod users;
 pub mod value;

@@ -9,9 +9,12 @@ use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
 
 /// The snapshot field of one setting: `name revision`, and ` value` unless it was removed.
-const SETTING_FIELD: &[u8] = b"hf-config";
+pub(crate) const SETTING_FIELD: &[u8] = b"hf-config";
 /// The snapshot field of one of the leader's own values: `name value`.
-const LEADER_FIELD: &[u8] = b"hf-config-leader";
+pub(crate) const LEADER_FIELD: &[u8] = b"hf-config-leader";
+
+/// The options with the login for a primary, which are the only secret settings.
+pub const PRIMARY_LOGIN: [&str; 2] = ["masteruser", "masterauth"];
 
 /// Option values by name.
 pub type Values = BTreeMap<Box<[u8]>, Box<[u8]>>;
@@ -148,15 +151,11 @@ impl SettingStore {
     /// Adds one of the [`fields`](Self::fields). Returns `None` if it is malformed.
     pub fn put_field(&mut self, field: &[u8], text: &[u8]) -> Option<()> {
         let contents = Arc::make_mut(&mut self.0);
-        let (name, rest) = first_word(text);
         if field == LEADER_FIELD {
-            contents.leader.insert(name.into(), rest?.into());
+            let (name, value) = first_word(text);
+            contents.leader.insert(name.into(), value?.into());
         } else {
-            let (revision, value) = first_word(rest?);
-            let setting = Setting {
-                revision: std::str::from_utf8(revision).ok()?.parse().ok()?,
-                value: value.map(Box::from),
-            };
+            let (name, setting) = parse_field(text)?;
             contents.settings.insert(name.into(), setting);
         }
         Some(())
@@ -169,6 +168,15 @@ impl Contents {
         setting.revision = setting.revision.saturating_add(1);
         setting.value = value;
     }
+}
+
+/// Parses the snapshot field of a setting, which starts with its name.
+pub fn parse_field(text: &[u8]) -> Option<(&[u8], Setting)> {
+    let (name, rest) = first_word(text);
+    let (revision, value) = first_word(rest?);
+    let revision = std::str::from_utf8(revision).ok()?.parse().ok()?;
+    let value = value.map(Box::from);
+    Some((name, Setting { revision, value }))
 }
 
 /// Splits a text at its first space.

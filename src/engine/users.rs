@@ -86,6 +86,12 @@ impl UserStore {
     }
 }
 
+/// Splits the snapshot field of a user into the name and the rules.
+pub fn split_field(value: &[u8]) -> Option<(&[u8], &[u8])> {
+    let mut parts = value.splitn(2, |&byte| byte == b' ');
+    Some((parts.next()?, parts.next()?))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

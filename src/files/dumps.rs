@@ -43,20 +43,25 @@ pub fn is_shard_file(path: &Path) -> bool {
 #[must_use]
 pub fn leading_fields<const N: usize>(path: &Path, names: [&[u8]; N]) -> [Option<Vec<u8>>; N] {
     let mut values = [const { None }; N];
+    for_each_leading_field(path, |name, value| {
+        if let Some(at) = names.iter().position(|wanted| *wanted == name) {
+            values[at] = Some(value);
+        }
+    });
+    values
+}
+
+/// Visits the name and the value of each field that [`leading_fields`] can find.
+pub fn for_each_leading_field(path: &Path, mut visit: impl FnMut(&[u8], Vec<u8>)) {
     let start = open(path).ok().and_then(|file| aof::open(file, None).ok());
     let Some(AofStart::Preamble(mut rdb)) = start else {
-        return values;
+        return;
     };
     while let Ok(Some(record)) = rdb.next_record() {
         match record {
-            Record::Aux { name, value } => {
-                if let Some(at) = names.iter().position(|wanted| **wanted == *name) {
-                    values[at] = Some(value);
-                }
-            }
+            Record::Aux { name, value } => visit(&name, value),
             Record::Key(_) => break,
             _ => {}
         }
     }
-    values
 }

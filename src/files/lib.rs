@@ -24,7 +24,7 @@ mod tail;
 
 pub use backup_status::BackupStatus;
 pub use cause::Cause;
-pub use dumps::{dumps_in, is_shard_file, leading_fields, shard_file_name};
+pub use dumps::{dumps_in, for_each_leading_field, is_shard_file, leading_fields, shard_file_name};
 pub use error::FilesError;
 pub use locate::{Located, locate};
 pub use open::{Decoding, Opened, has_valid_checksum, open};

@@ -7,6 +7,7 @@
 //! - `primary`: REPLICAOF, from a running server.
 //! - `source`, `files`, `modules`: find and read the input on a separate thread.
 //! - `execute`, `commands`, `libraries`, `scripts`: execute the input in short time slices.
+//! - `state`: users, settings and change rules, and what is left behind.
 //! - `upload`: stores large keys in pieces.
 //! - `shards`: directories with a dump of each shard, and what strict mode refuses.
 //! - `identity`: whether a new cluster becomes the shard whose data it imports.
@@ -30,6 +31,7 @@ pub(crate) mod primary;
 mod scripts;
 mod shards;
 pub(crate) mod source;
+mod state;
 mod upload;
 
 use std::io;
@@ -41,6 +43,7 @@ use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 use holdfast_engine::pieces::SharedValue;
+use holdfast_engine::state::Route;
 use thiserror::Error;
 use tracing::{error, info};
 
@@ -220,7 +223,7 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
     // A single node becomes no shard, so this only warns or refuses.
     identity::to_adopt(shared, input.path()).await?;
     let (tally, counts) = load_and_verify(shared, input.path(), Present::Absent).await?;
-    tally.add_change_rules(&mut shared.borrow_mut())?;
+    state::finish(&mut shared.borrow_mut(), &tally.state, Route::Recovery)?;
     completion::propagate(&mut shared.borrow_mut());
     wait_until(shared, |core| {
         core.group.replication().uncommitted_bytes() == 0
@@ -238,8 +241,7 @@ async fn load_and_verify(
 ) -> Result<(Tally, Counts), ImportError> {
     let settings = source::Settings {
         now_ms: crate::platform::clock::wall_ms(),
-        restores_change_rules: true,
-        ..source::Settings::new(&shared.borrow(), path, Commands::Executed)
+        ..source::Settings::new(&shared.borrow(), path, Commands::Executed, Route::Recovery)
     };
     let (tally, counts) = read_and_execute(shared, settings, present).await?;
     wait_until(shared, |core| {

@@ -10,6 +10,7 @@
 //! | `changes` | when change streams are filled and trimmed |
 //! | `uploads` | drops the pieces of values that nobody will finish |
 //! | `users` | keeps the ACL users in step with the log |
+//! | `state` | logs users, rules and other state that come from outside the group |
 //! | `routing` | decides whether a command runs here or on the leader, and sends it there |
 //! | `tasks` | group commit, Raft events, snapshots, expiry, eviction, leadership transfer |
 //! | `source` | a cluster's initial import and REPLICAOF, as replicated state |
@@ -39,6 +40,7 @@ pub mod routing;
 pub(crate) mod settings;
 pub(crate) mod sharding;
 pub(crate) mod source;
+pub(crate) mod state;
 pub mod tasks;
 pub(crate) mod topology;
 pub(crate) mod uploads;

@@ -59,6 +59,10 @@ pub(super) fn check(config: &Config) -> Result<(), ServerError> {
         config.import_time.is_some() && !source.is_some_and(may_be_backup),
         "--import-time needs --import with a backup of `holdfast-doctor backup`",
     )?;
+    refuse_if(
+        !config.import_settings.is_empty() && source.is_none(),
+        "--import-setting needs --import",
+    )?;
     if config.redis_replication.primary.is_some() {
         return refuse_if(
             source.is_some() || config.once.export.is_some(),

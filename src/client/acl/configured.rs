@@ -114,6 +114,14 @@ impl ConfiguredUsers {
         }
     }
 
+    /// The digest of the line or file that defines a user.
+    pub(crate) fn digest_for(&self, name: &[u8]) -> Option<&str> {
+        let is_it = |user: &UserDefinition| *user.name == *name;
+        let file = self.file.iter().find(|(_, users)| users.iter().any(is_it));
+        let line = self.lines.iter().find(|(_, user)| is_it(user));
+        file.map(|it| &*it.0).or(line.map(|it| &*it.0))
+    }
+
     /// Overrides the stored rules with the definitions that are not in the Raft log yet.
     pub(super) fn apply(
         &self,

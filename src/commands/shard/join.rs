@@ -7,9 +7,12 @@ use std::cmp::Ordering;
 
 use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::error::ClusterError;
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::search::SearchError;
 use holdfast_engine::slots::members::{ShardRecord, ShardState};
 use holdfast_engine::slots::{LAST_SLOT, SlotMap};
+use holdfast_engine::state::{Entries, Field, Kind, Route};
+use holdfast_engine::users::split_field;
 use holdfast_engine::{Args, CommandError, Keyspace};
 use tracing::info;
 
@@ -21,10 +24,16 @@ use crate::node::exec::internal;
 use crate::node::sharding::moves::clients;
 use crate::node::sharding::peers::maps;
 use crate::node::sharding::{self};
-use crate::node::users;
+use crate::node::{state, users};
 
-/// The kind of definition that holds the rules of change streams.
-const CHANGES: &[u8] = b"changes";
+/// What JOIN calls the kinds of state that releases up to 0.3.0 know. Any other kind goes by the name
+/// of its field, from format level 5 on.
+const FIRST_KINDS: [(Kind, &[u8]); 4] = [
+    (Kind::Users, b"user"),
+    (Kind::Libraries, b"library"),
+    (Kind::Scripts, b"script"),
+    (Kind::ChangeRules, b"changes"),
+];
 
 /// `INSPECT deployment [WITHLEVEL]`: replies with this group's id if it is a shard of that
 /// deployment. If it could join, replies with its record, or with that and its format level.
@@ -136,8 +145,8 @@ pub(super) fn enroll(
     reply_with_map(core, session)
 }
 
-/// `JOIN map [kind name text ...]`: makes this group the shard that the map is for, with the users,
-/// libraries, scripts and rules of [`definitions`]. Replies with its map.
+/// `JOIN map [kind name text ...]`: makes this group the shard that the map is for, with the state
+/// of [`definitions`]. Replies with its map.
 pub(super) fn join(
     core: &mut Core,
     session: &mut Session,
@@ -163,58 +172,54 @@ pub(super) fn join(
         .ok_or(ClusterError::ShardsChanged)?;
     record.version = reserved.version + 1;
     map.shards.put(map.shard, record);
-    let rules = definitions.iter().find(|[kind, ..]| *kind == CHANGES);
-    let rules =
-        Rules::decode(rules.map_or(&b""[..], |[.., text]| *text)).ok_or(CommandError::Syntax)?;
-    replace_definitions(core, definitions)?;
+    let fields: Option<Vec<_>> = definitions.iter().map(parse_definition).collect();
+    let entries = Entries::in_fields(&fields.ok_or(CommandError::Syntax)?);
+    remove_definitions(core)?;
     info!(shard = map.shard, "this group joins a deployment");
     sharding::log(&mut core.group, map);
     // After the map, so that the rules get no streams before the shard has slots.
-    changes::replace(&mut core.group.engine(), &rules);
+    entries.iter().try_for_each(|it| state::record(core, it))?;
+    users::refresh_users(core, None);
     core.sharding.is_fenced = false;
     clients::on_give(core, 0..=LAST_SLOT);
     clients::on_done(core);
     reply_with_map(core, session)
 }
 
-/// The users, libraries, scripts and rules of change streams, as the arguments of JOIN.
+/// The state that a new shard gets, as the arguments of JOIN.
 pub(super) fn definitions(keyspace: &Keyspace) -> Vec<Vec<u8>> {
     let mut all = Vec::new();
-    let mut add = |kind: &[u8], name: &[u8], text: &[u8]| {
-        all.extend([kind, name, text].map(<[u8]>::to_vec));
-    };
-    for (name, rules) in keyspace.users.iter() {
-        add(b"user", name, rules);
-    }
-    for library in keyspace.scripts.libraries() {
-        add(b"library", &library.name, &library.code);
-    }
-    for (sha, body) in keyspace.scripts.scripts() {
-        add(b"script", sha.as_str().as_bytes(), body);
-    }
-    if !keyspace.change_rules.is_empty() {
-        add(CHANGES, b"", &keyspace.change_rules.unplaced().encode());
+    for kind in Kind::all().filter(|kind| kind.takes(Route::ShardAdd)) {
+        let word = match FIRST_KINDS.iter().find(|(known, _)| *known == kind) {
+            Some((_, word)) => *word,
+            None if keyspace.format_level() >= FormatLevel::FIVE => kind.field().as_bytes(),
+            None => continue,
+        };
+        for field in kind.fields(keyspace) {
+            let user = split_field(field.value()).filter(|_| kind == Kind::Users);
+            let (name, text) = user.unwrap_or((b"", field.value()));
+            all.extend([word, name, text].map(<[u8]>::to_vec));
+        }
     }
     all
 }
 
-fn replace_definitions(core: &mut Core, definitions: &[[&[u8]; 3]]) -> Result<(), CommandError> {
+fn parse_definition(&[word, name, text]: &[&[u8]; 3]) -> Option<Field> {
+    let known = FIRST_KINDS.iter().find(|(_, known)| *known == word);
+    match known.map(|(kind, _)| *kind).or(Kind::of_field(word))? {
+        Kind::Users => Field::parse(Kind::Users, &[name, text].join(&b' ')),
+        kind => Field::parse(kind, text),
+    }
+}
+
+/// Removes what must be the same on all shards.
+fn remove_definitions(core: &mut Core) -> Result<(), CommandError> {
     let users = core.group.keyspace().users.iter();
     let former: Vec<Box<[u8]>> = users.map(|(name, _)| name.into()).collect();
     for name in former {
         users::record_removal(core, &name)?;
     }
     internal::record(&mut core.group, &[b"FUNCTION", b"FLUSH"])?;
-    for &[kind, name, text] in definitions {
-        let group = &mut core.group;
-        match kind {
-            b"user" => users::record_user(core, name, text)?,
-            b"library" => _ = internal::record(group, &[b"FUNCTION", b"LOAD", b"REPLACE", text])?,
-            b"script" => _ = internal::record(group, &[b"SCRIPT", b"LOAD", text])?,
-            CHANGES => {}
-            _ => return Err(CommandError::Syntax),
-        }
-    }
-    users::refresh_users(core, None);
+    changes::replace(&mut core.group.engine(), &Rules::default());
     Ok(())
 }

@@ -6,7 +6,7 @@
 use holdfast_engine::level::FormatLevel;
 
 /// The login for a primary. A node neither logs nor announces these values.
-pub const PRIMARY_LOGIN: [&str; 2] = ["masteruser", "masterauth"];
+pub const PRIMARY_LOGIN: [&str; 2] = holdfast_engine::settings::PRIMARY_LOGIN;
 
 pub(super) const NAMES: &[&str] = &[
     "acl-pubsub-default",

@@ -96,6 +96,13 @@ impl Rules {
         self.iter().map(Rule::unplaced).collect()
     }
 
+    /// Adds the rules whose names are new.
+    pub fn extend(&mut self, other: &Self) {
+        let is_new = |rule: &&Rule| self.named(rule.database, &rule.name).is_none();
+        let all = self.iter().chain(other.iter().filter(is_new));
+        *self = all.cloned().collect();
+    }
+
     /// The stored form: a RESP array for each rule.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = BytesMut::new();

@@ -18,6 +18,7 @@ use crate::search::Definition;
 use crate::settings::SettingStore;
 use crate::slots::SlotMap;
 use crate::source::Source;
+use crate::state::Field;
 use crate::users::UserStore;
 use crate::value::Value;
 
@@ -92,6 +93,11 @@ impl Replacement {
         }
         self.0.uploads.append(other.0.uploads);
         Some(self)
+    }
+
+    /// Adds state other than keys.
+    pub fn put_field(&mut self, field: &Field) {
+        field.load(&mut self.0);
     }
 
     /// Sets the scripts and function libraries.
@@ -210,21 +216,24 @@ impl Keyspace {
     /// Resets to the empty state before the first batch.
     pub fn reset(&mut self) {
         self.discard_keys();
-        self.scripts.replace_by(ScriptStore::default());
-        self.users.replace_by(UserStore::default());
-        self.settings = SettingStore::default();
-        self.source = None;
-        self.slots = None;
-        self.format_level = FormatLevel::ONE;
-        self.last_purge_ms = 0;
-        self.clock_records = ClockRecords::default();
+        self.replace_state(Self::new(0, self.encodings, 0));
     }
 
     /// Replaces all data. Dirty keys stay dirty, so reads still wait for the same batches.
     pub fn install(&mut self, replacement: Replacement) {
         let Replacement(mut fresh) = replacement;
         self.close_undo_log();
-        std::mem::swap(&mut self.databases, &mut fresh.databases);
+        let databases = std::mem::take(&mut fresh.databases);
+        let old = std::mem::replace(&mut self.databases, databases);
+        self.replace_state(fresh);
+        self.end_slot_copy();
+        for (index, database) in (0..).map(DatabaseIndex).zip(old) {
+            self.let_go(index, database);
+        }
+    }
+
+    /// Takes everything that is replicated from `fresh`, except for the keys.
+    fn replace_state(&mut self, fresh: Self) {
         self.replace_indexes(fresh.indexes);
         self.format_level = fresh.format_level;
         self.last_purge_ms = fresh.last_purge_ms;
@@ -237,10 +246,6 @@ impl Keyspace {
         self.slots = fresh.slots;
         self.drop_uploads(|_| true);
         self.uploads = fresh.uploads;
-        self.end_slot_copy();
-        for (index, database) in (0..).map(DatabaseIndex).zip(fresh.databases) {
-            self.let_go(index, database);
-        }
     }
 }
 

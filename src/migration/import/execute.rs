@@ -6,10 +6,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::level::FormatLevel;
+use holdfast_engine::state::Entries;
 use smallvec::SmallVec;
 use tokio::sync::mpsc;
 use tracing::{info, warn};
@@ -40,10 +39,8 @@ pub(super) const TIME_SLICE_MAX: Duration = Duration::from_millis(1);
 pub(super) struct Tally {
     /// Keys that were stored.
     keys: u64,
-    /// The names and rules of the ACL users that were not loaded.
-    pub(super) skipped_users: Vec<(Vec<u8>, Vec<u8>)>,
-    /// The rules of change streams, which were not loaded.
-    pub(super) change_rules: Rules,
+    /// The users, settings and change rules of the source.
+    pub(super) state: Entries,
     /// The indexes of RediSearch, if they are imported.
     pub(super) indexes: Option<IndexMirror>,
     /// The digest of the keys at the time they were stored.
@@ -51,20 +48,6 @@ pub(super) struct Tally {
     /// That of the large keys, which the reader cannot compute.
     large_digest: Digest,
     items_count: u64,
-}
-
-impl Tally {
-    /// Adds the rules of change streams. They come last, so that the imported keys get no entries.
-    pub(super) fn add_change_rules(&self, core: &mut Core) -> Result<(), ImportError> {
-        let keyspace = core.group.keyspace();
-        for rule in self.change_rules.iter() {
-            let database = keyspace.database_named(rule.database.0.to_string().as_bytes());
-            let level = keyspace.format_level().require(FormatLevel::FOUR);
-            level.and(database).map_err(failed("CHANGES CREATE"))?;
-        }
-        changes::replace(&mut core.group.engine(), &self.change_rules);
-        Ok(())
-    }
 }
 
 /// Reads the files on another thread, executes their items, and verifies the totals.
@@ -78,7 +61,7 @@ pub(super) async fn read_and_execute(
 ) -> Result<(Tally, Counts), ImportError> {
     let _suspension = shared.borrow().process.eviction().suspend();
     let mut replayer = Replayer::new(&settings, sandbox_limits(&shared.borrow().config));
-    let change_rules = Arc::clone(&settings.change_rules);
+    let state = Arc::clone(&settings.state);
     let uploader = Uploader::new(&settings, present);
     let (sender, receiver) = mpsc::channel(BATCHES_WAITING_MAX);
     let read = move || source::read(&settings, &sender);
@@ -103,7 +86,7 @@ pub(super) async fn read_and_execute(
     let mut counts = counts?;
     counts.skipped += replayer.omissions.skipped;
     tally.indexes = replayer.indexes;
-    tally.change_rules = change_rules.get().cloned().unwrap_or_default();
+    tally.state = state.get().cloned().unwrap_or_default();
     verify_totals(&counts, tally.keys, tally.digest)?;
     counts.digest = counts.digest.plus(tally.large_digest);
     drop(freed);
@@ -254,10 +237,6 @@ fn execute_item(
         Item::Script(body) => {
             let loaded = internal::record(&mut core.group, &[b"SCRIPT", b"LOAD", body]);
             loaded.map_err(failed("SCRIPT LOAD"))?;
-        }
-        // Permission to import a file must not include permission to change ACL users.
-        Item::User(name, rules) if present != Present::Absent => {
-            tally.skipped_users.push((name.clone(), rules.clone()));
         }
         Item::User(name, rules) => {
             users::record_user(core, name, rules).map_err(failed("ACL SETUSER"))?;

@@ -11,17 +11,17 @@ use std::task::Poll;
 use std::time::Duration;
 
 use holdfast_engine::source::Source;
+use holdfast_engine::state::Route;
 use tracing::{info, warn};
 
 use super::backup::Input;
 use super::execute::{can_execute, failed};
-use super::{ImportError, exit_after, identity, load_and_verify, log_success, wait_until};
+use super::{ImportError, exit_after, identity, load_and_verify, log_success, state, wait_until};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{completion, internal};
 use crate::node::jobs::queue::{Counts, Present};
 use crate::node::sharding::claims;
 use crate::node::source;
-use crate::node::users;
 use crate::raft_group::replication::Phase;
 
 /// How often the node checks whether it is its turn to import.
@@ -99,17 +99,15 @@ async fn attempt(shared: &Shared, path: &Path) -> Result<Counts, ImportError> {
     let shard_map = identity::to_adopt(shared, path).await?;
     wait_until(shared, can_execute).await;
     remove_earlier_attempt(&mut shared.borrow_mut())?;
+    state::restore_settings(&mut shared.borrow_mut(), path)?;
     let (tally, counts) = load_and_verify(shared, path, Present::Flushed).await?;
     wait_until(shared, can_execute).await;
     let last_seq = {
         let core = &mut *shared.borrow_mut();
-        for (name, rules) in &tally.skipped_users {
-            users::record_user(core, name, rules).map_err(failed("ACL SETUSER"))?;
-        }
         if let Some(map) = &shard_map {
             claims::adopt(core, map);
         }
-        tally.add_change_rules(core)?;
+        state::finish(core, &tally.state, Route::Recovery)?;
         source::log(core, Source::default());
         core.group.keyspace().dirty.need_of_all()
     };

@@ -6,15 +6,17 @@
 use std::sync::Arc;
 
 use holdfast_engine::keyspace::DatabaseIndex;
-use tracing::{error, info, warn};
+use holdfast_engine::state::Route;
+use tracing::{error, info};
 
 use super::dry_run::validate;
-use super::execute::read_and_execute;
+use super::execute::{can_write, read_and_execute};
 use super::source::{self, Commands};
-use super::{ImportError, wait_until};
+use super::{ImportError, state, wait_until};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion, hiding, internal};
 use crate::node::jobs::queue::{Counts, ImportOptions, Imported, Present};
+use crate::node::sharding::plans::import::is_for_all_shards;
 use crate::raft_group::replication::Phase;
 
 /// Imports while the node serves.
@@ -47,7 +49,13 @@ fn settings(core: &Core, options: &ImportOptions) -> source::Settings {
         Present::Replaced => Commands::Refused,
         Present::Absent | Present::Flushed => Commands::Executed,
     };
-    source::Settings::new(core, &options.path, commands)
+    let route = match (is_for_all_shards(core), options.present) {
+        (false, Present::Absent) => Route::Import,
+        (false, _) => Route::ImportOverData,
+        (true, Present::Absent) => Route::ShardImport,
+        (true, _) => Route::ShardImportOverData,
+    };
+    source::Settings::new(core, &options.path, commands, route)
 }
 
 async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, ImportError> {
@@ -83,22 +91,10 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
         core.jobs.queue_mut().foreign_count = Arc::clone(&settings.foreign_count);
         settings
     };
-    let executed = read_and_execute(shared, settings, options.present).await;
+    let executed = load(shared, settings, options.present).await;
     shared.borrow_mut().jobs.queue_mut().replays_commands = false;
     hiding::update(&mut shared.borrow_mut());
-    let (tally, counts) = executed?;
-    if !tally.skipped_users.is_empty() {
-        let users = tally.skipped_users.len();
-        warn!(
-            users,
-            "ignored the ACL users in the file; an import with FLUSH or REPLACE does not load them"
-        );
-    }
-    if !tally.change_rules.is_empty() {
-        warn!(
-            "ignored the rules of change streams in the file; CHANGES CREATE continues their streams"
-        );
-    }
+    let counts = executed?;
     let (required_seq, term) = {
         let core = shared.borrow();
         let required_seq = core.group.replication().executed_seq(core.group.keyspace());
@@ -115,5 +111,24 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
     if shared.borrow().group.replication().term() != term {
         return Err(ImportError::Stopped);
     }
+    Ok(counts)
+}
+
+/// Executes the source, and then adds its state other than keys.
+async fn load(
+    shared: &Shared,
+    settings: source::Settings,
+    present: Present,
+) -> Result<Counts, ImportError> {
+    let route = settings.route;
+    let (tally, counts) = read_and_execute(shared, settings, present).await?;
+    let is_leading = |core: &Core| core.group.phase() == Phase::Leading;
+    wait_until(shared, |core| can_write(core) || !is_leading(core)).await;
+    let core = &mut *shared.borrow_mut();
+    if !is_leading(core) {
+        return Err(ImportError::Stopped);
+    }
+    state::finish(core, &tally.state, route)?;
+    completion::propagate(core);
     Ok(counts)
 }

@@ -21,6 +21,7 @@ use holdfast_engine::level::FormatLevel;
 use holdfast_engine::origin::Origin;
 use holdfast_engine::pieces::{Step, Upload};
 use holdfast_engine::slots::{SlotMap, SlotMode};
+use holdfast_engine::state::{Entries, Route};
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_files::{
     Decoding, FilesError, Names, Opened, Tail, has_commands_after_rdb, has_valid_checksum,
@@ -64,15 +65,15 @@ pub(super) struct Settings {
     pub(super) foreign_count: Arc<AtomicU64>,
     /// What the RDB data says about its writer. It is set before the first command is sent.
     pub(super) origin: Arc<OnceLock<Origin>>,
-    /// The rules of change streams, from the first RDB data that has any.
-    pub(super) change_rules: Arc<OnceLock<Rules>>,
-    /// Whether these rules will be added after the keys.
-    pub(super) restores_change_rules: bool,
+    /// Decides which state other than keys is imported.
+    pub(super) route: Route,
+    /// The users, settings and change rules of the source. It is set at the end.
+    pub(super) state: Arc<OnceLock<Entries>>,
 }
 
 impl Settings {
     /// The settings for this node at the current time.
-    pub(super) fn new(core: &Core, path: &Path, commands: Commands) -> Self {
+    pub(super) fn new(core: &Core, path: &Path, commands: Commands, route: Route) -> Self {
         let slots = core.group.keyspace().slots.clone();
         let slots = slots.filter(|map| map.mode == SlotMode::Strict);
         Self {
@@ -89,8 +90,8 @@ impl Settings {
             slots,
             foreign_count: Arc::default(),
             origin: Arc::default(),
-            change_rules: Arc::default(),
-            restores_change_rules: false,
+            route,
+            state: Arc::default(),
         }
     }
 
@@ -344,6 +345,8 @@ pub(super) fn read_into(
         counts: Counts::default(),
         omissions: Omissions::default(),
         origin: Origin::default(),
+        state: Entries::default(),
+        change_rules: Rules::default(),
         has_data: false,
     };
     for (number, path) in files {
@@ -359,6 +362,7 @@ pub(super) fn read_into(
         return Err(SourceError::NoData(settings.path.clone()));
     }
     reader.send_batch()?;
+    settings.state.get_or_init(|| reader.state);
     reader.counts.skipped = reader.omissions.skipped;
     Ok(reader.counts)
 }
@@ -408,6 +412,9 @@ struct Reader<'s> {
     counts: Counts,
     omissions: Omissions,
     origin: Origin,
+    state: Entries,
+    /// The rules that will be added after the keys.
+    change_rules: Rules,
     /// Whether any file has RDB data or a complete command.
     has_data: bool,
 }

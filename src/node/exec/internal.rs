@@ -3,13 +3,14 @@
 //! admission, and their replies are discarded.
 
 use holdfast_engine::keyspace::{DatabaseIndex, Entry, Replacement};
+use holdfast_engine::state::{Entries, Route};
 use holdfast_engine::{Caller, CommandError, saved};
 use holdfast_formats::rdb::{Compression, DumpWriter};
 use holdfast_resp::{Protocol, Reply};
 
 use crate::client::registry::Run;
 use crate::node::core::Core;
-use crate::node::users;
+use crate::node::state;
 use crate::raft_group::RaftGroup;
 
 /// What an import does with the existing data.
@@ -31,17 +32,10 @@ pub fn import(core: &mut Core, from: &Replacement, present: Present) -> Result<(
         record(&mut core.group, &[b"FUNCTION", b"FLUSH"])?;
     }
     let source = from.keyspace();
-    for library in source.scripts.libraries() {
-        record(
-            &mut core.group,
-            &[b"FUNCTION", b"LOAD", b"REPLACE", &library.code],
-        )?;
-    }
-    for (_, body) in source.scripts.scripts() {
-        record(&mut core.group, &[b"SCRIPT", b"LOAD", body])?;
-    }
-    for (name, rules) in source.users.iter() {
-        users::record_user(core, name, rules)?;
+    for entry in Entries::of(source).iter() {
+        if entry.kind.takes(Route::Import) {
+            state::record(core, entry)?;
+        }
     }
     for number in 0..source.served_databases_count() {
         let database = DatabaseIndex(number);

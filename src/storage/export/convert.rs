@@ -12,6 +12,7 @@ use holdfast_engine::digest::Digest;
 use holdfast_engine::digest::streamed::{Digests, StreamedDigest};
 use holdfast_engine::keyspace::STAGING;
 use holdfast_engine::saved::{self, ArrivingDeadlines, Beyond, KeyPrefix, ValueCopier};
+use holdfast_engine::state::{Entries, Kind, Route};
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_formats::aof::{Manifest, ManifestFile};
@@ -130,16 +131,10 @@ fn write_all(job: Job) -> Result<Exported, ExportError> {
     let mut written = converter.convert(snapshot, size, &encodings, &image)?;
     file.sync_all().map_err(failed("sync", &image))?;
     written.bytes = file.metadata().map_err(failed("stat", &image))?.len();
-    written
-        .losses
-        .add_items("loaded scripts", written.scripts_count);
-    written
-        .losses
-        .add_items("search indexes", written.indexes_count);
-    written.losses.add_items("ACL users", written.users_count);
-    written
-        .losses
-        .add_items("rules of change streams", written.rules_count);
+    for kind in Kind::all().filter(|kind| !kind.takes(Route::Export)) {
+        let count = written.state.of_kind(kind).count();
+        written.losses.add_items(kind.name(), count as u64);
+    }
     verify(&image, &encodings, &written).map_err(|source| ExportError::Unverified {
         path: image.clone(),
         source,
@@ -206,11 +201,8 @@ struct Written {
     bytes: u64,
     /// The keys that the target cannot store whole.
     losses: Losses,
-    /// Loaded scripts, users, search indexes and the rules of change streams are not written.
-    scripts_count: u64,
-    indexes_count: u64,
-    users_count: u64,
-    rules_count: u64,
+    /// What the snapshot has besides keys.
+    state: Entries,
 }
 
 /// Writes keys in the target's format.
@@ -254,17 +246,15 @@ impl<'a> Converter<'a> {
             }
         }
         let read = decoder.end_file(size)?;
-        for library in read.aux.scripts.libraries() {
-            self.writer.function(&library.code).map_err(write())?;
+        for field in &read.aux.state {
+            if field.kind().takes(Route::Export) {
+                field.write(&mut self.writer).map_err(write())?;
+            }
         }
         self.writer.finish().map_err(write())?;
-        let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
         Ok(Written {
             index: read.position.position.index,
-            indexes_count: count(read.aux.indexes.len()),
-            scripts_count: count(read.aux.scripts.scripts().count()),
-            users_count: count(read.aux.users.iter().count()),
-            rules_count: count(read.aux.change_rules.iter().len()),
+            state: Entries::in_fields(&read.aux.state),
             ..self.written
         })
     }

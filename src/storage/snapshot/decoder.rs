@@ -189,10 +189,10 @@ impl<R: Read> Decoder<R> {
         }
         if self.head.is_none() {
             let Found { fields, aux, .. } = &self.found;
-            self.encodings = replicated_encodings(&aux.settings, self.encodings);
+            self.encodings = replicated_encodings(&aux.settings(), self.encodings);
             self.head = Some(Head {
                 time_ms: fields.log_time_ms()?,
-                is_staging: aux.slots.as_ref().is_some_and(SlotMap::is_staging),
+                is_staging: aux.slots().as_ref().is_some_and(SlotMap::is_staging),
             });
         }
         self.found.keys_count += 1;

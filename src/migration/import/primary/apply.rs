@@ -20,6 +20,7 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::newer::{Omitted, Translation};
 use holdfast_engine::origin::{JsonModule, Origin};
 use holdfast_engine::source::Contents;
+use holdfast_engine::state::Route;
 use tempfile::TempPath;
 use tokio::sync::mpsc;
 use tracing::{info, warn};
@@ -253,7 +254,12 @@ impl Replicator<'_> {
         source::Settings {
             // Overdue keys stay until the primary deletes them.
             now_ms: 0,
-            ..source::Settings::new(&self.shared.borrow(), image, Commands::Refused)
+            ..source::Settings::new(
+                &self.shared.borrow(),
+                image,
+                Commands::Refused,
+                Route::Replica,
+            )
         }
     }
 
@@ -292,6 +298,7 @@ impl Replicator<'_> {
         let settings = self.settings_for(image);
         let origin = Arc::clone(&settings.origin);
         let (tally, counts) = read_and_execute(self.shared, settings, Present::Flushed).await?;
+        import::state::name_left_behind(&self.shared.borrow(), &tally.state);
         self.indexes = tally.indexes;
         self.origin = origin.get().copied().unwrap_or_default();
         wait_until(self.shared, |core| {

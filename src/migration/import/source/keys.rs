@@ -49,9 +49,9 @@ pub(in crate::migration::import) struct LargeKey {
 impl Reader<'_> {
     pub(super) fn open_key(&self, database: u32, record: KeyRecord, now_ms: i64) -> OpenKey {
         // A captured key that is overdue expires after the import, so that it gets its entry.
-        let rules = self.settings.change_rules.get();
-        let is_captured = self.settings.restores_change_rules
-            && rules.is_some_and(|it| it.cover(DatabaseIndex(database), &record.key));
+        let is_captured = self
+            .change_rules
+            .cover(DatabaseIndex(database), &record.key);
         OpenKey {
             database,
             record,

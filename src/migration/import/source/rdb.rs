@@ -2,12 +2,14 @@
 
 use std::path::Path;
 
-use holdfast_engine::changes::{self, Rules};
+use holdfast_engine::changes::Rules;
 use holdfast_engine::level::{FormatLevel, NewerFormat};
 use holdfast_engine::saved::KeyPrefix;
 use holdfast_engine::search::{self, Definition};
 use holdfast_engine::slots::{self, SlotMap, SlotMode};
 use holdfast_engine::source::{self, Source};
+use holdfast_engine::state::{Added, Entry, Field, Kind, Route};
+use holdfast_engine::users::split_field;
 use holdfast_engine::value::Value;
 use holdfast_files::Opened;
 use holdfast_formats::parse_i64;
@@ -18,7 +20,6 @@ use super::keys::OpenKey;
 use super::{Item, Reader, SourceError, format_error};
 use crate::migration::import::indexes;
 use crate::migration::import::indexes::saved::SavedIndex;
-use crate::storage::snapshot::aux_fields::{SCRIPT_FIELD, USER_FIELD, split_user};
 
 /// After a key, KeyDB writes these two fields for each of its members that has a TTL.
 const KEYDB_MEMBER: &[u8] = b"keydb-subexpire-key";
@@ -95,31 +96,53 @@ impl Reader<'_> {
         unsupported: impl Fn(&'static str) -> SourceError,
     ) -> Result<(), SourceError> {
         match name {
-            name if name == USER_FIELD => {
-                let (name, rules) =
-                    split_user(&value).ok_or_else(|| unsupported("a user without rules"))?;
-                self.push(Item::User(name.to_vec(), rules.to_vec()))?;
-            }
-            name if name == search::FIELD.as_bytes() => {
-                let index = Definition::decode(&value);
-                let index = index.ok_or_else(|| unsupported("an invalid search index"))?;
-                self.push(indexes::item(&index))?;
-            }
-            name if name == SCRIPT_FIELD => self.push(Item::Script(value))?,
             // A compressed snapshot has not been checked for this before.
             b"hf-format" => refuse_newer_level(path, &value)?,
             source::FIELD if Source::parse(&value).is_some_and(|it| it.is_partial()) => {
                 return Err(SourceError::Partial(path.to_owned()));
             }
-            changes::FIELD => {
-                let rules =
-                    Rules::decode(&value).ok_or_else(|| unsupported("an invalid change rule"))?;
-                self.settings.change_rules.get_or_init(|| rules);
+            name if let Some(kind) =
+                Kind::of_field(name).filter(|it| it.takes(Route::Recovery)) =>
+            {
+                let field = Field::parse(kind, &value);
+                let field =
+                    field.ok_or_else(|| unsupported("an invalid user, index, rule or setting"))?;
+                for entry in field.entries() {
+                    self.add_state(path, entry)?;
+                }
             }
             b"repl-stream-db" => {
                 self.counts.stream_database = parse_i64(&value).unwrap_or(0);
             }
             name => self.origin.note_field(name, &value),
+        }
+        Ok(())
+    }
+
+    /// Sends an entry as an item, or keeps it for the end of the import.
+    fn add_state(&mut self, path: &Path, entry: Entry) -> Result<(), SourceError> {
+        let (route, value) = (self.settings.route, &entry.value[..]);
+        match entry.kind {
+            Kind::Scripts => self.push(Item::Script(entry.value))?,
+            Kind::Indexes if let Some(index) = Definition::decode(value) => {
+                self.push(indexes::item(&index))?;
+            }
+            kind if self.state.add(&entry) == Added::Conflict => {
+                let (what, names, path) = (kind.name(), entry.shown_name(), path.display());
+                warn!(what, names, %path, "left behind by the import: an earlier file has another definition");
+            }
+            kind if !kind.takes(route) => {}
+            // A node that serves meanwhile must have its passwords before the keys.
+            Kind::Users
+                if route != Route::Recovery
+                    && let Some((name, rules)) = split_field(value) =>
+            {
+                self.push(Item::User(name.to_vec(), rules.to_vec()))?;
+            }
+            Kind::ChangeRules if let Some(rules) = Rules::decode(value) => {
+                self.change_rules.extend(&rules);
+            }
+            _ => {}
         }
         Ok(())
     }

@@ -45,6 +45,11 @@ pub(crate) fn start_here(core: &mut Core, options: ImportOptions) -> Result<(), 
     Ok(())
 }
 
+/// Whether the last import on this node is a part of SHARD IMPORT.
+pub(crate) fn is_for_all_shards(core: &Core) -> bool {
+    !core.sharding.plans.import.is_empty()
+}
+
 /// Coordinates the import of `name`, and replies with each shard's counts.
 pub(crate) async fn run(shared: Shared, name: Vec<u8>, present: Present) -> Result<Answer, String> {
     let (_, reports) = report::gather(&shared, Scope::Brief).await?;

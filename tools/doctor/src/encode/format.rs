@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use clap::ValueEnum;
+use holdfast_engine::state::{Entry, Kind};
 use holdfast_formats::aof::AofWriter;
 use holdfast_formats::rdb::{
     ARRAY_ID, Compression, FileVersion, KeyAttributes, RdbWriter, module_version,
@@ -192,6 +193,18 @@ impl<W: Write> FormWriter<W> {
         self.lose("libraries or users of a name that came before", None);
     }
 
+    /// Names an entry that is omitted because another one of its name was already written.
+    pub(crate) fn leave_out_entry(&mut self, entry: &Entry) {
+        leave_behind(entry, "an earlier input has another definition");
+        match entry.kind {
+            Kind::Libraries | Kind::Users => self.leave_out_named(),
+            kind if kind.is_data() => {
+                self.lose(&format!("{} of a name that came before", kind.name()), None);
+            }
+            _ => {}
+        }
+    }
+
     /// Writes an item, or counts it as lost.
     ///
     /// # Errors
@@ -319,7 +332,13 @@ impl<W: Write> FormWriter<W> {
         if let Stream::Rdb(writer, _) = &mut self.stream {
             return writer.aux(&beside.name, &beside.value);
         }
-        self.lose(beside.what(), None);
+        match beside.parse().filter(|it| !it.kind().is_data()) {
+            Some(field) => field
+                .entries()
+                .iter()
+                .for_each(|it| leave_behind(it, "only RDB files hold it")),
+            None => self.lose(beside.what(), None),
+        }
         Ok(())
     }
 
@@ -354,4 +373,9 @@ impl<W: Write> FormWriter<W> {
         };
         Ok((stream, self.keys, self.losses))
     }
+}
+
+fn leave_behind(entry: &Entry, why: &str) {
+    let (what, name) = (entry.kind.name(), entry.shown_name());
+    note(&format!("left behind: {what}: {name} ({why})"));
 }

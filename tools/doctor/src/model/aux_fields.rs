@@ -1,5 +1,5 @@
-//! Data that RDB files keep in auxiliary fields: cached scripts (Holdfast, and Redis before 7.0),
-//! and Holdfast's ACL users, search indexes, rules of change streams, hash field TTLs and stream state.
+//! What RDB files keep in auxiliary fields: the kinds of state that `holdfast_engine::state` declares,
+//! hash field TTLs and stream state.
 //!
 //! Conversions to RDB keep these fields. They drop fields that describe the file itself, such as
 //! its log position and digest, because those do not hold for another file.
@@ -7,16 +7,10 @@
 use std::collections::HashMap;
 
 use holdfast_engine::Keyspace;
-use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::saved::{StreamState, field_deadlines};
-use holdfast_engine::search::{self, Definition};
+use holdfast_engine::state::{Entry, Field, Kind, Route};
 
 use super::value::Value;
-
-const SCRIPT: &[u8] = b"lua";
-const USER: &[u8] = b"hf-acl-user";
-const INDEX: &[u8] = search::FIELD.as_bytes();
-const SEEDED: &[u8] = b"hf-acl-seeded";
 
 /// An auxiliary field that holds data rather than file metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,81 +22,48 @@ pub struct AuxField {
 }
 
 impl AuxField {
-    /// Whether a field of this name is data.
+    /// Whether a field of this name holds state that conversions keep.
     pub(crate) fn is_one(name: &[u8]) -> bool {
-        [SCRIPT, USER, SEEDED, INDEX, changes::FIELD].contains(&name)
+        Kind::of_field(name).is_some_and(|kind| kind.takes(Route::Recovery))
     }
 
-    /// The scripts, users, ACL seed digests, indexes and change rules of a keyspace, as auxiliary fields.
+    /// That state of a keyspace.
     pub(crate) fn all_of(keyspace: &Keyspace) -> Vec<Self> {
-        let of = |name: &[u8], value: Vec<u8>| Self {
-            name: name.to_vec(),
-            value,
-        };
-        let scripts = keyspace.scripts.scripts();
-        let scripts = scripts.map(|(_, body)| of(SCRIPT, body.to_vec()));
-        let users = keyspace.users.iter();
-        let users = users.map(|(name, rules)| of(USER, [name, rules].join(&b' ')));
-        let indexes = keyspace.index_definitions();
-        let indexes = indexes.map(|it| of(INDEX, it.encode().to_vec()));
-        let seeded = keyspace.users.seeded();
-        let seeded = seeded.map(|digest| of(SEEDED, digest.to_vec()));
-        let rules = &keyspace.change_rules;
-        let rules = (!rules.is_empty()).then(|| of(changes::FIELD, rules.encode()));
-        scripts
-            .chain(users)
-            .chain(seeded)
-            .chain(indexes)
-            .chain(rules)
-            .collect()
+        let kinds = Kind::all().filter(|kind| Self::is_one(kind.field().as_bytes()));
+        let fields = kinds.flat_map(|kind| kind.fields(keyspace));
+        fields.filter_map(|it| Self::of(&it.entries())).collect()
+    }
+
+    /// The field that has these entries of another field, unless there are none.
+    pub(crate) fn of(entries: &[Entry]) -> Option<Self> {
+        Some(Self {
+            name: entries.first()?.kind.field().into(),
+            value: entries.iter().flat_map(|it| &it.value).copied().collect(),
+        })
+    }
+
+    /// The part of this field that may go into another file. A malformed one stays as it is.
+    pub(super) fn portable(self) -> Option<Self> {
+        self.parse()
+            .map_or(Some(self), |it| Self::of(&it.entries()))
+    }
+
+    pub(crate) fn parse(&self) -> Option<Field> {
+        Field::parse(Kind::of_field(&self.name)?, &self.value)
     }
 
     /// Loads this field into a keyspace.
     pub(crate) fn put(&self, keyspace: &mut Keyspace) {
-        match self.name.as_slice() {
-            SCRIPT => {
-                keyspace.scripts.put_script(&self.value);
-            }
-            INDEX => {
-                if let Some(definition) = Definition::decode(&self.value) {
-                    keyspace.create_index(definition);
-                }
-            }
-            USER => {
-                let mut parts = self.value.splitn(2, |&byte| byte == b' ');
-                let (name, rules) = (parts.next(), parts.next());
-                let name = name.unwrap_or_default();
-                keyspace.users.set(name, rules.unwrap_or_default());
-            }
-            changes::FIELD => {
-                keyspace.change_rules = Rules::decode(&self.value).unwrap_or_default();
-            }
-            _ => {
-                keyspace.users.note_seeded(&self.value);
-            }
+        if let Some(field) = self.parse() {
+            field.load(keyspace);
         }
-    }
-
-    /// An identifier that is unique within a file, for detecting duplicates.
-    pub(crate) fn full_name(&self) -> Vec<u8> {
-        let value = match self.name.as_slice() {
-            USER => self.value.split(|byte| *byte == b' ').next(),
-            changes::FIELD => None,
-            _ => Some(self.value.as_slice()),
-        };
-        [&self.name, value.unwrap_or_default()].concat()
     }
 
     /// The description used in loss reports.
     #[must_use]
     pub fn what(&self) -> &'static str {
-        match self.name.as_slice() {
-            INDEX => "the definition of a search index",
-            SCRIPT => "a loaded script",
-            USER => "a user with its rights (ACL): a server without users lets everybody in",
-            changes::FIELD => "the rules of change streams",
-            _ => "the note that a definition of users was taken over",
-        }
+        let kind = Kind::of_field(&self.name);
+        kind.map_or("an auxiliary field", |it| it.loss().unwrap_or(it.name()))
     }
 }
 

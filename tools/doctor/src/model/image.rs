@@ -121,7 +121,10 @@ pub(crate) fn read_image_except<R: std::io::Read>(
                 continue;
             }
             Some(Record::Aux { name, value }) if AuxField::is_one(&name) => {
-                Item::Beside(AuxField { name, value })
+                match (AuxField { name, value }).portable() {
+                    Some(field) => Item::Beside(field),
+                    None => continue,
+                }
             }
             Some(Record::Aux { name, .. }) if name == b"keydb-subexpire-key" => {
                 Item::Note("when members of KeyDB's collections expire".to_owned())

@@ -1,5 +1,7 @@
 //! `Item`: one key, function library or auxiliary field, as every reader yields them.
 
+use holdfast_engine::state::{Entry, Field, Kind};
+
 use super::aux_fields::AuxField;
 use super::value::Key;
 use crate::base::error::DoctorError;
@@ -18,17 +20,14 @@ pub enum Item {
 }
 
 impl Item {
-    /// The unique name and the content of a function library or auxiliary field.
-    pub(crate) fn name_and_content(&self) -> Option<(Vec<u8>, Vec<u8>)> {
-        match self {
+    /// The entries of a well-formed function library or auxiliary field.
+    pub(crate) fn entries(&self) -> Option<Vec<Entry>> {
+        let field = match self {
             Self::Key(_) | Self::Note(_) => None,
-            // The shebang line contains the library's name.
-            Self::Function(source) => {
-                let line = source.split(|byte| *byte == b'\n').next();
-                Some((line.unwrap_or_default().to_vec(), source.clone()))
-            }
-            Self::Beside(beside) => Some((beside.full_name(), beside.value.clone())),
-        }
+            Self::Function(source) => Field::parse(Kind::Libraries, source),
+            Self::Beside(field) => field.parse(),
+        };
+        field.map(|it| it.entries())
     }
 }
 

@@ -1,13 +1,16 @@
 //! Converts or merges inputs into one output file.
 //!
-//! `written_keys` keeps duplicate keys out of the output, and `split` writes several outputs. The
-//! formats are in `encode`.
+//! `written_keys` and `written_state` keep duplicates out of the output, and `split` writes several
+//! outputs. The formats are in `encode`.
 
 mod split;
 mod written_keys;
+mod written_state;
 
 use std::io::{self, Write};
 use std::path::Path;
+
+use holdfast_engine::state::Entries;
 
 use super::selection::Selection;
 use super::source::Source;
@@ -21,7 +24,8 @@ use crate::encode::{json, time_series};
 use crate::inputs::detect::InputKind;
 use crate::inputs::rdb::{self, HASHES_BYTES_MAX, NameHashes};
 use crate::model::{Item, Key};
-use written_keys::{Occurrence, WrittenKeys, WrittenNames};
+use written_keys::{Occurrence, WrittenKeys};
+use written_state::Merged;
 
 pub use split::{Division, split};
 
@@ -146,7 +150,7 @@ impl Conversion<'_> {
         let mut writer = FormWriter::new(stream, self.form)
             .map_err(failed())?
             .with(text);
-        let mut named = WrittenNames::default();
+        let mut state = Entries::default();
         for input in self.inputs {
             Source::open(input)?
                 .within(self.bound)
@@ -155,7 +159,11 @@ impl Conversion<'_> {
                     let occurrence = match &item {
                         Item::Key(key) if !self.selection.wants(key) => return Ok(()),
                         Item::Key(key) => note(key)?,
-                        _ => named.note(&item),
+                        _ => {
+                            return Merged::new(item, &mut state)
+                                .write(&mut writer)
+                                .map_err(failed());
+                        }
                     };
                     time_series::for_redis(&mut item);
                     occurrence.write(&item, &mut writer).map_err(failed())

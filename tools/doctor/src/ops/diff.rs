@@ -8,6 +8,7 @@ pub(crate) mod servers;
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 
+use holdfast_engine::state::{Added, Entries};
 use serde::Serialize;
 
 use super::selection::Selection;
@@ -16,6 +17,7 @@ use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::Interrupt;
 use crate::base::report::{KeyName, printable, shown_path};
+use crate::base::stdio::note;
 use crate::base::text_options::JsonOptions;
 use crate::model::{Item, digest};
 pub(crate) use partitions::Partitions;
@@ -56,7 +58,7 @@ pub struct Difference {
     pub only_first: Keys,
     /// Keys that only the second has.
     pub only_second: Keys,
-    /// Function libraries, scripts and users that differ or exist in only one input. They are not
+    /// Users, indexes and other state that differs or exists in only one input. It is not
     /// compared if a key filter is set.
     pub others: Vec<String>,
 }
@@ -110,9 +112,6 @@ impl Difference {
     }
 }
 
-/// Function libraries, scripts and users, by name.
-type NamedItems = HashMap<Vec<u8>, Vec<u8>>;
-
 /// Compares two inputs. Half of the memory limit is reserved for replaying append-only files.
 ///
 /// # Errors
@@ -145,12 +144,21 @@ pub(crate) fn diff_with(
     interrupt: &Interrupt,
 ) -> Result<(Difference, Vec<String>), DoctorError> {
     let mut not_compared = Vec::new();
-    let mut side_of = |path: &Path| -> Result<(Partitions, NamedItems), DoctorError> {
-        let (mut side, mut others) = (Partitions::new(bound), NamedItems::new());
+    let mut side_of = |path: &Path| -> Result<(Partitions, Entries), DoctorError> {
+        let (mut side, mut others) = (Partitions::new(bound), Entries::default());
         let source = Source::open(path)?.within(bound.half()).reading(json);
+        let mut unread = Vec::new();
         let skipped = source.read(interrupt, &mut |item| match item {
             Item::Function(_) | Item::Beside(_) if selection.is_all() => {
-                others.extend(item.name_and_content());
+                let entries = item.entries().unwrap_or_else(|| {
+                    unread.push("a malformed library or auxiliary field".to_owned());
+                    Vec::new()
+                });
+                for entry in entries {
+                    if others.add(&entry) == Added::Conflict {
+                        unread.push(format!("a second definition of {}", entry.shown_name()));
+                    }
+                }
                 Ok(())
             }
             Item::Key(key) if selection.wants(&key) => {
@@ -164,21 +172,21 @@ pub(crate) fn diff_with(
             _ => Ok(()),
         })?;
         let tell = |what| format!("not compared, in {}: {what}", shown_path(path));
-        not_compared.extend(skipped.into_iter().map(tell));
+        not_compared.extend(skipped.into_iter().chain(unread).map(tell));
         Ok((side, others))
     };
     let (first, first_others) = side_of(first)?;
     let (second, second_others) = side_of(second)?;
-    let names: BTreeSet<&Vec<u8>> = first_others.keys().chain(second_others.keys()).collect();
-    let differ = |name: &&&Vec<u8>| first_others.get(**name) != second_others.get(**name);
-    let mut difference = Difference {
-        others: names
-            .iter()
-            .filter(differ)
-            .map(|name| printable(name))
-            .collect(),
-        ..Difference::default()
-    };
+    let missing = first_others.missing_from(&second_others);
+    let missing = missing.chain(second_others.missing_from(&first_others));
+    let mut difference = Difference::default();
+    for (kind, name) in BTreeSet::from_iter(missing.map(|it| (it.kind, it.shown_name()))) {
+        let what = format!("{}: {name}", kind.name());
+        match kind.is_data() {
+            true => difference.others.push(what),
+            false => note(&format!("also differs: {what}")),
+        }
+    }
     for (first, second) in first.into_parts().zip(second.into_parts()) {
         interrupt.check()?;
         difference.add(first?.into_table(bound)?, second?)?;

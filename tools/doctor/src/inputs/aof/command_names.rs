@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use holdfast_engine::command::{KeySpec, Spec};
 use holdfast_engine::commands::CommandTable;
-use holdfast_engine::control::{CHANGES, INDEX, MOVE};
+use holdfast_engine::control::is_restored;
 use holdfast_engine::origin::{is_script_call, is_search_command};
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::{JSON_TYPE, module_version};
@@ -290,12 +290,11 @@ pub(super) fn is_for_all(name: &[u8]) -> bool {
         b"script",
         b"acl",
         b"cluster",
-        INDEX,
         b"trimslots",
-        MOVE,
-        CHANGES,
     ];
-    is_flush(name) || others.iter().any(|known| name.eq_ignore_ascii_case(known))
+    is_flush(name)
+        || is_restored(name)
+        || others.iter().any(|known| name.eq_ignore_ascii_case(known))
 }
 
 /// Whether a command may involve a time series, whose compaction rules write to keys that the
@@ -422,16 +421,14 @@ pub(crate) fn keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
     }
     // Every other logged command has one key, as its first argument, or none.
     let keyless = is_about_server(name)
+        || is_restored(name)
         || [
             &b"select"[..],
             b"multi",
             b"exec",
             b"function",
             b"script",
-            INDEX,
             b"trimslots",
-            MOVE,
-            CHANGES,
         ]
         .iter()
         .any(|known| name.eq_ignore_ascii_case(known));

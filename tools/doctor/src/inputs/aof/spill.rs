@@ -7,7 +7,7 @@
 use std::fs::File;
 use std::io::{self, BufWriter, Seek as _, SeekFrom, Write as _};
 
-use holdfast_engine::control::{CHANGES, INDEX, MOVE, is_control};
+use holdfast_engine::control::{is_control, is_restored};
 use holdfast_engine::effects::{self, next_piece};
 use holdfast_engine::replay::ReplayError;
 use holdfast_formats::{DecimalBuffer, parse_i64};
@@ -167,9 +167,7 @@ impl Spill {
             match piece {
                 effects::Piece::Database(index) => database = index.0.into(),
                 // These change no key, and no partition has all the keys that a digest covers.
-                effects::Piece::Command
-                    if is_control(&words) && !matches!(words[..], [MOVE | CHANGES | INDEX, ..]) =>
-                {
+                effects::Piece::Command if is_control(&words) && !is_restored(words[0]) => {
                     count += 1;
                 }
                 effects::Piece::Command => {

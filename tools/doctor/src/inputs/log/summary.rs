@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use holdfast_engine::comparison;
-use holdfast_engine::control::{CHANGES, INDEX, MOVE, is_control};
+use holdfast_engine::control::{changes_data, is_control};
 use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_wal::archive::{FrameCursor, Step};
 use holdfast_wal::scan::{Later, Scan, ScanEnd};
@@ -236,7 +236,7 @@ fn scan(
 /// Whether reports show an effect. Of the control effects they show the consistency check, the
 /// steps of slot moves, the rules of change streams and the definitions of search indexes.
 pub(super) fn is_shown(words: &[&[u8]]) -> bool {
-    !is_control(words) || matches!(words, [comparison::EFFECT | MOVE | CHANGES | INDEX, ..])
+    !is_control(words) || words[0] == comparison::EFFECT || changes_data(words[0])
 }
 
 /// Whether a record may be in a frame that only seals those before it.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use holdfast_engine::batch::{BatchError, BatchHeader, BatchId};
 use holdfast_engine::clock::ClockRecord;
-use holdfast_engine::control::{CHANGES, CLOCK, INDEX, LEVEL, MOVE, SLOTS, is_control};
+use holdfast_engine::control::{CLOCK, LEVEL, MOVE, SLOTS, changes_data, is_control};
 use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_engine::lineage::{Lineage, Verdict};
 use holdfast_engine::slots::SlotMap;
@@ -52,8 +52,7 @@ type EachChange<'e, E> = &'e mut dyn FnMut(u32, &[&[u8]]) -> Result<(), E>;
 /// false if the rest of the body is malformed.
 pub(crate) fn for_each_change<E>(body: &[u8], each: EachChange<'_, E>) -> Result<bool, E> {
     for_each_effect(body, &mut |database, words| match words {
-        [MOVE | CHANGES | INDEX, ..] => each(database, words),
-        _ if is_control(words) => Ok(()),
+        [name, ..] if is_control(words) && !changes_data(name) => Ok(()),
         _ => each(database, words),
     })
 }
@@ -123,7 +122,8 @@ pub(crate) fn raises_level(body: &[u8]) -> bool {
     for_each_effect(body, stop_at_level).is_err()
 }
 
-fn for_each_effect<E>(mut body: &[u8], each: EachChange<'_, E>) -> Result<bool, E> {
+/// Like [`for_each_change`], with all control effects.
+pub(crate) fn for_each_effect<E>(mut body: &[u8], each: EachChange<'_, E>) -> Result<bool, E> {
     let (mut words, mut database) = (Vec::new(), 0);
     while !body.is_empty() {
         words.clear();

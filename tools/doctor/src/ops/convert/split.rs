@@ -6,8 +6,10 @@ use clap::ValueEnum as _;
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::SLOTS;
 use holdfast_engine::pattern;
+use holdfast_engine::state::Entries;
 
-use super::written_keys::{WrittenKeys, WrittenNames};
+use super::written_keys::{Occurrence, WrittenKeys};
+use super::written_state::Merged;
 use super::{Conversion, Converted, finish, write_failed};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
@@ -67,8 +69,8 @@ impl Division {
     }
 }
 
-/// Splits the selected keys of an input across files named `PREFIX-PART.EXTENSION`. Function
-/// libraries and users are copied to every file. Returns the files that were written.
+/// Splits the selected keys of an input across files named `PREFIX-PART.EXTENSION`. State other
+/// than keys is copied to every file. Returns the files that were written.
 ///
 /// # Errors
 /// If the input is damaged or cannot be read, or an output cannot be written.
@@ -115,24 +117,23 @@ impl Conversion<'_> {
             writers.push((output, writer.with(text)));
         }
         let are_distinct = self.has_distinct_keys()?;
-        let (mut keys, mut named) = (WrittenKeys::new(self, text.json), WrittenNames::default());
+        let (mut keys, mut state) = (WrittenKeys::new(self, text.json), Entries::default());
         for input in inputs {
             let source = Source::open(input)?.within(bound).reading(text.json);
             source.for_each(interrupt, &mut |mut item| {
                 time_series::for_redis(&mut item);
-                let share = match &item {
-                    Item::Key(key) if !selection.wants(key) => return Ok(()),
-                    Item::Key(key) => {
-                        let part = division.part_of(key);
-                        part..part + 1
-                    }
-                    Item::Function(_) | Item::Beside(_) | Item::Note(_) => 0..writers.len(),
+                let Item::Key(key) = &item else {
+                    let merged = Merged::new(item, &mut state);
+                    return writers.iter_mut().try_for_each(|(output, writer)| {
+                        merged.write(writer).map_err(write_failed(output))
+                    });
                 };
-                let occurrence = match &item {
-                    Item::Key(key) if !are_distinct => keys.note(key)?,
-                    _ => named.note(&item),
+                let occurrence = match key {
+                    _ if !selection.wants(key) => return Ok(()),
+                    _ if are_distinct => Occurrence::New,
+                    _ => keys.note(key)?,
                 };
-                for (output, writer) in writers.get_mut(share).into_iter().flatten() {
+                if let Some((output, writer)) = writers.get_mut(division.part_of(key)) {
                     occurrence
                         .write(&item, writer)
                         .map_err(write_failed(output))?;

@@ -44,32 +44,11 @@ impl Occurrence {
     /// Writes a new item, and records the loss of a conflicting one.
     pub(super) fn write<W: Write>(self, item: &Item, writer: &mut FormWriter<W>) -> io::Result<()> {
         match (self, item) {
-            (Self::New, _) => writer.item(item)?,
             (Self::Same, _) => {}
             (Self::Other, Item::Key(key)) => writer.leave_out(key),
-            (Self::Other, _) => writer.leave_out_named(),
+            _ => writer.item(item)?,
         }
         Ok(())
-    }
-}
-
-/// The contents of the written libraries and users, by name. No server loads a file that has one twice.
-#[derive(Default)]
-pub(super) struct WrittenNames(HashMap<Vec<u8>, Vec<u8>>);
-
-impl WrittenNames {
-    pub(super) fn note(&mut self, item: &Item) -> Occurrence {
-        let Some((name, content)) = item.name_and_content() else {
-            return Occurrence::New;
-        };
-        match self.0.get(&name) {
-            Some(before) if *before == content => Occurrence::Same,
-            Some(_) => Occurrence::Other,
-            None => {
-                self.0.insert(name, content);
-                Occurrence::New
-            }
-        }
     }
 }
 

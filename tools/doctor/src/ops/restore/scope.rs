@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::convert::Infallible;
 
+use holdfast_engine::control::{is_control, is_restored};
 use holdfast_engine::effects::Effects;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::replay::ReplayError;
@@ -18,7 +19,7 @@ use crate::base::error::DoctorError;
 use crate::inputs::aof::command_names::{
     changed_keys, for_each_independent, is_of_series, keys, other_database, reads_any_key, swapped,
 };
-use crate::inputs::timeline::batches::{for_each_change, move_step};
+use crate::inputs::timeline::batches::{for_each_effect, move_step};
 use crate::ops::selection::Selection;
 
 /// Beyond either of these, replaying every key is the cheaper way. The result is the same.
@@ -87,7 +88,10 @@ impl Scope {
             return Ok(Cow::Borrowed(if self.has_grown { &[] } else { body }));
         }
         let mut selected = Effects::default();
-        let Ok(is_intact) = for_each_change(body, &mut |database, words| {
+        let Ok(is_intact) = for_each_effect(body, &mut |database, words| {
+            if is_control(words) && !is_restored(words[0]) {
+                return Ok(());
+            }
             for_each_independent(words, &mut |words| {
                 if self.admit(database.into(), words) && !self.has_grown {
                     selected.push(DatabaseIndex(database), words);

@@ -1,7 +1,7 @@
 //! Turns a replayed state back into commands, to spill it to temporary files or to move it into a
 //! keyspace with more databases.
 
-use holdfast_engine::control::{CHANGES, INDEX, MOVE};
+use holdfast_engine::control::is_restored;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 use holdfast_engine::pieces::{self, SharedValue, Upload};
 use holdfast_engine::{Caller, Keyspace};
@@ -145,7 +145,7 @@ impl Replay {
                 self.skip(name, Fate::of_words(tag, text), count.unwrap_or(0));
                 return;
             }
-            [MOVE | CHANGES | INDEX, ..] => return self.execute_control(words),
+            [name, ..] if is_restored(name) => return self.execute_control(words),
             _ => {}
         }
         let number = u32::try_from(database).ok();
@@ -166,7 +166,7 @@ impl Replay {
         }
     }
 
-    /// Applies a step of a slot move, or a change of the rules or indexes, to this partition.
+    /// Applies a step of a slot move, or a change of state other than keys, to this partition.
     fn execute_control(&mut self, words: &[&[u8]]) {
         self.effects.push(DatabaseIndex(0), words);
         let body = self.effects.take();

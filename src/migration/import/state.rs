@@ -1,0 +1,161 @@
+//! The state of a source other than its keys. Scripts, libraries and indexes arrive among the items.
+//! This file adds the rest, as far as the import's [`Route`] carries it, and then names whatever the
+//! node does not have.
+
+use std::path::Path;
+
+use holdfast_engine::changes::Rules;
+use holdfast_engine::settings::parse_field;
+use holdfast_engine::state::{Entries, Entry, Field, Kind, Route};
+use holdfast_files::{for_each_leading_field, locate};
+use tracing::{info, warn};
+
+use super::execute::failed;
+use super::{ImportError, files, shards};
+use crate::client::acl::DEFAULT_USER;
+use crate::node::core::Core;
+use crate::node::exec::completion;
+use crate::node::{settings, state, users};
+
+/// Gives a new cluster the settings of its source, and those of `--import-setting`. They precede the
+/// keys, because they decide how those are stored and whether any is evicted.
+pub(super) fn restore_settings(core: &mut Core, path: &Path) -> Result<(), ImportError> {
+    for entry in leading_settings(core, path).iter() {
+        restore_setting(core, entry);
+    }
+    for (name, value) in core.config.import_settings.clone() {
+        state::record_setting(core, &name, &value).map_err(failed("--import-setting"))?;
+    }
+    completion::propagate(core);
+    Ok(())
+}
+
+/// The settings before the first key. The import itself reports a bad source.
+fn leading_settings(core: &Core, path: &Path) -> Entries {
+    let located = || Some(locate(path, &files::names(&core.config)).ok()?.data.files());
+    let files = shards::dumps(path, None).ok().flatten().or_else(located);
+    let mut fields = Vec::new();
+    for file in files.iter().flatten() {
+        for_each_leading_field(file, |name, value| {
+            if Kind::of_field(name) == Some(Kind::Settings) {
+                fields.extend(Field::parse(Kind::Settings, &value));
+            }
+        });
+    }
+    Entries::in_fields(&fields)
+}
+
+fn restore_setting(core: &mut Core, entry: &Entry) {
+    let is_overridden = core.config.import_settings.contains_key(&entry.name[..]);
+    if settings::are_replicated(core) && !is_overridden && state::record(core, entry).is_ok() {
+        let setting = shown(entry);
+        info!(setting, "restored a setting; --import-setting overrides it");
+    }
+}
+
+/// Adds what follows the keys: so they get no entries in change streams, and a failed recovery
+/// leaves no user behind.
+///
+/// # Errors
+/// A recovery cannot hold an entry.
+pub(super) fn finish(core: &mut Core, source: &Entries, route: Route) -> Result<(), ImportError> {
+    if Kind::Users.takes(route) {
+        remove_revoked_users(core, source, route)?;
+    }
+    for entry in source.iter().filter(|it| it.kind.takes(route)) {
+        let entry = match entry.kind {
+            Kind::Users if route != Route::Recovery => continue,
+            // A merged file has further settings after its first keys.
+            Kind::Settings => {
+                if core.group.keyspace().settings.get(&entry.name).is_none() {
+                    restore_setting(core, entry);
+                }
+                continue;
+            }
+            Kind::ChangeRules => with_own_stream(core, source, entry),
+            _ => entry,
+        };
+        let name = format!("{}: {}", entry.kind.name(), entry.shown_name());
+        match state::record(core, entry) {
+            Err(error) if route == Route::Recovery => return Err(failed(&name)(error)),
+            Err(error) => warn!(name, %error, "this group cannot hold a part of the source"),
+            Ok(()) => {}
+        }
+    }
+    name_left_behind(core, source);
+    Ok(())
+}
+
+/// Removes the users that the configuration has defined again, although the source had applied that
+/// configuration and deleted them since.
+fn remove_revoked_users(
+    core: &mut Core,
+    source: &Entries,
+    route: Route,
+) -> Result<(), ImportError> {
+    let is_applied = |digest: &[u8]| !source.named(Kind::UserDigests, digest).is_empty();
+    let stored = &core.group.keyspace().users;
+    // The other users of a new cluster come from the configuration of an earlier leader.
+    let are_others_revoked = route == Route::Recovery && stored.seeded().any(is_applied);
+    let is_revoked = |name: &Vec<u8>| {
+        let digest = core.clients.users().configured.digest_for(name);
+        digest.map_or(are_others_revoked, |it| is_applied(it.as_bytes()))
+    };
+    let (revoked, kept): (Vec<_>, Vec<_>) = stored
+        .iter()
+        .map(|(name, _)| name.to_vec())
+        .filter(|name| name != DEFAULT_USER && source.named(Kind::Users, name).is_empty())
+        .partition(is_revoked);
+    for name in revoked {
+        info!(user = %name.escape_ascii(), "removed a configured user that the source had deleted");
+        users::record_removal(core, &name).map_err(failed("ACL DELUSER"))?;
+    }
+    if source.of_kind(Kind::UserDigests).next().is_some() {
+        for name in kept {
+            warn!(user = %name.escape_ascii(), "this user is not in the source, and can still log in");
+        }
+    }
+    Ok(())
+}
+
+/// Each shard of the source had a stream for a rule. The rule continues the first that is here.
+fn with_own_stream<'a>(core: &Core, source: &'a Entries, rule: &'a Entry) -> &'a Entry {
+    let map = core.group.keyspace().slots.as_ref();
+    let mut own = source
+        .named(rule.kind, &rule.name)
+        .iter()
+        .filter_map(|entry| {
+            let rules = Rules::decode(&entry.value)?;
+            let slot = rules.slots().pop_first()?;
+            map.is_none_or(|map| map.owns(slot))
+                .then_some((entry, rules))
+        });
+    let first = own.next();
+    for (_, rules) in own {
+        for (_, key) in rules.streams() {
+            warn!(key = %key.escape_ascii(), "this change stream of another shard gets no new entries; read it to its end");
+        }
+    }
+    first.map_or(rule, |(entry, _)| entry)
+}
+
+/// Logs the entries of the source that this node lacks, or has with another meaning.
+pub(super) fn name_left_behind(core: &Core, source: &Entries) {
+    for kind in Kind::all().filter(|kind| source.of_kind(*kind).next().is_some()) {
+        let own = Entries::in_fields(&Vec::from_iter(kind.fields(core.group.keyspace())));
+        let missing = source.missing_from(&own).filter(|it| it.kind == kind);
+        let names = Vec::from_iter(missing.map(shown)).join(", ");
+        if !names.is_empty() {
+            warn!(what = kind.name(), names, "left behind by the import");
+        }
+    }
+}
+
+/// The name of an entry, and the value of a setting.
+fn shown(entry: &Entry) -> String {
+    let setting = parse_field(&entry.value).filter(|_| entry.kind == Kind::Settings);
+    match setting.and_then(|(_, setting)| setting.value) {
+        Some(value) => format!("{} {}", entry.shown_name(), value.escape_ascii()),
+        None => entry.shown_name(),
+    }
+}
