@@ -131,6 +131,8 @@ pub struct Config {
     pub import_time: Option<String>,
     /// `--import-setting`: the values that replace the replicated settings of that source.
     pub import_settings: holdfast_engine::settings::Values,
+    /// `holdfast-backup-location`.
+    pub backup_location: Option<PathBuf>,
     /// ACL options and configured users.
     pub acl: AclOptions,
     /// `maxmemory-clients`.
@@ -336,6 +338,7 @@ impl Config {
             once: StartupFlags::default(),
             import_time: None,
             import_settings: Default::default(),
+            backup_location: None,
             acl: AclOptions::default(),
             clients_bound: ClientsBound::Bytes(0),
             tracking_keys_count_max: 0,

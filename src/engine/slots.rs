@@ -10,12 +10,14 @@
 //! - `moves`, `transfer`: the open move and its effects; the data that it sends
 //! - `plan`: the slots that this shard has been asked to rearrange
 //! - `backup`: whether the snapshots of several shards belong together
+//! - `recovery`: the moment to which this shard was last recovered
 
 pub mod backup;
 pub mod members;
 pub mod moves;
 pub mod plan;
 mod ranges;
+pub mod recovery;
 pub mod transfer;
 
 use std::fmt;
@@ -27,6 +29,7 @@ use members::Shards;
 use moves::OpenMove;
 use plan::Plan;
 use ranges::Owned;
+use recovery::Recovery;
 
 /// The snapshot field that holds the state.
 pub const FIELD: &[u8] = b"hf-slots";
@@ -55,6 +58,7 @@ pub struct SlotMap {
     open_move: Option<OpenMove>,
     /// The latest plan that this shard has logged.
     pub plan: Option<Plan>,
+    recovery: Option<Recovery>,
 }
 
 /// Which rules clients must follow.
@@ -110,6 +114,7 @@ impl SlotMap {
             shards: Shards::default(),
             open_move: None,
             plan: None,
+            recovery: None,
         }
     }
 
@@ -141,6 +146,7 @@ impl SlotMap {
                 members::TAG => map.shards.parse_line(rest)?,
                 moves::TAG => map.open_move = Some(OpenMove::parse(rest.as_bytes())?),
                 plan::TAG => map.plan = Some(Plan::parse(rest)?),
+                recovery::TAG => map.recovery = Some(Recovery::parse(rest)?),
                 _ => return None,
             }
         }
@@ -206,6 +212,9 @@ impl fmt::Display for SlotMap {
         if let Some(plan) = &self.plan {
             write!(formatter, "\n{} {plan}", plan::TAG)?;
         }
+        if let Some(recovery) = &self.recovery {
+            write!(formatter, "\n{} {recovery}", recovery::TAG)?;
+        }
         Ok(())
     }
 }
@@ -230,6 +239,7 @@ mod tests {
             [1, 2].map(|it| Keyspace::new(1, Encodings::default(), it));
         for text in [
             "000000000000000000000000000000ab 1 open 0-16383:1:1",
+            "000000000000000000000000000000ab 1 open 0-16383:1:1\nrecovery 10 50 7",
             "c753dae91271ba777e085c9d8509eb9c 2 strict 0-0:1:1 1-99:2:7 100-16383:1:3",
             "000000000000000000000000000000ab 2 strict 0-16383:2:2\n\
              shard 1 3 retired 000000000000000000000000000000ab\n\

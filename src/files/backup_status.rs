@@ -24,6 +24,8 @@ pub struct BackupStatus {
     pub earliest_ms: Option<i64>,
     /// The time of the newest write in the backup.
     pub latest_ms: Option<i64>,
+    /// When `holdfast-doctor trial` last restored the backup.
+    pub trial_at_ms: Option<i64>,
     /// Failures so far, also of earlier runs.
     pub errors_count: u64,
     /// The failure since the last success, or damage that the run has found.

@@ -381,6 +381,12 @@ fn backup(out: &mut Writer<'_>, view: &View) -> fmt::Result {
         "Age of the newest verified write in the backup.",
     )
     .is(latest_ms.map(|ms| seconds(view.now_ms.saturating_sub(ms).max(0))))?;
+    let trial_at_ms = status.and_then(|it| it.trial_at_ms);
+    out.gauge(
+        "holdfast_backup_trial_age_seconds",
+        "Time since the last successful trial restore of the backup.",
+    )
+    .is(trial_at_ms.map(|ms| Duration::from_millis(view.now_ms.abs_diff(ms))))?;
     out.gauge(
         "holdfast_backup_earliest_timestamp_seconds",
         "Start of the newest range that the backup can restore.",

@@ -10,6 +10,7 @@
 //! - `relay`: PUBLISH across shards
 //! - `claims`, `ownerless`: outdated claims to slots, and slots without an owner
 //! - `strangers`: a group at the address of a shard that it is not
+//! - `watermark`: shows a recovery how long this shard was idle
 
 pub(crate) mod background;
 pub(crate) mod claims;
@@ -23,6 +24,7 @@ pub(crate) mod relay;
 pub(crate) mod series;
 pub(crate) mod strangers;
 pub(crate) mod strict;
+mod watermark;
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -56,6 +58,7 @@ pub(crate) struct Sharding {
     pub(crate) evidence: strangers::Evidence,
     /// The slots that this node, as the leader, has found its shard to have lost.
     lost_ranges: Vec<SlotRange>,
+    watermark: Option<watermark::Watermark>,
     /// Lets a command start a task.
     core: Weak<RefCell<Core>>,
 }
@@ -187,7 +190,7 @@ fn compared_users(core: &Core) -> Vec<Vec<u8>> {
         .collect()
 }
 
-fn digest<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u64 {
+pub(crate) fn digest<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u64 {
     let mut hash = Sha256::new();
     for part in parts {
         hash.update((part.len() as u64).to_le_bytes());

@@ -4,6 +4,7 @@
 use holdfast_config::Config;
 use holdfast_engine::level::FormatLevel;
 use holdfast_raft::{InitialImport, SourceKind};
+use tracing::warn;
 
 use super::ServerError;
 use crate::migration::import::{self, backup};
@@ -50,6 +51,33 @@ pub(super) fn check_member(config: &Config) -> Result<(), ServerError> {
     }
 }
 
+/// Keeps a new directory from becoming an empty database in place of one that has a backup. A
+/// member may be about to join a running cluster, so it only notes that for a bootstrap.
+pub(super) fn check_for_backup(config: &Config) -> Result<(), ServerError> {
+    let (dir, marker) = (&config.dir, Marker::HAD_BACKUP);
+    let is_new = !Identity::exists(dir)
+        || marker.is_set(dir)
+            && Identity::load(dir, None)?.is_some_and(|it| it.cluster_id.is_none());
+    let has_source = config.once.import.is_some()
+        || config.once.rejoin
+        || config.redis_replication.primary.is_some();
+    let location = config.backup_location.as_deref();
+    let noted = match location.filter(|it| is_new && !has_source && backup::exists(it)) {
+        Some(location) => {
+            let reason = format!(
+                "the data directory is new, but {} has a backup; recover it with --import (docs/runbooks/lost-cluster.md), or give a new database another `holdfast-backup-location`",
+                location.display()
+            );
+            refuse_if(config.cluster.is_empty(), &reason)?;
+            warn!("unless this node joins a running cluster, it will serve nothing: {reason}");
+            marker.set(dir)
+        }
+        None if marker.is_set(dir) => marker.remove(dir),
+        None => Ok(()),
+    };
+    noted.map_err(ServerError::Directory)
+}
+
 /// Refuses to combine sources of data, and to serve a partial import, which can only be restarted.
 pub(super) fn check(config: &Config) -> Result<(), ServerError> {
     let source = config.once.import.as_deref();
@@ -89,6 +117,7 @@ pub(super) fn initial_import(config: &Config) -> InitialImport {
     match (&config.once.import, &config.redis_replication.primary) {
         (Some(_), _) => stored.with_source(SourceKind::Import),
         (None, Some(_)) => stored.with_source(SourceKind::Primary),
+        (None, None) if Marker::HAD_BACKUP.is_set(&config.dir) => stored.expected(),
         (None, None) => stored,
     }
 }

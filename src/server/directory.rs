@@ -55,6 +55,7 @@ impl Claim {
         if config.once.import.is_none() {
             identity::refuse_foreign_data(&config.dir)?;
         }
+        data_source::check_for_backup(config)?;
         // A new member gets its level from its cluster.
         let level = if config.cluster.is_empty() {
             FormatLevel::NEWEST

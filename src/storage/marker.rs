@@ -19,6 +19,8 @@ impl Marker {
     pub(crate) const COPY: Self = Self("copy-of-primary");
     /// The cluster was bootstrapped for an import, so its empty log is not an empty data set.
     pub(crate) const INITIAL_IMPORT: Self = Self("initial-import");
+    /// The group had a backup when this directory was created, so it must not bootstrap empty.
+    pub(crate) const HAD_BACKUP: Self = Self("had-backup");
     /// ACL users exist. Their permissions are unknown until the log has been replayed, so no client
     /// is authenticated before then.
     pub(crate) const USERS: Self = Self("users-defined");
@@ -34,7 +36,8 @@ impl Marker {
     pub(crate) const COMPATIBILITY_8: Self = Self("compatibility-8");
 
     /// Every marker. `--rejoin` leaves behind a file that is not listed here.
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
+        Self::HAD_BACKUP,
         Self::UNFINISHED,
         Self::COPY,
         Self::INITIAL_IMPORT,

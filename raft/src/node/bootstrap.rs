@@ -299,7 +299,7 @@ async fn initialize(
         let import = local.initial_import();
         let has_source =
             import.has_source() || members.keys().any(|id| import.peer_has_source(*id));
-        let noted = import.set_required(has_source);
+        let noted = import.set_required(has_source || import.is_expected());
         noted.map_err(|error| RaftError::Directory(error.into()))?;
     }
     let cluster = local.own_or_new_cluster()?;

@@ -86,7 +86,8 @@ impl LocalNode {
     pub(super) fn announced(&self) -> Announced {
         let import = self.initial_import();
         // An older node would bootstrap or lead the cluster without waiting for the import.
-        let is_founder = import.has_source() && self.options.belonging.cluster().is_none();
+        let is_founder = (import.has_source() || import.is_expected())
+            && self.options.belonging.cluster().is_none();
         let level_min = if is_founder { INITIAL_IMPORT_LEVEL } else { 1 };
         Announced {
             source: import.source(),

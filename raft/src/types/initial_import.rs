@@ -28,6 +28,7 @@ type Persist = Box<dyn Fn(bool) -> io::Result<()> + Send + Sync>;
 pub struct InitialImport {
     state: Arc<Mutex<State>>,
     source: Option<SourceKind>,
+    is_expected: bool,
     persist: Arc<Persist>,
 }
 
@@ -59,6 +60,7 @@ impl InitialImport {
         Self {
             state: Arc::new(Mutex::new(State { is_required, peers })),
             source: None,
+            is_expected: false,
             persist: Arc::new(persist),
         }
     }
@@ -71,6 +73,19 @@ impl InitialImport {
             source: Some(kind),
             ..self
         }
+    }
+
+    /// Makes a cluster that this node bootstraps require an import, even if no node has a source yet.
+    #[must_use]
+    pub fn expected(self) -> Self {
+        Self {
+            is_expected: true,
+            ..self
+        }
+    }
+
+    pub(crate) const fn is_expected(&self) -> bool {
+        self.is_expected
     }
 
     /// Whether the cluster was bootstrapped for an import. This stays true after the import.

@@ -13,6 +13,7 @@ pub(super) fn all(reports: &Reports) -> Vec<String> {
     let errors = reports.values().filter_map(|it| it.as_ref().err());
     let mut warnings: Vec<_> = errors.cloned().collect();
     warnings.extend(unserved(reports));
+    warnings.extend(different_moments(reports));
     warnings.extend(unprotected(reports));
     let mut answered = answered(reports);
     if let Some(first) = answered.next() {
@@ -27,6 +28,21 @@ pub(super) fn unserved(reports: &Reports) -> Vec<String> {
     let lost: Vec<_> = reports.values().flatten().flat_map(Report::lost).collect();
     let runs = ownerless::runs(&lost).into_iter();
     fences.chain(runs.map(ownerless::describe)).collect()
+}
+
+/// The shards that were lost together, and recovered to different moments.
+fn different_moments(reports: &Reports) -> Option<String> {
+    let all = || answered(reports).filter_map(|(shard, it)| Some((shard, it.recovery()?)));
+    let moments: Vec<_> = all()
+        .filter(|(_, one)| all().any(|(_, other)| one.conflicts_with(other)))
+        .map(|(shard, it)| format!("shard {shard} to {}", it.moment_ms))
+        .collect();
+    (!moments.is_empty()).then(|| {
+        format!(
+            "shards were recovered to different moments ({}, in Unix ms), so work that spans them may be there in part; `holdfast-doctor recover` finds one moment for all",
+            moments.join(", ")
+        )
+    })
 }
 
 /// The nodes that ask for no password, if any other does.

@@ -217,6 +217,14 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    text("holdfast-backup-location", "").at_start_unlike_redis().sets(
+        "Directory or S3 URL of this group's backup. If a backup is there, new data directories need `--import`, and \
+         never become an empty database.",
+        |config, value| {
+            config.backup_location = Some(value.string()).filter(|it| !it.is_empty()).map(Into::into);
+            Ok(())
+        },
+    ),
     integer("holdfast-history-seconds", 0, INT_MAX, "86400").sets(
         "How far back the node keeps the history from which `holdfast-doctor` restores; 0 deletes it and keeps none. \
          `log-archive-dir` takes its place if that is set.",

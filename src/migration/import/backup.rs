@@ -88,10 +88,33 @@ pub(crate) fn is_backup(source: &Path) -> bool {
     is_url(source) || source.join(BACKUP_FILE).is_file()
 }
 
-fn restore_command(config: &Config, source: &Path, output: &Path) -> Command {
+/// Whether a backup is known to be at a location. For a URL, this waits for the doctor.
+pub(crate) fn exists(location: &Path) -> bool {
+    if !is_url(location) {
+        return is_backup(location);
+    }
+    let reason = match doctor().args(["trial", "--exists"]).arg(location).output() {
+        Ok(output) if matches!(output.status.code(), Some(0 | 1)) => {
+            return output.status.success();
+        }
+        Ok(output) => last_lines(&String::from_utf8_lossy(&output.stderr)),
+        Err(error) => format!("cannot run {DOCTOR}: {error}"),
+    };
+    warn!(
+        reason,
+        "cannot look for a backup; assuming that this is a new database"
+    );
+    false
+}
+
+fn doctor() -> Command {
     let beside = std::env::current_exe().map(|server| server.with_file_name(DOCTOR));
     let beside = beside.ok().filter(|path| path.is_file());
-    let mut command = Command::new(beside.unwrap_or_else(|| DOCTOR.into()));
+    Command::new(beside.unwrap_or_else(|| DOCTOR.into()))
+}
+
+fn restore_command(config: &Config, source: &Path, output: &Path) -> Command {
+    let mut command = doctor();
     // A relative path must not look like an option.
     let source = match is_url(source) {
         true => source.to_owned(),

@@ -5,8 +5,10 @@
 
 use std::path::Path;
 
+use holdfast_engine::number::parse_i64;
 use holdfast_engine::slots::members::ShardState;
-use holdfast_engine::slots::{self, SlotMap};
+use holdfast_engine::slots::recovery::{MOMENT_FIELD, Recovery};
+use holdfast_engine::slots::{self, SlotMap, backup};
 use holdfast_files::{leading_fields, locate};
 use tracing::warn;
 
@@ -16,6 +18,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::sharding::link::wire::Destination;
 use crate::node::sharding::peers::maps;
 use crate::node::sharding::{self, link, strangers};
+use crate::platform::clock;
 
 /// The map of the shard that this group becomes by importing `path`, if any.
 ///
@@ -74,9 +77,20 @@ fn map_in(core: &Core, path: &Path) -> Option<SlotMap> {
         return None;
     }
     let files = locate(path, &files::names(&core.config)).ok()?.data.files();
-    let [of_snapshot, restored] =
-        leading_fields(files.first()?, [slots::FIELD, slots::RESTORED_FIELD]);
-    SlotMap::parse(&of_snapshot.or(restored)?).filter(|map| !sharding::is_retired(map))
+    let file = files.first()?;
+    let [of_snapshot, restored] = leading_fields(file, [slots::FIELD, slots::RESTORED_FIELD]);
+    let map = SlotMap::parse(&of_snapshot.or(restored)?)?;
+    (!sharding::is_retired(&map)).then(|| map.with_recovery(recovery_from(file)))
+}
+
+fn recovery_from(file: &Path) -> Option<Recovery> {
+    let [moment, log_time, cut] =
+        leading_fields(file, [MOMENT_FIELD, b"hf-log-time", backup::FIELD]);
+    Some(Recovery {
+        moment_ms: parse_i64(&moment.or(log_time)?)?,
+        imported_ms: clock::wall_ms(),
+        cut: cut.map_or(0, |cut| sharding::digest([&*cut])),
+    })
 }
 
 fn is_in_place_of(core: &Core, map: &SlotMap) -> bool {

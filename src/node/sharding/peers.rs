@@ -38,6 +38,8 @@ pub(crate) struct View {
     pub(crate) stranger: Option<String>,
     /// The slots that its leader knows to have no owner.
     pub(super) ownerless: Vec<SlotRange>,
+    /// The time of its last write. Releases before 0.4.0 do not tell.
+    pub(super) written_ms: Option<i64>,
     /// The digest of its users and libraries.
     pub(crate) definitions: Option<u64>,
     /// Empty until a node has answered.
@@ -114,6 +116,7 @@ pub(crate) async fn run(shared: Shared) {
             update_digests(core);
             super::strangers::review(core);
             super::claims::review(core);
+            super::watermark::log_if_due(core);
             core.config.sharding.poll_period
         };
         tokio::time::sleep(period).await;

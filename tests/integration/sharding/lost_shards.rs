@@ -250,3 +250,48 @@ fn a_recorded_restore_of_a_shard_gives_its_deployment_and_its_mode() {
         "deployment 0fe82ea3f00ada2d01bd0d5e93e5156f shard 1 mode strict",
     );
 }
+
+#[test]
+fn shards_that_are_recovered_to_different_moments_say_so_even_after_a_restart() {
+    let mut shards = two_shards();
+    save(&shards[0], &shards[0].hosts[0]);
+    expect(&mut shards[1].client(), &[("INCRBY a 30", "130")]);
+    save(&shards[1], &shards[1].hosts[0]);
+    shards[1].hosts[0].kill();
+    for shard in &mut shards {
+        start_anew(shard, &IMPORT);
+    }
+    await_value(&shards[0], "b", "100");
+    shards[0].hosts[0].kill();
+    shards[0].hosts[0].start(&[]);
+    shards[0].await_reply(
+        "SHARD STATUS",
+        "recovered to different moments (shard 1 to ",
+    );
+}
+
+#[test]
+fn a_shard_that_has_missed_a_removal_and_a_new_add_raises_no_alarm() {
+    let [one, two, mut three] = deployment(&["--logfile", "server.log"]);
+    three.await_reply("SHARD STATUS", "state stable");
+    stop_and_copy(&mut three.hosts[0]);
+    three.hosts[0].start(&[]);
+    expect(&mut two.client(), &[("SHARD REMOVE 2", "OK")]);
+    two.await_reply("SHARD STATUS", "state retired");
+    one.await_reply(
+        &format!("SHARD ADD {} NOREBALANCE", two.addresses[0]),
+        "[4]",
+    );
+
+    // The pause keeps the others from telling the copy before it has polled them.
+    for group in [&one, &two] {
+        expect(&mut group.client(), &[("CLIENT PAUSE 600000 WRITE", "OK")]);
+    }
+    let host = &mut three.hosts[0];
+    wipe(host);
+    fs::rename(host.path("old"), host.path("data")).expect("renamed");
+    host.start(&[]);
+    host.await_log("another shard has no reachable leader");
+    let log = fs::read_to_string(host.path("server.log")).expect("a log");
+    assert!(!log.contains("is missing"), "{log}");
+}

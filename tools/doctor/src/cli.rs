@@ -15,9 +15,11 @@ mod man;
 mod memory;
 mod merge;
 mod next_step;
+mod recover;
 mod repair;
 mod restore;
 mod staging;
+mod trial;
 
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches, Parser, Subcommand};
 
@@ -89,6 +91,8 @@ pub fn command() -> clap::Command {
     Cli::command()
         .subcommand(keys::KeygenArguments::command())
         .subcommand(journal::JournalCommand::command())
+        .subcommand(recover::RecoverArguments::command())
+        .subcommand(trial::TrialArguments::command())
 }
 
 /// Runs what [`command`] has parsed.
@@ -99,6 +103,10 @@ pub fn run_matches(matches: &ArgMatches) -> Result<Outcome, DoctorError> {
     match matches.subcommand() {
         Some((keys::KEYGEN, matches)) => keys::keygen(&arguments_of(matches)?),
         Some((journal::JOURNAL, matches)) => journal::run(&arguments_of(matches)?),
+        Some((recover::NAME, matches)) => {
+            recover::run(&arguments_of(matches)?, &Interrupt::install()?)
+        }
+        Some((trial::NAME, matches)) => trial::run(&arguments_of(matches)?, &Interrupt::install()?),
         _ => run(&arguments_of(matches)?),
     }
 }

@@ -12,6 +12,7 @@
 //! | `backup` | copies history to a directory or to S3 |
 //! | `journal` | moves old stream entries into an archive, and reads them |
 //! | `restore` | point-in-time recovery from a snapshot and the log |
+//! | `recover` | recovers shards from the histories of all |
 
 pub(crate) mod backup;
 pub mod convert;
@@ -20,6 +21,7 @@ pub(crate) mod history;
 pub(crate) mod journal;
 pub(crate) mod live;
 pub mod memory;
+pub(crate) mod recover;
 pub mod restore;
 pub mod selection;
 pub mod source;

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use holdfast_engine::error::ClusterError;
+use holdfast_engine::slots::members::ShardState;
 use holdfast_net::Stream;
 use holdfast_raft::ClientLink;
 use tracing::debug;
@@ -60,10 +61,10 @@ async fn serve(shared: &Shared, wire: Wire, introduction: Introduction) -> io::R
 }
 
 fn refusal(core: &Core, introduction: Introduction) -> Option<String> {
-    if introduction.to.is_some_and(|to| !is_here(core, to)) {
+    if let Some(to) = introduction.to.filter(|to| !is_here(core, *to)) {
         // Any other node may be a member of that shard that has yet to catch up.
         return Some(match (introduction.purpose, core.group.phase()) {
-            (Purpose::Polls, Phase::Leading) => STRANGER.to_owned(),
+            (Purpose::Polls, Phase::Leading) if !has_retired(core, to) => STRANGER.to_owned(),
             _ => ClusterError::OtherShard.to_string(),
         });
     }
@@ -76,6 +77,14 @@ fn refusal(core: &Core, introduction: Introduction) -> Option<String> {
     let leader = core.group.replication().live_leader();
     let address = leader.map_or("", |(_, node)| &node.address);
     Some(format!("{NOT_LEADER} {address}"))
+}
+
+/// Whether that shard was removed. It is then not missing: the caller's map is outdated.
+fn has_retired(core: &Core, to: Destination) -> bool {
+    let map = core.group.keyspace().slots.as_ref();
+    map.filter(|map| map.deployment == to.deployment)
+        .and_then(|map| map.shards.get(to.shard))
+        .is_some_and(|record| record.state == ShardState::Retired)
 }
 
 /// Whether this node belongs to that shard.

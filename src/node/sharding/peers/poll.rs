@@ -107,6 +107,7 @@ fn take_report(core: &mut Core, to: Destination, report: Report) {
         let ownerless = report.ownerless.iter();
         view.ownerless = ownerless.filter_map(|it| SlotRange::parse(it)).collect();
         (view.term, view.map) = (report.term, Some(report.map));
+        view.written_ms = report.written_ms;
         view.definitions = Some(report.definitions);
         if std::mem::take(&mut view.is_down) {
             info!(shard = to.shard, "another shard is reachable again");
@@ -120,7 +121,8 @@ fn take_report(core: &mut Core, to: Destination, report: Report) {
 
 fn set_stranger(core: &mut Core, shard: u32, address: &str) {
     let view = core.sharding.peers.views.entry(shard).or_default();
-    if view.stranger.replace(address.to_owned()).is_none() {
+    // A follower may have yet to apply the removal of that shard.
+    if view.stranger.replace(address.to_owned()).is_none() && core.group.leading_term().is_some() {
         error!("ALARM: {}", strangers::describe(shard, address));
     }
 }

@@ -12,7 +12,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::sharding::link::wire::{Destination, Wire};
 use crate::node::sharding::link::{Answer, accept};
 use crate::node::sharding::members::{self, Description};
-use crate::node::sharding::ownerless;
+use crate::node::sharding::{ownerless, watermark};
 use crate::raft_group::peer_options;
 
 /// What a node says about its shard.
@@ -32,6 +32,9 @@ pub(crate) struct Report {
     /// The slots that it knows to have no owner, each range in its text form.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) ownerless: Vec<String>,
+    /// The time of its last write.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) written_ms: Option<i64>,
 }
 
 /// One member of the shard.
@@ -76,6 +79,7 @@ fn summary(core: &Core) -> Report {
         map: digests.map,
         definitions: digests.definitions,
         nodes: Vec::new(),
+        written_ms: Some(watermark::written_ms(core)),
         ownerless: ownerless::known(core)
             .iter()
             .map(ToString::to_string)

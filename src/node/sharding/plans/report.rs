@@ -7,6 +7,7 @@ use std::rc::Rc;
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::slots::plan::Plan;
+use holdfast_engine::slots::recovery::Recovery;
 use holdfast_engine::slots::{LAST_SLOT, SlotMap, SlotRange};
 use serde::{Deserialize, Serialize};
 
@@ -14,9 +15,12 @@ use crate::node::core::{Core, Shared};
 use crate::node::sharding::link::Answer;
 use crate::node::sharding::members::Description;
 use crate::node::sharding::{self, moves, ownerless, peers, strangers};
+use crate::platform::clock;
 
 /// A shard that the polls have found to be down gets only this fraction of the link timeout.
 const DOWN_WAIT_DIVISOR: u32 = 10;
+/// Nothing shows that an operator has dealt with a recovery, so its warning ends after a day.
+const RECOVERY_SHOWN_MS: i64 = 24 * 3600 * 1000;
 
 /// One shard's report. It travels as JSON.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -47,6 +51,8 @@ pub(crate) struct Report {
     pub(crate) fence: Option<String>,
     /// The slots that it was given and has lost, each range in its text form.
     lost: Vec<String>,
+    /// Its last recovery in text form, if that is recent.
+    recovery: Option<String>,
     /// The slots that a rebalance leaves in place. Only with [`Scope::Sizes`].
     pub(super) huge_slots: Vec<u16>,
 }
@@ -81,7 +87,10 @@ impl Report {
         let lost = ownerless::known(core)
             .into_iter()
             .filter(|it| it.owner == map.shard);
+        let is_recent =
+            |it: &Recovery| clock::wall_ms().saturating_sub(it.imported_ms) < RECOVERY_SHOWN_MS;
         Self {
+            recovery: map.recovery().filter(is_recent).map(|it| it.to_string()),
             ranges: map.own_ranges().map(SlotRange::to_string).collect(),
             plan: map.plan.as_ref().map(Plan::to_string),
             note: plans.note.clone(),
@@ -104,6 +113,10 @@ impl Report {
 
     pub(crate) fn plan(&self) -> Option<Plan> {
         Plan::parse(self.plan.as_ref()?)
+    }
+
+    pub(crate) fn recovery(&self) -> Option<Recovery> {
+        Recovery::parse(self.recovery.as_ref()?)
     }
 
     /// Whether slots are moving, or are planned to.

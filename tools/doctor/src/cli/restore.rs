@@ -160,6 +160,7 @@ pub(crate) fn run(
     let clock = WallClock::of(&*timeline, interrupt)?;
     state.restored.time_ms = state.restored.time_ms.map(|it| clock.wall_ms(it));
     state.warnings.extend(future);
+    state.warn_of_foreign_slots(&arguments.selection);
     let report = Report {
         state: &state.restored,
         moment,

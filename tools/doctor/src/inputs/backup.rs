@@ -9,6 +9,7 @@
 //! | `catalog` | lists a backup, and finds what it can restore and what it lacks |
 //! | `reader` | a backup as a `Timeline` |
 //! | `check` | verifies every object |
+//! | `trial` | the time of the last trial restore |
 //! | `error` | why an operation failed |
 
 pub(crate) mod base_object;
@@ -21,6 +22,7 @@ pub(crate) mod manifest;
 pub(crate) mod reader;
 pub(crate) mod store;
 mod trailer;
+pub(crate) mod trial;
 
 use std::path::Path;
 

@@ -242,6 +242,7 @@ impl<'o> Run<'o> {
         let mut destination = self.open_destination(&*source, interrupt)?;
         drop(source);
         self.report.note_losses(destination.catalog());
+        self.report.note_trial(&*self.store);
         let (mut rounds_behind, mut bases_cleared) = (0, None);
         loop {
             let source = self.options.reopen_source()?;
@@ -285,6 +286,7 @@ impl<'o> Run<'o> {
             return Ok(false);
         }
         (self.failures, self.races) = (0, 0);
+        self.report.note_trial(&*self.store);
         self.report.note_current(catalog, began_ms);
         Ok(true)
     }

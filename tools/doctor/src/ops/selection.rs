@@ -74,6 +74,14 @@ pub fn slot_range(text: &str) -> Result<(u16, u16), String> {
     }
 }
 
+/// Ascending slots as ranges, such as `0-99, 200-200`.
+pub(crate) fn slots_text(slots: impl IntoIterator<Item = u16>) -> String {
+    let slots: Vec<_> = slots.into_iter().collect();
+    let runs = slots.chunk_by(|one, next| one + 1 == *next);
+    let ranges = runs.filter_map(|run| Some(format!("{}-{}", run.first()?, run.last()?)));
+    ranges.collect::<Vec<_>>().join(", ")
+}
+
 impl Selection {
     /// Whether every key is wanted.
     #[must_use]

@@ -264,6 +264,8 @@ fn help_has_examples_and_explains_the_json_byte_encoding() {
         "completions",
         "keygen",
         "journal",
+        "recover",
+        "trial",
         "repair",
         "restore",
     ] {

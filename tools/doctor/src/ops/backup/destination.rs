@@ -214,6 +214,7 @@ impl<'o> Destination<'o> {
             report.note_error(&format!("the backup has lost {ROOT_NAME}"));
             self.write_root()?;
         }
+        report.note_trial(&*self.store);
         let known = self.catalog.lacks();
         let has_lost = listed.lacks().iter().any(|lack| !known.contains(lack));
         if has_lost {

@@ -13,6 +13,8 @@ use crate::base::report::{FINDINGS_MAX, shown_path};
 use crate::base::stdio::note;
 use crate::inputs::backup::catalog::Catalog;
 use crate::inputs::backup::chunk::Chunk;
+use crate::inputs::backup::store::Store;
+use crate::inputs::backup::trial;
 use crate::inputs::timeline::Timeline;
 use crate::inputs::timeline::ranges::Restorable;
 use crate::inputs::timeline::wall_clock::WallClock;
@@ -199,6 +201,15 @@ impl BackupReport {
         self.restorable = Some(ranges.into());
         for loss in losses_of(catalog) {
             self.note_damage(&loss);
+        }
+    }
+
+    /// Publishes the time of the last trial restore. If that cannot be read, its age keeps growing.
+    pub(super) fn note_trial(&mut self, store: &dyn Store) {
+        if let Some(file) = &mut self.status_file
+            && let Ok(time_ms) = trial::last_success_ms(store)
+        {
+            file.note_trial(time_ms);
         }
     }
 

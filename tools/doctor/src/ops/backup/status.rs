@@ -69,6 +69,11 @@ impl StatusFile {
         self.publish();
     }
 
+    pub(super) fn note_trial(&mut self, time_ms: Option<i64>) {
+        self.status.trial_at_ms = time_ms;
+        self.publish();
+    }
+
     pub(super) fn note_error(&mut self, what: &str) {
         self.status.errors_count = self.status.errors_count.saturating_add(1);
         self.status.error = Some(shortened(what));

@@ -1,49 +1,50 @@
 //! Writes the selected keys of a rebuilt state to a file, with its users and functions.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, BufReader, Write};
 use std::path::Path;
 
 use holdfast_engine::pieces::{Checksum, SharedValue, Splitter};
 use holdfast_engine::saved::KeyPrefix;
+use holdfast_engine::slots;
+use holdfast_engine::slots::recovery::MOMENT_FIELD;
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{RdbReader, Refused};
 
+use super::report::Restored;
 use super::target::Rebuilt;
 use crate::base::error::DoctorError;
 use crate::base::output_file::OutputFile;
 use crate::base::progress::{Interrupt, Progress};
-use crate::encode::format::{Form, FormWriter};
+use crate::encode::format::{Form, FormWriter, Losses};
 use crate::encode::rdb_value::Loss;
 use crate::encode::time_series;
+use crate::inputs::timeline::wall_clock::WallClock;
 use crate::model::stored::Stored;
-use crate::model::{ImageError, Item, digest, name_digest, read_image_except};
+use crate::model::{AuxField, ImageError, Item, digest, name_digest, read_image_except};
 use crate::ops::selection::Selection;
 use crate::ops::source::hand_over_others;
 
-/// Writes the file, and reads it back if the format has lost nothing.
+/// Adds the contents of a file.
+type Fill<'f> = &'f mut dyn FnMut(&mut Encoder<'_>) -> Result<(), DoctorError>;
+
+/// Writes the selected keys of one state.
 pub(crate) fn write(
     state: &mut Rebuilt<'_>,
     selection: &Selection,
     path: &Path,
     form: Form,
 ) -> Result<(), DoctorError> {
-    let mut file = OutputFile::create(path)?;
-    let want = encode(state, selection, (path, &mut file), form)?;
-    if form.version().is_some() && state.restored.losses.is_empty() {
-        let found = read_back(file.temporary_path(), &want, state.interrupt);
-        if found.map_err(|error| error.at(path))? != want {
-            return Err(DoctorError::NothingDone {
-                path: path.to_path_buf(),
-                what: "verification failed: the output differs from the restored state".to_owned(),
-            });
-        }
-    }
+    let (keys, losses) = write_with(path, form, state.interrupt, &mut |file| {
+        file.add_selected(state, selection)
+    })?;
+    report(&mut state.restored, keys, losses);
     state.restored.output = Some(path.to_path_buf());
-    file.finish()
+    Ok(())
 }
 
 /// Reports the keys, losses and errors of [`write`], and leaves no file.
@@ -54,58 +55,143 @@ pub(crate) fn dry_run(
     form: Form,
 ) -> Result<(), DoctorError> {
     drop(OutputFile::create(path)?);
-    encode(state, selection, (path, &mut io::sink()), form).map(drop)
+    let (written, losses) = encode(path, &mut io::sink(), form, &mut |file| {
+        file.add_selected(state, selection)
+    })?;
+    report(&mut state.restored, written.count(), losses);
+    Ok(())
 }
 
-fn encode(
-    state: &mut Rebuilt<'_>,
-    selection: &Selection,
-    (path, stream): (&Path, &mut dyn Write),
-    form: Form,
-) -> Result<KeysDigest, DoctorError> {
-    let failed = |error| DoctorError::io("write", path)(error);
-    let mut writer = FormWriter::new(stream, form).map_err(failed)?;
-    if form.version().is_some()
-        && selection.is_all()
-        && let Some(field) = &state.shard_field
-    {
-        writer.item(field).map_err(failed)?;
-    }
-    let (mut written, interrupt) = (KeysDigest::default(), state.interrupt);
-    state.for_each_part(&mut |part, is_first| {
-        if is_first {
-            hand_over_others(part, &mut |item| writer.item(&item).map_err(failed))?;
-        }
-        part.for_each_stored(&mut |key| {
-            interrupt.check()?;
-            match key {
-                _ if !selection.wants_stored(&key) => Ok(()),
-                Stored::Large(key) => {
-                    let contents = (key.entry.expires_at_ms(), Checksum::of(&key.shared()));
-                    written
-                        .large
-                        .insert((key.database, key.entry.key().to_vec()), contents);
-                    writer.large_key(key).map_err(failed)
-                }
-                Stored::Decoded(key) => {
-                    let mut item = Item::Key(key);
-                    time_series::for_redis(&mut item);
-                    written.add(&item);
-                    writer.item(&item).map_err(failed)
-                }
-            }
-        })
-    })?;
-    let (stream, _, losses) = writer.finish().map_err(failed)?;
-    stream.flush().map_err(failed)?;
+fn report(restored: &mut Restored, keys: u64, losses: Losses) {
     let is_lost = |loss: Loss| losses.contains_key(loss.name());
     if is_lost(Loss::Producers) || is_lost(Loss::ReleasedEntries) {
         let note = "`--to rdb14` keeps all the state of streams";
-        state.restored.notes.push(note.to_owned());
+        restored.notes.push(note.to_owned());
     }
-    (state.restored.keys, state.restored.losses) =
-        (written.keys + written.large.len() as u64, losses);
-    Ok(written)
+    (restored.keys, restored.losses) = (keys, losses);
+}
+
+/// Writes a file, and reads it back if the format has lost nothing. Returns its number of keys.
+pub(crate) fn write_with(
+    path: &Path,
+    form: Form,
+    interrupt: &Interrupt,
+    fill: Fill<'_>,
+) -> Result<(u64, Losses), DoctorError> {
+    let mut file = OutputFile::create(path)?;
+    let (want, losses) = encode(path, &mut file, form, fill)?;
+    if form.version().is_some() && losses.is_empty() {
+        let found = read_back(file.temporary_path(), &want, interrupt);
+        if found.map_err(|error| error.at(path))? != want {
+            return Err(DoctorError::NothingDone {
+                path: path.to_path_buf(),
+                what: "verification failed: the output differs from the restored state".to_owned(),
+            });
+        }
+    }
+    file.finish()?;
+    Ok((want.count(), losses))
+}
+
+fn encode<'e>(
+    path: &'e Path,
+    stream: &'e mut dyn Write,
+    form: Form,
+    fill: Fill<'_>,
+) -> Result<(KeysDigest, Losses), DoctorError> {
+    let failed = |error| DoctorError::io("write", path)(error);
+    let mut encoder = Encoder {
+        path,
+        form,
+        writer: FormWriter::new(stream, form).map_err(failed)?,
+        written: KeysDigest::default(),
+        has_others: false,
+    };
+    fill(&mut encoder)?;
+    let (stream, _, losses) = encoder.writer.finish().map_err(failed)?;
+    stream.flush().map_err(failed)?;
+    Ok((encoder.written, losses))
+}
+
+/// A file while it is filled, from one state or several.
+pub(crate) struct Encoder<'e> {
+    path: &'e Path,
+    form: Form,
+    writer: FormWriter<&'e mut dyn Write>,
+    written: KeysDigest,
+    /// Whether it has the state other than keys.
+    has_others: bool,
+}
+
+impl Encoder<'_> {
+    fn add_selected(
+        &mut self,
+        state: &mut Rebuilt<'_>,
+        selection: &Selection,
+    ) -> Result<(), DoctorError> {
+        // With these fields, a group that imports the whole state can become its shard.
+        if self.form.version().is_some()
+            && selection.is_all()
+            && !state.is_partial
+            && let Some(map) = &state.slots
+        {
+            self.add_field(slots::RESTORED_FIELD, map)?;
+            let clock = WallClock::of(state.timeline, state.interrupt)?;
+            self.add_field(MOMENT_FIELD, &clock.wall_ms(state.moment_ms))?;
+        }
+        self.add_state(state, &|key| selection.wants_stored(key))
+    }
+
+    pub(crate) fn add_field(
+        &mut self,
+        name: &[u8],
+        value: &dyn Display,
+    ) -> Result<(), DoctorError> {
+        let (name, value) = (name.to_vec(), value.to_string().into_bytes());
+        let written = self.writer.item(&Item::Beside(AuxField { name, value }));
+        written.map_err(DoctorError::io("write", self.path))
+    }
+
+    /// Adds the wanted keys. The first state also gives the users, functions and the like.
+    pub(crate) fn add_state(
+        &mut self,
+        state: &mut Rebuilt<'_>,
+        is_wanted: &dyn Fn(&Stored<'_>) -> bool,
+    ) -> Result<(), DoctorError> {
+        let Self {
+            path,
+            writer,
+            written,
+            has_others,
+            ..
+        } = self;
+        let failed = |error| DoctorError::io("write", path)(error);
+        let interrupt = state.interrupt;
+        state.for_each_part(&mut |part, _| {
+            if !std::mem::replace(has_others, true) {
+                hand_over_others(part, &mut |item| writer.item(&item).map_err(failed))?;
+            }
+            part.for_each_stored(&mut |key| {
+                interrupt.check()?;
+                match key {
+                    _ if !is_wanted(&key) => Ok(()),
+                    Stored::Large(key) => {
+                        let contents = (key.entry.expires_at_ms(), Checksum::of(&key.shared()));
+                        written
+                            .large
+                            .insert((key.database, key.entry.key().to_vec()), contents);
+                        writer.large_key(key).map_err(failed)
+                    }
+                    Stored::Decoded(key) => {
+                        let mut item = Item::Key(key);
+                        time_series::for_redis(&mut item);
+                        written.add(&item);
+                        writer.item(&item).map_err(failed)
+                    }
+                }
+            })
+        })
+    }
 }
 
 /// The digest of an RDB file, in which the same keys count as large as in `written`.
@@ -166,6 +252,10 @@ struct KeysDigest {
 }
 
 impl KeysDigest {
+    fn count(&self) -> u64 {
+        self.keys + self.large.len() as u64
+    }
+
     fn add(&mut self, item: &Item) {
         if let Item::Key(key) = item {
             self.keys += 1;

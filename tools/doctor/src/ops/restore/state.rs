@@ -1,12 +1,15 @@
 //! `State`: a keyspace while it is rebuilt, starting from a base or from nothing.
 
+use std::convert::Infallible;
+
 use holdfast_engine::batch::BatchId;
 use holdfast_engine::effects::Effects;
 use holdfast_engine::hashing::HashSeed;
-use holdfast_engine::keyspace::STAGING;
+use holdfast_engine::keyspace::{DatabaseIndex, STAGING};
 use holdfast_engine::lineage::Lineage;
+use holdfast_engine::replay::ReplayError;
+use holdfast_engine::slots::SlotMap;
 use holdfast_engine::slots::moves::Step;
-use holdfast_engine::slots::{self, SlotMap};
 use holdfast_engine::source::{self, Source};
 
 use super::report::Restored;
@@ -19,8 +22,8 @@ use crate::inputs::aof::build::{Build, Built};
 use crate::inputs::log::snapshot_position::position_in;
 use crate::inputs::rdb::{self, Method, RepairPaths};
 use crate::inputs::timeline::BaseFile;
-use crate::inputs::timeline::batches::follow_slots;
-use crate::model::{AuxField, ImageError, Item};
+use crate::inputs::timeline::batches::{follow_slots, for_each_change, move_step};
+use crate::model::ImageError;
 
 /// A state while it is built.
 pub(super) struct State {
@@ -119,13 +122,23 @@ impl State {
         Ok(self.build.execute_batch(&effects, time_ms)? as u64)
     }
 
-    /// The RDB field with which a group that imports the whole state can become its shard.
-    pub(super) fn shard_field(&self) -> Option<Item> {
-        let map = self.slots.as_ref().filter(|_| !self.is_partial)?;
-        Some(Item::Beside(AuxField {
-            name: slots::RESTORED_FIELD.to_vec(),
-            value: map.to_string().into_bytes(),
-        }))
+    /// Like `execute`, but keeps the keys of slots that the batch gives away.
+    pub(super) fn execute_keeping_slots(
+        &mut self,
+        body: &[u8],
+        time_ms: i64,
+    ) -> Result<u64, DoctorError> {
+        let mut kept = Effects::default();
+        let Ok(is_intact) = for_each_change(body, &mut |database, words| {
+            if !matches!(move_step(words), Some((Step::Give, _))) {
+                kept.push(DatabaseIndex(database), words);
+            }
+            Ok::<(), Infallible>(())
+        });
+        match is_intact {
+            true => self.execute(&kept.take(), time_ms),
+            false => Err(DoctorError::Diverged(ReplayError::Malformed { at: 0 })),
+        }
     }
 
     /// Ends the replay.

@@ -9,17 +9,19 @@ use holdfast_engine::slots::SlotMap;
 
 use super::replay::Tail;
 use super::scope::Scope;
+use super::state::State;
 use super::{OnDamage, RestoreOptions, Restored, Until, rebuild};
 use crate::base::clock::utc_text;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::inputs::aof::build::Built;
 use crate::inputs::aof::replay::Replay;
+use crate::inputs::timeline::batch_cursor::BatchCursor;
+use crate::inputs::timeline::batches::Chain;
 use crate::inputs::timeline::wall_clock::WallClock;
 use crate::inputs::timeline::{Next, Timeline};
-use crate::model::Item;
 use crate::model::stored::Stored;
-use crate::ops::selection::Selection;
+use crate::ops::selection::{Selection, slots_text};
 
 #[derive(Clone)]
 pub(crate) struct Target<'t> {
@@ -62,7 +64,22 @@ impl<'t> Target<'t> {
     }
 
     pub(crate) fn rebuild(&self) -> Result<Rebuilt<'t>, DoctorError> {
-        self.rebuild_and_add(None)
+        self.rebuild_and_add(&|_| Ok(0))
+    }
+
+    /// Rebuilds the target, and goes on to the index `last`. A slot that is given away meanwhile
+    /// keeps its keys as they were then.
+    pub(crate) fn rebuild_keeping_slots(&self, last: u64) -> Result<Rebuilt<'t>, DoctorError> {
+        self.rebuild_and_add(&|state| {
+            let chain = Chain::continuing(std::mem::take(&mut state.lineage));
+            let mut batches = BatchCursor::open(self.timeline, state.index + 1, chain)?;
+            let mut effects_count = 0;
+            while let Some(batch) = batches.next(last, self.interrupt)? {
+                batches.check_is_complete()?;
+                effects_count += state.execute_keeping_slots(&batch.body, batch.time_ms)?;
+            }
+            batches.check_is_complete().map(|()| effects_count)
+        })
     }
 
     /// Rebuilds the state within a batch, in place of the target's own.
@@ -70,20 +87,28 @@ impl<'t> Target<'t> {
         let mut before = self.clone();
         before.options.until = Until::Index(start.index.saturating_sub(1));
         before.tail = Tail::Logged;
-        before.rebuild_and_add(Some(start))
+        let mut rebuilt = before.rebuild_and_add(&|state| {
+            start
+                .bodies
+                .iter()
+                .map(|body| state.execute(body, start.time_ms))
+                .sum()
+        })?;
+        rebuilt.next_batch = Some(start.clone());
+        Ok(rebuilt)
     }
 
-    fn rebuild_and_add(&self, start: Option<&BatchStart>) -> Result<Rebuilt<'t>, DoctorError> {
+    /// `add` executes further effects, and returns their number.
+    fn rebuild_and_add(
+        &self,
+        add: &dyn Fn(&mut State) -> Result<u64, DoctorError>,
+    ) -> Result<Rebuilt<'t>, DoctorError> {
         let (timeline, interrupt) = (self.timeline, self.interrupt);
         let mut scope = self.scope.clone();
         loop {
             let (mut state, mut restored) =
                 rebuild::reach(timeline, &self.options, &scope, self.tail, interrupt)?;
-            if let Some(start) = start {
-                for body in &start.bodies {
-                    restored.effects += state.execute(body, start.time_ms)?;
-                }
-            }
+            restored.effects += add(&mut state)?;
             if let Some(wider) = state.scope.for_next_pass() {
                 scope = wider;
                 continue;
@@ -92,11 +117,15 @@ impl<'t> Target<'t> {
                 timeline,
                 interrupt,
                 lineage: std::mem::take(&mut state.lineage),
-                shard_field: state.shard_field(),
                 slots: state.slots.take(),
+                is_partial: state.is_partial,
+                moment_ms: match self.options.until {
+                    Until::TimeMs(time_ms) => time_ms,
+                    Until::Index(_) | Until::End => restored.time_ms.unwrap_or(0),
+                },
                 built: state.finish(&mut restored)?,
                 restored,
-                next_batch: start.cloned(),
+                next_batch: None,
                 warnings: Vec::new(),
             });
         }
@@ -107,10 +136,12 @@ pub(crate) struct Rebuilt<'t> {
     pub(super) timeline: &'t dyn Timeline,
     pub(super) interrupt: &'t Interrupt,
     built: Built,
-    /// See `State::shard_field`.
-    pub(super) shard_field: Option<Item>,
+    /// See `State::is_partial`.
+    pub(super) is_partial: bool,
     /// The state of cluster mode.
-    slots: Option<SlotMap>,
+    pub(super) slots: Option<SlotMap>,
+    /// The log time at which this was the state.
+    pub(super) moment_ms: i64,
     /// The batch chain as of `restored.last_index`.
     pub(super) lineage: Lineage,
     /// The applied prefix of the batch after that index.
@@ -203,6 +234,20 @@ impl Rebuilt<'_> {
             Ok(true)
         } else {
             visit.map(|()| false)
+        }
+    }
+
+    /// Names the selected slots whose keys were on other shards.
+    pub(crate) fn warn_of_foreign_slots(&mut self, selection: &Selection) {
+        let (Some(map), Some((first, last))) = (&self.slots, selection.slots) else {
+            return;
+        };
+        let foreign = slots_text((first..=last).filter(|slot| !map.owns(*slot)));
+        if !foreign.is_empty() {
+            self.warnings.push(format!(
+                "slots {foreign} are NOT restored, because shard {} did not own them at that moment; `recover --shard` finds each slot's last state",
+                map.shard
+            ));
         }
     }
 

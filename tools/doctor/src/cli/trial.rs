@@ -1,0 +1,93 @@
+//! `trial`: proves that a backup restores.
+
+use std::path::PathBuf;
+
+use clap::Parser;
+
+use super::keys::KeyFile;
+use crate::base::clock::now_ms;
+use crate::base::error::DoctorError;
+use crate::base::memory_bound::MemoryBound;
+use crate::base::outcome::Outcome;
+use crate::base::output_file::private_folder;
+use crate::base::progress::Interrupt;
+use crate::base::report::shown_path;
+use crate::base::stdio::print;
+use crate::encode::format::Form;
+use crate::inputs::backup::catalog::Catalog;
+use crate::inputs::backup::manifest::ROOT_NAME;
+use crate::inputs::backup::reader::Backup;
+use crate::inputs::backup::{store, trial};
+use crate::ops::restore::{OnDamage, RestoreOptions, Target, Until, output};
+use crate::ops::selection::Selection;
+
+pub(super) const NAME: &str = "trial";
+
+const EXAMPLES: &str = "\
+Restores the newest state to a file in TMPDIR, as the server's --import does, reads it back and
+deletes it. A success is recorded in the backup. Its uploaders pass that on to their nodes, as the
+metric holdfast_backup_trial_age_seconds.
+
+Examples:
+  holdfast-doctor trial s3://backups/ledger --key-file backup.key";
+
+/// Prove that a backup restores, and record that for the metrics
+#[derive(Debug, Parser)]
+#[command(name = NAME, after_help = EXAMPLES)]
+pub(super) struct TrialArguments {
+    /// The backup: a directory, or s3://bucket/prefix
+    backup: PathBuf,
+    /// Only look for the backup, and exit with 1 if there is none
+    #[arg(long)]
+    exists: bool,
+    #[command(flatten)]
+    key_file: KeyFile,
+    #[command(flatten)]
+    bound: MemoryBound,
+}
+
+pub(super) fn run(
+    arguments: &TrialArguments,
+    interrupt: &Interrupt,
+) -> Result<Outcome, DoctorError> {
+    let (location, mut access) = (&arguments.backup, arguments.key_file.access(interrupt));
+    access.outlasts_outages = !arguments.exists;
+    let store = store::open(location, &access)?;
+    if arguments.exists {
+        let exists = store.get(ROOT_NAME)?.is_some() || !Catalog::load(&*store)?.is_empty();
+        return Ok(if exists {
+            Outcome::Good
+        } else {
+            Outcome::Damaged
+        });
+    }
+    let backup = Backup::open_alone(location, None, &[], &access)?;
+    let folder = private_folder().tempdir();
+    let folder = folder.map_err(DoctorError::io("write to", &std::env::temp_dir()))?;
+    let options = RestoreOptions {
+        until: Until::End,
+        on_damage: OnDamage::Refuse,
+        output: None,
+        form: Form::Rdb14,
+        bound: arguments.bound,
+    };
+    let all = Selection::default();
+    let mut state = Target::new(&backup, &options, &all, interrupt).rebuild()?;
+    output::write(
+        &mut state,
+        &all,
+        &folder.path().join("trial.rdb"),
+        options.form,
+    )?;
+    state.restored.output = None;
+    print(&state.restored.to_text())?;
+    if state.restored.outcome() == Outcome::Good {
+        trial::record(&*store, now_ms())?;
+        print(&format!(
+            "{} restores {} keys\n",
+            shown_path(location),
+            state.restored.keys
+        ))?;
+    }
+    Ok(state.restored.outcome())
+}
