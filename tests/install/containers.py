@@ -1,15 +1,17 @@
 """Runs the clusters that the files of tools/container describe, through the events that containers bring."""
 
 import itertools
+import os
 import shutil
 import threading
 
 import redis
+from bucket import URL, Bucket
 from harness import NOT_READY, await_backup, run
 from manifests import SECRETS, Compose, Kubernetes
 from servers.polling import wait_for
 
-from engine import Engine
+from engine import GATEWAY, Engine
 
 
 def check_compose(packages, scratch):
@@ -47,6 +49,13 @@ def check_compose(packages, scratch):
     client = _client(nodes[first], compose.published_ports(first)[0])
     assert wait_for(lambda: client.mget(nodes), "a read succeeds", tolerated=NOT_READY) == ["kept"] * len(nodes)
 
+    for name, node in nodes.items():
+        node.vanish()
+        shutil.rmtree(scratch / f"volume-{name}")
+    compose = Compose(engine, START_FLAGS="--import /backup", BACKUP_TO="/backup/2")
+    nodes = {name: compose.start(name) for name in nodes}
+    assert wait_for(lambda: _client(nodes[first], 6379).mget("backed-up"), "the import", tolerated=NOT_READY) == ["yes"]
+
 
 def check_kubernetes(packages, scratch):
     engine = Engine(packages, scratch)
@@ -64,6 +73,8 @@ def check_kubernetes(packages, scratch):
         own_copy.readonly()
         wait_for(lambda client=own_copy: client.exists(*keys) == len(keys), f"{name} has every acknowledged write", tolerated=NOT_READY)
     _check_sidecar(engine, kubernetes, pods)
+    _check_recovery(engine, kubernetes, pods)
+    assert wait_for(lambda: [pods.client(name).exists("last", *keys)], "a read", tolerated=NOT_READY) == [len(keys) + 1]
 
 
 def _check_sidecar(engine: Engine, kubernetes: Kubernetes, pods: "Pods") -> None:
@@ -71,14 +82,16 @@ def _check_sidecar(engine: Engine, kubernetes: Kubernetes, pods: "Pods") -> None
     assert kubernetes.sidecar["restartPolicy"] == "Always"
     assert kubernetes.sidecar["resources"]["limits"]["memory"]
     name = kubernetes.pod_names[0]
-    log, backup = engine.scratch / f"{name}.log", kubernetes.volume(name, "data") / "copy"
+    log, bucket = engine.scratch / f"{name}.log", Bucket(GATEWAY)
+    os.environ.update(bucket.variables)
     doctor, key = engine.image.programs / "holdfast-doctor", engine.scratch / "backup.key"
     run(doctor, "keygen", "--output", key)
     sidecar = kubernetes.start_sidecar(name)
     wait_for(lambda: "there is no backup" in log.read_text(), "the sidecar is idle")
 
     def configure(flags: str) -> None:
-        settings = f'BACKUP_TO=/data/copy\r\nBACKUP_FLAGS="{flags}"\r\n'
+        variables = {"BACKUP_TO": URL, "BACKUP_FLAGS": flags, **bucket.variables}
+        settings = "".join(f'{variable}="{value}"\r\n' for variable, value in variables.items())
         kubernetes.secrets["holdfast-backup"] = {"backup.key": key.read_text(), "backup.env": settings}
         kubernetes.volume(name, "backup")
 
@@ -86,12 +99,31 @@ def _check_sidecar(engine: Engine, kubernetes: Kubernetes, pods: "Pods") -> None
     wait_for(lambda: "--mistyped" in log.read_text(), "the doctor fails")
     wait_for(lambda: pods.client(name).set("first", "kept"), "a write succeeds", tolerated=NOT_READY)
     configure("--interval 1h")
-    await_backup(doctor, backup, "first", "--key-file", key)
+    await_backup(doctor, URL, "first", "--key-file", key)
     wait_for(lambda: pods.client(name).set("last", "kept"), "a write succeeds", tolerated=NOT_READY)
-    await_backup(doctor, backup.parent, "last")
-    pods.running[name].stop()
+    await_backup(doctor, kubernetes.volume(name, "data"), "last")
+    pods.running.pop(name).stop()
     sidecar.stop()
-    await_backup(doctor, backup, "last", "--key-file", key)
+    await_backup(doctor, URL, "last", "--key-file", key)
+    assert kubernetes.start_job("holdfast-trial").wait() == 0
+    assert "ledger/holdfast-trial" in bucket.objects
+
+
+def _check_recovery(engine: Engine, kubernetes: Kubernetes, pods: "Pods") -> None:
+    """All volumes are lost. The new pods serve nothing until the steps of docs/install.md restore the backup."""
+    names = kubernetes.pod_names
+    for pod in pods.running.values():
+        pod.vanish()
+    kubernetes.config_maps.clear()
+    for name in names:
+        shutil.rmtree(kubernetes.volume(name, "data"))
+        pods.recreate(name)
+    logs = [engine.scratch / f"{name}.log" for name in names]
+    wait_for(lambda: any("serves nothing until its import" in log.read_text() for log in logs), "the cluster waits")
+    assert all(kubernetes.probe(pod, "readiness") == 503 for pod in pods.running.values())
+    kubernetes.config_maps["holdfast-flags"] = {names[0]: f"--import {URL}"}
+    pods.running[names[0]].stop()
+    pods.recreate(names[0])
 
 
 def _check_objects(kubernetes, image):
@@ -122,7 +154,7 @@ class Pods:
     def _await(self, name, probe):
         wait_for(lambda: self._kubernetes.probe(self.running[name], probe) == 200, f"{name} passes its {probe} probe")
 
-    def _recreate(self, name):
+    def recreate(self, name):
         """The new pod runs for a moment while its name still has the old address."""
         self.running[name] = self._kubernetes.start(name)
         self._await(name, "liveness")
@@ -152,21 +184,21 @@ class Pods:
     def restart_one_by_one(self):
         for name in reversed(self._kubernetes.pod_names):
             self.running[name].stop()
-            self._recreate(name)
+            self.recreate(name)
             self._await(name, "readiness")
 
     def restart_all(self) -> None:
         for pod in self.running.values():
             pod.vanish()
         for name in self._kubernetes.pod_names:
-            self._recreate(name)
+            self.recreate(name)
         for name in self.running:
             self._await(name, "readiness")
 
     def lose_the_leaders_machine(self):
         name = self._leader()
         self.running[name].vanish()
-        self._recreate(name)
+        self.recreate(name)
         for name in self.running:
             self._await(name, "readiness")
 
@@ -176,7 +208,7 @@ class Pods:
         self.running[name].vanish()
         shutil.rmtree(self._kubernetes.volume(name, "data"))
         self._kubernetes.config_maps["holdfast-flags"] = {name: "--rejoin"}
-        self._recreate(name)
+        self.recreate(name)
         address = f"{self._kubernetes.dns_name(name).partition('.svc.')[0]}.svc:{self._kubernetes.ports['redis']}"
 
         def replace():

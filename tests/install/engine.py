@@ -16,7 +16,7 @@ from harness import ROOT, VERSION, WORKSPACE, child_of, package_in, run
 
 FILES = ROOT / "tools" / "container"
 _SUBNET = "10.88.0"
-_GATEWAY = f"{_SUBNET}.1"
+GATEWAY = f"{_SUBNET}.1"
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
@@ -65,9 +65,9 @@ class Engine:
         self._hosts = itertools.count(2)
         run("mount", "-t", "tmpfs", "tmpfs", "/run")
         run("ip", "link", "add", "bridge0", "address", "02:00:00:00:00:01", "type", "bridge")
-        run("ip", "addr", "add", f"{_GATEWAY}/24", "dev", "bridge0")
+        run("ip", "addr", "add", f"{GATEWAY}/24", "dev", "bridge0")
         run("ip", "link", "set", "bridge0", "up")
-        self.dns = Dns(_GATEWAY)
+        self.dns = Dns(GATEWAY)
 
     def start(self, spec):
         """Starts a container at an address that no other has had."""
@@ -121,12 +121,16 @@ class Container:
         (root / "etc/nsswitch.conf").write_text("hosts: files dns\n")
         (root / "etc/hosts").write_text(f"127.0.0.1 localhost\n{self.address} {self.spec.hostname}\n")
         search = f"search {' '.join(self.spec.search_domains)}\noptions ndots:5\n" if self.spec.search_domains else ""
-        (root / "etc/resolv.conf").write_text(f"nameserver {_GATEWAY}\n{search}")
+        (root / "etc/resolv.conf").write_text(f"nameserver {GATEWAY}\n{search}")
         run("chmod", "-R", "a+rX", root)
 
     def succeeds(self, command):
         """Whether a command succeeds in the container's network."""
         return subprocess.run(["ip", "netns", "exec", self._name, *command], env={"PATH": _PATH}, check=False).returncode == 0
+
+    def wait(self) -> int:
+        """The exit status of a container that ends by itself."""
+        return self._process.wait()
 
     def stop(self):
         """Sends SIGTERM to process 1 of the container, which must end well within its grace period."""

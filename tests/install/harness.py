@@ -27,7 +27,7 @@ def package_in(directory, suffix):
     return found[0]
 
 
-def await_backup(doctor: Path, backup: Path, key: str, *options: str | Path) -> None:
+def await_backup(doctor: Path, backup: str | Path, key: str, *options: str | Path) -> None:
     """Waits until a backup has a SET of the key."""
     command = [doctor, "history", backup, key, *options]
     wait_for(lambda: b" SET " in subprocess.run(command, capture_output=True, check=False).stdout, f"the backup has {key}")

@@ -11,16 +11,17 @@ SECRETS = {"cluster-secret": "between-nodes", "password": "for-clients"}
 
 
 class Compose:
-    def __init__(self, engine):
+    def __init__(self, engine, **variables):
         self._engine = engine
-        self._file = yaml.safe_load((FILES / "compose.yaml").read_text())
+        text = (FILES / "compose.yaml").read_text()
+        self._file = yaml.safe_load(re.sub(r"\$\{(\w+):-(.*?)}", lambda found: variables.get(found[1], found[2]), text))
         self.services = self._file["services"]
 
     def start(self, name):
         engine, service = self._engine, self.services[name]
         assert service["image"] == engine.image.name
         mounts = {path: engine.directory(f"{name}-tmpfs", "0:0", 0o1777) for path in service["tmpfs"]}
-        for volume, path in (entry.split(":") for entry in service["volumes"]):
+        for volume, path in (entry.split(":")[:2] for entry in service["volumes"]):
             assert volume in self._file["volumes"]
             assert path in engine.image.owned_directories
             mounts[path] = engine.directory(f"volume-{volume}", engine.image.user, 0o750)
@@ -31,7 +32,8 @@ class Compose:
                 file.write_text(f"{SECRETS[secret]}\n")
                 file.chmod(0o644)
             mounts[f"/run/secrets/{secret}"] = file
-        command = service.get("entrypoint", engine.image.entrypoint) + service.get("command", [])
+        words = service.get("command") or []
+        command = service.get("entrypoint", engine.image.entrypoint) + (words.split() if isinstance(words, str) else words)
         grace_seconds = int(service["stop_grace_period"].removesuffix("s"))
         spec = Spec(service["hostname"], command, service.get("environment", {}), engine.image.user, mounts, grace_seconds)
         container = engine.start(spec)
@@ -68,13 +70,21 @@ class Kubernetes:
 
     def start(self, name):
         """Starts a pod. Its name does not resolve, or has its old address, until `publish`."""
-        return self._start(name, self._container)
+        return self._start(name, self._container, self._pod)
 
     def start_sidecar(self, name: str) -> Container:
         """It shares the pod's volumes, but here not its network."""
-        return self._start(name, self.sidecar)
+        return self._start(name, self.sidecar, self._pod)
 
-    def _start(self, name: str, container: dict) -> Container:
+    def start_job(self, name: str) -> Container:
+        """Starts one run of a CronJob."""
+        template = self.objects["CronJob", name]["jobTemplate"]["spec"]["template"]
+        assert template["metadata"]["labels"] != self.stateful_set["selector"]["matchLabels"]
+        [container] = template["spec"]["containers"]
+        assert container["image"] == self._engine.image.name
+        return self._start(name, container, template["spec"])
+
+    def _start(self, name: str, container: dict, pod: dict) -> Container:
         fields = {"metadata.name": name, "metadata.namespace": self.NAMESPACE}
         # What a kubelet adds for the Service `holdfast`, should service links be turned on.
         environment = {"HOLDFAST_PORT": "tcp://10.96.0.7:6379", "HOLDFAST_SERVICE_HOST": "10.96.0.7"}
@@ -84,20 +94,21 @@ class Kubernetes:
             else:
                 environment[variable["name"]] = fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
         command = [_expand(word, environment) for word in container["command"]]
-        security = self._pod["securityContext"]
+        security = pod["securityContext"]
         user = f"{security['runAsUser']}:{security['runAsGroup']}"
-        mounts = {it["mountPath"]: self.volume(name, it["name"]) for it in container["volumeMounts"]}
+        mounts = {it["mountPath"]: self.volume(name, it["name"], pod) for it in container["volumeMounts"]}
         search = [f"{self.NAMESPACE}.svc.{self._DOMAIN}", f"svc.{self._DOMAIN}", self._DOMAIN]
-        grace_seconds = self._pod["terminationGracePeriodSeconds"]
+        grace_seconds = pod["terminationGracePeriodSeconds"]
         return self._engine.start(Spec(name, command, environment, user, mounts, grace_seconds, search))
 
-    def volume(self, pod_name, name):
-        group = self._pod["securityContext"]["fsGroup"]
+    def volume(self, pod_name, name, pod=None):
+        pod = pod or self._pod
+        group = pod["securityContext"]["fsGroup"]
         path = self._engine.directory(f"{name}-{pod_name}", f"0:{group}", 0o2775)
         if any(claim["metadata"]["name"] == name for claim in self.stateful_set["volumeClaimTemplates"]):
             (path / "lost+found").mkdir(0o770, exist_ok=True)
             return path
-        [volume] = (it for it in self._pod["volumes"] if it["name"] == name)
+        [volume] = (it for it in pod["volumes"] if it["name"] == name)
         files, mode = {}, 0o644
         if "secret" in volume:
             secret = volume["secret"]

@@ -30,6 +30,7 @@ def check_tarball(packages, scratch):
     assert _client().set("greeting", "hello")
     _check_backup(Path("/usr/local"), scratch)
     service.stop()
+    _check_recovery(unit, scratch)
 
 
 def check_lintian(packages: Path, _scratch: Path) -> None:
@@ -93,6 +94,23 @@ def _check_backup(prefix: Path, scratch: Path) -> None:
     assert _client().set("backed-up", "yes")
     await_backup(doctor, backup, "backed-up", "--key-file", key)
     assert '"is_encrypted":true' in (DATA / "backup-status").read_text()
+    service.stop()
+    run("systemd-analyze", "verify", prefix / "lib/systemd/system/holdfast-trial.timer")
+    assert Service(_check_unit(prefix, "holdfast-trial"), scratch).wait() == 0
+    assert (backup / "holdfast-trial").exists()
+
+
+def _check_recovery(unit: Unit, scratch: Path) -> None:
+    """On an empty disk the node refuses to start, until the steps of docs/install.md restore the backup."""
+    shutil.rmtree(DATA)
+    unit.writable_directories()
+    environment = unit.environment()
+    command = unit.command_line(environment)
+    refused = subprocess.run(command, env=environment, user=unit["User"], capture_output=True, text=True, check=False)
+    assert refused.returncode != 0 and "has a backup" in refused.stdout + refused.stderr, refused
+    Path("/etc/default/holdfast").write_text(f'START_FLAGS="--import {environment["BACKUP_TO"]}"\n')
+    service = Service(unit, scratch)
+    assert wait_for(lambda: _client().mget("backed-up"), "the import", tolerated=NOT_READY) == ["yes"]
     service.stop()
 
 

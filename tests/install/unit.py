@@ -38,6 +38,7 @@ class Unit:
     def writable_directories(self):
         """Creates those that systemd would, and returns all."""
         paths = [path.removeprefix("-") for path in self["ReadWritePaths"].split()]
+        paths += ["/var/tmp"] if self["PrivateTmp"] == "yes" else []
         for setting, parent in _DIRECTORIES.items():
             if not self._settings[setting]:
                 continue
@@ -47,9 +48,9 @@ class Unit:
         return paths
 
     def environment(self) -> dict[str, str]:
-        name = self["EnvironmentFile"]
-        path = Path(name.removeprefix("-"))
-        text = "" if name.startswith("-") and not path.exists() else path.read_text()
+        names = self._settings["EnvironmentFile"]
+        paths = [Path(name.removeprefix("-")) for name in names if name[0] != "-" or Path(name[1:]).exists()]
+        text = "\n".join([*self._settings["Environment"], *(path.read_text() for path in paths)])
         return dict(word.split("=", 1) for word in shlex.split(text))
 
     def command_line(self, environment):
@@ -124,6 +125,10 @@ class Service:
         self._signal(signal.SIGTERM)
         self._await("STOPPING=1")
         assert self._finish() == 0
+
+    def wait(self) -> int:
+        """The exit status of a service that ends by itself."""
+        return self._finish()
 
     def _finish(self):
         """Waits for the end, and checks that the unit's filters allow everything that the process did."""

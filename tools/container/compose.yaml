@@ -12,6 +12,7 @@ x-container: &container
 x-node: &node
   <<: *container
   environment:
+    HOLDFAST_BACKUP_LOCATION: ${BACKUP_TO:-/backup}
     HOLDFAST_CLUSTER: 1=node1:6379 2=node2:6379 3=node3:6379
     HOLDFAST_NODE_ID_FROM_HOSTNAME: "yes"
     HOLDFAST_CLUSTER_SECRET_FILE: /run/secrets/cluster-secret
@@ -29,24 +30,25 @@ services:
   node1:
     <<: *node
     hostname: node1
+    command: ${START_FLAGS:-}
     ports: ["127.0.0.1:7001:6379", "127.0.0.1:8001:7379"]
-    volumes: ["node1:/data"]
+    volumes: ["node1:/data", "backup:/backup:ro"]
   node2:
     <<: *node
     hostname: node2
     ports: ["127.0.0.1:7002:6379", "127.0.0.1:8002:7379"]
-    volumes: ["node2:/data"]
+    volumes: ["node2:/data", "backup:/backup:ro"]
   node3:
     <<: *node
     hostname: node3
     ports: ["127.0.0.1:7003:6379", "127.0.0.1:8003:7379"]
-    volumes: ["node3:/data"]
-  # For S3, change --to and add the AWS_* variables. HOLDFAST_BACKUP_KEY_FILE turns encryption on.
+    volumes: ["node3:/data", "backup:/backup:ro"]
+  # For S3, set BACKUP_TO and give all services the AWS_* variables. HOLDFAST_BACKUP_KEY_FILE turns encryption on.
   backup:
     <<: *container
     hostname: backup
     entrypoint: [holdfast-doctor]
-    command: [backup, /data, --follow, --to, /backup]
+    command: [backup, /data, --follow, --to, "${BACKUP_TO:-/backup}"]
     depends_on:
       node1: {condition: service_healthy}
     # It leaves its status in /data, for the node's metrics.

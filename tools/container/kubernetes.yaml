@@ -125,7 +125,17 @@ spec:
           image: holdfast:0.4.0
           # A recovery flag such as --rejoin must reach one pod only, so it comes from that pod's key in
           # the optional ConfigMap `holdfast-flags`. Kubernetes turns $$ into $.
-          command: [sh, -c, "exec holdfast $$(cat /run/flags/$(POD_NAME) 2>/dev/null)"]
+          # With the backup's settings, --import can read the backup, and empty volumes wait for that.
+          # The subshell keeps a mistake in them from stopping the node.
+          command:
+            - sh
+            - -c
+            - |
+              settings=/run/secrets/backup/backup.env key=/run/secrets/backup/backup.key
+              [ ! -e $key ] || export HOLDFAST_BACKUP_KEY_FILE=$key
+              [ ! -e $settings ] || eval "$$(set -a; eval "$$(tr -d '\r' <$settings)" >&2; export -p)"
+              export HOLDFAST_BACKUP_LOCATION="$BACKUP_TO"
+              exec holdfast $$(cat /run/flags/$(POD_NAME) 2>/dev/null)
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -170,6 +180,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: secrets, mountPath: /run/secrets/holdfast, readOnly: true}
+            - {name: backup, mountPath: /run/secrets/backup, readOnly: true}
             - {name: flags, mountPath: /run/flags, readOnly: true}
             - {name: tmp, mountPath: /tmp}
       volumes:
@@ -192,3 +203,61 @@ spec:
             # 1,000 a second need 40Gi: see docs/backup.md#size-the-history. Choose before the first
             # apply, because Kubernetes refuses to change this template.
             storage: 20Gi
+---
+# Restores the backup once a day, and records the success there for the nodes' metrics.
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: holdfast-trial
+spec:
+  schedule: "0 3 * * *"
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 2
+      activeDeadlineSeconds: 43200
+      template:
+        metadata:
+          labels:
+            app.kubernetes.io/name: holdfast-trial
+        spec:
+          restartPolicy: Never
+          automountServiceAccountToken: false
+          enableServiceLinks: false
+          terminationGracePeriodSeconds: 30
+          securityContext:
+            runAsNonRoot: true
+            runAsUser: 10001
+            runAsGroup: 10001
+            fsGroup: 10001
+            seccompProfile:
+              type: RuntimeDefault
+          containers:
+            - name: trial
+              image: holdfast:0.4.0
+              command:
+                - sh
+                - -aec
+                - |
+                  settings=/run/secrets/backup/backup.env key=/run/secrets/backup/backup.key
+                  [ -e $settings ] || exec echo "there is no backup until the Secret holdfast-backup has the key backup.env"
+                  [ ! -e $key ] || HOLDFAST_BACKUP_KEY_FILE=$key
+                  eval "$$(tr -d '\r' <$settings)"
+                  exec holdfast-doctor trial "${BACKUP_TO:?}" $TRIAL_FLAGS
+              resources:
+                # /tmp needs room for two snapshots.
+                requests: {cpu: 500m, memory: 2Gi, ephemeral-storage: 4Gi}
+                limits: {memory: 2Gi}
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities:
+                  drop: [ALL]
+              volumeMounts:
+                - {name: backup, mountPath: /run/secrets/backup, readOnly: true}
+                - {name: tmp, mountPath: /tmp}
+          volumes:
+            - name: backup
+              secret: {secretName: holdfast-backup, defaultMode: 0440, optional: true}
+            - name: tmp
+              emptyDir: {}

@@ -371,3 +371,38 @@ tests:
             exp_annotations:
               summary: "The backup beside second-uploader is failing"
               description: "The status page and the uploader's log give the reason."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_raft_node_id{job="holdfast", instance="good", group="good"}', values: "1x60"}
+      - {series: 'holdfast_backup_stale{job="holdfast", instance="good"}', values: "0x60"}
+      - {series: 'holdfast_raft_node_id{job="holdfast", instance="old", group="old"}', values: "1x60"}
+      - {series: 'holdfast_backup_stale{job="holdfast", instance="old"}', values: "0x60"}
+      - {series: 'holdfast_raft_node_id{job="holdfast", instance="never", group="never"}', values: "1x60"}
+      - {series: 'holdfast_backup_stale{job="holdfast", instance="never"}', values: "0x60"}
+      - {series: 'holdfast_backup_trial_age_seconds{job="holdfast", instance="good"}', values: "86400+60x60"}
+      - {series: 'holdfast_backup_trial_age_seconds{job="holdfast", instance="old"}', values: "93600+60x60"}
+      - {series: 'holdfast_raft_node_id{job="holdfast", instance="gone", group="gone"}', values: "1x10 stale"}
+      - {series: 'holdfast_raft_has_leader{job="holdfast", instance="gone"}', values: "1x10 stale"}
+      - {series: 'holdfast_raft_node_id{job="holdfast", instance="replaced", group="good"}', values: "1x10 stale"}
+      - {series: 'holdfast_raft_has_leader{job="holdfast", instance="replaced"}', values: "1x10 stale"}
+      - {series: 'holdfast_raft_node_id{job="holdfast", instance="joining", group="none-yet"}', values: "1x10 stale"}
+      - {series: 'holdfast_raft_has_leader{job="holdfast", instance="joining"}', values: "0x10 stale"}
+    alert_rule_test:
+      - eval_time: 40m
+        alertname: HoldfastBackupUnproven
+        exp_alerts:
+          - exp_labels: {job: "holdfast", group: "old", severity: "warning"}
+            exp_annotations:
+              summary: "The backup of Raft group old has not passed a trial restore in 26 hours"
+              description: "Run holdfast-trial, and read its log: docs/backup.md#trial-restores."
+          - exp_labels: {job: "holdfast", group: "never", severity: "warning"}
+            exp_annotations:
+              summary: "The backup of Raft group never has not passed a trial restore in 26 hours"
+              description: "Run holdfast-trial, and read its log: docs/backup.md#trial-restores."
+      - eval_time: 40m
+        alertname: HoldfastGroupVanished
+        exp_alerts:
+          - exp_labels: {job: "holdfast", group: "gone", severity: "critical"}
+            exp_annotations:
+              summary: "All nodes of Raft group gone have vanished"
+              description: "Start them, or follow docs/runbooks/lost-cluster.md. Silence this for a day if the group was removed or recovered."

@@ -158,6 +158,27 @@ groups:
         annotations:
           summary: "The backup beside {{ $labels.instance }} is failing"
           description: "The status page and the uploader's log give the reason."
+      # This also covers a backup that has never had a trial.
+      - alert: HoldfastBackupUnproven
+        expr: >-
+          count by (job, group) (holdfast_raft_node_id and on (job, instance) holdfast_backup_stale)
+          unless count by (job, group) (holdfast_raft_node_id and on (job, instance) holdfast_backup_trial_age_seconds < 26 * 3600)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup of Raft group {{ $labels.group }} has not passed a trial restore in 26 hours"
+          description: "Run holdfast-trial, and read its log: docs/backup.md#trial-restores."
+      # Service discovery drops a deleted node, so HoldfastNodeDown cannot fire for it. A node has
+      # another group id before it joins a cluster, so only groups that had a leader count.
+      - alert: HoldfastGroupVanished
+        expr: >-
+          count by (job, group) (last_over_time((holdfast_raft_node_id and on (job, instance) holdfast_raft_has_leader == 1)[1d:1m]))
+          unless count by (job, group) (holdfast_raft_node_id)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "All nodes of Raft group {{ $labels.group }} have vanished"
+          description: "Start them, or follow docs/runbooks/lost-cluster.md. Silence this for a day if the group was removed or recovered."
       - alert: HoldfastShardDown
         expr: holdfast_shard_up == 0
         for: 1m

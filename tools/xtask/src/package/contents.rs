@@ -29,7 +29,12 @@ pub(super) fn write(release: &Release, top: &Path, prefix: &str) -> io::Result<(
         )?;
         set_mode(&path, 0o755)?;
     }
-    for name in ["holdfast.service", "holdfast-backup.service"] {
+    for name in [
+        "holdfast.service",
+        "holdfast-backup.service",
+        "holdfast-trial.service",
+        "holdfast-trial.timer",
+    ] {
         let unit = release.source(&format!("tools/package/{name}"))?;
         let unit = unit.replace("=/usr/bin/", &format!("={prefix}/bin/"));
         put(&top.join("lib/systemd/system").join(name), unit)?;
