@@ -19,6 +19,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 import encryption
 import operations
 import redis
+import sharded
 from checks import CHECKS
 from harness import Failure
 from scene import Scene
@@ -52,7 +53,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=1, help="run each check this many times")
     parser.add_argument("--encrypted", action="store_true", help="run the plain checks with a key, and the long ones")
     options = parser.parse_args()
-    known = operations.CHECKS + CHECKS + (encryption.LONG_CHECKS if options.encrypted else encryption.CHECKS)
+    known = operations.CHECKS + sharded.CHECKS + CHECKS + (encryption.LONG_CHECKS if options.encrypted else encryption.CHECKS)
     checks = [check for check in known if options.only in check.__name__] * options.rounds
     if not checks:
         parser.error(f"no check has {options.only!r} in its name")

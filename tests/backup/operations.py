@@ -170,6 +170,8 @@ def a_lost_chunk_that_no_manifest_names_is_noticed(scene: Scene) -> None:
     sorted(scene.directory.glob("backup/log/*"))[-2].unlink()
     expect("missing" in scene.run("check", scene.url, status=1), "check does not miss the chunk")
     scene.run("restore", scene.url, status=4)
+    scene.run("trial", scene.url, status=4)
+    expect(not manifest.with_name("holdfast-trial").exists(), "a failed trial was recorded")
     scene.backup(node)
     scene.expect_backup_equals(node)
 
@@ -195,6 +197,9 @@ def the_node_publishes_the_state_of_its_backup(scene: Scene) -> None:
     follower = scene.follow(node, "--interval", "50ms", variables=gateway.variables)
     wait_for(is_idle_and_current, "an idle node's backup to be current")
     expect(0 < metrics()["earliest_timestamp_seconds"] <= metrics()["latest_timestamp_seconds"], "there is no range")
+    expect("trial_age_seconds" not in metrics(), "there was no trial yet")
+    scene.run("trial", scene.url)
+    wait_for(lambda: "trial_age_seconds" in metrics(), "the age of the trial")
     gateway.fault = lambda _: (403, "AccessDenied")
     wait_for(lambda: metrics()["failing"] == 1, "the failure")
     gateway.fault = lambda _: None
@@ -222,7 +227,21 @@ def the_node_publishes_the_state_of_its_backup(scene: Scene) -> None:
     scene.expect_backup_equals(node)
 
 
+def an_empty_disk_does_not_replace_a_database_that_has_a_backup(scene: Scene) -> None:
+    options = ["--holdfast-backup-location", scene.url]
+    node = scene.node(*options)
+    write(node, 3)
+    scene.backup(node)
+    node.kill()
+    node.launch().wait_until_serving()
+    expect(Node(scene, "new", options).launch().process.wait(WAIT_SECONDS_MAX) != 0, "the node has started")
+    scene.wait_for_line("new.log", "has a backup")
+    recovered = Node(scene, "new", [*options, "--import", scene.url]).launch().wait_until_serving()
+    expect(recovered.client.llen("list") == 3, "the backup was not imported")
+
+
 CHECKS = [
+    an_empty_disk_does_not_replace_a_database_that_has_a_backup,
     reads_outlast_throttling_and_stalls,
     large_objects_have_checksums_and_an_outage_is_no_damage,
     uploads_outlast_throttling_and_need_no_bulk_delete,

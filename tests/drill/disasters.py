@@ -92,9 +92,9 @@ class Drill:
 
     def lost_node(self):
         node = self.chance.choice(self.group.nodes)
-        _destroy([node])
+        destroy([node])
         self.pass_time()
-        _start(node, "--rejoin")
+        start(node, "--rejoin")
         self.group.leader().call("RAFT", "REPLACE", self.group.nodes.index(node) + 1, f"{node.address}:{node.peer_port}")
         # The quorum now depends on the replacement.
         next(other for other in self.group.nodes if other is not node).kill()
@@ -116,10 +116,10 @@ class Drill:
             end = re.search(r"latest restorable moment: (\S+)", self.doctor("check", backup))[1]
             ends_ms |= dict.fromkeys(self.banks_of(group), datetime.fromisoformat(end).timestamp() * 1000)
         self.ledger.await_transfers(5)
-        _destroy([node for group in groups for node in group.nodes])
+        destroy([node for group in groups for node in group.nodes])
         as_shard = ["--holdfast-import-as-shard", "yes"] if len(self.deployment.groups) > 1 else []
         for group, backup in zip(groups, backups, strict=True):
-            _start(group.nodes[0], "--import", str(backup), *as_shard)
+            start(group.nodes[0], "--import", str(backup), *as_shard)
             group.start()
         self.pass_time()
         self.ledger.stop()
@@ -132,7 +132,7 @@ class Drill:
 DISASTERS = [Drill.flushdb, Drill.flushall, Drill.wrong_script, Drill.lost_node, Drill.lost_shard, Drill.lost_deployment]
 
 
-def _destroy(nodes):
+def destroy(nodes):
     for node in nodes:
         node.kill()
     for node in nodes:
@@ -140,6 +140,6 @@ def _destroy(nodes):
         node.directory.mkdir()
 
 
-def _start(node, *options):
+def start(node, *options):
     node.extra += options
     node.start()

@@ -1,0 +1,125 @@
+"""An application that is made of the manual's recipes, and a change consumer that mirrors its accounts."""
+
+import itertools
+import random
+import re
+import threading
+import time
+from decimal import Decimal
+from typing import Any
+
+from servers import repository_root
+from servers.resp3 import ReplyError
+from servers.shards import Deployment, spread_tags, wait_for
+
+BANKS = [f"{{{tag}}}" for tag in spread_tags(12)]
+ACCOUNTS = {bank: [f"{bank}acct:{number}" for number in range(3)] for bank in BANKS}
+OPENING_BALANCE = Decimal("1000000.00")
+LOGIN = {"username": "clerk", "password": "second"}
+_RECIPE = re.compile(r"^<!-- run -->\n```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
+
+
+class Application:
+    """Each step logs a session in, makes a transfer, and logs the previous session out."""
+
+    def __init__(self, deployment: Deployment, chance: random.Random) -> None:
+        self.deployment, self.chance, self.ids = deployment, chance, itertools.count()
+        # For each id: the payer's bank, and when the step began and ended.
+        self.steps: dict[int, tuple[str, float, float]] = {}
+        self.connect()
+        for accounts in ACCOUNTS.values():
+            self.client.mset(dict.fromkeys(accounts, str(OPENING_BALANCE)))
+
+    def connect(self) -> None:
+        # Imported late, because the suite first puts a pinned version on the path.
+        import redis
+
+        self.errors = (redis.RedisError, redis.exceptions.RedisClusterException)
+        options: dict[str, Any] = {"port": self.deployment.nodes[0].port, "decode_responses": True, **LOGIN}
+        self.client: Any = wait_for(lambda: redis.RedisCluster("127.0.0.1", **options), "a client", tolerated=self.errors)
+        self.recipes: dict[str, Any] = {"redis": redis, "client": self.client}
+        for code in _RECIPE.findall((repository_root() / "docs" / "recipes.md").read_text()):
+            exec(code, self.recipes)
+
+    def call(self, recipe: str, *arguments: object) -> None:
+        """Every recipe is safe to repeat."""
+        wait_for(lambda: [self.recipes[recipe](*arguments)], recipe, tolerated=self.errors)
+
+    def step(self, bank: str) -> None:
+        number, began_ms, other = next(self.ids), time.time() * 1000, self.chance.choice(BANKS)
+        payer, payee = self.chance.choice(ACCOUNTS[bank]), self.chance.choice(ACCOUNTS[other])
+        amount = Decimal(self.chance.randint(1, 9999)) / 100
+        self.call("log_in", f"session:{number}", payer)
+        if other == bank:
+            self.call("transfer", bank, number, payer, payee, amount)
+        else:
+            self.call("send", bank, number, payer, other, payee, amount)
+            self.call("deliver", bank)
+        self.deployment.call_by_key("DEL", f"session:{number - 1}")
+        self.steps[number] = (bank, began_ms, time.time() * 1000)
+
+    def visit_all_banks(self) -> None:
+        for bank in BANKS:
+            self.step(bank)
+
+    def run_until(self, stopped: threading.Event) -> None:
+        while not stopped.is_set():
+            self.visit_all_banks()
+
+    def await_steps(self) -> None:
+        """Waits until each bank has had a whole step."""
+        count = len(self.steps)
+        wait_for(lambda: len(self.steps) > count + len(BANKS), "transfers")
+
+    def balances(self) -> dict[str, Decimal]:
+        return {name: Decimal(self.deployment.call_by_key("GET", name)) for names in ACCOUNTS.values() for name in names}
+
+    def audit(self) -> set[int]:
+        """Checks each bank's balances against its journal. Returns the ids of the transfers that their payers have."""
+        want, paid = {name: OPENING_BALANCE for names in ACCOUNTS.values() for name in names}, set()
+        for bank in BANKS:
+            entries = [entry for _, entry in self.client.xrange(f"{bank}journal")]
+            assert len(entries) == len({it["id"] for it in entries}), "a transfer ran twice"
+            for entry in entries:
+                if entry["from"].startswith(bank):
+                    want[entry["from"]] -= Decimal(entry["amount"])
+                    paid.add(int(entry["id"]))
+                if entry["to"].startswith(bank):
+                    want[entry["to"]] += Decimal(entry["amount"])
+        assert self.balances() == want
+        return paid
+
+
+class Mirror:
+    """Follows the change stream of every shard, and copies all accounts again after REWOUND."""
+
+    def __init__(self, application: Application) -> None:
+        self.application, self.deployment = application, application.deployment
+        self.deployment.shard("EACH", "CHANGES", "CREATE", "changes", *(word for bank in BANKS for word in ("PREFIX", f"{bank}acct:")))
+        self.streams = [group.leader().call("CHANGES", "LIST")[0]["key"] for group in self.deployment.groups]
+        self._copy("CREATE")
+
+    def _copy(self, verb: str) -> None:
+        for stream in self.streams:
+            self.deployment.call_by_key("XGROUP", verb, stream, "mirror", "$")
+        self.balances = self.application.balances()
+        self.epochs = dict.fromkeys(self.balances, 0)
+
+    def catch_up(self) -> int:
+        """Returns how many shards have said that they were recovered."""
+        rewound_count = 0
+        for group, stream in zip(self.deployment.groups, self.streams, strict=True):
+            try:
+                reply = group.leader().call("XREADGROUP", "GROUP", "mirror", "worker", "NOACK", "STREAMS", stream, ">")
+            except ReplyError as error:
+                assert "REWOUND" in str(error), error
+                rewound_count += 1
+                continue
+            for _, fields in reply[stream] if reply else []:
+                change = dict(zip(fields[::2], fields[1::2], strict=True))
+                key, epoch = change["key"], int(change.get("epoch", 1))
+                if epoch >= self.epochs[key]:
+                    self.epochs[key], self.balances[key] = epoch, Decimal(change["new"])
+        if rewound_count:
+            self._copy("SETID")
+        return rewound_count
