@@ -7,12 +7,14 @@
 //! Invariant: `bytes()` is well formed, because every block is either built here or validated by
 //! `check`. A position is valid until the next change at or before it.
 
+mod back_length;
 mod element;
 mod entry;
 mod error;
 mod iter;
 mod view;
 
+pub use back_length::BackLength;
 pub use element::Element;
 use entry::{END, Encoded};
 pub use error::ListpackError;
@@ -84,15 +86,16 @@ impl Listpack {
         listpack
     }
 
-    /// Validates untrusted bytes in full and copies them.
+    /// Validates untrusted bytes in full and copies them. They may have either [`BackLength`].
     ///
     /// # Errors
     /// If the size, an entry, the end byte or the count is invalid.
     pub fn from_bytes_checked(bytes: &[u8]) -> Result<Self, ListpackError> {
-        Self::check(bytes)?;
-        Ok(Self {
-            block: block::from_bytes(bytes),
-        })
+        let block = match Self::check(bytes) {
+            Ok(_) => block::from_bytes(bytes),
+            Err(error) => Self::pad(bytes, error)?,
+        };
+        Ok(Self { block })
     }
 
     /// Like `from_bytes_checked`, but takes ownership of the bytes.
@@ -100,10 +103,23 @@ impl Listpack {
     /// # Errors
     /// Same as `from_bytes_checked`.
     pub fn from_vec_checked(bytes: Vec<u8>) -> Result<Self, ListpackError> {
-        Self::check(&bytes)?;
-        Ok(Self {
-            block: block::from_vec(bytes),
-        })
+        let block = match Self::check(&bytes) {
+            Ok(_) => block::from_vec(bytes),
+            Err(error) => Self::pad(&bytes, error)?,
+        };
+        Ok(Self { block })
+    }
+
+    /// Converts bytes that have failed `check` with `error` only for their minimal back lengths.
+    #[cold]
+    fn pad(bytes: &[u8], error: ListpackError) -> Result<Box<[u8]>, ListpackError> {
+        if !matches!(error, ListpackError::Entry { .. }) {
+            return Err(error);
+        }
+        let padded = back_length::convert(bytes, BackLength::Minimal, BackLength::Padded);
+        let padded = padded.ok_or(error)?;
+        Self::check(&padded)?;
+        Ok(block::from_vec(padded))
     }
 
     /// The size of the header.
@@ -116,7 +132,13 @@ impl Listpack {
         Some((element, after))
     }
 
-    /// Validates untrusted bytes without copying them, and returns the element count.
+    /// Whether the first entry of `rest` has the right back length.
+    pub(crate) fn starts_intact(rest: &[u8]) -> bool {
+        check_entry(rest).is_some()
+    }
+
+    /// Validates untrusted bytes without copying them, and returns the element count. Back lengths
+    /// must be [padded](BackLength::Padded).
     ///
     /// # Errors
     /// Same as `from_bytes_checked`.

@@ -6,6 +6,8 @@
 //! | `part` | the parts of a decoded value, and the trait that receives them |
 //! | `reader` | reads a file record by record |
 //! | `salvage` | recovers elements from a damaged value |
+//! | `collection` | the count of a large value, and single items of it |
+//! | `template` | hashes that share their field names |
 //! | `skip` | skips a value without decoding it |
 //! | `value`, `stream`, `stream_id`, `stream_producers`, `ziplist`, `packed`, `module`, `array` | one value, by its type code |
 //! | `module_values` | encodes and decodes module payloads |
@@ -20,6 +22,7 @@ mod array;
 mod block_mark;
 mod block_scan;
 mod codes;
+mod collection;
 mod dump;
 mod input;
 mod json;
@@ -37,6 +40,7 @@ mod stream;
 mod stream_id;
 mod stream_producers;
 mod stream_writer;
+mod template;
 mod value;
 mod value_writer;
 mod writer;
@@ -48,14 +52,16 @@ pub use array::{ARRAY_ID, array_len};
 pub use block_mark::BlockMark;
 pub use block_scan::{BlockScan, MarkedBlock};
 pub use codes::{TYPE_CODE_MAX, VERSION_REDIS_MAX};
+pub use collection::{Collection, ItemReader};
 pub use dump::{
     DumpWriter, RestoreError, dump_functions, payload_version, restore, restore_functions,
+    with_known_trailer,
 };
 pub use input::{BAD_COMPRESSION, BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP};
 pub use json::{JSON_ID, JSON_TYPE, JSON_VERSIONS, json_payload, json_text};
 pub use module_aux::{ModuleAux, module_name};
 pub use module_values::{ModuleReader, ModuleWriter, module_id, module_version};
-pub use output::Compression;
+pub use output::{Compression, put_length};
 pub use part::{Part, Refused, ReleasedEntry, StreamCounters, StreamId, StreamMeta, ValueSink};
 pub use reader::{Checksum, KeyRecord, Next, RdbReader, Record};
 pub use salvage::{Completeness, Salvaged, SalvagedKind};
@@ -63,9 +69,10 @@ pub use series::{
     SeriesHead, SeriesLine, SeriesMemory, SeriesReader, SeriesRule, SeriesSample, SeriesTotals,
     SeriesWriter,
 };
-pub use stream::{RELEASED_ENTRIES, StreamLayout};
+pub use stream::{NodeSummary, RELEASED_ENTRIES, StreamLayout, WRONG_STREAM_LENGTH};
 pub use stream_producers::{ProducerIds, ProducerState, producers_expire_at_ms};
 pub use stream_writer::StreamWriter;
+pub use template::HASH_TEMPLATE;
 pub use value::{Content, Dialect, ZIPMAP_COUNT_255};
 pub use value_writer::ValueWriter;
 pub use writer::{FileVersion, KeyAttributes, RdbWriter};

@@ -14,6 +14,8 @@ use crate::rdb::{Input, RdbReader};
 const HEADER_BYTES_MAX: usize = 24;
 /// The longest annotation that servers write or accept.
 const ANNOTATION_BYTES_MAX: usize = 1024;
+/// A server that crashes inside a transaction may leave its MULTI, and append behind it.
+const HIDDEN_WRITES: &str = "later writes follow a transaction without its EXEC";
 
 /// How a file begins.
 #[derive(Debug)]
@@ -68,7 +70,13 @@ pub struct AofReader<R> {
     text: Vec<u8>,
     ends: Vec<usize>,
     line: Vec<u8>,
-    in_transaction: bool,
+    /// The number of commands since MULTI, inside a transaction.
+    queued: Option<u64>,
+    /// The argument of the last SELECT.
+    selected: Option<i64>,
+    /// The value of `queued` at the last SELECT that changed nothing. A server writes one only after
+    /// a start.
+    restarted_after: Option<u64>,
     valid_through: u64,
 }
 
@@ -93,7 +101,9 @@ impl<R: Read> AofReader<R> {
             text: Vec::new(),
             ends: Vec::new(),
             line: Vec::new(),
-            in_transaction: false,
+            queued: None,
+            selected: None,
+            restarted_after: None,
         }
     }
 
@@ -103,12 +113,11 @@ impl<R: Read> AofReader<R> {
     /// On an I/O error or malformed input. The reader must not be used afterwards.
     pub fn next_step(&mut self) -> Result<AofStep, FormatError> {
         if self.input.at_end()? {
-            let tail = if self.in_transaction {
-                AofTail::Torn
-            } else {
-                AofTail::Clean
+            return match (self.queued, self.restarted_after) {
+                (None, _) => Ok(AofStep::End(AofTail::Clean)),
+                (_, None) => Ok(AofStep::End(AofTail::Torn)),
+                (_, Some(_)) => Err(self.input.corrupt(HIDDEN_WRITES)),
             };
-            return Ok(AofStep::End(tail));
         }
         let step = match self.input.byte()? {
             b'*' => self.read_command(),
@@ -116,6 +125,9 @@ impl<R: Read> AofReader<R> {
             _ => Err(self.input.corrupt("neither a command nor an annotation")),
         };
         match step {
+            Err(FormatError::Truncated { .. }) if self.restarted_after > Some(0) => {
+                Err(self.input.corrupt(HIDDEN_WRITES))
+            }
             // EOF inside a command is a torn write, not corruption: any crash can cause it.
             Err(FormatError::Truncated { .. }) => Ok(AofStep::End(AofTail::Torn)),
             Err(error) => Err(error),
@@ -123,7 +135,7 @@ impl<R: Read> AofReader<R> {
                 if step == AofStep::Command {
                     self.follow_transaction()?;
                 }
-                if !self.in_transaction {
+                if self.queued.is_none() {
                     self.valid_through = self.input.position();
                 }
                 Ok(step)
@@ -221,13 +233,19 @@ impl<R: Read> AofReader<R> {
             name.eq_ignore_ascii_case(b"multi"),
             name.eq_ignore_ascii_case(b"exec"),
         );
-        match (self.in_transaction, begins, ends) {
-            (true, true, _) => Err(self.input.corrupt("MULTI within a transaction")),
-            (false, _, true) => Err(self.input.corrupt("EXEC without a transaction")),
-            (inside, ..) => {
-                self.in_transaction = (inside || begins) && !ends;
-                Ok(())
+        if name.eq_ignore_ascii_case(b"select") {
+            let database = self.arguments().nth(1).and_then(parse_i64);
+            if std::mem::replace(&mut self.selected, database) == database {
+                self.restarted_after = self.queued;
             }
         }
+        match (self.queued, begins, ends) {
+            (Some(_), true, _) => return Err(self.input.corrupt("MULTI within a transaction")),
+            (None, _, true) => return Err(self.input.corrupt("EXEC without a transaction")),
+            (_, true, _) => self.queued = Some(0),
+            (_, _, true) => (self.queued, self.restarted_after) = (None, None),
+            (queued, ..) => self.queued = queued.map(|count| count.saturating_add(1)),
+        }
+        Ok(())
     }
 }

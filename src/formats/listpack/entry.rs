@@ -42,7 +42,7 @@ pub(super) fn data_bytes(rest: &[u8]) -> Option<usize> {
 /// How many bytes the back length of an entry of `data_bytes` takes.
 #[inline(always)]
 pub(super) fn back_bytes(data_bytes: usize) -> usize {
-    // The multi-byte limits are one less than the 7-bit groups could hold. The format requires it.
+    // The multi-byte limits are one less than the 7-bit groups could hold: see `back_length`.
     match data_bytes {
         0..=127 => 1,
         128..=16_382 => 2,

@@ -10,15 +10,20 @@ pub(crate) const VERSION_OF_FIELD_DEADLINES: u16 = 12;
 pub(crate) const VERSION_OF_ACTIVE_TIMES: u16 = 11;
 /// The version of payloads that hold an array, or a stream with the state of Redis 8.8.
 pub(crate) const VERSION_OF_ARRAYS: u16 = 14;
-/// The newest version of Redis that the reader knows.
+/// The first version whose keys may have module metadata (Redis 8.6).
+pub(crate) const VERSION_OF_KEY_METADATA: u32 = 13;
+/// The newest version of Redis that the reader was tested with.
 pub const VERSION_REDIS_MAX: u32 = 14;
-/// The highest type code that the reader knows.
+/// The highest type code of that version.
 pub const TYPE_CODE_MAX: u8 = type_code::ARRAY;
 /// The one version of Valkey's own numbering that the reader knows.
 pub(crate) const VERSION_VALKEY: u32 = 80;
+/// How far past those a number is taken for a later version rather than for damage.
+pub(crate) const LATER_VERSIONS: u32 = 20;
 
 pub(crate) mod opcode {
     //! First bytes of records that are not keys.
+    pub(crate) const HASH_TEMPLATE: u8 = 242;
     pub(crate) const KEY_META_OR_SLOT_IMPORT: u8 = 243;
     pub(crate) const SLOT_INFO: u8 = 244;
     pub(crate) const FUNCTION: u8 = 245;
@@ -64,8 +69,20 @@ pub(crate) mod type_code {
     pub(crate) const STREAM_4: u8 = 26;
     pub(crate) const STREAM_5: u8 = 27;
     pub(crate) const ARRAY: u8 = 28;
+    pub(crate) const TEMPLATE_LISTPACK: u8 = 29;
+    pub(crate) const TEMPLATE_LISTPACK_BY_ID: u8 = 30;
+    pub(crate) const TEMPLATE_ARRAY: u8 = 31;
+    pub(crate) const TEMPLATE_ARRAY_BY_ID: u8 = 32;
 
-    /// Whether the reader knows how long values of this type are.
+    /// Whether this is a hash with a template (RDB 15).
+    pub(crate) const fn has_template(code: u8) -> bool {
+        matches!(
+            code,
+            TEMPLATE_LISTPACK | TEMPLATE_LISTPACK_BY_ID | TEMPLATE_ARRAY | TEMPLATE_ARRAY_BY_ID
+        )
+    }
+
+    /// Whether `value` and `skip` know this type.
     pub(crate) const fn is_known(code: u8) -> bool {
         matches!(code, STRING..=ZSET | MODULE | HASH_ZIPMAP..=ARRAY)
     }

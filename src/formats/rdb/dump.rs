@@ -11,12 +11,13 @@ use super::codes::{
     VERSION_OF_ACTIVE_TIMES, VERSION_OF_ARRAYS, VERSION_OF_FIELD_DEADLINES, VERSION_REDIS_MAX,
     VERSION_VALKEY, VERSION_WRITTEN, opcode::FUNCTION, opcode::KEY_META_OR_SLOT_IMPORT,
     type_code::ARRAY, type_code::HASH_EXPIRING, type_code::HASH_EXPIRING_22, type_code::STREAM_3,
-    type_code::STREAM_5,
+    type_code::STREAM_5, type_code::TEMPLATE_ARRAY, type_code::TEMPLATE_LISTPACK,
 };
 use super::input::Input;
 use super::output::{Compression, Output};
 use super::part::ValueSink;
 use super::reader::read_key_metadata;
+use super::template::Templates;
 use super::value::{self, Content, Dialect};
 use super::value_writer::ValueWriter;
 use crate::crc64::crc64;
@@ -46,8 +47,13 @@ pub fn restore(payload: &[u8], sink: &mut dyn ValueSink) -> Result<(), RestoreEr
         read_key_metadata(&mut input).map_err(bad_data)?;
         code = input.byte().map_err(bad_data)?;
     }
-    let content = value::read(&mut input, dialect, code, sink).map_err(bad_data)?;
-    if content == Content::Empty {
+    let content = match (dialect, code) {
+        (Dialect::Redis, TEMPLATE_LISTPACK | TEMPLATE_ARRAY) => {
+            Templates::default().read_hash(&mut input, code, sink)
+        }
+        _ => value::read(&mut input, dialect, code, sink),
+    };
+    if content.map_err(bad_data)? == Content::Empty {
         return Err(RestoreError::BadData(None));
     }
     if !input.at_end().map_err(bad_data)? {
@@ -61,6 +67,30 @@ pub fn restore(payload: &[u8], sink: &mut dyn ValueSink) -> Result<(), RestoreEr
 pub fn payload_version(payload: &[u8]) -> Option<u16> {
     let (summed, _checksum) = payload.split_last_chunk::<8>()?;
     summed.last_chunk().copied().map(u16::from_le_bytes)
+}
+
+/// A newer server's payload with a trailer that [`restore`] accepts. `None` if it is not newer, or
+/// its checksum is wrong. Redis logs HIMPORT as a RESTORE without a checksum.
+#[must_use]
+pub fn with_known_trailer(payload: &[u8]) -> Option<Vec<u8>> {
+    let (summed, checksum) = payload.split_last_chunk()?;
+    let (body, version) = summed.split_last_chunk()?;
+    let is_newer = |dialect: &Dialect| dialect.is_newer(u16::from_le_bytes(*version).into());
+    let dialect = [Dialect::Redis, Dialect::Valkey]
+        .into_iter()
+        .find(is_newer)?;
+    // Valkey gives the numbers of Redis's later types to its own.
+    let is_shared = matches!(*body.first()?, 0..=HASH_EXPIRING_22 | FUNCTION);
+    let is_intact = [0, crc64(0, summed)].contains(&u64::from_le_bytes(*checksum));
+    let version = u16::try_from(dialect.version_max()).ok()?;
+    (is_intact && (is_shared || dialect == Dialect::Redis)).then(|| seal(body.to_vec(), version))
+}
+
+/// Appends the trailer.
+fn seal(mut payload: Vec<u8>, version: u16) -> Vec<u8> {
+    payload.extend(version.to_le_bytes());
+    payload.extend(crc64(0, &payload).to_le_bytes());
+    payload
 }
 
 /// Validates the trailer, and returns the body and its dialect.
@@ -132,7 +162,7 @@ impl DumpWriter {
     /// The payload, with its trailer.
     #[must_use]
     pub fn finish(self) -> Vec<u8> {
-        let mut payload = self.output.into_bytes();
+        let payload = self.output.into_bytes();
         let version = match payload.first() {
             Some(&HASH_EXPIRING) => VERSION_OF_FIELD_DEADLINES,
             Some(&HASH_EXPIRING_22) => u16::try_from(VERSION_VALKEY).unwrap_or(u16::MAX),
@@ -140,9 +170,6 @@ impl DumpWriter {
             Some(&(ARRAY | STREAM_5)) => VERSION_OF_ARRAYS,
             _ => VERSION_WRITTEN,
         };
-        payload.extend(version.to_le_bytes());
-        let checksum = crc64(0, &payload);
-        payload.extend(checksum.to_le_bytes());
-        payload
+        seal(payload, version)
     }
 }

@@ -252,6 +252,7 @@ impl<R: Read> Input<R> {
     }
 
     fn append_in_pieces(&mut self, count: usize, out: &mut Vec<u8>) -> Result<(), FormatError> {
+        self.require(u64::try_from(count).unwrap_or(u64::MAX))?;
         let mut left = count;
         out.reserve(left.min(TRUSTED_BYTES));
         while left > 0 {
@@ -265,6 +266,17 @@ impl<R: Read> Input<R> {
             left = left.saturating_sub(taken.len());
         }
         Ok(())
+    }
+
+    /// After a seek, fails at once if fewer than `count` bytes are left. A search through damage
+    /// meets many such lengths.
+    fn require(&self, count: u64) -> Result<(), FormatError> {
+        match self.size {
+            Some(at) if !self.sums && self.position().saturating_add(count) > at => {
+                Err(FormatError::Truncated { at })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Skips the next `count` bytes, which must be there.

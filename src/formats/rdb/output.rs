@@ -8,6 +8,7 @@ use std::io::{self, Write};
 use super::codes::length;
 use crate::crc64::crc64;
 use crate::integer::parse_i64;
+use crate::listpack::BackLength;
 use crate::lzf::Compressor;
 
 /// The buffer is written to the stream when it reaches this size.
@@ -41,6 +42,8 @@ pub(crate) struct Output<W> {
     /// The number of bytes written to the sink.
     handed_on: u64,
     compressor: Option<Compressor>,
+    /// The form for stream nodes, which have no plain encoding.
+    pub(super) back_length: BackLength,
 }
 
 impl<W: Write> Output<W> {
@@ -52,6 +55,7 @@ impl<W: Write> Output<W> {
             crc: 0,
             block_crc: None,
             handed_on: 0,
+            back_length: BackLength::Padded,
             compressor: match compression {
                 Compression::Lzf => Some(Compressor::new()),
                 Compression::None => None,
@@ -182,7 +186,7 @@ fn put_size(out: &mut Vec<u8>, size: usize) {
 
 /// Appends a length in its shortest form.
 #[inline]
-pub(crate) fn put_length(out: &mut Vec<u8>, value: u64) {
+pub fn put_length(out: &mut Vec<u8>, value: u64) {
     if let Ok(short @ 0..=0x3f) = u8::try_from(value) {
         out.push(short);
     } else if let Ok(middle @ 0..=0x3fff) = u16::try_from(value) {

@@ -9,7 +9,7 @@
 //! among members that arrive one by one, because the reader does not track them.
 
 use crate::intset::Intset;
-use crate::listpack::Listpack;
+use crate::listpack::{BackLength, Listpack};
 
 /// The id of a stream entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -171,6 +171,9 @@ pub trait ValueSink {
     /// Announces the number of nodes of a quicklist or a stream, before its first part. An empty
     /// node of a list, which no server writes, yields no part.
     fn nodes(&mut self, _count: u64) {}
+
+    /// Announces that a listpack of the value has a disputed length, stored in this form.
+    fn back_length(&mut self, _form: BackLength) {}
 
     /// Offers the released entries of the last group, in the order of their release, after its
     /// consumers. Returns whether it takes them. If not, see [`super::RELEASED_ENTRIES`].

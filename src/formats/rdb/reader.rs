@@ -2,16 +2,19 @@
 //!
 //! Used by the server at startup and on import, and by the doctor. It holds one record or one part
 //! of a value in memory at a time, and repairs nothing. The checksum, if present, is verified
-//! before `next_record` reports the end of the file.
+//! before `next_record` reports the end of the file. A newer version is read as long as its records
+//! are known, and must have a checksum.
 
 use std::io::{Read, Seek};
 
-use super::codes::{VERSION_REDIS_MAX, VERSION_VALKEY, opcode, type_code};
+use super::codes::{VERSION_OF_KEY_METADATA, VERSION_REDIS_MAX, VERSION_VALKEY, opcode, type_code};
+use super::collection::{Collection, ItemReader};
 use super::input::Input;
 use super::module;
 use super::part::{Part, Refused, ValueSink};
 use super::salvage::{self, Salvaged};
 use super::skip;
+use super::template::{HASH_TEMPLATE, Templates};
 use super::value::{self, Content, Dialect};
 use crate::error::FormatError;
 
@@ -137,6 +140,7 @@ pub struct RdbReader<R> {
     version: u32,
     dialect: Dialect,
     state: State,
+    templates: Templates,
 }
 
 impl<R: Read> RdbReader<R> {
@@ -166,7 +170,7 @@ impl<R: Read> RdbReader<R> {
             Dialect::Redis => (1..=VERSION_REDIS_MAX).contains(&version),
             Dialect::Valkey => version == VERSION_VALKEY,
         };
-        if !known {
+        if !known && !dialect.is_newer(version) {
             return Err(FormatError::Version { version });
         }
         Ok(Self {
@@ -174,6 +178,7 @@ impl<R: Read> RdbReader<R> {
             version,
             dialect,
             state: State::Records,
+            templates: Templates::default(),
         })
     }
 
@@ -185,6 +190,7 @@ impl<R: Read> RdbReader<R> {
             version,
             dialect,
             state: State::Records,
+            templates: Templates::default(),
         }
     }
 
@@ -192,6 +198,12 @@ impl<R: Read> RdbReader<R> {
     #[must_use]
     pub fn version(&self) -> u32 {
         self.version
+    }
+
+    /// Whether the version is later than those that the reader was tested with.
+    #[must_use]
+    pub fn is_newer(&self) -> bool {
+        self.dialect.is_newer(self.version)
     }
 
     /// Whose type codes the file uses.
@@ -249,6 +261,9 @@ impl<R: Read> RdbReader<R> {
                 }
                 opcode::KEY_META_OR_SLOT_IMPORT if self.dialect == Dialect::Redis => {
                     key.metadata = read_key_metadata(&mut self.input)?;
+                    if key.metadata.is_empty() && self.version < VERSION_OF_KEY_METADATA {
+                        return Err(self.input.corrupt("key metadata in a version without it"));
+                    }
                 }
                 // KeyDB writes fields of its own between a key's TTL and the key.
                 opcode::AUX if *key != KeyRecord::default() => {
@@ -258,7 +273,9 @@ impl<R: Read> RdbReader<R> {
                     }
                     self.input.skip_string()?;
                 }
-                opcode::KEY_META_OR_SLOT_IMPORT..=opcode::END => {
+                opcode::HASH_TEMPLATE..
+                    if code != opcode::HASH_TEMPLATE || self.has_templates() =>
+                {
                     if *key != KeyRecord::default() {
                         return Err(self.input.corrupt("a deadline or age without its key"));
                     }
@@ -270,7 +287,7 @@ impl<R: Read> RdbReader<R> {
                     // An unknown type may not be followed by a key name, so report the type.
                     named.map_err(|error| match error {
                         FormatError::Truncated { .. } | FormatError::Corrupt { .. }
-                            if !type_code::is_known(code) =>
+                            if !self.knows_type(code) =>
                         {
                             unknown_type(code, at)
                         }
@@ -295,10 +312,13 @@ impl<R: Read> RdbReader<R> {
         let State::Value { code, at } = self.state else {
             panic!("read_value follows a key's record, once");
         };
-        if !type_code::is_known(code) {
+        if !self.knows_type(code) {
             return Err(unknown_type(code, at));
         }
-        let content = value::read(&mut self.input, self.dialect, code, sink)?;
+        let content = match type_code::has_template(code) {
+            true => self.templates.read_hash(&mut self.input, code, sink)?,
+            false => value::read(&mut self.input, self.dialect, code, sink)?,
+        };
         self.state = State::Records;
         Ok(content)
     }
@@ -315,8 +335,11 @@ impl<R: Read> RdbReader<R> {
         let State::Value { code, at } = self.state else {
             panic!("pass_over_value follows a key's record, once");
         };
-        if !type_code::is_known(code) {
+        if !self.knows_type(code) {
             return Err(unknown_type(code, at));
+        }
+        if type_code::has_template(code) {
+            return self.read_value(&mut |_: Part<'_>| Ok(())).map(drop);
         }
         skip::value(&mut self.input, self.dialect, code)?;
         self.state = State::Records;
@@ -337,6 +360,22 @@ impl<R: Read> RdbReader<R> {
         salvage::value(&mut self.input, code, until, bytes_max)
     }
 
+    /// Reads up to the first item of the key that was just returned. `None` if its value is not a
+    /// [`Collection`]. The caller must seek to the next record.
+    pub fn begin_collection(&mut self) -> Option<Collection> {
+        let State::Value { code, .. } = self.state else {
+            return None;
+        };
+        let read = Collection::read(&mut self.input, self.dialect, code);
+        read.ok().filter(|_| self.knows_type(code))
+    }
+
+    /// Reads items of `collection` from the present position on.
+    pub fn items(&mut self, collection: Collection) -> ItemReader<'_, R> {
+        let input = &mut self.input;
+        ItemReader { input, collection }
+    }
+
     /// The checksum result. `None` until `next_record` has reported the end of the file.
     #[must_use]
     pub fn checksum(&self) -> Option<Checksum> {
@@ -351,6 +390,18 @@ impl<R: Read> RdbReader<R> {
         self.input
     }
 
+    fn has_templates(&self) -> bool {
+        self.dialect == Dialect::Redis && self.is_newer()
+    }
+
+    fn knows_type(&self, code: u8) -> bool {
+        match self.dialect {
+            // Valkey gives the numbers of Redis's later types to its own.
+            Dialect::Valkey if code > type_code::HASH_EXPIRING_22 && self.is_newer() => false,
+            _ => type_code::is_known(code) || type_code::has_template(code) && self.has_templates(),
+        }
+    }
+
     fn read_end(&mut self) -> Result<Checksum, FormatError> {
         if self.version < 5 {
             return Ok(Checksum::Absent);
@@ -359,6 +410,9 @@ impl<R: Read> RdbReader<R> {
         let at = self.input.position();
         match self.input.u64_le()? {
             _ if !self.input.sums() => Ok(Checksum::NotCompared),
+            0 if self.is_newer() => Err(FormatError::Version {
+                version: self.version,
+            }),
             0 => Ok(Checksum::Absent),
             stored if stored == computed => Ok(Checksum::Verified),
             stored => Err(FormatError::Checksum {
@@ -376,6 +430,10 @@ impl<R: Read> RdbReader<R> {
             opcode::AUX => Record::Aux {
                 name: input.owned_string()?,
                 value: input.owned_string()?,
+            },
+            opcode::HASH_TEMPLATE => Record::Aux {
+                name: HASH_TEMPLATE.to_vec(),
+                value: self.templates.define(input)?.to_string().into_bytes(),
             },
             opcode::SELECT_DB => Record::SelectDb(input.length()?),
             opcode::RESIZE_DB => Record::ResizeDb {
@@ -439,7 +497,8 @@ fn is_of_keydb(aux_name: &[u8]) -> bool {
 fn unknown_type(code: u8, at: u64) -> FormatError {
     FormatError::Unsupported {
         at,
-        what: "type",
+        // Servers number their types upwards and their opcodes downwards.
+        what: if code < 232 { "type" } else { "opcode" },
         code,
     }
 }

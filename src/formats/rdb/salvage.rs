@@ -1,8 +1,8 @@
 //! Recovers elements from a damaged value. Only the doctor does this, never the server.
 //!
 //! Called through `RdbReader::salvage_value`. Elements are returned unchanged and in file order, up
-//! to the first detectable damage. The redundant fields of packed blocks (sizes, counts, back
-//! lengths) are ignored.
+//! to the first detectable damage. The redundant fields of packed blocks (sizes, counts, a single
+//! back length) are ignored.
 
 use std::io::Read;
 
@@ -188,7 +188,14 @@ impl Kept {
             Form::Ziplist => blob.get(ziplist::HEADER_BYTES..)?,
         };
         let mut buffer = DecimalBuffer::new();
+        let mut was_wrong = false;
         while rest != [packed::BLOCK_END] {
+            // Two wrong back lengths in a row mean overwritten entries. Zeros would decode.
+            let is_wrong = matches!(form, Form::Listpack) && !Listpack::starts_intact(rest);
+            if std::mem::replace(&mut was_wrong, is_wrong) && is_wrong && !rest.is_empty() {
+                self.elements.pop();
+                return None;
+            }
             let (element, after) = match form {
                 Form::Listpack => Listpack::first_entry(rest)?,
                 Form::Ziplist => ziplist::first_entry(rest)?,

@@ -34,9 +34,12 @@ pub enum StreamLayout {
 pub const RELEASED_ENTRIES: &str =
     "that pending entries were released by XNACK: a consumer with an empty name owns them";
 
+/// The `Part::NotKept` of a stream whose stored length is not the number of its entries.
+pub const WRONG_STREAM_LENGTH: &str = "a stream's stated length, which its entries contradict";
+
 /// Whether each group ends with the ids of its released entries (type 27).
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Released {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Released {
     Listed,
     Absent,
 }
@@ -53,48 +56,21 @@ struct Pending {
     consumer: Option<usize>,
 }
 
+/// Reads a stream from its first node on.
 pub(super) fn read<R: Read>(
     input: &mut Input<R>,
     layout: StreamLayout,
-    receiver: &mut Receiver<'_>,
-) -> Result<(), FormatError> {
-    read_stream(input, layout, Released::Absent, receiver)
-}
-
-/// Reads type 27: the fourth layout, and the entries that XNACK has released.
-pub(super) fn read_with_released<R: Read>(
-    input: &mut Input<R>,
-    receiver: &mut Receiver<'_>,
-) -> Result<(), FormatError> {
-    read_stream(input, StreamLayout::Four, Released::Listed, receiver)
-}
-
-fn read_stream<R: Read>(
-    input: &mut Input<R>,
-    layout: StreamLayout,
     released: Released,
+    nodes: u64,
     receiver: &mut Receiver<'_>,
 ) -> Result<(), FormatError> {
-    let length = read_nodes(input, receiver)?;
-    if input.length()? != length {
+    let length = read_nodes(input, nodes, receiver)?;
+    let stated = read_meta(input, layout)?;
+    if stated.length != length {
         // Redis 5 release candidates miscounted while trimming, so servers accept a wrong length.
-        let part = Part::NotKept("a stream's stated length, which its entries contradict");
-        receiver.part(input.position(), part)?;
+        receiver.part(input.position(), Part::NotKept(WRONG_STREAM_LENGTH))?;
     }
-    let last_id = read_id(input)?;
-    let counters = match layout {
-        StreamLayout::One => None,
-        _ => Some(StreamCounters {
-            first_id: read_id(input)?,
-            max_deleted_id: read_id(input)?,
-            entries_added: input.length()?,
-        }),
-    };
-    let meta = StreamMeta {
-        length,
-        last_id,
-        counters,
-    };
+    let meta = StreamMeta { length, ..stated };
     receiver.part(input.position(), Part::StreamMeta(meta))?;
     let groups = input.length()?;
     for _ in 0..groups {
@@ -106,40 +82,72 @@ fn read_stream<R: Read>(
     Ok(())
 }
 
+pub(super) fn read_meta<R: Read>(
+    input: &mut Input<R>,
+    layout: StreamLayout,
+) -> Result<StreamMeta, FormatError> {
+    Ok(StreamMeta {
+        length: input.length()?,
+        last_id: read_id(input)?,
+        counters: match layout {
+            StreamLayout::One => None,
+            _ => Some(StreamCounters {
+                first_id: read_id(input)?,
+                max_deleted_id: read_id(input)?,
+                entries_added: input.length()?,
+            }),
+        },
+    })
+}
+
 /// Passes all nodes to the sink, and returns the number of live entries.
 fn read_nodes<R: Read>(
     input: &mut Input<R>,
+    nodes: u64,
     receiver: &mut Receiver<'_>,
 ) -> Result<u64, FormatError> {
-    let nodes = input.length()?;
     receiver.0.nodes(nodes);
-    let mut length = 0u64;
-    let mut last: Option<StreamId> = None;
-    let mut blob = Vec::new();
+    let (mut length, mut last) = (0u64, None);
     for _ in 0..nodes {
-        input.string(&mut blob)?;
-        let master_id = raw_id(&blob).ok_or_else(|| input.corrupt("a stream node's id"))?;
-        let entries = read_listpack(input)?;
-        let node = check_node(&entries, master_id)
-            .filter(|node| node.in_order && last < Some(node.first_id))
-            .ok_or_else(|| input.corrupt("a stream node's entries"))?;
+        let node = read_node(input, last, receiver)?;
         last = Some(node.last_id);
         length = length.saturating_add(node.length);
-        receiver.part(input.position(), Part::StreamNode { master_id, entries })?;
     }
     Ok(length)
 }
 
-/// A summary of a node's entries.
-struct Node {
-    length: u64,
-    first_id: StreamId,
-    last_id: StreamId,
+/// Reads a node whose ids are above `last`.
+pub(super) fn read_node<R: Read>(
+    input: &mut Input<R>,
+    last: Option<StreamId>,
+    receiver: &mut Receiver<'_>,
+) -> Result<NodeSummary, FormatError> {
+    let mut blob = input.take_scratch();
+    input.string(&mut blob)?;
+    let master_id = raw_id(&blob).ok_or_else(|| input.corrupt("a stream node's id"))?;
+    input.keep_scratch(blob);
+    let entries = read_listpack(input, receiver)?;
+    let node = check_node(&entries, master_id)
+        .filter(|node| node.in_order && last < Some(node.first_id))
+        .ok_or_else(|| input.corrupt("a stream node's entries"))?;
+    receiver.part(input.position(), Part::StreamNode { master_id, entries })?;
+    Ok(node)
+}
+
+/// A summary of a stream node's entries.
+#[derive(Clone, Copy, Debug)]
+pub struct NodeSummary {
+    /// How many are not deleted.
+    pub length: u64,
+    /// The lowest id, deleted or not.
+    pub first_id: StreamId,
+    /// The highest id, deleted or not.
+    pub last_id: StreamId,
     in_order: bool,
 }
 
 /// Validates a node's entries. `None` if they are malformed or contradict its counts.
-fn check_node(entries: &Listpack, master_id: StreamId) -> Option<Node> {
+fn check_node(entries: &Listpack, master_id: StreamId) -> Option<NodeSummary> {
     let mut elements = entries.iter();
     let count = next_count(&mut elements)?;
     let deleted = next_count(&mut elements)?;
@@ -148,7 +156,7 @@ fn check_node(entries: &Listpack, master_id: StreamId) -> Option<Node> {
     if next_integer(&mut elements)? != 0 {
         return None;
     }
-    let mut node = Node {
+    let mut node = NodeSummary {
         length: 0,
         first_id: StreamId::default(),
         last_id: StreamId::default(),
@@ -217,7 +225,7 @@ fn skip(elements: &mut ListpackIter<'_>, count: u64) -> Option<()> {
     Some(())
 }
 
-fn read_group<R: Read>(
+pub(super) fn read_group<R: Read>(
     input: &mut Input<R>,
     layout: StreamLayout,
     released: Released,

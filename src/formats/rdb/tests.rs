@@ -1,8 +1,10 @@
 //! Tests of `rdb`: sample files with known contents, round trips, corruption, and loading the
 //! writer's output into a real redis-server.
 
+mod back_lengths;
 mod hostile;
 mod model;
+mod newer;
 mod positions;
 #[cfg(feature = "real-server")]
 mod real_server;

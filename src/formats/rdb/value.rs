@@ -6,17 +6,19 @@
 
 use std::io::Read;
 
-use super::codes::{NODE_PACKED, NODE_PLAIN, type_code as code};
+use super::codes::{
+    LATER_VERSIONS, NODE_PACKED, NODE_PLAIN, VERSION_REDIS_MAX, VERSION_VALKEY, type_code as code,
+};
+use super::collection::{Collection, Encoding};
 use super::input::{BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP, Input};
 use super::packed::{self, ZsetOrder};
 use super::part::{Part, ValueSink};
-use super::stream::{self, StreamLayout};
 use super::ziplist;
-use super::{array, module};
+use super::{array, module, stream};
 use crate::error::FormatError;
 use crate::integer::DecimalBuffer;
 use crate::intset::{Intset, IntsetError};
-use crate::listpack::{Element, Listpack, ListpackError};
+use crate::listpack::{BackLength, Element, Listpack, ListpackError};
 
 /// Whether a value has anything in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +36,24 @@ pub enum Dialect {
     Redis,
     /// Valkey 9 and later.
     Valkey,
+}
+
+impl Dialect {
+    /// Whether `version` may be that of a later server than those that the reader was tested with.
+    #[must_use]
+    pub const fn is_newer(self, version: u32) -> bool {
+        matches!(
+            version.checked_sub(self.version_max()),
+            Some(1..=LATER_VERSIONS)
+        )
+    }
+
+    pub(super) const fn version_max(self) -> u32 {
+        match self {
+            Self::Redis => VERSION_REDIS_MAX,
+            Self::Valkey => VERSION_VALKEY,
+        }
+    }
 }
 
 /// The `Part::NotKept` for a zipmap count of 255. Some tools write it for "unknown", but servers
@@ -63,67 +83,68 @@ pub(super) fn read<R: Read>(
     let receiver = &mut Receiver(sink);
     match code {
         code::STRING => read_string(input, receiver),
-        code::LIST => read_list(input, receiver),
         code::LIST_ZIPLIST => {
             let list = read_ziplist(input)?;
             give_packed(input, receiver, list, Part::ListPacked)
         }
-        code::QUICKLIST_ZIPLIST | code::QUICKLIST => read_quicklist(input, code, receiver),
-        code::SET => read_set(input, receiver),
         code::SET_INTSET => read_intset(input, receiver),
         code::SET_LISTPACK => {
-            let list = read_listpack(input)?;
+            let list = read_listpack(input, receiver)?;
             if !packed::is_set(&list) {
                 return Err(input.corrupt("a packed set with a member twice"));
             }
             give_packed(input, receiver, list, Part::SetPacked)
         }
-        code::ZSET | code::ZSET_TEXT => read_zset(input, code, receiver),
         code::ZSET_ZIPLIST => {
             let list = read_ziplist(input)?;
             give_zset(input, receiver, list)
         }
         code::ZSET_LISTPACK => {
-            let list = read_listpack(input)?;
+            let list = read_listpack(input, receiver)?;
             give_zset(input, receiver, list)
         }
-        code::HASH => read_hash(input, receiver),
         code::HASH_ZIPMAP | code::HASH_ZIPLIST | code::HASH_LISTPACK => {
             let list = match code {
                 code::HASH_ZIPMAP => read_zipmap(input, receiver)?,
                 code::HASH_ZIPLIST => read_ziplist(input)?,
-                _ => read_listpack(input)?,
+                _ => read_listpack(input, receiver)?,
             };
             if !packed::is_map(&list) {
                 return Err(input.corrupt("a packed hash with half a pair or a field twice"));
             }
             give_packed(input, receiver, list, Part::HashPacked)
         }
-        code::HASH_EXPIRING_22 if dialect == Dialect::Valkey => {
-            read_expiring_hash(input, Deadline::AfterValue, receiver)
-        }
-        code::HASH_EXPIRING_22 => read_expiring_hash(input, Deadline::Absolute, receiver),
-        code::HASH_EXPIRING => {
-            let minimum = input.u64_le()?;
-            read_expiring_hash(input, Deadline::Above(minimum), receiver)
-        }
         code::HASH_LISTPACK_EXPIRING_RC => read_packed_expiring_hash(input, receiver),
         code::HASH_LISTPACK_EXPIRING => {
             let _minimum = input.u64_le()?;
             read_packed_expiring_hash(input, receiver)
         }
-        code::STREAM => read_stream(input, StreamLayout::One, receiver),
-        code::STREAM_2 => read_stream(input, StreamLayout::Two, receiver),
-        code::STREAM_3 => read_stream(input, StreamLayout::Three, receiver),
-        code::STREAM_4 => read_stream(input, StreamLayout::Four, receiver),
-        code::STREAM_5 => stream::read_with_released(input, receiver).map(|()| Content::Some),
         code::ARRAY => array::read(input, receiver),
         code::MODULE => read_module(input, receiver),
-        _ => Err(FormatError::Unsupported {
-            at: input.position(),
-            what: "type",
-            code,
-        }),
+        _ => {
+            let collection = Collection::read(input, dialect, code)?;
+            read_items(input, collection.encoding, collection.count, receiver)
+        }
+    }
+}
+
+/// Reads `count` items of a collection, and for a stream also what follows them.
+pub(super) fn read_items<R: Read>(
+    input: &mut Input<R>,
+    encoding: Encoding,
+    count: u64,
+    receiver: &mut Receiver<'_>,
+) -> Result<Content, FormatError> {
+    match encoding {
+        Encoding::List => read_list(input, count, receiver),
+        Encoding::Quicklist(code) => read_quicklist(input, code, count, receiver),
+        Encoding::Set => read_set(input, count, receiver),
+        Encoding::Zset(code) => read_zset(input, code, count, receiver),
+        Encoding::Hash => read_hash(input, count, receiver),
+        Encoding::ExpiringHash(deadline) => read_expiring_hash(input, deadline, count, receiver),
+        Encoding::Stream(layout, released) => {
+            stream::read(input, layout, released, count, receiver).map(|()| Content::Some)
+        }
     }
 }
 
@@ -140,9 +161,9 @@ fn read_string<R: Read>(
 
 fn read_list<R: Read>(
     input: &mut Input<R>,
+    count: u64,
     receiver: &mut Receiver<'_>,
 ) -> Result<Content, FormatError> {
-    let count = input.length()?;
     let mut text = Vec::new();
     for _ in 0..count {
         input.string(&mut text)?;
@@ -155,9 +176,9 @@ fn read_list<R: Read>(
 fn read_quicklist<R: Read>(
     input: &mut Input<R>,
     code: u8,
+    nodes: u64,
     receiver: &mut Receiver<'_>,
 ) -> Result<Content, FormatError> {
-    let nodes = input.length()?;
     receiver.0.nodes(nodes);
     let mut result = Content::Empty;
     let mut text = Vec::new();
@@ -166,7 +187,7 @@ fn read_quicklist<R: Read>(
             read_ziplist(input)?
         } else {
             match input.length()? {
-                NODE_PACKED => read_listpack(input)?,
+                NODE_PACKED => read_listpack(input, receiver)?,
                 NODE_PLAIN => {
                     input.string(&mut text)?;
                     receiver.part(input.position(), Part::ListElement(&text))?;
@@ -186,9 +207,9 @@ fn read_quicklist<R: Read>(
 
 fn read_set<R: Read>(
     input: &mut Input<R>,
+    count: u64,
     receiver: &mut Receiver<'_>,
 ) -> Result<Content, FormatError> {
-    let count = input.length()?;
     if count > 0 {
         let count_hint = input.believable(count, 1);
         receiver.part(input.position(), Part::SetStart { count_hint })?;
@@ -222,9 +243,9 @@ fn read_intset<R: Read>(
 fn read_zset<R: Read>(
     input: &mut Input<R>,
     code: u8,
+    count: u64,
     receiver: &mut Receiver<'_>,
 ) -> Result<Content, FormatError> {
-    let count = input.length()?;
     if count > 0 {
         let count_hint = input.believable(count, 2);
         receiver.part(input.position(), Part::ZsetStart { count_hint })?;
@@ -264,9 +285,9 @@ pub(super) fn read_text_score<R: Read>(input: &mut Input<R>) -> Result<f64, Form
 
 fn read_hash<R: Read>(
     input: &mut Input<R>,
+    count: u64,
     receiver: &mut Receiver<'_>,
 ) -> Result<Content, FormatError> {
-    let count = input.length()?;
     start_hash(input, receiver, count)?;
     let (mut field, mut value) = (Vec::new(), Vec::new());
     for _ in 0..count {
@@ -283,8 +304,8 @@ fn read_hash<R: Read>(
 }
 
 /// How a hash field's expiry time is encoded.
-#[derive(Clone, Copy)]
-enum Deadline {
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Deadline {
     /// Before the field, in Unix milliseconds; 0 means no TTL.
     Absolute,
     /// Before the field, as `expiry - minimum + 1`; 0 means no TTL.
@@ -296,9 +317,9 @@ enum Deadline {
 fn read_expiring_hash<R: Read>(
     input: &mut Input<R>,
     deadline: Deadline,
+    count: u64,
     receiver: &mut Receiver<'_>,
 ) -> Result<Content, FormatError> {
-    let count = input.length()?;
     start_hash(input, receiver, count)?;
     let (mut field, mut value) = (Vec::new(), Vec::new());
     for _ in 0..count {
@@ -339,7 +360,7 @@ fn read_packed_expiring_hash<R: Read>(
     input: &mut Input<R>,
     receiver: &mut Receiver<'_>,
 ) -> Result<Content, FormatError> {
-    let list = read_listpack(input)?;
+    let list = read_listpack(input, receiver)?;
     let count = list.len() / 3;
     let whole = list.len().is_multiple_of(3);
     if !whole || !packed::all_differ(list.iter().step_by(3), count) {
@@ -384,15 +405,6 @@ fn start_hash<R: Read>(
     receiver.part(input.position(), Part::HashStart { count_hint })
 }
 
-fn read_stream<R: Read>(
-    input: &mut Input<R>,
-    layout: StreamLayout,
-    receiver: &mut Receiver<'_>,
-) -> Result<Content, FormatError> {
-    stream::read(input, layout, receiver)?;
-    Ok(Content::Some)
-}
-
 fn read_module<R: Read>(
     input: &mut Input<R>,
     receiver: &mut Receiver<'_>,
@@ -410,14 +422,24 @@ fn read_module<R: Read>(
     Ok(Content::Some)
 }
 
-pub(super) fn read_listpack<R: Read>(input: &mut Input<R>) -> Result<Listpack, FormatError> {
+pub(super) fn read_listpack<R: Read>(
+    input: &mut Input<R>,
+    receiver: &mut Receiver<'_>,
+) -> Result<Listpack, FormatError> {
     let blob = input.blob()?;
-    Listpack::from_vec_checked(blob).map_err(|error| {
+    let stored_bytes = blob.len();
+    let list = Listpack::from_vec_checked(blob).map_err(|error| {
         input.corrupt(match error {
             ListpackError::Size { .. } => BAD_SIZE,
             _ => "a bad listpack",
         })
-    })
+    })?;
+    if list.bytes_len() != stored_bytes {
+        receiver.0.back_length(BackLength::Minimal);
+    } else if list.view().is_disputed() {
+        receiver.0.back_length(BackLength::Padded);
+    }
+    Ok(list)
 }
 
 fn read_ziplist<R: Read>(input: &mut Input<R>) -> Result<Listpack, FormatError> {

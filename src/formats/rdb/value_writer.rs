@@ -9,11 +9,12 @@ use std::io::{self, Write};
 use super::array::ARRAY_ID;
 use super::codes::{NODE_PACKED, NODE_PLAIN, type_code as code};
 use super::output::Output;
+use super::packed;
 use super::stream::StreamLayout;
 use super::stream_writer::StreamWriter;
 use crate::integer::DecimalBuffer;
 use crate::intset::Intset;
-use crate::listpack::{Listpack, ListpackRef};
+use crate::listpack::{BackLength, Listpack, ListpackRef};
 
 /// What Valkey writes for a field that does not expire.
 const NO_DEADLINE: i64 = -1;
@@ -55,6 +56,12 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         }
     }
 
+    /// Writes stream nodes in this form from now on. Other types avoid the disputed lengths.
+    pub fn with_back_length(self, form: BackLength) -> Self {
+        self.output.back_length = form;
+        self
+    }
+
     /// Writes a string value.
     ///
     /// # Errors
@@ -72,14 +79,20 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         self.start_counted(code::QUICKLIST, Kind::List, nodes)
     }
 
-    /// Writes a list node that holds a listpack.
+    /// Writes a list node that holds a listpack. See [`Listpack::isolate_disputed`].
     ///
     /// # Errors
     /// Same as `string`.
     pub fn packed_node(&mut self, elements: &Listpack) -> io::Result<()> {
+        if elements.view().is_disputed()
+            && let (1, Some(only)) = (elements.len(), elements.get(0))
+        {
+            return self.plain_node(only.to_bytes(&mut DecimalBuffer::new()));
+        }
         self.piece(Kind::List);
         self.output.length(NODE_PACKED)?;
-        self.output.string(elements.bytes())
+        self.output
+            .string(&elements.view().bytes_in(self.output.back_length))
     }
 
     /// Writes a list node that holds one large element.
@@ -224,6 +237,11 @@ impl<'w, W: Write> ValueWriter<'w, W> {
     /// # Errors
     /// Same as `string`.
     pub fn hash_packed(&mut self, hash: ListpackRef<'_>) -> io::Result<()> {
+        if hash.is_disputed() {
+            self.hash_pairs(hash.len() / 2)?;
+            return packed::pairs(&hash.to_listpack())
+                .try_for_each(|(field, value)| self.pair(&field.to_vec(), &value.to_vec()));
+        }
         self.start(code::HASH_LISTPACK, Kind::Whole)?;
         self.output.string(hash.bytes())
     }
@@ -254,6 +272,13 @@ impl<'w, W: Write> ValueWriter<'w, W> {
     /// # Errors
     /// Same as `string`.
     pub fn zset_packed(&mut self, zset: ListpackRef<'_>) -> io::Result<()> {
+        if zset.is_disputed() {
+            self.zset_pairs(zset.len() / 2)?;
+            return packed::pairs(&zset.to_listpack()).try_for_each(|(member, score)| {
+                let score = packed::score_of(score).ok_or(io::ErrorKind::InvalidInput)?;
+                self.scored(&member.to_vec(), score)
+            });
+        }
         self.start(code::ZSET_LISTPACK, Kind::Whole)?;
         self.output.string(zset.bytes())
     }

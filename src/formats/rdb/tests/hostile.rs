@@ -190,12 +190,12 @@ fn each_kind_of_bad_header_has_its_own_error() {
         FormatError::Version { version: 0 }
     ));
     assert!(matches!(
-        error(b"REDIS0015"),
-        FormatError::Version { version: 15 }
+        error(b"REDIS0035"),
+        FormatError::Version { version: 35 }
     ));
     assert!(matches!(
-        error(b"VALKEY081"),
-        FormatError::Version { version: 81 }
+        error(b"VALKEY101"),
+        FormatError::Version { version: 101 }
     ));
 }
 

@@ -72,7 +72,7 @@ fn new_types_can_be_skipped_and_truncation_is_detected() {
 
 #[test]
 fn newer_versions_and_types_are_unsupported_not_damaged() {
-    for newer in [b"REDIS0015".to_vec(), file(b"\x1d\x01k\x00")] {
+    for newer in [b"REDIS0099".to_vec(), file(b"\x1d\x01k\x00")] {
         assert!(read_file(&newer, true).expect_err("newer").is_unsupported());
     }
 }
