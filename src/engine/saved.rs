@@ -15,7 +15,7 @@ use holdfast_formats::rdb::{
     ARRAY_ID, JSON_ID, JSON_TYPE, JSON_VERSIONS, Part, Refused, ReleasedEntry, StreamLayout,
     ValueSink, ValueWriter, json_payload, json_text, module_version, producers_expire_at_ms,
 };
-use holdfast_formats::{DecimalBuffer, Element, Listpack};
+use holdfast_formats::{BackLength, DecimalBuffer, Element, Listpack};
 
 pub use copier::ValueCopier;
 pub(crate) use field_deadlines::DeadlineChunk;
@@ -150,8 +150,11 @@ pub(crate) fn write_dumped_value_as<W: Write>(
     format: DumpFormat,
     key: &[u8],
     value: ValueRef<'_>,
-    writer: ValueWriter<'_, W>,
+    mut writer: ValueWriter<'_, W>,
 ) -> io::Result<()> {
+    if compatibility.is_eight() || format == DumpFormat::Valkey {
+        writer = writer.with_back_length(BackLength::Minimal);
+    }
     match value {
         ValueRef::TimeSeries(series) => {
             let mut alone = series.clone();
@@ -192,10 +195,17 @@ pub fn write_stock_value<W: Write>(
 }
 
 fn write_list<W: Write>(list: &ListValue, writer: &mut ValueWriter<'_, W>) -> io::Result<()> {
-    writer.list_nodes(list.nodes().count())?;
+    let written_count = |node: NodeBytes<'_>| match node {
+        NodeBytes::Packed(block) => block.isolate_disputed().map_or(1, |nodes| nodes.len()),
+        NodeBytes::Plain(_) => 1,
+    };
+    writer.list_nodes(list.nodes().map(written_count).sum())?;
     for node in list.nodes() {
         match node {
-            NodeBytes::Packed(block) => writer.packed_node(block)?,
+            NodeBytes::Packed(block) => match block.isolate_disputed() {
+                Some(nodes) => nodes.iter().try_for_each(|node| writer.packed_node(node))?,
+                None => writer.packed_node(block)?,
+            },
             NodeBytes::Plain(element) => writer.plain_node(element)?,
         }
     }

@@ -10,7 +10,7 @@ use holdfast_engine::saved::{self, Beyond, ValueBuilder};
 use holdfast_engine::value::{Value, ValueRef};
 use holdfast_formats::rdb::{self, Compression, DumpWriter};
 
-use crate::storage::export::losses::keeps;
+use crate::storage::export::losses::{file_version, keeps};
 
 /// The effects of one command, transaction or script, for one target.
 #[derive(Debug, Default)]
@@ -191,7 +191,8 @@ impl<'a> Translator<'a> {
             }
         }
         let mut writer = DumpWriter::new(Compression::Lzf);
-        saved::write_dumped_value(key, value.as_ref(), writer.value())
+        let form = file_version(self.target).back_length();
+        saved::write_dumped_value(key, value.as_ref(), writer.value().with_back_length(form))
             .expect("writing to memory cannot fail");
         let payload = writer.finish();
         self.push(&[&[*name, *key, *ttl, payload.as_slice()], options].concat());

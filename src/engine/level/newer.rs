@@ -86,6 +86,7 @@ pub fn newer_snapshot<R: Read + Seek>(mut file: R) -> Option<NewerFormat> {
         Err(FormatError::Version { version }) if version > 0 => {
             Some(NewerFormat::new("RDB version", version))
         }
+        Ok(reader) if reader.is_newer() => Some(NewerFormat::new("RDB version", reader.version())),
         _ => None,
     };
     let newer = NewerFormat::of_level(level).or(of_rdb)?;
@@ -147,6 +148,7 @@ mod tests {
             ("REDIS0010", "5", None),
             ("REDIS0010", "6", Some(("format level", 6))),
             ("REDIS0099", "10", Some(("format level", 10))),
+            ("REDIS0015", "2", Some(("RDB version", 15))),
             ("REDIS0099", "2", Some(("RDB version", 99))),
         ] {
             let mut file = snapshot(header, level);

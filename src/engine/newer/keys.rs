@@ -93,8 +93,20 @@ fn delete_slots(out: &mut Output<'_>, first: &[u8], last: &[u8]) -> Option<()> {
     Some(())
 }
 
-/// `RESTORE key ttl payload ...` of an absent type, or of a stream with state that needs a higher format level.
+/// `RESTORE key ttl payload ...` of a newer RDB version, or with something to omit.
 pub(super) fn restore(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
+    let Some(known) = rdb::with_known_trailer(words.get(3)?) else {
+        return restore_in_part(out, words);
+    };
+    let words = [&words[..3], &[&known[..]], &words[4..]].concat();
+    if restore_in_part(out, &words).is_none() {
+        out.push(&words);
+    }
+    Some(())
+}
+
+/// A payload of an absent type, or of a stream with state that needs a higher format level.
+fn restore_in_part(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     // The type codes of modules, and those from the streams of Redis 8.6 on.
     let payload = words
         .get(3)
@@ -154,7 +166,8 @@ pub(super) fn function_restore(out: &mut Output<'_>, words: &[&[u8]]) -> Option<
     if is(policy, "FLUSH") {
         out.push(&[b"FUNCTION", b"FLUSH"]);
     }
-    let libraries = rdb::restore_functions(payload).ok()?;
+    let known = rdb::with_known_trailer(payload);
+    let libraries = rdb::restore_functions(known.as_deref().unwrap_or(payload)).ok()?;
     // A function may move from one replaced library to another.
     for code in &libraries {
         let name = crate::scripts::Header::read_library(code).ok()?.name?;

@@ -455,6 +455,9 @@ impl Reader<'_> {
         let mut commands = match aof::open(stream, size).map_err(format_error(path))? {
             AofStart::Commands(commands) => commands,
             AofStart::Preamble(mut rdb) => {
+                if rdb.is_newer() {
+                    warn!(path = %path.display(), version = rdb.version(), "reading a newer RDB version; its records must be known and its checksum must hold");
+                }
                 // Later commands may extend a TTL, so no key counts as expired before them.
                 let has_commands = position == Position::NotLast
                     || size.is_some() && has_commands_after_rdb(path)?;

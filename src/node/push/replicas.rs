@@ -19,8 +19,8 @@ use crate::client::replicas::delivery::{self, Chunk};
 use crate::client::replicas::uploads::NeedsFullSync;
 use crate::client::session::{Closing, SessionId};
 use crate::node::core::{Core, Shared};
-use crate::storage::export::convert;
 use crate::storage::export::losses::Losses;
+use crate::storage::export::{back_lengths, convert};
 
 /// A snapshot file is read and sent in chunks of this size.
 const FILE_CHUNK_BYTES: usize = 256 * 1024;
@@ -131,7 +131,11 @@ pub(crate) async fn send_snapshot(
 fn open_as(snapshot: Snapshot, format: ReplicaFormat, encodings: &Encodings) -> io::Result<File> {
     let Snapshot { path, beyond_stock } = snapshot;
     let target = match format {
-        ReplicaFormat::For(target) if beyond_stock.count() > 0 => target,
+        ReplicaFormat::For(target)
+            if beyond_stock.count() > 0 || back_lengths::differ(&path, target)? =>
+        {
+            target
+        }
         _ => return File::open(path),
     };
     let modules = [Beyond::Bloom, Beyond::TimeSeries, Beyond::Json];

@@ -1,5 +1,6 @@
 //! DUMP and RESTORE: one value in Redis's serialization format, whole or in [`crate::pieces`].
 
+use holdfast_formats::BackLength;
 use holdfast_formats::rdb::{
     self, Compression, DumpWriter, Part, Refused, ReleasedEntry, RestoreError, ValueSink,
 };
@@ -170,8 +171,8 @@ fn restore(
         Ok(_) if options.is_absolute => Some(ttl),
         Ok(_) => Some(ttl.saturating_add(context.now_ms())),
     };
-    let value = match &upload {
-        Some(upload) => context.keyspace.end_upload(upload, payload)?,
+    let (value, is_newer) = match &upload {
+        Some(upload) => (context.keyspace.end_upload(upload, payload)?, false),
         None => read_payload(context, payload)?,
     };
     if let Value::Json(document) = &value {
@@ -191,10 +192,7 @@ fn restore(
             context.log(&[b"DEL", key.bytes]);
         }
     } else {
-        let older_form = upload
-            .is_none()
-            .then(|| older_payload(payload, &value))
-            .flatten();
+        let older_form = is_newer.then(|| older_payload(&value));
         put(context, key, value, deadline, options.usage);
         let mut text = DecimalBuffer::new();
         let deadline = text.format(deadline.unwrap_or(0));
@@ -252,7 +250,8 @@ fn stage(
     Ok(())
 }
 
-fn read_payload(context: &WriteContext<'_>, payload: &[u8]) -> Result<Value, CommandError> {
+/// Also returns whether a node of an earlier release would not replay the payload identically.
+fn read_payload(context: &WriteContext<'_>, payload: &[u8]) -> Result<(Value, bool), CommandError> {
     let is_replay = context.keyspace.mode() == Mode::Replay;
     let level = match is_replay && payload.first() == Some(&STREAM_OF_8_6) {
         true => FormatLevel::TWO,
@@ -263,6 +262,8 @@ fn read_payload(context: &WriteContext<'_>, payload: &[u8]) -> Result<Value, Com
         refuses_ids_at_ms: (!is_replay && level < FormatLevel::THREE)
             .then(|| context.keyspace.expiry_ms()),
         absent: None,
+        is_newer: !matches!(rdb::payload_version(payload), Some(..=13 | 80))
+            || is_new_type(payload),
     };
     let restored = rdb::restore(payload, &mut sink);
     restored.map_err(|error| match (error, sink.absent) {
@@ -270,7 +271,8 @@ fn read_payload(context: &WriteContext<'_>, payload: &[u8]) -> Result<Value, Com
         (RestoreError::BadData(_), Some(what)) => CommandError::DumpUnsupported(what),
         (RestoreError::BadData(_), None) => CommandError::DumpData,
     })?;
-    sink.builder.finish().ok_or(CommandError::DumpData)
+    let value = sink.builder.finish().ok_or(CommandError::DumpData)?;
+    Ok((value, sink.is_newer))
 }
 
 /// The type code of a stream with producers. Older versions logged it and dropped the producers, so
@@ -283,6 +285,7 @@ struct PayloadSink<'e> {
     /// If set, refuses idempotent ids that are unexpired at this time, because they would be lost.
     refuses_ids_at_ms: Option<i64>,
     absent: Option<&'static str>,
+    is_newer: bool,
 }
 
 impl ValueSink for PayloadSink<'_> {
@@ -298,21 +301,21 @@ impl ValueSink for PayloadSink<'_> {
         }
     }
 
+    fn back_length(&mut self, form: BackLength) {
+        self.is_newer |= form == BackLength::Minimal;
+    }
+
     fn released(&mut self, entries: &[ReleasedEntry]) -> bool {
         self.builder.released(entries)
     }
 }
 
-/// Re-encodes the value if `payload` would not replay identically on every node. The result
-/// contains only the state that the format level allows.
-fn older_payload(payload: &[u8], value: &Value) -> Option<Vec<u8>> {
-    if matches!(rdb::payload_version(payload), Some(..=13 | 80)) && !is_new_type(payload) {
-        return None;
-    }
+/// Re-encodes the value for the log, with only the state that the format level allows.
+fn older_payload(value: &Value) -> Vec<u8> {
     let mut writer = DumpWriter::new(Compression::Lzf);
     let written = saved::write_value(value.as_ref(), writer.value());
     written.expect("writing to memory does not fail");
-    Some(writer.finish())
+    writer.finish()
 }
 
 /// Whether a payload starts with a type code from Redis 8.6 on, or with key metadata that may
