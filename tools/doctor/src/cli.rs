@@ -18,6 +18,7 @@ mod next_step;
 mod recover;
 mod repair;
 mod restore;
+mod server_folder;
 mod staging;
 mod trial;
 

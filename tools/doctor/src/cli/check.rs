@@ -127,6 +127,10 @@ pub(crate) fn run(
     if can_be_repaired && !input.is_beyond_repair() && !arguments.json {
         print(&next_step::after_check(&input, &report)?)?;
     }
+    let is_loadable = kind == InputKind::Rdb || kind.is_append_only();
+    if is_loadable && report.outcome() == Outcome::Good && !arguments.json {
+        print(&next_step::after_intact(&input, &report)?)?;
+    }
     Ok(report.outcome())
 }
 

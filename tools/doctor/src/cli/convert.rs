@@ -5,14 +5,16 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
+use super::next_step;
+use super::server_folder::Server;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
-use crate::base::stdio::note;
+use crate::base::stdio::{note, print};
 use crate::base::text_options::TextOptions;
 use crate::encode::format::Form;
-use crate::ops::convert::{Conversion, Converted};
+use crate::ops::convert::{Conversion, Converted, TtlChange};
 use crate::ops::selection::{Selection, is_standard_output};
 
 const EXAMPLES: &str = "\
@@ -22,6 +24,7 @@ files, which a server can load only with that module.
 
 Examples:
   holdfast-doctor convert dump.rdb --to rdb9 --output for-all.rdb
+  holdfast-doctor convert old.rdb --for valkey-9 --shift-ttls 30d --output data
   holdfast-doctor convert appendonlydir --to rdb10 --output dump.rdb
   holdfast-doctor convert dump.rdb --to resp --output - | redis-cli --pipe
   holdfast-doctor convert dump.rdb --to json --output - --type hash --pattern 'user:*'";
@@ -35,9 +38,14 @@ pub struct ConvertArguments {
     /// The output format
     #[arg(long, value_enum, default_value_t = Form::Rdb9)]
     pub to: Form,
+    /// Write --output as a directory that this server starts from, with or without appendonly
+    #[arg(long = "for", value_enum, conflicts_with = "to", requires = "output")]
+    server: Option<Server>,
     /// The file to write; `-` is standard output
     #[arg(long, value_name = "PATH")]
     pub output: PathBuf,
+    #[command(flatten)]
+    ttls: TtlChange,
     #[command(flatten)]
     #[allow(missing_docs)]
     pub selection: Selection,
@@ -53,40 +61,35 @@ pub(crate) fn run(
     arguments: &ConvertArguments,
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
-    write(
-        &[&arguments.input],
-        &arguments.selection,
-        arguments.to,
-        arguments.text,
-        &arguments.output,
-        arguments.bound,
+    let conversion = Conversion {
+        inputs: &[&arguments.input],
+        selection: &arguments.selection,
+        form: arguments.server.map_or(arguments.to, Server::form),
+        bound: arguments.bound,
         interrupt,
-    )
+    };
+    let convert = |output: &Path| write(conversion, arguments.text, arguments.ttls, output);
+    let Some(server) = arguments.server else {
+        return convert(&arguments.output);
+    };
+    let outcome = server.write_folder(&arguments.output, convert)?;
+    print(&next_step::start(server, &arguments.output))?;
+    Ok(outcome)
 }
 
 /// Writes keys to a file or to standard output, and says what was written and lost.
 pub(super) fn write(
-    inputs: &[&Path],
-    selection: &Selection,
-    form: Form,
+    conversion: Conversion<'_>,
     text: TextOptions,
+    ttls: TtlChange,
     output: &Path,
-    bound: MemoryBound,
-    interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
-    let conversion = Conversion {
-        inputs,
-        selection,
-        form,
-        bound,
-        interrupt,
-    };
     let converted = if is_standard_output(output) {
         let stream = BufWriter::new(io::stdout().lock());
         let name = Path::new("standard output");
-        conversion.to_stream_with(text, stream, name)?.1
+        conversion.to_stream_with(text, ttls, stream, name)?.1
     } else {
-        conversion.to_file_with(text, output)?
+        conversion.to_file_with(text, ttls, output)?
     };
     Ok(say(&converted))
 }

@@ -13,7 +13,7 @@ use crate::base::report::shown_path;
 use crate::base::stdio::note;
 use crate::base::text_options::TextOptions;
 use crate::encode::format::Form;
-use crate::ops::convert::{Conversion, Division};
+use crate::ops::convert::{Conversion, Division, TtlChange};
 use crate::ops::selection::Selection;
 
 const MERGE_EXAMPLES: &str = "\
@@ -93,14 +93,18 @@ pub(crate) fn merge(
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
     let inputs: Vec<&Path> = arguments.inputs.iter().map(PathBuf::as_path).collect();
-    write(
-        &inputs,
-        &arguments.selection,
-        arguments.to,
-        arguments.text,
-        &arguments.output,
-        arguments.bound,
+    let conversion = Conversion {
+        inputs: &inputs,
+        selection: &arguments.selection,
+        form: arguments.to,
+        bound: arguments.bound,
         interrupt,
+    };
+    write(
+        conversion,
+        arguments.text,
+        TtlChange::default(),
+        &arguments.output,
     )
 }
 

@@ -1,18 +1,23 @@
 //! Suggests the next commands to run, ready to paste.
 //!
-//! Each is on its own line after `run: `. None of them deletes or overwrites anything.
+//! Each is on its own line, after `run: ` unless it is optional. None of them deletes or overwrites anything.
 
 use std::path::Path;
 
-use crate::base::error::DoctorError;
 use clap::ValueEnum as _;
+use holdfast_formats::parse_i64;
 
+use super::server_folder::Server;
+use crate::base::clock::now_ms;
+use crate::base::error::DoctorError;
 use crate::base::report::{Report, Severity};
 use crate::base::shell::quoted;
+use crate::base::target::{Action, Verdict};
 use crate::encode::format::Form;
-use crate::inputs::aof;
+use crate::inputs::aof::layout::Layout;
 use crate::inputs::detect::InputKind;
 use crate::inputs::open::Input;
+use crate::inputs::{aof, rdb};
 
 /// The prefix of each suggested command.
 const RUN: &str = "run: ";
@@ -25,6 +30,67 @@ pub(super) fn after_rebuild(output: &Path) -> String {
     )
 }
 
+/// The command that starts a server on the directory that was written for it.
+pub(super) fn start(server: Server, folder: &Path) -> String {
+    let (program, folder) = (server.program(), quoted(folder, ""));
+    format!(
+        "to start the server, as the directory's owner:\n{RUN}{program} --dir {folder} --appendonly yes\n"
+    )
+}
+
+/// The optional command that gets a server running on an intact RDB file or append-only file.
+pub(super) fn after_intact(input: &Input, report: &Report) -> Result<String, DoctorError> {
+    let mut image = input.path.clone();
+    if input.kind.is_append_only() {
+        let layout = Layout::of(&input.path)?;
+        image = layout
+            .believed()
+            .first()
+            .map_or(image, |part| layout.path(part));
+    }
+    let [own, saved] = holdfast_files::leading_fields(&image, [b"hf-format", b"ctime"]);
+    let path = quoted(&input.shown, "");
+    let server = Server::of_file(&image).filter(|_| own.is_none());
+    let Some(server) = server.and_then(|server| server.to_possible_value()) else {
+        return Ok(format!(
+            "to start Holdfast on it (`convert --for SERVER` prepares it for another server):\n  holdfast --import {path} --dir NEW-DIRECTORY\n"
+        ));
+    };
+    let mut text = String::new();
+    let has_expired = |it: &Verdict| matches!(it.action, Action::Loads { expired: 1.., .. });
+    if let Some(saved) = saved.and_then(|text| parse_i64(&text))
+        && report.verdicts.iter().any(has_expired)
+    {
+        let age = (now_ms() / 1000).saturating_sub(saved).max(0);
+        text += &format!(
+            "with --shift-ttls {age}s, `convert` gives each key the TTL that it had when it was saved\n"
+        );
+    }
+    let (server, output) = (server.get_name(), quoted(&input.shown, ".server"));
+    Ok(format!(
+        "{text}to write a directory that its server starts from, with or without appendonly:\n  holdfast-doctor convert {path} --for {server} --output {output}\n"
+    ))
+}
+
+/// The commands that separate two concatenated RDB files, if the report names such.
+pub(super) fn with_second_image(input: &Input, report: &Report) -> Option<String> {
+    let at = rdb::second_image_at(report).filter(|_| !input.is_copy())?;
+    let [path, first, second, merged] =
+        ["", ".1", ".2", ".merged"].map(|ending| quoted(&input.shown, ending));
+    Some(format!(
+        "to keep the keys of both files:\n\
+         {RUN}(set -C; head -c {at} {path} > {first} && tail -c +{} {path} > {second})\n\
+         {RUN}holdfast-doctor merge {first} {second} --output {merged}{}\n",
+        at + 1,
+        form_option(Server::of_file(&input.path).map(Server::form))
+    ))
+}
+
+fn form_option(form: Option<Form>) -> String {
+    let form = form.and_then(|form| form.to_possible_value());
+    form.map_or_else(String::new, |form| format!(" --to {}", form.get_name()))
+}
+
 /// The command that repairs a damaged input.
 pub(super) fn after_check(input: &Input, report: &Report) -> Result<String, DoctorError> {
     let (path, kind) = (input.shown.as_path(), input.kind);
@@ -33,6 +99,9 @@ pub(super) fn after_check(input: &Input, report: &Report) -> Result<String, Doct
     }
     if kind == InputKind::Empty {
         return Ok("nothing can be recovered from it; restore a backup\n".to_owned());
+    }
+    if let Some(text) = with_second_image(input, report) {
+        return Ok(text);
     }
     let is_aof = kind.is_append_only();
     let (place, option) = match is_aof {
@@ -48,15 +117,15 @@ pub(super) fn after_check(input: &Input, report: &Report) -> Result<String, Doct
     }
     let (input, output) = (quoted(&place, ""), quoted(&place, ending));
     let mut text = String::from("to write the recoverable data to a new path:\n");
+    if is_aof {
+        text += "(without --past-damage, everything after the first damage is omitted; with --suspects PATH,\nkeys whose values may be wrong are written there instead)\n";
+    }
     text += &format!("{RUN}holdfast-doctor repair {input} --output {output}{option}");
     // An AOF's suspect keys stay in the main output, because most of them are intact.
     if is_of_kind && !is_aof {
         text += &format!(" --suspects {}", quoted(&place, ".suspects"));
     }
     text += "\n";
-    if is_aof {
-        text += "(without --past-damage, everything after the first damage is omitted; with --suspects PATH,\nkeys whose values may be wrong are written there instead)\n";
-    }
     Ok(text)
 }
 
@@ -64,8 +133,7 @@ pub(super) fn after_check(input: &Input, report: &Report) -> Result<String, Doct
 pub(super) fn with_suspects(place: &Path, output: Option<&Path>, form: Option<Form>) -> String {
     let input = quoted(place, "");
     let output = output.map_or_else(|| quoted(place, ".repaired"), |output| quoted(output, ""));
-    let form = form.and_then(|form| form.to_possible_value());
-    let form = form.map_or_else(String::new, |form| format!(" --to {}", form.get_name()));
+    let form = form_option(form);
     format!(
         "every key is suspect. Most are probably right. The risk is that some names, values or TTLs are wrong,\n\
          and nothing shows which, so prefer a backup. To write a loadable file with all of them anyway:\n\

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::next_step;
+use super::server_folder::Server;
 use super::staging::Staged;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
@@ -32,13 +33,14 @@ Examples:
   holdfast-doctor repair dump.rdb
   holdfast-doctor repair dump.rdb --output saved.rdb --suspects suspects.rdb --report loss.json
   holdfast-doctor repair dump.rdb --output saved.rdb --to rdb9
+  holdfast-doctor repair dump.rdb --output data --for redis-8.8 --keep-suspects
   holdfast-doctor repair appendonlydir --output repaired
   holdfast-doctor repair appendonlydir --output repaired --past-damage
   holdfast-doctor repair appendonlydir --output before --before-flush
   holdfast-doctor repair /var/lib/holdfast --output saved.rdb";
 
 /// Arguments of `repair`.
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct RepairArguments {
     /// The damaged file or directory; it is never modified
@@ -58,6 +60,9 @@ pub struct RepairArguments {
     /// Convert the output to this format, to load it into a different server
     #[arg(long, value_enum)]
     pub to: Option<Form>,
+    /// Write --output as a directory that this server starts from, with or without appendonly
+    #[arg(long = "for", value_enum, conflicts_with = "to", requires = "output")]
+    server: Option<Server>,
     /// For a Holdfast data directory: its log archive (log-archive-dir)
     #[arg(long, value_name = "DIRECTORY")]
     pub archive: Option<PathBuf>,
@@ -79,15 +84,53 @@ pub(crate) fn run(
     arguments: &RepairArguments,
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
+    refuse_outputs(arguments)?;
+    let (outcome, next) = match (arguments.server, &arguments.output) {
+        (Some(server), Some(output)) => repair_for(server, output, arguments, interrupt)?,
+        _ => repair(arguments, interrupt)?,
+    };
+    print(&next)?;
+    Ok(outcome)
+}
+
+/// Like `repair`, into a directory that `server` starts from.
+fn repair_for(
+    server: Server,
+    output: &Path,
+    arguments: &RepairArguments,
+    interrupt: &Interrupt,
+) -> Result<(Outcome, String), DoctorError> {
+    let (outcome, _) = server.write_folder(output, |dump| {
+        let (output, to) = (Some(dump.to_path_buf()), Some(server.form()));
+        repair(
+            &RepairArguments {
+                output,
+                to,
+                ..arguments.clone()
+            },
+            interrupt,
+        )
+    })?;
+    let next = match output.exists() {
+        true => next_step::start(server, output),
+        false => "no key is good, so no directory was written; --keep-suspects includes the suspect ones\n".to_owned(),
+    };
+    Ok((outcome, next))
+}
+
+/// Repairs any input and prints the report. Also returns the suggested next step.
+fn repair(
+    arguments: &RepairArguments,
+    interrupt: &Interrupt,
+) -> Result<(Outcome, String), DoctorError> {
     let input = Input::open(&arguments.input)?;
     let (path, kind) = (&input.path, input.kind);
     if input.is_beyond_repair() {
         input.refuse_damage()?;
     }
-    refuse_outputs(arguments)?;
     refuse_options(arguments, path, kind)?;
     if let Some(undone) = Undone::of_kind(path, kind)? {
-        return repair_payload(path, &undone, arguments);
+        return Ok((repair_payload(path, &undone, arguments)?, String::new()));
     }
     let repair = match kind {
         InputKind::Aof | InputKind::AofDirectory => repair_aof,
@@ -124,12 +167,12 @@ pub(crate) fn run(
         Some(staged) => staged.finish(arguments.bound, interrupt)?,
         None => Outcome::Good,
     };
-    print(&next)?;
-    Ok(match repaired {
+    let outcome = match repaired {
         Outcome::Good if input.decoding_error.is_some() => Outcome::Damaged,
         Outcome::Good => converted,
         damaged => damaged,
-    })
+    };
+    Ok((outcome, next))
 }
 
 /// Whether the output can take the place of the input. One in another format is for another server.
@@ -190,7 +233,7 @@ fn repair_payload(
 ) -> Result<Outcome, DoctorError> {
     if arguments.to.is_some() {
         return Err(DoctorError::WrongOption {
-            option: "--to",
+            option: arguments.server.map_or("--to", |_| "--for"),
             path: path.to_path_buf(),
             kind: InputKind::DumpPayload.name(),
         });
@@ -221,7 +264,12 @@ fn repair_rdb(
     print(&text_of(&report))?;
     let KeyCounts { good, suspect, .. } = report.report.keys;
     let output = arguments.output.as_deref();
-    let next = if good == 0 && suspect > 0 && !arguments.keep_suspects {
+    if good > 0 && suspect > 0 && output.is_some() && !arguments.keep_suspects {
+        print("the output lacks the suspect keys; --keep-suspects includes them\n")?;
+    }
+    let next = if let Some(next) = next_step::with_second_image(input, &report.report) {
+        next
+    } else if good == 0 && suspect > 0 && !arguments.keep_suspects {
         let written = match (output, &arguments.suspects) {
             (_, Some(_)) => "only the suspects were written\n",
             (Some(_), None) => "nothing was written\n",
@@ -275,7 +323,10 @@ fn repair_aof(
 }
 
 /// Repairs Holdfast's own files by writing the state before the first damage.
-fn repair_log(arguments: &RepairArguments, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
+fn repair_log(
+    arguments: &RepairArguments,
+    interrupt: &Interrupt,
+) -> Result<(Outcome, String), DoctorError> {
     let path = &arguments.input;
     let origin = Origin::open(path, arguments.archive.as_deref(), &[])?;
     let options = restore::RestoreOptions {
@@ -289,17 +340,17 @@ fn repair_log(arguments: &RepairArguments, interrupt: &Interrupt) -> Result<Outc
     if let Some(path) = &arguments.report {
         write_report(path, &restored)?;
     }
-    let mut text = restored.to_text();
-    if let Some(output) = &arguments.output {
-        text += &next_step::after_rebuild(output);
-    }
-    print(&text)?;
-    Ok(restored.outcome())
+    print(&restored.to_text())?;
+    let next = arguments.output.as_deref().map(next_step::after_rebuild);
+    Ok((restored.outcome(), next.unwrap_or_default()))
 }
 
 fn text_of(report: &RepairReport) -> String {
     let method = match report.method {
         Method::Copied if report.report.findings.is_empty() => "nothing is damaged",
+        Method::Copied if report.may_lack_more => {
+            "only the data up to the first checksum is recovered"
+        }
         Method::Copied => "the decoded data is intact",
         Method::Undone => {
             "the checksum located the changed bytes: they are corrected, and nothing is lost"

@@ -16,6 +16,7 @@ use crate::base::progress::Interrupt;
 use crate::base::text_options::TextOptions;
 use crate::encode::format::Form;
 use crate::inputs::rdb::RepairPaths;
+use crate::ops::convert::{Conversion, TtlChange};
 use crate::ops::selection::Selection;
 
 /// Repaired files that are to be converted.
@@ -86,15 +87,14 @@ impl Staged {
                 continue;
             }
             let all = Selection::default();
-            if write(
-                &[from],
-                &all,
-                self.form,
-                TextOptions::default(),
-                to,
+            let conversion = Conversion {
+                inputs: &[from],
+                selection: &all,
+                form: self.form,
                 bound,
                 interrupt,
-            )? != Outcome::Good
+            };
+            if write(conversion, TextOptions::default(), TtlChange::default(), to)? != Outcome::Good
             {
                 outcome = Outcome::Damaged;
             }

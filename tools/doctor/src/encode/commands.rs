@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use holdfast_formats::BackLength;
 use holdfast_formats::rdb::{Compression, DumpWriter, StreamId};
 
 use super::rdb_value;
@@ -39,7 +40,11 @@ pub(crate) fn commands_of(key: &Key, sink: Sink<'_>) -> io::Result<()> {
         }
         Value::Stream(_) | Value::Module { .. } => {
             let mut payload = DumpWriter::new(Compression::Lzf);
-            rdb_value::native(&key.value, payload.value());
+            // Only Redis 8.8 and later take such a stream.
+            rdb_value::native(
+                &key.value,
+                payload.value().with_back_length(BackLength::Minimal),
+            );
             sink(&[b"RESTORE", name, b"0", &payload.finish()])?;
         }
     }

@@ -11,6 +11,7 @@
 //! | `build`, `spill`, `key_groups` | replay within the memory limit, through temporary files |
 //! | `loader`, `server_behavior` | predict what each server would load |
 //! | `plan`, `suspect_keys`, `salvage` | decide what to keep, and track which keys the damage affects |
+//! | `torn` | finds the writes behind a torn transaction |
 //! | `check`, `inspect`, `show`, `repair` | the subcommands |
 
 pub mod build;
@@ -32,6 +33,7 @@ mod show;
 mod skipped;
 mod spill;
 pub mod suspect_keys;
+mod torn;
 
 pub use check::check;
 pub(crate) use check::{assess, first_layout_damage};

@@ -11,6 +11,8 @@
 //! | `collect`, `walk`, `database`, `findings` | find the intact records of a damaged file |
 //! | `resync`, `key_profile` | find the next record after damage |
 //! | `partial_record`, `oddity`, `suspect_keys`, `key_names` | salvage parts of values, and decide which keys to trust |
+//! | `large_key` | finds the elements of a collection before and behind damage |
+//! | `library`, `tail` | validate a function library, and what follows the checksum |
 //! | `contents`, `digest`, `duplicates`, `name_hashes` | hash values, and detect duplicate members and keys |
 //! | `header`, `stream` | the file header, and patched or checksummed readers |
 
@@ -27,6 +29,8 @@ mod header;
 mod inspect;
 mod key_names;
 mod key_profile;
+mod large_key;
+mod library;
 mod name_hashes;
 mod oddity;
 mod partial_record;
@@ -38,6 +42,7 @@ mod stream;
 mod survey;
 mod suspect_keys;
 mod syndrome;
+mod tail;
 mod unsupported;
 mod verdict;
 mod walk;
@@ -55,4 +60,5 @@ pub(crate) use show::print_fields;
 pub use show::show_offset;
 pub(crate) use survey::has_distinct_keys;
 pub(crate) use syndrome::{Patch, explain};
-pub(crate) use unsupported::refuse_unsupported;
+pub(crate) use tail::second_image_at;
+pub(crate) use unsupported::{newer_version, refuse_unsupported};

@@ -82,6 +82,8 @@ pub(crate) fn of_code(code: u8) -> (Kind, &'static str) {
         26 => (Kind::Stream, "version 4"),
         27 => (Kind::Stream, "version 5"),
         28 => (Kind::Module, "array"),
+        29 | 30 => (Kind::Hash, "template listpack"),
+        31 | 32 => (Kind::Hash, "template array"),
         _ => (Kind::Module, "module"),
     }
 }

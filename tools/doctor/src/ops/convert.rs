@@ -4,6 +4,7 @@
 //! outputs. The formats are in `encode`.
 
 mod split;
+mod ttls;
 mod written_keys;
 mod written_state;
 
@@ -28,6 +29,7 @@ use written_keys::{Occurrence, WrittenKeys};
 use written_state::Merged;
 
 pub use split::{Division, split};
+pub(crate) use ttls::TtlChange;
 
 /// A key as one line of JSON.
 #[must_use]
@@ -67,16 +69,18 @@ impl Conversion<'_> {
     /// # Errors
     /// If an input is damaged or cannot be read, or the output cannot be written.
     pub fn to_file(&self, output: &Path) -> Result<Converted, DoctorError> {
-        self.to_file_with(TextOptions::default(), output)
+        self.to_file_with(TextOptions::default(), TtlChange::default(), output)
     }
 
     pub(crate) fn to_file_with(
         self,
         text: TextOptions,
+        ttls: TtlChange,
         output: &Path,
     ) -> Result<Converted, DoctorError> {
-        let write =
-            |note: KeyObserver<'_>| self.write(text, OutputFile::create(output)?, output, note);
+        let write = |note: KeyObserver<'_>| {
+            self.write(text, ttls, OutputFile::create(output)?, output, note)
+        };
         let written = match self.inputs {
             _ if self.is_built()? => Some(write(&mut |_| Ok(Occurrence::New))?),
             [_] if self.bound.bytes_max.0 >= HASHES_BYTES_MAX => write_distinct(write)?,
@@ -103,12 +107,13 @@ impl Conversion<'_> {
         stream: W,
         name: &Path,
     ) -> Result<(W, Converted), DoctorError> {
-        self.to_stream_with(TextOptions::default(), stream, name)
+        self.to_stream_with(TextOptions::default(), TtlChange::default(), stream, name)
     }
 
     pub(crate) fn to_stream_with<W: Write>(
         self,
         text: TextOptions,
+        ttls: TtlChange,
         stream: W,
         name: &Path,
     ) -> Result<(W, Converted), DoctorError> {
@@ -117,7 +122,7 @@ impl Conversion<'_> {
             true => &mut |_| Ok(Occurrence::New),
             false => &mut |key| names.note(key),
         };
-        self.write(text, stream, name, note)
+        self.write(text, ttls, stream, name, note)
     }
 
     /// Whether a cheap check shows that no key occurs twice.
@@ -142,6 +147,7 @@ impl Conversion<'_> {
     fn write<W: Write>(
         &self,
         text: TextOptions,
+        ttls: TtlChange,
         stream: W,
         name: &Path,
         note: KeyObserver<'_>,
@@ -166,6 +172,7 @@ impl Conversion<'_> {
                         }
                     };
                     time_series::for_redis(&mut item);
+                    ttls.apply(&mut item);
                     occurrence.write(&item, &mut writer).map_err(failed())
                 })?;
         }

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use holdfast_files::Tail;
 use holdfast_formats::FormatError;
-use holdfast_formats::rdb::{RdbReader, RestoreError, restore};
+use holdfast_formats::rdb::{RdbReader, RestoreError, restore, with_known_trailer};
 
 use super::restore as past;
 use crate::base::error::DoctorError;
@@ -165,6 +165,7 @@ impl Source {
             }
         };
         read_image(&mut reader, &mut step, sink).map_err(unread)?;
+        note_newer(&self.input.shown, &reader);
         let behind = size.saturating_sub(reader.position());
         let mut file = File::open(path).map_err(DoctorError::io("open", path))?;
         let tail = file.seek(SeekFrom::Start(reader.position()));
@@ -220,6 +221,7 @@ impl Source {
     fn read_payload(&self, sink: Sink<'_>) -> Result<(), DoctorError> {
         let path = &self.input.path;
         let payload = fs::read(path).map_err(DoctorError::io("read", path))?;
+        let payload = with_known_trailer(&payload).unwrap_or(payload);
         let mut builder = ValueBuilder::default();
         let nothing = |what: String| DoctorError::NothingDone {
             path: path.clone(),
@@ -300,6 +302,15 @@ impl Source {
     }
 }
 
+fn note_newer(path: &Path, reader: &RdbReader<impl std::io::Read>) {
+    if reader.is_newer() {
+        let (path, version) = (shown_path(path), reader.version());
+        note(&format!(
+            "note: {path} has the newer RDB version {version}; its records are known, and its checksum holds"
+        ));
+    }
+}
+
 /// Converts an RDB read error, distinguishing unsupported data from damage.
 fn unread(path: &Path, error: ImageError, interrupt: &Interrupt) -> DoctorError {
     match &error {
@@ -371,6 +382,7 @@ fn execute_file(
             }
         };
         read_image(&mut reader, &mut step, &mut put).map_err(unread)?;
+        note_newer(path, &reader);
         at = usize::try_from(reader.position()).unwrap_or(bytes.len());
     }
     let mut scan = Scan::new(&bytes, at);
@@ -388,6 +400,12 @@ fn execute_file(
                 progress.at(u64::try_from(range.end).unwrap_or(u64::MAX))?;
                 bytes.passed(range.end);
                 let words: Vec<&[u8]> = scan.words().collect();
+                if build.in_transaction() && words[0].eq_ignore_ascii_case(b"multi") {
+                    let at = range.start;
+                    return Err(nothing(format!(
+                        "the transaction before byte {at} has no EXEC; repair it first"
+                    )));
+                }
                 build.execute(&words)?;
             }
             Piece::Item(AofItem::Timestamp(_) | AofItem::Annotation, _) => {}

@@ -1,5 +1,6 @@
 //! Helpers that build small inputs and capture the doctor's output.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
@@ -14,6 +15,19 @@ pub(crate) fn run(folder: &Path, line: &str) -> (i32, String) {
     let said = [output.stdout, output.stderr].concat();
     let status = output.status.code().expect("no signal");
     (status, String::from_utf8_lossy(&said).into_owned())
+}
+
+/// The keys of a file by name, as JSON lines show them.
+pub(crate) fn keys_of(folder: &Path, file: &str) -> BTreeMap<String, serde_json::Value> {
+    let output = doctor(&["convert", file, "--to", "json", "--output", "-"], folder);
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    let keys = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
+    let named = |key: serde_json::Value| (key["key"].as_str().expect("a name").to_owned(), key);
+    keys.map(|key| named(key.expect("JSON"))).collect()
 }
 
 /// An append-only file of commands whose words are separated by spaces.

@@ -24,6 +24,8 @@ mod damage;
 mod damage_told;
 mod documents;
 mod hostile_aof;
+mod large_keys;
+mod loadable;
 mod log;
 mod newest;
 mod output;

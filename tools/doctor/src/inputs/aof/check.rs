@@ -6,13 +6,14 @@ use std::path::Path;
 use super::item::FaultKind;
 use super::layout::{Layout, ManifestState};
 use super::loader::{Started, start};
-use super::plan::{Plan, Reason, UnknownCommands};
+use super::plan::{Dropped, Plan, Reason, UnknownCommands};
 use super::salvage::{Gaps, Salvage, SalvageOptions, Salvaged, salvage_with};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, LostKeys, Report, Severity};
 use crate::base::target::{Action, Target, Verdict};
+use crate::inputs::rdb;
 
 /// Maximum number of damaged bytes quoted in a finding.
 const SHOWN_BYTES_MAX: usize = 32;
@@ -110,7 +111,10 @@ pub(super) fn add_skipped(report: &mut Report, gaps: &Gaps, of_rejection: Severi
 /// Predicts the result of Holdfast's import, which tolerates only a torn tail in the last file.
 fn import(layout: &Layout, salvage: &Salvage, gaps: &Gaps, keys: u64) -> Action {
     let last = salvage.files.last();
-    let is_torn = last.is_some_and(|file| file.plan.is_cut());
+    let is_torn = last.is_some_and(|file| {
+        let end = file.plan.dropped.last().map(|one| one.range.end);
+        file.plan.is_cut() && end == Some(file.bytes.len())
+    });
     let faults =
         |file: &Salvaged| file.plan.dropped.len() + usize::from(file.image_damage.is_some());
     let faults: usize = salvage.files.iter().map(faults).sum();
@@ -205,6 +209,7 @@ pub(super) fn file_findings(layout: &Layout, file: &Salvaged) -> Vec<Finding> {
     let path = layout.path(&file.part);
     let of_image = file.image_damage.iter().flat_map(|damage| &damage.findings);
     let mut findings: Vec<Finding> = of_image.cloned().collect();
+    findings.extend(rdb::newer_version(&path, file.image()));
     findings.extend(plan_findings(&path, &file.bytes, &file.plan));
     findings
 }
@@ -228,7 +233,7 @@ fn plan_findings(path: &Path, bytes: &[u8], plan: &Plan) -> Vec<Finding> {
             end: Some(of_size(one.range.end)),
             severity: Severity::Damage,
             expected: one.reason.expected().to_owned(),
-            found: found_text(bytes, &one.reason, one.range.start),
+            found: found_text(bytes, one),
             keys: one.keys.clone(),
         })
         .collect();
@@ -260,8 +265,9 @@ fn cause(kind: FaultKind, found: &[u8]) -> &'static str {
     }
 }
 
-fn found_text(bytes: &[u8], reason: &Reason, start: usize) -> String {
-    match reason {
+fn found_text(bytes: &[u8], dropped: &Dropped) -> String {
+    let start = dropped.range.start;
+    match &dropped.reason {
         Reason::Damaged(fault) | Reason::Cut(fault) => {
             let rest = bytes.get(fault.at..).unwrap_or_default();
             let shown = rest.get(..SHOWN_BYTES_MAX).unwrap_or(rest);
@@ -274,6 +280,9 @@ fn found_text(bytes: &[u8], reason: &Reason, start: usize) -> String {
             }
         }
         Reason::Unknown(name) => format!("`{}`", crate::base::report::printable(name)),
+        Reason::HalfTransaction if dropped.range.end < bytes.len() => {
+            "later writes, as a server appends them after a crash inside a transaction".to_owned()
+        }
         Reason::HalfTransaction => format!("the end of the file; its MULTI is at byte {start}"),
         Reason::LoneExec => "another command".to_owned(),
     }

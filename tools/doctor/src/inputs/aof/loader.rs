@@ -11,9 +11,11 @@ use std::ops::Range;
 use holdfast_formats::rdb::{Content, RdbReader, Record};
 
 use super::build::{Build, Built};
+use super::command_names;
 use super::layout::{Layout, ManifestState, Part};
 use super::scan::{Piece, Scan};
 use super::server_behavior::{Answers, Question, version_question};
+use super::torn::Restart;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::os_memory::FileBytes;
@@ -258,7 +260,7 @@ impl Loader {
             }
         }
         self.build.begin_file()?;
-        self.cut(name, bytes, cut.whole);
+        self.cut(name, bytes, &cut);
         if is_last {
             return Ok(());
         }
@@ -287,13 +289,22 @@ impl Loader {
             return Err(format!("unknown command `{name}` at byte {at}").into());
         }
         if name.eq_ignore_ascii_case(b"multi") {
-            cut.before_transaction = cut.whole;
+            (cut.before_transaction, cut.selected_before) = (cut.whole, cut.selected);
+            // Servers queue a second MULTI like any command, and run all at the next EXEC.
+            if self.build.in_transaction() {
+                self.missing.push(format!(
+                    "the rest of a torn transaction before byte {at}, whose first commands it runs"
+                ));
+                return Ok(());
+            }
         }
+        cut.selected = command_names::selected(&words).or(cut.selected);
         Ok(self.build.execute(&words)?)
     }
 
-    /// Records what is lost when the server truncates a file to `whole` bytes.
-    fn cut(&mut self, name: &str, bytes: &[u8], whole: usize) {
+    /// Records what is lost when the server truncates a file.
+    fn cut(&mut self, name: &str, bytes: &[u8], cut: &Truncation) {
+        let whole = cut.whole;
         if whole >= bytes.len() {
             return;
         }
@@ -306,7 +317,7 @@ impl Loader {
                 .push(format!("{change}, which removes its whole RDB preamble"));
             return;
         }
-        match whole_commands_behind(bytes, whole) {
+        match whole_commands_behind(bytes, whole, cut.selected_before) {
             0 => self.missing.push(format!(
                 "an unfinished command or transaction of {lost} bytes: {change}"
             )),
@@ -321,7 +332,7 @@ impl Loader {
         let mut reader = RdbReader::new(&**bytes, size).map_err(|error| error.to_string())?;
         let (dialect, version) = (reader.dialect(), reader.version());
         let is_valkey = matches!(version_question(dialect, version), Question::ValkeyVersion);
-        if !self.answers.takes(version_question(dialect, version)) {
+        if reader.is_newer() || !self.answers.takes(version_question(dialect, version)) {
             return Err(format!("it does not support RDB version {version}").into());
         }
         let mut database = 0;
@@ -423,6 +434,9 @@ struct Truncation {
     /// truncation can remove the preamble.
     whole: usize,
     before_transaction: usize,
+    /// The database of the last SELECT, and of the last one before the transaction.
+    selected: Option<u64>,
+    selected_before: Option<u64>,
 }
 
 /// A line as servers read it: up to its end, or as much as fits.
@@ -452,14 +466,17 @@ fn leading_number(line: &[u8]) -> i64 {
 }
 
 /// Counts the complete commands from `at` on, excluding those in an unfinished transaction.
-fn whole_commands_behind(bytes: &[u8], at: usize) -> u64 {
+fn whole_commands_behind(bytes: &[u8], at: usize, selected: Option<u64>) -> u64 {
     let mut scan = Scan::new(bytes, at);
     let (mut count, mut queued) = (0u64, None::<u64>);
     while let Some(piece) = scan.next_piece() {
-        if let Piece::Item(super::item::Item::Command, _) = piece {
+        if let Piece::Item(super::item::Item::Command, range) = piece {
             let name = scan.words().next().unwrap_or_default();
             if name.eq_ignore_ascii_case(b"multi") {
                 queued = Some(0);
+                if let Some(restart) = Restart::of(bytes, range.end, selected) {
+                    (scan, queued) = (Scan::new(bytes, restart.at), None);
+                }
             } else if name.eq_ignore_ascii_case(b"exec") {
                 count = count.saturating_add(queued.take().unwrap_or(0));
             } else if let Some(queued) = &mut queued {

@@ -13,6 +13,7 @@ use super::command_names;
 use super::item::{Fault, FaultKind, Item, word_header_at};
 use super::scan::{Damage, Piece, Scan};
 use super::suspect_keys::SuspectKeys;
+use super::torn::Restart;
 use crate::base::error::DoctorError;
 use crate::base::report::KeyName;
 
@@ -126,7 +127,8 @@ impl Plan {
                 doubt,
                 ..Self::default()
             },
-            database: 0,
+            selected: None,
+            doubtful_until: 0,
             in_doubt: false,
             open: None,
         };
@@ -164,7 +166,8 @@ impl Plan {
         })
     }
 
-    /// Whether the file ends within a command or transaction, so an unknown amount may be missing.
+    /// Whether the last dropped range is a torn command or transaction, so an unknown amount may be
+    /// missing.
     #[must_use]
     pub fn is_cut(&self) -> bool {
         let last = self.dropped.last();
@@ -190,13 +193,17 @@ struct OpenTransaction {
     /// The index in `Plan::dropped` of the last dropped range inside the transaction.
     damage: Option<usize>,
     commands: u64,
+    /// Where it ends, if a crash has torn it and later writes follow.
+    restart: Option<Restart>,
 }
 
 struct Planner<'a> {
     bytes: &'a [u8],
     unknown: UnknownCommands,
     plan: Plan,
-    database: u64,
+    selected: Option<u64>,
+    /// Commands before this offset may belong to a torn transaction.
+    doubtful_until: usize,
     /// Whether a SELECT may have been lost since the last one.
     in_doubt: bool,
     open: Option<OpenTransaction>,
@@ -206,14 +213,26 @@ impl Planner<'_> {
     fn command(&mut self, words: &[&[u8]], range: Range<usize>) {
         let name = words.first().copied().unwrap_or_default();
         let is = |other: &[u8]| name.eq_ignore_ascii_case(other);
+        if let Some(restart) = self.open.as_ref().and_then(|open| open.restart)
+            && restart.at <= range.start
+        {
+            self.drop_transaction(range.start);
+            self.doubtful_until = restart.doubtful_until;
+        }
         if is(b"multi") {
             // Transactions do not nest, so one that is still open must have lost its EXEC.
             self.close_by_damage();
+            self.drop_transaction(range.start);
             self.open = Some(OpenTransaction {
                 start: range.start,
                 keys: BTreeSet::new(),
                 damage: None,
                 commands: 0,
+                restart: Restart::of(
+                    self.bytes,
+                    range.end,
+                    self.selected.filter(|_| !self.in_doubt),
+                ),
             });
         } else if is(b"exec") {
             match self.open.take() {
@@ -268,14 +287,16 @@ impl Planner<'_> {
     fn note(&mut self, words: &[&[u8]], at: usize) {
         let name = words.first().copied().unwrap_or_default();
         if name.eq_ignore_ascii_case(b"select") {
-            self.database = command_names::selected(words).unwrap_or(self.database);
+            self.selected = command_names::selected(words).or(self.selected);
             self.in_doubt = false;
             return;
         }
         if command_names::is_flush(name) {
             self.plan.flushes.push(at);
             let is_all = name.eq_ignore_ascii_case(b"flushall");
-            self.plan.doubt.empty((!is_all).then_some(self.database));
+            self.plan
+                .doubt
+                .empty((!is_all).then_some(self.selected.unwrap_or(0)));
             return;
         }
         if let Some((one, other)) = command_names::swapped(words) {
@@ -283,8 +304,8 @@ impl Planner<'_> {
             return;
         }
         let keys = self.named(words);
-        if self.in_doubt {
-            self.plan.is_database_in_doubt = true;
+        if self.in_doubt || at < self.doubtful_until {
+            self.plan.is_database_in_doubt |= self.in_doubt;
             self.plan.doubt.suspects.extend(keys.iter().cloned());
         } else if command_names::replaces(words) {
             self.plan.doubt.set_anew(&keys);
@@ -358,18 +379,23 @@ impl Planner<'_> {
 
     fn end(mut self) -> Plan {
         self.close_by_damage();
+        self.drop_transaction(self.bytes.len());
+        self.plan
+    }
+
+    /// Drops the open transaction as one range up to `end`, because it never ran.
+    fn drop_transaction(&mut self, end: usize) {
         if let Some(open) = self.open.take() {
-            // The transaction never ran, so drop all of it as one range.
+            self.plan.flushes.retain(|at| *at < open.start);
             self.plan.commands = self.plan.commands.saturating_sub(open.commands);
             self.plan.dropped.retain(|one| one.range.start < open.start);
             self.plan.dropped.push(Dropped {
-                range: open.start..self.bytes.len(),
+                range: open.start..end,
                 reason: Reason::HalfTransaction,
                 keys: open.keys.into_iter().collect(),
                 is_exec: false,
             });
         }
-        self.plan
     }
 
     fn named(&self, words: &[&[u8]]) -> Vec<KeyName> {
@@ -384,7 +410,7 @@ impl Planner<'_> {
     /// another database.
     fn with_database(&self, keys: Vec<&[u8]>, words: &[&[u8]]) -> Vec<KeyName> {
         let name = |key: &[u8]| KeyName {
-            database: self.database,
+            database: self.selected.unwrap_or(0),
             key: key.to_vec(),
         };
         let mut keys: Vec<KeyName> = keys.into_iter().map(name).collect();

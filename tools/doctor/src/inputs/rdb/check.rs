@@ -7,7 +7,7 @@ use holdfast_formats::FormatError;
 
 use super::header::{HEADER_BYTES, Header};
 use super::survey::{Depth, Survey, SurveyError, VisitedKey, survey};
-use super::{refuse_unsupported, repair, verdict};
+use super::{newer_version, refuse_unsupported, repair, tail, verdict};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::progress::{Interrupt, Progress};
@@ -39,7 +39,11 @@ pub(crate) fn assess(
         |_: VisitedKey<'_>| {},
     )? {
         Ok(survey) => match survey.inside.first() {
-            None => Ok((good(path, size, &survey), LostKeys::Counted)),
+            None => {
+                let tail = tail::finding(path, survey.end)?;
+                let lost_keys = tail.is_some().into();
+                Ok((good(path, size, &survey, tail), lost_keys))
+            }
             Some(first) => {
                 let (mut report, lost_keys) = damaged(path, first, interrupt)?;
                 report.verdicts = verdict::of_good(&survey);
@@ -50,9 +54,13 @@ pub(crate) fn assess(
     }
 }
 
-fn good(path: &Path, size: u64, survey: &Survey) -> Report {
+fn good(path: &Path, size: u64, survey: &Survey, tail: Option<Finding>) -> Report {
     let mut report = Report::new(path, kind(survey.header));
     report.keys.good = survey.keys;
+    report.verdicts = verdict::of_good(survey);
+    report
+        .findings
+        .extend(newer_version(path, &survey.header.bytes()));
     for (database, announced) in &survey.announced {
         let found = survey.by_database.get(database).copied().unwrap_or(0) + survey.empty;
         let Some(missing) = announced.checked_sub(found).filter(|missing| *missing > 0) else {
@@ -79,7 +87,10 @@ fn good(path: &Path, size: u64, survey: &Survey) -> Report {
             Severity::Warning,
         ));
     }
-    if survey.end < size {
+    if let Some(tail) = tail {
+        report.add(tail);
+        verdict::add_ignored_data(&mut report.verdicts);
+    } else if survey.end < size {
         let found = format!("{} trailing bytes, which servers ignore", size - survey.end);
         report.add(note(
             path,
@@ -93,7 +104,6 @@ fn good(path: &Path, size: u64, survey: &Survey) -> Report {
         let expected = "a checksum, which would show changed bytes".into();
         report.add(note(path, survey.end, expected, "none", Severity::Note));
     }
-    report.verdicts = verdict::of_good(survey);
     report
 }
 

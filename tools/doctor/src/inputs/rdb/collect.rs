@@ -18,6 +18,8 @@ pub(crate) struct Collector<'c> {
     pub(crate) source: Source<'c>,
     pub(crate) size: u64,
     pub(crate) header: Header,
+    /// The header is the file's own, not a guess.
+    pub(crate) has_header: bool,
     /// The checksum matches, so any invalid data came from the writer.
     pub(crate) is_as_written: bool,
     /// The checksum mismatch is the only sign of damage.
@@ -161,6 +163,7 @@ impl Collector<'_> {
             part: known.part.clone(),
             file_bytes: self.size,
             header: self.header,
+            has_header: self.has_header,
             // Snapshots repeat SELECTDB, without RESIZEDB, where a key was captured early.
             has_sizes: self.header.version >= 7 && !self.has_marks,
             database,

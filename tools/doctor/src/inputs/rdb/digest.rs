@@ -8,13 +8,15 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, Hash, Hasher};
 
 use foldhash::quality::FixedState;
 
-use holdfast_formats::rdb::{Part, Refused, ValueSink};
+use holdfast_formats::rdb::{ARRAY_ID, Part, Refused, StreamMeta, ValueSink, WRONG_STREAM_LENGTH};
 use holdfast_formats::{DecimalBuffer, Listpack};
 
 use super::oddity::Oddity;
 
 /// Duplicate detection covers only this many members of each value.
 pub(super) const TOLD_APART_MAX: usize = 2_000_000;
+/// Bytes at a wrong offset do not parse as this many distinct members.
+const PROOF_ELEMENTS_MIN: u64 = 128;
 
 pub(super) const TWICE: Refused = Refused("a duplicate member");
 
@@ -61,12 +63,21 @@ pub(crate) struct Digest {
     members: Hashes,
     /// The strongest oddity among the value's strings.
     pub(crate) oddity: Option<Oddity>,
+    /// Whether it parses, but no server of today would have written it.
+    pub(crate) is_inconsistent: bool,
+    has_nodes: bool,
 }
 
 impl Digest {
     /// The final hash. Two different values collide with a probability of about 2^-64.
     pub(crate) fn value(&self) -> u64 {
         hash_of(&(self.kind, self.elements, self.sum))
+    }
+
+    /// Whether so much of the value is valid that neither chance nor other records can explain it.
+    pub(crate) const fn proves_itself(&self) -> bool {
+        self.has_nodes
+            || self.elements >= PROOF_ELEMENTS_MIN && self.oddity.is_none() && self.kind != b'l'
     }
 
     fn next(&mut self, kind: u8, element: &(impl Hash + ?Sized)) {
@@ -151,6 +162,28 @@ impl Digest {
     }
 }
 
+fn is_inconsistent(part: &Part<'_>) -> bool {
+    match part {
+        Part::NotKept(what) => *what == WRONG_STREAM_LENGTH,
+        Part::StreamMeta(meta) => !is_consistent(meta),
+        Part::Module { id, .. } => *id != ARRAY_ID && !is_module_id(*id),
+        _ => false,
+    }
+}
+
+/// Whether a stream's counters agree with each other.
+pub(super) fn is_consistent(meta: &StreamMeta) -> bool {
+    meta.counters.is_none_or(|counters| {
+        meta.length == 0
+            || counters.entries_added >= meta.length && counters.first_id <= meta.last_id
+    })
+}
+
+/// Whether a number is long enough to spell the name of a module's type.
+pub(super) const fn is_module_id(id: u64) -> bool {
+    id > u32::MAX as u64
+}
+
 /// Parses a score into canonical bits, so that equal scores hash equally.
 fn score_of(text: &[u8]) -> u64 {
     let score: Option<f64> = std::str::from_utf8(text)
@@ -161,7 +194,12 @@ fn score_of(text: &[u8]) -> u64 {
 
 impl ValueSink for Digest {
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {
+        self.has_nodes |= matches!(part, Part::ListPacked(_) | Part::StreamNode { .. });
+        self.is_inconsistent |= is_inconsistent(&part);
         match part {
+            Part::StreamGroup { name, .. } if !self.members.insert(hash_of(name)) => {
+                return Err(TWICE);
+            }
             Part::String(text) => {
                 self.text(text);
                 self.next(b's', text);

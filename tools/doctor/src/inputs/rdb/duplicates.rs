@@ -3,6 +3,7 @@
 //! The reader has already checked packed encodings, so only plain ones are checked here. It keeps
 //! one hash per member, up to a limit.
 
+use holdfast_formats::BackLength;
 use holdfast_formats::rdb::{ARRAY_ID, Part, Refused, ValueSink, ZIPMAP_COUNT_255};
 
 use super::digest::{Hashes, TOLD_APART_MAX, TWICE, hash_of};
@@ -15,6 +16,7 @@ pub(crate) struct DuplicateCheck {
     pub(crate) module: Option<u64>,
     /// A feature that this reader accepts but servers reject, if one was seen.
     pub(crate) stops_servers: Option<&'static str>,
+    pub(crate) back_length: Option<BackLength>,
 }
 
 impl DuplicateCheck {
@@ -32,10 +34,15 @@ impl DuplicateCheck {
 }
 
 impl ValueSink for DuplicateCheck {
+    fn back_length(&mut self, form: BackLength) {
+        self.back_length = Some(form);
+    }
+
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {
         match part {
             Part::SetMember(member)
             | Part::HashField { field: member, .. }
+            | Part::StreamGroup { name: member, .. }
             | Part::ZsetMember { member, .. } => self.member(member)?,
             Part::Module { id, .. } if id != ARRAY_ID => self.module = Some(id),
             Part::NotKept(what) if what == ZIPMAP_COUNT_255 => self.stops_servers = Some(what),

@@ -4,7 +4,9 @@
 //! and do not overlap.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
+use holdfast_formats::FormatError;
 use holdfast_formats::rdb::Dialect;
 
 use super::digest::Hashes;
@@ -27,7 +29,15 @@ pub(crate) struct Piece {
     pub(crate) keys: u64,
     pub(crate) trust: Trust,
     /// The rebuilt record to write in place of the original bytes.
-    pub(crate) replacement: Option<Vec<u8>>,
+    pub(crate) replacement: Option<Vec<Segment>>,
+}
+
+/// A part of a rebuilt record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Segment {
+    New(Vec<u8>),
+    /// A range of the damaged file.
+    Copied(Range<u64>),
 }
 
 impl Piece {
@@ -56,6 +66,10 @@ impl Damage {
 pub(crate) struct Findings {
     pub(crate) pieces: Vec<Piece>,
     pub(crate) damages: Vec<Damage>,
+    /// The definitions of hash templates, which every output needs.
+    pub(crate) templates: Vec<Range<u64>>,
+    /// The first record of a newer version that is unknown rather than damaged.
+    pub(crate) unknown: Option<FormatError>,
     /// Values with out-of-place bytes. They are not yet marked suspect.
     pub(crate) odd: Vec<(Piece, Oddity)>,
     /// The total key count from the RESIZEDB hints or block marks, to compare with `found`.
@@ -119,6 +133,8 @@ impl Findings {
     pub(crate) fn add(&mut self, next: Self, dialect: Dialect) {
         self.pieces.extend(next.pieces);
         self.damages.extend(next.damages);
+        self.templates.extend(next.templates);
+        self.unknown = self.unknown.take().or(next.unknown);
         self.announced = self.announced.saturating_add(next.announced);
         self.found = self.found.saturating_add(next.found);
         (self.end, self.has_end_mark) = (next.end, next.has_end_mark);

@@ -8,9 +8,6 @@ pub(crate) const HEADER_BYTES: u64 = 9;
 const VERSION_WITH_CHECKSUM: u32 = 5;
 /// The newest RDB version of Valkey.
 const VERSION_VALKEY: u32 = 80;
-/// How far past the newest version a number is taken for a later version rather than for damage:
-/// Redis has raised its number by about one a year.
-const LATER_VERSIONS: u32 = 20;
 
 /// The version and dialect of an RDB file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,29 +27,36 @@ impl Header {
         String::from_utf8_lossy(&self.bytes()).into_owned()
     }
 
-    /// Whether a file with the unknown `version` in its header may be of a server that is newer
-    /// than this program; any other number is damage.
-    pub(crate) fn may_be_later(version: u32) -> bool {
-        [VERSION_REDIS_MAX, VERSION_VALKEY]
-            .into_iter()
-            .any(|newest| (newest + 1..=newest + LATER_VERSIONS).contains(&version))
+    /// Whether its server is newer than those that this program was tested with.
+    pub(crate) const fn is_newer(self) -> bool {
+        self.dialect.is_newer(self.version)
     }
 
     /// Whether no later version of its dialect is known.
     pub(crate) const fn is_newest(self) -> bool {
-        matches!(self.version, VERSION_REDIS_MAX | VERSION_VALKEY)
+        matches!(self.version, VERSION_REDIS_MAX | VERSION_VALKEY) || self.is_newer()
     }
 
-    /// All known headers.
+    /// All headers that the reader accepts.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
-        let redis = (1..=VERSION_REDIS_MAX).map(|version| Self {
-            version,
-            dialect: Dialect::Redis,
-        });
-        redis.chain([Self {
-            version: VERSION_VALKEY,
-            dialect: Dialect::Valkey,
-        }])
+        let of = |dialect: Dialect, first, last| {
+            (first..)
+                .take_while(move |version| *version <= last || dialect.is_newer(*version))
+                .map(move |version| Self { version, dialect })
+        };
+        of(Dialect::Redis, 1, VERSION_REDIS_MAX).chain(of(
+            Dialect::Valkey,
+            VERSION_VALKEY,
+            VERSION_VALKEY,
+        ))
+    }
+
+    /// Whether the servers that write this header have the type code or opcode `code`.
+    pub(crate) fn has_code(self, code: u8) -> bool {
+        match self.dialect {
+            Dialect::Redis => Self::oldest_with(code, self.dialect).version <= self.version.max(9),
+            Dialect::Valkey => matches!(code, 0..=22 | 243..),
+        }
     }
 
     /// The header of the oldest version that has the type code or opcode `code`.
@@ -67,6 +71,7 @@ impl Header {
             22..=25 | 244 => 12,
             26 | 243 => 13,
             27 | 28 => 14,
+            29..=32 | 242 => 15,
             _ => 9,
         };
         Self { version, dialect }
@@ -97,7 +102,7 @@ mod tests {
             assert_eq!(Header::parse(&header.bytes()), Some(header));
             assert_eq!(header.bytes().len() as u64, HEADER_BYTES);
         }
-        for bytes in [&b"REDIS0000"[..], b"REDIS0015", b"VALKEY079", b"REDIS009"] {
+        for bytes in [&b"REDIS0000"[..], b"REDIS0035", b"VALKEY079", b"REDIS009"] {
             assert_eq!(Header::parse(bytes), None);
         }
     }

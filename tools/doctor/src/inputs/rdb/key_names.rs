@@ -1,15 +1,16 @@
 //! Reads key names: the suspect ones for a repair report, or all names of an intact file.
 
 use std::fs::File;
-use std::io::{BufReader, Read};
+use std::io::BufReader;
 use std::path::Path;
 
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{RdbReader, Record};
 
-use super::findings::Piece;
+use super::findings::Findings;
 use super::header::Header;
 use super::stream::Source;
+use super::walk::stream_error;
 use crate::base::error::DoctorError;
 use crate::base::report::{KeyName, Trust};
 
@@ -48,16 +49,23 @@ pub(crate) fn for_each_name(path: &Path, each: &mut dyn FnMut(KeyName)) -> Resul
 pub(super) fn names(
     source: Source<'_>,
     header: Header,
-    pieces: &[Piece],
+    findings: &Findings,
 ) -> Result<Vec<KeyName>, DoctorError> {
     let mut names = Vec::new();
     let mut left_bytes = NAMES_BYTES_MAX;
-    for piece in pieces.iter().filter(|piece| piece.trust == Trust::Suspect) {
-        let (stream, at): (Box<dyn Read + '_>, u64) = match &piece.replacement {
-            Some(bytes) => (Box::new(bytes.as_slice()), 0),
-            None => (Box::new(source.part(piece.start..piece.end)?), piece.start),
-        };
-        let mut reader = RdbReader::resume(stream, None, at, header.version, header.dialect);
+    let file = source.part(0..u64::MAX)?;
+    let mut reader = RdbReader::resume(file, None, 0, header.version, header.dialect);
+    for template in &findings.templates {
+        reader.seek(template.start).map_err(stream_error)?;
+        reader.next_record().map_err(stream_error)?;
+    }
+    // A rebuilt record has the name of the damaged one.
+    for piece in findings
+        .pieces
+        .iter()
+        .filter(|piece| piece.trust == Trust::Suspect)
+    {
+        reader.seek(piece.start).map_err(stream_error)?;
         let mut left_keys = piece.keys;
         while left_keys > 0 {
             // Errors can be ignored here, because the output is verified when it is written.

@@ -4,7 +4,7 @@
 //! Bytes inside a value can parse as a record. When reading resumes after damage, an implausible
 //! key name tells such bytes from a real record.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use holdfast_formats::rdb::KeyRecord;
 
@@ -33,7 +33,7 @@ pub(crate) struct Profile {
     keys: u64,
     printable: u64,
     length_max: usize,
-    shapes: Hashes,
+    shapes: HashMap<u64, TtlCounts>,
     /// The number of keys whose shape was new.
     novel: u64,
     /// How many names were long enough to be compared by their alphabets.
@@ -42,6 +42,24 @@ pub(crate) struct Profile {
     /// Set once the whole file was seen, so that a second walk does not count keys again.
     is_complete: bool,
     types: HashSet<u8>,
+    has_metadata: bool,
+    ttls: TtlCounts,
+}
+
+/// How many keys have a TTL, and how many have none.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TtlCounts {
+    pub(crate) with: u64,
+    pub(crate) without: u64,
+}
+
+impl TtlCounts {
+    const fn add(&mut self, key: &KeyRecord) {
+        match key.expires_at_ms {
+            Some(_) => self.with += 1,
+            None => self.without += 1,
+        }
+    }
 }
 
 impl Profile {
@@ -55,15 +73,30 @@ impl Profile {
         self.printable += u64::from(is_printable(&key.key));
         self.length_max = self.length_max.max(key.key.len());
         self.types.insert(key.type_code);
+        self.has_metadata |= !key.metadata.is_empty();
         let shape = shape(&key.key);
-        if self.shapes.contains(&shape) {
-            return;
+        self.ttls.add(key);
+        if let Some(ttls) = self.shapes.get_mut(&shape) {
+            return ttls.add(key);
         }
         self.novel += 1;
         if self.shapes.len() < SHAPES_MAX {
-            self.shapes.insert(shape);
+            self.shapes.entry(shape).or_default().add(key);
             self.alphabets.insert(alphabet(&key.key));
         }
+    }
+
+    /// The TTLs of the keys with a similar name, or of all keys if there are few of those.
+    pub(crate) fn ttls_like(&self, name: &[u8]) -> TtlCounts {
+        let similar = self.shapes.get(&shape(name)).copied();
+        similar
+            .filter(|it| it.with + it.without >= KEYS_KNOWN_MIN)
+            .unwrap_or(self.ttls)
+    }
+
+    /// Whether other keys have this key's type code, and module metadata if it has any.
+    pub(crate) fn has_codes_of(&self, key: &KeyRecord) -> bool {
+        self.types.contains(&key.type_code) && (self.has_metadata || key.metadata.is_empty())
     }
 
     /// Freezes the profile, if it has seen enough keys.
@@ -78,7 +111,7 @@ impl Profile {
     /// characters and lengths can be compared.
     fn is_familiar(&self, name: &[u8]) -> bool {
         let is_compared = self.share_no_prefix() && name.len() >= LONG_BYTES_MIN;
-        self.shapes.contains(&shape(name))
+        self.shapes.contains_key(&shape(name))
             || (is_compared && is_printable(name) && self.alphabets.contains(&alphabet(name)))
     }
 

@@ -22,12 +22,13 @@ use serde::Serialize;
 use super::blocks::Blocks;
 use super::check::finding_of;
 use super::collect::{Collected, Collector};
-use super::findings::{Findings, Piece};
+use super::findings::{Findings, Piece, Segment};
 use super::header::{HEADER_BYTES, Header};
 use super::key_names;
 use super::stream::{self, Patched, Source};
 use super::syndrome::{self, Patch};
-use super::unsupported::refuse_if_intact;
+use super::tail;
+use super::unsupported::{newer_version, refuse_if_intact, unsupported};
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
 use crate::base::output_file::OutputFile;
@@ -98,11 +99,20 @@ impl RepairReport {
         }
     }
 
+    /// Reports any data behind the image, which ends at `end`.
+    fn add_tail(&mut self, path: &Path, end: u64) -> Result<(), DoctorError> {
+        let finding = tail::finding(path, end)?;
+        self.may_lack_more |= finding.is_some();
+        self.report.findings.extend(finding);
+        Ok(())
+    }
+
     /// The outcome that determines the exit status. Fully corrected damage counts as good.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         let keys = self.report.keys;
         match self.method {
+            Method::Copied if self.may_lack_more => Outcome::Damaged,
             Method::Copied | Method::Undone => Outcome::Good,
             Method::Collected if keys.good + keys.suspect == 0 => Outcome::NothingDone,
             Method::Collected if keys.suspect + keys.lost > 0 || self.may_lack_more => {
@@ -145,6 +155,7 @@ pub fn repair(
             refuse_tail(path, whole.end)?;
             let mut report = RepairReport::new(path, Method::Copied);
             report.report.keys.good = whole.keys;
+            report.add_tail(path, whole.end)?;
             write_patched(path, &nothing, whole.end, whole.keys, paths, &progress)?;
             return Ok(report);
         }
@@ -427,6 +438,7 @@ fn collect(
         source,
         size,
         header: guessed,
+        has_header: header.is_some(),
         is_as_written: damage.is_as_written,
         is_sum_wrong: sum_error.is_some(),
         is_short: matches!(damage.error, Some(FormatError::Truncated { .. })),
@@ -435,7 +447,14 @@ fn collect(
     };
     let stretches = blocks.stretches(start.min(size)..size);
     let Collected { findings, doubt } = collector.collect(&stretches)?;
+    if let Some(error) = &findings.unknown {
+        return Err(unsupported(path, error));
+    }
     let mut report = RepairReport::new(path, Method::Collected);
+    report
+        .report
+        .findings
+        .extend(newer_version(path, &guessed.bytes()));
     if header.is_none() {
         report.report.add(lost_header(path));
     }
@@ -446,32 +465,52 @@ fn collect(
     report.is_unvouched = !damage.is_as_written && blocks.is_empty();
     blocks.describe(path, &stretches, &mut report.report);
     describe(path, &findings, &mut report);
-    report.suspects = key_names::names(source, guessed, &findings.pieces)?;
-    let needed = Header::oldest_with(findings.newest_code, guessed.dialect);
-    let written = match header {
-        Some(header) if header.version >= needed.version => header,
-        _ => needed,
-    };
-    if report.report.keys.good + report.report.keys.suspect == 0 {
-        return Ok(report);
+    report.suspects = key_names::names(source, guessed, &findings)?;
+    if findings.has_end_mark {
+        let trailer = u64::from(guessed.has_checksum()) * TRAILER_BYTES;
+        report.add_tail(path, findings.end + 1 + trailer)?;
     }
+    let needed = Header::oldest_with(findings.newest_code, guessed.dialect);
+    // Rebuilt records need version 9. Any later one stays, or its own server would refuse the file.
+    let written = header
+        .filter(|header| header.version >= 9)
+        .unwrap_or(needed);
+    write_outputs(source, written, &findings, paths, progress)?;
+    Ok(report)
+}
+
+fn write_outputs(
+    source: Source<'_>,
+    header: Header,
+    findings: &Findings,
+    paths: &RepairPaths,
+    progress: &Progress,
+) -> Result<(), DoctorError> {
+    let templates = findings.templates.iter().cloned().map(Segment::Copied);
+    let templates = Piece {
+        start: 0,
+        end: 0,
+        database: 0,
+        keys: 0,
+        trust: Trust::Good,
+        replacement: Some(templates.collect()),
+    };
     for (output, trust) in [
         (&paths.output, Trust::Good),
         (&paths.suspects, Trust::Suspect),
     ] {
-        if let Some(output) = output {
-            let is_wanted = |piece: &&Piece| {
-                piece.trust == trust || (trust == Trust::Good && paths.keeps_suspects)
-            };
-            let pieces: Vec<&Piece> = findings.pieces.iter().filter(is_wanted).collect();
-            // Write no empty file, which could be mistaken for a usable result.
-            if pieces.iter().all(|piece| piece.keys == 0) {
-                continue;
-            }
-            write_pieces(source, written, &pieces, output, progress)?;
+        let is_wanted =
+            |piece: &&Piece| piece.trust == trust || (trust == Trust::Good && paths.keeps_suspects);
+        let mut pieces = vec![&templates];
+        pieces.extend(findings.pieces.iter().filter(is_wanted));
+        // Write no empty file, which could be mistaken for a usable result.
+        if let Some(output) = output
+            && pieces.iter().any(|piece| piece.keys > 0)
+        {
+            write_pieces(source, header, &pieces, output, progress)?;
         }
     }
-    Ok(report)
+    Ok(())
 }
 
 /// Guesses a missing header from auxiliary fields and size hints, which only newer versions have,
@@ -608,11 +647,14 @@ fn write_pieces(
             database = Some(piece.database);
         }
         keys += piece.keys;
-        match &piece.replacement {
-            Some(bytes) => put(&mut file, &mut crc, bytes)?,
-            None => {
-                let stream = source.part(piece.start..piece.end)?;
-                crc = stream::copy(stream, piece.end - piece.start, &mut file, crc, progress)?;
+        let whole = [Segment::Copied(piece.start..piece.end)];
+        for segment in piece.replacement.as_deref().unwrap_or(&whole) {
+            match segment {
+                Segment::New(bytes) => put(&mut file, &mut crc, bytes)?,
+                Segment::Copied(range) => {
+                    let stream = source.part(range.clone())?;
+                    crc = stream::copy(stream, range.end - range.start, &mut file, crc, progress)?;
+                }
             }
         }
     }

@@ -11,11 +11,12 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use holdfast_formats::rdb::TYPE_CODE_MAX;
-use holdfast_formats::rdb::{KeyRecord, RdbReader, Record};
+use holdfast_formats::rdb::{Collection, HASH_TEMPLATE, ItemReader, KeyRecord, RdbReader, Record};
 
-use super::digest::Digest;
+use super::digest::{Digest, is_module_id};
 use super::header::Header;
 use super::key_profile::{PLAUSIBLE_MIN, Profile};
+use super::library::has_shebang;
 use super::walk::{FileRange, stream_error};
 use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
@@ -45,6 +46,10 @@ const RIVAL_LEAD_MIN: i32 = 2;
 const FIRST_BYTES: usize = 12;
 /// The RESIZEDB opcode.
 const SIZE_CODE: u8 = 251;
+/// The highest type code of hashes with a template.
+const TEMPLATE_TYPE_MAX: u8 = 32;
+/// The bonus for a long value, which may be the only one with such a name.
+const PROOF_POINTS: i32 = 4;
 /// Higher database numbers are implausible after damage.
 const DATABASE_MAX: u64 = 1023;
 
@@ -99,6 +104,10 @@ struct Probe {
     total: i32,
     /// Where the records end.
     ends: Vec<u64>,
+    /// Whether the first record is a key. Other records are short enough to occur by chance.
+    starts_with_key: bool,
+    /// Whether one of the records fails to parse.
+    is_broken: bool,
 }
 
 impl Probe {
@@ -195,7 +204,8 @@ impl<R: Read + Seek> Scanner<R> {
             if probe.is_plausible()
                 && is_apart
                 && self.reaches(at, search.failed_at, &probe)?
-                && (probe.first >= PLAUSIBLE_MIN || self.leads_to_familiar_keys(at, profile)?)
+                && (probe.first >= PLAUSIBLE_MIN && probe.starts_with_key
+                    || self.leads_to_familiar_keys(at, profile)?)
             {
                 return self.best_of(at, &probe, database, profile, known).map(Some);
             }
@@ -233,7 +243,7 @@ impl<R: Read + Seek> Scanner<R> {
             return Ok(None);
         };
         Ok(match self.window(before, 2)? {
-            [number @ 0..=63, SIZE_CODE] => Some(u64::from(*number)),
+            [number @ 0..=15, SIZE_CODE] => Some(u64::from(*number)),
             _ => None,
         })
     }
@@ -279,7 +289,8 @@ impl<R: Read + Seek> Scanner<R> {
             let is_read = match self.reader.next_record() {
                 Ok(Some(Record::Key(key))) if profile.plausibility(&key) >= PLAUSIBLE_MIN => break,
                 Ok(Some(Record::Key(_))) => self.reader.read_value(&mut Digest::default()).is_ok(),
-                Ok(Some(_)) => true,
+                Ok(Some(Record::SelectDb(_) | Record::ResizeDb { .. })) => true,
+                Ok(Some(other)) => other_points(&other) > 0,
                 Ok(None) => return Ok(self.end_points() > 0),
                 Err(_) => false,
             };
@@ -302,6 +313,42 @@ impl<R: Read + Seek> Scanner<R> {
         known: &IsKnownKey<'_>,
     ) -> Result<bool, DoctorError> {
         Ok(at == self.size || self.probe(at, database, profile, known)?.is_plausible())
+    }
+
+    /// Whether the range ends at `at`, or several records start there, of which the first scores at
+    /// least `first_min`.
+    pub(crate) fn has_records_at(
+        &mut self,
+        at: u64,
+        first_min: i32,
+        profile: &Profile,
+    ) -> Result<bool, DoctorError> {
+        if at >= self.size || !self.may_begin_at(at, profile)? {
+            return Ok(at == self.size);
+        }
+        let probe = self.probe(at, 0, profile, &|_, _| false)?;
+        Ok(probe.first >= first_min && probe.is_plausible() && !probe.is_broken)
+    }
+
+    /// A reader for items of `collection` that start at `at`, and take about `bytes_max` at most.
+    pub(crate) fn items_at(
+        &mut self,
+        at: u64,
+        bytes_max: u64,
+        collection: Collection,
+    ) -> Result<ItemReader<'_, impl Read + use<R>>, DoctorError> {
+        self.bound.set(at.saturating_add(bytes_max));
+        self.reader.seek(at).map_err(stream_error)?;
+        Ok(self.reader.items(collection))
+    }
+
+    /// Reads the hash template at `at`, without which its hashes cannot be parsed.
+    pub(crate) fn learn_template(&mut self, at: u64) -> Result<(), DoctorError> {
+        self.bound.set(self.size);
+        self.reader.seek(at).map_err(stream_error)?;
+        // If garbage has taken its id, its hashes are only no places to resume at.
+        let _ = self.reader.next_record();
+        Ok(())
     }
 
     /// Returns `at`, or a clearly better candidate inside its first record.
@@ -337,6 +384,11 @@ impl<R: Read + Seek> Scanner<R> {
         let keys_are_text = profile.keys_are_text();
         let trailer = if self.header.has_checksum() { 8 } else { 0 };
         let left = self.size - at;
+        let type_max = if self.header.has_code(TEMPLATE_TYPE_MAX) {
+            TEMPLATE_TYPE_MAX
+        } else {
+            TYPE_CODE_MAX
+        };
         let bytes = self.window(at, FIRST_BYTES)?;
         let Some((code, rest)) = bytes.split_first() else {
             return Ok(false);
@@ -345,13 +397,13 @@ impl<R: Read + Seek> Scanner<R> {
             255 => self.is_last && left == 1 + trailer,
             252 => rest
                 .get(8)
-                .is_some_and(|code| *code <= TYPE_CODE_MAX || *code >= 248),
+                .is_some_and(|code| *code <= type_max || *code >= 248),
             253 => rest
                 .get(4)
-                .is_some_and(|code| *code <= TYPE_CODE_MAX || *code >= 248),
+                .is_some_and(|code| *code <= type_max || *code >= 248),
             243..=251 | 254 => true,
-            0..=TYPE_CODE_MAX => may_be_key(rest, keys_are_text),
-            _ => false,
+            242 => type_max == TEMPLATE_TYPE_MAX,
+            _ => *code <= type_max && may_be_key(rest, keys_are_text),
         })
     }
 
@@ -370,16 +422,21 @@ impl<R: Read + Seek> Scanner<R> {
         let mut after_selection = false;
         while probe.ends.len() < PROBED_RECORDS {
             let Ok(record) = self.reader.next_record() else {
+                probe.is_broken = true;
                 break;
             };
             let is_selection = matches!(record, Some(Record::SelectDb(_)));
             let is_end = record.is_none();
             let points = match record {
                 Some(Record::Key(key)) => {
-                    let read = self.reader.read_value(&mut Digest::default());
-                    if read.is_err() && !self.bound.is_met.get() {
+                    let mut digest = Digest::default();
+                    let is_read = self.reader.read_value(&mut digest).is_ok();
+                    if !is_read && !self.bound.is_met.get() {
+                        probe.is_broken = true;
                         break;
                     }
+                    probe.starts_with_key |= probe.ends.is_empty();
+                    probe.total += i32::from(digest.proves_itself()) * PROOF_POINTS;
                     let twice = if known(database, &key.key) { -12 } else { 0 };
                     profile.plausibility(&key) + strictness(&key) + twice
                 }
@@ -417,7 +474,7 @@ impl<R: Read + Seek> Scanner<R> {
     }
 
     /// The current read limit per candidate.
-    fn probed_bytes_max(&self) -> u64 {
+    pub(crate) fn probed_bytes_max(&self) -> u64 {
         let allowed = self.bytes.saturating_mul(PROBED_TIMES_MAX);
         match self.bound.read_bytes.get() > allowed.saturating_add(PROBED_BYTES_FREE) {
             true => PROBED_BYTES_LATE,
@@ -508,8 +565,10 @@ fn size_points(keys: u64, expiring: u64, size: u64, after_selection: bool) -> i3
     }
 }
 
-fn other_points(record: &Record) -> i32 {
+/// Scores a record that is no key, SELECTDB or RESIZEDB. Negative means that no server wrote it.
+pub(super) fn other_points(record: &Record) -> i32 {
     match record {
+        Record::Aux { name, .. } if name == HASH_TEMPLATE => 1,
         Record::Aux { name, .. } => {
             let is_name =
                 |byte: &u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'%');
@@ -519,9 +578,11 @@ fn other_points(record: &Record) -> i32 {
                 -8
             }
         }
-        Record::Function(source) if source.starts_with(b"#!") => 8,
+        Record::Function(source) if has_shebang(source) => 8,
         Record::SlotInfo { slot, .. } if *slot < 16_384 => 1,
-        Record::ModuleAux { when: 1 | 2, .. } => 1,
+        Record::ModuleAux {
+            when: 1 | 2, id, ..
+        } if is_module_id(*id) => 1,
         _ => -8,
     }
 }

@@ -11,13 +11,15 @@ use std::thread;
 
 use holdfast_engine::saved::absent_module;
 use holdfast_engine::values::time_series::TimeSeries;
-use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{
-    ARRAY_ID, BAD_COMPRESSION, Content, Dialect, KeyRecord, ModuleAux, Next, RdbReader, Record,
+    ARRAY_ID, BAD_COMPRESSION, Content, Dialect, HASH_TEMPLATE, KeyRecord, ModuleAux, Next,
+    RdbReader, Record,
 };
+use holdfast_formats::{BackLength, FormatError};
 
 use super::duplicates::DuplicateCheck;
 use super::header::{HEADER_BYTES, Header};
+use super::library::{BAD_LIBRARY, Library};
 use super::name_hashes::{NameHashes, TOLD_APART_MAX};
 use super::stream;
 use super::walk::{KEY_TWICE, stream_error};
@@ -71,6 +73,8 @@ pub(crate) struct Survey {
     pub(crate) inside: Vec<SurveyError>,
     /// A feature that this reader accepts but Redis and Valkey reject.
     pub(crate) stops_servers: Option<&'static str>,
+    /// The form of the listpack lengths on which servers disagree, if it has any.
+    pub(crate) back_length: Option<BackLength>,
     /// Opcodes and type codes that it uses.
     pub(crate) codes: BTreeSet<u8>,
     pub(crate) by_database: BTreeMap<u64, u64>,
@@ -99,6 +103,7 @@ impl Survey {
             foreign: None,
             inside: Vec::new(),
             stops_servers: None,
+            back_length: None,
             codes: BTreeSet::new(),
             by_database: BTreeMap::new(),
             announced: BTreeMap::new(),
@@ -184,6 +189,12 @@ fn compare(
         stream::sum(stream::open_at(path, 0)?, at, progress)?
     };
     survey.has_checksum = stored != 0;
+    if stored == 0 && survey.header.is_newer() {
+        let error = FormatError::Version {
+            version: survey.header.version,
+        };
+        return Ok(Err(SurveyError { error, key: None }));
+    }
     if stored == 0 || stored == computed {
         return Ok(Ok(survey));
     }
@@ -212,12 +223,9 @@ fn read(
         Ok(reader) => reader,
         Err(error) => return broken(error, None),
     };
-    let header = Header {
-        version: reader.version(),
-        dialect: reader.dialect(),
-    };
+    let (version, dialect) = (reader.version(), reader.dialect());
     reader.seek(HEADER_BYTES).map_err(stream_error)?;
-    let mut survey = Survey::new(header);
+    let mut survey = Survey::new(Header { version, dialect });
     let (mut names, mut distinct) = (NameHashes::default(), DuplicateCheck::default());
     let (mut database, mut records) = (0, 0u64);
     let mut key = KeyRecord::default();
@@ -229,6 +237,12 @@ fn read(
         }
         match reader.next_into(&mut key) {
             Ok(Next::Key) => {}
+            Ok(Next::Other(Record::Function(source)))
+                if depth == Depth::Deep && Library::of(&source) == Library::Malformed =>
+            {
+                let (at, what) = (start, BAD_LIBRARY);
+                return broken(FormatError::Corrupt { at, what }, None);
+            }
             Ok(Next::Other(other)) => {
                 if depth != Depth::Shallow {
                     make_room(&mut names, &other, size);
@@ -263,7 +277,7 @@ fn read(
         });
     }
     survey.end = reader.position();
-    survey.stops_servers = distinct.stops_servers;
+    (survey.stops_servers, survey.back_length) = (distinct.stops_servers, distinct.back_length);
     survey.end_database(database);
     if names.any_twice() {
         return broken(key_twice(survey.end), None);
@@ -367,7 +381,9 @@ impl Survey {
         let code = match record {
             Record::Key(_) => return,
             Record::Aux { name, value } => {
-                if self.aux.len() < AUX_MAX && name != holdfast_engine::pieces::FIELD {
+                if self.aux.len() < AUX_MAX
+                    && ![holdfast_engine::pieces::FIELD, HASH_TEMPLATE].contains(&&*name)
+                {
                     self.aux.push((name, value));
                 }
                 250

@@ -6,11 +6,12 @@ use std::path::Path;
 
 use holdfast_formats::{FormatError, crc64};
 
-use super::header::Header;
-use super::repair::can_be_undone;
+use super::header::{HEADER_BYTES, Header};
+use super::repair::{beginning, can_be_undone};
 use crate::base::error::DoctorError;
 use crate::base::os_memory::FileBytes;
 use crate::base::progress::Interrupt;
+use crate::base::report::{Finding, Severity};
 
 const END_MARK: u8 = 255;
 /// Servers number their types upwards and their opcodes downwards, so the next ones lie here.
@@ -25,10 +26,8 @@ pub(crate) fn refuse_unsupported(
     error: &FormatError,
     interrupt: &Interrupt,
 ) -> Result<(), DoctorError> {
-    let is_later = match error {
-        FormatError::Version { version } => Header::may_be_later(*version),
-        _ => false,
-    };
+    let header = Header::parse(&beginning(path, HEADER_BYTES)?);
+    let is_later = header.is_some_and(Header::is_newer) && may_be_new(error);
     match is_later && !can_be_undone(path, interrupt)? {
         true => Err(unsupported(path, error)),
         false => refuse_if_intact(path, error),
@@ -38,11 +37,12 @@ pub(crate) fn refuse_unsupported(
 /// Like `refuse_unsupported`, but accepts a file that is also damaged, so that an explicit repair
 /// can proceed.
 pub(super) fn refuse_if_intact(path: &Path, error: &FormatError) -> Result<(), DoctorError> {
-    let may_be_new = match error {
-        FormatError::Version { version } => Header::may_be_later(*version),
-        FormatError::Unsupported { code, .. } => NEXT_CODES.iter().any(|next| next.contains(code)),
-        _ => return Ok(()),
-    };
+    if !matches!(
+        error,
+        FormatError::Version { .. } | FormatError::Unsupported { .. }
+    ) {
+        return Ok(());
+    }
     let bytes = FileBytes::open(path)?;
     // With `rdbchecksum no`, the unknown version or code is the only evidence.
     let has_no_checksum = bytes.ends_with(&[END_MARK, 0, 0, 0, 0, 0, 0, 0, 0]);
@@ -50,10 +50,38 @@ pub(super) fn refuse_if_intact(path: &Path, error: &FormatError) -> Result<(), D
         .get(..9)
         .and_then(Header::parse)
         .is_none_or(Header::is_newest);
-    match (has_no_checksum && is_newest && may_be_new) || has_right_checksum(&bytes) {
+    match (has_no_checksum && is_newest && may_be_new(error)) || has_right_checksum(&bytes) {
         true => Err(unsupported(path, error)),
         false => Ok(()),
     }
+}
+
+/// Whether the unknown version or code is one that a server would take next.
+pub(super) fn may_be_new(error: &FormatError) -> bool {
+    match error {
+        FormatError::Version { version } => {
+            Header::all().any(|it| it.is_newer() && it.version == *version)
+        }
+        FormatError::Unsupported { code, .. } => NEXT_CODES.iter().any(|next| next.contains(code)),
+        _ => false,
+    }
+}
+
+/// The note for an `image` that was read although its version is newer.
+pub(crate) fn newer_version(path: &Path, image: &[u8]) -> Option<Finding> {
+    let header = Header::parse(image.get(..9)?).filter(|header| header.is_newer())?;
+    Some(Finding {
+        file: path.to_path_buf(),
+        offset: 0,
+        end: None,
+        severity: Severity::Note,
+        expected: "a version up to that of Redis 8.8 or Valkey 9.1".into(),
+        found: format!(
+            "the newer RDB version {}, with known records; no verdict covers its own server",
+            header.version
+        ),
+        keys: Vec::new(),
+    })
 }
 
 /// Whether an EOF opcode with a valid checksum occurs anywhere. Commands or padding may follow it.
@@ -67,8 +95,11 @@ fn has_right_checksum(bytes: &FileBytes) -> bool {
     })
 }
 
-fn unsupported(path: &Path, error: &FormatError) -> DoctorError {
+pub(super) fn unsupported(path: &Path, error: &FormatError) -> DoctorError {
     let what = match error {
+        FormatError::Version { version } if may_be_new(error) => {
+            format!("the newer RDB version {version} without a checksum")
+        }
         FormatError::Version { version } => format!("unknown RDB version {version}"),
         FormatError::Unsupported { at, what, code } => {
             format!("unknown {what} {code} at byte {at}")

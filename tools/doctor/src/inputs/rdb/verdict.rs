@@ -1,13 +1,13 @@
 //! Predicts what each server does with an RDB file. The rules were found by testing those servers.
 
-use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP, Dialect};
+use holdfast_formats::{BackLength, FormatError};
 
 use super::survey::{OWN_SERIES, Survey, SurveyError, TYPE_MODULE};
 use crate::base::target::{Action, Target, Verdict};
 
 /// The default number of databases in a server.
-const DATABASES: u64 = 16;
+pub(super) const DATABASES: u64 = 16;
 /// Modules that are part of Redis 8.
 const BUILT_INTO_REDIS_8: &[&str] = &["vectorset"];
 
@@ -29,6 +29,22 @@ pub(crate) fn of_broken(reason: &str) -> Vec<Verdict> {
         },
     };
     servers().map(verdict).collect()
+}
+
+/// Corrects the verdicts for a file with further data behind its checksum.
+pub(crate) fn add_ignored_data(verdicts: &mut [Verdict]) {
+    for verdict in verdicts {
+        verdict.action = match (verdict.target, &verdict.action) {
+            (Target::Holdfast, _) => Action::Refuses {
+                reason: "further data follows the checksum".into(),
+            },
+            (_, &Action::Loads { keys, .. }) => Action::Loses {
+                keys,
+                what: "the data behind the checksum".into(),
+            },
+            _ => continue,
+        };
+    }
 }
 
 fn servers() -> impl Iterator<Item = Target> {
@@ -61,6 +77,17 @@ fn action(target: Target, survey: &Survey) -> Action {
                 "the values of {} of them, which it loads without validation: commands on them may crash it or return garbage",
                 survey.inside.len()
             ),
+        };
+    }
+    let other_form = match target {
+        Target::Holdfast => None,
+        Target::Redis8 | Target::Valkey9 => Some(BackLength::Padded),
+        _ => Some(BackLength::Minimal),
+    };
+    if other_form.is_some() && survey.back_length == other_form {
+        return Action::Loses {
+            keys: survey.keys - survey.expired,
+            what: "the values with an element whose encoding changed in Redis 8.8 and Valkey 9.1: they may crash it; `convert` rewrites them".into(),
         };
     }
     Action::Loads {

@@ -11,18 +11,22 @@ use std::ops::Range;
 
 use holdfast_engine::saved::KeyPrefix;
 use holdfast_formats::FormatError;
-use holdfast_formats::rdb::{BlockMark, Content, KeyRecord, RdbReader, Record};
+use holdfast_formats::rdb::{BlockMark, Content, HASH_TEMPLATE, KeyRecord, RdbReader, Record};
 
+mod evidence;
 mod recover;
+mod salvage;
 
 use super::database::DatabaseTally;
 use super::digest::{Digest, Hashes, hash_of};
 use super::findings::{Findings, Piece};
 use super::header::Header;
 use super::key_profile::{PLAUSIBLE_MIN, Profile};
+use super::library::has_shebang;
 use super::name_hashes::TOLD_APART_MAX;
 use super::oddity::Oddity;
 use super::resync::{Scanner, Search};
+use super::verdict::DATABASES;
 use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
 use crate::base::report::Trust;
@@ -37,7 +41,7 @@ pub(super) const ODD_VALUES_MAX: usize = 1000;
 /// many consecutive keys.
 const UNLIKE_KEYS_MAX: u32 = 8;
 /// The type code of Redis's large hashes with field TTLs.
-const TYPE_HASH_WITH_TTLS: u8 = 24;
+pub(super) const TYPE_HASH_WITH_TTLS: u8 = 24;
 /// The number of records between progress updates and interrupt checks.
 const RECORDS_PER_STEP: u64 = 4096;
 
@@ -104,6 +108,8 @@ pub(crate) struct FileRange<'k> {
     /// Size of the whole file.
     pub(crate) file_bytes: u64,
     pub(crate) header: Header,
+    /// Whether the header is the file's own, not a guess.
+    pub(crate) has_header: bool,
     /// Whether to expect RESIZEDB after each SELECTDB. Servers write it since RDB version 7; other
     /// tools may not.
     pub(crate) has_sizes: bool,
@@ -161,6 +167,7 @@ pub(crate) struct Walk<'a, R> {
     reader: RdbReader<R>,
     scanner: Scanner<R>,
     header: Header,
+    has_header: bool,
     /// The end offset of the range. `is_last` is set if the file also ends there.
     size: u64,
     is_last: bool,
@@ -203,6 +210,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             reader: RdbReader::resume(stream, Some(end), start, version, dialect),
             scanner: Scanner::new(raw, records, &stretch),
             header,
+            has_header: stretch.has_header,
             size: end,
             is_last: stretch.is_last(),
             profile: Profile::default(),
@@ -374,7 +382,11 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         let plausibility = self.profile.plausibility(&key);
         let is_likely = self.is_as_written || plausibility >= PLAUSIBLE_MIN;
         let is_unusual = digest.oddity.is_some() || !is_likely;
+        if let Some(what) = self.key_fault(&key, &digest) {
+            return corrupt(at, what, Some(key));
+        }
         if !self.is_as_written
+            && !digest.proves_itself()
             && (self.looks_inside || (is_unusual && !self.is_in_step(plausibility)?))
             && let Some(next) = self.record_within(at, self.reader.position(), &key)?
         {
@@ -401,7 +413,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             pending.database_before = self.database;
             pending.hash = hash_of(&(self.database, &key.key));
         }
-        if self.doubts_database {
+        if self.doubts_database || self.may_have_lost_ttl(at, &key)? {
             pending.piece.trust = Trust::Suspect;
         }
         self.needs(key.type_code);
@@ -419,6 +431,12 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
 
     /// Handles a non-key record.
     fn take_other(&mut self, at: u64, record: &Record) -> Result<Result<(), Failure>, DoctorError> {
+        if let Some(what) = self.record_fault(record) {
+            // The counts of keys do not show a lost library.
+            self.findings.is_loss_unknown |=
+                matches!(record, Record::Function(source) if has_shebang(source));
+            return corrupt(at, what, None);
+        }
         match record {
             Record::SelectDb(database) => {
                 if !self.is_plausible_selection(*database)? {
@@ -440,9 +458,11 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
                 self.sized.announced = Some(*keys);
             }
             Record::Function(_) => self.needs(245),
-            Record::SlotInfo { .. } => self.needs(244),
-            Record::Key(_) | Record::Aux { .. } | Record::ModuleAux { .. } | Record::NotKept(_) => {
+            Record::Aux { name, .. } if name == HASH_TEMPLATE => {
+                self.findings.templates.push(at..self.reader.position());
+                self.scanner.learn_template(at)?;
             }
+            _ => {}
         }
         Ok(Ok(()))
     }
@@ -483,7 +503,9 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             self.has_sizes &= is_followed;
         }
         let is_rising = is_first || database > self.database;
-        Ok(self.is_as_written || !self.has_sizes || is_followed || (is_rising && database < 64))
+        let is_usual = database < DATABASES;
+        let needs_no_size = !self.has_sizes && (is_usual || self.doubted_keys == 0);
+        Ok(self.is_as_written || needs_no_size || is_followed || (is_rising && is_usual))
     }
 
     /// Whether `at` is the EOF opcode followed by a truncated checksum.
@@ -595,12 +617,18 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
     }
 }
 
-/// Whether a record is copied to the output as its own piece. SELECTDB is regenerated, size hints
-/// and block marks would be stale, and a key's auxiliary fields are copied with the key.
+/// Whether a record is copied to the output as its own piece. SELECTDB is regenerated, hints and
+/// block marks would be stale, templates go to every output, and a key's auxiliary fields are copied
+/// with the key.
 fn is_copied(record: &Record) -> bool {
     match record {
-        Record::SelectDb(_) | Record::ResizeDb { .. } => false,
-        Record::Aux { name, .. } => name != BlockMark::NAME && !is_key_prefix(record),
+        Record::SelectDb(_)
+        | Record::ResizeDb { .. }
+        | Record::SlotInfo { .. }
+        | Record::NotKept(_) => false,
+        Record::Aux { name, .. } => {
+            name != BlockMark::NAME && name != HASH_TEMPLATE && !is_key_prefix(record)
+        }
         _ => true,
     }
 }

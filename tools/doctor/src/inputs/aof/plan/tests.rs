@@ -169,3 +169,39 @@ fn flushes_and_timestamps_are_noted() {
     assert_eq!(plan.timestamps, [(5, 0), (6, 7 + start.len())]);
     assert_eq!(plan.flushes, [14 + start.len()]);
 }
+
+#[test]
+fn a_torn_transaction_ends_where_the_server_started_again() {
+    let lines = |text: &'static str| text.split(", ").collect::<Vec<_>>();
+    for (torn, later, suspects) in [
+        ("MULTI, DECR a", "SELECT 0, SET c 1", &[][..]),
+        (
+            "MULTI, DECR a",
+            "SELECT 0, SET c 1, MULTI, INCR b, EXEC",
+            &[],
+        ),
+        (
+            "MULTI, DECR a",
+            "SELECT 1, SET c 1, MULTI, INCR b, EXEC",
+            &[],
+        ),
+        (
+            "MULTI, SELECT 0, DECR a",
+            "MULTI, SELECT 0, INCR b, EXEC",
+            &[],
+        ),
+        ("MULTI, SELECT 1, DECR a", "SELECT 1, SET c 1", &[]),
+        ("MULTI", "SELECT 0, SET c 1, MULTI, INCR b, EXEC", &[]),
+        ("MULTI", "SELECT 0, SET c 1", &["0 c"]),
+        (
+            "MULTI, DECR a",
+            "SELECT 1, INCR b, SELECT 2, SET c 1, MULTI, EXEC",
+            &["1 b", "2 c"],
+        ),
+    ] {
+        let (before, later) = (lines("SELECT 0, SET a 1"), lines(later));
+        let found = kept(&(file(&before) + &file(&lines(torn)) + &file(&later)));
+        assert_eq!(found.0, [before, later].concat(), "{torn}");
+        assert_eq!(found.1, suspects, "{torn}");
+    }
+}

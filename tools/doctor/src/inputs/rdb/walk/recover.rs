@@ -10,13 +10,14 @@ use super::{Failure, KEY_TWICE, UNLIKE_KEYS_MAX, Walk, stream_error};
 use crate::base::error::DoctorError;
 use crate::base::report::{KeyName, Trust};
 use crate::inputs::rdb::digest::hash_of;
-use crate::inputs::rdb::findings::{Damage, Piece};
+use crate::inputs::rdb::findings::{Damage, Piece, Segment};
 use crate::inputs::rdb::key_profile::PLAUSIBLE_MS;
 use crate::inputs::rdb::partial_record;
 use crate::inputs::rdb::resync::{BACK_BYTES_MAX, Search};
+use crate::inputs::rdb::unsupported::may_be_new;
 
 /// Elements of one damaged value are kept up to this size.
-const SALVAGED_BYTES_MAX: usize = 32 * 1024 * 1024;
+pub(super) const SALVAGED_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// A file that ends at most this many bytes into a record counts as truncated, whatever those bytes
 /// are.
 const SHORT_BYTES_MAX: u64 = 256;
@@ -34,8 +35,15 @@ impl<R: Read + Seek> Walk<'_, R> {
                 format!("the input at byte {at}").as_ref(),
             )(source));
         }
+        if self.header.is_newer() && self.doubted_keys == 0 && self.is_unknown_record(&failure) {
+            self.findings.unknown = Some(failure.error);
+            return Ok(None);
+        }
         // Drop the damaged key's auxiliary fields, or they would apply to the next key.
-        self.prefix_at = None;
+        let prefix_at = self.prefix_at.take();
+        if let Some(remains) = self.find_remains(at, prefix_at, &failure)? {
+            return self.keep_remains(remains);
+        }
         if self.is_cut {
             self.end_at_cut(at, failure)?;
             return Ok(None);
@@ -53,6 +61,22 @@ impl<R: Read + Seek> Walk<'_, R> {
             self.reader.seek(end).map_err(stream_error)?;
             return Ok(Some(end));
         }
+        self.resume_by_search(at, failure)
+    }
+
+    /// Whether the failure is an opcode, or a key's type, that a newer server may have.
+    fn is_unknown_record(&self, failure: &Failure) -> bool {
+        let is_opcode = matches!(failure.error, FormatError::Unsupported { code: 128.., .. });
+        let is_named = |key: &KeyRecord| self.profile.plausibility(key) >= -1;
+        may_be_new(&failure.error) && (is_opcode || failure.key.as_ref().is_some_and(is_named))
+    }
+
+    /// Searches for the next record, and counts the bytes from `at` up to it as damage.
+    pub(super) fn resume_by_search(
+        &mut self,
+        at: u64,
+        failure: Failure,
+    ) -> Result<Option<u64>, DoctorError> {
         let from = self.pending.as_ref().map_or(at, |pending| {
             let start = pending.piece.start.max(at.saturating_sub(BACK_BYTES_MAX));
             start.min(at)
@@ -286,7 +310,7 @@ impl<R: Read + Seek> Walk<'_, R> {
             database: self.database,
             keys: 1,
             trust,
-            replacement: Some(record.bytes),
+            replacement: Some(vec![Segment::New(record.bytes)]),
         });
         Ok(trust)
     }

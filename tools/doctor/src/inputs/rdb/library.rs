@@ -1,0 +1,65 @@
+//! Validates a function library. A server does not start on a file with one that it cannot load.
+
+use std::time::Duration;
+
+use holdfast_engine::options::Compatibility;
+use holdfast_engine::scripts::{Header, HeaderError, is_library_name};
+use holdfast_lua::{Job, Kind, Limits, Outcome, Vm};
+
+/// The error text for such a library.
+pub(super) const BAD_LIBRARY: &str = "a function library that no server loads";
+
+const LIMITS: Limits = Limits {
+    memory_bytes_max: 256 << 20,
+    steps_max: 0,
+    load_time_max: Duration::from_secs(5),
+};
+
+/// What loading a library shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Library {
+    /// It loads, or is for an engine other than Lua.
+    Valid,
+    /// It compiles, and fails when it runs. It may need something that only its own server has.
+    Fails,
+    Malformed,
+}
+
+impl Library {
+    pub(super) fn of(source: &[u8]) -> Self {
+        if !has_shebang(source) {
+            return Self::Malformed;
+        }
+        if Header::read_library(source).is_err() {
+            return Self::Valid;
+        }
+        let Ok(mut vm) = Vm::new(
+            Kind::Function,
+            LIMITS,
+            Compatibility::default().redis_version(),
+        ) else {
+            return Self::Fails;
+        };
+        let outcome = vm.perform(Job::Load(source.into(), LIMITS.load_time_max));
+        vm.quit();
+        match outcome {
+            Outcome::Failed { text, .. } if text.starts_with("ERR Error compiling") => {
+                Self::Malformed
+            }
+            Outcome::Failed { .. } => Self::Fails,
+            Outcome::Done | Outcome::Loaded(_) => Self::Valid,
+        }
+    }
+}
+
+/// Whether the first line names an engine and the library.
+pub(super) fn has_shebang(source: &[u8]) -> bool {
+    match Header::read_library(source) {
+        // Valkey has further engines as modules.
+        Err(HeaderError::Engine(engine)) if is_library_name(engine.as_bytes()) => {
+            let rest = source.get("#!".len() + engine.len()..).unwrap_or_default();
+            Header::read_library(&[b"#!lua", rest].concat()).is_ok()
+        }
+        read => read.is_ok(),
+    }
+}

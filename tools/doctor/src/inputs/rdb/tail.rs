@@ -1,0 +1,44 @@
+//! Reports data behind the end of an RDB image, as in two dumps that were joined with `cat`.
+
+use std::path::Path;
+
+use holdfast_files::Tail;
+
+use super::stream::open_at;
+use crate::base::error::DoctorError;
+use crate::base::os_memory::FileBytes;
+use crate::base::report::{Finding, Report, Severity};
+
+const SECOND_IMAGE: &str = "a second RDB file, whose keys servers ignore and a repair omits";
+const OTHER_DATA: &str = "further data, which servers ignore and a repair omits";
+
+/// The finding for data from offset `end` on. `None` for padding and junk.
+pub(super) fn finding(path: &Path, end: u64) -> Result<Option<Finding>, DoctorError> {
+    if Tail::of(open_at(path, end)?).map_err(DoctorError::io("read", path))? != Tail::Data {
+        return Ok(None);
+    }
+    let bytes = FileBytes::open(path)?;
+    let rest = usize::try_from(end).ok().and_then(|end| bytes.get(end..));
+    let find = |magic| memchr::memmem::find(rest?, magic);
+    let second = [&b"REDIS0"[..], b"VALKEY0"]
+        .into_iter()
+        .filter_map(find)
+        .min();
+    Ok(Some(Finding {
+        file: path.to_path_buf(),
+        offset: end + second.unwrap_or(0) as u64,
+        end: Some(bytes.len() as u64),
+        severity: Severity::Damage,
+        expected: "the end of the file".into(),
+        found: second.map_or(OTHER_DATA, |_| SECOND_IMAGE).into(),
+        keys: Vec::new(),
+    }))
+}
+
+/// The offset of the second RDB file that a report names.
+pub(crate) fn second_image_at(report: &Report) -> Option<u64> {
+    let mut findings = report.findings.iter();
+    findings
+        .find(|it| it.found == SECOND_IMAGE)
+        .map(|it| it.offset)
+}

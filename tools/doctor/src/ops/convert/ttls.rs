@@ -1,0 +1,43 @@
+//! Drops or shifts TTLs, so that an old backup does not expire as it loads.
+
+use std::time::Duration;
+
+use clap::Args;
+
+use crate::model::{Item, Value};
+
+/// Redis refuses a file with a hash field that expires later.
+const FIELD_EXPIRY_MS_MAX: u64 = (1 << 46) - 1;
+
+/// What happens to the TTLs of keys and hash fields. By default they stay.
+#[derive(Args, Clone, Copy, Debug, Default)]
+pub(crate) struct TtlChange {
+    /// Remove the TTLs of keys and hash fields
+    #[arg(long, conflicts_with = "shift_ttls")]
+    drop_ttls: bool,
+    /// Let keys and hash fields expire this much later, such as 36h or 30d
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    shift_ttls: Option<Duration>,
+}
+
+impl TtlChange {
+    pub(super) fn apply(self, item: &mut Item) {
+        let (Item::Key(key), true) = (item, self.drop_ttls || self.shift_ttls.is_some()) else {
+            return;
+        };
+        let shift_ms = self
+            .shift_ttls
+            .map(|shift| u64::try_from(shift.as_millis()).unwrap_or(u64::MAX));
+        key.expires_at_ms = key
+            .expires_at_ms
+            .zip(shift_ms)
+            .map(|(at, shift)| at.saturating_add_unsigned(shift));
+        if let Value::Hash(fields) = &mut key.value {
+            let later =
+                |(at, shift): (u64, u64)| at.saturating_add(shift).min(FIELD_EXPIRY_MS_MAX.max(at));
+            for field in fields {
+                field.expires_at_ms = field.expires_at_ms.zip(shift_ms).map(later);
+            }
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! A repair saves the elements before and behind damage in a large key.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use serde_json::{Map, Value, json};
+
+use crate::inputs::{folder_of, keys_of, run};
+
+const COUNT: u64 = 2000;
+
+fn token(number: u64) -> String {
+    format!("{:016x}", (number + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15))
+}
+
+fn large(kind: &str) -> Value {
+    let pairs = |value: fn(u64) -> String| {
+        (0..COUNT)
+            .map(|it| (token(it), value(it).into()))
+            .collect::<Map<_, _>>()
+    };
+    match kind {
+        // Its fields and values look alike, so they could be paired wrongly.
+        "hash" => pairs(|it| token(it + COUNT)).into(),
+        "zset" => pairs(|it| it.to_string()).into(),
+        "stream" => (1..=COUNT)
+            .map(|it| json!([format!("{it}-0"), ["to", token(it)]]))
+            .collect(),
+        _ => (0..COUNT).map(token).collect(),
+    }
+}
+
+fn elements(value: &Value) -> BTreeSet<String> {
+    match value {
+        Value::Object(pairs) => pairs
+            .iter()
+            .map(|(name, it)| format!("{name} {it}"))
+            .collect(),
+        _ => value
+            .as_array()
+            .expect("elements")
+            .iter()
+            .map(Value::to_string)
+            .collect(),
+    }
+}
+
+/// An RDB file with the large key between 40 strings.
+fn file(kind: &str) -> Vec<u8> {
+    let line = |number| match number {
+        20 => json!({"db": 0, "key": "large", "type": kind, "value": large(kind)}),
+        _ => json!({"db": 0, "key": format!("user:{number}"), "type": "string", "value": "ann"}),
+    };
+    let lines: Vec<_> = (0..=40).map(|number| line(number).to_string()).collect();
+    let folder = folder_of(&[("in", lines.join("\n").as_bytes())]);
+    run(folder.path(), "convert in --to rdb11 --output out");
+    fs::read(folder.path().join("out")).expect("an output")
+}
+
+#[test]
+fn a_bad_sector_costs_only_the_elements_around_it() {
+    let garbage =
+        (1..=64u64).flat_map(|it| it.pow(9).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());
+    let fillers = [vec![0; 512], garbage.collect(), Vec::new()];
+    for kind in ["list", "set", "hash", "zset", "stream"] {
+        let (bytes, all) = (file(kind), elements(&large(kind)));
+        for (filler, at) in fillers.iter().flat_map(|it| [(it, 9000), (it, 9017)]) {
+            let folder = folder_of(&[("in", &[&bytes[..at], filler, &bytes[at + 512..]].concat())]);
+            let (status, said) = run(folder.path(), "repair in --output good --suspects suspect");
+            assert!(
+                status == 1 && said.contains("40 good, 1 suspect"),
+                "{kind}: {said}"
+            );
+            let saved = elements(&keys_of(folder.path(), "suspect")["large"]["value"]);
+            let lost = all.len() - saved.len();
+            assert!(saved.is_subset(&all), "{kind}: {said}");
+            assert!(
+                lost <= if kind == "stream" { 200 } else { 36 },
+                "{kind}: {said}"
+            );
+            assert!(
+                said.contains(&format!("{lost} of its {COUNT}")),
+                "{kind}: {said}"
+            );
+        }
+    }
+}
+
+#[test]
+fn the_report_names_the_ids_that_a_stream_lacks() {
+    let mut bytes = file("stream");
+    let master_id = (501u128 << 64).to_be_bytes();
+    let at = memchr::memmem::find(&bytes, &master_id).expect("a node") + 100;
+    bytes[at..at + 512].fill(0);
+    let folder = folder_of(&[("hit", &bytes), ("cut", &bytes[..at])]);
+    for (name, missing, count) in [
+        ("hit", "after 500-0 and before 601-0", 1900),
+        ("cut", "after 500-0;", 500),
+    ] {
+        let (_, said) = run(
+            folder.path(),
+            &format!("repair {name} --suspects {name}.out"),
+        );
+        assert!(said.contains(missing), "{said}");
+        assert_eq!(
+            elements(&keys_of(folder.path(), &format!("{name}.out"))["large"]["value"]).len(),
+            count
+        );
+    }
+}

@@ -1,0 +1,230 @@
+//! What the doctor calls intact, and what it writes, is what a server loads in full.
+
+use std::fs;
+use std::ops::Range;
+
+use serde_json::json;
+
+use crate::inputs::{commands, folder_of, image, keys_of, run};
+
+const TTL: &[u8] = b"\xfc\x00\x40\x94\x52\xa3\x03\x00\x00";
+
+fn sessions(numbers: Range<u32>) -> Vec<u8> {
+    let record = |number| {
+        [
+            TTL,
+            format!("\0\x0bsession:{number:03}\x05alice").as_bytes(),
+        ]
+        .concat()
+    };
+    numbers.flat_map(record).collect()
+}
+
+/// A file with a wrong checksum.
+fn damaged(header: &str, parts: &[&[u8]]) -> Vec<u8> {
+    [header.as_bytes(), &parts.concat(), b"\xffchecksum"].concat()
+}
+
+#[test]
+fn stray_records_beside_damage_do_not_reach_the_output() {
+    for stray in [
+        &b"\xf6\x01a\x01b\x00\x01c"[..],
+        b"\xf5\x04#!\x01\x02",
+        b"\xf5\x10#!lua name=a\n(((",
+        b"\xf4\x01\x01\x01",
+        b"\xf7\x01\x02\x01\x00",
+        b"\xf3\x00",
+        b"\xfe\x21",
+        b"\x07\x0bsession:999\x01\x00",
+    ] {
+        let parts = [
+            b"\xfe\x00\xfb\x28\x28",
+            &sessions(0..20)[..],
+            stray,
+            &[0; 64],
+            stray,
+            &sessions(20..40),
+        ];
+        let folder = folder_of(&[("in", &damaged("REDIS0010", &parts))]);
+        run(folder.path(), "repair in --output out --keep-suspects");
+        let written = fs::read(folder.path().join("out")).expect("an output");
+        let expected = image("REDIS0010", &[b"\xfe\x00", &sessions(0..40)[..]].concat());
+        assert!(written == expected, "{}", stray.escape_ascii());
+    }
+}
+
+#[test]
+fn a_library_that_no_server_loads_is_damage_under_a_right_checksum() {
+    for library in [
+        &b"\xf6\x01\x01\x01\x02\x00\x01c"[..],
+        b"\xf5\x10#!lua name=a\n(((",
+    ] {
+        let folder = folder_of(&[(
+            "in",
+            &image("REDIS0010", &[library, &sessions(0..9)].concat()),
+        )]);
+        assert_eq!(run(folder.path(), "check in").0, 1);
+        run(folder.path(), "repair in --output out");
+        assert_eq!(keys_of(folder.path(), "out").len(), 9);
+    }
+}
+
+#[test]
+fn a_session_whose_ttl_is_damaged_is_not_good() {
+    for filler in [0, 0xff, b'x'] {
+        for hit in 1..=TTL.len() {
+            let parts = [
+                &sessions(0..20)[..],
+                &[filler; 64],
+                &sessions(20..40)[hit..],
+            ];
+            let folder = folder_of(&[("in", &damaged("REDIS0010", &parts))]);
+            run(folder.path(), "repair in --output out");
+            let keys = keys_of(folder.path(), "out");
+            assert_eq!(keys.len(), 38, "{hit} bytes of {filler}");
+            assert!(!keys.contains_key("session:020"), "{hit} bytes of {filler}");
+        }
+    }
+}
+
+#[test]
+fn a_second_dump_is_reported_with_the_commands_that_keep_it() {
+    let [first, second] = [0..9, 9..20].map(|numbers| image("REDIS0010", &sessions(numbers)));
+    let hit = damaged("REDIS0010", &[&sessions(0..9), &[0; 64], &sessions(30..39)]);
+    for first in [first, hit] {
+        let folder = folder_of(&[("in", &[&first[..], &second].concat())]);
+        for line in ["check in", "repair in --output out"] {
+            let (status, said) = run(folder.path(), line);
+            assert_eq!(status, 1, "{said}");
+            assert!(
+                said.contains(&format!("tail -c +{} in", first.len() + 1)),
+                "{said}"
+            );
+        }
+    }
+}
+
+#[test]
+fn writes_behind_a_torn_transaction_are_kept_and_its_half_is_not() {
+    let torn = commands(&[
+        "SELECT 0",
+        "SET a 9",
+        "MULTI",
+        "DECR a",
+        "SELECT 0",
+        "SET later 1",
+    ]);
+    for end in [&[][..], &["MULTI", "INCR b", "EXEC"]] {
+        let folder = folder_of(&[("in", &[torn.clone(), commands(end)].concat())]);
+        let (status, said) = run(folder.path(), "check in");
+        assert_eq!(status, 1, "{said}");
+        assert!(
+            said.lines()
+                .last()
+                .is_some_and(|it| it.starts_with("run: ")),
+            "{said}"
+        );
+        assert!(!said.contains(": loads"), "{said}");
+        assert_eq!(run(folder.path(), "convert in --output out").0, 4);
+        assert_eq!(run(folder.path(), "repair in --output out").0, 1);
+        let keys = keys_of(folder.path(), "out");
+        assert_eq!([&keys["a"]["value"], &keys["later"]["value"]], ["9", "1"]);
+    }
+}
+
+#[test]
+fn a_newer_version_with_known_records_is_read_with_a_note() {
+    for header in ["REDIS0015", "REDIS0017", "VALKEY081"] {
+        let folder = folder_of(&[("in", &image(header, &sessions(0..3)))]);
+        for line in ["check in", "convert in --output out"] {
+            let (status, said) = run(folder.path(), line);
+            assert!(status == 0 && said.contains("newer RDB version"), "{said}");
+        }
+        assert_eq!(keys_of(folder.path(), "out").len(), 3);
+    }
+}
+
+#[test]
+fn an_unknown_record_behind_damage_is_named_and_not_repaired() {
+    let parts = [
+        &sessions(0..9)[..],
+        &[0; 64],
+        &sessions(9..20),
+        b"\x22\x03set\x01v",
+    ];
+    let folder = folder_of(&[("in", &damaged("REDIS0017", &parts))]);
+    let (status, said) = run(folder.path(), "repair in --output out");
+    assert!(status == 3 && said.contains("type 34"), "{said}");
+    assert!(!folder.path().join("out").exists());
+}
+
+#[test]
+fn both_outputs_of_a_repair_get_the_hash_templates() {
+    let hashes = |numbers: Range<u32>| -> Vec<u8> {
+        numbers
+            .flat_map(|number| format!("\x20\x07user:{number}\x07\x03ann").into_bytes())
+            .collect()
+    };
+    let parts = [
+        b"\xf2\x07\x01\x04name",
+        &hashes(10..20)[..],
+        &[0; 64],
+        &hashes(20..30),
+    ];
+    let folder = folder_of(&[("in", &damaged("REDIS0015", &parts))]);
+    run(folder.path(), "repair in --output good --suspects suspect");
+    assert_eq!(keys_of(folder.path(), "good").len(), 19);
+    assert_eq!(
+        keys_of(folder.path(), "suspect")["user:19"]["value"],
+        json!({"name": "ann"})
+    );
+}
+
+#[test]
+fn the_last_line_of_check_writes_the_keys_for_either_appendonly_setting() {
+    for (version, aof) in [("6.2.9", "appendonly.aof"), ("8.8.0", "appendonlydir")] {
+        let records = [
+            b"\xfa\x09redis-ver\x05",
+            version.as_bytes(),
+            &sessions(0..3),
+        ]
+        .concat();
+        let folder = folder_of(&[("in", &image("REDIS0009", &records))]);
+        let (_, said) = run(folder.path(), "check in");
+        let (_, next) = said
+            .trim()
+            .rsplit_once("holdfast-doctor ")
+            .expect("a command");
+        assert_eq!(run(folder.path(), next).0, 0, "{said}");
+        for file in ["dump.rdb", aof] {
+            assert_eq!(
+                keys_of(folder.path(), &format!("in.server/{file}")),
+                keys_of(folder.path(), "in")
+            );
+        }
+    }
+}
+
+#[test]
+fn ttls_of_keys_and_fields_are_dropped_or_shifted() {
+    let line = br#"{"db":0,"key":"h","type":"hash","value":{"f":"1","g":"2"},"expires_at_ms":7,"field_expires_at_ms":{"f":5}}"#;
+    for (option, expected) in [
+        ("--drop-ttls", json!([null, null])),
+        ("--shift-ttls 1m", json!([60_007, {"f": 60_005}])),
+    ] {
+        let folder = folder_of(&[("in", line)]);
+        assert_eq!(
+            run(
+                folder.path(),
+                &format!("convert in --to rdb12 --output out {option}")
+            )
+            .0,
+            0
+        );
+        let key = &keys_of(folder.path(), "out")["h"];
+        assert_eq!(
+            json!([key["expires_at_ms"], key["field_expires_at_ms"]]),
+            expected
+        );
+    }
+}
