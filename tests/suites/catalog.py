@@ -55,6 +55,7 @@ def ci(server: Path) -> list[Suite]:
         Suite("readiness and events", run("rollout"), 1),
         Suite("three nodes against Redis", run("cluster_differential --seconds 20"), 1),
         Suite("following Redis and Valkey", run("follow"), 1),
+        Suite("files in real servers", run("dumps"), 1),
         Suite("tcl with io-threads", "HOLDFAST_IO_THREADS=2 " + run(f"compat/tcl --units {io_units}"), 1),
         Suite("tcl in cluster mode", run("compat/tcl --units slots --cluster-mode"), 1),
         Suite("point-in-time restore", run("snapshots --only restored"), 1),
@@ -90,6 +91,7 @@ def long_checks(server: Path) -> list[Suite]:
     return [
         Suite("faults", run("faults --mode long --minutes 10"), 1, _HOUR),
         Suite("resharding under faults", run("resharding --runs 4 --seconds 60"), 1, _HOUR),
+        Suite("repairs by element", f"HOLDFAST_DOCTOR={doctor} {run('dumps Repairs --megabytes 10 --trials 20')}", 1, _HOUR),
         Suite("recovery drill", run("drill --runs 24"), 1, _HOUR),
         Suite("encrypted backups", run("backup --encrypted"), 1, _HOUR),
         Suite("expiry in change streams", run("changes --only expiry --sessions 100000"), 1, _HOUR),

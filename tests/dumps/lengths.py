@@ -1,0 +1,77 @@
+"""Elements on both sides of each length at which an encoding changes, from each server to Holdfast and back."""
+
+from case import Case, connect, peers
+from servers.polling import wait_for
+
+# Compression, the 6, 12 and 14 bits of string lengths, list nodes, and back lengths of 1, 2 and 3 bytes.
+LENGTHS = [edge + step for edge in (1, 20, 63, 125, 4095, 8184, 16_378, 16_383, 2_097_146) for step in (-1, 0, 1)]
+INTEGERS = [sign * 2**bits + step for bits in (7, 12, 15, 23, 31, 63) for sign in (1, -1) for step in (-1, 0)]
+ELEMENTS = [b"x" * length for length in LENGTHS] + [b"%d" % number for number in INTEGERS]
+# Long elements then share their listpacks.
+PACKED = ("--hash-max-listpack-value", "3000000", "--zset-max-listpack-value", "3000000", "--list-max-listpack-size", "-5")
+READS = {
+    "string": ("GET",),
+    "list": ("LRANGE", 0, -1),
+    "set": ("SORT_RO", "ALPHA"),
+    "hash": ("HGETALL",),
+    "zset": ("ZREVRANGE", 0, -1),
+    "stream": ("XRANGE", "-", "+"),
+}
+
+
+def fill(client):
+    for number, element in enumerate(ELEMENTS):
+        batch = client.pipeline(transaction=False)
+        batch.set(f"string:{number}", element).rpush(f"list:{number}", "a", element, "z").sadd(f"set:{number}", element, 1)
+        batch.hset(f"hash:{number}", mapping={"a": element, "z": 1}).zadd(f"zset:{number}", {element: 1, "z": 2})
+        batch.xadd(f"stream:{number}", {"f": element}, "1-0").xadd(f"stream:{number}", {"f": "z"}, "2-0").execute()
+
+
+def contents(client):
+    found = {}
+    for key in client.keys():
+        command, *arguments = READS[key.decode().partition(":")[0]]
+        found[key] = client.execute_command(command, key, *arguments)
+    return found
+
+
+def copy(source, target):
+    target.flushall()
+    for key in source.keys():
+        target.restore(key, 0, source.dump(key))
+
+
+class Lengths(Case):
+    def test_every_boundary_survives_both_directions(self):
+        for peer in peers():
+            sets = () if peer.target == "7.0" else ("--set-max-listpack-value", "3000000")
+            with self.subTest(peer.name), peer.server(*PACKED, *sets) as source:
+                theirs, dump = connect(source), source.directory / "dump.rdb"
+                fill(theirs)
+                theirs.save()
+                self.expected = contents(theirs)
+                self.doctor("check", dump)
+                self.doctor("convert", dump, "--for", peer.name, "--output", self.folder / peer.name)
+                with peer.server(directory=self.folder / peer.name) as converted:
+                    self.assert_holds_all(connect(converted))
+                options = ("--import", dump, "--holdfast-replica-format", peer.target, *peer.dump_options)
+                with self.holdfast(*PACKED, *options) as node:
+                    self.exchange(connect(node), theirs, peer, node.port)
+
+    def exchange(self, ours, theirs, peer, port):
+        self.assert_holds_all(ours)
+        copy(ours, theirs)
+        self.assert_holds_all(theirs)
+        with peer.server("--replicaof", "127.0.0.1", str(port)) as server:
+            replica = connect(server)
+            wait_for(lambda: replica.info("replication")["master_link_status"] == "up", "the full sync")
+            self.assert_holds_all(replica)
+            copy(theirs, ours)
+            self.assert_holds_all(ours)
+            ours.set("string:last", 1)
+            wait_for(lambda: replica.exists("string:last"), "the RESTORE commands")
+            self.assert_holds_all(replica)
+
+    def assert_holds_all(self, client):
+        found = contents(client)
+        self.assertEqual([key for key, value in self.expected.items() if found.get(key) != value], [])
