@@ -96,6 +96,10 @@ impl Permissions {
                 {
                     selector.apply(registry, word)?;
                 }
+                // In the log and in an ACL file, that word would close the selector.
+                if selector.text().windows(2).any(|pair| pair == b") ") {
+                    return Err(RuleError::ParenthesisInSelector);
+                }
                 self.selectors.push(selector);
             }
             _ => self.root.apply(registry, rule)?,

@@ -32,6 +32,8 @@ pub(crate) enum RuleError {
     DuplicateUser,
     #[error("The provided database ID is out of range")]
     DatabaseOutOfRange,
+    #[error("A rule inside a selector cannot end in ')'. Write '[)]' in a pattern")]
+    ParenthesisInSelector,
 }
 
 /// The SHA-256 of a password. The password itself is never stored.

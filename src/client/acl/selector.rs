@@ -181,11 +181,11 @@ impl Selector {
         if word.is_empty() || !is_one_word(word) {
             return Err(RuleError::Syntax);
         }
+        let shown = std::str::from_utf8(word).map_err(|_| RuleError::Syntax)?;
         let entry = (command.id, Box::from(word));
         if !self.first_arguments.contains(&entry) {
             self.first_arguments.push(entry);
         }
-        let shown = String::from_utf8_lossy(word);
         self.remember_rule(sign, format!("{}|{shown}", command.full_name));
         Ok(())
     }

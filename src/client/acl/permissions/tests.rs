@@ -211,3 +211,54 @@ fn database_rules_are_shown_only_if_they_restrict() {
         "off resetchannels db=1,3 -@all (resetchannels resetdbs -@all)"
     );
 }
+
+#[test]
+fn a_word_that_would_close_its_selector_early_is_refused() {
+    let (registry, mut user) = (Registry::new(), user("").expect("no rules"));
+    let mut apply = |rule: &str| user.apply(&registry, ChannelDefault::None, rule.as_bytes());
+    for rule in ["(~report(2024) +get)", "(+get &a))", "(+echo|a) +echo|b)"] {
+        assert_eq!(apply(rule), Err(RuleError::ParenthesisInSelector));
+    }
+    assert_eq!(apply("(~report(2024[)] +get)"), Ok(()));
+    assert_eq!(apply("~report(2024)"), Ok(()));
+}
+
+/// Words that are hard to write down again, alone or together.
+const ODD_WORDS: &[u8] =
+    b"~a ~a) ~( ~* %R~* %W~* %R &) &* db=1 +@all -get +get -echo +echo|a) +echo|\xff reset >)";
+
+#[test]
+fn the_stored_text_of_any_user_gives_that_user_again() {
+    let registry = Registry::new();
+    let words = Vec::from_iter(ODD_WORDS.split(|byte| *byte == b' '));
+    for number in 0..words.len().pow(3) {
+        let chosen = [0, 1, 2].map(|at| words[number / words.len().pow(at) % words.len()]);
+        let selector = [b"(", &chosen.join(&b' ')[..], b")"].concat();
+        assert_round_trip(&registry, &chosen);
+        assert_round_trip(&registry, &[&selector, b"(~b +del)"]);
+    }
+}
+
+fn assert_round_trip(registry: &Registry, rules: &[&[u8]]) {
+    let mut user = Permissions::none(registry, ChannelDefault::None);
+    for rule in rules {
+        // A refused rule changes nothing.
+        _ = user.apply(registry, ChannelDefault::None, rule);
+    }
+    let meaning = |user: &Permissions| {
+        let lines: [[&[u8]; 2]; 4] = [
+            [b"get", b"a"],
+            [b"del", b"a)"],
+            [b"echo", b"a)"],
+            [b"echo", b"\xff"],
+        ];
+        let verdicts = lines.map(|words| {
+            let command = registry.named(words[0]).expect("a command");
+            user.check(command, &words, DatabaseScope::default(), &[])
+                .is_ok()
+        });
+        (user.text().escape_ascii().to_string(), verdicts)
+    };
+    let parsed = Permissions::parse(registry, &split_rules(&user.text()).join(&b' '));
+    assert_eq!(parsed.as_ref().map(meaning), Ok(meaning(&user)));
+}
