@@ -6,6 +6,8 @@
 
 mod entries;
 mod kinds;
+#[cfg(test)]
+mod tests;
 
 use std::io::{self, Write};
 use std::sync::Arc;
