@@ -19,7 +19,6 @@ pub(crate) mod uploads;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use holdfast_config::ReplicaFormat;
 use holdfast_engine::Keyspace;
 use holdfast_engine::effects::Effects;
 use holdfast_engine::keyspace::DatabaseIndex;
@@ -29,6 +28,7 @@ use tracing::info;
 use crate::client::session::{Session, SessionId};
 use crate::platform::allocator::Exemption;
 use crate::platform::clock;
+use options::StreamFormat;
 use replica::{Replica, Stage, SyncCommand};
 use stream::{Stream, Unit};
 
@@ -75,7 +75,7 @@ impl ReplicaLinks {
         })
     }
 
-    fn stream_mut(&mut self, format: ReplicaFormat) -> &mut Stream {
+    fn stream_mut(&mut self, format: StreamFormat) -> &mut Stream {
         let at = self
             .streams
             .iter()
@@ -97,9 +97,9 @@ impl ReplicaLinks {
         &mut self,
         session: &mut Session,
         handshake: SyncCommand,
-        format: ReplicaFormat,
+        format: StreamFormat,
     ) {
-        info!(address = %session.address(), ?format, "a replica requested a full synchronization");
+        info!(address = %session.address(), format = ?format.data, "a replica requested a full synchronization");
         session.replica = Some(Box::new(Replica {
             stage: Stage::AwaitingSnapshot,
             handshake,
@@ -146,7 +146,7 @@ impl ReplicaLinks {
         database: Option<DatabaseIndex>,
         effects: &[u8],
         buffer_bytes_max: usize,
-    ) -> Result<Vec<(ReplicaFormat, Bytes)>, uploads::NeedsFullSync> {
+    ) -> Result<Vec<(StreamFormat, Bytes)>, uploads::NeedsFullSync> {
         if effects.is_empty() && self.published.is_empty() {
             return Ok(Vec::new());
         }
@@ -168,7 +168,7 @@ impl ReplicaLinks {
     }
 
     /// The next chunk of each stream if a PING is due, which tells replicas that the link is alive.
-    pub(crate) fn ping_if_due(&mut self, period: Duration) -> Vec<(ReplicaFormat, Bytes)> {
+    pub(crate) fn ping_if_due(&mut self, period: Duration) -> Vec<(StreamFormat, Bytes)> {
         if self.sessions.is_empty()
             || clock::elapsed(*self.pinged.get_or_insert_with(clock::now)) < period
         {

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_config::ReplicaFormat;
 use tracing::{info, warn};
 
+use super::options::StreamFormat;
 use super::replica::{Replica, Stage, SyncCommand};
 use crate::client::Clients;
 use crate::client::forwarding::frame::FrameKind;
@@ -74,7 +74,7 @@ pub(crate) fn keep_waiting_alive(clients: &mut Clients, committed: u64) {
 }
 
 /// A snapshot has been saved. Returns the replicas to send it to, by format.
-pub(crate) fn on_snapshot_saved(clients: &mut Clients) -> Vec<(ReplicaFormat, Vec<SessionId>)> {
+pub(crate) fn on_snapshot_saved(clients: &mut Clients) -> Vec<(StreamFormat, Vec<SessionId>)> {
     let mut is_receiver = |id: &SessionId| {
         let session = clients.sessions.get_mut(*id);
         let replica = session.and_then(|session| in_stage(session, Stage::SnapshotStarted));
@@ -152,7 +152,7 @@ pub(crate) fn on_snapshot_sent(clients: &mut Clients, id: SessionId, committed: 
 /// grows beyond `backlog_bytes_max` is disconnected; 0 means no limit.
 pub(crate) fn broadcast(
     clients: &mut Clients,
-    format: ReplicaFormat,
+    format: StreamFormat,
     chunk: &Chunk<'_>,
     committed: u64,
     backlog_bytes_max: usize,

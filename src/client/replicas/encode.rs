@@ -7,7 +7,10 @@ use holdfast_engine::control::is_control;
 use holdfast_engine::effects::{Piece, next_piece};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::options::Compatibility;
+use holdfast_engine::state::{Kind, Route};
 use holdfast_resp::encode_command;
+
+use super::options::SentState;
 
 #[derive(Clone)]
 struct Effect<'a> {
@@ -23,6 +26,7 @@ pub(super) fn encode_unit(
     unit: &[u8],
     may_be_transaction: bool,
     compatibility: Compatibility,
+    state: SentState,
     selected: &mut Option<DatabaseIndex>,
 ) -> BytesMut {
     let mut commands = Vec::new();
@@ -35,9 +39,7 @@ pub(super) fn encode_unit(
         let (bytes, after) = rest.split_at(len);
         match piece {
             Piece::Database(index) => database = index,
-            Piece::Command if is_control(&arguments) => {}
-            // Redis does not replicate users or loaded scripts.
-            Piece::Command if matches!(arguments.first().copied(), Some(b"ACL" | b"SCRIPT")) => {}
+            Piece::Command if !is_sent(&arguments, state) => {}
             Piece::Command => commands.push(Effect {
                 database,
                 arguments,
@@ -66,6 +68,16 @@ pub(super) fn encode_unit(
         }
     }
     stream
+}
+
+fn is_sent(effect: &[&[u8]], state: SentState) -> bool {
+    let kind = match effect {
+        [b"ACL", ..] => Some(Kind::Users),
+        [b"SCRIPT", ..] => Some(Kind::Scripts),
+        [name, ..] if is_control(effect) => Kind::of_effect(name),
+        _ => return true,
+    };
+    state == SentState::All && kind.is_some_and(|kind| kind.takes(Route::Replica))
 }
 
 /// Separates the `entries-read` counters from XREADGROUP's deliveries.
@@ -132,6 +144,7 @@ mod tests {
                 unit,
                 true,
                 Compatibility::Seven,
+                SentState::Libraries,
                 &mut Some(DatabaseIndex(0)),
             );
             let text = String::from_utf8_lossy(&stream).into_owned();
@@ -160,7 +173,14 @@ mod tests {
         effects.push(DatabaseIndex(9), &[b"DEL", b"a"]);
         effects.push(DatabaseIndex(9), &[b"DEL", b"b"]);
         let (database, unit) = effects.take_unit();
-        let stream = encode_unit(database, unit, true, Compatibility::Eight, &mut None);
+        let stream = encode_unit(
+            database,
+            unit,
+            true,
+            Compatibility::Eight,
+            SentState::Libraries,
+            &mut None,
+        );
         assert_eq!(
             String::from_utf8_lossy(&stream).replace("\r\n", " "),
             "*1 $5 MULTI *2 $6 SELECT $1 9 *2 $3 DEL $1 a *2 $3 DEL $1 b *1 $4 EXEC "
@@ -173,7 +193,14 @@ mod tests {
         let mut selected = None;
         let mut feed = |effects: &mut Effects| {
             let (database, unit) = effects.take_unit();
-            let stream = encode_unit(database, unit, true, Compatibility::Seven, &mut selected);
+            let stream = encode_unit(
+                database,
+                unit,
+                true,
+                Compatibility::Seven,
+                SentState::Libraries,
+                &mut selected,
+            );
             String::from_utf8_lossy(&stream).replace("\r\n", " ")
         };
         effects.push(DatabaseIndex(9), &[b"SET", b"a", b"1"]);

@@ -5,8 +5,27 @@ use holdfast_engine::{CommandError, number};
 
 /// The capability with which Holdfast identifies itself to its primary.
 pub(crate) const NATIVE_CAPABILITY: &str = "holdfast";
+/// The capability of a Holdfast that also takes changes of search indexes and loaded scripts.
+pub(crate) const STATE_CAPABILITY: &str = "holdfast-state";
 /// The longest host name.
 const HOST_BYTES_MAX: usize = 255;
+
+/// What the stream of a replica holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct StreamFormat {
+    pub(crate) data: ReplicaFormat,
+    pub(super) state: SentState,
+}
+
+/// Which changes of state other than keys a replica gets.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum SentState {
+    /// Those of function libraries, as from Redis.
+    #[default]
+    Libraries,
+    /// Those of all kinds that a full sync brings.
+    All,
+}
 
 /// A replica's REPLCONF options.
 #[derive(Debug, Default)]
@@ -18,6 +37,7 @@ pub(crate) struct ReplicaOptions {
     /// Only Valkey announces a version.
     valkey_major: Option<i64>,
     is_holdfast: bool,
+    state: SentState,
     /// It is a backup tool, such as `redis-cli --rdb`.
     is_rdb_only: bool,
 }
@@ -41,6 +61,7 @@ impl ReplicaOptions {
                 let major = value.split(|byte| *byte == b'.').next();
                 self.valkey_major = Some(major.and_then(number::parse_i64).ok_or_else(invalid)?);
             }
+            b"capa" if value == STATE_CAPABILITY.as_bytes() => self.state = SentState::All,
             b"capa" => self.is_holdfast |= value.eq_ignore_ascii_case(NATIVE_CAPABILITY.as_bytes()),
             b"rdb-only" => self.is_rdb_only = value != b"0",
             _ => return Err(invalid()),
@@ -49,13 +70,15 @@ impl ReplicaOptions {
     }
 
     /// The format to send. `configured` applies to a replica that has not identified itself.
-    pub(crate) const fn format(&self, configured: ReplicaFormat) -> ReplicaFormat {
-        match self.valkey_major {
+    pub(crate) const fn format(&self, configured: ReplicaFormat) -> StreamFormat {
+        let data = match self.valkey_major {
             // A backup must hold everything.
             _ if self.is_holdfast || self.is_rdb_only => ReplicaFormat::Native,
             Some(9..) => ReplicaFormat::For(ExportTarget::Valkey9),
             Some(_) => ReplicaFormat::For(ExportTarget::Redis7_0),
             None => configured,
-        }
+        };
+        let state = self.state;
+        StreamFormat { data, state }
     }
 }

@@ -1,8 +1,8 @@
 //! [`Replica`]: the part of a session whose client is a Redis replica.
 
 use bytes::Bytes;
-use holdfast_config::ReplicaFormat;
 
+use super::options::StreamFormat;
 use crate::platform::allocator::Exemption;
 
 /// One replica.
@@ -10,7 +10,7 @@ use crate::platform::allocator::Exemption;
 pub struct Replica {
     pub(super) stage: Stage,
     pub(super) handshake: SyncCommand,
-    pub(super) format: ReplicaFormat,
+    pub(super) format: StreamFormat,
     /// The stream between the start of its snapshot and the end of the transfer, in chunks, each
     /// with the batch that it depends on.
     pub(super) backlog: Vec<(u64, Bytes)>,

@@ -9,6 +9,7 @@ use tracing::warn;
 
 use super::Grouping;
 use super::encode::{encode_unit, select};
+use super::options::StreamFormat;
 use super::translate::translate;
 use crate::client::types::SessionId;
 use crate::storage::export::losses::Losses;
@@ -16,7 +17,7 @@ use crate::storage::export::losses::Losses;
 /// The position and the readers of one stream.
 #[derive(Debug)]
 pub(super) struct Stream {
-    pub(super) format: ReplicaFormat,
+    pub(super) format: StreamFormat,
     pub(super) sessions: Vec<SessionId>,
     /// The database that the stream has selected.
     pub(super) selected: Option<DatabaseIndex>,
@@ -38,7 +39,7 @@ pub(super) struct Unit<'a> {
 }
 
 impl Stream {
-    pub(super) const fn new(format: ReplicaFormat, offset: u64) -> Self {
+    pub(super) const fn new(format: StreamFormat, offset: u64) -> Self {
         Self {
             format,
             sessions: Vec::new(),
@@ -63,12 +64,13 @@ impl Stream {
 
     fn encode_effects(&mut self, keyspace: &Keyspace, unit: Unit<'_>) -> BytesMut {
         let is_transaction = unit.grouping == Grouping::Atomic;
-        let ReplicaFormat::For(target) = self.format else {
+        let ReplicaFormat::For(target) = self.format.data else {
             return encode_unit(
                 unit.database,
                 unit.effects,
                 is_transaction,
                 keyspace.compatibility(),
+                self.format.state,
                 &mut self.selected,
             );
         };
@@ -91,6 +93,7 @@ impl Stream {
             effects,
             is_transaction,
             keyspace.compatibility(),
+            self.format.state,
             &mut self.selected,
         )
     }

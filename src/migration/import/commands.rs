@@ -52,13 +52,8 @@ impl Replayer {
         database: DatabaseIndex,
         command: &[&[u8]],
     ) -> Result<(), ImportError> {
-        if let Some(definition) = indexes::definition_in(command) {
-            return indexes::create(engine, table, &definition).or_else(|error| {
-                let what = format!("a search index ({error})");
-                self.omissions
-                    .note_keyless(self.policy, &what)
-                    .map_err(|_| error)
-            });
+        if indexes::definition_in(command).is_some() {
+            return indexes::apply(engine, table, command, self.policy, &mut self.omissions);
         }
         let origin = self.origin();
         if let Some(indexes) = &mut self.indexes

@@ -12,6 +12,7 @@ use holdfast_engine::commands::CommandTable;
 use holdfast_engine::control::INDEX;
 use holdfast_engine::search::{DATABASE, Definition};
 
+use super::modules::{ModulePolicy, Omissions};
 use super::source::Item;
 use super::{ImportError, commands};
 
@@ -34,6 +35,39 @@ pub(super) fn definition_in(command: &[impl AsRef<[u8]>]) -> Option<Definition> 
         [name, value] if name.as_ref() == INDEX => Definition::decode(value.as_ref()),
         _ => None,
     }
+}
+
+/// Whether the command is that of an [`item`], or the effect that a primary has logged for an index.
+pub(super) fn is_own(command: &[&[u8]]) -> bool {
+    command.first() == Some(&INDEX)
+}
+
+/// Applies such a command. An index that this node cannot hold counts as unsupported data.
+pub(super) fn apply(
+    engine: &mut Engine<'_>,
+    table: &CommandTable,
+    command: &[&[u8]],
+    policy: ModulePolicy,
+    omissions: &mut Omissions,
+) -> Result<(), ImportError> {
+    let definition = match command {
+        [_, b"DROP", name]
+            if engine
+                .keyspace
+                .index_definitions()
+                .any(|it| it.name() == *name) =>
+        {
+            return commands::execute(engine, table, DATABASE, &[b"FT.DROPINDEX", name]);
+        }
+        [_, b"DROP", _] => return Ok(()),
+        [_, b"CREATE", words @ ..] => Definition::parse(words).ok(),
+        _ => definition_in(command),
+    };
+    let definition = definition.ok_or_else(|| ImportError::unknown(command))?;
+    create(engine, table, &definition).or_else(|error| {
+        let what = format!("a search index ({error})");
+        omissions.note_keyless(policy, &what).map_err(|_| error)
+    })
 }
 
 /// Creates an index, unless an equal one exists.

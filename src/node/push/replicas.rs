@@ -16,6 +16,7 @@ use tokio::task::{spawn_blocking, spawn_local};
 use tracing::warn;
 
 use crate::client::replicas::delivery::{self, Chunk};
+use crate::client::replicas::options::StreamFormat;
 use crate::client::replicas::uploads::NeedsFullSync;
 use crate::client::session::{Closing, SessionId};
 use crate::node::core::{Core, Shared};
@@ -70,7 +71,7 @@ pub(crate) fn ping_if_due(core: &mut Core) {
     }
 }
 
-fn broadcast(core: &mut Core, chunks: &[(ReplicaFormat, Bytes)], required_seq: u64) {
+fn broadcast(core: &mut Core, chunks: &[(StreamFormat, Bytes)], required_seq: u64) {
     let backlog_bytes_max = core.config.output_limits.replica.hard_bytes;
     let committed = core.group.committed();
     for (format, bytes) in chunks {
@@ -100,14 +101,14 @@ pub(crate) struct Snapshot {
 pub(crate) async fn send_snapshot(
     shared: Shared,
     snapshot: Snapshot,
-    format: ReplicaFormat,
+    format: StreamFormat,
     receivers: Vec<SessionId>,
 ) {
     let (path, encodings) = (
         snapshot.path.clone(),
         shared.borrow().group.keyspace().encodings,
     );
-    let opened = spawn_blocking(move || open_as(snapshot, format, &encodings)).await;
+    let opened = spawn_blocking(move || open_as(snapshot, format.data, &encodings)).await;
     let opened = opened
         .unwrap_or_else(|error| Err(error.into()))
         .map(Arc::new);

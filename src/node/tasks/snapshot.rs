@@ -4,11 +4,12 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use holdfast_config::{LastSnapshot, ReplicaFormat};
+use holdfast_config::LastSnapshot;
 use tracing::{error, warn};
 
 use super::eviction;
 use crate::client::replicas;
+use crate::client::replicas::options::StreamFormat;
 use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion};
@@ -109,7 +110,7 @@ fn data_size(core: &Core) -> DataSize {
 fn finish(
     core: &mut Core,
     result: Result<Published, SaveError>,
-) -> Vec<(ReplicaFormat, Vec<SessionId>)> {
+) -> Vec<(StreamFormat, Vec<SessionId>)> {
     let is_saved = result.is_ok();
     let waiting = snapshots::finish(&mut core.group, &core.config, result);
     let receivers = if is_saved {

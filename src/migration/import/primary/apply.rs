@@ -386,7 +386,8 @@ fn execute_block(
         .collect();
     // A transaction with an unsupported command is not begun.
     for arguments in commands.iter().filter(|_| block.len() > 1) {
-        if indexes.is_none() || origin.index_change(arguments).is_none() {
+        let is_mirrored = indexes.is_some() && origin.index_change(arguments).is_some();
+        if !is_mirrored && !import::indexes::is_own(arguments) {
             check_supported(core, origin, session.database, arguments)?;
         }
     }
@@ -394,6 +395,10 @@ fn execute_block(
     let nesting = core.execution.enter_command();
     let executed = commands.iter().try_for_each(|arguments| {
         let selected = session.database;
+        if import::indexes::is_own(arguments) {
+            let (mut engine, table) = core.group.engine_with_replay_table();
+            return import::indexes::apply(&mut engine, table, arguments, policy, omissions);
+        }
         if let Some(indexes) = &mut indexes {
             let (mut engine, table) = core.group.engine_with_replay_table();
             if indexes.apply(&mut engine, table, origin, selected, arguments, omissions)? {

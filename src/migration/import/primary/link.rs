@@ -20,7 +20,7 @@ use tokio::sync::mpsc::Sender;
 use tracing::info;
 
 use super::stream::{Block, Stream};
-use crate::client::replicas::options::NATIVE_CAPABILITY;
+use crate::client::replicas::options::{NATIVE_CAPABILITY, STATE_CAPABILITY};
 use crate::migration::import::{POLL_INTERVAL, REPORT_INTERVAL};
 use crate::storage::snapshot::files::PRIMARY_IMAGE_PREFIX;
 
@@ -156,6 +156,8 @@ impl<'a> Link<'a> {
             "psync2",
             "capa",
             NATIVE_CAPABILITY,
+            "capa",
+            STATE_CAPABILITY,
         ])?;
         // Only Valkey knows this option, so an error is no reason to stop.
         self.send(&["REPLCONF", "version", VALKEY_VERSION])?;
