@@ -11,8 +11,6 @@ mod written_state;
 use std::io::{self, Write};
 use std::path::Path;
 
-use holdfast_engine::state::Entries;
-
 use super::selection::Selection;
 use super::source::Source;
 use crate::base::error::DoctorError;
@@ -26,7 +24,7 @@ use crate::inputs::detect::InputKind;
 use crate::inputs::rdb::{self, HASHES_BYTES_MAX, NameHashes};
 use crate::model::{Item, Key};
 use written_keys::{Occurrence, WrittenKeys};
-use written_state::Merged;
+use written_state::WrittenState;
 
 pub use split::{Division, split};
 pub(crate) use ttls::TtlChange;
@@ -156,7 +154,7 @@ impl Conversion<'_> {
         let mut writer = FormWriter::new(stream, self.form)
             .map_err(failed())?
             .with(text);
-        let mut state = Entries::default();
+        let mut state = WrittenState::new(self.inputs.len());
         for input in self.inputs {
             Source::open(input)?
                 .within(self.bound)
@@ -166,9 +164,7 @@ impl Conversion<'_> {
                         Item::Key(key) if !self.selection.wants(key) => return Ok(()),
                         Item::Key(key) => note(key)?,
                         _ => {
-                            return Merged::new(item, &mut state)
-                                .write(&mut writer)
-                                .map_err(failed());
+                            return state.merge(item).write(&mut writer).map_err(failed());
                         }
                     };
                     time_series::for_redis(&mut item);

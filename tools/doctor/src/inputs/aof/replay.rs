@@ -8,7 +8,7 @@ mod commands;
 mod foreign;
 mod inspect;
 mod newer;
-mod scripts;
+pub(crate) mod scripts;
 
 pub(super) use newer::configured_origin;
 

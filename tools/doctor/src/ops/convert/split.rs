@@ -6,10 +6,9 @@ use clap::ValueEnum as _;
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::SLOTS;
 use holdfast_engine::pattern;
-use holdfast_engine::state::Entries;
 
 use super::written_keys::{Occurrence, WrittenKeys};
-use super::written_state::Merged;
+use super::written_state::WrittenState;
 use super::{Conversion, Converted, finish, write_failed};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
@@ -117,13 +116,16 @@ impl Conversion<'_> {
             writers.push((output, writer.with(text)));
         }
         let are_distinct = self.has_distinct_keys()?;
-        let (mut keys, mut state) = (WrittenKeys::new(self, text.json), Entries::default());
+        let (mut keys, mut state) = (
+            WrittenKeys::new(self, text.json),
+            WrittenState::new(self.inputs.len()),
+        );
         for input in inputs {
             let source = Source::open(input)?.within(bound).reading(text.json);
             source.for_each(interrupt, &mut |mut item| {
                 time_series::for_redis(&mut item);
                 let Item::Key(key) = &item else {
-                    let merged = Merged::new(item, &mut state);
+                    let merged = state.merge(item);
                     return writers.iter_mut().try_for_each(|(output, writer)| {
                         merged.write(writer).map_err(write_failed(output))
                     });

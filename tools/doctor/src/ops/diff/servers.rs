@@ -4,6 +4,7 @@
 //! it is read again a few times before it is reported.
 
 mod side;
+mod state;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -40,6 +41,9 @@ pub(crate) struct ServerDifference {
     ttl_only: Keys,
     /// Keys that were never seen equal, and changed between the last two reads.
     changing: Keys,
+    /// Differences in users, settings and the like, which do not make the data differ.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<String>,
 }
 
 /// # Errors
@@ -72,6 +76,9 @@ pub(crate) fn compare(
     } else {
         let what = "INCOMPLETE: stopped at --differences-max";
         comparison.result.keys.others.push(what.to_owned());
+    }
+    if selection.is_all() && endpoints[0].address().database.is_none() {
+        comparison.compare_state()?;
     }
     for side in &mut comparison.sides {
         comparison.result.keys.others.extend(side.doubt()?);
@@ -148,6 +155,22 @@ impl Comparison<'_> {
                 )?;
             }
         }
+        Ok(())
+    }
+
+    fn compare_state(&mut self) -> Result<(), DoctorError> {
+        let mut read = || state::compare(self.sides.each_mut().map(|side| &mut side.nodes));
+        let mut found = read();
+        for _ in 0..self.limits.rechecks_count {
+            if found.differences.is_empty() {
+                break;
+            }
+            self.interrupt.check()?;
+            std::thread::sleep(self.limits.recheck_interval);
+            found = read();
+        }
+        self.result.keys.others.extend(found.differences);
+        self.result.notes = found.notes;
         Ok(())
     }
 
@@ -233,6 +256,9 @@ impl ServerDifference {
             for key in &keys.named {
                 let _ = writeln!(text, "{mark} {} {}", key.database, printable(&key.key));
             }
+        }
+        for note in &self.notes {
+            let _ = writeln!(text, "note: {note}");
         }
         text
     }

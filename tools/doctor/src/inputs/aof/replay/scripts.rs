@@ -21,7 +21,7 @@ use crate::inputs::aof::command_names;
 
 const TIME_MAX: Duration = Duration::from_secs(10);
 /// Memory and steps are limited as on a server with default settings.
-const LIMITS: Limits = Limits {
+pub(crate) const LIMITS: Limits = Limits {
     memory_bytes_max: 256 << 20,
     steps_max: 0,
     load_time_max: TIME_MAX,

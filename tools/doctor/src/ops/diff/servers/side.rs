@@ -18,7 +18,7 @@ type Names = Vec<Vec<u8>>;
 
 pub(super) struct Side<'s> {
     endpoint: &'s Endpoint,
-    nodes: Nodes<'s>,
+    pub(super) nodes: Nodes<'s>,
     /// The layout at the start of the comparison.
     layout: Layout,
 }
