@@ -65,9 +65,7 @@ fn migrate_evicts_nothing() {
     let source = Node::start();
     let (mut mover, mut client) = (source.client(), source.client());
     fill_memory(&mut client);
-    mover.tell(&format!(
-        "MIGholdfast-snapshot-log-seconds 127.0.0.1 {port} {{a}} 0 60000"
-    ));
+    mover.tell(&format!("MIGRATE 127.0.0.1 {port} {{a}} 0 60000"));
     expect_no_eviction_until(&mut client, "EXISTS {a}", "0");
     assert_eq!(mover.next(), "OK");
 }
