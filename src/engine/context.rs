@@ -596,6 +596,14 @@ impl<'a> WriteContext<'a> {
         self.log(self.given);
     }
 
+    /// Records the command as the client gave it. Redis does not know it, so its replicas get `substitute`.
+    pub(crate) fn log_with_substitute(&mut self, substitute: &[&[u8]]) {
+        if self.keyspace.mode() == Mode::Execute {
+            self.effects
+                .push_with_substitute(self.database, self.given, substitute);
+        }
+    }
+
     /// If `has_changed`, marks state outside the keys (scripts, users) as dirty and logs the
     /// command.
     pub fn changed_beside_keys(&mut self, has_changed: bool, mark: fn(&mut DirtyTable)) {

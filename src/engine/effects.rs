@@ -8,6 +8,8 @@
 
 pub mod tap;
 
+use std::ops::Range;
+
 use bytes::BytesMut;
 use holdfast_resp::{MalformedCommand, encode_command, read_command};
 
@@ -33,6 +35,10 @@ pub struct Effects {
     unit_at: usize,
     /// The current database at `unit_at`.
     unit_database: Option<DatabaseIndex>,
+    /// The effects after `unit_at` that Redis does not know, and what its replicas get for each.
+    substitutes: Vec<(Range<usize>, BytesMut)>,
+    /// The last unit, if it had substitutes.
+    substituted: Vec<u8>,
     /// The offset at which the last transaction ended.
     boundary_at: usize,
     /// Set while slots move away.
@@ -50,6 +56,26 @@ pub struct Mark {
 impl Effects {
     /// Appends one command.
     pub fn push(&mut self, database: DatabaseIndex, command: &[&[u8]]) {
+        self.select(database);
+        encode_command(command, &mut self.body);
+        self.count += 1;
+    }
+
+    /// Appends a command that Redis does not know. [`Self::take_unit`] has `substitute` in its place.
+    pub(crate) fn push_with_substitute(
+        &mut self,
+        database: DatabaseIndex,
+        command: &[&[u8]],
+        substitute: &[&[u8]],
+    ) {
+        self.select(database);
+        let (start, mut encoded) = (self.body.len(), BytesMut::new());
+        self.push(database, command);
+        encode_command(substitute, &mut encoded);
+        self.substitutes.push((start..self.body.len(), encoded));
+    }
+
+    fn select(&mut self, database: DatabaseIndex) {
         if let Some(current) = self.database
             && self.boundary_at == self.body.len()
         {
@@ -58,8 +84,6 @@ impl Effects {
         if self.database != Some(database) {
             self.push_marker(database);
         }
-        encode_command(command, &mut self.body);
-        self.count += 1;
     }
 
     fn push_marker(&mut self, database: DatabaseIndex) {
@@ -128,6 +152,10 @@ impl Effects {
         let controls = self.controls_after(mark);
         let dropped_bytes = self.body.len() - mark.bytes;
         self.body.truncate(mark.bytes);
+        let kept_count = self
+            .substitutes
+            .partition_point(|it| it.0.end <= mark.bytes);
+        self.substitutes.truncate(kept_count);
         if dropped_bytes > KEPT_BYTES_MAX {
             // The remainder would keep the whole allocation alive.
             self.body = BytesMut::from(&self.body[..]);
@@ -171,6 +199,7 @@ impl Effects {
         self.unit_at = 0;
         self.boundary_at = 0;
         self.unit_database = None;
+        (self.substitutes, self.substituted) = (Vec::new(), Vec::new());
         if self.body.len() > KEPT_BYTES_MAX {
             // After a split, the small remainder would keep the whole allocation alive.
             return std::mem::take(&mut self.body);
@@ -179,15 +208,28 @@ impl Effects {
     }
 
     /// Returns the effects recorded in this batch since the last call: those of one command or
-    /// atomic block. Also returns the database that applies until their first marker.
+    /// atomic block, as Redis replicas get them. Also returns the database that applies until their
+    /// first marker.
     pub fn take_unit(&mut self) -> (Option<DatabaseIndex>, &[u8]) {
-        let from = std::mem::replace(&mut self.unit_at, self.body.len());
+        let mut from = std::mem::replace(&mut self.unit_at, self.body.len());
         let database = std::mem::replace(&mut self.unit_database, self.database);
-        (database, self.body.get(from..).unwrap_or_default())
+        if self.substitutes.is_empty() {
+            return (database, self.body.get(from..).unwrap_or_default());
+        }
+        self.substituted.clear();
+        for (logged, substitute) in self.substitutes.drain(..) {
+            self.substituted
+                .extend_from_slice(&self.body[from..logged.start]);
+            self.substituted.extend_from_slice(&substitute);
+            from = logged.end;
+        }
+        self.substituted.extend_from_slice(&self.body[from..]);
+        (database, &self.substituted)
     }
 
     /// Discards what [`Self::take_unit`] would return. The effects stay in the batch.
     pub fn skip_unit(&mut self) {
+        self.substitutes.clear();
         self.unit_at = self.body.len();
         self.unit_database = self.database;
     }

@@ -2,6 +2,7 @@
 //! the error code. `eight` has the few texts that differ with `holdfast-compatibility 8`.
 
 mod admin;
+mod amount;
 mod atomic;
 mod changes;
 mod cluster;
@@ -16,6 +17,7 @@ mod upload;
 use thiserror::Error;
 
 pub use admin::AdminError;
+pub(crate) use amount::AmountError;
 pub use atomic::AtomicError;
 pub(crate) use changes::ChangesError;
 pub use cluster::ClusterError;

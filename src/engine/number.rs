@@ -1,10 +1,14 @@
 //! Numbers as Redis reads and prints them in commands.
 //!
+//! - `exact` the amounts of INCRBYDECIMAL and HINCRBYDECIMAL, and the numbers that ASSERT compares
 //! - `long_double` the 80-bit arithmetic of INCRBYFLOAT and HINCRBYFLOAT
 
 mod decimal;
+mod exact;
 mod long_double;
 
+pub(crate) use exact::Amount;
+pub use exact::Exact;
 pub use holdfast_formats::{DecimalBuffer, parse_i64};
 pub use long_double::LongDouble;
 

@@ -9,10 +9,10 @@ use smallvec::SmallVec;
 
 type Digits = SmallVec<[u8; 16]>;
 
-/// Each number has one representation: there is no zero at either end of the digits, and 0 is the
-/// default value.
+/// An exact number. Each has one representation: there is no zero at either end of the digits, and
+/// 0 is the default value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Decimal {
+pub struct Decimal {
     is_negative: bool,
     /// The least significant comes first.
     digits: Digits,
@@ -22,7 +22,7 @@ pub(crate) struct Decimal {
 
 impl Decimal {
     /// Parses text such as `-12.50` or `1e-8`. The exponent must fit in 16 bits.
-    pub(crate) fn parse(text: &[u8]) -> Option<Self> {
+    pub fn parse(text: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(text).ok()?;
         let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
         let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
@@ -118,13 +118,14 @@ impl PartialOrd for Decimal {
     }
 }
 
-/// Without an exponent, and without zeros at the end of the fraction.
+/// Without an exponent. A precision pads the fraction with zeros, and never rounds it.
 impl fmt::Display for Decimal {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_negative {
             out.write_char('-')?;
         }
-        for power in (self.exponent.min(0)..self.end().max(1)).rev() {
+        let scale = out.precision().unwrap_or(0).cast_signed();
+        for power in (self.exponent.min(-scale)..self.end().max(1)).rev() {
             if power == -1 {
                 out.write_char('.')?;
             }

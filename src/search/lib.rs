@@ -30,6 +30,7 @@ mod text;
 mod value;
 
 pub use aggregate::{Aggregation, Loaded, Row, Table};
+pub use decimal::Decimal;
 pub use error::SearchError;
 pub use index::{DocumentKey, Index};
 pub use limits::{Budget, Limits};

@@ -66,8 +66,15 @@ fn acl_rules_name_newer_commands_only_after_the_upgrade() {
         assert!(reply.contains("RAFT UPGRADE"), "{rule}: {reply}");
         let is_level_two = rule.to_lowercase().contains("once")
             || LEVEL_TWO_COMMANDS.split(' ').any(|name| *name == rule[1..]);
-        let is_level_five =
-            ["+ft.aggregate", "+ft.alter", "+ft.tagvals", "+raft|script"].contains(&&rule[..]);
+        let is_level_five = [
+            "+ft.aggregate",
+            "+ft.alter",
+            "+ft.tagvals",
+            "+hincrbydecimal",
+            "+incrbydecimal",
+            "+raft|script",
+        ]
+        .contains(&&rule[..]);
         let is_level_four = !is_level_five
             && ["+atomic", "+assert", "+changes", "+ft."]
                 .iter()

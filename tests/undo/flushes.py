@@ -24,6 +24,8 @@ WRITES = {
     "journal": ("XADD K 1-1 f v; XGROUP CREATE K g 0", "XADD K 2-1 f w", None),
     "assigned": ("SET K 100", "SET K 7", "overwritten"),
     "deleted": ("SET K 100", "INCR K; DEL K", "overwritten"),
+    "decimal": ("SET K 100.50", "INCRBYDECIMAL K -0.5", None),
+    "decimal-field": ("HSET K f 100000000000000000000", "HINCRBYDECIMAL K f -3.001", None),
     "float": ("SET K 5", "INCRBYFLOAT K 5", "overwritten"),
     "float-field": ("HSET K f 100", "HINCRBY K f 1; HINCRBYFLOAT K f 0.5", "overwritten"),
     "score": ("ZADD K 100 a", "ZADD K GT 1 a", "overwritten"),

@@ -64,7 +64,14 @@ const THREE: &[&str] = &[
 
 const FOUR: &[&str] = &["assert", "atomic", "changes", "ft."];
 
-const FIVE: &[&str] = &["ft.aggregate", "ft.alter", "ft.tagvals", "raft|script"];
+const FIVE: &[&str] = &[
+    "ft.aggregate",
+    "ft.alter",
+    "ft.tagvals",
+    "hincrbydecimal",
+    "incrbydecimal",
+    "raft|script",
+];
 
 /// A user's rules as they are stored at `level`: unchanged if every member can parse them, and
 /// otherwise with the same meaning in older words, as far as there are any.

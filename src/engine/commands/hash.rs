@@ -28,6 +28,7 @@ pub const COMMANDS: &[Command<Handler>] = &[
     write::HDEL,
     write::HINCRBY,
     write::HINCRBYFLOAT,
+    write::HINCRBYDECIMAL,
     expiry::HEXPIRE,
     expiry::HPEXPIRE,
     expiry::HEXPIREAT,

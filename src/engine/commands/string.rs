@@ -51,6 +51,7 @@ pub const COMMANDS: &[Command<Handler>] = &[
     count::INCRBY,
     count::DECRBY,
     count::INCRBYFLOAT,
+    count::INCRBYDECIMAL,
     bounded::INCREX,
 ];
 

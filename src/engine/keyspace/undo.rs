@@ -233,6 +233,7 @@ impl Saved {
 mod tests {
     use super::*;
     use crate::commands::testing::Harness;
+    use crate::level::FormatLevel;
 
     fn run_in_block(harness: &mut Harness, lines: &[&str]) {
         harness.keyspace.open_undo_log();
@@ -250,7 +251,7 @@ mod tests {
     }
 
     fn with_large_collections() -> Harness {
-        let mut harness = Harness::new();
+        let mut harness = Harness::new().at_level(FormatLevel::NEWEST);
         harness.keyspace.encodings.hash_max_listpack_entries = 128;
         for number in 0..200 {
             for line in ["HSET h # 1", "SADD s #", "SADD t t#", "ZADD z 1 #"] {
@@ -271,6 +272,7 @@ mod tests {
             "HSETNX h other 2",
             "HINCRBY h 2 5",
             "HINCRBYFLOAT h 2 0.5",
+            "HINCRBYDECIMAL h 2 0.25",
             "HDEL h 3 4",
             "SADD s new",
             "SREM s 1",

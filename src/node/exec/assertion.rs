@@ -6,7 +6,8 @@ use std::rc::Rc;
 
 use holdfast_engine::command::{Flags, UnnamedKeys};
 use holdfast_engine::error::AtomicError;
-use holdfast_engine::{Caller, CommandError, Handler, number};
+use holdfast_engine::number::Exact;
+use holdfast_engine::{Caller, CommandError, Handler};
 use holdfast_resp::{Protocol, Reply, Token};
 use smallvec::SmallVec;
 
@@ -167,12 +168,8 @@ impl Operator {
 }
 
 fn compare(value: &[u8], operand: &[u8]) -> Result<Ordering, AtomicError> {
-    if let (Some(value), Some(operand)) = (number::parse_i64(value), number::parse_i64(operand)) {
-        return Ok(value.cmp(&operand));
-    }
-    let parse = |text, what| number::parse_f64(text).ok_or(AtomicError::AssertNotANumber(what));
-    let (value, operand) = (parse(value, "the reply")?, parse(operand, "the operand")?);
-    Ok(value.partial_cmp(&operand).expect("neither is NaN"))
+    let parse = |text, what| Exact::parse(text).ok_or(AtomicError::AssertNotANumber(what));
+    Ok(parse(value, "the reply")?.cmp(&parse(operand, "the operand")?))
 }
 
 /// The text of a RESP2 string or integer, or `None` for nil.
@@ -190,7 +187,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn operators_compare_bytes_integers_and_doubles() {
+    fn operators_compare_bytes_or_exact_numbers() {
         for (reply, operand, satisfied) in [
             (":5\r\n", "5", "EQ LE GE"),
             ("$1\r\n5\r\n", "5.0", "NE LE GE"),
@@ -199,7 +196,17 @@ mod tests {
             ("$6\r\n100.50\r\n", "100.5", "NE LE GE"),
             ("$2\r\n-0\r\n", "0", "NE LE GE"),
             ("$3\r\ninf\r\n", "1e308", "NE GT GE"),
-            // As doubles, these two are equal.
+            ("+-inf\r\n", "-1e400", "NE LT LE"),
+            ("+0x1.8p1\r\n", "30e-1", "NE LE GE"),
+            // As doubles, the next five pairs are equal.
+            (
+                "+1000000000.00000001\r\n",
+                "1000000000.00000002",
+                "NE LT LE",
+            ),
+            ("+10000000000000000001\r\n", "1e19", "NE GT GE"),
+            ("+-1e-400\r\n", "0", "NE LT LE"),
+            ("+-0x20000000000001\r\n", "-9007199254740992", "NE LT LE"),
             (":9007199254740993\r\n", "9007199254740992", "NE GT GE"),
             ("$-1\r\n", "", "NE"),
             ("*-1\r\n", "0", "NE"),

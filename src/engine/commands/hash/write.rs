@@ -11,7 +11,7 @@ use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::{Entry, Key};
-use crate::number::{LongDouble, parse_i64};
+use crate::number::{Amount, LongDouble, parse_i64};
 use crate::value::Collection;
 use crate::values::hash::{HashValue, SetField};
 
@@ -102,6 +102,23 @@ pub(super) const HINCRBYFLOAT: Command<Handler> =
                 Argument::key("key"),
                 Argument::string("field"),
                 Argument::double("increment"),
+            ],
+        );
+
+pub(super) const HINCRBYDECIMAL: Command<Handler> =
+    Command::write("hincrbydecimal", Group::Hash, hincrbydecimal)
+        .arity(Exactly(4))
+        .flags(Flags::DENY_OOM)
+        .keys(&[KeySpec::UPDATE])
+        .fast()
+        .doc(
+            "0.4.0",
+            "O(1)",
+            "Adds exactly to the decimal number in a field. A missing value counts as zero.",
+            &[
+                Argument::key("key"),
+                Argument::string("field"),
+                Argument::double("amount"),
             ],
         );
 
@@ -275,8 +292,7 @@ fn hincrbyfloat(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let (name, field) = (args.next()?, args.next()?);
-    let key = context.key(name);
+    let (key, field) = (context.key(args.next()?), args.next()?);
     let increment = LongDouble::parse(args.next()?).ok_or(CommandError::NotAFloat)?;
     if !increment.is_finite() {
         return Err(CommandError::NotFinite);
@@ -295,13 +311,47 @@ fn hincrbyfloat(
             .ok_or(CommandError::IncrementNotFinite)?
             .to_text();
         set_one(context, key, field, &new, "hincrbyfloat")?;
-        let hash = context.get::<HashValue>(key)?;
-        if hash.is_some_and(|hash| hash.deadline(field).is_some()) {
-            context.log(&[b"HSETEX", name, b"KEEPTTL", b"FIELDS", b"1", field, &new]);
-        } else {
-            context.log(&[b"HSET", name, field, &new]);
-        }
+        let effect = assignment(context, key, field, &new)?;
+        context.log(&effect);
         reply.bulk(&new);
         Ok(())
     })
+}
+
+fn hincrbydecimal(
+    context: &mut WriteContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    let (key, field) = (context.key(args.next()?), args.next()?);
+    let amount = Amount::increment(context.keyspace, args.next()?)?;
+    updating_field(context, key, field, |context| {
+        let hash = context.get::<HashValue>(key)?;
+        let sum = match hash.and_then(|hash| hash.get(field)) {
+            Some(value) => amount.added_to(Some(value.to_bytes(&mut DecimalBuffer::new())))?,
+            None => amount.added_to(None)?,
+        };
+        set_one(context, key, field, &sum, "hincrbydecimal")?;
+        let substitute = assignment(context, key, field, &sum)?;
+        context.log_with_substitute(&substitute);
+        reply.bulk(&sum);
+        Ok(())
+    })
+}
+
+/// The command that sets a field and keeps its TTL.
+fn assignment<'a>(
+    context: &mut WriteContext<'_>,
+    key: Key<'a>,
+    field: &'a [u8],
+    value: &'a [u8],
+) -> Result<SmallVec<[&'a [u8]; 8]>, CommandError> {
+    let hash = context.get::<HashValue>(key)?;
+    let words: &[&[u8]] = match hash.and_then(|hash| hash.deadline(field)) {
+        Some(_) => &[
+            b"HSETEX", key.bytes, b"KEEPTTL", b"FIELDS", b"1", field, value,
+        ],
+        None => &[b"HSET", key.bytes, field, value],
+    };
+    Ok(SmallVec::from_slice(words))
 }

@@ -10,7 +10,7 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::{Expiry, Key};
 use crate::notify::NotifyClasses;
-use crate::number::LongDouble;
+use crate::number::{Amount, LongDouble};
 use crate::value::Value;
 use crate::values::string::{IntegerText, StringValue};
 
@@ -78,6 +78,19 @@ pub(super) const INCRBYFLOAT: Command<Handler> =
             "O(1)",
             "Adds to the floating point number at a key. A missing value counts as zero.",
             &[Argument::key("key"), Argument::double("increment")],
+        );
+
+pub(super) const INCRBYDECIMAL: Command<Handler> =
+    Command::write("incrbydecimal", Group::String, incrbydecimal)
+        .arity(Exactly(3))
+        .flags(Flags::DENY_OOM)
+        .keys(&[KeySpec::UPDATE])
+        .fast()
+        .doc(
+            "0.4.0",
+            "O(1)",
+            "Adds exactly to the decimal number at a key. A missing value counts as zero.",
+            &[Argument::key("key"), Argument::double("amount")],
         );
 
 fn incr(
@@ -176,5 +189,27 @@ fn incrbyfloat(
     // Another CPU may round differently, so log the result instead of the increment.
     context.log(&[b"SET", key.bytes, &text, b"KEEPTTL"]);
     reply.bulk(&text);
+    Ok(())
+}
+
+fn incrbydecimal(
+    context: &mut WriteContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    let key = context.key(args.next()?);
+    let amount = Amount::increment(context.keyspace, args.next()?)?;
+    let sum = match context.string(key)? {
+        Some(string) => amount.added_to(Some(string.bytes(&mut IntegerText::default())))?,
+        None => amount.added_to(None)?,
+    };
+    context.put(
+        key,
+        Value::String(StringValue::Whole(sum.clone())),
+        Expiry::Keep,
+    );
+    context.changed(key, NotifyClasses::STRING, "incrbydecimal");
+    context.log_with_substitute(&[b"SET", key.bytes, &sum, b"KEEPTTL"]);
+    reply.bulk(&sum);
     Ok(())
 }
