@@ -155,8 +155,8 @@ fn exec(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         return Ok(());
     }
     let reply_start = session.out.reply.len();
-    transaction::execute(core, session, transaction.commands);
-    if let Some(attempt) = attempt {
+    let ending = transaction::execute(core, session, transaction.commands);
+    if let (Some(attempt), transaction::Ending::Ran) = (attempt, ending) {
         let record_seq = once::complete(core, session, attempt, reply_start);
         session.need = session.need.max(record_seq);
     }

@@ -9,7 +9,7 @@ use holdfast_engine::{Args, CommandError};
 use crate::client::registry::{HandlerIndex, Registry};
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::atomic::Block;
+use crate::node::exec::atomic::{Block, Scope};
 use crate::node::exec::scripts::Scripts;
 use crate::platform::clock;
 
@@ -28,8 +28,9 @@ pub(crate) struct Execution {
     is_atomic_block_open: bool,
     /// The first time that the open transaction or script was told.
     atomic_block_time: Option<SystemTime>,
-    /// Set while the running transaction or script can roll back.
-    block: Option<Block>,
+    /// What can roll back, the outermost first.
+    blocks: Vec<Block>,
+    messages_count: u64,
     lacks_room_for_expiry: bool,
 }
 
@@ -45,7 +46,8 @@ impl Execution {
             is_inside_command: false,
             is_atomic_block_open: false,
             atomic_block_time: None,
-            block: None,
+            blocks: Vec::new(),
+            messages_count: 0,
             lacks_room_for_expiry: false,
         }
     }
@@ -102,8 +104,15 @@ impl Execution {
     }
 
     /// Whether the running or suspended transaction or script is undone if it fails.
-    pub(crate) const fn can_roll_back(&self) -> bool {
-        self.block.is_some()
+    pub(crate) fn can_roll_back(&self) -> bool {
+        self.blocks
+            .iter()
+            .any(|it| it.scope != Scope::TentativeTransaction)
+    }
+
+    /// The scope of the outermost block. While there is one, effects may still be dropped.
+    pub(crate) fn outer_scope(&self) -> Option<Scope> {
+        self.blocks.first().map(|it| it.scope)
     }
 
     /// Whether a read is running whose removals of expired keys would not fit into the log.
@@ -117,11 +126,20 @@ impl Execution {
 
     /// See [`Block::delivery_bytes`].
     pub(crate) fn delivery_bytes(&self) -> usize {
-        self.block.as_ref().map_or(0, Block::delivery_bytes)
+        self.blocks.last().map_or(0, Block::delivery_bytes)
     }
 
-    pub(crate) const fn block_mut(&mut self) -> &mut Option<Block> {
-        &mut self.block
+    pub(crate) const fn blocks_mut(&mut self) -> &mut Vec<Block> {
+        &mut self.blocks
+    }
+
+    /// How often PUBLISH or SPUBLISH has run.
+    pub(crate) const fn messages_count(&self) -> u64 {
+        self.messages_count
+    }
+
+    pub(crate) const fn count_message(&mut self) {
+        self.messages_count += 1;
     }
 
     /// The wall-clock time, which stands still during a transaction or script.

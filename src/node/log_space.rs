@@ -9,6 +9,7 @@ use holdfast_engine::CommandError;
 use holdfast_engine::error::ClusterError;
 
 use crate::node::core::Core;
+use crate::node::exec::atomic::Scope;
 use crate::platform::clock;
 use crate::raft_group::replication::{Phase, write_refusal};
 
@@ -36,6 +37,8 @@ pub(crate) struct LogSpace {
     expects_snapshot: bool,
     /// The size of the commands that the running transaction has yet to run.
     queued_bytes: usize,
+    /// The number of effects in the open batch when the running transaction began.
+    transaction_start: Option<usize>,
 }
 
 /// Measures and returns the room for the log. Called by the cron task.
@@ -78,7 +81,7 @@ pub(crate) fn holds_writes(core: &Core) -> bool {
 
 /// Checks that a request of this size can be logged, for a handler that decides itself to log.
 pub(crate) fn admit(core: &Core, bytes: usize) -> Result<(), CommandError> {
-    check_can_grow(core)
+    check_may_grow(core)
         .and_then(|()| check_room(core, bytes))
         .map_err(error)
 }
@@ -99,7 +102,15 @@ pub(crate) fn check_not_full(core: &Core) -> Result<(), &'static str> {
     if core.process.topology().log_space.expects_snapshot {
         return Ok(());
     }
-    check_can_grow(core)
+    check_may_grow(core)
+}
+
+#[inline]
+fn check_may_grow(core: &Core) -> Result<(), &'static str> {
+    match check_can_grow(core) {
+        Err(_) if must_finish(core) => Ok(()),
+        checked => checked,
+    }
 }
 
 /// Checks that they can grow now.
@@ -116,11 +127,37 @@ pub(crate) fn check_can_grow(core: &Core) -> Result<(), &'static str> {
 /// Checks that the log has room for a write of this size.
 #[inline]
 pub(crate) fn check_room(core: &Core, bytes: usize) -> Result<(), &'static str> {
-    if bytes <= SMALL_WRITE_BYTES || has_room(core, bytes) {
+    if bytes <= SMALL_WRITE_BYTES || admits(core, bytes) {
         Ok(())
     } else {
         Err(NO_ROOM)
     }
+}
+
+/// Whether the running request may log `bytes` more.
+pub(crate) fn admits(core: &Core, bytes: usize) -> bool {
+    must_finish(core) || has_room(core, bytes)
+}
+
+/// Whether the running transaction has writes that it cannot take back. Nothing of its rest is
+/// refused then, even if its entry has to wait for disk space.
+pub(crate) fn must_finish(core: &Core) -> bool {
+    let start = core.process.topology().log_space.transaction_start;
+    start.is_some_and(|count| core.group.replication().effects.count() > count)
+        && !matches!(
+            core.execution.outer_scope(),
+            Some(Scope::Transaction | Scope::TentativeTransaction)
+        )
+}
+
+pub(crate) fn begin_transaction(core: &mut Core) {
+    let count = core.group.replication().effects.count();
+    core.process.topology_mut().log_space.transaction_start = Some(count);
+}
+
+pub(crate) fn end_transaction(core: &mut Core) {
+    let space = &mut core.process.topology_mut().log_space;
+    (space.transaction_start, space.queued_bytes) = (None, 0);
 }
 
 /// Sets room aside for the rest of the running transaction, which is admitted already.

@@ -94,6 +94,7 @@ def full(flavour, dice):
     _scripts(flavour)
     _expiry(flavour)
     _change_stream(flavour)
+    _transactions(flavour)
     _little_data(flavour, dice)
 
 
@@ -125,6 +126,17 @@ def _is_misconf(link: redis.Redis, *command: object) -> bool:
     except redis.ResponseError as error:
         expect("MISCONF" in str(error), True, f"the disk is the reason: {error}")
         return True
+    return False
+
+
+def _is_refused_whole(link: redis.Redis, *commands: tuple[object, ...]) -> bool:
+    pipe = link.pipeline()
+    for command in commands:
+        pipe.execute_command(*command)
+    try:
+        pipe.execute(raise_on_error=False)
+    except redis.ResponseError as error:
+        return "MISCONF" in str(error)
     return False
 
 
@@ -216,9 +228,9 @@ def _scripts(flavour: Flavour) -> None:
 
         _until("the spare segments", lambda: link.info("persistence")["log_disk_bytes"] >= 5 << 20)
         _fill(place)
-        pipe = link.pipeline().eval("for i = 1, 15 do redis.call('set', i, ('x'):rep(1e5)) end", 0)
-        script, write = pipe.set("queued", bytes(1_500_000)).execute(raise_on_error=False)
-        expect(("MISCONF" in str(script), write, link.exists(1)), (True, True, 0), "a script before a large write")
+        script = ("EVAL", "for i = 1, 15 do redis.call('set', i, ('x'):rep(1e5)) end", 0)
+        expect(_is_refused_whole(link, script, ("SET", "queued", bytes(1_500_000))), True, "a script before a large write")
+        expect(link.exists(1, "queued"), 0, "the keys of the refused transaction")
 
         link.config_set("holdfast-full-disk-wait-ms", 0)
         _until("a refusal", lambda: _is_full(link, place))
@@ -265,6 +277,44 @@ def _change_stream(flavour: Flavour) -> None:
         (place / "other").unlink()
         _until("the removal of the expired keys", lambda: link.dbsize() <= 2)
         expect(link.xlen("log"), len(keys), "the entries")
+
+
+def _transactions(flavour: Flavour) -> None:
+    """A transaction whose entries do not fit is refused whole, and ONCE does not record that."""
+    options = ("--wal-segment-bytes", "1mb", "--busy-reply-threshold", "1")
+    with _small_disk(64) as place, Server(flavour, extra=options, directory=place / "data") as server:
+        link = client(server)
+        for number in range(150):
+            link.setrange(f"a{number}", 60_000, "x")
+        link.execute_command("CHANGES", "CREATE", "log", "PREFIX", "a", "VALUES", "OLD")
+        _until("the spare segments", lambda: link.info("persistence")["log_disk_bytes"] >= 3 << 20)
+        _fill(place)
+        before = digest(server)
+        writes = [("APPEND", f"a{number}", "y") for number in range(150)]
+        once = ("ONCE", "request", 600_000)
+        failing = "redis.call('atomic') redis.call('incr', 'a') error('stop')"
+        starts: list[list[tuple[object, ...]]] = [
+            [],
+            [once],
+            [once, ("ATOMIC",)],
+            [once, ("EVAL", "redis.call('incr', 'a') for i = 1, 3e6 do end", 0)],
+            [("INCR", "a"), ("EVAL", failing, 0)],
+            [("SELECT", 1), ("INCR", "a"), ("SELECT", 0)],
+            [("INCR", "a"), ("SCRIPT LOAD", "return 1")],
+        ]
+        for start in starts:
+            expect(_is_refused_whole(link, *start, *writes), True, f"a refusal after {start}")
+            expect(digest(server), before, f"the data after {start}")
+        pipe = link.pipeline().incr("a").eval(failing, 0).lpop("a").script_flush().incr("a")
+        expect(pipe.execute(raise_on_error=False)[-1], 2, "other errors roll back only an atomic script")
+        expect(link.xlen("log"), 1, "the entries")
+        (place / "other").unlink()
+        _until("the retry", lambda: not _is_refused_whole(link, once, *writes))
+        expect(link.xlen("log"), 151, "the entries after the retry")
+        before = digest(server)
+        server.kill()
+        server.start()
+        expect(digest(server), before, "the data after a kill")
 
 
 def _little_data(flavour: Flavour, dice: random.Random) -> None:

@@ -31,7 +31,8 @@ pub(crate) struct Pending {
     in_use: Vec<usize>,
     /// The sum of the notes' estimates.
     bytes: usize,
-    savepoint: Option<Savepoint>,
+    /// The innermost comes last.
+    savepoints: Vec<Savepoint>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -103,6 +104,19 @@ impl Rules {
 }
 
 impl Demand {
+    /// About the size in the log of the entries for a write that adds `added_bytes` to a value.
+    pub(crate) fn write_bytes(
+        self,
+        key: &[u8],
+        found: Option<&Entry>,
+        added_bytes: usize,
+    ) -> usize {
+        let old_bytes = found.map_or(0, |it| estimated_bytes(it.value(), self.value_bytes_max));
+        self.entries_count * (ENTRY_BYTES + key.len())
+            + self.old_count * old_bytes
+            + self.new_count * (old_bytes + added_bytes.min(self.value_bytes_max))
+    }
+
     /// About the size in the log of the entries for deleting a key.
     pub(crate) fn deletion_bytes(self, entry: &Entry) -> usize {
         self.entries_count * (ENTRY_BYTES + entry.key().len())
@@ -242,13 +256,14 @@ impl Pending {
         self.flushes.clear();
         self.by_key.clear();
         self.in_use.clear();
-        (self.bytes, self.savepoint) = (0, None);
+        self.savepoints.clear();
+        self.bytes = 0;
     }
 
     /// Marks the state to which [`Self::roll_back`] returns.
     pub(crate) fn set_savepoint(&mut self) {
         self.end_command(None);
-        self.savepoint = Some(Savepoint {
+        self.savepoints.push(Savepoint {
             notes_count: self.notes.len(),
             words_count: self.words.len(),
             bytes: self.bytes,
@@ -257,11 +272,17 @@ impl Pending {
     }
 
     pub(crate) fn release_savepoint(&mut self) {
-        self.savepoint = None;
+        if let Some(inner) = self.savepoints.pop()
+            && let Some(outer) = self.savepoints.last_mut()
+        {
+            for (at, note) in inner.updated.range(..outer.notes_count) {
+                outer.updated.entry(*at).or_insert(*note);
+            }
+        }
     }
 
     pub(crate) fn roll_back(&mut self) {
-        let Some(savepoint) = self.savepoint.take() else {
+        let Some(savepoint) = self.savepoints.pop() else {
             return;
         };
         let kept_count = savepoint.notes_count;
@@ -279,7 +300,7 @@ impl Pending {
     }
 
     fn update(&mut self, at: usize) -> &mut Note {
-        if let Some(savepoint) = self.savepoint.as_mut().filter(|it| at < it.notes_count) {
+        if let Some(savepoint) = self.savepoints.last_mut().filter(|it| at < it.notes_count) {
             savepoint.updated.entry(at).or_insert(self.notes[at]);
         }
         &mut self.notes[at]

@@ -25,6 +25,20 @@ impl Keyspace {
         demand.map_or(0, |demand| demand.deletion_bytes(entry))
     }
 
+    /// The same for a write that adds `added_bytes` to a key's value.
+    pub fn write_entries_bytes(
+        &self,
+        index: DatabaseIndex,
+        key: &[u8],
+        added_bytes: usize,
+    ) -> usize {
+        let bytes_max = self.options.changes.value_bytes_max;
+        let demand = self.change_rules.demand(index, key, bytes_max);
+        demand.map_or(0, |it| {
+            it.write_bytes(key, self.stored(index, self.key(key)), added_bytes)
+        })
+    }
+
     /// Whether the log has room for the entry of an expiry that could also wait.
     pub(crate) fn has_room_for_expiry(&self) -> bool {
         let bytes_max = self.options.expiry_entries_bytes_max;

@@ -2,7 +2,8 @@
 //! can be taken back. Only the leader opens it, for a transaction or script that can roll back.
 //!
 //! The log is a stack. A key's whole value is saved at most once, and its later changes need no
-//! record. See "Rollbacks" in `docs/internals/invariants.md`.
+//! record. Logs nest: an inner one that is closed hands its records to the outer one.
+//! See "Rollbacks" in `docs/internals/invariants.md`.
 
 mod elements;
 
@@ -38,8 +39,11 @@ pub(super) struct UndoLog {
     records: Vec<Record>,
     /// The positions of the records that hold a whole key, by the key's hash.
     whole: HashTable<usize>,
+    /// The log that was open before this one.
+    outer: Option<Box<Self>>,
     /// This field and the following ones hold the values from when the undo log was opened.
     touched_count: usize,
+    changed_uploads_count: usize,
     changes_count: u64,
     stats: KeyspaceStats,
 }
@@ -83,15 +87,13 @@ pub struct Restored(Vec<OwnedKey>);
 impl Keyspace {
     /// Opens the undo log. Until [`Self::undo`] or [`Self::close_undo_log`], no command that is
     /// flagged [`crate::command::Flags::IRREVERSIBLE`] may run.
-    ///
-    /// # Panics
-    /// The log is open already.
     pub fn open_undo_log(&mut self) {
-        assert!(self.undo_log.is_none(), "undo logs do not nest");
         self.pending_changes.set_savepoint();
         self.undo_log = Some(Box::new(UndoLog {
             records: Vec::new(),
             whole: HashTable::new(),
+            outer: self.undo_log.take(),
+            changed_uploads_count: self.uploads.changed_count(),
             touched_count: self.interest.touched_count(),
             changes_count: self.changes_count,
             stats: self.stats,
@@ -109,9 +111,16 @@ impl Keyspace {
             return;
         };
         self.pending_changes.release_savepoint();
-        self.uploads.release_savepoint();
+        self.undo_log = log.outer;
+        if self.undo_log.is_none() {
+            self.uploads.release_savepoint();
+        }
         for record in log.records {
-            if let Saved::Whole(value, _) = record.saved {
+            if let Some(outer) = &mut self.undo_log
+                && !outer.has_whole(record.key.database, record.key.as_key())
+            {
+                outer.push(record);
+            } else if let Saved::Whole(value, _) = record.saved {
                 self.discard(value);
             }
         }
@@ -129,11 +138,12 @@ impl Keyspace {
             keys.push(key);
         }
         self.pending_changes.roll_back();
-        self.roll_back_uploads();
+        self.roll_back_uploads(log.changed_uploads_count);
         self.interest.truncate_touched(log.touched_count);
         self.notices.clear();
         self.changes_count = log.changes_count;
         self.stats = log.stats;
+        self.undo_log = log.outer;
         Restored(keys)
     }
 
@@ -194,26 +204,33 @@ impl UndoLog {
         found: Option<&Entry>,
         part: Part<'_, '_>,
     ) {
-        let records = &mut self.records;
-        let is_key = |at: &usize| {
-            let known = &records[*at].key;
-            known.database == database && *known.bytes == *key.bytes
-        };
-        if self.whole.find(key.place.hash, is_key).is_some() {
+        if self.has_whole(database, key) {
             return;
         }
         let saved = found.map_or(Saved::Absent, |entry| Saved::of(entry, part));
-        if matches!(saved, Saved::Absent | Saved::Whole(..)) {
-            let hash_of = |at: &usize| records[*at].key.place.hash;
-            self.whole
-                .insert_unique(key.place.hash, records.len(), hash_of);
-        }
         let key = OwnedKey {
             database,
             bytes: key.bytes.into(),
             place: key.place,
         };
-        records.push(Record { key, saved });
+        self.push(Record { key, saved });
+    }
+
+    fn has_whole(&self, database: DatabaseIndex, key: Key<'_>) -> bool {
+        let is_key = |at: &usize| {
+            let known = &self.records[*at].key;
+            known.database == database && *known.bytes == *key.bytes
+        };
+        self.whole.find(key.place.hash, is_key).is_some()
+    }
+
+    fn push(&mut self, record: Record) {
+        if matches!(record.saved, Saved::Absent | Saved::Whole(..)) {
+            let hash_of = |at: &usize| self.records[*at].key.place.hash;
+            self.whole
+                .insert_unique(record.key.place.hash, self.records.len(), hash_of);
+        }
+        self.records.push(record);
     }
 }
 
@@ -286,6 +303,23 @@ mod tests {
         ];
         run_in_block(&mut harness, &lines);
         assert_eq!(copies_count(&harness), 0);
+    }
+
+    #[test]
+    fn an_outer_log_takes_back_what_inner_ones_have_kept() {
+        let mut harness = with_large_collections();
+        let mark = harness.effects.mark();
+        run_in_block(&mut harness, &["HSET h 1 2", "SET a 1", "XADD x * f v"]);
+        run_in_block(&mut harness, &["HSET h 1 3", "DEL h", "INCR a", "SREM s 1"]);
+        harness.keyspace.close_undo_log();
+        let kept = crate::digest::of_keyspace(&harness.keyspace);
+        run_in_block(&mut harness, &["INCR a", "DEL x z", "SREM s 2"]);
+        drop(harness.keyspace.undo());
+        assert_eq!(crate::digest::of_keyspace(&harness.keyspace), kept);
+        harness.effects.truncate(mark);
+        drop(harness.keyspace.undo());
+        assert!(!harness.keyspace.has_undo_log());
+        harness.compare();
     }
 
     #[test]

@@ -133,6 +133,11 @@ impl Uploads {
         self.staged.append(&mut other.staged);
     }
 
+    /// The number of changes that were made under the undo log.
+    pub(crate) const fn changed_count(&self) -> usize {
+        self.changed.len()
+    }
+
     /// Keeps the changes that were made under the undo log.
     pub(crate) fn release_savepoint(&mut self) {
         self.changed.clear();
@@ -219,9 +224,9 @@ impl Keyspace {
         }
     }
 
-    /// Gives up the uploads that have changed under the undo log.
-    pub(crate) fn roll_back_uploads(&mut self) {
-        for upload in std::mem::take(&mut self.uploads.changed) {
+    /// Gives up the uploads that have changed under the undo log, after its first changes.
+    pub(crate) fn roll_back_uploads(&mut self, kept_count: usize) {
+        for upload in self.uploads.changed.split_off(kept_count) {
             self.give_up_upload(upload);
         }
     }

@@ -1,7 +1,8 @@
 //! Transactions and scripts that roll back on failure (ATOMIC).
 //!
 //! A block has a savepoint, and holds back what it publishes. It belongs to `Execution`, so it
-//! outlasts the suspension of a script. Blocks do not nest: the outermost one decides.
+//! outlasts the suspension of a script. Only a tentative transaction has blocks inside it;
+//! otherwise the outermost one decides.
 
 use holdfast_engine::command::{Flags, Group};
 use holdfast_engine::error::AtomicError;
@@ -24,12 +25,14 @@ pub(crate) enum Scope {
     TentativeScript,
     /// The same for one command.
     TentativeCommand,
+    /// The same for a transaction without ATOMIC. Its scripts may still roll back alone.
+    TentativeTransaction,
 }
 
 /// The running transaction or script that can roll back.
 #[derive(Debug)]
 pub(crate) struct Block {
-    scope: Scope,
+    pub(crate) scope: Scope,
     savepoint: Savepoint,
     /// In order. They are delivered if the block succeeds.
     publications: Vec<Publication>,
@@ -57,7 +60,7 @@ pub(crate) fn begin(core: &mut Core, scope: Scope) {
     // These are not part of the block.
     publish::notifications(core);
     let savepoint = Savepoint::new(core.group.engine());
-    *core.execution.block_mut() = Some(Block {
+    core.execution.blocks_mut().push(Block {
         scope,
         savepoint,
         publications: Vec::new(),
@@ -71,6 +74,10 @@ pub(crate) fn commit(core: &mut Core, scope: Scope) {
         return;
     };
     block.savepoint.release(core.group.keyspace_mut());
+    if let Some(outer) = core.execution.blocks_mut().last_mut() {
+        outer.delivery_bytes += block.delivery_bytes;
+        return outer.publications.extend(block.publications);
+    }
     for publication in block.publications {
         publish::send(core, publication);
     }
@@ -92,8 +99,9 @@ pub(crate) fn roll_back(core: &mut Core, scope: Scope) {
 }
 
 fn take(core: &mut Core, scope: Scope) -> Option<Block> {
-    let block = core.execution.block_mut();
-    block.take_if(|block| block.scope == scope)
+    core.execution
+        .blocks_mut()
+        .pop_if(|block| block.scope == scope)
 }
 
 /// Checks that a block could take back all that a command does.

@@ -241,7 +241,7 @@ pub(crate) fn complete(
 }
 
 /// Whether an error means that the command could not start, so that a retry may run it.
-const fn is_refusal(core: &Core, error: &CommandError) -> bool {
+pub(super) const fn is_refusal(core: &Core, error: &CommandError) -> bool {
     match error {
         CommandError::NoScript | CommandError::NoFunction => true,
         // Compiling the script may have used up the memory that admission saw.

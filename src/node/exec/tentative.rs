@@ -45,7 +45,7 @@ pub(super) fn run(
     atomic::begin(core, Scope::TentativeCommand);
     let mut outcome = execute(core, session);
     let has_effects = core.group.replication().effects.bytes() > bytes_before;
-    if !has_effects || log_space::unchecked_bytes(core) > 0 || log_space::has_room(core, 0) {
+    if !has_effects || log_space::unchecked_bytes(core) > 0 || log_space::admits(core, 0) {
         atomic::commit(core, Scope::TentativeCommand);
         return outcome;
     }

@@ -1,16 +1,20 @@
 //! Queues the commands of a transaction, and runs them for EXEC. All their effects go into one
 //! batch, so a crash keeps all of them or none. With ATOMIC or ASSERT, the first error ends the
-//! transaction and rolls it back.
+//! transaction and rolls it back. A lack of disk space does that to any transaction: see `disk`.
+
+mod disk;
 
 use std::rc::Rc;
 
 use holdfast_engine::Caller;
+use holdfast_engine::command::Flags;
 use holdfast_engine::error::AtomicError;
+use holdfast_engine::keyspace::DatabaseIndex;
 use smallvec::SmallVec;
 
 use super::assertion::{self, Assertion};
 use super::atomic::{self, Scope};
-use super::{admission, blocking, call, dispatch, inspect};
+use super::{admission, blocking, call, dispatch, inspect, once};
 use crate::client::acl::log::DenialContext;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
@@ -24,8 +28,20 @@ use crate::raft_group::watch;
 /// What a queued argument counts for in addition to its bytes.
 const ARGUMENT_OVERHEAD_BYTES: usize = 16;
 
+/// How the errors for a lack of disk space begin. That of a script is only known as text.
+const NO_SPACE: &[u8] = b"MISCONF ";
+
 const TOO_LARGE: &str =
     "ERR the writes of this transaction are larger than holdfast-transaction-effects-max allows";
+
+/// What ONCE needs to know of an EXEC.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ending {
+    /// Its reply is final, or one of its scripts is suspended.
+    Ran,
+    /// A command could not start and nothing has changed, so a retry may run it.
+    Refused,
+}
 
 /// The progress of EXEC. It is kept while a script in the transaction is suspended.
 #[derive(Debug)]
@@ -38,7 +54,15 @@ pub(crate) struct Progress {
     effects_bytes_before: usize,
     /// Whether the transaction rolls back at its first error.
     is_atomic: bool,
-    /// Net bytes allocated by the commands of an atomic transaction, with the undo log's copies.
+    /// The database that was selected when it began.
+    database: DatabaseIndex,
+    /// Whether the last command has failed.
+    has_failed: bool,
+    /// Whether a command could not start, for a reason that may pass.
+    has_refusal: bool,
+    /// [`actions_count`] when it began, plus the effects of its reads, such as expiry.
+    idle_actions_count: u64,
+    /// Net bytes allocated by its commands under a savepoint, with the undo log's copies.
     grown_bytes: isize,
     /// The batch that the reply depends on.
     pub(crate) required_seq: u64,
@@ -97,17 +121,25 @@ pub(crate) fn is_watch_violated(core: &mut Core, session: &Session) -> bool {
 }
 
 /// Runs the queued commands of a transaction, and writes its reply.
-pub(crate) fn execute(core: &mut Core, session: &mut Session, commands: Vec<OwnedCommand>) {
+pub(crate) fn execute(
+    core: &mut Core,
+    session: &mut Session,
+    commands: Vec<OwnedCommand>,
+) -> Ending {
     let is_atomic = commands.iter().any(makes_atomic);
     if is_atomic {
         let registry = Rc::clone(core.execution.registry());
         if let Some((position, command, error)) = first_irreversible(&registry, session, &commands)
         {
             session.count_rejected(command);
-            return write_rolled_back(core, session, position, error.to_string().as_bytes());
+            write_rolled_back(core, session, position, error.to_string().as_bytes());
+            return Ending::Ran;
         }
         atomic::begin(core, Scope::Transaction);
+    } else if log_space::is_tight(core) {
+        disk::begin(core, &commands);
     }
+    log_space::begin_transaction(core);
     let reply_start = session.out.reply.len();
     session.out.reply.array(commands.len());
     let queued_bytes = commands
@@ -120,11 +152,20 @@ pub(crate) fn execute(core: &mut Core, session: &mut Session, commands: Vec<Owne
         queued_bytes,
         effects_bytes_before: core.group.open_batch_bytes(),
         is_atomic,
+        database: session.database,
+        has_failed: false,
+        has_refusal: false,
+        idle_actions_count: actions_count(core),
         grown_bytes: 0,
         required_seq: 0,
         partial: Vec::new(),
     };
-    run_remaining(core, session, progress, reply_start);
+    run_remaining(core, session, progress, reply_start)
+}
+
+/// Rises with each effect in the open batch, and with each published message.
+fn actions_count(core: &Core) -> u64 {
+    core.group.replication().effects.count() as u64 + core.execution.messages_count()
 }
 
 fn makes_atomic(line: &OwnedCommand) -> bool {
@@ -154,9 +195,9 @@ pub(crate) fn resume(
     session: &mut Session,
     progress: Progress,
     reply_start: usize,
-) {
+) -> Ending {
     let script_start = reply_start + progress.partial.len();
-    match progress.failure(session, script_start) {
+    match progress.failure(core, session, script_start) {
         Some(error) => roll_back(core, session, &progress, reply_start, &error),
         None => run_remaining(core, session, progress, reply_start),
     }
@@ -168,7 +209,7 @@ fn run_remaining(
     session: &mut Session,
     mut progress: Progress,
     reply_start: usize,
-) {
+) -> Ending {
     let registry = Rc::clone(core.execution.registry());
     while progress.next < progress.commands.len() {
         let command_start = session.out.reply.len();
@@ -177,30 +218,47 @@ fn run_remaining(
             progress.partial = session.out.reply.bytes_from(reply_start).into_owned();
             session.out.reply.truncate(reply_start);
             suspended.set_transaction(progress);
-            return;
+            return Ending::Ran;
         }
-        if let Some(error) = progress.failure(session, command_start) {
+        if let Some(error) = progress.failure(core, session, command_start) {
             return roll_back(core, session, &progress, reply_start, &error);
         }
     }
-    atomic::commit(core, Scope::Transaction);
+    atomic::commit(core, progress.scope());
+    log_space::end_transaction(core);
     session.need = progress.required_seq;
+    match progress.has_refusal && actions_count(core) == progress.idle_actions_count {
+        true => Ending::Refused,
+        false => Ending::Ran,
+    }
 }
 
-/// Takes back an atomic transaction whose last command has failed, and replaces its reply.
+/// Takes back a transaction whose last command has failed, and replaces its reply.
 fn roll_back(
     core: &mut Core,
     session: &mut Session,
     progress: &Progress,
     reply_start: usize,
     error: &[u8],
-) {
-    atomic::roll_back(core, Scope::Transaction);
-    log_space::set_aside(core, 0);
+) -> Ending {
+    atomic::roll_back(core, progress.scope());
+    log_space::end_transaction(core);
+    session.database = progress.database;
     session.out.reply.truncate(reply_start);
-    write_rolled_back(core, session, progress.next, error);
+    if progress.is_atomic {
+        write_rolled_back(core, session, progress.next, error);
+    } else {
+        let reason = Refusal::Denied(String::from_utf8_lossy(error.trim_ascii_end()).into());
+        let text = Refusal::ExecRefused(Box::new(reason)).to_string();
+        core.process.stats_mut().count_error_for(session, &text);
+        session.out.reply.error(text);
+    }
     // The error reveals what the commands have read.
     session.need = progress.required_seq;
+    match progress.has_refusal || error.starts_with(NO_SPACE) {
+        true => Ending::Refused,
+        false => Ending::Ran,
+    }
 }
 
 fn write_rolled_back(core: &mut Core, session: &mut Session, position: usize, error: &[u8]) {
@@ -210,6 +268,13 @@ fn write_rolled_back(core: &mut Core, session: &mut Session, position: usize, er
 }
 
 impl Progress {
+    const fn scope(&self) -> Scope {
+        match self.is_atomic {
+            true => Scope::Transaction,
+            false => Scope::TentativeTransaction,
+        }
+    }
+
     fn run_next(&mut self, core: &mut Core, session: &mut Session, registry: &Registry) {
         self.next += 1;
         let line = &self.commands[self.next - 1];
@@ -220,7 +285,11 @@ impl Progress {
         let Found::Command(command) = registry.find(&arguments) else {
             return;
         };
-        if let Err(text) = self.check(core, session, registry, command, &arguments) {
+        if let Err(text) = self.check_permissions(core, session, registry, command, &arguments) {
+            self.has_refusal = true;
+            return refuse(core, session, command, &text);
+        }
+        if let Err(text) = self.check_limits(core, session, command, &arguments) {
             return refuse(core, session, command, &text);
         }
         let caller = Caller {
@@ -229,16 +298,23 @@ impl Progress {
             ..Caller::default()
         };
         let allocated = |session: &Session| allocator::thread_bytes_besides(&session.out.reply);
-        let bytes_before = self.is_atomic.then(|| allocated(session));
-        let required_seq = call::call(core, session, command, &arguments, caller);
-        self.required_seq = self.required_seq.max(required_seq);
+        let bytes_before = core.execution.outer_scope().map(|_| allocated(session));
+        let actions_before = actions_count(core);
+        let executed = call::execute(core, session, command, &arguments, caller);
+        call::record(core, session, command, &arguments, &executed);
+        self.required_seq = self.required_seq.max(executed.required_seq);
+        self.has_failed = executed.error.is_some();
+        self.has_refusal |= executed.error.is_some_and(|it| once::is_refusal(core, &it));
+        if command.has(Flags::READONLY) {
+            self.idle_actions_count += actions_count(core).saturating_sub(actions_before);
+        }
         if let Some(bytes_before) = bytes_before {
             self.grown_bytes += allocated(session).wrapping_sub(bytes_before);
         }
     }
 
-    /// Checks that a queued command may still run. The error is the text of its reply.
-    fn check(
+    /// Checks that the user may still run a queued command. The error is the text of its reply.
+    fn check_permissions(
         &self,
         core: &mut Core,
         session: &Session,
@@ -247,16 +323,33 @@ impl Progress {
         arguments: &[&[u8]],
     ) -> Result<(), String> {
         check_permission(core, session, command, arguments)?;
-        if self.is_atomic {
-            if !session.user.is_unrestricted()
-                && let Some(assertion) = Assertion::of(registry, command, arguments)
-            {
-                check_permission(core, session, assertion.command, &assertion.arguments)?;
-            }
+        if self.is_atomic
+            && !session.user.is_unrestricted()
+            && let Some(assertion) = Assertion::of(registry, command, arguments)
+        {
+            check_permission(core, session, assertion.command, &assertion.arguments)?;
+        }
+        Ok(())
+    }
+
+    /// Checks the limits on memory and effects. A savepoint that the client has not asked for gives
+    /// way to them, and to a command that it cannot take back.
+    fn check_limits(
+        &self,
+        core: &mut Core,
+        session: &Session,
+        command: &Registered,
+        arguments: &[&[u8]],
+    ) -> Result<(), String> {
+        if core.execution.outer_scope().is_some() {
             let grown_bytes =
                 usize::try_from(self.grown_bytes).unwrap_or(0) + core.execution.delivery_bytes();
-            if grown_bytes > core.config.script_growth_bytes_max {
+            let is_too_large = grown_bytes > core.config.script_growth_bytes_max;
+            if self.is_atomic && is_too_large {
                 return Err(AtomicError::GrownTooMuch.to_string());
+            }
+            if !self.is_atomic && (is_too_large || !disk::keeps_savepoint(session, command)) {
+                disk::release(core, session, &self.commands[self.next - 1..])?;
             }
         }
         // Queuing bounds the commands that are logged verbatim. SORT, SPOP or a script may log far
@@ -271,12 +364,14 @@ impl Progress {
         Ok(())
     }
 
-    /// The text of the error that ends an atomic transaction, if the reply at `start` is one.
-    fn failure(&self, session: &Session, start: usize) -> Option<Vec<u8>> {
-        let reply = self
-            .is_atomic
-            .then(|| session.out.reply.bytes_from(start))?;
-        reply.strip_prefix(b"-").map(<[u8]>::to_vec)
+    /// The text of the error that ends the transaction, if the reply at `start` is one.
+    fn failure(&self, core: &Core, session: &Session, start: usize) -> Option<Vec<u8>> {
+        let may_end = self.is_atomic
+            || core.execution.outer_scope().is_some()
+            || self.has_failed && !log_space::must_finish(core);
+        let reply = may_end.then(|| session.out.reply.bytes_from(start))?;
+        let error = reply.strip_prefix(b"-")?;
+        (self.is_atomic || error.starts_with(NO_SPACE)).then(|| error.to_vec())
     }
 }
 

@@ -27,7 +27,7 @@ pub(crate) fn notifications(core: &mut Core) {
     if notices.is_empty() {
         return;
     }
-    let Some(block) = core.execution.block_mut() else {
+    let Some(block) = core.execution.blocks_mut().last_mut() else {
         return send(core, Publication::Notifications(notices));
     };
     let (classes, mut delivery_bytes) = (core.group.keyspace().notify, 0);
@@ -72,7 +72,8 @@ pub(crate) fn message(
     if count > 0 || is_relayed(core, kind) {
         reply::before_publishing(&mut core.group, session);
     }
-    match core.execution.block_mut() {
+    core.execution.count_message();
+    match core.execution.blocks_mut().last_mut() {
         Some(block) => {
             let message = Publication::Message {
                 kind,

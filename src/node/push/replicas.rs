@@ -36,7 +36,7 @@ pub(crate) fn feed(core: &mut Core) {
         return;
     }
     // The effects of a suspended script may still be dropped.
-    if core.execution.can_roll_back() {
+    if core.execution.outer_scope().is_some() {
         return;
     }
     let buffer_bytes_max = core.config.output_limits.replica.hard_bytes;

@@ -1,6 +1,6 @@
 //! What ONCE refuses. A refusal runs nothing and records nothing.
 
-use super::block;
+use super::{block, transact};
 use crate::harness::{Node, expect};
 
 const MISPLACED: &str = "ERR ONCE must be followed by a command, or be the first command of a transaction and have none";
@@ -184,4 +184,33 @@ fn the_user_needs_permissions_for_both_the_record_and_the_command() {
     expect(&mut admin, &[("ACL SETUSER u resetkeys ~n", "OK")]);
     assert!(user.ask("EXEC").starts_with("EXECABORT"));
     expect(&mut admin, &[("DBSIZE", "0")]);
+}
+
+/// The script `return 1`.
+const BY_SHA: &str = "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0";
+
+#[test]
+fn a_refusal_in_a_transaction_is_recorded_only_after_a_change() {
+    let node = Node::start_with(&["--busy-reply-threshold", "1"]);
+    let mut client = node.client();
+    for (lines, reason, records_count) in [
+        (&["ATOMIC", "INCR n", BY_SHA][..], "NOSCRIPT", "0"),
+        (&["ATOMIC", super::SLOW_INCR, BY_SHA], "NOSCRIPT", "0"),
+        (&["ATOMIC", "FCALL none 0"], "not found", "0"),
+        (&["GET n", "DEL n", BY_SHA], "NOSCRIPT", "0"),
+        (&["ASSERT n EXISTS EQ 1", BY_SHA], "ASSERT failed", "1"),
+        (&[BY_SHA, "INCR n"], "NOSCRIPT", "1"),
+        (&["PUBLISH c m", BY_SHA], "NOSCRIPT", "1"),
+    ] {
+        let reply = transact(&mut client, "op", lines);
+        assert!(reply.contains(reason), "{lines:?}: {reply}");
+        assert_eq!(client.ask("DEL op"), records_count, "{lines:?}");
+    }
+    client.ask("MULTI");
+    for line in ["ONCE op 600000", "ATOMIC", "INCR n"] {
+        expect(&mut client, &[(line, "QUEUED")]);
+    }
+    expect(&mut node.client(), &[("ACL SETUSER default -incr", "OK")]);
+    assert!(client.ask("EXEC").starts_with("ROLLEDBACK 3 NOPERM"));
+    expect(&mut client, &[("EXISTS op", "0")]);
 }

@@ -316,6 +316,13 @@ impl Running {
         execution.can_roll_back() && self.disk != DiskGuard::Tentative
     }
 
+    /// Whether it has a savepoint only because the disk is tight: its own, or its transaction's.
+    fn is_tentative(&self, execution: &Execution) -> bool {
+        self.disk != DiskGuard::Overflowed
+            && execution.outer_scope().is_some()
+            && !self.is_atomic(execution)
+    }
+
     /// Executes the command that the script has called.
     fn execute(&mut self, core: &mut Core, vm: &Vm) {
         let called = vm.command();
@@ -376,7 +383,8 @@ impl Running {
         let Found::Command(command) = registry.find(arguments) else {
             return Err("ERR Unknown Redis command called from script".into());
         };
-        if self.disk == DiskGuard::Tentative && self.check_size(core, command, arguments).is_err() {
+        if self.is_tentative(&core.execution) && self.check_size(core, command, arguments).is_err()
+        {
             self.release_savepoint(core);
         }
         if let Some(logged) = &mut core.jobs.queue_mut().script
@@ -512,7 +520,7 @@ impl Running {
             let bytes = admission::logged_bytes(arguments);
             let batch_bytes = core.group.open_batch_bytes() + bytes;
             if batch_bytes > self.room_bytes {
-                if !log_space::has_room(core, bytes + SMALL_WRITE_BYTES) {
+                if !log_space::admits(core, bytes + SMALL_WRITE_BYTES) {
                     return Err(self.overflow(core, vm));
                 }
                 self.room_bytes = batch_bytes + SMALL_WRITE_BYTES;
@@ -522,7 +530,7 @@ impl Running {
                 self.disk = DiskGuard::Tentative;
             }
         }
-        if self.disk == DiskGuard::Tentative
+        if self.is_tentative(&core.execution)
             && atomic::check_reversible(&self.session, command).is_err()
         {
             self.release_savepoint(core);
@@ -536,6 +544,7 @@ impl Running {
         let bytes_before = allocator::thread_bytes();
         let discarded_count = core.group.keyspace().discarded.len();
         atomic::commit(core, Scope::TentativeScript);
+        atomic::commit(core, Scope::TentativeTransaction);
         // Another thread would free large copies without lowering this thread's count.
         core.group
             .keyspace_mut()
@@ -548,7 +557,7 @@ impl Running {
     /// Ends a script whose effects do not fit. MISCONF promises that nothing was written, so a script
     /// that keeps its earlier writes gets another error.
     fn overflow(&mut self, core: &Core, vm: &Vm) -> &'static str {
-        let text = if self.wrote && !core.execution.can_roll_back() {
+        let text = if self.wrote && core.execution.outer_scope().is_none() {
             DISK_FILLED
         } else {
             self.disk = DiskGuard::Overflowed;

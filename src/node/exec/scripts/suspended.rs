@@ -16,7 +16,7 @@ use holdfast_resp::Protocol;
 use super::run::{self, Running, Step, advance};
 use crate::client::session::{OwnedCommand, Session};
 use crate::node::core::{Core, Shared};
-use crate::node::exec::transaction::{self, Progress};
+use crate::node::exec::transaction::{self, Ending, Progress};
 use crate::node::exec::{blocking, completion, dispatch, once};
 use crate::node::log_space;
 
@@ -148,7 +148,9 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
     let mut required_seq = running.required_seq;
     if let Some(mut progress) = progress {
         progress.required_seq = progress.required_seq.max(required_seq);
-        transaction::resume(core, &mut session, progress, reply_start);
+        if transaction::resume(core, &mut session, progress, reply_start) == Ending::Refused {
+            attempt = None;
+        }
         required_seq = std::mem::take(&mut session.need);
     }
     if let Some(attempt) = attempt {

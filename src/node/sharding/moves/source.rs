@@ -233,7 +233,7 @@ async fn send_copy(shared: &Shared, open: OpenMove, piece: &Piece) -> Result<(),
     let core = &mut *shared.borrow_mut();
     running(core, open)?;
     // Reading the effects of a suspended script would make its rollback abort the move.
-    if !core.execution.can_roll_back() {
+    if core.execution.outer_scope().is_none() {
         core.group.engine().effects.tap()?;
     }
     Ok(())
