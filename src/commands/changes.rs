@@ -43,7 +43,7 @@ const CREATE: Command<ServerHandler> = command("create", create)
     .databases(Databases::Selected)
     .doc(
         "0.3.0",
-        "O(1)",
+        "O(N) in the entries of a stream that it continues",
         "Appends each later change of the keys with these prefixes to a stream.",
         &[
             Argument::string("stream"),
@@ -149,7 +149,10 @@ fn describe(keyspace: &Keyspace, rule: &Rule, reply: &mut Reply) {
         ("groups", backlog.groups_count as u64),
         ("oldest-age-ms", backlog.oldest_age_ms),
     ];
-    reply.map(texts.len() + 1 + numbers.len());
+    let awaited: Vec<_> = rule.awaited_groups(keyspace).collect();
+    let warning = rule.warning(keyspace);
+    let notes_count = usize::from(!awaited.is_empty()) + usize::from(warning.is_some());
+    reply.map(texts.len() + 1 + numbers.len() + notes_count);
     for (name, text) in texts {
         reply.bulk(name.as_bytes());
         reply.bulk_or_null(text);
@@ -162,6 +165,17 @@ fn describe(keyspace: &Keyspace, rule: &Rule, reply: &mut Reply) {
     for (name, number) in numbers {
         reply.bulk(name.as_bytes());
         reply.integer(i64::try_from(number).unwrap_or(i64::MAX));
+    }
+    if !awaited.is_empty() {
+        reply.bulk(b"awaited-groups");
+        reply.array(awaited.len());
+        for group in awaited {
+            reply.bulk(group);
+        }
+    }
+    if let Some(warning) = warning {
+        reply.bulk(b"warning");
+        reply.bulk(warning.as_bytes());
     }
 }
 

@@ -7,9 +7,11 @@
 //! - `pending`, `state`: the keys that the running command has changed, and copies of their values
 //! - `entries`: turns these into stream entries
 //! - `streams`: chooses, trims and measures a rule's stream
+//! - `groups`: the consumer groups that a rule waits for, and tells of a recovery
 //! - `guard`: the writes that such a stream refuses
 
 mod entries;
+mod groups;
 mod guard;
 mod pending;
 mod rule;
@@ -19,6 +21,8 @@ mod streams;
 pub(crate) mod tests;
 
 pub use entries::append_entries;
+pub(crate) use groups::GroupEvent;
+pub use groups::mark_recovery;
 pub(crate) use pending::Pending;
 pub(crate) use rule::Op;
 pub use rule::{Rule, Rules};
@@ -75,7 +79,10 @@ pub fn create(engine: &mut Engine<'_>, rule: Rule) -> Result<(), CommandError> {
     if rule.prefixes.len() > limits.prefixes_max {
         return Err(ChangesError::TooManyPrefixes.into());
     }
-    streams::check_usable(keyspace, rule.database, &rule.name)?;
+    let found = streams::check_usable(keyspace, rule.database, &rule.name)?;
+    if found.is_some_and(streams::has_foreign_entry) {
+        return Err(ChangesError::ForeignEntries.into());
+    }
     let rules = rules.iter().cloned().chain([rule]).collect();
     replace(engine, &rules);
     Ok(())
@@ -104,11 +111,15 @@ pub fn replace(engine: &mut Engine<'_>, rules: &Rules) {
         let key = engine.keyspace.key(name);
         engine.keyspace.expire_if_due(engine.effects, database, key);
     }
-    let effect = [control::CHANGES, &rules.encode()];
-    engine.effects.push(DatabaseIndex(0), &effect);
-    engine.keyspace.dirty.mark_batch();
-    engine.keyspace.change_rules = rules.clone();
+    log(engine, rules.clone());
     for (database, name) in rules.streams() {
         streams::create_if_missing(engine, database, engine.keyspace.key(name));
     }
+}
+
+fn log(engine: &mut Engine<'_>, rules: Rules) {
+    let effect = [control::CHANGES, &rules.encode()];
+    engine.effects.push(DatabaseIndex(0), &effect);
+    engine.keyspace.dirty.mark_batch();
+    engine.keyspace.change_rules = rules;
 }

@@ -625,6 +625,11 @@ impl<'a> WriteContext<'a> {
         self.effects
     }
 
+    /// Both at once, for a change outside the keys that logs itself.
+    pub(crate) const fn keyspace_and_effects(&mut self) -> (&mut Keyspace, &mut Effects) {
+        (self.keyspace, self.effects)
+    }
+
     /// Blocks the session until one of the keys changes. The handler must not have replied
     /// anything, nor have changed anything that running it again would change once more.
     pub fn block(&mut self, block: Block) {

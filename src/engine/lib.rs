@@ -27,6 +27,7 @@
 //! | `origin`, `newer` | translate the logged commands of other servers |
 //! | `saved`, `captured` | values in RDB form, and keys copied for a snapshot |
 //! | `pieces` | large collections that arrive in pieces |
+//! | `prefixes` | the warning for a PREFIX that looks like a pattern |
 
 pub mod args;
 pub mod batch;
@@ -54,6 +55,7 @@ pub mod origin;
 pub mod packed;
 pub mod pattern;
 pub mod pieces;
+mod prefixes;
 pub mod relocate;
 pub mod replay;
 pub mod saved;

@@ -11,6 +11,7 @@ mod maintained;
 
 pub use definition::{Definition, FIELD};
 pub use holdfast_search::SearchError;
+pub use maintained::IndexStatus;
 pub(crate) use maintained::Maintained;
 
 use crate::error::{ClusterError, CommandError};

@@ -10,7 +10,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use holdfast_files::BackupStatus;
 
 use crate::backup::Backup;
-use crate::report::{ChangeStreams, Fragmentation, HistoryForecast, NotReady, Report, Resources};
+use crate::report::{
+    Catalog, ChangeStreams, Fragmentation, HistoryForecast, NotReady, Report, Resources,
+};
 use crate::series::{Point, Series};
 
 #[derive(Debug)]
@@ -23,6 +25,7 @@ pub(crate) struct Board {
     resources: Mutex<Option<Resources>>,
     history_forecast: Mutex<HistoryForecast>,
     change_streams: Mutex<ChangeStreams>,
+    catalog: Mutex<Arc<Catalog>>,
     fragmentation: Mutex<Fragmentation>,
     data_directory: Mutex<Option<PathBuf>>,
     /// As it was read, with its range in the log's time.
@@ -45,6 +48,7 @@ pub(crate) struct View {
     pub(crate) resources: Option<Resources>,
     pub(crate) history_forecast: HistoryForecast,
     pub(crate) change_streams: ChangeStreams,
+    pub(crate) catalog: Arc<Catalog>,
     pub(crate) fragmentation: Fragmentation,
     pub(crate) backup: Option<Backup>,
     pub(crate) started_ms: i64,
@@ -62,6 +66,7 @@ impl Board {
             resources: Mutex::default(),
             history_forecast: Mutex::default(),
             change_streams: Mutex::default(),
+            catalog: Mutex::default(),
             fragmentation: Mutex::default(),
             data_directory: Mutex::default(),
             backup_file: Mutex::default(),
@@ -85,6 +90,10 @@ impl Board {
 
     pub(crate) fn set_change_streams(&self, streams: ChangeStreams) {
         *lock(&self.change_streams) = streams;
+    }
+
+    pub(crate) fn set_catalog(&self, catalog: Catalog) {
+        *lock(&self.catalog) = Arc::new(catalog);
     }
 
     pub(crate) fn set_fragmentation(&self, fragmentation: Fragmentation) {
@@ -149,6 +158,7 @@ impl Board {
             resources: *lock(&self.resources),
             history_forecast: *lock(&self.history_forecast),
             change_streams: *lock(&self.change_streams),
+            catalog: Arc::clone(&lock(&self.catalog)),
             fragmentation: *lock(&self.fragmentation),
             backup: backup.map(|status| Backup::new(status, wall_ms())),
             started_ms: self.started_ms,

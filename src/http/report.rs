@@ -339,6 +339,52 @@ pub struct Fragmentation {
     pub defrag_time: std::time::Duration,
 }
 
+/// Each change stream and search index. It has their names, but not their prefixes.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct Catalog {
+    /// Ordered by database and name.
+    pub change_streams: Vec<ChangeStream>,
+    /// Ordered by name.
+    pub indexes: Vec<SearchIndex>,
+}
+
+/// One change stream on this shard.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct ChangeStream {
+    /// The name of its rule.
+    pub name: String,
+    /// The number of its database.
+    pub database: u32,
+    /// The entries that it holds.
+    pub entries_count: u64,
+    /// The age of the first of them, or 0.
+    pub oldest_age_ms: u64,
+    /// Its consumer groups.
+    pub groups_count: usize,
+    /// The groups that have yet to return to it.
+    pub awaited_groups_count: usize,
+    /// What keeps it from working as it was probably meant to.
+    pub warning: Option<&'static str>,
+}
+
+/// One search index on this node.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct SearchIndex {
+    /// Its name.
+    pub name: String,
+    /// The keys that are indexed.
+    pub documents_count: usize,
+    /// The keys that could not be indexed.
+    pub failures_count: usize,
+    /// From 0 to 1, while it is being built.
+    pub build_progress: Option<f64>,
+    /// What keeps it from working as it was probably meant to.
+    pub warning: Option<&'static str>,
+}
+
 /// The totals of the change streams.
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]

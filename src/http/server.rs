@@ -26,7 +26,7 @@ use tracing::{debug, info, warn};
 
 use crate::access::{Access, Peer};
 use crate::board::Board;
-use crate::report::{ChangeStreams, Fragmentation, HistoryForecast, Report, Resources};
+use crate::report::{Catalog, ChangeStreams, Fragmentation, HistoryForecast, Report, Resources};
 use crate::{routes, series};
 
 /// How long a failing listener pauses.
@@ -129,6 +129,11 @@ impl HttpServer {
     /// Updates the totals of the change streams.
     pub fn set_change_streams(&self, streams: ChangeStreams) {
         self.board.set_change_streams(streams);
+    }
+
+    /// Updates the list of change streams and search indexes.
+    pub fn set_catalog(&self, catalog: Catalog) {
+        self.board.set_catalog(catalog);
     }
 
     /// Updates the figures on fragmentation.

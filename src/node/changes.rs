@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_engine::changes;
 use holdfast_wal::mutants::{Mutant, has};
+use tracing::warn;
 
 use crate::client::session::Session;
 use crate::node::core::Core;
@@ -13,6 +14,7 @@ use crate::node::log_space::{self, SMALL_WRITE_BYTES};
 use crate::node::sharding::moves;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
+use crate::storage::marker::Marker;
 
 const TRIM_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -53,6 +55,20 @@ fn append_pending(core: &mut Core) {
         // A node that steps down during a script drops the script's effects.
         _ => core.group.keyspace_mut().discard_pending_changes(),
     }
+}
+
+/// Whether a command line is an XGROUP for a group that a stream waits for.
+#[cold]
+pub(crate) fn names_awaited_group(core: &Core, session: &Session, line: &[&[u8]]) -> bool {
+    let (&[name, _, key, group, ..], keyspace) = (line, core.group.keyspace()) else {
+        return false;
+    };
+    let rule = keyspace
+        .change_rules
+        .iter()
+        .find(|it| it.fills(session.database, key));
+    name.eq_ignore_ascii_case(b"xgroup")
+        && rule.is_some_and(|rule| rule.awaited_groups(keyspace).any(|it| it == group))
 }
 
 /// Whether the freeze of a slot move also stops expiry.
@@ -96,5 +112,26 @@ pub(crate) fn trim_if_due(core: &mut Core, last_trim: &mut Instant) {
         }
         completion::propagate(core);
         blocking::serve_touched_keys(core);
+    }
+}
+
+/// Tells the consumers if this node's start may have dropped writes. Called when it starts to lead,
+/// which it does first: it is the only voter then.
+pub(crate) fn log_recovery(core: &mut Core) {
+    if Marker::REWOUND.is_set(&core.config.dir) {
+        changes::mark_recovery(&mut core.group.engine());
+        core.process.topology_mut().recovery_seq = Some(core.group.keyspace().dirty.need_of_all());
+    }
+}
+
+/// Removes the marker once [`log_recovery`] has committed. Called after each commit.
+#[inline]
+pub(crate) fn finish_recovery(core: &mut Core) {
+    let committed = core.group.committed();
+    let seq = &mut core.process.topology_mut().recovery_seq;
+    if seq.take_if(|seq| *seq <= committed).is_some()
+        && let Err(error) = Marker::REWOUND.remove(&core.config.dir)
+    {
+        warn!(%error, "cannot remove the file `rewound`; change consumers will be told of the recovery again");
     }
 }

@@ -3,9 +3,11 @@
 //! - here: the task that publishes reports, and the settings
 //! - `report`: counters and state
 //! - `cluster`: the members and shards
+//! - `catalog`: the change streams and search indexes
 //! - `readiness`: whether this node can serve
 //! - `lag`: whether it has caught up
 
+pub(crate) mod catalog;
 mod cluster;
 mod lag;
 mod readiness;
@@ -67,6 +69,7 @@ pub(crate) async fn run(shared: Shared) {
     http.watch_backup(shared.borrow().config.dir.clone());
     loop {
         http.set_change_streams(report::change_streams(&shared.borrow().group));
+        http.set_catalog(catalog::build(shared.borrow().group.keyspace()));
         http.set_fragmentation(report::fragmentation(&shared.borrow()));
         http.set_history_forecast(report::history_forecast(&shared.borrow().group));
         http.publish_backup(|log_ms| {

@@ -57,6 +57,8 @@ pub(crate) struct TopologyCache {
     pub(crate) promoted_at: Option<Instant>,
     /// The room for the log on this disk.
     pub(crate) log_space: LogSpace,
+    /// The batch that tells change streams of a recovery, until it has committed.
+    pub(crate) recovery_seq: Option<u64>,
     /// Which members answer.
     pub(crate) probes: Probes,
     /// The recent events.

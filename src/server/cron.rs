@@ -6,6 +6,7 @@ use crate::node::connection::idle;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::pause;
 use crate::node::exec::{blocking, completion};
+use crate::node::monitoring::catalog::Warnings;
 use crate::node::push::{replicas, tracking};
 use crate::node::routing::retry;
 use crate::node::routing::trunk::resolve;
@@ -20,6 +21,7 @@ use crate::raft_group::{consistency, leadership, loading};
 pub(super) async fn run(shared: Shared) {
     let mut last_idle_check = clock::now();
     let mut last_stream_trim = clock::now();
+    let mut warnings = Warnings::default();
     let mut trimmer = Trimmer::default();
     log_space::measure(&mut shared.borrow_mut());
     loop {
@@ -32,6 +34,7 @@ pub(super) async fn run(shared: Shared) {
             timed::part(&mut core, "change-stream-trim", |core| {
                 changes::trim_if_due(core, &mut last_stream_trim);
             });
+            warnings.log_new(core.group.keyspace());
             timed::part(&mut core, "allocator-trim", |_| trimmer.tick());
         }
     }

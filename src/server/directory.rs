@@ -89,6 +89,9 @@ impl Claim {
         data_source::check(config)?;
         check_timeouts(config)?;
         if config.once.force_new_cluster {
+            Marker::REWOUND
+                .set(&config.dir)
+                .map_err(ServerError::Directory)?;
             identity.store(&config.dir)?;
             let marked = Marker::FORCED.set(&config.dir);
             marked.map_err(ServerError::Directory)?;

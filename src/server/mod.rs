@@ -53,6 +53,7 @@ use crate::node::tasks::load::StartupLoad;
 use crate::node::tasks::timed;
 use crate::platform::systemd::{Stage, Systemd};
 use crate::raft_group::peer_options;
+use crate::storage::marker::Marker;
 use crate::storage::snapshot::files;
 use directory::Claim;
 use listeners::{accept, accept_tcp, listen_unix};
@@ -131,6 +132,11 @@ fn run_from(
             load.discard();
         }
     })?;
+    if start_point.loss != Loss::Nothing {
+        Marker::REWOUND
+            .set(&config.dir)
+            .map_err(ServerError::Directory)?;
+    }
     umasks.restrict_existing(config, &identity.log_id);
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let io_threads = IoThreads::start(config.io_threads_count() - 1, &mut runtime);

@@ -26,6 +26,8 @@ impl Marker {
     pub(crate) const USERS: Self = Self("users-defined");
     /// The last start had `--force-new-cluster`.
     pub(crate) const FORCED: Self = Self("cluster-forced");
+    /// A start may have dropped acknowledged writes, and the change streams do not record that yet.
+    pub(crate) const REWOUND: Self = Self("rewound");
     /// The last start had `--rejoin`.
     pub(crate) const REJOINED: Self = Self("rejoined");
     /// The log was created. If it is missing from now on, it was lost.
@@ -36,13 +38,14 @@ impl Marker {
     pub(crate) const COMPATIBILITY_8: Self = Self("compatibility-8");
 
     /// Every marker. `--rejoin` leaves behind a file that is not listed here.
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::HAD_BACKUP,
         Self::UNFINISHED,
         Self::COPY,
         Self::INITIAL_IMPORT,
         Self::USERS,
         Self::FORCED,
+        Self::REWOUND,
         Self::REJOINED,
         Self::LOG_BEGUN,
         Self::COMPATIBILITY_7,

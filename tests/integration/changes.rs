@@ -1,5 +1,6 @@
 //! Change streams on one node. The submodules add failures, shards and other servers.
 
+mod groups;
 mod imports;
 mod recovery;
 mod refusals;

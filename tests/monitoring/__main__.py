@@ -161,6 +161,17 @@ def check_short_history(browser: Browser, query: Callable[[str], object], port: 
     wait_for(lambda: query('ALERTS{alertname="HoldfastHistoryShort"}'), "an alert for the short history")
 
 
+def check_catalog(browser: Browser, port: int) -> None:
+    with redis.Redis("127.0.0.1", port, password=PASSWORD) as client:
+        client.execute_command("CHANGES CREATE <b>feed PREFIX account: PREFIX order:*")
+        client.execute_command("FT.CREATE accounts PREFIX 1 account: SCHEMA balance NUMERIC")
+        client.hset("account:1", "balance", 5)
+        client.hset("account:private", "balance", "private")
+    wait_for(lambda: browser.texts("#changes td")[1:3] == ["0", "2"], "the page shows a backlog")
+    assert browser.texts("#changes td")[0].startswith("<b>feedA PREFIX is not a pattern")
+    wait_for(lambda: browser.texts("#indexes td")[1:] == ["complete", "1", "1"], "the page shows a failure of an index")
+
+
 def check_stale_backup(browser: Browser, query: Callable[[str], object], directory: Path) -> None:
     """Writes the file that a dead uploader leaves. tests/backup has a real one."""
     wait_for(lambda: query('ALERTS{alertname="HoldfastBackupAbsent"}'), "an alert for the absent backup")
@@ -192,6 +203,7 @@ def run(stack, server, screenshots):
     wait_for(lambda: query("sum(up) == 3"), "Prometheus scrapes all nodes")
     check_names(get(watched.http_port, "/metrics"))
     check_short_history(browser, query, watched.port)
+    check_catalog(browser, watched.port)
     check_stale_backup(browser, query, watched.directory)
     dead.kill()
     check_prometheus(query, dead.id)

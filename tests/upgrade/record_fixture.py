@@ -23,7 +23,7 @@ READS = [
     (["CONFIG", "GET", "maxmemory-policy"], {"maxmemory-policy": "volatile-ttl"}),
     (["CONFIG", "GET", "set-max-intset-entries"], {"set-max-intset-entries": "7"}),
     (["CONFIG", "GET", "holdfast-json-depth-max"], {"holdfast-json-depth-max": "64"}),
-    (["DBSIZE"], 18),
+    (["DBSIZE"], 22),
     (["SMEMBERS", "uploaded"], ["x", "y", "z"]),
     (["FT.TAGVALS", "saved:index", "weight"], ["texts"]),
     (["FT.TAGVALS", "logged:index", "weight"], ["texts"]),
@@ -37,6 +37,10 @@ FAR = 4_102_444_800_000
 # Every effect of levels 3 to 5, except for uploads and checks. They run twice, with `@` as `saved` before the snapshot and as `logged` after it.
 NEWER_WRITES = f"""
 CHANGES CREATE @:changes PREFIX @:doc PREFIX @:later OPS put,del VALUES BOTH MAXLEN 5
+XGROUP CREATE @:changes mirror 0
+INCRBYDECIMAL @:amount 100000000000000000000.50
+INCRBYDECIMAL @:amount -0.5
+HINCRBYDECIMAL @:amounts f -0.001
 JSON.SET @:doc $ {{"z":[1,2.0,3,4,5,6],"a":"text","gone":null,"n":1}}
 JSON.SET @:doc $.new true
 FT.CREATE @:index ON JSON PREFIX 1 @:doc STOPWORDS 1 x SCHEMA $.new AS new TAG $.a AS a TEXT WEIGHT 2 $.n NUMERIC
@@ -75,12 +79,14 @@ XTRIM @:groups MAXLEN 2 ACKED
 XNACK @:groups g FAIL IDS 1 4-1
 XNACK @:groups g FATAL IDS 1 3-1
 XREADGROUP GROUP g reader STREAMS @:groups 0
-ACL SETUSER @-user on nopass ~* +@json +xnack +ft.aggregate db=0,2
+ACL SETUSER @-user on nopass ~* +@json +xnack +ft.aggregate +incrbydecimal db=0,2
 ACL SETUSER @-teller on nopass ~* +@transaction -assert (~account:* +atomic)
 """
 # Their replies contain times, so they are recorded from the leader.
 NEWER_READS = """
 JSON.GET @:doc
+GET @:amount
+HGET @:amounts f
 XRANGE @:changes - +
 FT._LIST
 FT.SEARCH @:index tex*|@new:{true} NOCONTENT

@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 use super::pending::{Note, Pending};
 use super::rule::{Op, Rule, Values};
 use super::state::{State, Words};
-use super::streams;
+use super::{groups, streams};
 use crate::execute::Engine;
 use crate::keyspace::{Key, Keyspace};
 use crate::notify::NotifyClasses;
@@ -42,6 +42,9 @@ pub fn append_entries(engine: &mut Engine<'_>) {
     }
     for rule in engine.keyspace.change_rules.clone().iter() {
         append_for(engine, rule, &pending);
+    }
+    if !pending.groups.is_empty() {
+        groups::apply(engine, &pending.groups);
     }
     pending.clear();
     engine.keyspace.pending_changes = pending;
@@ -92,7 +95,9 @@ fn append_for(engine: &mut Engine<'_>, rule: &Rule, pending: &Pending) {
         engine.effects.push(database, &command);
         id = next(id);
     }
-    let length_max = rule.length_max.filter(|max| stream.len() > *max);
+    let length_max = rule
+        .length_max
+        .filter(|max| stream.len() > *max && streams::may_trim(stream));
     engine.keyspace.mark_changed(database, key);
     engine
         .keyspace

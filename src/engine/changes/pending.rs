@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use hashbrown::HashTable;
 use holdfast_formats::rdb::StreamId;
 
+use super::groups::GroupChange;
 use super::rule::{Op, Rules};
 use super::state::{State, Words, estimated_bytes};
 use crate::keyspace::{DatabaseIndex, Entry, Key, KeyHash, Part};
@@ -25,6 +26,7 @@ pub(crate) struct Pending {
     pub(super) notes: Vec<Note>,
     pub(super) words: Words,
     pub(super) flushes: Vec<Flush>,
+    pub(super) groups: Vec<GroupChange>,
     /// The positions of the notes, by the key's hash.
     by_key: HashTable<usize>,
     /// The positions of the notes that the current command has used.
@@ -77,6 +79,7 @@ pub(crate) struct Demand {
 struct Savepoint {
     notes_count: usize,
     words_count: usize,
+    groups_count: usize,
     bytes: usize,
     /// Earlier notes as they were before their first update, by position.
     updated: BTreeMap<usize, Note>,
@@ -127,7 +130,7 @@ impl Demand {
 impl Pending {
     #[inline]
     pub(crate) const fn is_empty(&self) -> bool {
-        self.notes.is_empty() & self.flushes.is_empty()
+        self.notes.is_empty() & self.flushes.is_empty() & self.groups.is_empty()
     }
 
     pub(crate) const fn bytes(&self) -> usize {
@@ -254,6 +257,7 @@ impl Pending {
         self.notes.clear();
         self.words.truncate(0);
         self.flushes.clear();
+        self.groups.clear();
         self.by_key.clear();
         self.in_use.clear();
         self.savepoints.clear();
@@ -266,6 +270,7 @@ impl Pending {
         self.savepoints.push(Savepoint {
             notes_count: self.notes.len(),
             words_count: self.words.len(),
+            groups_count: self.groups.len(),
             bytes: self.bytes,
             updated: BTreeMap::new(),
         });
@@ -296,6 +301,7 @@ impl Pending {
         }
         self.in_use.clear();
         self.words.truncate(savepoint.words_count);
+        self.groups.truncate(savepoint.groups_count);
         self.bytes = savepoint.bytes;
     }
 

@@ -1,7 +1,7 @@
 //! A rule says which changes go to a stream. It is stored as the arguments that create it, so clients,
 //! the log and snapshots share one parser.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -32,6 +32,17 @@ pub struct Rule {
     pub length_max: Option<u64>,
     pub(super) ops: Vec<Op>,
     pub(super) values: Values,
+    /// The groups that its streams on this shard have had, and that nobody has destroyed.
+    pub(super) groups: BTreeMap<Box<[u8]>, GroupState>,
+    pub(super) recovered_at_ms: Option<i64>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum GroupState {
+    #[default]
+    Current,
+    /// It has not read since a recovery.
+    Rewound,
 }
 
 /// What happened to a key.
@@ -90,7 +101,7 @@ impl Rules {
         self.streams().map(|(_, key)| hash_slot(key)).collect()
     }
 
-    /// The rules as all shards have them: without the keys of their streams.
+    /// The rules as all shards have them: without the keys and groups of their streams.
     #[must_use]
     pub fn unplaced(&self) -> Self {
         self.iter().map(Rule::unplaced).collect()
@@ -101,6 +112,11 @@ impl Rules {
         let is_new = |rule: &&Rule| self.named(rule.database, &rule.name).is_none();
         let all = self.iter().chain(other.iter().filter(is_new));
         *self = all.cloned().collect();
+    }
+
+    /// When the data was last recovered while a rule existed, in Unix milliseconds.
+    pub fn recovered_at_ms(&self) -> Option<i64> {
+        self.iter().filter_map(|rule| rule.recovered_at_ms).max()
     }
 
     /// The stored form: a RESP array for each rule.
@@ -116,14 +132,7 @@ impl Rules {
         while !bytes.is_empty() {
             let mut words = Vec::new();
             bytes = bytes.get(read_command(bytes, &mut words).ok()?..)?;
-            let [database, stream, arguments @ ..] = &words[..] else {
-                return None;
-            };
-            let database = DatabaseIndex(parse_i64(database)?.try_into().ok()?);
-            rules.push(Rule {
-                stream: (!stream.is_empty()).then(|| Box::from(*stream)),
-                ..Rule::parse(database, &mut Args::new(arguments, 0)).ok()?
-            });
+            rules.push(Rule::decode(&words)?);
         }
         Some(rules.into_iter().collect())
     }
@@ -174,6 +183,8 @@ impl Rule {
             length_max,
             ops: ops.unwrap_or_else(|| Op::ALL.into_iter().filter(|op| *op != Op::Ttl).collect()),
             values: values.unwrap_or(Values::NEW),
+            groups: BTreeMap::new(),
+            recovered_at_ms: None,
         })
     }
 
@@ -192,9 +203,16 @@ impl Rule {
         self.database == database && self.prefixes.iter().any(|prefix| key.starts_with(prefix))
     }
 
+    /// Whether a key is its stream.
+    pub fn fills(&self, database: DatabaseIndex, key: &[u8]) -> bool {
+        self.database == database && self.stream.as_deref() == Some(key)
+    }
+
     pub(super) fn unplaced(&self) -> Self {
         Self {
             stream: None,
+            groups: BTreeMap::new(),
+            recovered_at_ms: None,
             ..self.clone()
         }
     }
@@ -211,12 +229,47 @@ impl Rule {
         if let Some(length) = &length_max {
             words.extend([b"MAXLEN", length.as_bytes()]);
         }
+        let recovered_at = self.recovered_at_ms.map(|ms| ms.to_string());
+        if let Some(time) = &recovered_at {
+            words.extend([b"RECOVERED", time.as_bytes()]);
+        }
+        for (name, state) in &self.groups {
+            words.push(match state {
+                GroupState::Current => b"GROUP",
+                GroupState::Rewound => b"REWOUND",
+            });
+            words.push(name);
+        }
         encode_command(&words, bytes);
+    }
+
+    fn decode(mut words: &[&[u8]]) -> Option<Self> {
+        let (mut groups, mut recovered_at_ms) = (BTreeMap::new(), None);
+        // The pairs that no client may give follow the arguments.
+        while let [rest @ .., keyword, value] = words {
+            match *keyword {
+                b"GROUP" => _ = groups.insert(Box::from(*value), GroupState::Current),
+                b"REWOUND" => _ = groups.insert(Box::from(*value), GroupState::Rewound),
+                b"RECOVERED" => recovered_at_ms = Some(parse_i64(value)?),
+                _ => break,
+            }
+            words = rest;
+        }
+        let [database, stream, arguments @ ..] = words else {
+            return None;
+        };
+        let database = DatabaseIndex(parse_i64(database)?.try_into().ok()?);
+        Some(Self {
+            stream: (!stream.is_empty()).then(|| Box::from(*stream)),
+            groups,
+            recovered_at_ms,
+            ..Self::parse(database, &mut Args::new(arguments, 0)).ok()?
+        })
     }
 }
 
 impl Op {
-    const ALL: [Self; 6] = [
+    pub(super) const ALL: [Self; 6] = [
         Self::Put,
         Self::Ttl,
         Self::Del,

@@ -2,9 +2,11 @@
 //!
 //! Between commands, every rule of a shard with slots has a stream in one of these slots.
 
+use holdfast_formats::Element;
 use holdfast_formats::rdb::StreamId;
 
-use super::rule::{Rule, Rules};
+use super::groups;
+use super::rule::{Op, Rule, Rules};
 use crate::commands::generic::slots::tag_of;
 use crate::effects::Effects;
 use crate::error::{ChangesError, CommandError};
@@ -12,13 +14,18 @@ use crate::execute::Engine;
 use crate::hashing::hash_slot;
 use crate::keyspace::{DatabaseIndex, Expiry, Key, Keyspace};
 use crate::notify::NotifyClasses;
+use crate::prefixes;
 use crate::value::{Collection as _, Value};
-use crate::values::stream::{Bound, Group, StreamValue, Trim};
+use crate::values::direction::Direction;
+use crate::values::stream::{Bound, Entry, Group, StreamValue, Trim};
 
 /// A stream is adopted only if both parts of its last id are below this, so its ids never run out.
 const ID_PART_MAX: u64 = 1 << 62;
 /// How many nodes of a stream one step frees. That takes about two milliseconds.
 const TRIMMED_NODES_MAX: usize = 4096;
+
+const NOT_TRIMMED: &str =
+    "the stream is not trimmed while it begins with entries that are not changes";
 
 /// What a rule's stream holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,7 +48,7 @@ impl Backlog {
             let backlog = rule.backlog(keyspace);
             total.length += backlog.length;
             total.groups_count += backlog.groups_count;
-            if rule.length_max.is_none() || backlog.groups_count > 0 {
+            if rule.length_max.is_none() || backlog.groups_count > 0 || !rule.groups.is_empty() {
                 total.oldest_age_ms = total.oldest_age_ms.max(backlog.oldest_age_ms);
             }
         }
@@ -61,25 +68,37 @@ impl Rule {
             })
     }
 
+    /// What keeps the rule from working as it was probably meant to.
+    pub fn warning(&self, keyspace: &Keyspace) -> Option<&'static str> {
+        match self.stream_in(keyspace) {
+            Some(stream) if !may_trim(stream) => Some(NOT_TRIMMED),
+            _ => prefixes::warning(&self.prefixes),
+        }
+    }
+
     pub(crate) fn stream_in<'k>(&self, keyspace: &'k Keyspace) -> Option<&'k StreamValue> {
         let key = keyspace.key(self.stream.as_deref()?);
         StreamValue::of(keyspace.stored(self.database, key)?.value())
     }
 }
 
-/// On the leader, removes the entries that every group has acknowledged. A stream without groups
-/// keeps all. The cost does not depend on the entries that stay.
+/// On the leader, removes the entries that every group has acknowledged. A stream without groups,
+/// or with an awaited one, keeps all. The cost does not depend on the entries that stay.
 pub fn trim_acknowledged(engine: &mut Engine<'_>) {
     while trim_step(engine) {}
 }
 
 /// A bounded part of [`trim_acknowledged`]. Returns whether more is left.
 pub fn trim_step(engine: &mut Engine<'_>) -> bool {
+    groups::update(engine, Rule::adopt_groups);
     let mut has_more = false;
     for rule in engine.keyspace.change_rules.clone().iter() {
         let (Some(name), Some(stream)) = (&rule.stream, rule.stream_in(engine.keyspace)) else {
             continue;
         };
+        if !may_trim(stream) || rule.awaited_groups(engine.keyspace).next().is_some() {
+            continue;
+        }
         let needed = stream.groups().map(|(_, group)| first_needed(group)).min();
         if let Some(id) = needed.filter(|id| stream.first().is_some_and(|first| first.id < *id)) {
             let limit = stream.node_start(TRIMMED_NODES_MAX, id);
@@ -93,6 +112,25 @@ pub fn trim_step(engine: &mut Engine<'_>) -> bool {
         }
     }
     has_more
+}
+
+/// Release 0.3.0 let a rule continue any stream, so one may begin with an application's entries.
+pub(super) fn may_trim(stream: &StreamValue) -> bool {
+    stream.first().is_none_or(|entry| is_change(&entry))
+}
+
+pub(super) fn has_foreign_entry(stream: &StreamValue) -> bool {
+    let mut entries = stream.range(StreamId::MIN, StreamId::MAX, Direction::Forward);
+    entries.any(|entry| !is_change(&entry))
+}
+
+/// Whether an entry has the form that rules write.
+fn is_change(entry: &Entry<'_>) -> bool {
+    let mut pairs = entry.pairs();
+    let is_op = |name: &[u8]| Op::ALL.iter().any(|op| op.name().as_bytes() == name);
+    matches!(pairs.next(), Some((Element::Text(b"op"), Element::Text(name))) if is_op(name))
+        && pairs.any(|(field, _)| matches!(field, Element::Text(b"tx")))
+        && matches!(pairs.next(), Some((Element::Text(b"left"), _)))
 }
 
 fn first_needed(group: &Group) -> StreamId {
@@ -149,15 +187,15 @@ pub(super) fn create_if_missing(engine: &mut Engine<'_>, database: DatabaseIndex
     effects.push(database, &[b"XGROUP", b"DESTROY", key.bytes, b"new"]);
 }
 
-/// Checks that a key is free, or holds a stream that a rule can continue.
-pub(super) fn check_usable(
-    keyspace: &Keyspace,
+/// Checks that a key is free, or holds a stream that a rule can add to, and returns that.
+pub(super) fn check_usable<'k>(
+    keyspace: &'k Keyspace,
     database: DatabaseIndex,
     name: &[u8],
-) -> Result<(), CommandError> {
+) -> Result<Option<&'k StreamValue>, CommandError> {
     let found = keyspace.stored(database, keyspace.key(name));
     let Some(entry) = found.filter(|entry| !entry.is_expired(keyspace.expiry_ms())) else {
-        return Ok(());
+        return Ok(None);
     };
     let stream = StreamValue::of(entry.value()).ok_or(CommandError::WrongType)?;
     if entry.has_deadline() {
@@ -166,7 +204,7 @@ pub(super) fn check_usable(
     if stream.last_id().ms.max(stream.last_id().sequence) >= ID_PART_MAX {
         return Err(ChangesError::LastId.into());
     }
-    Ok(())
+    Ok(Some(stream))
 }
 
 /// On the leader, after the owners of slots have changed: starts the streams of a shard that has got
@@ -196,14 +234,24 @@ pub(super) fn place(keyspace: &Keyspace, rules: &Rules) -> Rules {
         let stream = keys.find(|key| {
             owns(&hash_slot(key))
                 && (keyspace.change_rules.is_stream(rule.database, key)
-                    || check_usable(keyspace, rule.database, key).is_ok())
+                    || may_continue(keyspace, rule, key))
         });
-        Rule {
+        let mut placed = Rule {
             stream,
             ..rule.clone()
-        }
+        };
+        placed.adopt_groups(keyspace);
+        placed
     });
     placed.collect()
+}
+
+/// Whether a key is free, or holds the rule's own or an earlier change stream. Only the ends of that are
+/// read, because no client has asked for this work.
+fn may_continue(keyspace: &Keyspace, rule: &Rule, key: &[u8]) -> bool {
+    let has_changes = |it: &StreamValue| [it.first(), it.last()].iter().flatten().all(is_change);
+    check_usable(keyspace, rule.database, key)
+        .is_ok_and(|found| rule.fills(rule.database, key) || found.is_none_or(has_changes))
 }
 
 /// `name:{tag}`, and then `name:{tag}:2` and so on, in case that a client has taken the key.

@@ -5,7 +5,7 @@ use thiserror::Error;
 use super::CommandError;
 
 /// Why a rule, or a write to its stream, is refused.
-#[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub(crate) enum ChangesError {
     #[error("ERR the name of a change stream must not be empty or contain braces")]
     Name,
@@ -27,6 +27,14 @@ pub(crate) enum ChangesError {
     HasTtl,
     #[error("ERR the last id of this stream is too high for a change stream")]
     LastId,
+    #[error(
+        "ERR this stream has entries that are not changes, which a rule would trim; choose another name"
+    )]
+    ForeignEntries,
+    #[error(
+        "REWOUND the data was recovered, and may lack changes that this group has read from '{0}'; rebuild what depends on them, and read again"
+    )]
+    Rewound(Box<str>),
     #[error(
         "ERR the key is a change stream, which clients can only read, acknowledge and trim; see CHANGES DROP"
     )]

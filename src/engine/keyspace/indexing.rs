@@ -8,7 +8,7 @@ use super::budget::Budget;
 use super::database::place_of;
 use super::{DatabaseIndex, Discarded, Entry, Key, KeyHash, Keyspace, Mode, Part};
 use crate::effects::Effects;
-use crate::search::{DATABASE, Definition, Maintained};
+use crate::search::{DATABASE, Definition, IndexStatus, Maintained};
 
 /// How many noted keys keep their room between commands.
 const NOTED_KEPT_MAX: usize = 64;
@@ -55,6 +55,11 @@ impl Keyspace {
     /// The definitions of the search indexes, ordered by name.
     pub fn index_definitions(&self) -> impl ExactSizeIterator<Item = &Definition> {
         self.indexes.all.iter().map(|it| &it.definition)
+    }
+
+    /// The state of each search index, ordered by name.
+    pub fn index_statuses(&self) -> impl Iterator<Item = IndexStatus<'_>> {
+        self.indexes.all.iter().map(Maintained::status)
     }
 
     /// The names of the indexes that [`Self::build_index`] has yet to complete.

@@ -90,3 +90,51 @@ fn hexadecimal_integer(text: &[u8]) -> Option<Decimal> {
         Some(&(0..4).fold(number, |it, _| &it + &it) + &digit)
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::testing::Harness;
+
+    #[test]
+    fn a_sum_is_exact_or_changes_nothing() {
+        let (nines, fraction) = ("9".repeat(80), format!("-0.{}", "1".repeat(79)));
+        let mut harness = Harness::new().at_level(FormatLevel::FIVE);
+        for (value, amount, sum) in [
+            ("100.50", "-0.5", Some("100.00")),
+            ("100000000000000000000", "-3", Some("99999999999999999997")),
+            ("-0.10", "+.1", Some("0.00")),
+            ("007", "3.", Some("10")),
+            (&nines, "0", Some(&*nines)),
+            ("0", &fraction, Some(&*fraction)),
+            (&nines, "1", None),
+            (&nines, "0.0", None),
+            ("1e2", "1", None),
+            ("1", "1E0", None),
+            ("1", "1,5", None),
+        ] {
+            harness.run(&format!("SET k {value} EX 9"));
+            harness.run(&format!("HSETEX h EX 9 FIELDS 1 f {value}"));
+            for (add, get) in [
+                ("INCRBYDECIMAL k", "GET k"),
+                ("HINCRBYDECIMAL h f", "HGET h f"),
+            ] {
+                let line = format!("{add} {amount}");
+                let reply = harness.run(&line);
+                assert_eq!(reply.split('|').nth(1), sum, "{line}");
+                assert_eq!(harness.logged, sum.map_or("", |_| &line));
+                assert_eq!(harness.run(get).split('|').nth(1), sum.or(Some(value)));
+            }
+            assert_eq!(harness.run("TTL k"), ":9");
+            assert_eq!(harness.run("HTTL h FIELDS 1 f"), "*1|:9");
+        }
+    }
+
+    #[test]
+    fn older_members_could_not_replay_an_increment() {
+        let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+        for line in ["INCRBYDECIMAL k 1", "HINCRBYDECIMAL h f 1"] {
+            assert!(harness.run(line).contains("RAFT UPGRADE"), "{line}");
+        }
+    }
+}

@@ -7,12 +7,32 @@ use holdfast_search::{DocumentKey, FieldValue, Index, KeyType, Scalar};
 
 use super::Definition;
 use crate::keyspace::{Entry, Key};
+use crate::prefixes;
 use crate::value::ValueRef;
 use crate::values::hash::UnexpiredFields;
 use crate::values::json::{Budget, Document, Limits, Node, Path};
 
 /// A time at which nothing has expired.
 const AS_STORED_MS: i64 = i64::MIN;
+
+/// A SCAN position has 53 bits.
+const SCAN_END: f64 = (1_u64 << 53) as f64;
+
+/// The state of an index on this node.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct IndexStatus<'a> {
+    /// The name of the index.
+    pub name: &'a [u8],
+    /// The keys that are indexed.
+    pub documents_count: usize,
+    /// The keys that could not be indexed.
+    pub failures_count: usize,
+    /// From 0 to 1, while it is being built.
+    pub build_progress: Option<f64>,
+    /// What keeps it from working as it was probably meant to.
+    pub warning: Option<&'static str>,
+}
 
 #[derive(Debug)]
 pub(crate) struct Maintained {
@@ -34,6 +54,16 @@ impl Maintained {
             build_position: Some(0),
             is_recovered: false,
             hidden: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn status(&self) -> IndexStatus<'_> {
+        IndexStatus {
+            name: self.definition.name(),
+            documents_count: self.index.documents_count(),
+            failures_count: self.index.failures().len(),
+            build_progress: self.build_position.map(|at| at as f64 / SCAN_END),
+            warning: prefixes::warning(self.definition.prefixes()),
         }
     }
 

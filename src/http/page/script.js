@@ -345,6 +345,36 @@ function drawBackup({ backup, now_ms: nowMs }) {
   ]);
 }
 
+// Each row is [name, warnings, ...cells]. A card without rows is hidden.
+function drawList(card, headings, rows) {
+  const note = (text) => element("small", "", `${capitalized(text)}.`);
+  const row = ([name, warnings, ...cells]) =>
+    element("tr", "", element("td", "name", name, ...warnings.filter(Boolean).map(note)), ...cells.map((cell) => element("td", "", cell)));
+  const head = element("tr", "", ...headings.map((name) => element("th", "", name)));
+  card.hidden = rows.length === 0;
+  fill(card.querySelector("table"), [element("thead", "", head), element("tbody", "", ...rows.map(row))]);
+}
+
+function drawChanges({ change_streams: streams }) {
+  drawList(select("#changes"), ["Stream", "Groups", "Backlog", "Oldest"], streams.map((stream) => [
+    stream.database === 0 ? stream.name : `${stream.name} (database ${stream.database})`,
+    [stream.warning, stream.awaited_groups_count > 0 && `it waits for ${counted(stream.awaited_groups_count, "group")} to return`],
+    whole(stream.groups_count),
+    whole(stream.entries_count),
+    stream.entries_count > 0 ? duration(stream.oldest_age_ms) : "–",
+  ]));
+}
+
+function drawIndexes({ indexes }) {
+  drawList(select("#indexes"), ["Index", "Build", "Documents", "Failures"], indexes.map((index) => [
+    index.name,
+    [index.warning, index.failures_count > 0 && `searches miss ${counted(index.failures_count, "key")}; FT.INFO has the reason`],
+    index.build_progress === null ? "complete" : `${Math.floor(index.build_progress * 100)} %`,
+    whole(index.documents_count),
+    whole(index.failures_count),
+  ]));
+}
+
 function drawEvents({ report: { events }, now_ms: nowMs }) {
   const line = (event) =>
     element("li", "", element("time", `dot ${event.is_warning ? "warn" : "good"}`, moment(event.at_ms, nowMs)), element("span", "", capitalized(event.text)));
@@ -357,7 +387,7 @@ function draw() {
   drawHeader(latest);
   Object.assign(select("main"), { hidden: !latest.report, className: "" });
   if (latest.report) {
-    [drawTiles, drawNodes, drawCharts, drawHistory, drawBackup, drawEvents].forEach((part) => part(latest));
+    [drawTiles, drawNodes, drawCharts, drawHistory, drawChanges, drawIndexes, drawBackup, drawEvents].forEach((part) => part(latest));
   }
 }
 

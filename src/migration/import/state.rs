@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use holdfast_engine::changes::Rules;
+use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::settings::parse_field;
 use holdfast_engine::state::{Entries, Entry, Field, Kind, Route};
 use holdfast_files::{for_each_leading_field, locate};
@@ -81,6 +81,9 @@ pub(super) fn finish(core: &mut Core, source: &Entries, route: Route) -> Result<
             Err(error) => warn!(name, %error, "this group cannot hold a part of the source"),
             Ok(()) => {}
         }
+    }
+    if Kind::ChangeRules.takes(route) && source.of_kind(Kind::ChangeRules).next().is_some() {
+        changes::mark_recovery(&mut core.group.engine());
     }
     name_left_behind(core, source);
     Ok(())

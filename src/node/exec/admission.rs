@@ -9,6 +9,7 @@ use super::{inspect, once};
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{NO_COMMAND, Reads, Requirements, Session};
+use crate::node::changes;
 use crate::node::core::Core;
 use crate::node::tasks::eviction::{self, Headroom};
 use crate::node::users;
@@ -84,7 +85,13 @@ fn check(
         && session.transaction.is_some()
         && !command.has(Flags::RUNS_TRANSACTION);
     if !was_admitted {
-        check_node_state(core, session, command)?;
+        match check_node_state(core, session, command) {
+            // The entries that fill the memory may be waiting for this very group.
+            Err(Refusal::OutOfMemory) if changes::names_awaited_group(core, session, arguments) => {
+                check_availability(core, session, command, Requirements::of(command))?;
+            }
+            checked => checked?,
+        }
     }
     check_log_space(core, session, command, arguments)?;
     if core.group.phase() != Phase::Leading {
@@ -140,6 +147,16 @@ pub(crate) fn check_node_state(
     if needs.memory && headroom == Headroom::Lacking {
         return Err(Refusal::OutOfMemory);
     }
+    check_availability(core, session, command, needs)
+}
+
+#[inline]
+fn check_availability(
+    core: &mut Core,
+    session: &Session,
+    command: &Registered,
+    needs: Requirements,
+) -> Result<(), Refusal> {
     if needs.writing {
         topology::check_writable(core).map_err(Refusal::NotWritable)?;
     }

@@ -87,6 +87,7 @@ pub(crate) fn propagate(core: &mut Core) {
 
 /// Sends the replies whose batches have committed, and resumes writers that were parked.
 pub(crate) fn release_committed(core: &mut Core) {
+    changes::finish_recovery(core);
     let replication = core.group.replication();
     if !replication.may_serve() {
         return;

@@ -22,7 +22,7 @@ use crate::node::push::{replicas, sentinel, tracking};
 use crate::node::routing::step_down;
 use crate::node::routing::trunk::resolve;
 use crate::node::users;
-use crate::node::{settings, sharding, source};
+use crate::node::{changes, settings, sharding, source};
 use crate::platform::clock::now;
 use crate::raft_group::leadership::TransferStage;
 use crate::raft_group::replication::{Change, ReplicationError};
@@ -181,6 +181,7 @@ fn start_leading(core: &mut Core) {
     }
     core.tick();
     crate::raft_group::format_level::log_if_due(&mut core.group);
+    changes::log_recovery(core);
     eviction::on_limit_changed(core);
     let keys = core.group.keyspace().keys_count();
     if let Err(error) = users::record_configured_users(core) {

@@ -48,6 +48,9 @@ fn an_initial_import_restores_the_rules_and_adds_entries_only_for_overdue_keys()
         eventually("it serves", || client.ask("GET a") == "1");
         expect(&mut client, &[("INCR a", "2")]);
         assert!(client.ask("CHANGES LIST").contains("groups 1"));
+        let read = "XREADGROUP GROUP g c STREAMS log 0";
+        assert!(client.ask(read).starts_with("REWOUND"));
+        expect(&mut client, &[(read, "[[log []]]")]);
         expect_entries(&mut client, &["put a 1 0", "put a 1 2 0"]);
         expect(&mut client, &[("EXISTS s1 s2", "0")]);
         let mut ended = entries(&mut client, "ended", "op key old old:f");

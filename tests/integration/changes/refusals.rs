@@ -1,7 +1,7 @@
 //! Bad rules, forbidden writes and limits. Each refusal changes nothing.
 
 use super::{CREATE, entries, transact, with_rule};
-use crate::harness::{Client, Host, expect};
+use crate::harness::{Client, Host, eventually, expect};
 
 fn expect_refused(client: &mut Client, line: &str, reason: &str) {
     let state = |client: &mut Client| (client.ask("DEBUG DIGEST"), client.info("changes_rules"));
@@ -17,6 +17,10 @@ fn a_bad_rule_is_refused() {
         &mut client,
         &[
             "SET text 1",
+            "XADD journal * op put amount 30",
+            "XADD mixed * op flush tx 1-0 left 0",
+            "XADD mixed * f v",
+            "XADD mixed * op flush tx 2-0 left 0",
             "XADD brief * f v",
             "EXPIRE brief 1000",
             "XADD high 18446744073709551615-0 f v",
@@ -36,6 +40,9 @@ fn a_bad_rule_is_refused() {
         ("log PREFIX b", "different rule"),
         ("text PREFIX a", "WRONGTYPE"),
         ("brief PREFIX a", "TTL"),
+        ("journal PREFIX a MAXLEN 1", "not changes"),
+        ("mixed PREFIX a", "not changes"),
+        ("s PREFIX a GROUP g", "syntax"),
         ("high PREFIX a", "too high"),
     ] {
         expect_refused(&mut client, &format!("CHANGES CREATE {arguments}"), reason);
@@ -45,6 +52,42 @@ fn a_bad_rule_is_refused() {
         &[("CONFIG SET holdfast-changes-rules-max 1", "OK"), CREATE],
     );
     expect_refused(&mut client, "CHANGES CREATE s PREFIX a", "rules-max");
+}
+
+#[test]
+fn an_earlier_change_stream_is_continued() {
+    let (_node, mut client) = with_rule(&[]);
+    transact(&mut client, &["FLUSHALL", "INCR a"]);
+    expect(
+        &mut client,
+        &[("CHANGES DROP log", "1"), CREATE, ("DEL a", "1")],
+    );
+    assert_eq!(entries(&mut client, "log", "op"), ["flush", "put", "del"]);
+}
+
+#[test]
+fn a_prefix_that_looks_like_a_pattern_gets_a_warning() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&[]);
+    expect(
+        &mut client,
+        &[
+            ("CHANGES CREATE log PREFIX a:*", "OK"),
+            ("FT.CREATE i PREFIX 2 b a:[12] SCHEMA f TAG", "OK"),
+            ("SET a:*1 1", "OK"),
+            ("XLEN log", "1"),
+        ],
+    );
+    for (line, name) in [
+        ("CHANGES LIST", "change stream 'log'"),
+        ("FT.INFO i", "index 'i'"),
+    ] {
+        assert!(
+            client.ask(line).contains("warning a PREFIX is not"),
+            "{line}"
+        );
+        eventually(name, || host.log().contains(&format!("{name}: a PREFIX")));
+    }
 }
 
 #[test]

@@ -269,3 +269,22 @@ fn the_oldest_change_ages_on_an_idle_node() {
     assert_eq!(server.metric("holdfast_changes_rules"), Some(1.0));
     assert_eq!(server.metric("holdfast_changes_entries"), Some(2.0));
 }
+
+#[test]
+fn the_status_lists_change_streams_and_indexes_without_their_keys() {
+    let server = Server::start(&[]);
+    let writes = [
+        ("CHANGES CREATE log PREFIX private", "OK"),
+        ("FT.CREATE i PREFIX 1 private SCHEMA n NUMERIC", "OK"),
+        ("HSET private1 n 1", "1"),
+        ("HSET private2 n private", "1"),
+    ];
+    expect(&mut server.node.client(), &writes);
+    for row in [
+        r#""name":"log","database":0,"entries_count":2,"#,
+        r#""name":"i","documents_count":1,"failures_count":1,"build_progress":null,"#,
+    ] {
+        eventually(row, || server.get("/status.json").1.contains(row));
+    }
+    assert!(!server.get("/status.json").1.contains("private"));
+}

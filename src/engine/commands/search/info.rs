@@ -12,9 +12,6 @@ use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
 
-/// A SCAN position has 53 bits.
-const SCAN_END: f64 = (1_u64 << 53) as f64;
-
 /// Figures on the internals of RediSearch. They only hold their places, and are 0.
 const FOREIGN_FIGURES: [&str; 14] = [
     "max_doc_id",
@@ -57,10 +54,12 @@ fn info(
         .index(name)
         .ok_or(SearchError::UnknownIndex)?;
     let (schema, index) = (maintained.definition.schema(), &maintained.index);
+    let status = maintained.status();
     reply.map(
         9 + FOREIGN_FIGURES.len()
             + FOREIGN_SECTIONS.len()
-            + usize::from(schema.stopwords.is_some()),
+            + usize::from(schema.stopwords.is_some())
+            + usize::from(status.warning.is_some()),
     );
     text(reply, "index_name", name);
     reply.simple("index_options");
@@ -83,11 +82,7 @@ fn info(
         maintained.build_position.is_some().into(),
     );
     reply.simple("percent_indexed");
-    reply.double(
-        maintained
-            .build_position
-            .map_or(1.0, |at| at as f64 / SCAN_END),
-    );
+    reply.double(status.build_progress.unwrap_or(1.0));
     for name in FOREIGN_SECTIONS {
         reply.simple(name);
         reply.map(0);
@@ -97,6 +92,9 @@ fn info(
     }
     reply.simple("Index Errors");
     write_errors(reply, index);
+    if let Some(warning) = status.warning {
+        text(reply, "warning", warning);
+    }
     Ok(())
 }
 

@@ -233,7 +233,8 @@ fn xtrim(
     let trimming = options.finish(&context.encodings())?;
     let trimming = trimming.ok_or(CommandError::TrimMissing)?;
     let level = context.keyspace.format_level();
-    let found = context.get_mut::<StreamValue>(key)?;
+    let is_held = trimming.heeds_groups() && context.awaits_group(key.bytes);
+    let found = context.get_mut::<StreamValue>(key)?.filter(|_| !is_held);
     let trimmed = found.map(|stream| trimming.apply(stream, level));
     let trimmed = trimmed.unwrap_or_default();
     reply.integer(counter(trimmed.count()));

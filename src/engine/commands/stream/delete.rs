@@ -82,23 +82,20 @@ fn write_not_found(count: usize, reply: &mut Reply) {
 #[derive(Default)]
 struct Deletion {
     references: References,
+    /// A group that a change stream waits for refers to every entry.
+    awaits_group: bool,
     /// The ids that no group may refer to any more.
     unreferenced: Vec<StreamId>,
     deleted: Vec<StreamId>,
 }
 
 impl Deletion {
-    fn new(references: References) -> Self {
-        Self {
-            references,
-            ..Self::default()
-        }
-    }
-
     /// Deletes an entry unless ACKED prevents it, and returns its reply code.
     fn delete(&mut self, stream: &mut StreamValue, id: StreamId) -> i64 {
         match self.references {
-            References::Acknowledged if stream.is_referenced(id) => return STILL_REFERENCED,
+            References::Acknowledged if self.awaits_group || stream.is_referenced(id) => {
+                return STILL_REFERENCED;
+            }
             References::Deleted => self.unreferenced.push(id),
             _ => {}
         }
@@ -127,6 +124,7 @@ fn xdelex(
     if args.accept(effects::TRIMMED) {
         return take_trimmed(context, key, args, reply);
     }
+    let awaits_group = context.awaits_group(key.bytes);
     let found = context.get_mut::<StreamValue>(key)?;
     let (references, texts) = read(args)?;
     let Some(stream) = found else {
@@ -134,7 +132,11 @@ fn xdelex(
         return Ok(());
     };
     let ids = ids::parse_all(texts)?;
-    let mut deletion = Deletion::new(references);
+    let mut deletion = Deletion {
+        references,
+        awaits_group,
+        ..Deletion::default()
+    };
     reply.array(ids.len());
     for id in ids {
         reply.integer(deletion.delete(stream, id));
@@ -178,6 +180,7 @@ fn xackdel(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, group) = (context.key(args.next()?), args.next()?);
+    let awaits_group = context.awaits_group(key.bytes);
     let found = context.read_mut::<StreamValue>(key)?;
     let (references, texts) = read(args)?;
     let Some(stream) = found.filter(|stream| stream.group(group).is_some()) else {
@@ -185,7 +188,11 @@ fn xackdel(
         return Ok(());
     };
     let mut ids = ids::parse_all(texts)?;
-    let mut deletion = Deletion::new(references);
+    let mut deletion = Deletion {
+        references,
+        awaits_group,
+        ..Deletion::default()
+    };
     reply.array(ids.len());
     ids.retain(|&id| {
         let was_pending = stream.group_mut(group).is_some_and(|it| it.acknowledge(id));

@@ -6,6 +6,7 @@ use holdfast_resp::Reply;
 use super::effects::{Clock, Place};
 use super::{count, counter, idempotence, ids};
 use crate::args::Args;
+use crate::changes::GroupEvent;
 use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Command, Flags, Group as CommandGroup, KeySpec};
 use crate::context::{ReadContext, WriteContext};
@@ -252,6 +253,7 @@ fn create(
         announce(context, place, "xgroup-create");
     }
     options.log(context, b"CREATE");
+    context.note_group(place.key.bytes, place.group, GroupEvent::Created);
     if is_new {
         idempotence::adopt_options(context, place.key);
     }
@@ -287,10 +289,17 @@ fn destroy(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let place = read_place(context, args)?;
+    let is_awaited = context
+        .awaited_groups(place.key.bytes)
+        .any(|it| it == place.group);
     let removed = stream(context, place)?.remove_group(place.group);
-    reply.integer(removed.is_some().into());
-    if let Some(group) = removed {
+    let existed = removed.is_some() || is_awaited;
+    reply.integer(existed.into());
+    if existed {
         changed(context, place, "xgroup-destroy");
+        context.note_group(place.key.bytes, place.group, GroupEvent::Destroyed);
+    }
+    if let Some(group) = removed {
         // Wake blocked readers so that they get the error for the missing group.
         context.wake_waiting(place.key);
         // The pending entries list may be large. Wrap the group in a stream to free it lazily.

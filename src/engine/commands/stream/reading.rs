@@ -321,6 +321,9 @@ fn xreadgroup(
         };
         streams.push((key, from));
     }
+    for (key, _) in &streams {
+        context.check_not_rewound(key.bytes, reader.group)?;
+    }
     if let Some(budget) = PendingBudget::of(context.caller, reply) {
         reader.check_effects(context, budget, &streams)?;
     }

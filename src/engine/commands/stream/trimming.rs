@@ -135,6 +135,11 @@ pub(super) struct Trimming {
 }
 
 impl Trimming {
+    /// Whether it removes only what every group has acknowledged.
+    pub(super) fn heeds_groups(&self) -> bool {
+        self.references == References::Acknowledged
+    }
+
     pub(super) fn apply(&self, stream: &mut StreamValue, level: FormatLevel) -> Trimmed {
         let mut trimmed = Trimmed::default();
         let mut ids = match self.references {

@@ -86,6 +86,7 @@ pub(super) const INCRBYDECIMAL: Command<Handler> =
         .flags(Flags::DENY_OOM)
         .keys(&[KeySpec::UPDATE])
         .fast()
+        .logs_arguments()
         .doc(
             "0.4.0",
             "O(1)",

@@ -11,8 +11,8 @@ use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{OwnedCommand, Session};
 use crate::node::changes;
 use crate::node::core::Core;
+use crate::node::exec::admission;
 use crate::node::exec::atomic::{self, Scope};
-use crate::node::exec::{admission, tentative};
 use crate::node::log_space::{self, NO_ROOM};
 
 /// Takes the savepoint, if the transaction needs one.
@@ -22,7 +22,7 @@ pub(super) fn begin(core: &mut Core, lines: &[OwnedCommand]) {
         command.has(Flags::RUNS_SCRIPT)
             || command.has(Flags::IRREVERSIBLE)
             || command.has(Flags::WRITE)
-                && (changes::are_captured(core) || tentative::may_log_more(command))
+                && (changes::are_captured(core) || !command.has(Flags::LOGS_ARGUMENTS))
     });
     if may_log_more {
         atomic::begin(core, Scope::TentativeTransaction);
@@ -31,7 +31,7 @@ pub(super) fn begin(core: &mut Core, lines: &[OwnedCommand]) {
 
 /// Whether the transaction can still be refused as a whole after this command.
 pub(super) fn keeps_savepoint(session: &Session, command: &Registered) -> bool {
-    atomic::check_reversible(session, command).is_ok() || command.full_name == "select"
+    atomic::check_reversible(session, command).is_ok() || command.selects_database()
 }
 
 /// Gives the savepoint up, unless the rest of the transaction is known not to fit.

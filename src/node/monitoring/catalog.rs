@@ -1,0 +1,53 @@
+//! The change streams and search indexes: their rows on the status page, and their warnings in the
+//! server log.
+
+use holdfast_engine::Keyspace;
+use holdfast_http::report::{Catalog, ChangeStream, SearchIndex};
+use tracing::warn;
+
+pub(super) fn build(keyspace: &Keyspace) -> Catalog {
+    let mut catalog = Catalog::default();
+    for rule in keyspace.change_rules.iter() {
+        let (backlog, mut row) = (rule.backlog(keyspace), ChangeStream::default());
+        row.name = String::from_utf8_lossy(&rule.name).into();
+        row.database = rule.database.0;
+        row.entries_count = backlog.length;
+        row.oldest_age_ms = backlog.oldest_age_ms;
+        row.groups_count = backlog.groups_count;
+        row.awaited_groups_count = rule.awaited_groups(keyspace).count();
+        row.warning = rule.warning(keyspace);
+        catalog.change_streams.push(row);
+    }
+    for index in keyspace.index_statuses() {
+        let mut row = SearchIndex::default();
+        row.name = String::from_utf8_lossy(index.name).into();
+        row.documents_count = index.documents_count;
+        row.failures_count = index.failures_count;
+        row.build_progress = index.build_progress;
+        row.warning = index.warning;
+        catalog.indexes.push(row);
+    }
+    catalog
+}
+
+/// The warnings that hold, and have been logged.
+#[derive(Debug, Default)]
+pub(crate) struct Warnings(Vec<String>);
+
+impl Warnings {
+    /// Logs the new ones, whether they came with a command, an import or the leader's log.
+    pub(crate) fn log_new(&mut self, keyspace: &Keyspace) {
+        let rules = keyspace.change_rules.iter();
+        let rules = rules.map(|it| ("change stream", &*it.name, it.warning(keyspace)));
+        let indexes = keyspace
+            .index_statuses()
+            .map(|it| ("index", it.name, it.warning));
+        let lines = rules.chain(indexes).filter_map(|(kind, name, warning)| {
+            warning.map(|text| format!("{kind} '{}': {text}", name.escape_ascii()))
+        });
+        let logged = std::mem::replace(&mut self.0, lines.collect());
+        for line in self.0.iter().filter(|line| !logged.contains(line)) {
+            warn!("{line}");
+        }
+    }
+}
