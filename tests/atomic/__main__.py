@@ -4,7 +4,7 @@
 
 Each random block fails at every position before it succeeds. Contents, replies, messages, WATCH results and woken
 clients must be equal: on one node, in suspended scripts, during snapshots, through a follower and during slot moves.
-The last part runs a transfer with redis-py and ioredis, plain and cluster, at default settings.
+Another part checks decimal amounts against Python. The last one runs a transfer with redis-py and ioredis, plain and cluster, at default settings.
 
 Needs Redis 8.8 (python3 tests/servers/references.py), Node, npm and pip. Exit status: 0 all is well, 1 otherwise.
 """
@@ -20,6 +20,7 @@ import time
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[1:1] = [str(TESTS), str(TESTS / "failover"), str(TESTS / "compat" / "differential")]
 
+import amounts
 import libraries
 from blocks import TAG, Generator, KilledScript, Script, SlowScript, Transaction, initial_commands
 from comparison import Comparison, await_suspension, expect_error, kill_script, require_equal
@@ -53,14 +54,16 @@ def main():
     parts = {"one-node": one_node, "suspended": suspended, "snapshot": snapshot, "follower": follower, "move": move}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"), help="binary to test")
-    parser.add_argument("--part", choices=[*parts, "libraries"])
+    parser.add_argument("--part", choices=[*parts, "amounts", "libraries"])
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
     options = parser.parse_args()
     print(f"seed {options.seed}", flush=True)
-    for name in [options.part] if options.part else [*parts, "libraries"]:
+    for name in [options.part] if options.part else [*parts, "amounts", "libraries"]:
         began = time.monotonic()
         if name == "libraries":
             summary = libraries.check(options.server, _OPTIONS)
+        elif name == "amounts":
+            summary = amounts.check(options.server, random.Random(options.seed))
         else:
             comparison = Comparison(Generator(random.Random(f"{options.seed}-{name}")))
             with Server(flavour_of(REDIS_8.binary()), "volatile", _NOTIFY) as redis:

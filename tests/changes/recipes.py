@@ -8,8 +8,9 @@ import subprocess
 import sys
 import tempfile
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
 from pathlib import Path
 
 import psycopg
@@ -73,6 +74,13 @@ class _Consumer:
         self.close()
         self._start()
 
+    @contextlib.contextmanager
+    def stopped(self) -> Iterator[None]:
+        self.require_running()
+        self.close()
+        yield
+        self._start()
+
 
 class _Run:
     def __init__(
@@ -82,10 +90,12 @@ class _Run:
         self._database, self._cleanup, self._mirror = database, cleanup, mirror
         self._steps_count = 0
         self._live_sessions: set[str] = set()
+        self._no_accounts: set[str] = set()
         self._stopping = threading.Event()
 
     def check(self) -> None:
         self._await(lambda: self._of_rules("groups") == [1, 1], "the consumers' groups")
+        self._await(self._is_copied, "the first copy")
         with ThreadPoolExecutor(1) as pool:
             load = pool.submit(self._load)
             try:
@@ -102,6 +112,73 @@ class _Run:
         for _ in range(_STEPS_BETWEEN_KILLS):
             self._step()
         self._audit()
+        self._check_odd_data()
+        self._check_large_transaction()
+        self._check_trimmed_entries()
+        self._check_recovery()
+
+    def _check_odd_data(self) -> None:
+        large, binary = "x" * 70_000, "\xff\x00"
+        no_accounts = {
+            "account:lock": ("SET", binary),
+            "account:queue": ("RPUSH", 1),
+            "account:unfunded": ("HSET", "name", "a"),
+            "account:malformed": ("HSET", "balance", "1,5"),
+            f"account:{binary}": ("HSET", "balance", 1),
+            f"account:{random.randbytes(9000).hex()}": ("HSET", "balance", 1),
+        }
+        for key, (command, *arguments) in no_accounts.items():
+            self._call(command, key, *arguments)
+        self._call("ONCE", "account:op", 1, "HINCRBYDECIMAL", "account:exact", "balance", f"{10**30}.000000000000000001")
+        self._call("ONCE", "session:op", 1, "SET", "session:lock", binary, "PX", 1)
+        for name, value in (("large", large), ("binary", binary)):
+            self._call("HSET", f"account:{name}", "balance", 7, binary, value)
+            self._call("EVAL", _LOG_IN, 3, f"session:{name}", f"cart:{name}", "sessions-of:42", name, _HOUR_MS)
+            self._call("HSET", f"session:{name}", binary, value)
+        self._call("HSET", "session:guest", "language", "en")
+        self._call("RPUSH", "cart:guest", "book")
+        self._call("DEL", "session:large", "session:binary", "session:guest")
+        self._no_accounts = {key.removeprefix("account:") for key in no_accounts}
+        self._audit()
+
+    def _check_large_transaction(self) -> None:
+        def sent_bytes() -> int:
+            return sum(int(node.info()["total_net_output_bytes"]) for node in self._group.nodes)
+
+        before = sent_bytes()
+        self._call("EVAL", "for n = 1, 3000 do redis.call('SET', 'account:lock:' .. n, 1) end", 0)
+        self._await(lambda: self._call("XLEN", "account-changes") == 0, "the large transaction")
+        assert (sent := sent_bytes() - before) < 4_000_000, f"{sent} bytes were read for 0.6 MB of entries"
+        self._call("EVAL", "for n = 1, 3000 do redis.call('DEL', 'account:lock:' .. n) end", 0)
+        self._audit()
+
+    def _check_trimmed_entries(self) -> None:
+        self._call("HSET", "session:trimmed", "language", "en")
+        with self._cleanup.stopped(), self._mirror.stopped():
+            self._call("DEL", "session:trimmed", "account:binary")
+            for stream in ("ended-sessions", "account-changes"):
+                self._call("XREADGROUP", "GROUP", "workers", "worker", "STREAMS", stream, ">")
+                assert self._call("XTRIM", stream, "MAXLEN", 0) == 1
+        self._await(lambda: not self._has_row("binary"), "a new copy")
+        self._step()
+        self._audit()
+
+    def _check_recovery(self) -> None:
+        """A follower that has missed a write becomes a new cluster."""
+        standby = self._group.followers()[0]
+        self._await(lambda: standby.call("DEBUG", "DIGEST") == self._group.leader().call("DEBUG", "DIGEST"), "the follower")
+        standby.kill()
+        self._call("HSET", "account:lost", "balance", 1)
+        self._await(lambda: self._has_row("lost"), "the row that will be lost")
+        self._group.kill()
+        standby.extra += ("--force-new-cluster",)
+        standby.start()
+        self._await(lambda: not self._has_row("lost"), "a copy of the recovered accounts")
+        self._step()
+        self._audit()
+
+    def _has_row(self, account: str) -> bool:
+        return bool(self._database.execute("SELECT 1 FROM accounts WHERE id = %s", [account]).fetchall())
 
     def _load(self) -> None:
         while not self._stopping.is_set():
@@ -155,6 +232,9 @@ class _Run:
         assert not total, f"the table has part of a transfer: its balances add up to {total}"
         return newest or 0
 
+    def _is_copied(self) -> bool:
+        return bool(self._call("EXISTS", "{account-changes}:copied"))
+
     def _of_rules(self, field: str) -> list[int]:
         return [rule[field] for rule in self._call("CHANGES", "LIST")]
 
@@ -165,7 +245,9 @@ class _Run:
         live = self._live_sessions
         self._await(lambda: f",expires={len(live)}," in self._group.leader().info()["db0"], "the last expiry")
         self._await(lambda: self._of_rules("length") == [0, 0], "all entries to be acknowledged and trimmed")
-        accounts = {it: int(self._call("HGET", f"account:{it}", "balance")) for it in self._ids("account:")}
+        self._await(self._is_copied, "the copy")
+        ids = self._ids("account:") - self._no_accounts
+        accounts = {it: Decimal(self._call("HGET", f"account:{it}", "balance")) for it in ids}
         differences = accounts.items() ^ set(self._database.execute("SELECT id, balance FROM accounts"))
         assert not differences, f"the accounts and the table differ in {differences}"
         for found in (self._ids("session:"), self._ids("cart:"), set(self._call("SMEMBERS", "sessions-of:42"))):

@@ -1,5 +1,6 @@
 // Transfers with ioredis. `libraries.py` describes the arguments and the output.
 
+const assert = require("node:assert/strict");
 const Redis = require("ioredis");
 
 const [mode, port, bank] = process.argv.slice(2);
@@ -17,6 +18,17 @@ function transfer(number, amount, entry) {
       .call("ASSERT", payer, "GET", "GE", 0)
       .xadd(journal, entry, "from", "a", "to", "b", "amount", amount),
   );
+}
+
+// The two forms in docs/transactions.md, for an account that exists.
+async function guardsWithPrefix() {
+  const prefixed = mode === "cluster" ? new Redis.Cluster([address], { keyPrefix: bank }) : new Redis({ ...address, keyPrefix: bank });
+  const guard = (key) => outcome(prefixed.multi().call("ASSERT", key, "EXISTS", "EQ", 0).get("account:a"));
+  assert.equal(await guard(`${prefixed.options.keyPrefix}account:a`), "ROLLEDBACK 1 ASSERT failed");
+  if (mode === "plain") {
+    assert.deepEqual(await guard("account:a"), ["OK", "70"]);
+  }
+  prefixed.disconnect();
 }
 
 async function outcome(transaction) {
@@ -39,6 +51,7 @@ async function main() {
     balances: await client.mget(payer, payee),
     journal: await client.xlen(journal),
   };
+  await guardsWithPrefix();
   console.log(JSON.stringify(results));
   client.disconnect();
 }
