@@ -144,6 +144,12 @@ def write(cluster, server):
     follower("INCR", "in-both")
     for command in commands(NEWER_WRITES, "saved"):
         follower(*command)
+    # A new leader with this marker records a recovery in the change rules, as after `--force-new-cluster`.
+    (cluster.directory(3) / "rewound").touch()
+    for node in (3, 1):
+        cluster.transfer(node)
+        cluster.wait_until_current(node)
+    assert cluster.client(1).info()["changes_recovered_at_ms"] != "0"
     follower("CONFIG", "SET", "holdfast-json-depth-max", "64")
     follower("SCRIPT", "FLUSH")
     # One upload ends after the snapshot. The failover drops the other.
