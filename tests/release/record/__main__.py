@@ -198,6 +198,27 @@ def record_history(arguments, scratch):
         pack(scratch / name, folder / name)
 
 
+def record_journal(arguments, scratch):
+    """A plain and an encrypted journal archive of the same entries, each with a lost entry and an accepted gap."""
+    doctor(arguments, "keygen", "--output", scratch / "test.key")
+    with Nodes(arguments.server, arguments.port, [scratch / "node-1"]) as nodes:
+        [client] = nodes.clients()
+        url = f"redis://127.0.0.1:{client.info()['tcp_port']}"
+        for name, flags in (("plain", []), ("encrypted", ["--key-file", scratch / "test.key"])):
+            archive = ["journal", "archive", url, "--to", scratch / name, "--pattern", "journal", *flags]
+            entries = (["amount", "30"], ["lost", ""], ["a", "1", "a", "2"], ["text", "\xc3\xab"], ["bytes", "\0\xff"])
+            for time_ms, words in enumerate(entries, 1):
+                client("XADD", "journal", time_ms, *words)
+            client("XDEL", "journal", 2)
+            doctor(arguments, *archive, "--file-bytes", "100", status=1)
+            client("DEL", "journal")
+            client("XADD", "journal", 9, "amount", "12")
+            doctor(arguments, *archive, "--accept-gap")
+            client("DEL", "journal")
+    (scratch / "expected.jsonl").write_bytes(doctor(arguments, "journal", "read", scratch / "plain", "journal").encode())
+    shutil.copytree(scratch, arguments.output / "journal", ignore=shutil.ignore_patterns("node-1*"))
+
+
 def record_keys(arguments, client, directory, folder):
     """What the doctor must find: the server's own snapshot of the final state, and its keys as JSON."""
     client("SAVE")
@@ -250,7 +271,7 @@ def main():
     if not shutil.which("zstd"):
         parser.error("the zstd program is missing")
     write_json(arguments.output / "doctor-flags.jsonl", interface.doctor_flags(arguments.doctor))
-    for record in (record_single, record_history, record_shards, record_cluster):
+    for record in (record_single, record_history, record_journal, record_shards, record_cluster):
         with tempfile.TemporaryDirectory() as scratch:
             record(arguments, Path(scratch))
 

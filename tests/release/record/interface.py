@@ -105,23 +105,30 @@ def _get(client, path):
 
 def doctor_flags(doctor):
     """Command lines that the doctor accepts before `--help`: every subcommand, flag, alias and listed value."""
-    listing = _output(doctor, "--help").split("Commands:\n")[1].split("\n\n")[0]
-    names = re.findall(r"^  (\w+)", listing, re.MULTILINE) + re.findall(r"\[alias: (\w+)\]", listing)
     lines = [["-h"], ["-V"], ["--version"]]
-    for name in sorted(set(names) - {"help"}):
-        text = _output(doctor, name, "--help")
-        lines += [[name], [name, "-h"]]
+    for name in _subcommands(doctor):
+        text = _output(doctor, *name, "--help")
+        lines += [name, [*name, "-h"]]
         for shells in re.findall(r"\[possible values: (.*)\]", text):
-            lines += [[name, shell] for shell in shells.split(", ")]
+            lines += [[*name, shell] for shell in shells.split(", ")]
         for entry in re.split(r"^ +(?=--|-h,)", text.split("Options:")[1], flags=re.MULTILINE)[1:]:
             if found := re.match(r"(--[\w-]+)(?: <(\S+)>)?", entry):
                 flag, placeholder = found.groups()
                 values = re.findall(r"^ +- (\w+):", entry, re.MULTILINE) or [SAMPLE_VALUES.get(placeholder, "1")]
                 for spelling in [flag, *re.findall(r"\[alias: (--[\w-]+)\]", entry)]:
-                    lines += [[name, spelling, value] for value in values] if placeholder else [[name, spelling]]
+                    lines += [[*name, spelling, value] for value in values] if placeholder else [[*name, spelling]]
     for line in lines:
         _output(doctor, *line, "--help")
     return lines
+
+
+def _subcommands(doctor, *parents):
+    """The words of each subcommand, also of nested ones."""
+    listing = _output(doctor, *parents, "--help").partition("Commands:\n")[2].split("\n\n")[0]
+    names = re.findall(r"^  (\w+)", listing, re.MULTILINE) + re.findall(r"\[alias: (\w+)\]", listing)
+    for name in sorted(set(names) - {"help"}):
+        yield [*parents, name]
+        yield from _subcommands(doctor, *parents, name)
 
 
 def _accepts(server, line):

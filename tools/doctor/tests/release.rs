@@ -47,6 +47,22 @@ fn an_archive_with_a_base_restores_by_itself() {
 }
 
 #[test]
+fn a_journal_archive_returns_its_entries_and_names_its_gaps() {
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/journal-1");
+    let expected = fs::read(fixture.join("expected.jsonl")).expect("the fixture has it");
+    for archive in [&["plain"][..], &["encrypted", "--key-file", "test.key"]] {
+        let read = [&["journal", "read"][..], archive, &["journal"]].concat();
+        let read = doctor(&read, &fixture);
+        assert_eq!((read.status.code(), &read.stdout), (Some(0), &expected));
+        let checked = doctor(&[&["check"][..], archive].concat(), &fixture);
+        let report = String::from_utf8_lossy(&checked.stdout);
+        for text in ["is intact", "entries: 5", "1 lost", "gap before 9-0"] {
+            assert!(report.contains(text), "{checked:?}");
+        }
+    }
+}
+
+#[test]
 fn a_data_directory_restores_all_its_contents() {
     for release in RELEASES {
         check_restore(&format!("{release}/single"), &["node-1"]);
