@@ -1,7 +1,7 @@
 //! One file of an archive: lines in a zstd frame with a checksum. Its first line also has the
 //! member `file`, with the `Header`.
 
-use std::io::{self, BufRead as _, Read, Write as _};
+use std::io::{self, BufRead as _, BufReader, Read, Write as _};
 
 use holdfast_formats::rdb::StreamId;
 use serde::{Deserialize, Serialize};
@@ -15,6 +15,10 @@ const LINE_END: &[u8] = b"}\n";
 const COMPRESSION_LEVEL: i32 = 1;
 /// The largest `--file-bytes`, and then the largest entry with every byte escaped.
 const TEXT_BYTES_MAX: u64 = 8 << 30;
+/// A damaged frame can declare any size.
+const RESERVED_BYTES_MAX: u64 = 256 << 20;
+/// For the header, and the line that crosses `--file-bytes`.
+const SPARE_BYTES: usize = 64 << 10;
 
 /// A file's place in its chain.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -76,7 +80,8 @@ impl File {
         let at = line::split(&lines).next().expect("no file is empty").len() - LINE_END.len();
         let member = format!(r#","file":{}"#, serde_json::to_string(header)?);
         lines.splice(at..at, member.bytes());
-        let mut encoder = zstd::Encoder::new(Vec::new(), COMPRESSION_LEVEL)?;
+        let stored = Vec::with_capacity(zstd::zstd_safe::compress_bound(lines.len()));
+        let mut encoder = zstd::Encoder::new(stored, COMPRESSION_LEVEL)?;
         encoder.include_checksum(true)?;
         encoder.set_pledged_src_size(Some(lines.len() as u64))?;
         encoder.write_all(&lines)?;
@@ -85,8 +90,10 @@ impl File {
 
     /// An error that does not come from `stored` means damage.
     pub(super) fn decode(number: u64, stored: impl Read) -> io::Result<Self> {
-        let mut decoder = zstd::Decoder::new(stored)?.single_frame();
-        let mut text = Vec::new();
+        let mut stored = BufReader::with_capacity(zstd::zstd_safe::DCtx::in_size(), stored);
+        let declared = zstd::zstd_safe::get_frame_content_size(stored.fill_buf()?);
+        let mut text = text_buffer(declared.ok().flatten().unwrap_or(0));
+        let mut decoder = zstd::Decoder::with_buffer(stored)?.single_frame();
         (&mut decoder).take(TEXT_BYTES_MAX).read_to_end(&mut text)?;
         if !decoder.finish().fill_buf()?.is_empty() {
             return Err(io::Error::other("it has bytes after its end"));
@@ -128,6 +135,11 @@ impl File {
     pub(crate) fn entries(&self) -> impl Iterator<Item = (StreamId, &[u8])> {
         line::split(&self.lines).map(|line| (line::id_of(line).expect("it was parsed"), line))
     }
+}
+
+/// Room for a file's text. A buffer that grows to it would take several times the memory.
+pub(crate) fn text_buffer(expected_bytes: u64) -> Vec<u8> {
+    Vec::with_capacity(expected_bytes.min(RESERVED_BYTES_MAX) as usize + SPARE_BYTES)
 }
 
 pub(super) fn hash_of(bytes: &[u8]) -> String {

@@ -1,8 +1,8 @@
 //! `Archiver`: archives one stream, a file at a time.
 //!
 //! 1. Verify the file that the mark names.
-//! 2. Create the next file if it is absent, and read it back. If it exists, it must equal the
-//!    stream's next entries.
+//! 2. Create the next file if it is absent, and read it back. If it exists, it and all later ones
+//!    must equal the stream's next entries.
 //! 3. Move the mark and trim, unless the mark or the file's last entry has changed.
 //!
 //! No file is ever replaced, so runs may be killed or overlap without a lock.
@@ -23,7 +23,7 @@ use crate::base::report::{printable, shown_path};
 use crate::base::stdio::note;
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::journal::chain::Chain;
-use crate::inputs::journal::file::{File, Header, Summary, loss_text};
+use crate::inputs::journal::file::{File, Header, Summary, loss_text, text_buffer};
 
 /// Maximum number of steps in a row in which no run moves the mark.
 const ATTEMPTS_MAX: usize = 16;
@@ -46,12 +46,12 @@ enum Step {
     Again,
 }
 
-/// The file after the mark.
-enum Next {
+/// The files after the mark, which a killed run or a restore leaves.
+enum Later {
     Absent,
-    /// It equals the stream up to this entry.
-    Equal(Summary, Entry),
-    Different,
+    /// They equal the stream up to this entry.
+    Equal(Vec<Summary>, Entry),
+    DifferentFrom(u64),
 }
 
 impl<'a, 'e> Archiver<'a, 'e> {
@@ -113,24 +113,37 @@ impl<'a, 'e> Archiver<'a, 'e> {
             return self.finish(state);
         }
         let previous = self.marked_file(mark)?;
-        let (file, last) = match (self.next_file(mark, previous.as_ref())?, first_due) {
-            (Next::Equal(file, last), _) => (file, last),
-            (Next::Absent, Some(first)) => self.write_file(state, previous, &first, until)?,
-            (Next::Absent, None) => return self.finish(state),
-            (Next::Different, _) => return self.resolve_mismatch(mark).map(|()| Step::Again),
-        };
-        if let Some(lost @ 1..) = file.header.lost {
+        match (self.later_files(mark, previous.as_ref(), until)?, first_due) {
+            (Later::Equal(files, last), _) => self.advance(mark, &files, &last)?,
+            (Later::Absent, Some(first)) => {
+                let (file, last) = self.write_file(state, previous, &first, until)?;
+                self.advance(mark, &[file], &last)?;
+            }
+            (Later::Absent, None) => return self.finish(state),
+            (Later::DifferentFrom(number), _) => self.resolve_mismatch(mark, number)?,
+        }
+        Ok(Step::Again)
+    }
+
+    /// Moves the mark past verified files, which end with the entry `last`.
+    fn advance(
+        &mut self,
+        mark: &Mark,
+        files: &[Summary],
+        last: &Entry,
+    ) -> Result<(), JournalError> {
+        let losses = files.iter().filter_map(|file| file.header.lost);
+        for lost in losses.filter(|lost| *lost > 0) {
             self.report_loss(&loss_text(lost));
         }
-        if self
-            .move_mark(mark, &Mark::at(&file), file.header.counted, Some(&last))?
-            .is_first
-        {
-            self.tally.files_count += 1;
-            self.tally.entries_count += file.entries_count;
+        let newest = files.last().expect("one of them has the last entry");
+        let moved = self.move_mark(mark, &Mark::at(newest), newest.header.counted, Some(last))?;
+        if moved.is_first {
+            self.tally.files_count += files.len() as u64;
+            self.tally.entries_count += files.iter().map(|file| file.entries_count).sum::<u64>();
         }
-        self.verified = Some(file);
-        Ok(Step::Again)
+        self.verified = Some(newest.clone());
+        Ok(())
     }
 
     /// With no entry due, trims what a group had kept, and reports a loss that no file records yet.
@@ -186,37 +199,59 @@ impl<'a, 'e> Archiver<'a, 'e> {
         mark.verify_id(&file).map(|()| Some(file))
     }
 
-    fn next_file(&mut self, mark: &Mark, previous: Option<&Summary>) -> Result<Next, JournalError> {
-        let (number, rewinds) = (
-            mark.number + 1,
-            self.options.on_mismatch == OnMismatch::Rewind,
-        );
+    /// Compares all of them before the mark moves, so that a refused stream stays unchanged.
+    fn later_files(
+        &mut self,
+        mark: &Mark,
+        marked: Option<&Summary>,
+        until: StreamId,
+    ) -> Result<Later, JournalError> {
+        let rewinds = self.options.on_mismatch == OnMismatch::Rewind;
         // A listing grows with the archive, so an ordinary step makes none.
-        let has_later = (number == 1 || rewinds) && self.chain.numbers()?.last() > Some(&number);
-        let file = match self.chain.load(number) {
-            Err(BackupError::Missing { .. }) if has_later => return Ok(Next::Different),
-            Err(BackupError::Missing { .. }) => return Ok(Next::Absent),
-            Err(BackupError::Damaged { .. }) if rewinds => return Ok(Next::Different),
-            loaded => loaded?,
+        let last_listed = match mark.number == 0 || rewinds {
+            true => self.chain.numbers()?.pop(),
+            false => None,
         };
-        if previous.is_none_or(|previous| file.summary.follows(previous))
-            && let Some(last) = self.compare(mark, &file)?
-        {
+        let (mut files, mut last) = (Vec::<Summary>::new(), None);
+        for number in mark.number + 1.. {
+            let different = Ok(Later::DifferentFrom(number));
+            let file = match self.chain.load(number) {
+                Err(BackupError::Missing { .. }) if last_listed > Some(number) => return different,
+                Err(BackupError::Missing { .. }) => break,
+                Err(BackupError::Damaged { .. }) if rewinds => return different,
+                loaded => loaded?,
+            };
+            let previous = files.last().or(marked);
+            let after = previous.map_or(StreamId::MIN, |previous| previous.last_id);
+            self.tally.show_progress(self.key, after, until);
+            last = self.compare(mark, after, &file)?;
+            if last.is_none() || previous.is_some_and(|previous| !file.summary.follows(previous)) {
+                return different;
+            }
             self.destination.store.sync(&self.chain.name(number))?;
-            return Ok(Next::Equal(file.summary, last));
+            files.push(file.summary);
         }
-        Ok(Next::Different)
+        Ok(last.map_or(Later::Absent, |last| Later::Equal(files, last)))
     }
 
-    /// Returns the file's last entry, if it has exactly the stream's entries after the mark.
-    fn compare(&mut self, mark: &Mark, file: &File) -> Result<Option<Entry>, JournalError> {
+    /// Returns the file's last entry, if it has exactly the stream's entries that follow `after`.
+    fn compare(
+        &mut self,
+        mark: &Mark,
+        after: StreamId,
+        file: &File,
+    ) -> Result<Option<Entry>, JournalError> {
         let (key, mut rest, mut line) = (self.key, Some(file.lines()), Vec::new());
-        let last = self.visit(mark, file.summary.last_id, |entry| {
-            line.clear();
-            entry.write_line(key, &mut line);
-            rest = rest.and_then(|rest| rest.strip_prefix(&line[..]));
-            rest.is_some()
-        })?;
+        let last = self.visit(
+            mark,
+            Cursor::new(key, after, file.summary.last_id),
+            |entry| {
+                line.clear();
+                entry.write_line(key, &mut line);
+                rest = rest.and_then(|rest| rest.strip_prefix(&line[..]));
+                rest.is_some()
+            },
+        )?;
         Ok(last.filter(|_| rest.is_some_and(<[u8]>::is_empty)))
     }
 
@@ -234,8 +269,8 @@ impl<'a, 'e> Archiver<'a, 'e> {
             self.move_mark(mark, mark, 0, Some(first))?;
         }
         let (key, file_bytes) = (self.key, self.options.file_bytes);
-        let (mut lines, mut count) = (Vec::new(), 0);
-        let last = self.visit(mark, until, |entry| {
+        let (mut lines, mut count) = (text_buffer(file_bytes as u64), 0);
+        let last = self.visit(mark, Cursor::new(key, mark.id, until), |entry| {
             entry.write_line(key, &mut lines);
             count += 1;
             lines.len() < file_bytes
@@ -252,9 +287,8 @@ impl<'a, 'e> Archiver<'a, 'e> {
         Ok((self.chain.create(mark.number + 1, &header, lines)?, last))
     }
 
-    fn resolve_mismatch(&mut self, mark: &Mark) -> Result<(), JournalError> {
-        let number = mark.number + 1;
-        let advice = match (self.options.on_mismatch, mark.number) {
+    fn resolve_mismatch(&mut self, mark: &Mark, number: u64) -> Result<(), JournalError> {
+        let advice = match (self.options.on_mismatch, number) {
             (OnMismatch::Rewind, _) => {
                 let folder = self.destination.set_aside(&self.chain, number)?;
                 let (key, folder) = (printable(self.key), shown_path(&folder));
@@ -263,8 +297,8 @@ impl<'a, 'e> Archiver<'a, 'e> {
                 ));
                 return Ok(());
             }
-            (OnMismatch::AcceptGap, 0) => return self.accept_gap(mark),
-            (_, 0) => {
+            (OnMismatch::AcceptGap, 1) => return self.accept_gap(mark),
+            (_, 1) => {
                 "The stream has no mark. After DEL or a flush, restore it or use --accept-gap. After a restore from before the first run, use --rewind"
             }
             _ => "After a restore to an earlier moment, use --rewind",
@@ -301,17 +335,17 @@ impl<'a, 'e> Archiver<'a, 'e> {
     }
 
     fn first_entry(&mut self, mark: &Mark, until: StreamId) -> Result<Option<Entry>, JournalError> {
-        self.visit(mark, until, |_| false)
+        self.visit(mark, Cursor::new(self.key, mark.id, until), |_| false)
     }
 
-    /// Passes the entries after the mark to `wants_more`, and returns the last that it has got.
+    /// Passes entries to `wants_more` while the mark stays, and returns the last that it has got.
     fn visit(
         &mut self,
         mark: &Mark,
-        until: StreamId,
+        mut cursor: Cursor<'_>,
         mut wants_more: impl FnMut(&Entry) -> bool,
     ) -> Result<Option<Entry>, JournalError> {
-        let (mut cursor, mut last) = (Cursor::new(self.key, mark.id, until), None);
+        let mut last = None;
         loop {
             let mut page = cursor.next_page(self.client)?;
             if page.state.mark != *mark {

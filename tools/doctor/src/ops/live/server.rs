@@ -1,6 +1,6 @@
 //! The connection to one node of a server.
 
-use std::io::{self, ErrorKind};
+use std::io::{self, BufRead as _, ErrorKind};
 use std::net::ToSocketAddrs as _;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use clap::Args;
 use holdfast_net::blocking::{self, Connection};
-use holdfast_resp::{ReplyError, Token, encode_command, read_reply, tokens};
+use holdfast_resp::{ReplyError, ReplyScanner, Token, encode_command, read_reply, tokens};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 
@@ -172,11 +172,33 @@ impl Server {
 
     /// Reads the next reply without decoding it, unless it is an error.
     pub(super) fn encoded_reply(&mut self, bytes_max: usize) -> Result<Reply, String> {
-        let reply = read_reply(&mut self.connection, bytes_max).map_err(|error| broken(&error))?;
+        let reply = self
+            .read_in_blocks(bytes_max)
+            .map_err(|error| broken(&error))?;
         Ok(match Token::take(&mut &reply[..]) {
             Ok(Token::Error(text)) => Err(printable(text.trim_ascii_end())),
             _ => Ok(reply),
         })
+    }
+
+    /// `read_reply` reads line by line, and a page of a stream has tens of thousands.
+    fn read_in_blocks(&mut self, bytes_max: usize) -> io::Result<Vec<u8>> {
+        let (mut reply, mut scanner) = (Vec::new(), ReplyScanner::default());
+        while reply.len() < bytes_max {
+            let start = reply.len();
+            match self.connection.fill_buf() {
+                Ok([]) => return Err(ErrorKind::UnexpectedEof.into()),
+                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+                block => reply.extend_from_slice(block?),
+            }
+            let end = scanner.scan(&reply)?;
+            self.connection.consume(end.unwrap_or(reply.len()) - start);
+            if let Some(end) = end {
+                reply.truncate(end);
+                return Ok(reply);
+            }
+        }
+        Err(ReplyError::TooLarge.into())
     }
 
     /// Reads the next reply with its arrays flattened, or its first error.

@@ -79,7 +79,8 @@ impl Store for EncryptedStore {
         if stored == name {
             return self.inner.create(name, content);
         }
-        let ciphertext = self.keys.encrypt(Vec::new()).and_then(move |mut writer| {
+        let buffer = Vec::with_capacity(content.len() + BLOCK_BYTES as usize);
+        let ciphertext = self.keys.encrypt(buffer).and_then(move |mut writer| {
             writer.write_all(&content)?;
             writer.finish()
         });
