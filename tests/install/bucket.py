@@ -28,6 +28,8 @@ class _Handler(BaseHTTPRequestHandler):
             self._reply(403)
         elif "list-type" in url.query:
             self._list(parse_qs(url.query)["prefix"][0])
+        elif "If-None-Match" in self.headers and name in objects:
+            self._reply(412)
         elif self.command == "PUT":
             objects[name] = body
             self._reply(200, version=body)

@@ -72,9 +72,23 @@ def check_kubernetes(packages, scratch):
         own_copy = pods.client(name, single_connection_client=True)
         own_copy.readonly()
         wait_for(lambda client=own_copy: client.exists(*keys) == len(keys), f"{name} has every acknowledged write", tolerated=NOT_READY)
+    _check_journal(kubernetes, pods)
     _check_sidecar(engine, kubernetes, pods)
     _check_recovery(engine, kubernetes, pods)
     assert wait_for(lambda: [pods.client(name).exists("last", *keys)], "a read", tolerated=NOT_READY) == [len(keys) + 1]
+
+
+def _check_journal(kubernetes: Kubernetes, pods: "Pods") -> None:
+    assert kubernetes.start_job("holdfast-journal").wait() == 0
+    name, bucket = kubernetes.pod_names[0], Bucket(GATEWAY)
+    wait_for(lambda: pods.client(name).xadd("journal", {"amount": 30}), "a write succeeds", tolerated=NOT_READY)
+    variables = {"JOURNAL_TO": URL, "JOURNAL_PATTERN": "*journal", "JOURNAL_FLAGS": "--older-than 0s", **bucket.variables}
+    # No Service has an address here.
+    variables["JOURNAL_URL"] = f"redis://{kubernetes.dns_name(name)}"
+    settings = "".join(f'{variable}="{value}"\r\n' for variable, value in variables.items())
+    kubernetes.secrets["holdfast-journal"] = {"journal.env": settings}
+    assert kubernetes.start_job("holdfast-journal").wait() == 0
+    assert any(stored.endswith("000000000001.jsonl.zst") for stored in bucket.objects)
 
 
 def _check_sidecar(engine: Engine, kubernetes: Kubernetes, pods: "Pods") -> None:

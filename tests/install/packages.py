@@ -29,6 +29,7 @@ def check_tarball(packages, scratch):
     service = Service(unit, scratch)
     assert _client().set("greeting", "hello")
     _check_backup(Path("/usr/local"), scratch)
+    _check_journal(Path("/usr/local"), scratch)
     service.stop()
     _check_recovery(unit, scratch)
 
@@ -98,6 +99,16 @@ def _check_backup(prefix: Path, scratch: Path) -> None:
     run("systemd-analyze", "verify", prefix / "lib/systemd/system/holdfast-trial.timer")
     assert Service(_check_unit(prefix, "holdfast-trial"), scratch).wait() == 0
     assert (backup / "holdfast-trial").exists()
+
+
+def _check_journal(prefix: Path, scratch: Path) -> None:
+    archive = Path("/var/backups/holdfast-journal")
+    run("install", "-d", "-o", "holdfast", archive)
+    Path("/etc/default/holdfast-journal").write_text(f"JOURNAL_TO={archive}\nJOURNAL_PATTERN=*journal\n")
+    _client().xadd("journal", {"amount": 30}, id="7-0")
+    run("systemd-analyze", "verify", prefix / "lib/systemd/system/holdfast-journal.timer")
+    assert Service(_check_unit(prefix, "holdfast-journal"), scratch).wait() == 0
+    assert '"id":"7-0"' in run(prefix / "bin/holdfast-doctor", "journal", "read", archive, "journal")
 
 
 def _check_recovery(unit: Unit, scratch: Path) -> None:

@@ -261,3 +261,66 @@ spec:
               secret: {secretName: holdfast-backup, defaultMode: 0440, optional: true}
             - name: tmp
               emptyDir: {}
+---
+# Moves old stream entries to a journal archive each hour. It is idle until the Secret `holdfast-journal` exists.
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: holdfast-journal
+spec:
+  schedule: "17 * * * *"
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      # A retry would succeed, and hide the report of lost entries.
+      backoffLimit: 0
+      activeDeadlineSeconds: 43200
+      template:
+        metadata:
+          labels:
+            app.kubernetes.io/name: holdfast-journal
+        spec:
+          restartPolicy: Never
+          automountServiceAccountToken: false
+          enableServiceLinks: false
+          terminationGracePeriodSeconds: 30
+          securityContext:
+            runAsNonRoot: true
+            runAsUser: 10001
+            runAsGroup: 10001
+            fsGroup: 10001
+            seccompProfile:
+              type: RuntimeDefault
+          containers:
+            - name: journal
+              image: holdfast:0.4.0
+              command:
+                - sh
+                - -aefc
+                - |
+                  settings=/run/secrets/journal/journal.env key=/run/secrets/journal/journal.key
+                  [ -e $settings ] || exec echo "nothing is archived until the Secret holdfast-journal has the key journal.env"
+                  [ ! -e $key ] || HOLDFAST_BACKUP_KEY_FILE=$key
+                  JOURNAL_URL=redis://holdfast:6379 REDISCLI_AUTH=$$(tr -d '\r' </run/secrets/holdfast/password)
+                  eval "$$(tr -d '\r' <$settings)"
+                  exec holdfast-doctor journal archive "$JOURNAL_URL" --to "${JOURNAL_TO:?}" --pattern "${JOURNAL_PATTERN:?}" $JOURNAL_FLAGS
+              resources:
+                requests: {cpu: 100m, memory: 256Mi}
+                limits: {memory: 256Mi}
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities:
+                  drop: [ALL]
+              volumeMounts:
+                - {name: journal, mountPath: /run/secrets/journal, readOnly: true}
+                - {name: password, mountPath: /run/secrets/holdfast, readOnly: true}
+                # Covers the image's writable volume: an archive there would end with the pod.
+                - {name: empty, mountPath: /data, readOnly: true}
+          volumes:
+            - name: journal
+              secret: {secretName: holdfast-journal, defaultMode: 0440, optional: true}
+            - name: password
+              secret: {secretName: holdfast, defaultMode: 0440, items: [{key: password, path: password}]}
+            - name: empty
+              emptyDir: {}

@@ -32,6 +32,8 @@ pub(super) fn write(release: &Release, top: &Path, prefix: &str) -> io::Result<(
     for name in [
         "holdfast.service",
         "holdfast-backup.service",
+        "holdfast-journal.service",
+        "holdfast-journal.timer",
         "holdfast-trial.service",
         "holdfast-trial.timer",
     ] {
