@@ -36,6 +36,7 @@ def ci(server: Path) -> list[Suite]:
         Suite("three nodes", run("cluster"), 1),
         Suite("audit", run("audit --mode fast"), 1),
         Suite("backups in S3", run("backup"), 1, 1200),
+        Suite("journal archives", run("journal"), 1),
         Suite("installation", f"{packages}; python3 tests/install", 1, 1200, is_online=True),
         Suite("redis-py", run("compat/redis_py --short"), 1, 900),
         Suite("what the tcl suite skips", run("compat/skipped"), 1),
@@ -94,6 +95,7 @@ def long_checks(server: Path) -> list[Suite]:
         Suite("repairs by element", f"HOLDFAST_DOCTOR={doctor} {run('dumps Repairs --megabytes 10 --trials 20')}", 1, _HOUR),
         Suite("recovery drill", run("drill --runs 24"), 1, _HOUR),
         Suite("encrypted backups", run("backup --encrypted"), 1, _HOUR),
+        Suite("journal archives", run("journal --long"), 1, _HOUR),
         Suite("expiry in change streams", run("changes --only expiry --sessions 100000"), 1, _HOUR),
         Suite("power cuts", run("audit --mode long"), 1, _HOUR),
         Suite("tcl", run("compat/tcl --all"), 1, _HOUR),
@@ -111,5 +113,6 @@ def long_checks(server: Path) -> list[Suite]:
         Suite("Kubernetes rollouts", rollouts, 1, _HOUR, is_online=True),
         Suite("Rust API", "python3 tests/api", 2, _HOUR, is_online=True),
         Suite("mutants", f"{build_mutants}; {convict}", 2, _HOUR, is_online=True),
+        Suite("mutants of the journal archiver", run("journal --mutants"), 2, _HOUR, is_online=True),
         Suite("simulation", simulation, 2, _HOUR, is_online=True),
     ]

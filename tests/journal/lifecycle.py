@@ -1,0 +1,204 @@
+"""What happens to a stream over the years: growth, slow consumers, restores and flushes."""
+
+import hashlib
+import itertools
+
+import redis
+from archives import KEY, MARK, Place, times_of
+from scene import Node
+from servers.polling import wait_for
+
+ONE_ENTRY_A_FILE = ("--file-bytes", 1)
+PERMISSIONS = "+scan +time +info +select +cluster|nodes +eval +atomic +xinfo +xrange +xpending +xgroup +xtrim"
+
+
+def old_entries_move_and_any_range_returns(archive):
+    client = archive.start_node()
+    now = client.time()[0] * 1000
+    times = [*range(2, 42, 2), now, 2**64 - 1]
+    archive.add(times)
+    archive.add([1], key="other")
+    client.set("no-journal", "a string")
+    client.execute_command("ACL", "SETUSER", "journal", "on", ">secret", "~*journal", *PERMISSIONS.split())
+    archive.url = archive.url.replace("//", "//journal:secret@")
+    assert "archived 20 entries in 7 files, trimmed 20" in archive.run("--file-bytes", 150)
+    assert (client.xlen(KEY), client.xlen("other")) == (2, 1)
+    assert archive.header(1) == {"previous": None, "counted": 3, "lost": 0}
+    assert archive.header(7) == {"previous": hashlib.sha256(archive.text(6)).hexdigest(), "counted": 20, "lost": 0}
+    assert archive.mark() == f"7:{hashlib.sha256(archive.text(7)).hexdigest()}"
+    assert archive.read("--until", 2) == [{"key": KEY, "id": "2-0", "fields": {"value": "x"}}]
+    for after, until in itertools.combinations((0, 6, 7, 20, 39, 40, now, times[-1]), 2):
+        assert archive.times("--after", after, "--until", until) == [it for it in times if after < it <= until]
+    archive.run("--older-than", "0s")
+    assert (times_of(archive.read()), client.xlen(KEY)) == (times, 0)
+    assert "files: 8, entries: 22" in archive.check()
+
+
+def every_byte_returns(archive):
+    archive.start_node()
+    client, key = archive.node.redis_py(db=3, decode_responses=False), b'\xff"/../journal'
+    entries = [[b"a", bytes(range(256))], [b"a", b"1", b"a", b"2"], ["é".encode(), "商".encode()], [b"", b""]]
+    # After many small entries, these overflow a page.
+    entries += [[b"file", b"{"]] * 30 + [[b"large", b"x" * 2**20]] * 9
+    for words in entries:
+        client.execute_command("XADD", key, "*", *words)
+    archive.url += "/3"
+    archive.run()
+    live = archive.read("--live", archive.url, key=key)
+    archive.run("--older-than", "0s")
+    assert archive.read("--db", 3, key=key) == live
+    for line, words in zip(live, entries, strict=True):
+        texts = [line["key"], *(line.get("pairs") or itertools.chain(*line["fields"].items()))]
+        assert [it.encode("utf-8" if line["charset"] == "utf-8" else "latin-1") for it in texts] == [key, *words]
+
+
+def groups_keep_what_they_need(archive):
+    client = archive.start_node()
+    archive.add(range(1, 13))
+    client.xgroup_create(KEY, "slow", 0)
+    client.xreadgroup("slow", "worker", {KEY: ">"}, count=9)
+    client.xack(KEY, "slow", 1, 2, 4, 5, 6, 7, 8, 9)
+    assert "archived 12 entries in 1 files, trimmed 2" in archive.run()
+    assert archive.times() == [*range(1, 13)]
+    client.xack(KEY, "slow", 3)
+    archive.refuse("no archive here", to="elsewhere")
+    assert "archived 0 entries in 0 files, trimmed 7" in archive.run()
+    client.xreadgroup("slow", "worker", {KEY: ">"}, count=1)
+    output = archive.run("--trim-unread", status=1)
+    assert "group slow" in output, output
+    assert archive.times("--after", output.partition("--after ")[2].partition("`")[0]) == [10, 11, 12]
+    assert client.xlen(KEY) == 0
+    archive.run("--trim-unread")
+
+
+def entries_that_others_remove_are_counted(archive):
+    client = archive.start_node()
+    archive.add([1, 2])
+    archive.run()
+    archive.add([3, 4])
+    client.xtrim(KEY, 0, approximate=False)
+    assert "2 lost entries" in archive.run(status=1)
+    assert archive.times(message="2 lost entries") == [1, 2]
+    archive.add([5, 6, 7])
+    client.xdel(KEY, 6)
+    assert "3 lost entries" in archive.run(status=1)
+    archive.run()
+    assert archive.times(message="3 lost entries") == [1, 2, 5, 7]
+    assert "3 lost entries" in archive.check()
+
+
+def restore(archive, name):
+    archive.node.kill()
+    archive.node = Node(archive.scene, name, ("--import", f"{name}.rdb")).launch().wait_until_serving()
+    archive.url, archive.client = f"redis://{archive.node.address}", archive.node.client
+
+
+def a_restore_continues_or_rewinds(archive):
+    archive.start_node()
+    archive.add([1])
+    archive.run()
+    for name, times in (("older", [2, 3]), ("recent", [4, 5])):
+        archive.add(times)
+        archive.scene.run("restore", "node", "--output", f"{name}.rdb")
+    archive.run(*ONE_ENTRY_A_FILE)
+
+    restore(archive, "recent")
+    archive.add([6])
+    archive.run()
+    assert (archive.times(), archive.client.xlen(KEY)) == ([1, 2, 3, 4, 5, 6], 0)
+
+    restore(archive, "older")
+    archive.add([4, 7], value="other")
+    assert archive.times() == [1, 2, 3, 4, 7]
+    archive.refuse(archive.name(4))
+    archive.refuse("--rewind", "--accept-gap")
+    abandoned = [archive.get(archive.name(number)) for number in (4, 5, 6)]
+    archive.run("--rewind")
+    assert [archive.get(name) for name in archive.names() if name.startswith("set-aside-")] == abandoned
+    assert [line["fields"]["value"] for line in archive.read()] == ["x", "x", "x", "other", "other"]
+    archive.check()
+
+
+def a_flush_is_undone_or_accepted(archive):
+    client = archive.start_node()
+    archive.add([1, 2])
+    archive.run()
+    archive.add([3])
+    client.flushall()
+    archive.add([4])
+    archive.refuse("--accept-gap")
+    assert archive.times(status=4, message="lost its mark") == []
+    archive.scene.run("restore", "node", "--skip-flush", "--pattern", "*", "--into", archive.url)
+    archive.run()
+    assert archive.times() == [1, 2, 3, 4]
+
+    client.flushall()
+    archive.add([4, 6])
+    client.xgroup_create(KEY, MARK, 0)
+    archive.refuse("above 4-0", "--accept-gap")
+    client.xdel(KEY, 4)
+    archive.run("--accept-gap", "--older-than", "1000y")
+    assert archive.mark().endswith(":gap")
+    archive.add([7])
+    archive.run(*ONE_ENTRY_A_FILE)
+    assert [archive.header(number)["lost"] for number in (3, 4)] == [None, 0]
+    assert archive.times(message="gap") == [1, 2, 3, 4, 6, 7]
+    assert "gap before 6-0" in archive.check()
+
+
+def a_journal_stays_flat(archive):
+    archive.start_node()
+    return fill_and_archive(archive, lambda pipe, value: pipe.xadd(KEY, {"new": value}), KEY, status=0)
+
+
+def a_stalled_change_stream_stays_flat(archive):
+    client = archive.start_node()
+    wait_for(lambda: archive.node.call("CHANGES", "CREATE", "journal", "PREFIX", "account:"), "the rule")
+    for group in (MARK, "stalled"):
+        client.xgroup_create("journal", group, 0)
+    return fill_and_archive(archive, lambda pipe, value: pipe.set("account:1", value), "journal", status=1)
+
+
+def fill_and_archive(archive, write, key, status):
+    """Each round writes until OOM. In the long run, twenty times `maxmemory` passes through."""
+    client, requests, value_bytes = archive.client, archive.scene.gateway.requests, 4000
+    room = 4 * 2**20
+    limit = client.info("memory")["used_memory"] + room
+    total_bytes = 20 * limit if archive.is_long else 2 * room
+    numbers, written, rounds = itertools.count(), [], []
+    while len(written) * value_bytes < total_bytes:
+        client.config_set("maxmemory", limit)
+        wait_for(lambda: client.info("memory")["used_memory"] < limit - room / 2, "the memory of the last round")
+        refusals = []
+        while not refusals:
+            batch, pipe = list(itertools.islice(numbers, 16)), client.pipeline(transaction=False)
+            for number in batch:
+                write(pipe, str(number).ljust(value_bytes))
+            replies = dict(zip(batch, pipe.execute(raise_on_error=False), strict=True))
+            refusals = [number for number in batch if isinstance(replies[number], redis.ResponseError)]
+            assert all("maxmemory" in str(replies[number]) for number in refusals), replies
+            written += [number for number in batch if number not in refusals]
+        # Buffers that the server frees must not end the shortage before the run does.
+        client.config_set("maxmemory", 1)
+        requests.clear()
+        archive.run("--older-than", "0s", "--trim-unread", status=status)
+        wait_for(lambda: archive.node.call("SAVE"), "a snapshot")
+        rounds.append((len(requests), client.memory_usage(key), (archive.node.directory / "dump.rdb").stat().st_size))
+    counts, memory, snapshots = zip(*rounds, strict=True)
+    assert max(counts[1:]) == counts[1], counts
+    assert max(memory) < memory[0] + value_bytes, memory
+    assert max(snapshots) < snapshots[0] + value_bytes, snapshots
+    assert [int(line["fields"]["new"]) for line in archive.read(key=key)] == written
+    return f"{len(written) * value_bytes / limit:.1f} times maxmemory; {counts[-1]} S3 requests a run"
+
+
+CHECKS = [
+    (old_entries_move_and_any_range_returns, Place.DIRECTORY),
+    (every_byte_returns, Place.ENCRYPTED),
+    (groups_keep_what_they_need, Place.DIRECTORY),
+    (entries_that_others_remove_are_counted, Place.DIRECTORY),
+    (a_restore_continues_or_rewinds, Place.ENCRYPTED_S3),
+    (a_flush_is_undone_or_accepted, Place.DIRECTORY),
+    (a_journal_stays_flat, Place.S3),
+    (a_stalled_change_stream_stays_flat, Place.DIRECTORY),
+]

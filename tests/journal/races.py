@@ -1,0 +1,116 @@
+"""Holds a run at one request to S3, and lets something else happen meanwhile."""
+
+import contextlib
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+from archives import KEY
+from servers.polling import wait_for
+
+
+@contextlib.contextmanager
+def held(archive, action, number, *methods):
+    """Starts `action`, and holds the last of these requests for a file during the block. Yields its future."""
+    awaited, released = list(methods), threading.Event()
+
+    def hold(request):
+        if awaited and request.method == awaited[0] and archive.name(number) in request.path:
+            del awaited[0]
+            if not awaited:
+                released.wait()
+
+    archive.scene.gateway.fault = hold
+    with ThreadPoolExecutor() as pool:
+        future = pool.submit(action)
+        try:
+            wait_for(lambda: not awaited or future.done(), f"the requests {methods}")
+            assert not awaited, f"no {awaited} in: {future.result()}"
+            yield future
+        finally:
+            released.set()
+        future.result()
+
+
+def begin(archive):
+    """File 1 has entry 1, and the entries 2 and 3 are due."""
+    client = archive.start_node()
+    archive.add([1])
+    archive.run()
+    archive.add([2, 3])
+    return client
+
+
+def a_file_that_does_not_read_back_trims_nothing(archive):
+    client = begin(archive)
+    with held(archive, lambda: archive.run(status=1), 2, "PUT", "GET"):
+        archive.put(archive.name(2), archive.get(archive.name(2))[:-1])
+    assert client.xlen(KEY) == 2
+    archive.run("--rewind")
+    assert (archive.times(), client.xlen(KEY)) == ([1, 2, 3], 0)
+
+
+def a_late_run_replaces_no_file(archive):
+    begin(archive)
+    with held(archive, archive.run, 2, "PUT"):
+        archive.add([4])
+        archive.run()
+    assert archive.times() == [1, 2, 3, 4]
+
+
+def a_late_run_does_not_move_the_mark_back(archive):
+    # The group keeps the file's last entry in the stream, so that only the mark differs.
+    begin(archive).xgroup_create(KEY, "stalled", 0)
+    with held(archive, archive.run, 2, "PUT", "GET") as late:
+        archive.add([4])
+        archive.run()
+    assert archive.mark().startswith("3:")
+    assert "archived 0 entries" in late.result()
+
+
+def a_restore_during_a_run_trims_nothing(archive):
+    client = begin(archive)
+    earlier = client.dump(KEY)
+    archive.add([4])
+    with held(archive, lambda: archive.run(status=4), 2, "PUT"):
+        client.restore(KEY, 0, earlier, replace=True)
+        archive.add([4], value="other")
+    assert client.xlen(KEY) == 3
+
+
+def a_reader_follows_the_mark(archive):
+    begin(archive)
+    archive.add(range(4, 100))
+    with held(archive, archive.times, 1, "GET") as reader:
+        archive.run("--file-bytes", 2000)
+    assert reader.result() == [*range(1, 100)]
+
+
+def a_store_that_replaces_files_is_refused(archive):
+    begin(archive)
+
+    def ignore_condition(request):
+        if request.method == "PUT":
+            archive.put(request.path.partition(archive.scene.prefix)[2], None)
+
+    archive.scene.gateway.fault = ignore_condition
+    archive.refuse("conditional writes")
+
+
+def an_idle_stream_costs_no_request(archive):
+    begin(archive).xgroup_create(KEY, "stalled", 0)
+    archive.run()
+    archive.scene.gateway.requests.clear()
+    archive.run()
+    names = [request.path.rpartition("/")[2] for request in archive.scene.gateway.requests]
+    assert names == ["holdfast-journal", "holdfast-manifest"], names
+
+
+CHECKS = [
+    a_file_that_does_not_read_back_trims_nothing,
+    a_late_run_replaces_no_file,
+    a_late_run_does_not_move_the_mark_back,
+    a_restore_during_a_run_trims_nothing,
+    a_reader_follows_the_mark,
+    a_store_that_replaces_files_is_refused,
+    an_idle_stream_costs_no_request,
+]
