@@ -23,6 +23,7 @@ import command_table
 import links
 import packages
 from pages import DEPLOYMENTS, ROOT, Failure, all_pages, steps_of
+from servers.pinned import install_pinned
 from transcript import Programs, run_steps
 
 README_BYTES_MAX = 8000
@@ -95,7 +96,8 @@ def main() -> int:
     if not checks:
         parser.error(f"no check has {options.only!r} in its name")
     # Installed here, because the pages have private networks.
-    os.environ["PINNED_PYTHON_PACKAGES"] = str(packages.install().resolve() / "python")
+    places = (packages.install().resolve(), install_pinned("docs", TESTS / "docs"))
+    os.environ["PINNED_PYTHON_PACKAGES"] = os.pathsep.join(str(place / "python") for place in places)
     with ThreadPoolExecutor(PAGES_AT_ONCE) as pool:
         passed = list(pool.map(attempt, checks.keys(), checks.values()))
     print(f"{sum(passed)} of {len(passed)} checks passed")

@@ -23,7 +23,7 @@ def fetch_all() -> None:
     locks = (repository_root() / "tests").rglob("package-lock.json")
     jobs = [tcl.fetch, redis_py.fetch, client_libraries.install, search_libraries.install]
     jobs += [partial(_cache_npm, lock) for lock in locks]
-    jobs.append(partial(install_pinned, "changes", repository_root() / "tests" / "changes"))
+    jobs += [partial(install_pinned, name, repository_root() / "tests" / name) for name in ("changes", "docs")]
     with ThreadPoolExecutor() as pool:
         for job in [pool.submit(job) for job in jobs]:
             job.result()
