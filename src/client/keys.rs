@@ -21,7 +21,8 @@ pub(crate) fn find<'a>(
     let Found::Command(command) = registry.find(arguments) else {
         return Err(CommandError::InvalidCommand);
     };
-    if command.spec.keys.iter().all(|keys| keys.not_key) {
+    if command.spec.keys.iter().all(|keys| keys.not_key) && accesses(command, arguments).is_empty()
+    {
         return Err(CommandError::NoKeyArguments);
     }
     if !command.spec.arity.accepts(arguments.len()) {

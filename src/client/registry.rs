@@ -147,11 +147,13 @@ impl Registered {
 
     /// What COMMAND INFO says about it.
     pub(crate) fn shown(&self, compatibility: Compatibility) -> Metadata {
+        let mut shown = self.enforced(compatibility);
+        if self.has(Flags::RUNS_TRANSACTION) {
+            shown.arity = Arity::Exactly(1);
+        }
         match compatibility {
-            Compatibility::Seven => self.enforced(compatibility),
-            Compatibility::Eight => self
-                .enforced(compatibility)
-                .shown_by_redis_8(self.full_name),
+            Compatibility::Seven => shown,
+            Compatibility::Eight => shown.shown_by_redis_8(self.full_name),
         }
     }
 

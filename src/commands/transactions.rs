@@ -9,7 +9,7 @@ use super::ServerHandler;
 use crate::client::session::{Session, Transaction};
 use crate::node::core::Core;
 use crate::node::exec::once::{self, Lookup};
-use crate::node::exec::transaction;
+use crate::node::exec::{conditions, transaction};
 use crate::raft_group::watch;
 
 /// The commands of this module.
@@ -37,7 +37,11 @@ const MULTI: Command<ServerHandler> = command("multi", multi)
         &[],
     );
 
+/// COMMAND INFO describes it as Redis does, without its conditions: cluster clients would otherwise
+/// look for the keys of every EXEC.
 const EXEC: Command<ServerHandler> = command("exec", exec)
+    .arity(AtLeast(1))
+    .key_finder(conditions::keys)
     .flags(
         Flags::NO_SCRIPT
             .with(Flags::LOADING)
@@ -132,7 +136,7 @@ fn unwatch(
     Ok(())
 }
 
-fn exec(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
+fn exec(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let transaction = session
         .transaction
         .take()
@@ -151,6 +155,10 @@ fn exec(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     if watch_failed {
         // The failure reveals a write that may not be committed yet, so the reply must wait.
         session.need = core.group.keyspace().dirty.need_of_all();
+        session.out.reply.null_array();
+        return Ok(());
+    }
+    if !conditions::hold(core, session, args.all())? {
         session.out.reply.null_array();
         return Ok(());
     }

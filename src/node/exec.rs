@@ -4,6 +4,7 @@
 //! 2. `call` runs its handler. `transaction`, `scripts`, `once` and `blocking` call it too.
 //!    `costs` charges the call to COMMANDLOG, HOTKEYS and the slot statistics.
 //!    `atomic` rolls a failed transaction or script back, and `assertion` evaluates ASSERT.
+//!    `conditions` evaluates the arguments of EXEC.
 //!    `tentative` rolls a command back if the disk has no room for its effects.
 //! 3. `completion` holds the reply until its batch commits, and propagates the effects.
 //!
@@ -17,6 +18,7 @@ pub(crate) mod backpressure;
 pub mod blocking;
 pub(crate) mod call;
 pub(crate) mod completion;
+pub(crate) mod conditions;
 mod costs;
 pub mod dispatch;
 pub(crate) mod hiding;

@@ -4,6 +4,7 @@
 use std::rc::Rc;
 
 use holdfast_engine::CommandError;
+use holdfast_engine::command::Flags;
 use holdfast_engine::level::FormatLevel;
 use tracing::{error, warn};
 
@@ -117,8 +118,14 @@ pub(crate) fn check(
     if session.user.is_unrestricted() {
         return Ok(());
     }
-    let (keyspace, selected) = (core.group.keyspace(), session.next_database());
-    session.user.check(command, arguments, keyspace, selected)
+    // The conditions of EXEC come before a queued SELECT.
+    let database = match command.has(Flags::RUNS_TRANSACTION) {
+        true => session.database,
+        false => session.next_database(),
+    };
+    session
+        .user
+        .check(command, arguments, core.group.keyspace(), database)
 }
 
 /// Logs a command that was denied at the top level or while being queued by MULTI.

@@ -3,6 +3,7 @@
 mod blocking;
 mod compatibility_modes;
 mod conditional_writes;
+mod exec_conditions;
 mod group_commit;
 mod json;
 mod pubsub;

@@ -178,7 +178,7 @@ pub(super) fn check(
     if !selector.allows_command(command, arguments) {
         return Err(Denied::Command);
     }
-    if !selector.all_keys && !command.spec.keys.is_empty() {
+    if !selector.all_keys {
         check_keys(selector, command, arguments)?;
     }
     if !selector.all_channels {

@@ -92,9 +92,12 @@ impl Databases {
             return Ok(());
         };
         let is_implied_allowed = match command.databases() {
-            Used::None | Used::Selects | Used::Swaps => true,
+            Used::None if command.spec.key_accesses(arguments).is_empty() => true,
+            Used::Selects | Used::Swaps => true,
             Used::First => allowed.contains(&0),
-            Used::Selected | Used::Moves | Used::Copies => allowed.contains(&scope.selected.0),
+            Used::None | Used::Selected | Used::Moves | Used::Copies => {
+                allowed.contains(&scope.selected.0)
+            }
             _ => false,
         };
         if !is_implied_allowed {

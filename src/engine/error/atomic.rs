@@ -1,4 +1,4 @@
-//! The errors of ATOMIC and ASSERT.
+//! The errors of ATOMIC, ASSERT and the conditions of EXEC.
 
 use thiserror::Error;
 
@@ -19,6 +19,14 @@ pub enum AtomicError {
         "ERR the commands of this transaction allocate more memory than holdfast-script-growth-max allows"
     )]
     GrownTooMuch,
+
+    #[error("EXECABORT Transaction discarded because of: invalid check condition syntax")]
+    ConditionSyntax,
+    #[error(
+        "EXECABORT Transaction discarded because of: {}",
+        CommandError::WrongType
+    )]
+    ConditionType,
 
     #[error("ASSERT failed")]
     AssertFailed,

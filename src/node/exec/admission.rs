@@ -5,7 +5,7 @@ use holdfast_engine::CommandError;
 use holdfast_engine::command::{Flags, Routing};
 use holdfast_engine::scripts::ScriptSha;
 
-use super::{inspect, once};
+use super::{conditions, inspect, once};
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{NO_COMMAND, Reads, Requirements, Session};
@@ -30,6 +30,11 @@ pub(super) fn admit<'r>(
     let command = find(registry, arguments).inspect_err(|_| session.last_command = NO_COMMAND)?;
     // Set before the checks: ACL LOG and CLIENT LIST also name a command that is refused.
     session.last_command = command.full_name;
+    if command.has(Flags::RUNS_TRANSACTION)
+        && let Some(first) = arguments.get(1)
+    {
+        conditions::admit(session, first).inspect_err(|_| session.count_rejected(command))?;
+    }
     check(core, session, command, arguments).inspect_err(|_| session.count_rejected(command))?;
     if command.has(Flags::WRAPS_COMMAND) {
         check_once(core, session, registry, arguments)

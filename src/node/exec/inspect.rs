@@ -42,8 +42,8 @@ pub(crate) fn transaction_writes(core: &Core, session: &Session) -> bool {
 }
 
 /// Whether `test` holds for a command that this command line is about to run: the command itself,
-/// the one that ONCE wraps, or for EXEC the queued ones. A command that will only be queued runs
-/// nothing.
+/// the one that ONCE wraps, or for EXEC its conditions and the queued commands. A command that will
+/// only be queued runs nothing.
 pub(crate) fn any_about_to_run(
     registry: &Registry,
     session: &Session,
@@ -57,7 +57,11 @@ pub(crate) fn any_about_to_run(
                 || once::wrapped(registry, command, arguments)
                     .is_some_and(|(command, arguments)| test(command, arguments))
         }
-        Some(_) => command.has(Flags::RUNS_TRANSACTION) && any_queued(registry, session, test),
+        Some(_) => {
+            command.has(Flags::RUNS_TRANSACTION)
+                && (arguments.len() > 1 && test(command, arguments)
+                    || any_queued(registry, session, test))
+        }
     }
 }
 

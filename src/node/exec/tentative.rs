@@ -61,7 +61,7 @@ pub(super) fn run(
 }
 
 /// Runs a read without the effects that the log has no space for, since its reply would wait for them.
-fn read(core: &mut Core, execute: impl FnOnce(&mut Core) -> Outcome) -> Outcome {
+pub(super) fn read(core: &mut Core, execute: impl FnOnce(&mut Core) -> Outcome) -> Outcome {
     let is_log_full = log_space::check_can_grow(core).is_err();
     let holds_expiry =
         core.group.replication().is_reserve_spent() || is_log_full && changes::are_captured(core);

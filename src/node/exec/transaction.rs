@@ -157,7 +157,8 @@ pub(crate) fn execute(
         has_refusal: false,
         idle_actions_count: actions_count(core),
         grown_bytes: 0,
-        required_seq: 0,
+        // What EXEC has read so far, for its conditions.
+        required_seq: std::mem::take(&mut session.need),
         partial: Vec::new(),
     };
     run_remaining(core, session, progress, reply_start)

@@ -20,7 +20,11 @@ pub(crate) fn holds(core: &Core, session: &Session, arguments: &[&[u8]]) -> bool
         return false;
     }
     match command.needs() {
-        _ if command.has(Flags::RUNS_TRANSACTION) && !must_forward_exec(core, session) => true,
+        _ if command.has(Flags::RUNS_TRANSACTION)
+            && !must_forward_exec(core, session, arguments) =>
+        {
+            true
+        }
         _ if command.rules.routing == Routing::FeedsReplicaOrFunctions
             && session.syncs_functions_only =>
         {

@@ -118,7 +118,7 @@ fn route_own_client(
     let changes_channels =
         command.has(Flags::CHANGES_SUBSCRIPTIONS) && command.rules.has_channels(Channels::Plain);
     match command.rules.routing {
-        _ if is_exec && !must_forward_exec(core, session) => return None,
+        _ if is_exec && !must_forward_exec(core, session, arguments) => return None,
         _ if is_exec && let Some(name) = unforwardable_in_transaction(core, session) => {
             session.transaction = None;
             watch::clear(&mut core.group, session);
@@ -273,7 +273,7 @@ fn overrides_local(
 }
 
 /// Whether EXEC must be forwarded. If not, the transaction runs locally.
-pub(super) fn must_forward_exec(core: &Core, session: &Session) -> bool {
+pub(super) fn must_forward_exec(core: &Core, session: &Session, exec: &[&[u8]]) -> bool {
     let Some(transaction) = &session.transaction else {
         return false;
     };
@@ -284,10 +284,11 @@ pub(super) fn must_forward_exec(core: &Core, session: &Session) -> bool {
         };
         command.has(Flags::LOCAL) && !overrides_local(core, session, command, &arguments)
     };
-    let watches = session.upstream.as_deref().is_some_and(Upstream::watches);
-    let runs_locally =
-        !transaction.commands.is_empty() && !watches && transaction.commands.iter().all(is_local)
-            || transaction.is_broken && core.group.replication().live_leader().is_none();
+    let reads_keys = exec.len() > 1 || session.upstream.as_deref().is_some_and(Upstream::watches);
+    let runs_locally = !transaction.commands.is_empty()
+        && !reads_keys
+        && transaction.commands.iter().all(is_local)
+        || transaction.is_broken && core.group.replication().live_leader().is_none();
     !runs_locally && !core.group.watches().has_failed(session.id)
 }
 

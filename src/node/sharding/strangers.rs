@@ -217,6 +217,7 @@ fn misleads(command: &Registered, line: &[&[u8]]) -> bool {
         Flags::DESCRIBES_SHARDS,
     ];
     USE_SLOTS.into_iter().any(|flag| command.has(flag)) && !command.has(Flags::ALLOW_STRANGER)
+        || command.has(Flags::RUNS_TRANSACTION) && line.len() > 1
         || !keys::shard_channels(command, line).is_empty()
 }
 

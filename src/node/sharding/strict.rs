@@ -103,6 +103,7 @@ pub(crate) fn check(
             if transaction.is_broken {
                 return Ok(());
             }
+            placement.add_command(command, line)?;
             for queued in &transaction.commands {
                 let queued: Vec<&[u8]> = queued.iter().map(AsRef::as_ref).collect();
                 placement.add_line(registry, &queued)?;
