@@ -10,6 +10,7 @@
 //! - `state`: users, settings and change rules, and what is left behind.
 //! - `upload`: stores large keys in pieces.
 //! - `shards`: directories with a dump of each shard, and what strict mode refuses.
+//! - `coverage`: the slots that a copy of a Redis Cluster lacks.
 //! - `identity`: whether a new cluster becomes the shard whose data it imports.
 //! - `dry_run`: checks the input before the node's data is erased for it.
 //!
@@ -18,6 +19,7 @@
 
 pub(crate) mod backup;
 mod commands;
+mod coverage;
 mod dry_run;
 mod execute;
 mod files;

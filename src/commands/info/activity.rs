@@ -215,6 +215,9 @@ fn imported(jobs: &Jobs, text: &mut Text) {
             text.line("import_last_skipped", done.counts.skipped);
             let foreign_count = jobs.foreign_count.load(Ordering::Relaxed);
             text.line("import_last_other_shards", foreign_count);
+            if let Some(slots) = jobs.missing_slots.get() {
+                text.line("import_last_missing_slots", slots);
+            }
             text.line("import_last_digest", done.counts.digest);
         }
     }

@@ -60,6 +60,9 @@ fn leader(core: &Core, port_kind: Port, text: &mut Text) {
     if let Some(error) = &core.jobs.primary().error {
         text.line("master_link_error", error);
     }
+    if let Some(slots) = &core.jobs.primary().missing_slots {
+        text.line("master_missing_slots", slots);
+    }
     text.line("slave_priority", 100);
     text.line("slave_read_only", 1);
     text.line("replica_announced", 1);

@@ -34,6 +34,11 @@ pub(crate) async fn run(shared: Shared, options: ImportOptions) {
                 digest = %counts.digest,
                 "imported; the keys from RDB data were verified against the input"
             );
+            if let Some(slots) = shared.borrow().jobs.queue().missing_slots.get() {
+                warn!(
+                    "the files have no key in slots {slots}; the dump of a master is probably missing"
+                );
+            }
             Ok(Imported { path, counts })
         }
         Err(error) => {
@@ -89,6 +94,7 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
         hiding::update(&mut core);
         let settings = settings(&core, options);
         core.jobs.queue_mut().foreign_count = Arc::clone(&settings.foreign_count);
+        core.jobs.queue_mut().missing_slots = Arc::clone(&settings.missing_slots);
         settings
     };
     let executed = load(shared, settings, options.present).await;

@@ -23,7 +23,7 @@ use holdfast_engine::CommandError;
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::source::{Contents, Source};
 use holdfast_net::Address;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use crate::node::core::{Core, Shared};
 use crate::node::jobs::primary_link::LinkState;
@@ -74,6 +74,9 @@ pub(crate) fn set_primary(core: &mut Core, address: Option<Address>) -> Result<(
     if address.is_some() && core.jobs.queue().is_importing() {
         return Err(CommandError::TransferUnderway);
     }
+    if address.is_none() {
+        warn_of_missing_slots(core);
+    }
     if !core.config.cluster.is_empty() {
         return set_primary_of_cluster(core, address);
     }
@@ -94,6 +97,15 @@ pub(crate) fn set_primary(core: &mut Core, address: Option<Address>) -> Result<(
     }
     source::use_primary(core, address);
     Ok(())
+}
+
+fn warn_of_missing_slots(core: &Core) {
+    if let Some(missing_slots) = &core.jobs.primary().missing_slots {
+        warn!(
+            missing_slots,
+            "the primary is one shard of a Redis Cluster, so this copy lacks the keys of the other slots; SHARD IMPORT takes the dumps of all masters"
+        );
+    }
 }
 
 /// Runs on the leader.

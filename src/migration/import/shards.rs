@@ -23,8 +23,7 @@ pub(super) fn dumps(
     own: Option<&SlotMap>,
 ) -> Result<Option<Vec<PathBuf>>, SourceError> {
     let files = dumps_in(path).unwrap_or_default();
-    let is_of_shard = |file: &PathBuf| is_shard_file(file) && part_of(file).is_some();
-    if !files.iter().any(is_of_shard) {
+    if !is_backup(&files) {
         let is_data_directory = path.join("identity").exists();
         return Ok((own.is_some() && files.len() > 1 && !is_data_directory).then_some(files));
     }
@@ -39,6 +38,13 @@ pub(super) fn dumps(
         Some(defect) => Err(refused(defect.to_string())),
         None => Ok(Some(files)),
     }
+}
+
+/// Whether SHARD BACKUP has written these dumps. They then name their slots.
+pub(super) fn is_backup(files: &[PathBuf]) -> bool {
+    files
+        .iter()
+        .any(|file| is_shard_file(file) && part_of(file).is_some())
 }
 
 fn part_of(file: &Path) -> Option<Part> {

@@ -32,6 +32,7 @@ use thiserror::Error;
 use tokio::sync::mpsc::Sender;
 use tracing::{info, warn};
 
+use super::coverage::Coverage;
 use super::files::{self, files_of};
 use super::modules::{ModulePolicy, Omissions, Unsupported};
 use super::shards;
@@ -63,6 +64,8 @@ pub(super) struct Settings {
     pub(super) slots: Option<SlotMap>,
     /// Counts those keys.
     pub(super) foreign_count: Arc<AtomicU64>,
+    /// In strict mode, the slots whose dump seems to be missing. It is set when all files are read.
+    pub(super) missing_slots: Arc<OnceLock<String>>,
     /// What the RDB data says about its writer. It is set before the first command is sent.
     pub(super) origin: Arc<OnceLock<Origin>>,
     /// Decides which state other than keys is imported.
@@ -89,6 +92,7 @@ impl Settings {
             imports_indexes: core.config.imports_search_indexes,
             slots,
             foreign_count: Arc::default(),
+            missing_slots: Arc::default(),
             origin: Arc::default(),
             route,
             state: Arc::default(),
@@ -324,6 +328,8 @@ pub(super) fn read_into(
     let dumps = shards::dumps(&settings.path, settings.slots.as_ref())?;
     // Dumps are independent of each other, so each is a last file.
     let are_parts = dumps.is_none();
+    let may_lack_slots =
+        settings.slots.is_some() && !dumps.as_deref().is_some_and(shards::is_backup);
     let files = dumps.map_or_else(|| files_of(&settings.path, &settings.names), Ok)?;
     let count = if are_parts { files.len() } else { 1 };
     // A part of a multi-part AOF is empty until something is written to it.
@@ -348,6 +354,7 @@ pub(super) fn read_into(
         state: Entries::default(),
         change_rules: Rules::default(),
         has_data: false,
+        coverage: may_lack_slots.then(Coverage::none),
     };
     for (number, path) in files {
         info!(path = %path.display(), "reading import file");
@@ -360,6 +367,13 @@ pub(super) fn read_into(
     }
     if !reader.has_data {
         return Err(SourceError::NoData(settings.path.clone()));
+    }
+    if let Some(slots) = reader
+        .coverage
+        .as_ref()
+        .and_then(Coverage::probably_missing)
+    {
+        settings.missing_slots.get_or_init(|| slots);
     }
     reader.send_batch()?;
     settings.state.get_or_init(|| reader.state);
@@ -417,6 +431,8 @@ struct Reader<'s> {
     change_rules: Rules,
     /// Whether any file has RDB data or a complete command.
     has_data: bool,
+    /// The slots of the keys so far, if the files may be some of the dumps of a cluster.
+    coverage: Option<Coverage>,
 }
 
 impl Reader<'_> {

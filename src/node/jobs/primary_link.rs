@@ -15,6 +15,8 @@ pub(crate) struct Primary {
     pub(crate) heard_at: Option<Instant>,
     /// Why the link is down.
     pub(crate) error: Option<String>,
+    /// The slots that other masters of the primary's cluster own.
+    pub(crate) missing_slots: Option<String>,
     /// Notified when REPLICAOF names another primary or none, and when leadership changes.
     pub(crate) changed: Rc<Notify>,
 }

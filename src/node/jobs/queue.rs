@@ -1,8 +1,8 @@
 //! The imports and exports that clients request: one at a time, and the results that INFO shows.
 
 use std::path::{Component, Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use holdfast_config::{Config, ExportOptions};
@@ -48,6 +48,8 @@ pub struct Jobs {
     pub items_count: u64,
     /// The keys of other shards that it has skipped.
     pub(crate) foreign_count: Arc<AtomicU64>,
+    /// The slots whose dump seems to be missing from its files.
+    pub(crate) missing_slots: Arc<OnceLock<String>>,
     /// The last script that the running import has started.
     pub(crate) script: Option<LoggedScript>,
     /// Whether an import is reading input that may contain commands.

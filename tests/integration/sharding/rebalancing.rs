@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use holdfast_engine::hashing::hash_slot;
 use holdfast_formats::rdb::{Compression, KeyAttributes, RdbWriter};
 
 use crate::harness::{Group, Host, eventually, expect};
@@ -225,7 +226,7 @@ fn a_backup_is_restored_into_another_number_of_shards_only_if_it_is_complete() {
     expect_keys(&new);
 }
 
-fn dump(database: u64, numbers: std::ops::Range<usize>) -> Vec<u8> {
+fn dump(database: u64, numbers: impl Iterator<Item = usize>) -> Vec<u8> {
     let mut writer = RdbWriter::new(Vec::new(), Compression::None).expect("memory");
     writer.select_db(database).expect("memory");
     for number in numbers {
@@ -236,6 +237,53 @@ fn dump(database: u64, numbers: std::ops::Range<usize>) -> Vec<u8> {
         value.finish();
     }
     writer.finish().expect("memory")
+}
+
+#[test]
+fn an_import_of_two_dumps_of_three_names_the_missing_slots() {
+    let hosts = deployment::<2>(0, "");
+    let slot = |number: usize| hash_slot(format!("k{number}").as_bytes());
+    let keys_of = |master| (0..600).filter(move |&it| slot(it) / 5462 == master);
+    share(&hosts, "redis/0.rdb", &dump(0, keys_of(0)));
+    share(&hosts, "redis/1.rdb", &dump(0, keys_of(1)));
+    let mut client = hosts[0].client();
+    let reply = client.ask("SHARD IMPORT redis");
+    let slots = format!("{}-16383", keys_of(1).map(slot).max().expect("a key") + 1);
+    assert_eq!(
+        reply.matches(&format!("missing-slots {slots}]")).count(),
+        2,
+        "{reply}"
+    );
+    assert!(
+        client
+            .ask("INFO")
+            .contains(&format!("import_last_missing_slots:{slots}"))
+    );
+
+    share(&hosts, "redis/2.rdb", &dump(0, keys_of(2)));
+    let reply = client.ask("SHARD IMPORT redis FLUSH");
+    assert!(
+        reply.contains("other-shards") && !reply.contains("missing"),
+        "{reply}"
+    );
+}
+
+#[test]
+fn a_replica_of_one_shard_names_the_missing_slots() {
+    let hosts = deployment::<2>(0, "");
+    let port = hosts[0].open_port("port");
+    let mut replica = Host::new("true");
+    let mut client = replica.start(&["--logfile", "server.log"]);
+    expect(
+        &mut client,
+        &[(&format!("REPLICAOF 127.0.0.1 {port}"), "OK")],
+    );
+    replica.await_log("8192-16383");
+    assert!(
+        client
+            .ask("INFO")
+            .contains("master_missing_slots:8192-16383\r\n")
+    );
 }
 
 #[test]

@@ -167,6 +167,11 @@ impl Replicator<'_> {
     async fn handle(&mut self, event: Event) -> Result<(), ImportError> {
         match event {
             Event::JsonModule(module) => self.json_module = module,
+            Event::MissingSlots(slots) => {
+                let mut core = self.shared.borrow_mut();
+                core.jobs.primary_mut().missing_slots = slots;
+                super::warn_of_missing_slots(&core);
+            }
             Event::Syncing => {
                 self.backoff.note_full_sync();
                 self.set_link_state(LinkState::Syncing, None);

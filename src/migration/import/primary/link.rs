@@ -21,6 +21,7 @@ use tracing::info;
 
 use super::stream::{Block, Stream};
 use crate::client::replicas::options::{NATIVE_CAPABILITY, STATE_CAPABILITY};
+use crate::migration::import::coverage::Coverage;
 use crate::migration::import::{POLL_INTERVAL, REPORT_INTERVAL};
 use crate::storage::snapshot::files::PRIMARY_IMAGE_PREFIX;
 
@@ -31,8 +32,8 @@ const ACK_INTERVAL: Duration = Duration::from_millis(100);
 const VALKEY_VERSION: &str = "9.0.0";
 /// A diskless transfer has no length. A random delimiter of this size precedes and follows it.
 const END_MARK_BYTES: usize = 40;
-/// The largest reply to HELLO.
-const HELLO_BYTES_MAX: usize = 1 << 20;
+/// The largest reply to HELLO or CLUSTER NODES.
+const REPLY_BYTES_MAX: usize = 1 << 20;
 
 /// How to connect to the primary.
 pub(super) struct Settings {
@@ -63,6 +64,8 @@ pub(super) struct Position {
 pub(super) enum Event {
     /// The primary's JSON module, if it names one.
     JsonModule(Option<JsonModule>),
+    /// The slots that other masters of the primary's cluster own, if there are any.
+    MissingSlots(Option<String>),
     /// A full synchronization has started.
     Syncing,
     /// The received RDB file, which is deleted when this is dropped.
@@ -85,8 +88,12 @@ pub(super) fn run(
 ) {
     let ended = Link::open(settings, events, durable).and_then(|mut link| {
         link.handshake()?;
-        let module = link.json_module()?;
-        link.emit(Event::JsonModule(module))?;
+        // HELLO needs no permission. An error reply names neither a module nor a mode.
+        let hello = link.ask(&["HELLO", "2"])?;
+        let hello: Vec<_> = tokens(&hello).collect();
+        link.emit(Event::JsonModule(Link::json_module(&hello)))?;
+        let slots = link.missing_slots(&hello)?;
+        link.emit(Event::MissingSlots(slots))?;
         let position = link.synchronize(position)?;
         link.receive_stream(position)
     });
@@ -164,13 +171,28 @@ impl<'a> Link<'a> {
         self.read_line().map(drop)
     }
 
-    /// Asks with HELLO, which needs no permission. An error reply names no module.
-    fn json_module(&mut self) -> io::Result<Option<JsonModule>> {
-        self.send(&["HELLO", "2"])?;
+    fn ask(&mut self, command: &[&str]) -> io::Result<Vec<u8>> {
+        self.send(command)?;
         self.check_cancelled()?;
-        let reply = read_reply(&mut self.connection, HELLO_BYTES_MAX)?;
-        let values: Vec<_> = tokens(&reply).collect();
-        Ok(values.windows(4).find_map(|fields| {
+        read_reply(&mut self.connection, REPLY_BYTES_MAX)
+    }
+
+    fn missing_slots(&mut self, hello: &[Token<'_>]) -> io::Result<Option<String>> {
+        let mut fields = hello.windows(2);
+        if !fields.any(|it| matches!(it, [Token::Bulk(b"mode"), Token::Bulk(b"cluster")])) {
+            return Ok(None);
+        }
+        let reply = self.ask(&["CLUSTER", "NODES"])?;
+        let coverage = match tokens(&reply).next() {
+            Some(Token::Bulk(nodes)) => Coverage::of_node(&String::from_utf8_lossy(nodes)),
+            // A replica's user need not have this permission.
+            _ => None,
+        };
+        Ok(coverage.map_or_else(|| Some("unknown".to_owned()), |it| it.missing()))
+    }
+
+    fn json_module(hello: &[Token<'_>]) -> Option<JsonModule> {
+        hello.windows(4).find_map(|fields| {
             let &[
                 Token::Bulk(b"name"),
                 Token::Bulk(name),
@@ -187,7 +209,7 @@ impl<'a> Link<'a> {
                 }
                 _ => None,
             }
-        }))
+        })
     }
 
     /// Sends PSYNC. Returns where the stream starts: at `known`, or after a full synchronization.

@@ -186,6 +186,9 @@ impl Reader<'_> {
         path: &Path,
         (mut key, mut last): (OpenKey, Value),
     ) -> Result<(), SourceError> {
+        if let Some(coverage) = &mut self.coverage {
+            coverage.add_key(&key.record.key);
+        }
         if self.admit(path, &mut key, &mut last)? {
             let is_large = self.settings.has_pieces() && pieces::is_large(last.as_ref());
             if key.sent.is_none() && !is_large {

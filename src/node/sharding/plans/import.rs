@@ -10,7 +10,7 @@ use std::time::Duration;
 use holdfast_engine::CommandError;
 
 use super::report::{self, Scope};
-use super::{all_ok, ask_each, fields, number, refusal};
+use super::{all_ok, ask_each, number, refusal, text};
 use crate::node::core::{Core, Shared};
 use crate::node::jobs::queue::{ImportOptions, Job, Present, resolve_path};
 use crate::node::sharding::link::Answer;
@@ -77,11 +77,18 @@ pub(crate) async fn run(shared: Shared, name: Vec<u8>, present: Present) -> Resu
     report::check_coverage(&all_ok(started)?)?;
     let counts = all_ok(ended)?.into_iter().map(|(shard, counts)| {
         let count = |at: usize| counts.items().and_then(|it| it.get(at)).cloned();
-        fields([
-            ("shard", number(shard)),
-            ("keys", count(0).unwrap_or(Answer::Null)),
-            ("other-shards", count(1).unwrap_or(Answer::Null)),
-        ])
+        let names = ["keys", "other-shards", "missing-slots"]
+            .into_iter()
+            .enumerate();
+        let known = names.filter_map(|(at, name)| {
+            Some((text(name), count(at).filter(|it| *it != Answer::Null)?))
+        });
+        Answer::Map(
+            [(text("shard"), number(shard))]
+                .into_iter()
+                .chain(known)
+                .collect(),
+        )
     });
     Ok(Answer::Array(counts.collect()))
 }
@@ -104,7 +111,8 @@ pub(super) fn begin(
     Ok(report::own_slots(core))
 }
 
-/// Answers `IMPORTED id`: Null while it runs, and then the keys that were taken and skipped.
+/// Answers `IMPORTED id`: Null while it runs, and then the keys that were taken and skipped, and
+/// the slots that the files lack.
 pub(super) fn outcome(core: &Core, id: &[u8]) -> Result<Answer, String> {
     let jobs = core.jobs.queue();
     let is_known = core.sharding.plans.import == id;
@@ -113,6 +121,7 @@ pub(super) fn outcome(core: &Core, id: &[u8]) -> Result<Answer, String> {
         Some(Ok(done)) if is_known => Ok(Answer::Array(vec![
             number(done.counts.keys),
             number(jobs.foreign_count.load(Ordering::Relaxed)),
+            jobs.missing_slots.get().map_or(Answer::Null, text),
         ])),
         Some(Err(error)) if is_known => Err(format!("ERR {error}")),
         _ => Err("ERR the leader changed during the import".to_owned()),
