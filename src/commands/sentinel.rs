@@ -30,9 +30,12 @@ const SENTINEL: Command<ServerHandler> =
     Command::<ServerHandler>::new("sentinel", Group::Sentinel, no_subcommand)
         .arity(AtLeast(2))
         .subcommands(&[
-            command("get-master-addr-by-name", Exactly(3))
-                .databases(Databases::None)
-                .doc("2.8.4", "O(1)", "Returns the address of the leader.", NAME),
+            command("get-master-addr-by-name", Exactly(3)).doc(
+                "2.8.4",
+                "O(1)",
+                "Returns the address of the leader.",
+                NAME,
+            ),
             command("masters", Exactly(2)).doc(
                 "2.8.4",
                 "O(1)",
@@ -136,6 +139,7 @@ const SENTINEL: Command<ServerHandler> =
             ),
             command("help", Exactly(2)).doc("6.2.0", "O(1)", "Lists the subcommands.", &[]),
         ])
+        .databases(Databases::None)
         .doc(
             "2.8.4",
             "Depends on the subcommand",

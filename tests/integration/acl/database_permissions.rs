@@ -43,6 +43,7 @@ fn check_paths(client: Client) {
         &[
             ("PING", "PONG"),
             ("PUBLISH c m", "0"),
+            ("ACL DRYRUN u SENTINEL MASTERS", "OK"),
             ("SWAPDB 1 3", "OK"),
             ("SELECT 16", "ERR DB index is out of range"),
             ("MULTI", "OK"),
