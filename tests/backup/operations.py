@@ -81,7 +81,7 @@ def uploads_outlast_throttling_and_need_no_bulk_delete(scene: Scene) -> None:
     node.client.save()
     write(node, 1)
     gateway.fault = fault
-    scene.backup(node, "--keep", "1ms", variables=gateway.variables)
+    scene.run("backup", node.name, "--to", scene.url, "--keep", "1ms", variables=gateway.variables)
     expect(not any(faults.values()), f"faults were not met: {faults}")
     expect(gateway.count("DELETE", "/uploads/") == 1, "the upload began again, or left its marker")
     scene.expect_backup_equals(node)

@@ -102,3 +102,10 @@ class Results(Case):
             report = self.predicted("--before-flush", "--pattern", "login:*")
             self.assertEqual(report["into"]["indexes"], [])
             self.assertIn("change stream audit", report["warnings"][-1])
+
+    def test_decimal_balances_are_repaired(self) -> None:
+        client = self.start()
+        run_lines(client, "SET a 100.50", "HSET h f 0.001", "FLUSHALL", "INCRBYDECIMAL a -0.5", "HINCRBYDECIMAL h f 100000000000000000000")
+        for _ in range(2):
+            self.predicted(*SKIP)
+            self.assertEqual((client.get("a"), client.hget("h", "f")), (b"100.00", b"100000000000000000000.001"))

@@ -22,7 +22,7 @@ mod report;
 mod status;
 mod upkeep;
 
-use std::cell::Cell;
+use std::cell::OnceCell;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -98,7 +98,7 @@ pub(crate) fn backup(
             what: "this is a data directory; give the backup a directory of its own".to_owned(),
         });
     }
-    let has_root = Cell::new(false);
+    let root_id = OnceCell::new();
     let mut run = Run {
         options,
         upkeep: Upkeep::new(Arc::clone(&store), interrupt),
@@ -108,7 +108,7 @@ pub(crate) fn backup(
         races: 0,
         is_standing_by: false,
         goal: None,
-        has_root: &has_root,
+        root_id: &root_id,
     };
     let result = match options.follow {
         Some(interval) => run.follow(interval, interrupt),
@@ -140,8 +140,8 @@ struct Run<'o> {
     is_standing_by: bool,
     /// Of a single run. It stays over all attempts, so a faster concurrent run only helps.
     goal: Option<Goal>,
-    /// Whether any session has seen the backup's root object.
-    has_root: &'o Cell<bool>,
+    /// The log id in the backup's root object, once a session has seen it.
+    root_id: &'o OnceCell<String>,
 }
 
 impl<'o> Run<'o> {
@@ -339,6 +339,6 @@ impl<'o> Run<'o> {
         source: &dyn Timeline,
         interrupt: &Interrupt,
     ) -> Result<Destination<'o>, BackupError> {
-        Destination::open(&self.store, self.has_root, self.options, source, interrupt)
+        Destination::open(&self.store, self.root_id, self.options, source, interrupt)
     }
 }

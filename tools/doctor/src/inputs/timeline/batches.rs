@@ -21,13 +21,8 @@ pub(crate) struct Chain {
 impl Chain {
     /// Starts after a batch that is known to be the last valid one.
     pub(crate) fn after(last: BatchId) -> Self {
-        Self::continuing(Lineage::from(last))
-    }
-
-    /// Continues where a replay has stopped, which may be between the parts of a batch.
-    pub(crate) fn continuing(lineage: Lineage) -> Self {
         Self {
-            lineage: Some(lineage),
+            lineage: Some(Lineage::from(last)),
             assumed: None,
         }
     }

@@ -10,7 +10,7 @@
 //! A versioned bucket keeps every manifest. So for a while after it has won step 1, a run that follows
 //! only checks that the manifest is still its own. Other runs find its newer chunks in the listing.
 
-use std::cell::Cell;
+use std::cell::OnceCell;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -38,7 +38,7 @@ pub(super) struct Destination<'o> {
     pub(super) store: Arc<dyn Store>,
     pub(super) log_id: String,
     options: &'o BackupOptions,
-    has_root: &'o Cell<bool>,
+    root_id: &'o OnceCell<String>,
     /// Its manifest is the stored one.
     catalog: Catalog,
     /// The manifest to write next.
@@ -52,31 +52,31 @@ impl<'o> Destination<'o> {
     /// Lists the backup, and refuses it if it is of another log.
     pub(super) fn open(
         store: &Arc<dyn Store>,
-        has_root: &'o Cell<bool>,
+        root_id: &'o OnceCell<String>,
         options: &'o BackupOptions,
         source: &dyn Timeline,
         interrupt: &Interrupt,
     ) -> Result<Self, BackupError> {
-        let root = match manifest::read_root(&**store) {
+        let mut root = match manifest::read_root(&**store) {
             Err(BackupError::Damaged { .. }) => return Err(agreement::without_root(&**store)),
             root => root?,
         };
-        if root.is_none() && has_root.get() {
-            return Err(BackupError::Doctor(DoctorError::NothingDone {
-                path: store.location().to_path_buf(),
-                what: "the backup has disappeared, as if its volume were unmounted; start the command again to begin a new one".to_owned(),
-            }));
+        if let (None, Some(log_id)) = (&root, root_id.get()) {
+            replace_root(&**store, log_id)?;
+            root = Some(log_id.clone());
         }
         let catalog = Catalog::load(&**store)?;
-        if store.keys().is_some() && !has_root.get() {
+        if store.keys().is_some() && root_id.get().is_none() {
             recipients::check_identities(&**store, &catalog)?;
         }
-        has_root.set(root.is_some());
+        if let Some(log_id) = &root {
+            root_id.get_or_init(|| log_id.clone());
+        }
         let mut destination = Self {
             store: Arc::clone(store),
             log_id: source.data_set_id(),
             options,
-            has_root,
+            root_id,
             manifest: catalog.manifest.clone().unwrap_or_default(),
             catalog,
             written_at: None,
@@ -209,10 +209,9 @@ impl<'o> Destination<'o> {
         if listed.version != self.catalog.version {
             return Err(self.conflict());
         }
-        // A lifecycle rule takes the oldest object first. The manifest shows that this is our backup.
         if self.store.get(ROOT_NAME)?.is_none() {
             report.note_error(&format!("the backup has lost {ROOT_NAME}"));
-            self.write_root()?;
+            replace_root(&*self.store, &self.log_id)?;
         }
         report.note_trial(&*self.store);
         let known = self.catalog.lacks();
@@ -266,8 +265,9 @@ impl<'o> Destination<'o> {
         if is_blank || self.catalog.manifest.as_ref() == Some(&self.manifest) {
             return Ok(());
         }
-        if !self.has_root.get() {
-            self.write_root()?;
+        if self.root_id.get().is_none() {
+            write_root(&*self.store, &self.log_id)?;
+            self.root_id.get_or_init(|| self.log_id.clone());
         }
         if self.written_at.is_none() {
             self.check_listing()?;
@@ -276,13 +276,6 @@ impl<'o> Destination<'o> {
         self.catalog.version = Some(self.store.swap(MANIFEST_NAME, old, text.as_bytes())?);
         self.catalog.manifest = Some(self.manifest.clone());
         self.written_at = Some(Instant::now());
-        Ok(())
-    }
-
-    fn write_root(&self) -> Result<(), BackupError> {
-        let root = manifest::root_text(&*self.store, &self.log_id);
-        self.store.swap(ROOT_NAME, None, root.as_bytes())?;
-        self.has_root.set(true);
         Ok(())
     }
 
@@ -296,11 +289,27 @@ impl<'o> Destination<'o> {
             }
             _ => false,
         };
-        match self.has_root.get() {
+        match self.root_id.get().is_some() {
             true => self.store.clear_leftovers(&is_needless),
             false => Ok(0),
         }
     }
+}
+
+/// A lifecycle rule takes the root object first, as the oldest. The manifest then still exists.
+fn replace_root(store: &dyn Store, log_id: &str) -> Result<(), BackupError> {
+    match store.get(MANIFEST_NAME)? {
+        Some(_) => write_root(store, log_id),
+        None => Err(BackupError::Doctor(DoctorError::NothingDone {
+            path: store.location().to_path_buf(),
+            what: "the backup has disappeared, as if its volume were unmounted; start the command again to begin a new one".to_owned(),
+        })),
+    }
+}
+
+fn write_root(store: &dyn Store, log_id: &str) -> Result<(), BackupError> {
+    let root = manifest::root_text(store, log_id);
+    store.swap(ROOT_NAME, None, root.as_bytes()).map(drop)
 }
 
 /// Uploads a chunk, reads it back, and returns it with its size.

@@ -173,6 +173,9 @@ impl Replayer<'_> {
             }
         }
         self.state.index = index;
+        if self.state.lineage.is_between_batches() {
+            self.state.boundary = (index, self.state.lineage.last());
+        }
         Ok(None)
     }
 

@@ -26,7 +26,6 @@ use crate::base::os_memory::used_bytes;
 use crate::base::progress::{Interrupt, Progress};
 use crate::inputs::timeline::Timeline;
 use crate::inputs::timeline::batch_cursor::{Batch, BatchCursor};
-use crate::inputs::timeline::batches::Chain;
 use crate::model::memory_estimate::memory_of;
 use crate::model::stored::Stored;
 use crate::ops::selection::Selection;
@@ -83,12 +82,11 @@ impl<'t> Repair<'t> {
                 check_memory(bound, bytes, largest)
             })
         })?;
-        let chain = Chain::continuing(std::mem::take(&mut state.lineage));
         Ok(Self {
             timeline: state.timeline,
             interrupt: state.interrupt,
             bound,
-            batches: BatchCursor::open(state.timeline, state.restored.last_index + 1, chain)?,
+            batches: state.later_batches()?,
             applied_count: state.next_batch.as_ref().map_or(0, |it| it.changes_count),
             merge,
         })

@@ -32,6 +32,9 @@ pub(super) struct State {
     pub(super) lineage: Lineage,
     /// The last entry that it contains.
     pub(super) index: u64,
+    /// The last index between two batches, and the last valid batch there. Unlike `lineage`, it
+    /// does not include the batch that ended a replay.
+    pub(super) boundary: (u64, BatchId),
     /// Whether it lies inside an import or a full sync of a cluster.
     pub(super) is_partial: bool,
     /// Whether the staging database holds the keys of an unfinished slot move.
@@ -47,6 +50,7 @@ impl State {
             scope: scope.clone(),
             lineage: Lineage::from(BatchId::default()),
             index: 0,
+            boundary: (0, BatchId::default()),
             is_partial: false,
             is_staging: false,
             slots: None,
@@ -74,6 +78,7 @@ impl State {
                 scope,
                 lineage: Lineage::from(place.batch),
                 index: place.index,
+                boundary: (place.index, place.batch),
                 is_partial: source.is_partial(),
                 is_staging: slots.as_ref().is_some_and(SlotMap::is_staging),
                 slots,

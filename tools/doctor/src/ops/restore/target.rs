@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use holdfast_engine::batch::BatchId;
 use holdfast_engine::digest::Digest;
-use holdfast_engine::lineage::Lineage;
 use holdfast_engine::slots::SlotMap;
 
 use super::replay::Tail;
@@ -71,8 +71,7 @@ impl<'t> Target<'t> {
     /// keeps its keys as they were then.
     pub(crate) fn rebuild_keeping_slots(&self, last: u64) -> Result<Rebuilt<'t>, DoctorError> {
         self.rebuild_and_add(&|state| {
-            let chain = Chain::continuing(std::mem::take(&mut state.lineage));
-            let mut batches = BatchCursor::open(self.timeline, state.index + 1, chain)?;
+            let mut batches = batches_after(self.timeline, state.boundary)?;
             let mut effects_count = 0;
             while let Some(batch) = batches.next(last, self.interrupt)? {
                 batches.check_is_complete()?;
@@ -116,7 +115,7 @@ impl<'t> Target<'t> {
             return Ok(Rebuilt {
                 timeline,
                 interrupt,
-                lineage: std::mem::take(&mut state.lineage),
+                boundary: state.boundary,
                 slots: state.slots.take(),
                 is_partial: state.is_partial,
                 moment_ms: match self.options.until {
@@ -142,9 +141,9 @@ pub(crate) struct Rebuilt<'t> {
     pub(super) slots: Option<SlotMap>,
     /// The log time at which this was the state.
     pub(super) moment_ms: i64,
-    /// The batch chain as of `restored.last_index`.
-    pub(super) lineage: Lineage,
-    /// The applied prefix of the batch after that index.
+    /// See `State::boundary`.
+    boundary: (u64, BatchId),
+    /// The applied prefix of the next batch.
     pub(super) next_batch: Option<BatchStart>,
     pub(crate) restored: Restored,
     /// Why it may not be what the user wants.
@@ -154,7 +153,12 @@ pub(crate) struct Rebuilt<'t> {
 /// Receives a partition of the state, and whether it is the first.
 type EachPart<'e> = &'e mut dyn FnMut(&Replay, bool) -> Result<(), DoctorError>;
 
-impl Rebuilt<'_> {
+impl<'t> Rebuilt<'t> {
+    /// The batches that this state lacks, or has only a prefix of.
+    pub(super) fn later_batches(&self) -> Result<BatchCursor<'t>, DoctorError> {
+        batches_after(self.timeline, self.boundary)
+    }
+
     /// Visits the state, in one part if it fits into memory. The first complete visit adds the
     /// counts and the digest to the report.
     ///
@@ -273,4 +277,11 @@ impl Rebuilt<'_> {
         let path = self.timeline.location().to_path_buf();
         DoctorError::NothingDone { path, what }
     }
+}
+
+fn batches_after(
+    timeline: &dyn Timeline,
+    (index, last): (u64, BatchId),
+) -> Result<BatchCursor<'_>, DoctorError> {
+    BatchCursor::open(timeline, index + 1, Chain::after(last))
 }

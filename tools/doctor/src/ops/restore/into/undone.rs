@@ -11,15 +11,14 @@ use crate::base::error::DoctorError;
 use crate::base::name_list::NameList;
 use crate::base::progress::Progress;
 use crate::inputs::aof::command_names::changed_keys;
-use crate::inputs::timeline::batch_cursor::BatchCursor;
-use crate::inputs::timeline::batches::{Chain, for_each_change, transactions};
+use crate::inputs::timeline::batches::{for_each_change, transactions};
 use crate::ops::live::keys;
 use crate::ops::restore::target::Rebuilt;
 use crate::ops::selection::{Selection, Type};
 
 /// Reads the log after the state, and asks the server which of the records it still has.
 pub(super) fn name_records(
-    state: &mut Rebuilt<'_>,
+    state: &Rebuilt<'_>,
     selection: &Selection,
     restorer: &mut Restorer<'_>,
 ) -> Result<(), DoctorError> {
@@ -29,8 +28,7 @@ pub(super) fn name_records(
     let Restorer {
         plan, nodes, tally, ..
     } = restorer;
-    let chain = Chain::continuing(std::mem::take(&mut state.lineage));
-    let mut batches = BatchCursor::open(state.timeline, state.restored.last_index + 1, chain)?;
+    let mut batches = state.later_batches()?;
     let (last, mut records) = (state.timeline.horizon(plan.interrupt)?, NameList::new());
     let progress = Progress::of_entries("Reading the later changes", plan.interrupt);
     while let Some(batch) = batches.next(last, plan.interrupt)? {
