@@ -50,3 +50,10 @@ pub(crate) fn log_digest_if_due(group: &mut RaftGroup) -> bool {
     effects.skip_unit(); // Redis replicas do not know this command.
     true
 }
+
+/// Notes that the open batch changes no data, and so calls for no digest.
+pub(crate) fn skip_open_batch(group: &mut RaftGroup) {
+    if group.replication.executed_seq(&group.keyspace) == group.consistency.batch {
+        group.consistency.batch = group.keyspace.dirty.filling();
+    }
+}

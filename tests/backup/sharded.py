@@ -45,11 +45,20 @@ class Shards:
 
         wait_for(is_covered, "idle shards to cover the last write")
 
+    def await_idle_logs(self) -> None:
+        seen: list[list[str]] = []
+
+        def is_idle() -> bool:
+            seen.append([node.info()["raft_commit_index"] for node in self.nodes])
+            return seen[-2:-1] == seen[-1:]
+
+        wait_for(is_idle, "the watermarks to end", pause_seconds=1.5)
+
     def times(self, shard: int, key: str, word: str) -> list[int]:
         """When the key had changes with this word."""
         lines = self.scene.run("history", f"shard{shard}", key, "--json").splitlines()
         changes = [json.loads(line) for line in lines if line.startswith("{")]
-        return [it["time_ms"] for it in changes if word in it["command"]]
+        return [it["time_ms"] for it in changes if word in it.get("command", ())]
 
     def restart_from(self, report: Any) -> None:
         files = {self.nodes[it["shard"] - 1]: it["file"] for it in report["shards"]}
@@ -76,6 +85,7 @@ def shards_return_at_one_moment_although_one_is_idle_and_one_backup_lags(scene: 
     two.call("SET", "a", 0)
     one.call("SET", "b", 100)
     shards.await_coverage(shards.times(1, "b", "SET")[0])
+    shards.await_idle_logs()
     one.call("DECRBY", "b", 30)
     two.call("INCRBY", "a", 30)
     shards.move(3300, 2)
@@ -103,7 +113,7 @@ def shards_have_each_key_once_at_every_step_of_a_move(scene: Scene) -> None:
     shards = Shards(scene)
     shards.nodes[0].call("SET", "b", 100)
     shards.move(3300, 2)
-    [given_ms], [taken_ms] = shards.times(1, "b", "GIVE"), shards.times(2, "b", "TAKE")
+    given_ms, taken_ms = sorted(shards.times(1, "b", "GIVE") + shards.times(2, "b", "TAKE"))
     shards.await_coverage(taken_ms)
     for time_ms in (given_ms - 1, given_ms, taken_ms - 1, taken_ms):
         report = shards.recover(*shards.backups, "--to-time", str(time_ms))

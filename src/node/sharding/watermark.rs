@@ -7,6 +7,7 @@
 use super::peers;
 use crate::node::core::Core;
 use crate::node::exec::completion;
+use crate::raft_group::consistency;
 use crate::raft_group::replication::receipts;
 
 /// The last watermark that this node has logged.
@@ -37,6 +38,8 @@ pub(super) fn log_if_due(core: &mut Core) {
         return;
     }
     core.group.update_time();
+    // Otherwise watermarks and digests would cause each other for ever.
+    consistency::skip_open_batch(&mut core.group);
     receipts::open_batch(core.group.engine());
     let keyspace = core.group.keyspace();
     core.sharding.watermark = Some(Watermark {
