@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::state::Route;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use super::dry_run::validate;
 use super::execute::{can_write, read_and_execute};
