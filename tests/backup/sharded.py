@@ -49,7 +49,7 @@ class Shards:
         seen: list[list[str]] = []
 
         def is_idle() -> bool:
-            seen.append([node.info()["raft_commit_index"] for node in self.nodes])
+            seen.append([node.info()["raft_committed_index"] for node in self.nodes])
             return seen[-2:-1] == seen[-1:]
 
         wait_for(is_idle, "the watermarks to end", pause_seconds=1.5)
