@@ -61,6 +61,7 @@ def ci(server: Path) -> list[Suite]:
         Suite("tcl in cluster mode", run("compat/tcl --units slots --cluster-mode"), 1),
         Suite("point-in-time restore", run("snapshots --only restored"), 1),
         Suite("restore into a running node", run("undo"), 1),
+        Suite("state other than keys", run("state"), 1),
         Suite("comparison of running servers", run("cut_over"), 1),
         Suite("full disk", run("snapshots --only full"), 1),
         Suite("Lua environment", run("compat/lua"), 1),

@@ -1,0 +1,78 @@
+"""State that meets other state: the configuration of the recovering nodes, or a second input."""
+
+from case import Case, hand_over, left_behind
+from kinds import INDEXES, LIBRARIES, RULES, SETTINGS, USERS, define, doctor, library, state_of
+from servers import free_port
+from servers.group import Node
+from servers.polling import wait_for
+
+
+class Conflicts(Case):
+    def single_node(self, *options):
+        node = self.enterContext(Node(self.binary, next(self.numbers), tuple(map(str, options))))
+        wait_for(lambda: node.call("DBSIZE") >= 0, "the import")
+        return node
+
+    def test_a_deleted_user_stays_deleted_and_a_new_line_applies(self):
+        usual = ("--user", "contractor", "on", ">leaked")
+        source = self.node(*usual)
+        source.call("ACL", "DELUSER", "contractor")
+        file = self.snapshot(source, "in.rdb")
+        options = (*usual, "--user", "rescuer", "on", ">new")
+        running = self.node(*options)
+        self.run_job(running, "import", "in.rdb")
+        for node in (running, self.node(*options, "--import", file), self.single_node(*options, "--import", file)):
+            self.assertEqual(sorted(node.call("ACL", "USERS")), ["default", "rescuer"])
+
+    def test_no_later_leader_applies_its_outdated_acl_file(self):
+        files = [self.files / f"{number}.acl" for number in range(3)]
+        for file in files:
+            file.write_text("user default on nopass ~* &* +@all\nuser app on >leaked\nuser gone on >leaked\n")
+        source = self.node("--aclfile", files[0])
+        source.call("ACL", "SETUSER", "app", "resetpass", ">rotated")
+        source.call("ACL", "DELUSER", "gone")
+        source.call("ACL", "SAVE")
+        group = self.group(size=3)
+        for node, file in zip(group.nodes, files, strict=True):
+            node.extra += ("--aclfile", str(file))
+        group.nodes[0].extra += ("--import", str(self.backup(source)))
+        for node in self.enterContext(group).nodes:
+            hand_over(node)
+            self.assertEqual(node.call("ACL", "LIST"), source.call("ACL", "LIST"))
+
+    def test_restored_settings_beat_the_configuration_but_not_import_setting(self):
+        source = self.node()
+        source.call("SET", "balance", 100)
+        source.call("CONFIG", "SET", "maxmemory-policy", "noeviction", "maxmemory", 1)
+        options = ("--maxmemory-policy", "allkeys-lru", "--import", self.snapshot(source, "in.rdb"))
+        node = self.node(*options, "--import-setting", "maxmemory", "1gb")
+        self.assertEqual(state_of(node)[SETTINGS], [f"maxmemory 1 {1 << 30}", "maxmemory-policy 1 noeviction"])
+        self.assertEqual(node.info()["maxmemory_policy"], "noeviction")
+        self.assertRegex(node.log_path.read_text(), "restored a setting.*maxmemory-policy noeviction")
+        self.assertIn("maxmemory 1, maxmemory-policy noeviction", left_behind(self.single_node(*options)))
+
+    def test_the_password_for_a_primary_stays_behind(self):
+        source = self.node("--masterauth", "made-up")
+        source.call("REPLICAOF", "127.0.0.1", free_port())
+        file = self.snapshot(source, "in.rdb")
+        self.assertIn("masterauth", doctor("inspect", file))
+        doctor("convert", file, "--to", "rdb12", "--output", self.files / "out.rdb")
+        self.assertNotIn("masterauth", doctor("inspect", self.files / "out.rdb"))
+
+    def test_merge_keeps_the_first_definition_and_names_the_other(self):
+        first, second = self.node(), self.node()
+        define(first, "one")
+        first.call("CONFIG", "SET", "lfu-log-factor", 3)
+        second.call("CONFIG", "SET", "lfu-log-factor", 4)
+        second.call("FUNCTION", "LOAD", library("ONE", "other"))
+        second.call("FUNCTION", "LOAD", library("other", "ONE"))
+        second.call("ACL", "SETUSER", "one")
+        second.call("FT.CREATE", "one", "SCHEMA", "other", "TAG")
+        second.call("CHANGES", "CREATE", "one-log", "PREFIX", "other")
+        inputs, merged = [self.snapshot(first, "1.rdb"), self.snapshot(second, "2.rdb")], self.files / "merged.rdb"
+        report = doctor("merge", *inputs, "--to", "rdb12", "--output", merged, status=1)
+        expected, found = state_of(first), state_of(self.node("--import", merged))
+        names = {LIBRARIES: "other", USERS: "one", INDEXES: "one", RULES: "one-log", SETTINGS: "lfu-log-factor"}
+        for kind, name in names.items():
+            self.assertIn(f"left behind: {kind}: {name} ", report)
+            self.assertEqual(found[kind], expected[kind])
