@@ -234,18 +234,63 @@ impl Keyspace {
 
     /// Takes everything that is replicated from `fresh`, except for the keys.
     fn replace_state(&mut self, fresh: Self) {
-        self.replace_indexes(fresh.indexes);
-        self.format_level = fresh.format_level;
-        self.last_purge_ms = fresh.last_purge_ms;
-        self.clock_records = fresh.clock_records;
-        self.scripts.replace_by(fresh.scripts);
-        self.users.replace_by(fresh.users);
-        self.change_rules = fresh.change_rules;
-        self.settings = fresh.settings;
-        self.source = fresh.source;
-        self.slots = fresh.slots;
+        // Every field is named, so that none is forgotten. New state also belongs in `state::kinds`.
+        let Self {
+            indexes,
+            format_level,
+            last_purge_ms,
+            clock_records,
+            scripts,
+            users,
+            change_rules,
+            settings,
+            source,
+            slots,
+            uploads,
+            databases: _,
+            databases_count: _,
+            seed: _,
+            random: _,
+            now_ms: _,
+            is_expiry_paused: _,
+            mode: _,
+            hides_only: _,
+            encodings: _,
+            string_bytes_max: _,
+            output_bytes_max: _,
+            options: _,
+            notify: _,
+            access: _,
+            dirty: _,
+            observed: _,
+            interest: _,
+            changed: _,
+            notices: _,
+            discarded: _,
+            pending_changes: _,
+            changes_count: _,
+            stats: _,
+            eviction_pool: _,
+            next_to_expire: _,
+            capture: _,
+            outgoing: _,
+            loans: _,
+            undo_log: _,
+            #[cfg(test)]
+                key_trace: _,
+        } = fresh;
+        self.replace_indexes(indexes);
+        self.format_level = format_level;
+        self.last_purge_ms = last_purge_ms;
+        self.clock_records = clock_records;
+        self.scripts.replace_by(scripts);
+        self.users.replace_by(users);
+        self.change_rules = change_rules;
+        self.settings = settings;
+        self.source = source;
+        self.slots = slots;
         self.drop_uploads(|_| true);
-        self.uploads = fresh.uploads;
+        self.uploads = uploads;
     }
 }
 
