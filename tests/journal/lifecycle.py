@@ -71,6 +71,18 @@ def groups_keep_what_they_need(archive):
     archive.run("--trim-unread")
 
 
+def an_awaited_group_keeps_its_changes(archive):
+    client = archive.start_node()
+    wait_for(lambda: archive.node.call("CHANGES", "CREATE", "journal", "PREFIX", "account:"), "the rule")
+    client.xgroup_create("journal", "mirror", 0)
+    client.flushall()
+    client.set("account:1", 30)
+    assert "archived 2 entries in 1 files, trimmed 0" in archive.run("--older-than", "0s")
+    client.xgroup_create("journal", "mirror", "$")
+    archive.run()
+    assert client.xlen("journal") == 0
+
+
 def entries_that_others_remove_are_counted(archive):
     client = archive.start_node()
     archive.add([1, 2])
@@ -196,6 +208,7 @@ CHECKS = [
     (old_entries_move_and_any_range_returns, Place.DIRECTORY),
     (every_byte_returns, Place.ENCRYPTED),
     (groups_keep_what_they_need, Place.DIRECTORY),
+    (an_awaited_group_keeps_its_changes, Place.DIRECTORY),
     (entries_that_others_remove_are_counted, Place.DIRECTORY),
     (a_restore_continues_or_rewinds, Place.ENCRYPTED_S3),
     (a_flush_is_undone_or_accepted, Place.DIRECTORY),

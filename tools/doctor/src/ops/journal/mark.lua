@@ -20,6 +20,11 @@ local function is_below(one, other)
   return one:gsub('%d+', pad) < other:gsub('%d+', pad)
 end
 
+local function lower(one, other)
+  if one and other and is_below(other, one) then return other end
+  return one or other
+end
+
 local function has_witness()
   local entry = redis.call('XRANGE', key, ARGV[WITNESS], ARGV[WITNESS])[1]
   if not entry or #entry[2] ~= #ARGV - WITNESS then return false end
@@ -43,9 +48,7 @@ local reply = {moves and 1 or 0, 0}
 if trim == 'nothing' then return reply end
 
 local first_kept
-local function keep(from)
-  if from and (not first_kept or is_below(from, first_kept)) then first_kept = from end
-end
+local function keep(from) first_kept = lower(first_kept, from) end
 local function keep_after(last)
   for _, entry in ipairs(redis.call('XRANGE', key, last, '+', 'COUNT', 2)) do
     if entry[1] ~= last then keep(entry[1]) end
@@ -63,5 +66,15 @@ for _, group in pairs(groups) do
     table.insert(reply, {group.name, delivered, pending})
   end
 end
-reply[2] = redis.call('XTRIM', key, first_kept and 'MINID' or 'MAXLEN', first_kept or 0)
+
+local function trim_before(bound, ...)
+  reply[2] = reply[2] + redis.call('XTRIM', key, bound and 'MINID' or 'MAXLEN', bound or 0, ...)
+end
+if trim == 'acknowledged' then
+  -- Only ACKED knows of the groups that a change stream awaits. It visits each entry, so it gets just the first.
+  local second = redis.call('XRANGE', key, '-', '+', 'COUNT', 2)[2]
+  trim_before(lower(first_kept, second and second[1]), 'ACKED')
+  if reply[2] == 0 then return reply end
+end
+trim_before(first_kept)
 return reply
