@@ -69,6 +69,9 @@ const BATCHES_WAITING_MAX: usize = 16;
 const VERIFIED_KEYS_PER_STEP: usize = 256;
 /// It hashes values with more parts on another thread.
 const HASHED_IN_PLACE_WEIGHT_MAX: usize = 8;
+/// A suggested `maxmemory` exceeds the estimate by this part of it, and by room for buffers.
+const MARGIN_DIVISOR: usize = 8;
+const MARGIN_BYTES: usize = 16 << 20;
 
 /// Why an import failed.
 #[derive(Debug, Error)]
@@ -245,13 +248,36 @@ async fn load_and_verify(
         now_ms: crate::platform::clock::wall_ms(),
         ..source::Settings::new(&shared.borrow(), path, Commands::Executed, Route::Recovery)
     };
-    let (tally, counts) = read_and_execute(shared, settings, present).await?;
+    let executed = read_and_execute(shared, settings.clone(), present).await;
+    if matches!(executed, Err(ImportError::Memory)) {
+        log_needed_memory(shared, settings).await;
+    }
+    let (tally, counts) = executed?;
     wait_until(shared, |core| {
         core.group.replication().uncommitted_bytes() == 0
     })
     .await;
     verify_keyspace(shared, &counts).await?;
     Ok((tally, counts))
+}
+
+/// Names the flag with which the import will fit. A store that evicts is always about as large as
+/// its limit, so its own backup may need it.
+async fn log_needed_memory(shared: &Shared, settings: source::Settings) {
+    let keys_bytes = dry_run::measure(shared, settings).await;
+    let core = shared.borrow();
+    let data_bytes = core.process.startup_bytes() + keys_bytes.unwrap_or(0);
+    let bytes = data_bytes.max(core.config.maxmemory);
+    let mebibytes = (bytes + bytes / MARGIN_DIVISOR + MARGIN_BYTES) >> 20;
+    // The size of indexes, and of what commands write, is unknown.
+    let has_indexes = core.group.keyspace().index_definitions().next().is_some();
+    let (bound, limit) = match keys_bytes.is_some() && !has_indexes {
+        true => ("about", format!("{mebibytes}mb")),
+        false => ("more than", "0".to_owned()),
+    };
+    error!(
+        "the import needs {bound} {bytes} bytes; start again with `--import-setting maxmemory {limit}`, and lower the limit afterwards if keys may be evicted"
+    );
 }
 
 async fn wait_until(shared: &Shared, condition: impl Fn(&Core) -> bool) {

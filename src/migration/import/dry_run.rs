@@ -21,7 +21,7 @@ use holdfast_lua::Limits;
 use super::commands::{self, Replayer};
 use super::source::{self, Batch, Item, LargeKey, SourceError};
 use super::{ImportError, in_background, scripts};
-use crate::node::core::Shared;
+use crate::node::core::{Core, Shared};
 use crate::node::exec::scripts::sandbox_limits;
 
 /// A key's share of the hash tables, at most.
@@ -32,11 +32,42 @@ pub(super) async fn validate(
     shared: &Shared,
     settings: source::Settings,
 ) -> Result<(), ImportError> {
-    let node = {
-        let core = shared.borrow();
+    let node = Node::of(&shared.borrow());
+    let run = move || -> Result<(), ImportError> {
+        let bytes = match DryRun::new(&node, &settings, Keys::Dropped).run()? {
+            None => DryRun::new(&node, &settings, Keys::Kept).run()?,
+            bytes => bytes,
+        };
+        match node.bytes_max.is_some() && bytes > node.bytes_max {
+            true => Err(ImportError::Memory),
+            false => Ok(()),
+        }
+    };
+    in_background(run).await?
+}
+
+/// The memory that a source's keys take, unless finding that out would need as much.
+pub(super) async fn measure(shared: &Shared, settings: source::Settings) -> Option<usize> {
+    let node = Node::of(&shared.borrow());
+    let run = move || DryRun::new(&node, &settings, Keys::Dropped).run().ok()?;
+    in_background(run).await.ok()?
+}
+
+/// What the import would find on the node.
+struct Node {
+    scripts: ScriptStore,
+    limits: Limits,
+    string_bytes_max: u64,
+    options: Options,
+    /// How much memory the keys may take.
+    bytes_max: Option<usize>,
+}
+
+impl Node {
+    fn of(core: &Core) -> Self {
         let (config, keyspace) = (&core.config, core.group.keyspace());
         let is_bounded = config.maxmemory > 0 && !core.has_primary();
-        Node {
+        Self {
             // A full sync flushes the libraries too.
             scripts: if core.has_primary() {
                 ScriptStore::default()
@@ -52,24 +83,7 @@ pub(super) async fn validate(
                     .saturating_sub(core.process.startup_bytes())
             }),
         }
-    };
-    let run = move || -> Result<(), ImportError> {
-        if !DryRun::new(&node, &settings, Keys::Dropped).run()? {
-            DryRun::new(&node, &settings, Keys::Kept).run()?;
-        }
-        Ok(())
-    };
-    in_background(run).await?
-}
-
-/// What the import would find on the node.
-struct Node {
-    scripts: ScriptStore,
-    limits: Limits,
-    string_bytes_max: u64,
-    options: Options,
-    /// How much memory the keys may take.
-    bytes_max: Option<usize>,
+    }
 }
 
 fn bytes_of(entry: &Entry) -> usize {
@@ -131,8 +145,8 @@ impl<'a> DryRun<'a> {
         }
     }
 
-    /// Returns `false` if it has stopped because it needs the keys that it has dropped.
-    fn run(mut self) -> Result<bool, ImportError> {
+    /// Returns the memory of the keys, or `None` if it needs those that it has dropped.
+    fn run(mut self) -> Result<Option<usize>, ImportError> {
         let mut outcome = Ok(true);
         let read = source::read_into(self.settings, &mut |batch| {
             outcome = self.execute_batch(&batch);
@@ -142,16 +156,13 @@ impl<'a> DryRun<'a> {
                 .ok_or(SourceError::Stopped)
         });
         if !outcome? {
-            return Ok(false);
+            return Ok(None);
         }
         read?;
         let databases = (0..self.settings.databases_count).map(DatabaseIndex);
         let kept = databases.flat_map(|database| self.keyspace.iter(database));
         let bytes = self.dropped_bytes + kept.map(bytes_of).sum::<usize>();
-        match self.node.bytes_max {
-            Some(bytes_max) if bytes > bytes_max => Err(ImportError::Memory),
-            _ => Ok(true),
-        }
+        Ok(Some(bytes))
     }
 
     fn discard_effects(&mut self) {

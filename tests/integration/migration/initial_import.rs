@@ -207,3 +207,29 @@ fn a_backup_is_restored_by_the_doctor_beside_the_server() {
     );
     assert!(!path("data/import.tmp").exists());
 }
+
+#[test]
+fn an_import_above_maxmemory_names_the_flag_with_which_it_fits() {
+    let source = snapshot_after(&["DEBUG POPULATE 300 key 100000"]);
+    let limit = ["--maxmemory", "25mb", "--maxmemory-policy", "allkeys-lru"];
+    let options = [&limit[..], &["--import", "source.rdb"]].concat();
+    for mut hosts in [
+        vec![Host::new("true")],
+        Vec::from(Host::members("true", &[])),
+    ] {
+        let (importer, others) = hosts.split_first_mut().expect("a host");
+        for host in others {
+            host.spawn(&limit);
+        }
+        put_source(importer, &source);
+        let log = importer.refusal(&options);
+        let flag = log
+            .split('`')
+            .find(|it| it.starts_with("--import-setting maxmemory "));
+        let flag = flag.filter(|it| it.ends_with("mb")).expect(&log);
+        importer.spawn(&[options.clone(), flag.split(' ').collect()].concat());
+        let mut client = importer.client();
+        assert_eq!(first_answer(&mut client, "SET first 1"), "OK");
+        assert_eq!(first_answer(&mut client, "DBSIZE"), "301");
+    }
+}
