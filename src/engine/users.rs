@@ -41,7 +41,8 @@ impl UserStore {
         self.seeded.iter().map(AsRef::as_ref)
     }
 
-    /// Changes whenever a user does.
+    /// Changes whenever a user does, or a definition is marked as applied: until then, a node that
+    /// has the definition uses it in place of the stored users.
     pub const fn version(&self) -> u64 {
         self.version
     }
@@ -70,6 +71,7 @@ impl UserStore {
         if self.seeded.len() >= SEEDED_COUNT_MAX {
             self.seeded.pop_front();
         }
+        self.version += 1;
         self.seeded.push_back(digest.into());
         true
     }
@@ -104,6 +106,9 @@ mod tests {
         assert!(!store.set(b"a", b"on"));
         assert_eq!(store.version(), before);
         assert!(store.set(b"a", b"off"));
+        assert_ne!(store.version(), before);
+        let before = store.version();
+        assert!(store.note_seeded(b"digest"));
         assert_ne!(store.version(), before);
         let before = store.version();
         store.replace_by(UserStore::default());
