@@ -24,9 +24,11 @@ def check(binary: str, dice: random.Random) -> str:
             with Client(server.port) as ours, Client(redis.port) as theirs:
                 wait_for(lambda: theirs.info()["master_link_status"] == "up", "the replica")
                 sums = [_check_pair(ours, dice, number) for number in range(_PAIRS_COUNT)]
+                _check_scores(ours)
                 ours("SET", "done", 1)
                 wait_for(lambda: theirs("GET", "done"), "the replica to catch up")
-                require_equal("the full syncs", "1", ours.info()["sync_full"])
+                # A full sync would hide a wrong command.
+                require_equal("the streamed transactions", f"calls={sum(map(bool, sums))}", theirs.info()["cmdstat_rename"].split(",")[0])
                 _check_stored(theirs, sums)
         server.kill()
         server.start()
@@ -66,6 +68,13 @@ def _check_pair(client: Client, dice: random.Random, number: int) -> str | None:
     holds = _transact(client, setup, ("ASSERT", "k", "GET", name, operand)) is not None
     require_equal(f"{value} {name} {operand}", getattr(operator, name)(Decimal(value), Decimal(operand)), holds)
     return total
+
+
+def _check_scores(client: Client) -> None:
+    """A double stands for its shortest text."""
+    for score in ("0.1", "0.3", "1.1e30", "-inf"):
+        guards = [("ASSERT", "z", "ZSCORE", "m", name, score) for name in ("LE", "GE")]
+        assert _transact(client, ("ZADD", "z", score, "m"), *guards), score
 
 
 def _transact(client: Client, *commands: tuple[object, ...]) -> list[object] | None:

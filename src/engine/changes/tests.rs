@@ -277,3 +277,23 @@ fn rules_keep_their_stored_form() {
     assert_eq!(Rules::decode(stored), Some(rules));
     assert!((1..stored.len()).all(|end| Rules::decode(&stored[..end]).is_none()));
 }
+
+#[test]
+fn an_older_rule_does_not_trim_the_entries_of_an_application() {
+    let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+    harness.run("XADD s 1-1 amount 30");
+    let mut stored = bytes::BytesMut::new();
+    let words = ["0", "s", "s", "PREFIX", "a", "MAXLEN", "1"].map(str::as_bytes);
+    holdfast_resp::encode_command(&words, &mut stored);
+    replace(&mut harness.engine(), &Rules::decode(&stored).unwrap());
+    harness.run("MSET a1 1 a2 2");
+    harness.run("XGROUP CREATE s g $");
+    trim_acknowledged(&mut harness.engine());
+    assert_eq!(harness.run("XLEN s"), ":3");
+    harness.run("XDEL s 1-1");
+    trim_acknowledged(&mut harness.engine());
+    assert_eq!(harness.run("XLEN s"), ":0");
+    // Release 0.3.0 could not read the group.
+    let mut rules = harness.keyspace.change_rules.iter();
+    assert!(rules.next().unwrap().groups.is_empty());
+}

@@ -1,7 +1,7 @@
 //! Bad rules, forbidden writes and limits. Each refusal changes nothing.
 
 use super::{CREATE, entries, transact, with_rule};
-use crate::harness::{Client, Host, eventually, expect};
+use crate::harness::{Client, Host, expect};
 
 fn expect_refused(client: &mut Client, line: &str, reason: &str) {
     let state = |client: &mut Client| (client.ask("DEBUG DIGEST"), client.info("changes_rules"));
@@ -68,7 +68,7 @@ fn an_earlier_change_stream_is_continued() {
 #[test]
 fn a_prefix_that_looks_like_a_pattern_gets_a_warning() {
     let mut host = Host::new("true");
-    let mut client = host.start(&[]);
+    let mut client = host.start(&["--logfile", "server.log"]);
     expect(
         &mut client,
         &[
@@ -86,7 +86,7 @@ fn a_prefix_that_looks_like_a_pattern_gets_a_warning() {
             client.ask(line).contains("warning a PREFIX is not"),
             "{line}"
         );
-        eventually(name, || host.log().contains(&format!("{name}: a PREFIX")));
+        host.await_log(&format!("{name}: a PREFIX"));
     }
 }
 
