@@ -1,7 +1,7 @@
 //! Accounts for the large lists and streams that a snapshot or a slot move shares with the keyspace.
 //!
-//! The shared nodes are live data, and count against `maxmemory`. Only what has been removed from the
-//! live value since is the job's own memory.
+//! The shared nodes are live data, and count against `maxmemory`. Only what the live value has lost since
+//! is the job's own memory. That is an estimate: a renamed key, for one, counts as lost.
 
 use std::cell::RefCell;
 use std::sync::{Arc, Weak};
@@ -13,6 +13,8 @@ use crate::value::ValueRef;
 const LOAN_BYTES_MIN: usize = 8 << 20;
 /// A clone has its own index of the nodes, which takes at most this fraction of the value.
 const INDEX_DIVISOR: usize = 128;
+/// About what LSET copies: one node of the default size.
+const LIST_NODE_BYTES: usize = 8 << 10;
 
 /// A job holds this for as long as its clone of the value.
 #[derive(Debug)]
@@ -30,11 +32,13 @@ struct Account {
     /// The live value before its last change, and what it had lost until then.
     seen: Extent,
     removed_bytes: usize,
+    has_changed: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Extent {
     bytes: usize,
+    list_len: Option<usize>,
     /// Of a stream, whose size hides what XADD has trimmed.
     entry_bytes: usize,
     removed_entries: u64,
@@ -42,14 +46,15 @@ struct Extent {
 
 impl Extent {
     fn of(entry: &Entry) -> Option<Self> {
-        let (len, removed_entries) = match entry.value() {
-            ValueRef::List(_) => (0, 0),
-            ValueRef::Stream(it) => (it.len(), it.entries_added().saturating_sub(it.len())),
+        let (list_len, len, removed_entries) = match entry.value() {
+            ValueRef::List(it) => (Some(it.len()), 0, 0),
+            ValueRef::Stream(it) => (None, it.len(), it.entries_added().saturating_sub(it.len())),
             _ => return None,
         };
         let bytes = entry.value().allocated_bytes();
         Some(Self {
             bytes,
+            list_len,
             entry_bytes: bytes.div_ceil(len.max(1) as usize),
             removed_entries,
         })
@@ -61,7 +66,11 @@ impl Account {
         let entry = keyspace.stored(self.database, keyspace.key(&self.key));
         let live = entry.and_then(Extent::of).unwrap_or_default();
         let shrinkage = self.seen.bytes.saturating_sub(live.bytes);
-        self.removed_bytes = self.removed_bytes.saturating_add(shrinkage);
+        let is_overwritten = std::mem::take(&mut self.has_changed)
+            && live.list_len.is_some()
+            && live.list_len == self.seen.list_len;
+        let copied = usize::from(is_overwritten) * LIST_NODE_BYTES;
+        self.removed_bytes = self.removed_bytes.saturating_add(shrinkage + copied);
         self.seen = live;
     }
 
@@ -91,6 +100,7 @@ impl Keyspace {
             lent,
             seen: lent,
             removed_bytes: 0,
+            has_changed: false,
         });
         Some(loan)
     }
@@ -100,6 +110,7 @@ impl Keyspace {
         self.loans.0.borrow_mut().retain_mut(|account| {
             if *account.key == *key.bytes {
                 account.update(self);
+                account.has_changed = true;
             }
             account.loan.strong_count() > 0
         });

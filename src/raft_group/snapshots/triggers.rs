@@ -75,8 +75,10 @@ fn reason(
     if group.raft().is_disk_full() {
         return Some("the disk is full, and a snapshot lets the log be purged");
     }
-    let is_receiving_slot =
-        group.keyspace.is_staging() && group.keyspace.len(STAGING) > STAGED_KEYS_MAX;
+    // The bound on the log ends the wait for a move that is stuck.
+    let is_receiving_slot = log_bytes / 2 < data.memory_bytes
+        && group.keyspace.is_staging()
+        && group.keyspace.len(STAGING) > STAGED_KEYS_MAX;
     if group.keyspace.is_receiving_table() || is_receiving_slot {
         return None;
     }

@@ -74,6 +74,7 @@ fn migrate_evicts_nothing() {
 fn a_snapshot_exempts_only_what_a_large_list_or_stream_has_lost() {
     for (add, replace) in [
         ("c('rpush', 'k', v)", "c('lpop', 'k') c('rpush', 'k', v)"),
+        ("c('rpush', 'k', v)", "c('lset', 'k', i, v)"),
         (
             "c('xadd', 'k', '*', 'f', v)",
             "c('xadd', 'k', 'maxlen', 3000, '*', 'f', v)",
