@@ -210,8 +210,8 @@ fn a_backup_is_restored_by_the_doctor_beside_the_server() {
 
 #[test]
 fn an_import_above_maxmemory_names_the_flag_with_which_it_fits() {
-    let source = snapshot_after(&["DEBUG POPULATE 300 key 100000"]);
-    let limit = ["--maxmemory", "25mb", "--maxmemory-policy", "allkeys-lru"];
+    let source = snapshot_after(&["DEBUG POPULATE 120 key 100000"]);
+    let limit = ["--maxmemory", "11mb", "--maxmemory-policy", "allkeys-lru"];
     let options = [&limit[..], &["--import", "source.rdb"]].concat();
     for mut hosts in [
         vec![Host::new("true")],
@@ -230,6 +230,6 @@ fn an_import_above_maxmemory_names_the_flag_with_which_it_fits() {
         importer.spawn(&[options.clone(), flag.split(' ').collect()].concat());
         let mut client = importer.client();
         assert_eq!(first_answer(&mut client, "SET first 1"), "OK");
-        assert_eq!(first_answer(&mut client, "DBSIZE"), "301");
+        assert_eq!(first_answer(&mut client, "DBSIZE"), "121");
     }
 }
