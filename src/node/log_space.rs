@@ -37,8 +37,8 @@ pub(crate) struct LogSpace {
     expects_snapshot: bool,
     /// The size of the commands that the running transaction has yet to run.
     queued_bytes: usize,
-    /// The number of effects in the open batch when the running transaction began.
-    transaction_start: Option<usize>,
+    /// Set while a transaction runs: the room that it needs if a script gives its savepoint up.
+    transaction_bytes: Option<usize>,
 }
 
 /// Measures and returns the room for the log. Called by the cron task.
@@ -81,7 +81,7 @@ pub(crate) fn holds_writes(core: &Core) -> bool {
 
 /// Checks that a request of this size can be logged, for a handler that decides itself to log.
 pub(crate) fn admit(core: &Core, bytes: usize) -> Result<(), CommandError> {
-    check_may_grow(core)
+    check_can_grow(core)
         .and_then(|()| check_room(core, bytes))
         .map_err(error)
 }
@@ -102,11 +102,6 @@ pub(crate) fn check_not_full(core: &Core) -> Result<(), &'static str> {
     if core.process.topology().log_space.expects_snapshot {
         return Ok(());
     }
-    check_may_grow(core)
-}
-
-#[inline]
-fn check_may_grow(core: &Core) -> Result<(), &'static str> {
     match check_can_grow(core) {
         Err(_) if must_finish(core) => Ok(()),
         checked => checked,
@@ -139,25 +134,39 @@ pub(crate) fn admits(core: &Core, bytes: usize) -> bool {
     must_finish(core) || has_room(core, bytes)
 }
 
-/// Whether the running transaction has writes that it cannot take back. Nothing of its rest is
-/// refused then, even if its entry has to wait for disk space.
-pub(crate) fn must_finish(core: &Core) -> bool {
-    let start = core.process.topology().log_space.transaction_start;
-    start.is_some_and(|count| core.group.replication().effects.count() > count)
+/// Whether a transaction runs that cannot be taken back. Nothing of it is refused then, even if its
+/// entry has to wait for disk space.
+fn must_finish(core: &Core) -> bool {
+    core.process
+        .topology()
+        .log_space
+        .transaction_bytes
+        .is_some()
         && !matches!(
             core.execution.outer_scope(),
             Some(Scope::Transaction | Scope::TentativeTransaction)
         )
 }
 
-pub(crate) fn begin_transaction(core: &mut Core) {
-    let count = core.group.replication().effects.count();
-    core.process.topology_mut().log_space.transaction_start = Some(count);
+/// Whether a transaction that expects to log `bytes` besides its arguments may give its savepoint up.
+pub(crate) fn has_room_to_finish(core: &Core, bytes: usize) -> bool {
+    bytes == 0
+        || check_not_full(core).is_ok() && (bytes <= unchecked_bytes(core) || has_room(core, bytes))
+}
+
+/// Whether the running script may give up the savepoint of its transaction, if there is one.
+pub(crate) fn lets_script_release(core: &Core) -> bool {
+    let bytes = core.process.topology().log_space.transaction_bytes;
+    must_finish(core) || has_room_to_finish(core, bytes.unwrap_or(0))
+}
+
+pub(crate) fn begin_transaction(core: &mut Core, foreseen_bytes: usize) {
+    core.process.topology_mut().log_space.transaction_bytes = Some(foreseen_bytes);
 }
 
 pub(crate) fn end_transaction(core: &mut Core) {
     let space = &mut core.process.topology_mut().log_space;
-    (space.transaction_start, space.queued_bytes) = (None, 0);
+    (space.transaction_bytes, space.queued_bytes) = (None, 0);
 }
 
 /// Sets room aside for the rest of the running transaction, which is admitted already.

@@ -160,6 +160,11 @@ class _Run:
                 self._call("XREADGROUP", "GROUP", "workers", "worker", "STREAMS", stream, ">")
                 assert self._call("XTRIM", stream, "MAXLEN", 0) == 1
         self._await(lambda: not self._has_row("binary"), "a new copy")
+        self._audit()
+        with self._mirror.stopped():
+            self._call("DEL", "account:large")
+            self._call("XTRIM", "account-changes", "MAXLEN", 0)
+        self._await(lambda: not self._has_row("large"), "a new copy after the loss of an unread entry")
         self._step()
         self._audit()
 

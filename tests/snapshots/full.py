@@ -301,10 +301,14 @@ def _transactions(flavour: Flavour) -> None:
             [("INCR", "a"), ("EVAL", failing, 0)],
             [("SELECT", 1), ("INCR", "a"), ("SELECT", 0)],
             [("INCR", "a"), ("SCRIPT LOAD", "return 1")],
+            [("EVAL", "redis.call('incr', 'a') redis.call('select', 1) redis.call('flushdb')", 0)],
         ]
         for start in starts:
             expect(_is_refused_whole(link, *start, *writes), True, f"a refusal after {start}")
             expect(digest(server), before, f"the data after {start}")
+        large = ("EVAL", "for i = 1, 90 do redis.call('set', i, ('x'):rep(1e5)) end", 0)
+        expect(_is_refused_whole(link, ("FLUSHDB",), large), True, "a refusal of a script that could not roll back")
+        expect(digest(server), before, "the data after that")
         pipe = link.pipeline().incr("a").eval(failing, 0).lpop("a").script_flush().incr("a")
         expect(pipe.execute(raise_on_error=False)[-1], 2, "other errors roll back only an atomic script")
         expect(link.xlen("log"), 1, "the entries")

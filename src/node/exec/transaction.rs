@@ -56,8 +56,6 @@ pub(crate) struct Progress {
     is_atomic: bool,
     /// The database that was selected when it began.
     database: DatabaseIndex,
-    /// Whether the last command has failed.
-    has_failed: bool,
     /// Whether a command could not start, for a reason that may pass.
     has_refusal: bool,
     /// [`actions_count`] when it began, plus the effects of its reads, such as expiry.
@@ -127,6 +125,7 @@ pub(crate) fn execute(
     commands: Vec<OwnedCommand>,
 ) -> Ending {
     let is_atomic = commands.iter().any(makes_atomic);
+    let mut foreseen_bytes = 0;
     if is_atomic {
         let registry = Rc::clone(core.execution.registry());
         if let Some((position, command, error)) = first_irreversible(&registry, session, &commands)
@@ -137,9 +136,9 @@ pub(crate) fn execute(
         }
         atomic::begin(core, Scope::Transaction);
     } else if log_space::is_tight(core) {
-        disk::begin(core, &commands);
+        foreseen_bytes = disk::begin(core, session, &commands);
     }
-    log_space::begin_transaction(core);
+    log_space::begin_transaction(core, foreseen_bytes);
     let reply_start = session.out.reply.len();
     session.out.reply.array(commands.len());
     let queued_bytes = commands
@@ -153,7 +152,6 @@ pub(crate) fn execute(
         effects_bytes_before: core.group.open_batch_bytes(),
         is_atomic,
         database: session.database,
-        has_failed: false,
         has_refusal: false,
         idle_actions_count: actions_count(core),
         grown_bytes: 0,
@@ -304,7 +302,6 @@ impl Progress {
         let executed = call::execute(core, session, command, &arguments, caller);
         call::record(core, session, command, &arguments, &executed);
         self.required_seq = self.required_seq.max(executed.required_seq);
-        self.has_failed = executed.error.is_some();
         self.has_refusal |= executed.error.is_some_and(|it| once::is_refusal(core, &it));
         if command.has(Flags::READONLY) {
             self.idle_actions_count += actions_count(core).saturating_sub(actions_before);
@@ -367,9 +364,7 @@ impl Progress {
 
     /// The text of the error that ends the transaction, if the reply at `start` is one.
     fn failure(&self, core: &Core, session: &Session, start: usize) -> Option<Vec<u8>> {
-        let may_end = self.is_atomic
-            || core.execution.outer_scope().is_some()
-            || self.has_failed && !log_space::must_finish(core);
+        let may_end = core.execution.outer_scope().is_some();
         let reply = may_end.then(|| session.out.reply.bytes_from(start))?;
         let error = reply.strip_prefix(b"-")?;
         (self.is_atomic || error.starts_with(NO_SPACE)).then(|| error.to_vec())

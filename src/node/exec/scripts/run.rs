@@ -385,7 +385,7 @@ impl Running {
         };
         if self.is_tentative(&core.execution) && self.check_size(core, command, arguments).is_err()
         {
-            self.release_savepoint(core);
+            self.release_savepoint(core, vm)?;
         }
         if let Some(logged) = &mut core.jobs.queue_mut().script
             && logged.session == self.caller
@@ -533,14 +533,17 @@ impl Running {
         if self.is_tentative(&core.execution)
             && atomic::check_reversible(&self.session, command).is_err()
         {
-            self.release_savepoint(core);
+            self.release_savepoint(core, vm)?;
         }
         Ok(())
     }
 
     /// Gives up the savepoint that the script has not asked for, so that neither its rules nor its
-    /// copies make the script fail.
-    fn release_savepoint(&mut self, core: &mut Core) {
+    /// copies make the script fail. This is the last chance to refuse its transaction whole.
+    fn release_savepoint(&mut self, core: &mut Core, vm: &Vm) -> Result<(), &'static str> {
+        if !log_space::lets_script_release(core) {
+            return Err(self.overflow(core, vm));
+        }
         let bytes_before = allocator::thread_bytes();
         let discarded_count = core.group.keyspace().discarded.len();
         atomic::commit(core, Scope::TentativeScript);
@@ -552,6 +555,7 @@ impl Running {
             .truncate(discarded_count);
         self.grown_bytes += allocator::thread_bytes().wrapping_sub(bytes_before);
         self.disk = DiskGuard::None;
+        Ok(())
     }
 
     /// Ends a script whose effects do not fit. MISCONF promises that nothing was written, so a script

@@ -11,21 +11,31 @@ use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{OwnedCommand, Session};
 use crate::node::changes;
 use crate::node::core::Core;
-use crate::node::exec::admission;
 use crate::node::exec::atomic::{self, Scope};
+use crate::node::exec::{admission, inspect};
 use crate::node::log_space::{self, NO_ROOM};
 
-/// Takes the savepoint, if the transaction needs one.
+/// Nobody knows beforehand what a script or a SORT will log. Without a savepoint, they need this part
+/// of `holdfast-tight-disk-bytes`. All of it would refuse them on any small disk.
+const UNKNOWN_SIZE_DIVISOR: u64 = 16;
+
+/// Takes the savepoint, if the transaction needs one. Returns the room that it needs if one of its
+/// scripts gives that up.
 #[cold]
-pub(super) fn begin(core: &mut Core, lines: &[OwnedCommand]) {
-    let may_log_more = commands(core.execution.registry(), lines).any(|(command, _)| {
-        command.has(Flags::RUNS_SCRIPT)
-            || command.has(Flags::IRREVERSIBLE)
-            || command.has(Flags::WRITE)
-                && (changes::are_captured(core) || !command.has(Flags::LOGS_ARGUMENTS))
-    });
-    if may_log_more {
+pub(super) fn begin(core: &mut Core, session: &Session, lines: &[OwnedCommand]) -> usize {
+    let (mut has_script, mut may_log_more) = (false, false);
+    for (command, _) in commands(core.execution.registry(), lines) {
+        has_script |= command.has(Flags::RUNS_SCRIPT);
+        may_log_more |= command.has(Flags::WRITE)
+            && (changes::are_captured(core) || !command.has(Flags::LOGS_ARGUMENTS));
+    }
+    if has_script || may_log_more {
         atomic::begin(core, Scope::TentativeTransaction);
+    }
+    if has_script {
+        foreseen_bytes(core, session, lines)
+    } else {
+        0
     }
 }
 
@@ -34,25 +44,30 @@ pub(super) fn keeps_savepoint(session: &Session, command: &Registered) -> bool {
     atomic::check_reversible(session, command).is_ok() || command.selects_database()
 }
 
-/// Gives the savepoint up, unless the rest of the transaction is known not to fit.
+/// Gives the savepoint up, unless the rest of the transaction may not fit.
 pub(super) fn release(
     core: &mut Core,
     session: &Session,
     rest: &[OwnedCommand],
 ) -> Result<(), &'static str> {
     let bytes = foreseen_bytes(core, session, rest);
-    if bytes > log_space::unchecked_bytes(core) && !log_space::has_room(core, bytes) {
+    if !log_space::has_room_to_finish(core, bytes) {
         return Err(NO_ROOM);
     }
     atomic::commit(core, Scope::TentativeTransaction);
     Ok(())
 }
 
-/// About what commands will log besides their arguments, as far as their keys tell.
+/// About what commands will log besides their arguments.
 fn foreseen_bytes(core: &Core, session: &Session, lines: &[OwnedCommand]) -> usize {
     let keyspace = core.group.keyspace();
     let (mut deletion_bytes, mut added_bytes) = (0, HashMap::<&[u8], usize>::new());
+    let mut unknown_bytes = 0;
     for (command, arguments) in commands(core.execution.registry(), lines) {
+        let is_known = command.has(Flags::LOGS_ARGUMENTS) || command.has(Flags::WRAPS_COMMAND);
+        if !is_known && inspect::may_write(core, command, &arguments) {
+            unknown_bytes = core.config.tight_disk_bytes / UNKNOWN_SIZE_DIVISOR;
+        }
         deletion_bytes += search::deletion_bytes(keyspace, &arguments);
         let mut written = keys::accesses(command, &arguments);
         written.retain(|(_, access)| access.change.is_some());
@@ -64,7 +79,8 @@ fn foreseen_bytes(core: &Core, session: &Session, lines: &[OwnedCommand]) -> usi
     let entries = added_bytes
         .into_iter()
         .map(|(key, bytes)| keyspace.write_entries_bytes(session.database, key, bytes));
-    deletion_bytes + entries.sum::<usize>()
+    (deletion_bytes + entries.sum::<usize>())
+        .saturating_add(usize::try_from(unknown_bytes).unwrap_or(usize::MAX))
 }
 
 fn commands<'a>(
