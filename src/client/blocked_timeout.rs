@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::client::session::OwnedCommand;
+use crate::client::types::OwnedCommand;
 
 /// The arguments that ONCE puts in front of the command that it covers.
 const ONCE_ARGUMENTS: usize = 3;
