@@ -13,8 +13,8 @@ MUTANTS = {
     "no read-back": (
         races.a_file_that_does_not_read_back_trims_nothing,
         "inputs/journal/chain.rs",
-        "stored)?;\n        let read_back = self.load(number)?",
-        "stored.clone())?; let read_back = File::decode(number, &*stored).unwrap()",
+        "stored)?;\n        let read_back = self.close(self.load(number)?)",
+        "stored.clone())?; let read_back = File::decode(number, &*stored, Vec::new()).unwrap().summary",
     ),
     "create overwrites": (
         races.a_late_run_replaces_no_file,

@@ -1,10 +1,11 @@
 //! `Chain`: the files of one stream, numbered from 1. Each holds the hash of the one before it.
 
+use std::cell::Cell;
 use std::path::PathBuf;
 
 use holdfast_formats::rdb::StreamId;
 
-use super::file::{File, Header, Summary, hash_of};
+use super::file::{File, Header, Summary, hash_of, text_buffer};
 use crate::base::report::{printable, shown_path};
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::store::Store;
@@ -18,6 +19,8 @@ pub(crate) struct Chain<'s> {
     store: &'s dyn Store,
     pub(super) database: u64,
     key_hash: String,
+    /// The text buffer of an earlier file. A freed one would stay resident beside its successor.
+    spare: Cell<Vec<u8>>,
 }
 
 impl<'s> Chain<'s> {
@@ -27,6 +30,7 @@ impl<'s> Chain<'s> {
             store,
             database,
             key_hash,
+            spare: Cell::default(),
         }
     }
 
@@ -41,6 +45,7 @@ impl<'s> Chain<'s> {
                 store,
                 database,
                 key_hash,
+                spare: Cell::default(),
             })
         };
         Ok(folders.iter().filter_map(chain).collect())
@@ -69,7 +74,7 @@ impl<'s> Chain<'s> {
     /// Reads a file, and verifies all that needs no other file.
     pub(crate) fn load(&self, number: u64) -> Result<File, BackupError> {
         let stored = self.store.open(&self.name(number))?;
-        let file = File::decode(number, stored);
+        let file = File::decode(number, stored, self.spare.take());
         let file = file.map_err(|error| BackupError::of_stream(self.path(number), error))?;
         let Summary { key, header, .. } = &file.summary;
         if hash_of(key) != self.key_hash {
@@ -84,11 +89,22 @@ impl<'s> Chain<'s> {
         Ok(file)
     }
 
+    /// Keeps a file's buffer for the next one.
+    pub(crate) fn close(&self, file: File) -> Summary {
+        self.spare.set(file.lines);
+        file.summary
+    }
+
+    /// An empty buffer for the lines of a new file.
+    pub(crate) fn buffer(&self, expected_bytes: usize) -> Vec<u8> {
+        text_buffer(self.spare.take(), expected_bytes as u64)
+    }
+
     /// Like `load`, but a missing or damaged file is `None`.
     pub(crate) fn probe(&self, number: u64) -> Result<Option<Summary>, BackupError> {
         match self.load(number) {
             Err(BackupError::Missing { .. } | BackupError::Damaged { .. }) => Ok(None),
-            loaded => Ok(Some(loaded?.summary)),
+            loaded => Ok(Some(self.close(loaded?))),
         }
     }
 
@@ -97,12 +113,13 @@ impl<'s> Chain<'s> {
         &self,
         number: u64,
         header: &Header,
-        lines: Vec<u8>,
+        mut lines: Vec<u8>,
     ) -> Result<Summary, BackupError> {
-        let encoded = File::encode(header, lines);
+        let encoded = File::encode(header, &mut lines);
+        self.spare.set(lines);
         let (stored, hash) = encoded.map_err(BackupError::io("compress", &self.path(number)))?;
         self.store.create(&self.name(number), stored)?;
-        let read_back = self.load(number)?.summary;
+        let read_back = self.close(self.load(number)?);
         match read_back.hash == hash {
             true => Ok(read_back),
             false => Err(self.damaged(number, "it differs from what was just written")),

@@ -18,7 +18,7 @@ const TEXT_BYTES_MAX: u64 = 8 << 30;
 /// A damaged frame can declare any size.
 const RESERVED_BYTES_MAX: u64 = 256 << 20;
 /// For the header, and the line that crosses `--file-bytes`.
-const SPARE_BYTES: usize = 64 << 10;
+const SLACK_BYTES: usize = 64 << 10;
 
 /// A file's place in its chain.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -71,28 +71,28 @@ pub(crate) fn loss_text(count: u64) -> String {
 pub(crate) struct File {
     pub(crate) summary: Summary,
     /// Without the header.
-    lines: Vec<u8>,
+    pub(super) lines: Vec<u8>,
 }
 
 impl File {
     /// Returns the bytes to store for at least one line, and the file's hash.
-    pub(super) fn encode(header: &Header, mut lines: Vec<u8>) -> io::Result<(Vec<u8>, String)> {
+    pub(super) fn encode(header: &Header, lines: &mut Vec<u8>) -> io::Result<(Vec<u8>, String)> {
         let at = line::split(&lines).next().expect("no file is empty").len() - LINE_END.len();
         let member = format!(r#","file":{}"#, serde_json::to_string(header)?);
         lines.splice(at..at, member.bytes());
-        let stored = Vec::with_capacity(zstd::zstd_safe::compress_bound(lines.len()));
-        let mut encoder = zstd::Encoder::new(stored, COMPRESSION_LEVEL)?;
+        let mut encoder =
+            zstd::Encoder::new(Vec::with_capacity(lines.len() / 4), COMPRESSION_LEVEL)?;
         encoder.include_checksum(true)?;
         encoder.set_pledged_src_size(Some(lines.len() as u64))?;
-        encoder.write_all(&lines)?;
-        Ok((encoder.finish()?, hash_of(&lines)))
+        encoder.write_all(lines)?;
+        Ok((encoder.finish()?, hash_of(lines)))
     }
 
     /// An error that does not come from `stored` means damage.
-    pub(super) fn decode(number: u64, stored: impl Read) -> io::Result<Self> {
+    pub(super) fn decode(number: u64, stored: impl Read, spare: Vec<u8>) -> io::Result<Self> {
         let mut stored = BufReader::with_capacity(zstd::zstd_safe::DCtx::in_size(), stored);
         let declared = zstd::zstd_safe::get_frame_content_size(stored.fill_buf()?);
-        let mut text = text_buffer(declared.ok().flatten().unwrap_or(0));
+        let mut text = text_buffer(spare, declared.ok().flatten().unwrap_or(0));
         let mut decoder = zstd::Decoder::with_buffer(stored)?.single_frame();
         (&mut decoder).take(TEXT_BYTES_MAX).read_to_end(&mut text)?;
         if !decoder.finish().fill_buf()?.is_empty() {
@@ -138,8 +138,13 @@ impl File {
 }
 
 /// Room for a file's text. A buffer that grows to it would take several times the memory.
-pub(crate) fn text_buffer(expected_bytes: u64) -> Vec<u8> {
-    Vec::with_capacity(expected_bytes.min(RESERVED_BYTES_MAX) as usize + SPARE_BYTES)
+pub(super) fn text_buffer(mut spare: Vec<u8>, expected_bytes: u64) -> Vec<u8> {
+    let bytes = expected_bytes.min(RESERVED_BYTES_MAX) as usize;
+    spare.clear();
+    match spare.capacity() >= bytes {
+        true => spare,
+        false => Vec::with_capacity(bytes + SLACK_BYTES),
+    }
 }
 
 pub(super) fn hash_of(bytes: &[u8]) -> String {
@@ -166,9 +171,9 @@ mod tests {
             counted: 8,
             lost: Some(0),
         };
-        let (stored, hash) = File::encode(&header, lines.clone()).unwrap();
+        let (stored, hash) = File::encode(&header, &mut lines.clone()).unwrap();
         let read = |bytes: &[u8]| {
-            File::decode(1, bytes)
+            File::decode(1, bytes, Vec::new())
                 .ok()
                 .map(|file| (file.summary.hash, file.lines))
         };

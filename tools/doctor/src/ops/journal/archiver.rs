@@ -23,7 +23,7 @@ use crate::base::report::{printable, shown_path};
 use crate::base::stdio::note;
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::journal::chain::Chain;
-use crate::inputs::journal::file::{File, Header, Summary, loss_text, text_buffer};
+use crate::inputs::journal::file::{File, Header, Summary, loss_text};
 
 /// Maximum number of steps in a row in which no run moves the mark.
 const ATTEMPTS_MAX: usize = 16;
@@ -188,7 +188,7 @@ impl<'a, 'e> Archiver<'a, 'e> {
                         "is missing; check --to, and whether the key was renamed",
                     ));
                 }
-                loaded => loaded?.summary,
+                loaded => self.chain.close(loaded?),
             },
         };
         if file.hash != mark.hash {
@@ -229,7 +229,7 @@ impl<'a, 'e> Archiver<'a, 'e> {
                 return different;
             }
             self.destination.store.sync(&self.chain.name(number))?;
-            files.push(file.summary);
+            files.push(self.chain.close(file));
         }
         Ok(last.map_or(Later::Absent, |last| Later::Equal(files, last)))
     }
@@ -269,7 +269,7 @@ impl<'a, 'e> Archiver<'a, 'e> {
             self.move_mark(mark, mark, 0, Some(first))?;
         }
         let (key, file_bytes) = (self.key, self.options.file_bytes);
-        let (mut lines, mut count) = (text_buffer(file_bytes as u64), 0);
+        let (mut lines, mut count) = (self.chain.buffer(file_bytes), 0);
         let last = self.visit(mark, Cursor::new(key, mark.id, until), |entry| {
             entry.write_line(key, &mut lines);
             count += 1;

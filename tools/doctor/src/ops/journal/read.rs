@@ -177,19 +177,19 @@ impl Reader<'_> {
                 if file.summary.last_id < self.range.until {
                     self.warn_of_loss(&next.summary);
                 }
-                drop((file, next));
+                self.chain.close(next);
                 // The files must be this server's, even if the range ends before the mark.
                 return mark.map_or(Ok(()), |mark| {
                     self.verify_mark(mark, &self.chain.load(last)?.summary)
                 });
             }
-            file = next;
+            self.chain.close(std::mem::replace(&mut file, next));
         }
         if let Some(mark) = mark {
             self.verify_mark(mark, &file.summary)?;
         }
         self.print_file(&file)?;
-        self.last_file = Some(file.summary);
+        self.last_file = Some(self.chain.close(file));
         Ok(())
     }
 
