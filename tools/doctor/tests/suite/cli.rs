@@ -244,7 +244,7 @@ fn a_dump_payload_is_checked_and_inspected_as_its_value() {
     assert!(said.contains("damaged at byte 10"), "{said}");
     // A version that no server has.
     let mut newer = payload[..payload.len() - 10].to_vec();
-    newer.extend_from_slice(&15u16.to_le_bytes());
+    newer.extend_from_slice(&60u16.to_le_bytes());
     let sum = crc64(0, &newer).to_le_bytes();
     newer.extend_from_slice(&sum);
     fs::write(folder.path().join("newer"), newer).expect("a file");

@@ -15,6 +15,7 @@ fn assert_no_alarm(line: &str, said: &str) {
 #[test]
 fn a_newer_version_or_type_is_unsupported_for_every_subcommand() {
     let newer = [
+        image("REDIS0017", b"\x10\x01a\x0ba new block"),
         image("REDIS0099", b"\x00\x01a\x01b"),
         image("REDIS0017", b"\x00\x01a\x01b\xf1\x00\x01k\x01v"),
         b"REDIS0015\x00\x01a\x01b\xff\0\0\0\0\0\0\0\0".to_vec(),

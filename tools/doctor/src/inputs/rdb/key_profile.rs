@@ -139,6 +139,11 @@ impl Profile {
         !self.knows_keys() || self.printable * 20 >= self.keys * 19
     }
 
+    /// Whether a name of this length is far longer than the file's names.
+    pub(crate) fn is_too_long(&self, length: usize) -> bool {
+        self.knows_keys() && length > self.length_max.saturating_mul(8)
+    }
+
     /// Scores how likely `key` is to be a real record. Negative means unlikely.
     pub(crate) fn plausibility(&self, key: &KeyRecord) -> i32 {
         if key.key.is_empty() {
@@ -152,7 +157,7 @@ impl Profile {
             (false, false) if key.key.len() <= self.length_max => 1,
             _ => 0,
         };
-        let length = if known && key.key.len() > self.length_max.saturating_mul(8) {
+        let length = if self.is_too_long(key.key.len()) {
             -4
         } else {
             0

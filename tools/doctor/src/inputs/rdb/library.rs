@@ -56,7 +56,9 @@ impl Library {
 pub(super) fn has_shebang(source: &[u8]) -> bool {
     match Header::read_library(source) {
         // Valkey has further engines as modules.
-        Err(HeaderError::Engine(engine)) if is_library_name(engine.as_bytes()) => {
+        Err(HeaderError::Engine(engine))
+            if engine.len() > 1 && is_library_name(engine.as_bytes()) =>
+        {
             let rest = source.get("#!".len() + engine.len()..).unwrap_or_default();
             Header::read_library(&[b"#!lua", rest].concat()).is_ok()
         }

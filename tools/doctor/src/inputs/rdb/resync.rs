@@ -381,7 +381,6 @@ impl<R: Read + Seek> Scanner<R> {
 
     /// A cheap check of whether a record can start at `at`.
     fn may_begin_at(&mut self, at: u64, profile: &Profile) -> Result<bool, DoctorError> {
-        let keys_are_text = profile.keys_are_text();
         let trailer = if self.header.has_checksum() { 8 } else { 0 };
         let left = self.size - at;
         let type_max = if self.header.has_code(TEMPLATE_TYPE_MAX) {
@@ -403,7 +402,7 @@ impl<R: Read + Seek> Scanner<R> {
                 .is_some_and(|code| *code <= type_max || *code >= 248),
             243..=251 | 254 => true,
             242 => type_max == TEMPLATE_TYPE_MAX,
-            _ => *code <= type_max && may_be_key(rest, keys_are_text),
+            _ => *code <= type_max && may_be_key(rest, profile),
         })
     }
 
@@ -537,11 +536,14 @@ impl<R: Seek> Seek for Bounded<R> {
 }
 
 /// Whether the bytes after a type code can be a key name, judging by its length and first byte.
-fn may_be_key(rest: &[u8], keys_are_text: bool) -> bool {
+fn may_be_key(rest: &[u8], profile: &Profile) -> bool {
+    let keys_are_text = profile.keys_are_text();
     let is_text = |byte: Option<&u8>| !keys_are_text || byte.is_some_and(|byte| *byte >= b' ');
     match rest.first() {
         Some(1..=63) => is_text(rest.get(1)),
-        Some(64..=127) => is_text(rest.get(2)),
+        Some(high @ 64..=127) => {
+            is_text(rest.get(2)) && !profile.is_too_long(usize::from(high & 0x3f) << 8)
+        }
         // Writers use the 32-bit form only for lengths that need it.
         Some(128) => !matches!(rest, [_, 0, 0, 0..64, ..]),
         Some(192..=195) => true,

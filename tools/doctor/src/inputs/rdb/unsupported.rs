@@ -27,7 +27,7 @@ pub(crate) fn refuse_unsupported(
     interrupt: &Interrupt,
 ) -> Result<(), DoctorError> {
     let header = Header::parse(&beginning(path, HEADER_BYTES)?);
-    let is_later = header.is_some_and(Header::is_newer) && may_be_new(error);
+    let is_later = header.is_none_or(Header::is_newer) && may_be_new(error);
     match is_later && !can_be_undone(path, interrupt)? {
         true => Err(unsupported(path, error)),
         false => refuse_if_intact(path, error),
@@ -37,19 +37,19 @@ pub(crate) fn refuse_unsupported(
 /// Like `refuse_unsupported`, but accepts a file that is also damaged, so that an explicit repair
 /// can proceed.
 pub(super) fn refuse_if_intact(path: &Path, error: &FormatError) -> Result<(), DoctorError> {
-    if !matches!(
+    let header = Header::parse(&beginning(path, HEADER_BYTES)?);
+    let is_unknown = matches!(
         error,
         FormatError::Version { .. } | FormatError::Unsupported { .. }
-    ) {
+    );
+    // A newer version may also have changed a known type.
+    if !is_unknown && !header.is_some_and(Header::is_newer) {
         return Ok(());
     }
     let bytes = FileBytes::open(path)?;
     // With `rdbchecksum no`, the unknown version or code is the only evidence.
     let has_no_checksum = bytes.ends_with(&[END_MARK, 0, 0, 0, 0, 0, 0, 0, 0]);
-    let is_newest = bytes
-        .get(..9)
-        .and_then(Header::parse)
-        .is_none_or(Header::is_newest);
+    let is_newest = header.is_none_or(Header::is_newest);
     match (has_no_checksum && is_newest && may_be_new(error)) || has_right_checksum(&bytes) {
         true => Err(unsupported(path, error)),
         false => Ok(()),
@@ -98,7 +98,9 @@ fn has_right_checksum(bytes: &FileBytes) -> bool {
 pub(super) fn unsupported(path: &Path, error: &FormatError) -> DoctorError {
     let what = match error {
         FormatError::Version { version } if may_be_new(error) => {
-            format!("the newer RDB version {version} without a checksum")
+            format!(
+                "unknown RDB version {version}, which is read only under its server's header and with a checksum"
+            )
         }
         FormatError::Version { version } => format!("unknown RDB version {version}"),
         FormatError::Unsupported { at, what, code } => {

@@ -435,7 +435,11 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             // The counts of keys do not show a lost library.
             self.findings.is_loss_unknown |=
                 matches!(record, Record::Function(source) if has_shebang(source));
-            return corrupt(at, what, None);
+            return Ok(Err(Failure {
+                error: FormatError::Corrupt { at, what },
+                key: None,
+                goes_on_at: self.is_as_written.then(|| self.reader.position()),
+            }));
         }
         match record {
             Record::SelectDb(database) => {

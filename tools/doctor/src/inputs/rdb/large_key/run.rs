@@ -64,6 +64,13 @@ struct Item {
     is_usual: bool,
 }
 
+impl Item {
+    /// Whether it may be the start of the next key, whose type code then passes for a length.
+    fn may_be_record(&self) -> bool {
+        !self.is_usual || self.shapes.is_some_and(|[name, _]| name.has_binary())
+    }
+}
+
 impl<R: Read + Seek> Salvage<'_, R> {
     pub(super) fn run_at(&mut self, start: u64) -> Result<Run, DoctorError> {
         let is_first = self.runs.is_empty();
@@ -83,7 +90,7 @@ impl<R: Read + Seek> Salvage<'_, R> {
             let is_full = run.members.len() + self.members.len() >= TOLD_APART_MAX;
             let item =
                 item.filter(|it| it.member.is_none_or(|it| is_full || run.members.insert(it)));
-            if item.as_ref().is_none_or(|item| !item.is_usual) && !self.extent.is_cut {
+            if item.as_ref().is_none_or(Item::may_be_record) && !self.extent.is_cut {
                 run.is_last = self.kind != Kind::Stream && self.has_records_at(at)?;
             }
             let Some(item) = item.filter(|_| !run.is_last) else {

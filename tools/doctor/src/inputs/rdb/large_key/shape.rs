@@ -44,6 +44,10 @@ impl Shape {
         self.count += one.count;
     }
 
+    pub(super) const fn has_binary(&self) -> bool {
+        self.binary_count > 0
+    }
+
     /// Whether a string is like these.
     pub(super) const fn includes(&self, one: Self) -> bool {
         if self.count < KNOWN_MIN {

@@ -60,7 +60,7 @@ impl<R: Read + Seek> Walk<'_, R> {
         at: u64,
         key: &KeyRecord,
     ) -> Result<bool, DoctorError> {
-        if self.doubted_keys == 0 || key.expires_at_ms.is_some() {
+        if self.is_as_written || self.doubted_keys == 0 || key.expires_at_ms.is_some() {
             return Ok(false);
         }
         let ttls = self.profile.ttls_like(&key.key);

@@ -154,7 +154,10 @@ impl<R: Read + Seek> Walk<'_, R> {
         failure: &Failure,
     ) -> Result<Option<(u64, Certainty)>, DoctorError> {
         if let Some(next) = failure.goes_on_at {
-            return Ok(Some((next, Certainty::EndGuessed)));
+            return Ok(Some(match self.is_as_written {
+                true => (next, Certainty::EndKnown),
+                false => (next, Certainty::EndGuessed),
+            }));
         }
         match &failure.key {
             Some(key) => self.end_by_lengths(at, key),
