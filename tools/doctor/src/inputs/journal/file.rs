@@ -77,7 +77,7 @@ pub(crate) struct File {
 impl File {
     /// Returns the bytes to store for at least one line, and the file's hash.
     pub(super) fn encode(header: &Header, lines: &mut Vec<u8>) -> io::Result<(Vec<u8>, String)> {
-        let at = line::split(&lines).next().expect("no file is empty").len() - LINE_END.len();
+        let at = line::split(lines).next().expect("no file is empty").len() - LINE_END.len();
         let member = format!(r#","file":{}"#, serde_json::to_string(header)?);
         lines.splice(at..at, member.bytes());
         let mut encoder =
