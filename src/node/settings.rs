@@ -115,7 +115,7 @@ fn refresh(core: &mut Core, maxmemory_before: usize) {
 }
 
 /// On the leader, logs a change and applies it.
-pub(super) fn log(core: &mut Core, change: Change) {
+pub(crate) fn log(core: &mut Core, change: Change) {
     let engine = core.group.engine();
     settings::log(engine.keyspace, engine.effects, change);
     sync(core);

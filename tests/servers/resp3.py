@@ -20,7 +20,11 @@ class Client:
     def __init__(self, port, host="127.0.0.1", timeout=60):
         self.socket = socket.create_connection((host, port), timeout=timeout)
         self.stream = self.socket.makefile("rb")
-        self("HELLO", 3)
+        try:
+            self("HELLO", 3)
+        except (OSError, ReplyError):
+            self.__exit__()
+            raise
 
     def __enter__(self):
         return self

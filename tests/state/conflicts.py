@@ -1,10 +1,9 @@
 """State that meets other state: the configuration of the recovering nodes, or a second input."""
 
 from case import Case, hand_over, left_behind
-from kinds import INDEXES, LIBRARIES, RULES, SETTINGS, USERS, define, doctor, library, state_of
-from servers import free_port
+from kinds import INDEXES, LIBRARIES, RULES, SETTINGS, USERS, define, doctor, library, silent_primary, state_of
 from servers.group import Node
-from servers.polling import wait_for
+from servers.polling import WAIT_SECONDS_MAX, wait_for
 
 
 class Conflicts(Case):
@@ -17,11 +16,16 @@ class Conflicts(Case):
         usual = ("--user", "contractor", "on", ">leaked")
         source = self.node(*usual)
         source.call("ACL", "DELUSER", "contractor")
+        source.call("SET", "balance", 100)
         file = self.snapshot(source, "in.rdb")
         options = (*usual, "--user", "rescuer", "on", ">new")
         running = self.node(*options)
         self.run_job(running, "import", "in.rdb")
-        for node in (running, self.node(*options, "--import", file), self.single_node(*options, "--import", file)):
+        full = self.node(*options)
+        full.call("CONFIG", "SET", "maxmemory", 1)
+        full.call("HOLDFAST", "IMPORT", "in.rdb")
+        wait_for(lambda: full.info()["import_last_status"] == "err", "the failure")
+        for node in (running, full, self.node(*options, "--import", file), self.single_node(*options, "--import", file)):
             self.assertEqual(sorted(node.call("ACL", "USERS")), ["default", "rescuer"])
 
     def test_no_later_leader_applies_its_outdated_acl_file(self):
@@ -51,9 +55,35 @@ class Conflicts(Case):
         self.assertRegex(node.log_path.read_text(), "restored a setting.*maxmemory-policy noeviction")
         self.assertIn("maxmemory 1, maxmemory-policy noeviction", left_behind(self.single_node(*options)))
 
+    def test_import_setting_refuses_what_no_backup_has(self):
+        for words, error in [
+            (["maxmemory"], "give an option and its value"),
+            (["maxmemory", "much"], "--import-setting: maxmemory: "),
+            (["masterauth", "made-up"], "no setting `masterauth`"),
+            (["loglevel", "debug"], "no setting `loglevel`"),
+            (["maxmemory", "1gb"], "needs --import"),
+        ]:
+            node = Node(self.binary, 0, ["--import-setting", *words], directory=self.files / "node")
+            self.assertNotEqual(node.launch().process.wait(WAIT_SECONDS_MAX), 0)
+            self.assertIn(error, node.log_tail())
+
+    def test_a_second_attempt_has_no_setting_of_the_first(self):
+        source = self.node()
+        source.call("MSET", "a", 1, "b", 2)
+        group = self.group("--import", self.snapshot(source, "in.rdb"))
+        self.addCleanup(group.__exit__, None)
+        [node] = group.nodes
+        usual = node.extra
+        node.extra += ("--import-setting", "maxmemory", "1")
+        node.start()
+        wait_for(lambda: not node.alive() or not node.call("RAFT", "INIT"), "the failure")
+        node.extra = usual
+        group.start()
+        self.assertEqual((group.leader().call("DBSIZE"), node.info()["maxmemory"]), (2, "0"))
+
     def test_the_password_for_a_primary_stays_behind(self):
         source = self.node("--masterauth", "made-up")
-        source.call("REPLICAOF", "127.0.0.1", free_port())
+        source.call("REPLICAOF", *self.enterContext(silent_primary()).getsockname())
         file = self.snapshot(source, "in.rdb")
         self.assertIn("masterauth", doctor("inspect", file))
         doctor("convert", file, "--to", "rdb12", "--output", self.files / "out.rdb")

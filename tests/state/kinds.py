@@ -2,6 +2,7 @@
 
 import json
 import re
+import socket
 import subprocess
 
 from servers import doctor_program, free_port, repository_root
@@ -62,10 +63,15 @@ def define(node, name):
     node.call("HSET", f"{name}:1", "owner", "ann")
 
 
+def silent_primary():
+    return socket.create_server(("127.0.0.1", free_port()))
+
+
 def fill(node, clock):
     """Gives every kind to an empty leader that has OPTIONS and this clock."""
-    wait_for(lambda: node.call("REPLICAOF", "127.0.0.1", free_port()), "REPLICAOF")
-    node.call("REPLICAOF", "NO", "ONE")
+    with silent_primary() as primary:
+        wait_for(lambda: node.call("REPLICAOF", *primary.getsockname()), "REPLICAOF")
+        node.call("REPLICAOF", "NO", "ONE")
     node.call("SCRIPT", "FLUSH")
     node.call("SHARD", "INIT")
     node.call("CONFIG", "SET", "maxmemory-policy", "volatile-ttl")

@@ -51,7 +51,8 @@ class Paths(Case):
             self.check_member(node)
         self.assertIn("loading the snapshot", late.log_path.read_text())
         group.kill()
-        group.start()
+        for node in group.nodes:
+            node.launch()
         self.check_member(group.leader())
 
     def test_backup_and_recovery(self):

@@ -16,6 +16,7 @@ use tracing::{info, warn};
 use super::commands::{self, Replayer};
 use super::indexes::mirror::IndexMirror;
 use super::source::{self, Batch, Item, SourceError};
+use super::state::restore_users;
 use super::upload::Uploader;
 use super::{
     BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, REPORT_INTERVAL, scripts, verify_totals,
@@ -27,7 +28,6 @@ use crate::node::exec::scripts::sandbox_limits;
 use crate::node::exec::{blocking, completion};
 use crate::node::jobs::queue::{Counts, Present};
 use crate::node::tasks::eviction;
-use crate::node::users;
 use crate::platform::allocator::{self, Exemption};
 use crate::raft_group::replication::Phase;
 
@@ -124,6 +124,9 @@ async fn execute_all(
             Batch::Piece(upload, step, piece) => {
                 uploader.stage(shared, (upload, *step), piece).await?;
             }
+            Batch::Users(source, route) => {
+                write(shared, |core| restore_users(core, source, *route)).await?;
+            }
             Batch::End(key) => {
                 tally.large_digest = tally.large_digest.plus(uploader.finish(shared, key).await?);
                 tally.keys += 1;
@@ -174,6 +177,23 @@ async fn execute_items(
             tokio::task::yield_now().await;
         }
     }
+    Ok(())
+}
+
+/// Makes one change, as soon as writes may be executed.
+pub(super) async fn write(
+    shared: &Shared,
+    change: impl FnOnce(&mut Core) -> Result<(), ImportError>,
+) -> Result<(), ImportError> {
+    let is_leading = |core: &Core| core.group.phase() == Phase::Leading;
+    super::wait_until(shared, |core| can_write(core) || !is_leading(core)).await;
+    let core = &mut *shared.borrow_mut();
+    if !is_leading(core) {
+        return Err(ImportError::Stopped);
+    }
+    core.tick();
+    change(core)?;
+    completion::propagate(core);
     Ok(())
 }
 
@@ -238,9 +258,7 @@ fn execute_item(
             let loaded = internal::record(&mut core.group, &[b"SCRIPT", b"LOAD", body]);
             loaded.map_err(failed("SCRIPT LOAD"))?;
         }
-        Item::User(name, rules) => {
-            users::record_user(core, name, rules).map_err(failed("ACL SETUSER"))?;
-        }
+        Item::User(..) => {}
     }
     blocking::serve_touched_keys(core);
     completion::propagate(core);

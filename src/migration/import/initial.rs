@@ -117,6 +117,10 @@ async fn attempt(shared: &Shared, path: &Path) -> Result<Counts, ImportError> {
 
 fn remove_earlier_attempt(core: &mut Core) -> Result<(), ImportError> {
     core.tick();
+    // Each attempt has flushed the scripts. Before the first, any setting is the operator's.
+    if core.group.keyspace().scripts.flushes_count() > 0 {
+        state::remove_settings(core);
+    }
     let commands: [&[&[u8]]; 3] = [
         &[b"FLUSHALL"],
         &[b"FUNCTION", b"FLUSH"],

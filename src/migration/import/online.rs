@@ -10,7 +10,7 @@ use holdfast_engine::state::Route;
 use tracing::{error, info, warn};
 
 use super::dry_run::validate;
-use super::execute::{can_write, read_and_execute};
+use super::execute::{read_and_execute, write};
 use super::source::{self, Commands};
 use super::{ImportError, state, wait_until};
 use crate::node::core::{Core, Shared};
@@ -128,13 +128,6 @@ async fn load(
 ) -> Result<Counts, ImportError> {
     let route = settings.route;
     let (tally, counts) = read_and_execute(shared, settings, present).await?;
-    let is_leading = |core: &Core| core.group.phase() == Phase::Leading;
-    wait_until(shared, |core| can_write(core) || !is_leading(core)).await;
-    let core = &mut *shared.borrow_mut();
-    if !is_leading(core) {
-        return Err(ImportError::Stopped);
-    }
-    state::finish(core, &tally.state, route)?;
-    completion::propagate(core);
+    write(shared, |core| state::finish(core, &tally.state, route)).await?;
     Ok(counts)
 }

@@ -125,6 +125,8 @@ pub(super) enum Commands {
 #[derive(Debug)]
 pub(super) enum Batch {
     Items(Vec<Item>),
+    /// The state so far, for its users. A node that serves meanwhile needs them before the keys.
+    Users(Entries, Route),
     /// The next piece of a large key.
     Piece(Upload, Step, Vec<u8>),
     /// Follows its last piece.
@@ -138,7 +140,7 @@ pub enum Item {
     Library(Vec<u8>),
     /// A loaded script.
     Script(Vec<u8>),
-    /// A user and its rules.
+    /// A user and its rules. No longer sent: all users travel together.
     User(Vec<u8>, Vec<u8>),
     /// A key from RDB data.
     Key {
@@ -353,6 +355,7 @@ pub(super) fn read_into(
         origin: Origin::default(),
         state: Entries::default(),
         change_rules: Rules::default(),
+        has_unsent_users: false,
         has_data: false,
         coverage: may_lack_slots.then(Coverage::none),
     };
@@ -429,6 +432,7 @@ struct Reader<'s> {
     state: Entries,
     /// The rules that will be added after the keys.
     change_rules: Rules,
+    has_unsent_users: bool,
     /// Whether any file has RDB data or a complete command.
     has_data: bool,
     /// The slots of the keys so far, if the files may be some of the dumps of a cluster.

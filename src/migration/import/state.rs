@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use holdfast_engine::changes::{self, Rules};
-use holdfast_engine::settings::parse_field;
+use holdfast_engine::settings::{Change, parse_field};
 use holdfast_engine::state::{Entries, Entry, Field, Kind, Route};
 use holdfast_files::{for_each_leading_field, locate};
 use tracing::{info, warn};
@@ -28,6 +28,16 @@ pub(super) fn restore_settings(core: &mut Core, path: &Path) -> Result<(), Impor
     }
     completion::propagate(core);
     Ok(())
+}
+
+/// Removes the settings of a failed attempt, which may have had another source or other flags.
+pub(super) fn remove_settings(core: &mut Core) {
+    let stored = core.group.keyspace().settings.iter();
+    let set = stored.filter(|(_, setting)| setting.value.is_some());
+    let names = Vec::from_iter(set.map(|(name, _)| name.into()));
+    if !names.is_empty() {
+        settings::log(core, Change::Unset(names));
+    }
 }
 
 /// The settings before the first key. The import itself reports a bad source.
@@ -59,15 +69,16 @@ fn restore_setting(core: &mut Core, entry: &Entry) {
 /// # Errors
 /// A recovery cannot hold an entry.
 pub(super) fn finish(core: &mut Core, source: &Entries, route: Route) -> Result<(), ImportError> {
-    if Kind::Users.takes(route) {
-        remove_revoked_users(core, source, route)?;
+    if route == Route::Recovery {
+        restore_users(core, source, route)?;
     }
     for entry in source.iter().filter(|it| it.kind.takes(route)) {
         let entry = match entry.kind {
-            Kind::Users if route != Route::Recovery => continue,
+            Kind::Users | Kind::UserDigests => continue,
             // A merged file has further settings after its first keys.
             Kind::Settings => {
-                if core.group.keyspace().settings.get(&entry.name).is_none() {
+                let stored = core.group.keyspace().settings.get(&entry.name);
+                if stored.is_none_or(|it| it.value.is_none()) {
                     restore_setting(core, entry);
                 }
                 continue;
@@ -86,6 +97,22 @@ pub(super) fn finish(core: &mut Core, source: &Entries, route: Route) -> Result<
         changes::mark_recovery(&mut core.group.engine());
     }
     name_left_behind(core, source);
+    Ok(())
+}
+
+/// Adds the users of the source, with the digests that keep an outdated configuration from applying.
+pub(super) fn restore_users(
+    core: &mut Core,
+    source: &Entries,
+    route: Route,
+) -> Result<(), ImportError> {
+    remove_revoked_users(core, source, route)?;
+    for entry in source
+        .of_kind(Kind::Users)
+        .chain(source.of_kind(Kind::UserDigests))
+    {
+        state::record(core, entry).map_err(failed("ACL SETUSER"))?;
+    }
     Ok(())
 }
 
@@ -110,7 +137,7 @@ fn remove_revoked_users(
         .filter(|name| name != DEFAULT_USER && source.named(Kind::Users, name).is_empty())
         .partition(is_revoked);
     for name in revoked {
-        info!(user = %name.escape_ascii(), "removed a configured user that the source had deleted");
+        warn!(user = %name.escape_ascii(), "removed a configured user that neither the source nor a new definition on this node has");
         users::record_removal(core, &name).map_err(failed("ACL DELUSER"))?;
     }
     if source.of_kind(Kind::UserDigests).next().is_some() {

@@ -9,7 +9,6 @@ use holdfast_engine::search::{self, Definition};
 use holdfast_engine::slots::{self, SlotMap, SlotMode};
 use holdfast_engine::source::{self, Source};
 use holdfast_engine::state::{Added, Entry, Field, Kind, Route};
-use holdfast_engine::users::split_field;
 use holdfast_engine::value::Value;
 use holdfast_files::Opened;
 use holdfast_formats::parse_i64;
@@ -17,7 +16,7 @@ use holdfast_formats::rdb::{ModuleAux, RdbReader, Record};
 use tracing::warn;
 
 use super::keys::OpenKey;
-use super::{Item, Reader, SourceError, format_error};
+use super::{Batch, Item, Reader, SourceError, format_error};
 use crate::migration::import::indexes;
 use crate::migration::import::indexes::saved::SavedIndex;
 
@@ -57,6 +56,10 @@ impl Reader<'_> {
             }
             if let Some(last) = last.take() {
                 self.add_key(path, last)?;
+            }
+            if self.has_unsent_users && matches!(record, None | Some(Record::Key(_))) {
+                self.has_unsent_users = false;
+                (self.batches)(Batch::Users(self.state.clone(), self.settings.route))?;
             }
             match record {
                 None => return Ok(()),
@@ -132,13 +135,7 @@ impl Reader<'_> {
                 warn!(what, names, %path, "left behind by the import: an earlier file has another definition");
             }
             kind if !kind.takes(route) => {}
-            // A node that serves meanwhile must have its passwords before the keys.
-            Kind::Users
-                if route != Route::Recovery
-                    && let Some((name, rules)) = split_field(value) =>
-            {
-                self.push(Item::User(name.to_vec(), rules.to_vec()))?;
-            }
+            Kind::Users | Kind::UserDigests => self.has_unsent_users = route != Route::Recovery,
             Kind::ChangeRules if let Some(rules) = Rules::decode(value) => {
                 self.change_rules.extend(&rules);
             }
