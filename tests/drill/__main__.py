@@ -27,7 +27,7 @@ def run(binary, doctor, seed):
     chance, disaster = random.Random(seed), ALL_DISASTERS[seed % len(ALL_DISASTERS)]
     if disaster in SHARDS_DISASTERS:
         print(f"seed {seed}: {disaster.__name__} with the recipes on 3 shards: ", end="", flush=True)
-        with Deployment(binary, 3) as deployment:
+        with Deployment(binary, 3, options=("--holdfast-election-timeout-ms", "3000")) as deployment:
             print(disaster(ShardsDrill(deployment, doctor, chance)))
         return
     shards_count = 2 if disaster is Drill.lost_shard else chance.choice([1, 2])

@@ -28,7 +28,7 @@ class Application:
         self.steps: dict[int, tuple[str, float, float]] = {}
         self.connect()
         for accounts in ACCOUNTS.values():
-            self.client.mset(dict.fromkeys(accounts, str(OPENING_BALANCE)))
+            deployment.call_by_key("MSET", *(word for name in accounts for word in (name, str(OPENING_BALANCE))))
 
     def connect(self) -> None:
         # Imported late, because the suite first puts a pinned version on the path.
