@@ -1,6 +1,8 @@
 //! Checks `--import` and `replicaof` against each other and against the data directory, and tells
 //! Raft whether this node has a source for a new cluster.
 
+use std::path::Path;
+
 use holdfast_config::Config;
 use holdfast_engine::level::FormatLevel;
 use holdfast_raft::{InitialImport, SourceKind};
@@ -61,9 +63,17 @@ pub(super) fn check_for_backup(config: &Config) -> Result<(), ServerError> {
     let has_source = config.once.import.is_some()
         || config.once.rejoin
         || config.redis_replication.primary.is_some();
-    let location = config.backup_location.as_deref();
-    let noted = match location.filter(|it| is_new && !has_source && backup::exists(it)) {
-        Some(location) => {
+    let has_backup = |location: &Path| {
+        backup::exists(location).map_err(|reason| {
+            ServerError::Cluster(format!(
+                "the data directory is new, and `holdfast-backup-location` cannot be checked for a backup: {reason}"
+            ))
+        })
+    };
+    let noted = match config.backup_location.as_deref().filter(|_| is_new) {
+        // This start may end before the bootstrap, and the next one lack the source.
+        Some(_) if config.once.import.is_some() && !config.cluster.is_empty() => marker.set(dir),
+        Some(location) if !has_source && has_backup(location)? => {
             let reason = format!(
                 "the data directory is new, but {} has a backup; recover it with --import (docs/runbooks/lost-cluster.md), or give a new database another `holdfast-backup-location`",
                 location.display()
@@ -72,8 +82,8 @@ pub(super) fn check_for_backup(config: &Config) -> Result<(), ServerError> {
             warn!("unless this node joins a running cluster, it will serve nothing: {reason}");
             marker.set(dir)
         }
-        None if marker.is_set(dir) => marker.remove(dir),
-        None => Ok(()),
+        _ if marker.is_set(dir) => marker.remove(dir),
+        _ => Ok(()),
     };
     noted.map_err(ServerError::Directory)
 }

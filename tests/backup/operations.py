@@ -238,6 +238,10 @@ def an_empty_disk_does_not_replace_a_database_that_has_a_backup(scene: Scene) ->
     scene.wait_for_line("new.log", "has a backup")
     recovered = Node(scene, "new", [*options, "--import", scene.url]).launch().wait_until_serving()
     expect(recovered.client.llen("list") == 3, "the backup was not imported")
+    scene.gateway.fault = lambda _: (403, "AccessDenied")
+    scene.environment.update(scene.gateway.variables)
+    Node(scene, "unsure", options).launch()
+    scene.wait_for_line("unsure.log", "cannot be checked for a backup")
 
 
 CHECKS = [

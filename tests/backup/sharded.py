@@ -153,16 +153,16 @@ def shards_give_a_lost_one_the_last_state_of_each_slot(scene: Scene) -> None:
     output = scene.run("restore", "shard1", "--slots", "3160-3170")
     expect("slots 3168-3168 are NOT restored" in output, output)
 
-    def is_named_as_stale() -> bool:
-        words = ["shard1", "backup2", "backup3", "--shard", "2", "--output", f"run{next(shards.runs)}"]
-        return "WARNING: slots 15495-15495 lack writes" in scene.run("recover", *words, status=(0, 1))
+    def report_of(*inputs: str) -> str:
+        return scene.run("recover", *inputs, "--shard", "2", "--output", f"run{next(shards.runs)}", status=(0, 1))
 
-    wait_for(is_named_as_stale, "shard 1 to hear of the last move")
+    wait_for(lambda: "slots 15495-15495 lack writes" in report_of("shard1", "backup2", "backup3"), "a warning of the stale slot")
     without_backup = shards.recover("shard1", "shard3", "--shard", "2", status=1)
     for report in (shards.recover("shard1", "backup2", "shard3", "--shard", "2"), without_backup):
         shards.restart_from(report)
         shards.expect_values(2, f="10", b="75", c="7", a="2")
         expect(shards.status()["warnings"] == [], "there are warnings")
+    wait_for(lambda: "before an earlier recovery" in report_of("shard1", "backup2", "shard3"), "a warning of the old backup")
 
 
 CHECKS = [

@@ -12,7 +12,7 @@ from servers import repository_root
 from servers.resp3 import ReplyError
 from servers.shards import Deployment, spread_tags, wait_for
 
-BANKS = [f"{{{tag}}}" for tag in spread_tags(12)]
+BANKS = [f"{{{tag}}}" for tag in spread_tags(8)]
 ACCOUNTS = {bank: [f"{bank}acct:{number}" for number in range(3)] for bank in BANKS}
 OPENING_BALANCE = Decimal("1000000.00")
 LOGIN = {"username": "clerk", "password": "second"}
@@ -68,8 +68,8 @@ class Application:
 
     def await_steps(self) -> None:
         """Waits until each bank has had a whole step."""
-        count = len(self.steps)
-        wait_for(lambda: len(self.steps) > count + len(BANKS), "transfers")
+        for count in range(len(self.steps), len(self.steps) + len(BANKS) + 1):
+            wait_for(lambda count=count: len(self.steps) > count, "a transfer")
 
     def balances(self) -> dict[str, Decimal]:
         return {name: Decimal(self.deployment.call_by_key("GET", name)) for names in ACCOUNTS.values() for name in names}

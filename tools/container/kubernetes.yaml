@@ -134,7 +134,7 @@ spec:
               settings=/run/secrets/backup/backup.env key=/run/secrets/backup/backup.key
               [ ! -e $key ] || export HOLDFAST_BACKUP_KEY_FILE=$key
               [ ! -e $settings ] || eval "$$(set -a; eval "$$(tr -d '\r' <$settings)" >&2; export -p)"
-              export HOLDFAST_BACKUP_LOCATION="$BACKUP_TO"
+              export HOLDFAST_BACKUP_LOCATION="${HOLDFAST_BACKUP_LOCATION:-$BACKUP_TO}"
               exec holdfast $$(cat /run/flags/$(POD_NAME) 2>/dev/null)
           env:
             - name: POD_NAME

@@ -221,7 +221,10 @@ pub(super) const OPTIONS: &[Definition] = &[
         "Directory or S3 URL of this group's backup. If a backup is there, new data directories need `--import`, and \
          never become an empty database.",
         |config, value| {
-            config.backup_location = Some(value.string()).filter(|it| !it.is_empty()).map(Into::into);
+            // The systemd unit passes an empty value on a node without an uploader.
+            if !value.string().is_empty() {
+                config.backup_location = Some(value.string().into());
+            }
             Ok(())
         },
     ),

@@ -88,23 +88,17 @@ pub(crate) fn is_backup(source: &Path) -> bool {
     is_url(source) || source.join(BACKUP_FILE).is_file()
 }
 
-/// Whether a backup is known to be at a location. For a URL, this waits for the doctor.
-pub(crate) fn exists(location: &Path) -> bool {
+/// Whether a backup is at a location, or why that is unknown. For a URL, this waits for the doctor.
+pub(crate) fn exists(location: &Path) -> Result<bool, String> {
     if !is_url(location) {
-        return is_backup(location);
+        let found = location.join(BACKUP_FILE).try_exists();
+        return found.map_err(|error| error.to_string());
     }
-    let reason = match doctor().args(["trial", "--exists"]).arg(location).output() {
-        Ok(output) if matches!(output.status.code(), Some(0 | 1)) => {
-            return output.status.success();
-        }
-        Ok(output) => last_lines(&String::from_utf8_lossy(&output.stderr)),
-        Err(error) => format!("cannot run {DOCTOR}: {error}"),
-    };
-    warn!(
-        reason,
-        "cannot look for a backup; assuming that this is a new database"
-    );
-    false
+    match doctor().args(["trial", "--exists"]).arg(location).output() {
+        Ok(output) if matches!(output.status.code(), Some(0 | 1)) => Ok(output.status.success()),
+        Ok(output) => Err(last_lines(&String::from_utf8_lossy(&output.stderr))),
+        Err(error) => Err(format!("cannot run {DOCTOR}: {error}")),
+    }
 }
 
 fn doctor() -> Command {

@@ -36,6 +36,8 @@ pub(crate) struct View {
     pub(crate) is_down: bool,
     /// The address at which another group has answered, since the shard itself last did.
     pub(crate) stranger: Option<String>,
+    /// Whether the server log has that.
+    is_stranger_logged: bool,
     /// The slots that its leader knows to have no owner.
     pub(super) ownerless: Vec<SlotRange>,
     /// The time of its last write. Releases before 0.4.0 do not tell.

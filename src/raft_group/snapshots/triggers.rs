@@ -69,7 +69,9 @@ fn reason(
         .keyspace
         .changes_count
         .saturating_sub(stats.changes_saved);
-    if changes == 0 {
+    // The watermarks of an idle shard grow its log without a change.
+    let is_long = (1..=log_bytes).contains(&config.snapshot_log_bytes);
+    if changes == 0 && !(is_long && group.keyspace.slots.is_some()) {
         return None;
     }
     if group.raft().is_disk_full() {

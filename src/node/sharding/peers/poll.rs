@@ -95,7 +95,7 @@ fn take_report(core: &mut Core, to: Destination, report: Report) {
         strangers::note_comparison(core, to.shard);
     }
     let view = core.sharding.peers.views.entry(to.shard).or_default();
-    view.stranger = None;
+    (view.stranger, view.is_stranger_logged) = (None, false);
     if !report.nodes.is_empty() {
         view.nodes = report.nodes;
     }
@@ -121,8 +121,10 @@ fn take_report(core: &mut Core, to: Destination, report: Report) {
 
 fn set_stranger(core: &mut Core, shard: u32, address: &str) {
     let view = core.sharding.peers.views.entry(shard).or_default();
+    view.stranger = Some(address.to_owned());
     // A follower may have yet to apply the removal of that shard.
-    if view.stranger.replace(address.to_owned()).is_none() && core.group.leading_term().is_some() {
+    if core.group.leading_term().is_some() && !view.is_stranger_logged {
+        view.is_stranger_logged = true;
         error!("ALARM: {}", strangers::describe(shard, address));
     }
 }

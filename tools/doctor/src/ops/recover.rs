@@ -21,7 +21,7 @@ use std::path::Path;
 
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::slots::recovery::MOMENT_FIELD;
-use holdfast_engine::slots::{self, LAST_SLOT, SlotMap};
+use holdfast_engine::slots::{self, LAST_SLOT, SlotMap, SlotRange};
 use holdfast_files::shard_file_name;
 
 use self::ownership::Ownership;
@@ -83,6 +83,13 @@ pub(crate) fn recover(
     report
         .warnings
         .extend(shards.iter().filter_map(|it| it.damage.clone()));
+    if !matches!(goal, Goal::Deployment(Some(_))) {
+        let replaced = shards.iter().filter(|it| was_replaced(it, &shards));
+        report.warnings.extend(replaced.map(|it| {
+            let (input, shard) = (shown_path(it.timeline.location()), it.shard());
+            format!("{input} is from before an earlier recovery of shard {shard}, and lacks all writes since; look for a newer backup")
+        }));
+    }
     let plans = match goal {
         Goal::Deployment(time_ms) => one_moment::plan(&mut shards, time_ms, &mut report)?,
         Goal::Shard(shard) => vec![last_state::plan(&mut shards, shard, &mut report)?],
@@ -115,6 +122,23 @@ fn check_belong_together(shards: &[Ownership<'_>]) -> Result<(), DoctorError> {
         }
     }
     Ok(())
+}
+
+/// Whether another history knows a later Raft group as this shard.
+fn was_replaced(shard: &Ownership<'_>, all: &[Ownership<'_>]) -> bool {
+    let mut known = all
+        .iter()
+        .filter_map(|it| it.last().map.shards.get(shard.shard()));
+    // The group is 0 until a recovered shard has verified its slots.
+    let own = shard
+        .last()
+        .map
+        .shards
+        .get(shard.shard())
+        .filter(|own| own.group != 0);
+    own.is_some_and(|own| {
+        known.any(|it| it.version > own.version && ![0, own.group].contains(&it.group))
+    })
 }
 
 impl ShardPlan<'_> {
@@ -196,6 +220,23 @@ fn merged<'m>(own: &SlotMap, all: impl Iterator<Item = &'m SlotMap>) -> SlotMap 
         merged.shards.learn(0, &map.shards);
     }
     merged.common_part(own.shard)
+}
+
+/// Keeps a shard from serving slots whose keys are unknown.
+fn disown(map: &mut SlotMap, slots: &[u16], report: &mut RecoveryReport) {
+    for run in slots.chunk_by(|one, next| one + 1 == *next) {
+        let (first, last) = (run[0], run[run.len() - 1]);
+        // No shard has this id, so the server finds that the slots have no owner.
+        map.assign(SlotRange {
+            first,
+            last,
+            owner: 0,
+            epoch: 0,
+        });
+        report.warnings.push(format!(
+            "slots {first}-{last} have no known state, and will have no owner until SHARD CLAIM"
+        ));
+    }
 }
 
 fn own_slots(map: &SlotMap) -> impl Iterator<Item = u16> {

@@ -11,7 +11,7 @@ use holdfast_engine::slots::{LAST_SLOT, SlotMap, SlotRange};
 
 use super::ownership::{Ownership, Span};
 use super::report::RecoveryReport;
-use super::{ShardPlan, Source, merged, own_slots};
+use super::{ShardPlan, Source, disown, merged, own_slots};
 use crate::base::error::DoctorError;
 use crate::ops::selection::slots_text;
 
@@ -71,16 +71,8 @@ pub(super) fn plan<'t>(
         };
         source.add(slot, span);
     }
-    for run in absent.chunk_by(|one, next| one + 1 == *next) {
-        // No shard has this id, so the server finds that these slots have no owner.
-        map.assign(SlotRange {
-            first: run[0],
-            last: run[run.len() - 1],
-            owner: 0,
-            epoch: 0,
-        });
-    }
-    warn(shards, &map, [stale, absent], report);
+    disown(&mut map, &absent, report);
+    warn(shards, &map, stale, report);
     let moment_ms = main.until_ms;
     let sources = [main].into_iter().chain(others.into_values()).collect();
     Ok(ShardPlan {
@@ -184,12 +176,7 @@ impl Source<'_> {
     }
 }
 
-fn warn(
-    shards: &[Ownership<'_>],
-    map: &SlotMap,
-    [stale, absent]: [Vec<u16>; 2],
-    report: &mut RecoveryReport,
-) {
+fn warn(shards: &[Ownership<'_>], map: &SlotMap, stale: Vec<u16>, report: &mut RecoveryReport) {
     for (id, _) in map.shards.live() {
         if shards.iter().all(|it| it.shard() != id) {
             report.warnings.push(format!(
@@ -197,21 +184,11 @@ fn warn(
             ));
         }
     }
-    for (slots, what) in [
-        (
-            stale,
-            "lack writes from before their move to this shard, because no input has that move",
-        ),
-        (
-            absent,
-            "are in no input, and will have no owner until SHARD CLAIM",
-        ),
-    ] {
-        if !slots.is_empty() {
-            report
-                .warnings
-                .push(format!("slots {} {what}", slots_text(slots)));
-        }
+    if !stale.is_empty() {
+        report.warnings.push(format!(
+            "slots {} lack writes from before their move to this shard, because no input has that move",
+            slots_text(stale)
+        ));
     }
     report.notes.push(format!(
         "the later writes of shard {} are lost while the other shards keep theirs, so work that spans shards may be there in part",

@@ -11,12 +11,17 @@ use holdfast_engine::slots::members::ShardState;
 
 use super::ownership::{Ownership, Span, has_write};
 use super::report::RecoveryReport;
-use super::{ShardPlan, Source, merged, own_slots};
+use super::{ShardPlan, Source, disown, merged, own_slots};
 use crate::base::clock::utc_text;
 use crate::base::error::DoctorError;
 use crate::base::report::shown_path;
 use crate::inputs::timeline::batch_cursor::BatchCursor;
 use crate::inputs::timeline::batches::Chain;
+
+/// Healthy backups and slot moves cost seconds. To go back further gets a warning.
+const USUAL_LOSS_MS_MAX: i64 = 120_000;
+const ALTERNATIVE: &str =
+    "--import of each backup by itself keeps all writes, but at different moments";
 
 pub(super) fn plan<'t>(
     shards: &mut [Ownership<'t>],
@@ -38,6 +43,10 @@ pub(super) fn plan<'t>(
                 map.assign(*range);
             }
         }
+        let lost: Vec<_> = own_slots(&map)
+            .filter(|slot| !span.map.owns(*slot))
+            .collect();
+        disown(&mut map, &lost, report);
         // The others would wait for a shard without a file. It has no slots.
         let ids: Vec<_> = map.shards.iter().map(|(id, _)| id).collect();
         for id in ids {
@@ -65,6 +74,17 @@ pub(super) fn plan<'t>(
             sources,
         });
         cuts.push(cut);
+    }
+    let lost_ms = cuts
+        .iter()
+        .map(|it| it.last_ms - moment_ms)
+        .max()
+        .unwrap_or(0);
+    if asked_ms.is_none() && lost_ms > USUAL_LOSS_MS_MAX {
+        report.warnings.push(format!(
+            "one input ends early, so {} s of the others' writes are left out; {ALTERNATIVE}",
+            lost_ms / 1000
+        ));
     }
     report.moment_ms = Some(moment_ms);
     report.tolerated_skew_ms = tolerated_skew_ms(&cuts);
@@ -120,14 +140,16 @@ fn choose(
                     wanted_ms - found_ms
                 );
                 match obstacle {
-                    Obstacle::Handover(..) => report.notes.push(remark),
+                    Obstacle::Handover(..) if wanted_ms - found_ms <= USUAL_LOSS_MS_MAX => {
+                        report.notes.push(remark)
+                    }
                     _ => report.warnings.push(remark),
                 }
                 return Ok(found_ms);
             }
         }
     }
-    let what = format!("this has no moment in common with all other shards: {why}");
+    let what = format!("this has no moment in common with all other shards: {why}; {ALTERNATIVE}");
     Err(DoctorError::NothingDone { path, what })
 }
 
@@ -172,6 +194,7 @@ fn obstacle_at(shards: &[Ownership<'_>], time_ms: i64) -> Option<Obstacle> {
                 }
                 found = Some(Obstacle::NotCovered(shard));
             }
+            Defect::Unowned { slots, shard } if were_lost(&parts, shard, slots) => {}
             Defect::Unowned { slots, .. } | Defect::OwnedTwice { slots, .. } => {
                 found.get_or_insert(Obstacle::Handover(slots.0, slots.1));
             }
@@ -181,6 +204,15 @@ fn obstacle_at(shards: &[Ownership<'_>], time_ms: i64) -> Option<Obstacle> {
     found
 }
 
+/// Whether slots have no owner because `shard` lost them in an earlier recovery.
+fn were_lost(parts: &[Part], shard: u32, (first, last): (u16, u16)) -> bool {
+    let mut moves = parts.iter().filter_map(|it| it.map.open_move());
+    parts
+        .iter()
+        .any(|it| it.map.shard == shard && it.map.recovery().is_some())
+        && !moves.any(|open| open.first <= last && first <= open.last)
+}
+
 /// Where the moment divides one shard's log.
 #[derive(Debug, Default)]
 struct Cut {
@@ -188,8 +220,9 @@ struct Cut {
     /// No write before the cut is later than this, and none after it is earlier than `next_ms`.
     written_ms: i64,
     next_ms: i64,
-    /// The batches with writes after it.
+    /// The batches with writes after it, and the time of the last.
     later_count: u64,
+    last_ms: i64,
 }
 
 impl Cut {
@@ -199,6 +232,7 @@ impl Cut {
             written_ms,
             next_ms: shard.last().until_ms + 1,
             later_count: 0,
+            last_ms: moment_ms,
         };
         let mut cut = after(span.first_index, span.written_ms);
         let mut batches = BatchCursor::open(shard.timeline, cut.index + 1, Chain::default())?;
@@ -209,6 +243,7 @@ impl Cut {
             } else if is_write {
                 cut.next_ms = cut.next_ms.min(time_ms);
                 cut.later_count += 1;
+                cut.last_ms = time_ms;
             }
         }
         if batches.resumed_at.is_some() {

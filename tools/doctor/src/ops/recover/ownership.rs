@@ -14,7 +14,7 @@ use crate::inputs::log::snapshot_position::position_in;
 use crate::inputs::timeline::batch_cursor::{Batch, BatchCursor};
 use crate::inputs::timeline::batches::{Chain, follow_slots, for_each_change, move_step};
 use crate::inputs::timeline::wall_clock::WallClock;
-use crate::inputs::timeline::{Base, Timeline};
+use crate::inputs::timeline::{Base, Next, Timeline};
 
 pub(super) struct Ownership<'t> {
     pub(super) timeline: &'t dyn Timeline,
@@ -95,7 +95,20 @@ impl<'t> Ownership<'t> {
             let what = "this is not the history of a shard; `restore` and --import take it alone";
             return Err(read.failed(read.damage.clone().unwrap_or_else(|| what.to_owned())));
         }
+        if timeline.is_current() && !timeline.is_live() && read.damage.is_none() {
+            read.damage = read.uncommitted_after(reached)?;
+        }
         Ok(read)
+    }
+
+    /// A node that was killed may have acknowledged entries that it has not recorded as committed.
+    fn uncommitted_after(&self, index: u64) -> Result<Option<String>, DoctorError> {
+        let mut entries = self.timeline.entries(index + 1)?;
+        while let Next::Entry(_) = entries.next(self.interrupt)? {}
+        let count = entries.take_uncommitted().len();
+        let what =
+            format!("its last {count} entries are not recorded as committed, and were omitted");
+        Ok((count > 0).then(|| self.failed(what).to_string()))
     }
 
     /// Reads again from an earlier base, unless `since_ms` is covered.
