@@ -1,5 +1,7 @@
 """Elements on both sides of each length at which an encoding changes, from each server to Holdfast and back."""
 
+import json
+
 from case import Case, connect, peers
 from servers.polling import wait_for
 
@@ -57,6 +59,15 @@ class Lengths(Case):
                 options = ("--import", dump, "--holdfast-replica-format", peer.target, *peer.dump_options)
                 with self.holdfast(*PACKED, *options) as node:
                     self.exchange(connect(node), theirs, peer, node.port)
+
+    def test_the_log_has_the_form_that_earlier_releases_read(self):
+        oldest, _, valkey = peers()
+        with valkey.server() as new, oldest.server() as old, self.holdfast() as node:
+            connect(new).xadd("s", {"f": "x" * 16_378}, "1-0")
+            copy(connect(new), connect(node))
+            logged = json.loads(self.doctor("history", node.directory, "s", "--json", "--full").splitlines()[-1])
+            connect(old).restore("s", 0, logged["command"][3].encode("latin-1"))
+            self.assertEqual(connect(old).xrange("s"), connect(new).xrange("s"))
 
     def exchange(self, ours, theirs, peer, port):
         self.assert_holds_all(ours)

@@ -53,6 +53,7 @@ pub use contents::contents;
 pub(crate) use digest::{FirstBytes, Hashes, hash_of};
 pub use inspect::{Summary, list_keys, summarise};
 pub(crate) use key_names::for_each_name;
+pub(crate) use library::checked_record;
 pub(crate) use name_hashes::{HASHES_BYTES_MAX, NameHashes};
 pub use repair::{Method, RepairPaths, RepairReport, repair};
 pub(crate) use repair::{read_back_and_finish, undone};

@@ -15,7 +15,6 @@ fn assert_no_alarm(line: &str, said: &str) {
 #[test]
 fn a_newer_version_or_type_is_unsupported_for_every_subcommand() {
     let newer = [
-        image("REDIS0017", b"\x10\x01a\x0ba new block"),
         image("REDIS0099", b"\x00\x01a\x01b"),
         image("REDIS0017", b"\x00\x01a\x01b\xf1\x00\x01k\x01v"),
         b"REDIS0015\x00\x01a\x01b\xff\0\0\0\0\0\0\0\0".to_vec(),
@@ -45,6 +44,14 @@ fn a_newer_version_or_type_is_unsupported_for_every_subcommand() {
                 assert!(!folder.path().join("out").exists(), "{line}");
             }
         }
+    }
+}
+
+#[test]
+fn a_known_type_that_a_newer_version_encodes_differently_is_not_repaired() {
+    let folder = folder_of(&[("in", &image("REDIS0017", b"\x10\x01a\x0ba new block"))]);
+    for line in ["check in", "repair in --output out"] {
+        assert_eq!(run(folder.path(), line).0, 3, "{line}");
     }
 }
 

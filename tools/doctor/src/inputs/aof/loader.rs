@@ -21,6 +21,7 @@ use crate::base::memory_bound::MemoryBound;
 use crate::base::os_memory::FileBytes;
 use crate::base::progress::Interrupt;
 use crate::base::target::{Action, Target};
+use crate::inputs::rdb::checked_record;
 use crate::model::{Item, Key, ValueBuilder};
 
 /// The longest line that servers read at once.
@@ -339,7 +340,7 @@ impl Loader {
         loop {
             self.interrupt.check()?;
             bytes.passed(usize::try_from(reader.position()).unwrap_or(0));
-            match reader.next_record().map_err(|error| error.to_string())? {
+            match checked_record(&mut reader).map_err(|error| error.to_string())? {
                 None => break,
                 Some(Record::SelectDb(number)) => database = number,
                 Some(Record::Function(source)) => {

@@ -365,6 +365,10 @@ fn mend(
     };
     let repair = match rdb::repair(&copy, &paths, interrupt) {
         Ok(repair) if mended.exists() => repair,
+        Err(DoctorError::Unsupported { what, .. }) if rdb::newer_version(path, image).is_some() => {
+            let path = path.to_path_buf();
+            return Err(DoctorError::Unsupported { path, what });
+        }
         Ok(_) | Err(DoctorError::NothingDone { .. } | DoctorError::Unsupported { .. }) => {
             doubt.lose_unnamed(Hashes::default());
             return Ok(ImageDamage {
@@ -422,7 +426,7 @@ pub(super) fn image_end(bytes: &FileBytes) -> Result<usize, FormatError> {
     }
     let size = u64::try_from(bytes.len()).ok();
     let mut reader = RdbReader::new(&**bytes, size)?;
-    while reader.next_record()?.is_some() {
+    while rdb::checked_record(&mut reader)?.is_some() {
         bytes.passed(usize::try_from(reader.position()).unwrap_or(0));
     }
     Ok(usize::try_from(reader.position()).unwrap_or(bytes.len()))

@@ -1,9 +1,12 @@
 //! Validates a function library. A server does not start on a file with one that it cannot load.
 
+use std::io::Read;
 use std::time::Duration;
 
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::scripts::{Header, HeaderError, is_library_name};
+use holdfast_formats::FormatError;
+use holdfast_formats::rdb::{RdbReader, Record};
 use holdfast_lua::{Job, Kind, Limits, Outcome, Vm};
 
 /// The error text for such a library.
@@ -14,6 +17,19 @@ const LIMITS: Limits = Limits {
     steps_max: 0,
     load_time_max: Duration::from_secs(5),
 };
+
+/// The next record, unless it is a malformed library.
+pub(crate) fn checked_record(
+    reader: &mut RdbReader<impl Read>,
+) -> Result<Option<Record>, FormatError> {
+    match reader.next_record()? {
+        Some(Record::Function(source)) if Library::of(&source) == Library::Malformed => {
+            let (at, what) = (reader.position(), BAD_LIBRARY);
+            Err(FormatError::Corrupt { at, what })
+        }
+        record => Ok(record),
+    }
+}
 
 /// What loading a library shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,7 +10,7 @@ use holdfast_formats::crc64;
 use holdfast_formats::rdb::{Checksum, Content, RdbReader, Record};
 
 use super::digest::{Digest, Hashes, hash_of};
-use super::library::{BAD_LIBRARY, Library};
+use super::library::checked_record;
 use super::syndrome::Patch;
 use super::walk::{KEY_TWICE, stream_error};
 use crate::base::error::DoctorError;
@@ -111,7 +111,7 @@ pub(crate) fn read_whole(
         if records.is_multiple_of(RECORDS_PER_STEP) {
             progress.at(reader.position())?;
         }
-        match reader.next_record() {
+        match checked_record(&mut reader) {
             Ok(Some(Record::SelectDb(number))) => database = number,
             Ok(Some(Record::Key(key))) => {
                 let content = match reader.read_value(&mut Digest::default()) {
@@ -127,10 +127,6 @@ pub(crate) fn read_whole(
                 }
             }
             Ok(Some(Record::ResizeDb { keys, .. })) => announced = announced.saturating_add(keys),
-            Ok(Some(Record::Function(source))) if Library::of(&source) == Library::Malformed => {
-                let (at, what) = (reader.position(), BAD_LIBRARY);
-                return Ok(Err(FormatError::Corrupt { at, what }));
-            }
             Ok(Some(_)) => {}
             Ok(None) => {
                 let checksum = reader.checksum().expect("the end was read");
