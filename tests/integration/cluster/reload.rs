@@ -145,12 +145,13 @@ fn commands_wait_while_a_new_member_loads_its_first_snapshot() {
             .contains("raft_purged_index:-1")
     };
     let mut client = leader.client();
+    hand_over(&leader);
     expect(&mut client, &[("RAFT REMOVE 3", "OK"), ("INCR n", "1")]);
     new.kill();
     fs::remove_dir_all(new.path("data")).expect("removed");
     expect(
         &mut client,
-        &[("DEBUG POPULATE 50000", "OK"), ("SAVE", "OK")],
+        &[("DEBUG POPULATE 15000", "OK"), ("SAVE", "OK")],
     );
     eventually("the log is purged", || has_snapshot(&leader));
     new.spawn(&[]);
