@@ -72,7 +72,7 @@ pub(crate) fn run(
     let Some(server) = arguments.server else {
         return convert(&arguments.output);
     };
-    let outcome = server.write_folder(&arguments.output, convert)?;
+    let outcome = server.write_folder(&arguments.output, interrupt, convert)?;
     print(&next_step::start(server, &arguments.output))?;
     Ok(outcome)
 }

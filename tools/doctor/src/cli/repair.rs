@@ -100,7 +100,7 @@ fn repair_for(
     arguments: &RepairArguments,
     interrupt: &Interrupt,
 ) -> Result<(Outcome, String), DoctorError> {
-    let (outcome, _) = server.write_folder(output, |dump| {
+    let (outcome, _) = server.write_folder(output, interrupt, |dump| {
         let (output, to) = (Some(dump.to_path_buf()), Some(server.form()));
         repair(
             &RepairArguments {

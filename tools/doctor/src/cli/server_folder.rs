@@ -13,8 +13,12 @@ use holdfast_formats::aof::{Manifest, ManifestFile};
 use crate::base::error::DoctorError;
 use crate::base::output_file::OutputFile;
 use crate::base::output_folder::OutputFolder;
+use crate::base::progress::Interrupt;
+use crate::base::stdio::note;
+use crate::base::target::{Action, Target};
 use crate::encode::format::Form;
 use crate::inputs::detect::RDB_NAME;
+use crate::inputs::rdb;
 use crate::ops::selection::is_standard_output;
 
 /// The default names of the servers.
@@ -37,7 +41,7 @@ pub(super) enum Server {
     #[value(name = "redis-7.4")]
     Redis7_4,
     /// Redis 8.8 and newer
-    #[value(name = "redis-8.8", alias = "redis-8")]
+    #[value(name = "redis-8.8")]
     Redis8_8,
     /// Valkey 7.2 and 8
     #[value(name = "valkey-8")]
@@ -88,6 +92,7 @@ impl Server {
     pub(super) fn write_folder<T>(
         self,
         output: &Path,
+        interrupt: &Interrupt,
         write: impl FnOnce(&Path) -> Result<T, DoctorError>,
     ) -> Result<T, DoctorError> {
         if is_standard_output(output) {
@@ -99,6 +104,7 @@ impl Server {
         let dump = folder.temporary_path().join(RDB_NAME);
         let written = write(&dump)?;
         if dump.exists() {
+            self.warn_if_refused(&dump, interrupt)?;
             let base = File::open(&dump).map_err(DoctorError::io("open", &dump))?;
             match self {
                 Self::Redis6_2 => put(&dump.with_file_name(AOF), base)?,
@@ -107,6 +113,25 @@ impl Server {
             folder.finish()?;
         }
         Ok(written)
+    }
+
+    fn warn_if_refused(self, dump: &Path, interrupt: &Interrupt) -> Result<(), DoctorError> {
+        let target = match self {
+            Self::Redis6_2 => Target::Redis6_2,
+            Self::Redis7_0 => Target::Redis7_0,
+            Self::Redis7_2 => Target::Redis7_2,
+            Self::Redis7_4 | Self::Redis8_8 => Target::Redis8,
+            Self::Valkey8 => Target::Valkey8,
+            Self::Valkey9 => Target::Valkey9,
+        };
+        for verdict in rdb::check(dump, interrupt)?.verdicts {
+            if let (true, Action::Refuses { reason }) = (verdict.target == target, verdict.action) {
+                note(&format!(
+                    "warning: with default settings the server does not start: {reason}"
+                ));
+            }
+        }
+        Ok(())
     }
 }
 

@@ -70,6 +70,26 @@ fn a_library_that_no_server_loads_is_damage_under_a_right_checksum() {
 }
 
 #[test]
+fn without_a_checksum_a_library_is_intact_only_if_it_loads() {
+    for (api, status) in [("redis", 0), ("server", 0), ("redix", 1)] {
+        let source = format!("#!lua name=a\n{api}.register_function('f', function() end)");
+        let length = [u8::try_from(source.len()).expect("short")];
+        let parts: [&[u8]; 6] = [
+            b"REDIS0010\xf5",
+            &length,
+            source.as_bytes(),
+            &sessions(0..9),
+            b"\xff",
+            &[0; 8],
+        ];
+        let folder = folder_of(&[("in", &parts.concat())]);
+        for line in ["check in", "repair in"] {
+            assert_eq!(run(folder.path(), line).0, status, "{api}: {line}");
+        }
+    }
+}
+
+#[test]
 fn a_session_whose_ttl_is_damaged_is_not_good() {
     for filler in [0, 0xff, b'x'] {
         for hit in 1..=TTL.len() {

@@ -109,18 +109,26 @@ impl Plan {
         doubt: SuspectKeys,
         step: &mut dyn FnMut(usize) -> Result<(), DoctorError>,
     ) -> Result<Self, DoctorError> {
-        Self::with(UnknownCommands::Dropped, bytes, at, doubt, step)
+        Self::with(
+            UnknownCommands::Dropped,
+            bytes,
+            at..bytes.len(),
+            doubt,
+            step,
+        )
     }
 
-    /// Like `of`, with a policy for unknown commands.
+    /// Like `of`, with a policy for unknown commands, and as if the file ended with `range`.
     pub(super) fn with(
         unknown: UnknownCommands,
-        bytes: &[u8],
-        at: usize,
+        file: &[u8],
+        range: Range<usize>,
         doubt: SuspectKeys,
         step: &mut dyn FnMut(usize) -> Result<(), DoctorError>,
     ) -> Result<Self, DoctorError> {
+        let bytes = file.get(..range.end).unwrap_or_default();
         let mut planner = Planner {
+            file,
             bytes,
             unknown,
             plan: Self {
@@ -132,7 +140,7 @@ impl Plan {
             in_doubt: false,
             open: None,
         };
-        let mut scan = Scan::new(bytes, at);
+        let mut scan = Scan::new(bytes, range.start);
         while let Some(piece) = scan.next_piece() {
             match piece {
                 Piece::Damage(damage) => planner.damage(&damage),
@@ -198,6 +206,8 @@ struct OpenTransaction {
 }
 
 struct Planner<'a> {
+    /// The whole file, and the part of it that is planned.
+    file: &'a [u8],
     bytes: &'a [u8],
     unknown: UnknownCommands,
     plan: Plan,
@@ -229,7 +239,7 @@ impl Planner<'_> {
                 damage: None,
                 commands: 0,
                 restart: Restart::of(
-                    self.bytes,
+                    self.file,
                     range.end,
                     self.selected.filter(|_| !self.in_doubt),
                 ),

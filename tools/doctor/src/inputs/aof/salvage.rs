@@ -328,7 +328,7 @@ fn look_through(
     let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
     let progress = Progress::new("Reading", size, interrupt);
     let before = doubt.clone();
-    let plan = Plan::with(unknown, &bytes, at, doubt, &mut |at| {
+    let plan = Plan::with(unknown, &bytes, at..bytes.len(), doubt, &mut |at| {
         bytes.passed(at);
         progress.at(u64::try_from(at).unwrap_or(u64::MAX))
     })?;
@@ -489,8 +489,8 @@ fn cut(
         let head = file.bytes.get(..at).unwrap_or_default();
         let mut plan = Plan::with(
             unknown,
-            head,
-            file.at,
+            &file.bytes,
+            file.at..head.len(),
             file.doubt_before.clone(),
             &mut |at| {
                 file.bytes.passed(at);

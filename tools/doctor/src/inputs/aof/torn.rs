@@ -8,6 +8,10 @@ use super::command_names;
 use super::item::Item;
 use super::scan::{Piece, Scan};
 
+/// At the end of a file, this many commands after MULTI and SELECT are taken for the first
+/// transaction after a start, and more for the writes after a crash.
+const TORN_COMMANDS_MAX: u64 = 16;
+
 /// Where the writes after the crash begin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Restart {
@@ -41,9 +45,12 @@ impl Restart {
             } else if !command_names::is_known(name) && scan.words().count() == 1 {
                 return selects.repeated.map(Self::exactly);
             }
-            selects.has_commands = true;
+            selects.commands += 1;
         }
-        let leading = selects.leading.filter(|_| selects.is_leading_repeated);
+        let is_long = selects.commands > 1 + TORN_COMMANDS_MAX;
+        let leading = selects
+            .leading
+            .filter(|_| selects.is_leading_repeated && is_long);
         let guess = leading.map(|at| Self {
             at,
             doubtful_until: bytes.len(),
@@ -63,7 +70,7 @@ impl Restart {
 #[derive(Default)]
 struct Selects {
     selected: Option<u64>,
-    has_commands: bool,
+    commands: u64,
     count: u64,
     /// The one directly after the MULTI.
     leading: Option<usize>,
@@ -77,7 +84,7 @@ impl Selects {
     fn note(&mut self, at: usize, database: Option<u64>) {
         let is_repeated = std::mem::replace(&mut self.selected, database) == database;
         self.count += 1;
-        match (self.has_commands, is_repeated) {
+        match (self.commands > 0, is_repeated) {
             (false, _) => (self.leading, self.is_leading_repeated) = (Some(at), is_repeated),
             (true, true) => self.repeated = self.repeated.or(Some(at)),
             (true, false) => self.changed = self.changed.or(Some(at)),

@@ -77,6 +77,21 @@ fn good(path: &Path, size: u64, survey: &Survey, tail: Option<Finding>) -> Repor
         let text = format!("{announced} keys in database {database}, as its size hint says");
         report.add(note(path, 0, text, &format!("{found}"), severity));
     }
+    if survey.has_failing_library {
+        // Under a valid checksum it may need something that only its own server has.
+        let severity = if survey.has_checksum {
+            Severity::Warning
+        } else {
+            Severity::Damage
+        };
+        report.add(note(
+            path,
+            0,
+            "valid data".into(),
+            verdict::FAILING_LIBRARY,
+            severity,
+        ));
+    }
     if survey.empty > 0 {
         let found = format!("{} empty keys, which servers skip", survey.empty);
         report.add(note(

@@ -216,13 +216,9 @@ impl<R: Read + Seek> Salvage<'_, R> {
 
     /// Whether a run can be of this key. Damage may cover its end and the name of a similar one.
     fn is_own(&self, run: &Run, gap_start: u64) -> bool {
-        let bytes = |run: &Run| run.bytes.end - run.bytes.start;
-        let known = if self.runs[0].items > 0 {
-            &self.runs[0]
-        } else {
-            run
-        };
-        let item_bytes = bytes(known).div_ceil(known.items.max(1));
+        let mean = |run: &Run| (run.bytes.end - run.bytes.start).div_ceil(run.items.max(1));
+        // The first or the last node of a queue may be nearly empty.
+        let item_bytes = mean(&self.runs[0]).max(mean(run));
         let reach = self.left.saturating_mul(item_bytes);
         run.items < self.left && reach > run.bytes.start - gap_start
     }

@@ -151,6 +151,7 @@ pub fn repair(
         // A corrupt length may have merged many keys into one value, and there is no checksum to
         // rule that out.
         Ok(whole) if whole.missing > 0 && whole.checksum != Checksum::Verified => None,
+        Ok(whole) if whole.has_failing_library && whole.checksum != Checksum::Verified => None,
         Ok(whole) => {
             refuse_tail(path, whole.end)?;
             let mut report = RepairReport::new(path, Method::Copied);

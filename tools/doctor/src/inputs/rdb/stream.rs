@@ -10,7 +10,7 @@ use holdfast_formats::crc64;
 use holdfast_formats::rdb::{Checksum, Content, RdbReader, Record};
 
 use super::digest::{Digest, Hashes, hash_of};
-use super::library::checked_record;
+use super::library::{Library, checked_record};
 use super::syndrome::Patch;
 use super::walk::{KEY_TWICE, stream_error};
 use crate::base::error::DoctorError;
@@ -88,6 +88,8 @@ pub(crate) struct VerifiedFile {
     pub(crate) keys: u64,
     /// The number of keys that the size hints announce but the file lacks.
     pub(crate) missing: u64,
+    /// Whether a function library fails when it runs.
+    pub(crate) has_failing_library: bool,
     /// Where the image ends, its checksum included.
     pub(crate) end: u64,
     pub(crate) checksum: Checksum,
@@ -103,6 +105,7 @@ pub(crate) fn read_whole(
         Ok(reader) => reader,
         Err(error) => return Ok(Err(error)),
     };
+    let mut has_failing_library = false;
     let mut seen = Hashes::default();
     let (mut database, mut keys, mut records) = (0, 0, 0u64);
     let (mut announced, mut found) = (0u64, 0u64);
@@ -127,12 +130,16 @@ pub(crate) fn read_whole(
                 }
             }
             Ok(Some(Record::ResizeDb { keys, .. })) => announced = announced.saturating_add(keys),
+            Ok(Some(Record::Function(source))) => {
+                has_failing_library |= Library::of(&source) == Library::Fails
+            }
             Ok(Some(_)) => {}
             Ok(None) => {
                 let checksum = reader.checksum().expect("the end was read");
                 return Ok(Ok(VerifiedFile {
                     keys,
                     missing: announced.saturating_sub(found),
+                    has_failing_library,
                     end: reader.position(),
                     checksum,
                 }));

@@ -65,6 +65,8 @@ pub(crate) struct Survey {
     pub(crate) header: Header,
     pub(crate) aux: Vec<(Vec<u8>, Vec<u8>)>,
     pub(crate) functions: u64,
+    /// Whether one of those libraries fails when it runs.
+    pub(crate) has_failing_library: bool,
     /// Names of modules with values or fields.
     pub(crate) modules: BTreeSet<String>,
     /// The first thing in it that Holdfast cannot hold.
@@ -99,6 +101,7 @@ impl Survey {
             header,
             aux: Vec::new(),
             functions: 0,
+            has_failing_library: false,
             modules: BTreeSet::new(),
             foreign: None,
             inside: Vec::new(),
@@ -399,7 +402,8 @@ impl Survey {
                 251
             }
             Record::SlotInfo { .. } => 244,
-            Record::Function(_) => {
+            Record::Function(source) => {
+                self.has_failing_library |= Library::of(&source) == Library::Fails;
                 self.functions += 1;
                 245
             }

@@ -26,8 +26,7 @@ pub(crate) fn refuse_unsupported(
     error: &FormatError,
     interrupt: &Interrupt,
 ) -> Result<(), DoctorError> {
-    let header = Header::parse(&beginning(path, HEADER_BYTES)?);
-    let is_later = header.is_none_or(Header::is_newer) && may_be_new(error);
+    let is_later = matches!(error, FormatError::Version { .. }) && may_be_new(error);
     match is_later && !can_be_undone(path, interrupt)? {
         true => Err(unsupported(path, error)),
         false => refuse_if_intact(path, error),

@@ -8,6 +8,7 @@ use crate::base::target::{Action, Target, Verdict};
 
 /// The default number of databases in a server.
 pub(super) const DATABASES: u64 = 16;
+pub(super) const FAILING_LIBRARY: &str = "a function library that fails to load";
 /// Modules that are part of Redis 8.
 const BUILT_INTO_REDIS_8: &[&str] = &["vectorset"];
 
@@ -61,7 +62,10 @@ fn action(target: Target, survey: &Survey) -> Action {
             .or_else(|| survey.stops_servers.map(str::to_owned))
             .or_else(|| refused_value(target, survey)),
     };
-    if let Some(reason) = refusal {
+    let library = survey
+        .has_failing_library
+        .then(|| FAILING_LIBRARY.to_owned());
+    if let Some(reason) = refusal.or(library) {
         return Action::Refuses { reason };
     }
     // Redis before 7.0 keeps keys without elements.

@@ -192,7 +192,6 @@ fn a_torn_transaction_ends_where_the_server_started_again() {
         ),
         ("MULTI, SELECT 1, DECR a", "SELECT 1, SET c 1", &[]),
         ("MULTI", "SELECT 0, SET c 1, MULTI, INCR b, EXEC", &[]),
-        ("MULTI", "SELECT 0, SET c 1", &["0 c"]),
         (
             "MULTI, DECR a",
             "SELECT 1, INCR b, SELECT 2, SET c 1, MULTI, EXEC",
@@ -204,4 +203,12 @@ fn a_torn_transaction_ends_where_the_server_started_again() {
         assert_eq!(found.0, [before, later].concat(), "{torn}");
         assert_eq!(found.1, suspects, "{torn}");
     }
+}
+
+#[test]
+fn only_many_commands_after_multi_and_select_are_taken_for_later_writes() {
+    let start = file(&["SELECT 0", "MULTI", "SELECT 0"]);
+    assert_eq!(kept(&(start.clone() + &command("DECR a"))).0, ["SELECT 0"]);
+    let (commands, suspects) = kept(&(start + &command("INCR c").repeat(17)));
+    assert_eq!((commands.len(), suspects), (19, vec!["0 c".to_owned()]));
 }

@@ -18,6 +18,8 @@ use crate::inputs::rdb::unsupported::may_be_new;
 
 /// Elements of one damaged value are kept up to this size.
 pub(super) const SALVAGED_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// An unknown opcode counts as a record only if others follow within this many bytes.
+const UNKNOWN_BYTES_MAX: u64 = 256;
 /// A file that ends at most this many bytes into a record counts as truncated, whatever those bytes
 /// are.
 const SHORT_BYTES_MAX: u64 = 256;
@@ -35,7 +37,10 @@ impl<R: Read + Seek> Walk<'_, R> {
                 format!("the input at byte {at}").as_ref(),
             )(source));
         }
-        if self.header.is_newer() && self.doubted_keys == 0 && self.is_unknown_record(&failure) {
+        if self.header.is_newer()
+            && self.doubted_keys == 0
+            && self.is_unknown_record(at, &failure)?
+        {
             self.findings.unknown = Some(failure.error);
             return Ok(None);
         }
@@ -65,10 +70,19 @@ impl<R: Read + Seek> Walk<'_, R> {
     }
 
     /// Whether the failure is an opcode, or a key's type, that a newer server may have.
-    fn is_unknown_record(&self, failure: &Failure) -> bool {
-        let is_opcode = matches!(failure.error, FormatError::Unsupported { code: 128.., .. });
+    fn is_unknown_record(&mut self, at: u64, failure: &Failure) -> Result<bool, DoctorError> {
+        if !may_be_new(&failure.error) {
+            return Ok(false);
+        }
+        if matches!(failure.error, FormatError::Unsupported { code: 128.., .. }) {
+            for next in at + 1..at + UNKNOWN_BYTES_MAX {
+                if self.scanner.has_records_at(next, 1, &self.profile)? {
+                    return Ok(true);
+                }
+            }
+        }
         let is_named = |key: &KeyRecord| self.profile.plausibility(key) >= -1;
-        may_be_new(&failure.error) && (is_opcode || failure.key.as_ref().is_some_and(is_named))
+        Ok(failure.key.as_ref().is_some_and(is_named))
     }
 
     /// Searches for the next record, and counts the bytes from `at` up to it as damage.
