@@ -7,7 +7,7 @@ use holdfast_engine::state::{Field, Kind, Route};
 use holdfast_engine::users::split_field;
 
 use crate::base::report::printable;
-use crate::ops::live::nodes::{ENTRY_NODE, Nodes};
+use crate::ops::live::nodes::{ENTRY_NODE, Nodes, code_of};
 
 type Words = Vec<Vec<u8>>;
 /// The description of each entry of one kind, by name.
@@ -25,19 +25,25 @@ pub(super) fn compare(mut servers: [&mut Nodes<'_>; 2]) -> StateDifference {
     // Other servers describe the same definition in other words.
     let are_holdfast = servers.iter_mut().all(|nodes| {
         let info = nodes.info(ENTRY_NODE);
-        info.is_ok_and(|it| it.contains_key("holdfast_version"))
+        info.ok()
+            .is_none_or(|it| it.contains_key("holdfast_version"))
     });
     let mut found = StateDifference::default();
     for kind in Kind::all().filter(|kind| kind.is_data() || are_holdfast) {
-        let what = kind.name();
+        let (what, is_required) = (kind.name(), are_holdfast && kind.takes(Route::Replica));
         let (first, second) = match servers.each_mut().map(|nodes| listing(nodes, kind)) {
             [Ok(first), Ok(second)] => (first, second),
             [Err(why), _] | [_, Err(why)] => {
-                found.notes.push(format!("{what} were not compared: {why}"));
+                // A refusal is no reason to fail: the keys need fewer commands and permissions.
+                let lines = match is_required && !matches!(code_of(&why), "NOPERM" | "ERR") {
+                    true => &mut found.differences,
+                    false => &mut found.notes,
+                };
+                lines.push(format!("{what} were not compared: {why}"));
                 continue;
             }
         };
-        let lines = match are_holdfast && kind.takes(Route::Replica) {
+        let lines = match is_required {
             true => &mut found.differences,
             false => &mut found.notes,
         };
