@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use holdfast_config::ExportTarget;
 use holdfast_engine::saved::Beyond;
+use holdfast_engine::state::Kind;
 use holdfast_formats::rdb::{FileVersion, StreamLayout};
 
 /// How many keys are named for each kind of loss.
@@ -107,10 +108,11 @@ impl Losses {
         self.0.values()
     }
 
-    /// The total number of affected keys, scripts and users.
+    /// The total number of affected keys, scripts and users. Settings are listed, but are not data.
     #[must_use]
     pub fn count(&self) -> u64 {
-        self.iter().map(|loss| loss.count).sum()
+        let is_data = |loss: &&Loss| Kind::all().all(|it| it.is_data() || it.name() != loss.name);
+        self.iter().filter(is_data).map(|loss| loss.count).sum()
     }
 
     /// All losses on one line, for INFO.
