@@ -8,9 +8,11 @@ use super::*;
 use crate::args::Args;
 use crate::changes::{self, Rule};
 use crate::clock::{self, ClockRecord};
+use crate::commands::CommandTable;
 use crate::commands::testing::Harness;
 use crate::control;
 use crate::keyspace::DatabaseIndex;
+use crate::replay::replay;
 use crate::settings::{self, Change, Values};
 use crate::slots::members::{ShardNode, ShardRecord, ShardState};
 use crate::slots::plan::{Plan, PlanKind, PlanState};
@@ -46,7 +48,7 @@ fn samples() -> impl Strategy<Value = Vec<Sample>> {
     )
 }
 
-/// Changes one kind of state on the leader, and replays that on its replica.
+/// Changes one kind of state on the leader.
 fn change(leader: &mut Harness, kind: Kind, sample: &Sample) {
     let (name, number) = (sample.name.as_bytes(), i64::from(sample.number));
     let bytes = &[sample.text.as_bytes(), &sample.bytes].concat()[..];
@@ -91,7 +93,6 @@ fn change(leader: &mut Harness, kind: Kind, sample: &Sample) {
         Kind::Source => source::log(keyspace, effects, source_of(sample)),
         Kind::Slots => slots::log(keyspace, effects, slots_of(sample)),
     }
-    leader.follow();
 }
 
 fn source_of(sample: &Sample) -> Source {
@@ -180,9 +181,11 @@ proptest! {
 
     #[test]
     fn each_kind_survives_the_log_a_snapshot_and_its_entries(samples in samples()) {
+        let table = CommandTable::default();
         for kind in Kind::all() {
             let mut leader = Harness::new().at_level(kind.level());
             samples.iter().for_each(|it| change(&mut leader, kind, it));
+            replay(&mut leader.replica, &table, &leader.effects.take(), 1).expect("valid");
             let expected = contents(&leader.keyspace, kind);
             prop_assert_ne!(&contents(&empty(), kind), &expected);
             prop_assert_eq!(&contents(&leader.replica, kind), &expected);
