@@ -37,7 +37,7 @@ pub(crate) fn sync_users(core: &mut Core) {
     {
         refresh_users(core, None);
     }
-    if was_open && !is_open(core) && !core.config.cluster.is_empty() {
+    if was_open && !is_open(core) {
         log_out_anonymous(core);
     }
 }

@@ -1,9 +1,14 @@
 """State that meets other state: the configuration of the recovering nodes, or a second input."""
 
+import os
+import re
+import shutil
+
 from case import Case, hand_over, left_behind
 from kinds import INDEXES, LIBRARIES, RULES, SETTINGS, USERS, define, doctor, library, silent_primary, state_of
 from servers.group import Node
 from servers.polling import WAIT_SECONDS_MAX, wait_for
+from servers.resp3 import Client
 
 
 class Conflicts(Case):
@@ -27,6 +32,22 @@ class Conflicts(Case):
         wait_for(lambda: full.info()["import_last_status"] == "err", "the failure")
         for node in (running, full, self.node(*options, "--import", file), self.single_node(*options, "--import", file)):
             self.assertEqual(sorted(node.call("ACL", "USERS")), ["default", "rescuer"])
+
+    def test_a_client_that_connects_during_a_recovery_needs_the_recovered_password(self):
+        source = self.node()
+        backup = self.backup(source)
+        with Client(source.port) as admin:
+            admin("ACL", "SETUSER", "default", ">secret")
+            wait_for(lambda: admin("SAVE"), "a snapshot")
+        # The server runs the doctor beside it. This one delivers that snapshot, once the gate opens.
+        server, gate, stand_in = shutil.copy(self.binary, self.files), self.files / "gate", self.files / "holdfast-doctor"
+        os.mkfifo(gate)
+        stand_in.write_text(f'#!/bin/sh\ncat "{gate}"\ncp "{source.directory}/dump.rdb" "$4"\n')
+        stand_in.chmod(0o755)
+        with Node(server, next(self.numbers), ("--import", str(backup))) as node, Client(node.port) as early:
+            gate.write_text("")
+            wait_for(lambda: re.search("imported.*keys", node.log_path.read_text()), "the import")
+            self.assertRaisesRegex(RuntimeError, "NOAUTH", early, "DBSIZE")
 
     def test_no_later_leader_applies_its_outdated_acl_file(self):
         files = [self.files / f"{number}.acl" for number in range(3)]

@@ -96,6 +96,11 @@ class Paths(Case):
         self.check(self.node("--import", self.files / "all"))
         for mode in ([], ["FLUSH"]):
             new = self.shards(self.node())
+            if mode:
+                # The first attempt fails on one shard.
+                new[1].call("CONFIG", "SET-LOCAL", "maxmemory", 1)
+                self.assertRaisesRegex(RuntimeError, "maxmemory", new[0].call, "SHARD", "IMPORT", "all", *mode)
+                new[1].call("CONFIG", "SET-LOCAL", "maxmemory", 0)
             new[0].call("SHARD", "IMPORT", "all", *mode)
             for before, after in zip(old, new, strict=True):
                 self.check(after, [SETTINGS] + ([USERS, DIGESTS] if mode else []))
@@ -127,8 +132,11 @@ class Paths(Case):
         self.assertIn(f"! {LIBRARIES}: first is only in the first\n! {INDEXES}: second differs\n", report)
 
     def test_export(self):
-        losses = self.run_job(self.source(), "export", "out.rdb")["export_last_losses"]
-        self.check(self.node("--import", self.files / "out.rdb"), [SCRIPTS, USERS, DIGESTS, INDEXES, SETTINGS, RULES], losses)
+        info = self.run_job(self.source(), "export", "out.rdb")
+        losses = info["export_last_losses"]
+        data = (SCRIPTS, USERS, DIGESTS, INDEXES, RULES)
+        self.assertEqual(int(info["export_last_losses_count"]), sum(len(self.state[kind]) for kind in data))
+        self.check(self.node("--import", self.files / "out.rdb"), [*data, SETTINGS], losses)
 
     def test_split_merge_and_diff_of_files(self):
         first, other = self.snapshot(self.source(), "first.rdb"), self.node()

@@ -75,7 +75,8 @@ impl Rules {
         self.0.iter()
     }
 
-    pub(super) fn named(&self, database: DatabaseIndex, name: &[u8]) -> Option<&Rule> {
+    /// The rule with this name.
+    pub fn named(&self, database: DatabaseIndex, name: &[u8]) -> Option<&Rule> {
         self.iter()
             .find(|rule| rule.database == database && *rule.name == *name)
     }

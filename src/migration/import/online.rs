@@ -16,7 +16,7 @@ use super::{ImportError, state, wait_until};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion, hiding, internal};
 use crate::node::jobs::queue::{Counts, ImportOptions, Imported, Present};
-use crate::node::sharding::plans::import::is_for_all_shards;
+use crate::node::sharding::plans::import::{is_for_all_shards, note_added_rules};
 use crate::raft_group::replication::Phase;
 
 /// Imports while the node serves.
@@ -128,6 +128,12 @@ async fn load(
 ) -> Result<Counts, ImportError> {
     let route = settings.route;
     let (tally, counts) = read_and_execute(shared, settings, present).await?;
-    write(shared, |core| state::finish(core, &tally.state, route)).await?;
+    write(shared, |core| {
+        let rules_before = core.group.keyspace().change_rules.clone();
+        state::finish(core, &tally.state, route)?;
+        note_added_rules(core, &rules_before);
+        Ok(())
+    })
+    .await?;
     Ok(counts)
 }

@@ -113,6 +113,7 @@ pub(super) fn restore_users(
     {
         state::record(core, entry).map_err(failed("ACL SETUSER"))?;
     }
+    users::sync_users(core);
     Ok(())
 }
 

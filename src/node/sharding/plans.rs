@@ -20,6 +20,7 @@ pub(crate) mod report;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use holdfast_engine::changes::Rules;
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::slots::SlotMap;
 use holdfast_engine::slots::members::ShardState;
@@ -44,6 +45,8 @@ pub(crate) struct Plans {
     backup: Option<backup::Part>,
     /// The id of the last SHARD IMPORT that started an import here.
     import: Vec<u8>,
+    /// The change rules that it has added.
+    imported_rules: Rules,
 }
 
 /// The error of a command about plans.
@@ -174,6 +177,7 @@ pub(crate) fn serve(core: &mut Core, request: &[&[u8]]) -> Result<Answer, String
         [b"IMPORT", id, name, present] => import::begin(core, id, name, present),
         [b"IMPORTED", id] => import::outcome(core, id),
         _ if !can_log(core) => Err("TRYAGAIN this shard cannot write now".to_owned()),
+        [b"IMPORTFAILED", id] => Ok(import::remove_added_rules(core, id)),
         [b"CANCEL"] => Ok(Answer::Integer(cancel(core, |_| true).into())),
         [b"REMOVE"] => {
             let map = core.group.keyspace().slots.as_ref();

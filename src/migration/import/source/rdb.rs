@@ -130,6 +130,7 @@ impl Reader<'_> {
             Kind::Indexes if let Some(index) = Definition::decode(value) => {
                 self.push(indexes::item(&index))?;
             }
+            kind if self.state.named(kind, &entry.name).contains(&entry) => {}
             kind if self.state.add(&entry) == Added::Conflict => {
                 let (what, names, path) = (kind.name(), entry.shown_name(), path.display());
                 warn!(what, names, %path, "left behind by the import: an earlier file has another definition");

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use holdfast_engine::CommandError;
+use holdfast_engine::changes::{self, Rule, Rules};
 
 use super::report::{self, Scope};
 use super::{all_ok, ask_each, number, refusal, text};
@@ -42,6 +43,7 @@ pub(crate) fn start_here(core: &mut Core, options: ImportOptions) -> Result<(), 
         return Err(CommandError::TransferUnderway);
     }
     core.sharding.plans.import.clear();
+    core.sharding.plans.imported_rules = Rules::default();
     Ok(())
 }
 
@@ -74,8 +76,13 @@ pub(crate) async fn run(shared: Shared, name: Vec<u8>, present: Present) -> Resu
         }
         tokio::time::sleep(ASK_INTERVAL).await;
     };
-    report::check_coverage(&all_ok(started)?)?;
-    let counts = all_ok(ended)?.into_iter().map(|(shard, counts)| {
+    let covered = all_ok(started).and_then(|slots| report::check_coverage(&slots));
+    let ended = covered.and(all_ok(ended));
+    if ended.is_err() {
+        // SHARD STATUS warns of a shard that misses this, since its rules then differ.
+        ask_each(&shared, &shards, &[b"IMPORTFAILED", &id]).await;
+    }
+    let counts = ended?.into_iter().map(|(shard, counts)| {
         let count = |at: usize| counts.items().and_then(|it| it.get(at)).cloned();
         let names = ["keys", "other-shards", "missing-slots"]
             .into_iter()
@@ -126,4 +133,22 @@ pub(super) fn outcome(core: &Core, id: &[u8]) -> Result<Answer, String> {
         Some(Err(error)) if is_known => Err(format!("ERR {error}")),
         _ => Err("ERR the leader changed during the import".to_owned()),
     }
+}
+
+/// Remembers which change rules an import has just added to those in `before`.
+pub(crate) fn note_added_rules(core: &mut Core, before: &Rules) {
+    let is_new = |rule: &&Rule| before.named(rule.database, &rule.name).is_none();
+    let added = core.group.keyspace().change_rules.iter().filter(is_new);
+    core.sharding.plans.imported_rules = added.cloned().collect();
+}
+
+/// Answers `IMPORTFAILED id`. With these rules, the next attempt would skip the streams of its source,
+/// and capture every key.
+pub(super) fn remove_added_rules(core: &mut Core, id: &[u8]) -> Answer {
+    if core.sharding.plans.import == id {
+        for rule in std::mem::take(&mut core.sharding.plans.imported_rules).iter() {
+            changes::remove(&mut core.group.engine(), rule.database, &rule.name);
+        }
+    }
+    Answer::ok()
 }
