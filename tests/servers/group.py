@@ -3,6 +3,8 @@
 import contextlib
 import os
 import shutil
+import signal
+import time
 
 from .flavour import flavour_of
 from .polling import wait_for
@@ -103,10 +105,9 @@ class Group:
             shutil.rmtree(self.directory, ignore_errors=True)
 
     def start(self):
-        """Starts the nodes that do not run."""
-        for node in self.nodes:
-            if not node.alive():
-                node.start()
+        """Starts the nodes that do not run, all at once: one with ACL users answers only when it knows a leader."""
+        for node in [node.launch() for node in self.nodes if not node.alive()]:
+            node._wait_until_serving(time.monotonic() + 60)
 
     def bootstrap(self):
         """Waits for the first leader. A single node elects itself only on request."""
@@ -137,7 +138,10 @@ class Group:
             leader = self.leader()
             return all("connected" in node.call("ROLE") for node in self.others(leader)) and leader
 
-        return self.others(wait_for(followed_leader, "the followers"))
+        followers = self.others(wait_for(followed_leader, "the followers"))
+        for node in self.nodes:
+            assert not node.process or node.process.poll() in (None, 0, -signal.SIGKILL), node.log_tail()
+        return followers
 
     def restart(self, node):
         """Starts a node that has ended, and waits until it is back in the group."""

@@ -23,7 +23,7 @@ class Nodes:
                 node.join(self.nodes)
                 node.extra += ("--cluster-secret", "fixture")
             node.enable_http()
-            node.start()
+            node.launch()
 
     def __enter__(self):
         return self
