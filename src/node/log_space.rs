@@ -32,6 +32,8 @@ const RESERVE_BYTES: u64 = 2 * FIRST_SEGMENT_BYTES;
 #[derive(Debug, Default)]
 pub(crate) struct LogSpace {
     is_tight: bool,
+    /// Whether there is less room than one transaction may log.
+    is_below_transaction_max: bool,
     full_since: Option<Instant>,
     /// Whether a full disk makes writes wait rather than fail.
     expects_snapshot: bool,
@@ -46,10 +48,12 @@ pub(crate) fn measure(core: &mut Core) -> Option<u64> {
     let room_bytes = room_bytes(core);
     let is_full = check_can_grow(core).is_err();
     let is_small = room_bytes.is_some_and(|bytes| bytes < core.config.tight_disk_bytes);
+    let transaction_bytes_max = core.config.transactions.effects_bytes_max as u64;
     let wait = core.config.full_disk_wait;
     let can_save = core.group.snapshots().facts.last_succeeded;
     let space = &mut core.process.topology_mut().log_space;
     space.is_tight = is_small || is_full;
+    space.is_below_transaction_max = room_bytes.is_some_and(|it| it < transaction_bytes_max);
     space.full_since = is_full.then(|| space.full_since.unwrap_or_else(clock::now));
     let is_recent = |since| clock::elapsed(since) < wait;
     space.expects_snapshot = is_small && can_save && space.full_since.is_none_or(is_recent);
@@ -68,6 +72,12 @@ fn room_bytes(core: &Core) -> Option<u64> {
 #[inline]
 pub(crate) const fn is_tight(core: &Core) -> bool {
     core.process.topology().log_space.is_tight
+}
+
+/// Whether one transaction might exceed the room, even if the disk is not tight.
+#[inline]
+pub(crate) const fn limits_transactions(core: &Core) -> bool {
+    is_tight(core) || core.process.topology().log_space.is_below_transaction_max
 }
 
 /// Whether requests that may be logged have to wait, for a snapshot or for earlier writes.

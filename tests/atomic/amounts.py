@@ -20,16 +20,19 @@ _EXACT = decimal.Context(prec=3 * _DIGITS_MAX, traps=[decimal.Inexact])
 def check(binary: str, dice: random.Random) -> str:
     with Server(flavour_of(binary), extra=("--holdfast-replica-format", "7.4")) as server:
         following = ("--replicaof", "127.0.0.1", str(server.port))
-        with Server(flavour_of(REDIS_8.binary()), "volatile", following) as redis:
-            with Client(server.port) as ours, Client(redis.port) as theirs:
-                wait_for(lambda: theirs.info()["master_link_status"] == "up", "the replica")
-                sums = [_check_pair(ours, dice, number) for number in range(_PAIRS_COUNT)]
-                _check_scores(ours)
-                ours("SET", "done", 1)
-                wait_for(lambda: theirs("GET", "done"), "the replica to catch up")
-                # A full sync would hide a wrong command.
-                require_equal("the streamed transactions", f"calls={sum(map(bool, sums))}", theirs.info()["cmdstat_rename"].split(",")[0])
-                _check_stored(theirs, sums)
+        with (
+            Server(flavour_of(REDIS_8.binary()), "volatile", following) as redis,
+            Client(server.port) as ours,
+            Client(redis.port) as theirs,
+        ):
+            wait_for(lambda: theirs.info()["master_link_status"] == "up", "the replica")
+            sums = [_check_pair(ours, dice, number) for number in range(_PAIRS_COUNT)]
+            _check_scores(ours)
+            ours("SET", "done", 1)
+            wait_for(lambda: theirs("GET", "done"), "the replica to catch up")
+            # A full sync would hide a wrong command.
+            require_equal("the streamed transactions", f"calls={sum(map(bool, sums))}", theirs.info()["cmdstat_rename"].split(",")[0])
+            _check_stored(theirs, sums)
         server.kill()
         server.start()
         with Client(server.port) as ours:

@@ -226,6 +226,12 @@ def _scripts(flavour: Flavour) -> None:
         expect(link.eval(replace, 0), 1, "the savepoint's copies are not the script's growth")
         link.config_set("holdfast-script-growth-max", "1gb")
 
+        link.config_set("holdfast-tight-disk-bytes", "16mb")
+        huge = ("EVAL", "local value = ('x'):rep(1e6) for i = 1, 80 do redis.call('set', 'huge', value) end", 0)
+        expect(_is_refused_whole(link, ("DEL", "a"), huge), True, "a transaction that exceeds a disk that is not tight")
+        expect(link.mget("a", "huge"), [b"3", None], "the keys after that")
+        link.config_set("holdfast-tight-disk-bytes", "256mb")
+
         _until("the spare segments", lambda: link.info("persistence")["log_disk_bytes"] >= 5 << 20)
         _fill(place)
         script = ("EVAL", "for i = 1, 15 do redis.call('set', i, ('x'):rep(1e5)) end", 0)

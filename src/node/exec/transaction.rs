@@ -135,7 +135,7 @@ pub(crate) fn execute(
             return Ending::Ran;
         }
         atomic::begin(core, Scope::Transaction);
-    } else if log_space::is_tight(core) {
+    } else if log_space::limits_transactions(core) {
         foreseen_bytes = disk::begin(core, session, &commands);
     }
     log_space::begin_transaction(core, foreseen_bytes);

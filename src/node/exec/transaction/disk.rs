@@ -29,7 +29,7 @@ pub(super) fn begin(core: &mut Core, session: &Session, lines: &[OwnedCommand]) 
         may_log_more |= command.has(Flags::WRITE)
             && (changes::are_captured(core) || !command.has(Flags::LOGS_ARGUMENTS));
     }
-    if has_script || may_log_more {
+    if has_script || may_log_more && log_space::is_tight(core) {
         atomic::begin(core, Scope::TentativeTransaction);
     }
     if has_script {
