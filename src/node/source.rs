@@ -201,6 +201,7 @@ fn continue_alone(core: &mut Core) {
             .is_some_and(|it| it.link.is_some()) =>
         {
             warn!("this node has left a cluster that was a replica; that copy has ended");
+            core.process.eviction().protect_copy();
             log(core, Source::default());
         }
         Contents::Own | Contents::Copy => {}

@@ -189,7 +189,7 @@ async fn serve(
     runtime_files.claim(&config);
     directory::record_start(&config)?;
     if config.redis_replication.primary.is_none() && config.once.export.is_none() {
-        primary::clear_replica_marker(&config.dir).map_err(ServerError::Directory)?;
+        primary::promote_at_startup(&shared.borrow()).map_err(ServerError::Directory)?;
     }
     let path = load.as_ref().map(|load| load.generation.path.clone());
     let event_task = tasks::spawn_node_tasks(shared, &config, events, load);

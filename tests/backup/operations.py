@@ -7,6 +7,7 @@ import json
 import random
 import re
 import shutil
+import signal
 import urllib.request
 
 from checks import MIB, write
@@ -117,6 +118,19 @@ def a_run_that_follows_replaces_lost_objects(scene: Scene) -> None:
     wait_for(lambda: list(backup.glob("bases/base-*")), "a new base")
     scene.run("restore", scene.url)
     wait_for(lambda: str(status().get("error")).startswith("the backup has lost bases/"), "a lasting error")
+
+
+def an_emptied_prefix_is_filled_again(scene: Scene) -> None:
+    node = scene.node()
+    write(node, 3)
+    follower = scene.follow(node, "--interval", "50ms")
+    follower.send_signal(signal.SIGSTOP)
+    for key in scene.s3.keys(scene.prefix):
+        scene.s3.request("DELETE", key)
+    follower.send_signal(signal.SIGCONT)
+    scene.wait_for_line("follow-node.log", "(?s)uploading what the node still has.*up to date")
+    scene.stop(follower)
+    scene.expect_backup_equals(node)
 
 
 def one_run_uploads_and_seldom_writes_the_manifest(scene: Scene) -> None:
@@ -250,6 +264,7 @@ CHECKS = [
     large_objects_have_checksums_and_an_outage_is_no_damage,
     uploads_outlast_throttling_and_need_no_bulk_delete,
     a_run_that_follows_replaces_lost_objects,
+    an_emptied_prefix_is_filled_again,
     one_run_uploads_and_seldom_writes_the_manifest,
     a_log_that_diverges_after_the_last_manifest_is_refused,
     a_lost_chunk_that_no_manifest_names_is_noticed,

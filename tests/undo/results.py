@@ -6,6 +6,7 @@ from servers.shards import Deployment, slot_of_tag
 
 # Ways to record that a transfer has been received.
 GUARDS = ["SADD K 7", "HSETNX K 7 1", "HSETEX K EX 5000 FIELDS 1 7 1", "SET K:7 1 NX", "ZADD K NX 1 7", "SETBIT K 7 1", "BF.ADD K 7"]
+GUARDS += ["XADD K 7-0 f v"]
 
 
 class Results(Case):
@@ -89,15 +90,25 @@ class Results(Case):
             report = self.predicted(*first_flush, "--skip-flush", "--pattern", "acct:*", status=1)
             self.assertEqual(reasons(report), dict.fromkeys(twice + again, "in-doubt"))
             self.assertEqual((set(client.mget(once)), set(client.mget(again))), ({b"130"}, {b"30"}))
+        self.predicted(*first_flush, "--skip-flush", "--pattern", "acct:twice*", "--accept-doubt")
+        self.assertEqual(set(client.mget(twice)), {b"160"})
+
+    def test_new_keys_and_every_job_of_a_queue_can_be_in_doubt(self) -> None:
+        run_lines(self.start(), 'JSON.SET seen $ {"old":1}', "RPUSH jobs 1", "MSET a 1 b 1 c 1", "FLUSHALL", "JSON.SET seen $ {}")
+        self.pipe("RPUSH jobs 2 3")
+        for guard, key in [("JSON.SET seen $.old 1 NX", "new"), ("LPOP jobs", "a"), ("LPOP jobs", "b"), ("JSON.SET seen $.x 1 NX", "c")]:
+            self.pipe("MULTI", guard, f"INCR {key}", "EXEC")
+        named = dict.fromkeys(["new", "a", "b"], "in-doubt") | dict.fromkeys(["seen", "jobs"], "overwritten")
+        self.assertEqual(reasons(self.predicted(*SKIP, status=1)), named)
 
     def test_indexes_return_and_unread_changes_are_named(self) -> None:
         client = self.start()
         run_lines(client, "FT.CREATE logins PREFIX 1 login: SCHEMA user TAG", "CHANGES CREATE audit PREFIX login:", "HSET login:a user ann")
         for options in (["--before-flush"], SKIP):
             run_lines(client, "XGROUP CREATE audit warehouse 0", "XGROUP CREATE audit done $", "FLUSHALL")
-            report = self.predicted(*options, status=1)
+            report = self.predicted(*options)
             self.assertEqual(report["into"]["indexes"], ["logins"])
-            self.assertRegex(report["missing"][0], "change stream audit .*: warehouse$")
+            self.assertRegex(report["warnings"][-1], "change stream audit .*: warehouse$")
             self.assertEqual(client.ft("logins").search("@user:{ann}").total, 1)
             report = self.predicted("--before-flush", "--pattern", "login:*")
             self.assertEqual(report["into"]["indexes"], [])

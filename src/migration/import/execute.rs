@@ -96,6 +96,10 @@ pub(super) async fn read_and_execute(
 
 /// The last item may have crossed `maxmemory`. A copy of a primary is checked at its promotion.
 async fn check_fits(shared: &Shared) -> Result<(), ImportError> {
+    wait_until(shared, |core| {
+        core.config.maxmemory == 0 || core.has_primary() || eviction::are_indexes_built(core)
+    })
+    .await;
     let fits = |core: &Core| core.has_primary() || !eviction::is_imminent(core);
     wait_until(shared, |core| {
         fits(core) || core.process.lazy_free().pending_count() == 0

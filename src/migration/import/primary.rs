@@ -31,8 +31,16 @@ use crate::node::tasks::eviction;
 use crate::node::{settings, source};
 use crate::storage::marker::Marker;
 
+/// A start without `replicaof` promotes the copy that the directory may hold.
+pub(crate) fn promote_at_startup(core: &Core) -> io::Result<()> {
+    if Marker::COPY.is_set(&core.config.dir) {
+        core.process.eviction().protect_copy();
+    }
+    clear_replica_marker(&core.config.dir)
+}
+
 /// Records that the data is no longer a mere copy of a primary's, because clients may now write.
-pub(crate) fn clear_replica_marker(dir: &Path) -> io::Result<()> {
+fn clear_replica_marker(dir: &Path) -> io::Result<()> {
     Marker::COPY.remove(dir)
 }
 
@@ -138,6 +146,9 @@ fn set_primary_of_cluster(core: &mut Core, address: Option<Address>) -> Result<(
 
 /// A replica ignores `maxmemory`, so its promotion could evict much of a complete copy.
 fn check_copy_fits(core: &Core) -> Result<(), CommandError> {
+    if core.has_primary() && !eviction::are_indexes_built(core) {
+        core.process.eviction().protect_copy();
+    }
     if !core.has_primary() || !eviction::is_imminent(core) {
         return Ok(());
     }

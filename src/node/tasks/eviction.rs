@@ -7,6 +7,7 @@
 //! Only a leader evicts, only between commands, and not while a pending lazy free may release
 //! enough memory. During an import, every policy acts as `noeviction`.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -56,12 +57,25 @@ pub(crate) struct Eviction {
     /// seconds, and writes below this limit need not wait for it.
     interim_bytes_max: usize,
     suspensions: Rc<()>,
+    promoted_copy: Cell<Option<PromotedCopy>>,
+}
+
+/// A former replica's data, of which nothing is evicted until it has been seen to fit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum PromotedCopy {
+    Unmeasured,
+    TooLarge,
 }
 
 impl Eviction {
     /// Whether there is memory, as of the start of the running command.
     pub(crate) const fn headroom(&self) -> Headroom {
         self.headroom
+    }
+
+    /// For a promotion at which the size of the copy is not known yet.
+    pub(crate) fn protect_copy(&self) {
+        self.promoted_copy.set(Some(PromotedCopy::Unmeasured));
     }
 
     /// No key is evicted until the result is dropped.
@@ -81,7 +95,8 @@ pub(crate) fn is_imminent(core: &Core) -> bool {
 }
 
 fn policy_in_force(core: &Core) -> EvictionPolicy {
-    let is_suspended = Rc::strong_count(&core.process.eviction().suspensions) > 1;
+    let is_suspended = Rc::strong_count(&core.process.eviction().suspensions) > 1
+        || core.process.eviction().promoted_copy.get().is_some();
     match is_suspended || core.jobs.is_loading_import() {
         true => EvictionPolicy::NoEviction,
         false => core.config.maxmemory_policy,
@@ -114,8 +129,31 @@ pub(crate) fn on_limit_changed(core: &mut Core) {
 
 /// Starts eviction if memory is over the limit, even without commands. Called on each cron tick.
 pub(crate) fn check_limit(core: &Core) {
+    measure_copy(core);
     if must_evict(core) {
         core.process.eviction().backlog_begins.notify_one();
+    }
+}
+
+/// Whether no index has yet to take its memory.
+pub(crate) fn are_indexes_built(core: &Core) -> bool {
+    core.group.keyspace().unbuilt_indexes().next().is_none()
+}
+
+fn measure_copy(core: &Core) {
+    let copy = &core.process.eviction().promoted_copy;
+    let is_leading = core.group.phase() == Phase::Leading;
+    let is_starting = !is_leading && core.config.cluster.is_empty();
+    if copy.get().is_none() || is_starting || !are_indexes_built(core) {
+        return;
+    }
+    if !is_leading || !is_imminent(core) {
+        copy.set(None);
+    } else if copy.replace(Some(PromotedCopy::TooLarge)) == Some(PromotedCopy::Unmeasured) {
+        tracing::error!(
+            bytes = counted_bytes(&core.group),
+            "the promoted copy exceeds maxmemory; no key is evicted, and writes are refused until the limit is raised"
+        );
     }
 }
 

@@ -243,3 +243,23 @@ fn a_copy_is_not_promoted_while_that_would_evict_keys() {
         assert_eq!(ask("DBSIZE"), "100");
     }
 }
+
+#[test]
+fn a_copy_that_a_restart_promotes_is_not_evicted_before_it_has_fit() {
+    let (_node, _writer, port) = primary(100);
+    let mut host = Host::new("true");
+    host.start(&[]);
+    start_copy(&host, &port);
+    wait_for_info(&host, "master_link_status:up");
+    host.kill();
+    let mut client = host.start(&["--maxmemory", "1", "--maxmemory-policy", "allkeys-lru"]);
+    assert!(first_answer(&mut client, "SET a 1").starts_with("OOM"));
+    assert_eq!(client.ask("DBSIZE"), "100");
+    assert_eq!(client.ask("CONFIG SET maxmemory 0"), "OK");
+    eventually("the policy applies again", || {
+        assert_eq!(client.ask("CONFIG SET maxmemory 1"), "OK");
+        let has_evicted = client.ask("DBSIZE") != "100";
+        assert_eq!(client.ask("CONFIG SET maxmemory 0"), "OK");
+        has_evicted
+    });
+}

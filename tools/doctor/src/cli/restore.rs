@@ -20,7 +20,7 @@ use crate::inputs::timeline::wall_clock::{self, WallClock};
 use crate::inputs::timeline::{self, Timeline};
 use crate::ops::live::server::{Endpoint, Login};
 use crate::ops::restore::into::{self, Named, OnExisting, OnSurplus, Others, Plan, Tally};
-use crate::ops::restore::skip_flush::{Repair, check_earlier_flushes};
+use crate::ops::restore::skip_flush::{OnDoubt, Repair, check_earlier_flushes};
 use crate::ops::restore::{
     IfNothingRemoved, Moment, OnDamage, Rebuilt, RestoreOptions, Restored, Target, Until,
     before_flush, output, parse_moment,
@@ -74,6 +74,9 @@ pub struct RestoreArguments {
     /// Like --before-flush, but also replay the later writes on the old values; needs --pattern
     #[arg(long, requires = "into", conflicts_with_all = ["replace", "output"])]
     skip_flush: bool,
+    /// With --skip-flush, also repair the keys of transactions that may have run twice
+    #[arg(long, requires = "skip_flush")]
+    accept_doubt: bool,
     /// How far before the last flush to look for others. One of them is chosen if the later ones removed no selected key
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = humantime::parse_duration)]
     flush_lookback: Duration,
@@ -340,9 +343,13 @@ impl<'r> Run<'r> {
             true => Others::before_flush(state, selection)?,
             false => Others::default(),
         };
+        let on_doubt = match arguments.accept_doubt {
+            true => OnDoubt::Repair,
+            false => OnDoubt::LeaveAlone,
+        };
         let repair = arguments
             .skip_flush
-            .then(|| Repair::new(state, selection, arguments.bound));
+            .then(|| Repair::new(state, selection, arguments.bound, on_doubt));
         let mut repair = repair.transpose()?;
         let on_existing = plan
             .on_surplus

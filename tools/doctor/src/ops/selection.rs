@@ -92,11 +92,9 @@ impl Selection {
     /// Whether a key is wanted.
     #[must_use]
     pub fn wants(&self, key: &Key) -> bool {
-        self.wants_database(key.database) && self.wants_name(&key.name) && self.wants_value_of(key)
-    }
-
-    pub(crate) fn wants_value_of(&self, key: &Key) -> bool {
-        self.wants_value(type_of(key), key.expires_at_ms, || key.value.len())
+        self.wants_database(key.database)
+            && self.wants_name(&key.name)
+            && self.wants_value(type_of(key), key.expires_at_ms, || key.value.len())
     }
 
     /// Whether a key's name and database do not tell if it is wanted.

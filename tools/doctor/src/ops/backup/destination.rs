@@ -25,7 +25,7 @@ use crate::inputs::backup::catalog::Catalog;
 use crate::inputs::backup::chunk::{Chunk, ChunkWriter};
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::manifest::{self, MANIFEST_NAME, Manifest, ROOT_NAME, Tip};
-use crate::inputs::backup::store::Store;
+use crate::inputs::backup::store::{Store, is_s3};
 use crate::inputs::timeline::{BaseFile, Timeline};
 
 const KEEP_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -296,10 +296,18 @@ impl<'o> Destination<'o> {
     }
 }
 
-/// A lifecycle rule takes the root object first, as the oldest. The manifest then still exists.
+/// A lifecycle rule takes the root object first, as the oldest.
 fn replace_root(store: &dyn Store, log_id: &str) -> Result<(), BackupError> {
     match store.get(MANIFEST_NAME)? {
         Some(_) => write_root(store, log_id),
+        // Unlike a directory, an empty prefix cannot be a volume that will return.
+        None if is_s3(store.location()) => {
+            write_root(store, log_id)?;
+            Err(BackupError::Doctor(DoctorError::NothingDone {
+                path: store.location().to_path_buf(),
+                what: "the backup has disappeared; uploading what the node still has".to_owned(),
+            }))
+        }
         None => Err(BackupError::Doctor(DoctorError::NothingDone {
             path: store.location().to_path_buf(),
             what: "the backup has disappeared, as if its volume were unmounted; start the command again to begin a new one".to_owned(),

@@ -32,7 +32,15 @@ use crate::ops::selection::Selection;
 
 pub(crate) use earlier::check_earlier_flushes;
 
+/// What to do with the keys of a transaction that the old values might have prevented.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnDoubt {
+    LeaveAlone,
+    Repair,
+}
+
 pub(crate) struct Repair<'t> {
+    on_doubt: OnDoubt,
     timeline: &'t dyn Timeline,
     interrupt: &'t Interrupt,
     bound: MemoryBound,
@@ -51,8 +59,10 @@ impl<'t> Repair<'t> {
         state: &mut Rebuilt<'t>,
         removed: &Selection,
         bound: MemoryBound,
+        on_doubt: OnDoubt,
     ) -> Result<Self, DoctorError> {
         let mut repair = Self::start(state, removed, bound)?;
+        repair.on_doubt = on_doubt;
         repair.catch_up(state)?;
         state.warnings.extend(repair.merge.warnings());
         Ok(repair)
@@ -83,6 +93,7 @@ impl<'t> Repair<'t> {
             })
         })?;
         Ok(Self {
+            on_doubt: OnDoubt::LeaveAlone,
             timeline: state.timeline,
             interrupt: state.interrupt,
             bound,
@@ -95,6 +106,9 @@ impl<'t> Repair<'t> {
     /// Replays what has been committed since the last call.
     fn catch_up(&mut self, state: &mut Rebuilt<'_>) -> Result<(), DoctorError> {
         self.replay_to(self.timeline.horizon(self.interrupt)?)?;
+        if self.on_doubt == OnDoubt::Repair {
+            return Ok(());
+        }
         if std::mem::take(&mut self.merge.doubts.has_unchecked) {
             state.for_each_part(&mut |part, _| {
                 self.merge.doubts.check(part);
@@ -144,7 +158,7 @@ impl<'t> Repair<'t> {
         for ((database, name), reason) in &self.merge.conflicts {
             restorer.tally.note(*database, name, reason.clone());
         }
-        restorer.tally.kept += self.merge.already_restored_count;
+        restorer.tally.kept += self.merge.already_restored.len() as u64;
         self.merge.repaired.for_each_stored(&mut |key| {
             self.put(key, restorer);
             self.interrupt.check()

@@ -67,7 +67,7 @@ impl fmt::Display for Reason {
             ),
             Self::InDoubt(cause) => write!(
                 f,
-                "left alone: its transaction might not have run on the old value of {cause}"
+                "left alone: its transaction might not have run on the old value of {cause}; if it was no repetition, add --accept-doubt"
             ),
             Self::Overwritten(effect) => {
                 write!(f, "left alone: {effect} would overwrite or remove old data")

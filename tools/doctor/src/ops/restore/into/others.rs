@@ -73,17 +73,13 @@ impl Others {
             let (name, command) = (printable(index.name()), index.to_command());
             let created = match &listed {
                 Ok(names) if names.iter().any(|it| it == index.name()) => continue,
-                Ok(_) if plan.is_dry_run => Ok(Vec::new()),
-                Ok(_) => call(&command.iter().map(Vec::as_slice).collect::<Vec<_>>()),
-                Err(error) => {
-                    tally.warnings.push(format!(
-                        "the search index {name} is gone, unless it was created again: {error}"
-                    ));
-                    continue;
-                }
+                _ if plan.is_dry_run => Ok(Vec::new()),
+                _ => call(&command.iter().map(Vec::as_slice).collect::<Vec<_>>()),
             };
             match created {
                 Ok(_) => tally.indexes.push(name),
+                // FT._LIST needs more permissions than FT.CREATE.
+                Err(error) if error.ends_with("Index already exists") => {}
                 Err(error) => tally
                     .missing
                     .push(format!("the search index {name} is still gone: {error}")),
@@ -102,11 +98,11 @@ fn name_stream(restorer: &mut Restorer<'_>, database: u64, name: &[u8], groups: 
         "the old entries and groups of the change stream {} (db {database}) are still gone, and only --output restores them",
         printable(name)
     );
-    match groups {
-        [_, ..] => restorer.tally.missing.push(format!(
-            "{gone}; these groups had unread or pending changes: {}",
+    restorer.tally.warnings.push(match groups {
+        [] => gone,
+        _ => format!(
+            "{gone}; these groups have LOST unread or pending changes: {}",
             groups.join(", ")
-        )),
-        [] => restorer.tally.warnings.push(gone),
-    }
+        ),
+    });
 }

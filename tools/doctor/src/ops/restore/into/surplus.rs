@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use clap::ValueEnum as _;
 use holdfast_formats::parse_i64;
 
 use super::named::Reason;
@@ -12,11 +13,11 @@ use super::restorer::{OnSurplus, Restorer};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::name_list::NameList;
-use crate::ops::live::keys::{self, Live};
+use crate::ops::live::keys;
 use crate::ops::live::layout::Layout;
 use crate::ops::live::nodes::{ENTRY_NODE, NodeId, Nodes};
 use crate::ops::restore::target::Rebuilt;
-use crate::ops::selection::Selection;
+use crate::ops::selection::{Selection, Type};
 
 const SCAN_COUNT: &[u8] = b"1000";
 
@@ -153,11 +154,14 @@ fn settle_group(
             }
         }
     } else if selection.depends_on_values() {
-        for (name, live) in names.iter().zip(keys::read(nodes, database, names)?) {
-            match live {
-                Live::Absent => {}
-                Live::Present(live) if !selection.wants_value_of(&live.key) => {}
-                _ => tally.note(source, name, Reason::CreatedSince),
+        let types = keys::ask(nodes, database, b"TYPE", names)?;
+        let ttls = keys::ask(nodes, database, b"PTTL", names)?;
+        for ((name, kind), ttl) in names.iter().zip(types).zip(ttls) {
+            let kind = Type::from_str(&String::from_utf8_lossy(&kind?), false);
+            let ttl = parse_i64(&ttl?).filter(|ttl| *ttl >= 0);
+            // A key of any length is named.
+            if selection.wants_value(kind.unwrap_or(Type::Module), ttl, || u64::MAX) {
+                tally.note(source, name, Reason::CreatedSince);
             }
         }
     } else {

@@ -17,7 +17,7 @@ use crate::ops::restore::into::Reason;
 /// A key's database and name.
 pub(super) type KeyId = (u64, Vec<u8>);
 
-/// The keys of a transaction that a repair would change.
+/// The keys of a transaction that are wrong if it should not have run.
 pub(super) struct Transaction {
     pub(super) index: u64,
     pub(super) time_ms: i64,

@@ -35,7 +35,10 @@ pub(super) struct Merge {
     /// The keys that cannot be repaired, each with the first reason.
     pub(super) conflicts: BTreeMap<KeyId, Reason>,
     /// The keys that an earlier restore has made right.
-    pub(super) already_restored_count: u64,
+    pub(super) already_restored: BTreeSet<KeyId>,
+    /// The conflicts whose later effects would have met other elements too, such as a queue.
+    diverged: BTreeSet<KeyId>,
+    flushed_at_ms: Option<i64>,
     /// The server fills these, so they are left alone.
     pub(super) change_streams: BTreeSet<KeyId>,
     once: OnceKeys,
@@ -53,7 +56,7 @@ pub(super) struct Merge {
 struct OpenTransaction {
     /// What it has changed since its last ONCE record, which ends a request.
     request: Vec<KeyId>,
-    /// The repaired keys that are wrong if it should not have run.
+    /// The keys that are wrong if it should not have run.
     at_stake: Vec<KeyId>,
     written: Vec<(KeyId, Probe)>,
     /// A key on whose old value an effect has failed, or has met other elements.
@@ -138,7 +141,7 @@ impl Merge {
     /// Leaves the keys of doubtful transactions alone, unless they are back already.
     pub(super) fn give_up_doubtful(&mut self) {
         for (id, reason) in std::mem::take(&mut self.doubts.found) {
-            if self.repaired.has(id.0, &id.1) {
+            if !self.already_restored.contains(&id) || self.repaired.has(id.0, &id.1) {
                 self.give_up(id, reason);
             }
         }
@@ -182,6 +185,9 @@ impl Merge {
         };
         for name in changed_keys(words) {
             for id in databases.iter().map(|database| (*database, name.to_vec())) {
+                if self.diverged.contains(&id) && rule(words) == Rule::IfSameReply {
+                    self.open.conflict = Some(id.clone());
+                }
                 if !self.follows(&id) {
                     continue;
                 }
@@ -199,7 +205,7 @@ impl Merge {
 
     fn note_applied(&mut self, effect: Effect<'_>, id: KeyId, applied: Result<(), Reason>) {
         let Err(reason) = applied else {
-            if !is_idempotent(effect.name()) && self.repaired.has(id.0, &id.1) {
+            if !is_idempotent(effect.name()) {
                 self.open.at_stake.push(id.clone());
             }
             return self.open.request.push(id);
@@ -209,6 +215,7 @@ impl Merge {
             (&reason, rule(effect.words))
         {
             self.open.conflict = Some(id.clone());
+            self.diverged.insert(id.clone());
         }
         self.give_up(id, reason);
     }
@@ -233,8 +240,9 @@ impl Merge {
                 }
             }
             None if self.selection.wants_database(database) => {
+                let since_flush = self.flushed_at_ms.unwrap_or(0) + 1..=batch.time_ms;
                 for name in changed_keys(words) {
-                    let probes = Probe::all_of(words).into_iter();
+                    let probes = Probe::all_of(words, &since_flush).into_iter();
                     self.open
                         .written
                         .extend(probes.map(|probe| ((database, name.to_vec()), probe)));
@@ -302,7 +310,8 @@ impl Merge {
             return Err(overwritten());
         }
         effect.call(repaired, &[b"DEL", name]);
-        self.already_restored_count += 1;
+        self.already_restored
+            .insert((effect.database.into(), name.to_vec()));
         Ok(())
     }
 
@@ -319,6 +328,7 @@ impl Merge {
             return Err("is another flush, after slots have moved to this shard");
         }
         self.flushes_count += 1;
+        self.flushed_at_ms = Some(effect.batch.time_ms);
         let Ok(()) = self.actual.for_each_stored(&mut |key| {
             let is_removed = only.is_none_or(|database| database == key.database());
             if is_removed
@@ -375,7 +385,7 @@ impl Merge {
         let mut warnings = vec![
             "this is a repair and not the true history: the later commands saw the flushed state. A write that \
              changed nothing there was never logged, such as DEL, SREM, HDEL or EXPIRE of a missing key, so a logout \
-             since the flush is undone"
+             since the flush is undone. A request that only a counter kept from repeating may count twice"
                 .to_owned(),
         ];
         if let count @ 1.. = self.flushes_count.saturating_sub(1) {

@@ -3,6 +3,8 @@
 //! An effect that is not listed here does not. The log has resolved results, so a SET may stand for
 //! an INCRBYFLOAT or a SETNX, and an HSET for an HINCRBYFLOAT.
 
+use std::ops::RangeInclusive;
+
 use holdfast_formats::parse_i64;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -61,10 +63,14 @@ pub(super) struct Probe {
 }
 
 impl Probe {
-    /// For each thing that an effect sets in its key.
-    pub(super) fn all_of(words: &[&[u8]]) -> Vec<Self> {
+    /// For each thing that an effect sets in its key. A stream id from the time `since_flush` is new.
+    pub(super) fn all_of(words: &[&[u8]], since_flush: &RangeInclusive<i64>) -> Vec<Self> {
         let [name, _, arguments @ ..] = words else {
             return Vec::new();
+        };
+        let is_chosen = |id: &[u8]| {
+            let time_ms = id.split(|byte| *byte == b'-').next().and_then(parse_i64);
+            time_ms.is_some_and(|it| !since_flush.contains(&it))
         };
         let after = |keyword: &[u8], skipped: usize| {
             let at = arguments
@@ -80,6 +86,10 @@ impl Probe {
                         name: b"EXISTS",
                         element: None,
                     }];
+                }
+                (b"json.set", [_, ..]) => (b"JSON.TYPE", &arguments[..1], 1),
+                (b"xadd", [b"MAXLEN", _, _, id, ..] | [id, ..]) if is_chosen(id) => {
+                    (b"XRANGE", std::slice::from_ref(id), 1)
                 }
                 (b"sadd", _) => (b"SISMEMBER", arguments, 1),
                 (b"hset" | b"hmset" | b"hsetnx", _) => (b"HEXISTS", arguments, 2),
@@ -103,11 +113,12 @@ impl Probe {
         [self.name, key]
             .into_iter()
             .chain(self.element.as_deref())
+            .chain(self.element.as_deref().filter(|_| self.name == b"XRANGE"))
             .collect()
     }
 
     pub(super) fn means_absent(reply: &[u8]) -> bool {
-        matches!(reply, b":0\r\n" | b"$-1\r\n")
+        matches!(reply, b":0\r\n" | b"$-1\r\n" | b"*0\r\n")
     }
 }
 
