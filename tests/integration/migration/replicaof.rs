@@ -32,13 +32,19 @@ fn find_leader(hosts: &mut [Host]) {
     });
 }
 
+/// Like [`first_answer`], with a connection for each attempt, because `UNKNOWN` closes it.
+fn answer_of(host: &Host, line: &str) -> String {
+    let mut reply = String::new();
+    eventually(line, || {
+        reply = host.client().ask(line);
+        !is_not_ready(&reply)
+    });
+    reply
+}
+
 fn start_copy(host: &Host, port: &str) {
-    let mut client = host.client();
-    assert_eq!(
-        first_answer(&mut client, "CONFIG SET masterauth secret"),
-        "OK"
-    );
-    let reply = first_answer(&mut client, &format!("REPLICAOF 127.0.0.1 {port}"));
+    assert_eq!(answer_of(host, "CONFIG SET masterauth secret"), "OK");
+    let reply = answer_of(host, &format!("REPLICAOF 127.0.0.1 {port}"));
     assert!(reply.starts_with("OK"), "{reply}");
 }
 
@@ -230,8 +236,7 @@ fn a_copy_is_not_promoted_while_that_would_evict_keys() {
     ] {
         start_copy(host, &port);
         wait_for_info(host, "master_link_status:up");
-        let mut client = host.client();
-        let mut ask = |line: &str| first_answer(&mut client, line);
+        let ask = |line: &str| answer_of(host, line);
         assert_eq!(
             ask("CONFIG SET maxmemory 1 maxmemory-policy volatile-lru"),
             "OK"
