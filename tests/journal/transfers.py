@@ -13,6 +13,8 @@ from servers.shards import Deployment, slot_of_tag, spread_tags
 TAGS = spread_tags(2)
 ACCOUNTS = "abcd"
 FLAGS = ("--older-than", "200ms", "--file-bytes", 1000)
+# Otherwise, on a slow machine, each run would find more to do than the last.
+BACKLOG_MAX = 50
 TRANSFER = """
 redis.call('HINCRBY', KEYS[1], ARGV[2], -ARGV[4])
 redis.call('HINCRBY', KEYS[1], ARGV[3], ARGV[4])
@@ -34,6 +36,8 @@ class Bank:
 
     def transfer(self, tag):
         number, bank = self.acknowledged[tag], f"{{{tag}}}"
+        if self.deployment.call_by_key("XLEN", f"{bank}journal") >= BACKLOG_MAX:
+            return
         arguments = (number, *self.random.sample(ACCOUNTS, 2), self.random.randint(1, 99))
         script = ("EVAL", TRANSFER, 2, f"{bank}balances", f"{bank}journal", *arguments)
         self.deployment.call_by_key("ONCE", f"{bank}once:{number}", 3_600_000, *script)
