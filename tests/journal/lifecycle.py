@@ -97,6 +97,9 @@ def entries_that_others_remove_are_counted(archive):
     archive.run()
     assert archive.times(message="3 lost entries") == [1, 2, 5, 7]
     assert "3 lost entries" in archive.check()
+    assert archive.times("--after", 5, message="up to 6-0 were deleted") == [7]
+    client.xadd("capped", {"value": "x"}, maxlen=0, approximate=False)
+    assert "1 lost entries" in archive.run(pattern="capped", status=1)
 
 
 def restore(archive, name):
@@ -156,6 +159,10 @@ def a_flush_is_undone_or_accepted(archive):
     assert [archive.header(number)["lost"] for number in (3, 4)] == [None, 0]
     assert archive.times(message="gap") == [1, 2, 3, 4, 6, 7]
     assert "gap before 6-0" in archive.check()
+
+    client.flushall()
+    archive.add([8])
+    assert "all archived entries leave" in archive.run("--rewind", status=1)
 
 
 def a_journal_stays_flat(archive):

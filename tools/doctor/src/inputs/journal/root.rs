@@ -74,7 +74,7 @@ fn verify(store: &dyn Store, bytes: &[u8]) -> Result<(), BackupError> {
     Err(BackupError::Refused { path, what })
 }
 
-pub(super) fn wrong_checksum(store: &dyn Store, name: &str) -> BackupError {
+pub(crate) fn wrong_checksum(store: &dyn Store, name: &str) -> BackupError {
     let (path, what) = (
         store.path_of(name),
         "its checksum does not match".to_owned(),

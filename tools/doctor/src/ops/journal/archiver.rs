@@ -149,6 +149,9 @@ impl<'a, 'e> Archiver<'a, 'e> {
     /// With no entry due, trims what a group had kept, and reports a loss that no file records yet.
     fn finish(&mut self, state: &State) -> Result<Step, JournalError> {
         let mark = &state.mark;
+        if mark.number == 0 && state.removed_count > 0 {
+            self.report_loss(&loss_text(state.removed_count));
+        }
         let trimmable = match self.options.trim {
             Trim::All => mark.id,
             _ => mark.id.min(state.acknowledged_id),
@@ -290,6 +293,9 @@ impl<'a, 'e> Archiver<'a, 'e> {
     fn resolve_mismatch(&mut self, mark: &Mark, number: u64) -> Result<(), JournalError> {
         let advice = match (self.options.on_mismatch, number) {
             (OnMismatch::Rewind, _) => {
+                if number == 1 && !self.starts_like_archive(mark)? {
+                    self.report_loss("it is a new stream, so all archived entries leave its history; after DEL or a flush, --accept-gap would have kept them");
+                }
                 let folder = self.destination.set_aside(&self.chain, number)?;
                 let (key, folder) = (printable(self.key), shown_path(&folder));
                 note(&format!(
@@ -301,12 +307,22 @@ impl<'a, 'e> Archiver<'a, 'e> {
             (_, 1) => {
                 "The stream has no mark. After DEL or a flush, restore it or use --accept-gap. After a restore from before the first run, use --rewind"
             }
-            _ => "After a restore to an earlier moment, use --rewind",
+            _ => {
+                "After a restore to an earlier moment, or if entries of that file were deleted from the stream, use --rewind"
+            }
         };
         let path = shown_path(&self.chain.path(number));
         Err(JournalError::Refused(format!(
             "{path} does not hold the stream's next entries. {advice}"
         )))
+    }
+
+    fn starts_like_archive(&mut self, mark: &Mark) -> Result<bool, JournalError> {
+        let first_id = self.first_entry(mark, StreamId::MAX)?.map(|entry| entry.id);
+        Ok(self
+            .chain
+            .probe(1)?
+            .is_none_or(|file| Some(file.first_id) == first_id))
     }
 
     /// Marks a new stream at the last file of its predecessor.

@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use super::archive::Options;
 use crate::base::clock::{now_ms, utc_text};
+use crate::base::output_file::folder_of;
+use crate::base::stdio::note;
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::manifest::{self, MANIFEST_NAME};
 use crate::inputs::backup::store::{self, ENCRYPTED_SUFFIX, JOURNAL_ROOT_NAME, Store};
@@ -40,6 +42,13 @@ impl<'o> Destination<'o> {
             return Err(self.refused(
                 "this is a backup; a journal archive needs a directory or prefix of its own",
             ));
+        }
+        let path = &self.options.to;
+        if !store::is_s3(path) && !folder_of(path).is_dir() {
+            return Err(self.refused("its parent directory does not exist"));
+        }
+        if path.join("identity").is_file() {
+            return Err(self.refused("this is a node's data directory"));
         }
         self.create_root()?;
         match root::exists(&*self.store)? {
@@ -78,7 +87,10 @@ impl<'o> Destination<'o> {
     pub(super) fn agree_on_keys(&self) -> Result<(), BackupError> {
         for _ in 0..SWAPS_MAX {
             let (bytes, version) = self.store.get(MANIFEST_NAME)?.unzip();
-            let old = bytes.and_then(|bytes| Manifest::parse(&bytes));
+            let damaged = || root::wrong_checksum(&*self.store, MANIFEST_NAME);
+            let old = bytes
+                .map(|bytes| Manifest::parse(&bytes).ok_or_else(damaged))
+                .transpose()?;
             let mut new = old.clone().unwrap_or_default();
             new.keys =
                 recipients::update(&*self.store, &new.keys, &self.options.dropped_recipients)?;
@@ -86,6 +98,11 @@ impl<'o> Destination<'o> {
                 return Ok(());
             }
             self.open_any_file()?;
+            if old.is_none() && !Chain::all(&*self.store)?.is_empty() {
+                note(&format!(
+                    "warning: {MANIFEST_NAME} is missing; a new one gets the recipients of this run"
+                ));
+            }
             match self
                 .store
                 .swap(MANIFEST_NAME, version.as_ref(), new.to_text().as_bytes())

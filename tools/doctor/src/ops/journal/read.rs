@@ -106,6 +106,13 @@ impl Reader<'_> {
         if page.state.mark.number == 0 {
             self.refuse_lost_mark(client)?;
         }
+        // The file that counts a deletion can lie before the range that lacks the entry.
+        let deleted_id = page.state.deleted_id;
+        if StreamId::MIN < after && after < deleted_id {
+            note(&format!(
+                "warning: entries up to {deleted_id} were deleted from the stream, so this range may lack some; `check` counts the lost ones"
+            ));
+        }
         self.range.until = until.min(page.state.last_id.max(page.state.mark.id));
         cursor.until = self.range.until;
         loop {

@@ -15,6 +15,8 @@ pub(super) struct State {
     pub(super) first_id: Option<StreamId>,
     /// The highest id that was ever added.
     pub(super) last_id: StreamId,
+    /// The highest id that XDEL has removed.
+    pub(super) deleted_id: StreamId,
     /// All entries that were ever trimmed or deleted.
     pub(super) removed_count: u64,
     /// Every group has read and acknowledged the entries up to this id.
@@ -72,6 +74,7 @@ impl State {
             counted_hint: 0,
             first_id: first_id_in(info.field("entries")?),
             last_id: info.field("last-generated-id")?.id()?,
+            deleted_id: info.field("max-deleted-entry-id")?.id()?,
             removed_count: added_count.saturating_sub(info.field("length")?.count()?),
             acknowledged_id,
         })
