@@ -31,7 +31,7 @@ def fill(client):
 
 def contents(client):
     found = {}
-    for key in client.keys():
+    for key in client.keys("*"):
         command, *arguments = READS[key.decode().partition(":")[0]]
         found[key] = client.execute_command(command, key, *arguments)
     return found
@@ -39,7 +39,7 @@ def contents(client):
 
 def copy(source, target):
     target.flushall()
-    for key in source.keys():
+    for key in source.keys("*"):
         target.restore(key, 0, source.dump(key))
 
 
