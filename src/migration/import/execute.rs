@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use tracing::{info, warn};
 
 use super::commands::{self, Replayer};
+use super::coverage::warn_of_missing;
 use super::indexes::mirror::IndexMirror;
 use super::source::{self, Batch, Item, SourceError};
 use super::state::restore_users;
@@ -62,6 +63,7 @@ pub(super) async fn read_and_execute(
     let _suspension = shared.borrow().process.eviction().suspend();
     let mut replayer = Replayer::new(&settings, sandbox_limits(&shared.borrow().config));
     let state = Arc::clone(&settings.state);
+    let missing_slots = Arc::clone(&settings.missing_slots);
     let uploader = Uploader::new(&settings, present);
     let (sender, receiver) = mpsc::channel(BATCHES_WAITING_MAX);
     let read = move || source::read(&settings, &sender);
@@ -91,6 +93,9 @@ pub(super) async fn read_and_execute(
     counts.digest = counts.digest.plus(tally.large_digest);
     drop(freed);
     check_fits(shared).await?;
+    if let Some(slots) = missing_slots.get() {
+        warn_of_missing(slots);
+    }
     Ok((tally, counts))
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::state::Route;
-use tracing::{error, info, warn};
+use tracing::{error, info};
 
 use super::dry_run::validate;
 use super::execute::{read_and_execute, write};
@@ -34,11 +34,6 @@ pub(crate) async fn run(shared: Shared, options: ImportOptions) {
                 digest = %counts.digest,
                 "imported; the keys from RDB data were verified against the input"
             );
-            if let Some(slots) = shared.borrow().jobs.queue().missing_slots.get() {
-                warn!(
-                    "the files have no key in slots {slots}; the dump of a master is probably missing"
-                );
-            }
             Ok(Imported { path, counts })
         }
         Err(error) => {

@@ -32,7 +32,7 @@ use thiserror::Error;
 use tokio::sync::mpsc::Sender;
 use tracing::{info, warn};
 
-use super::coverage::Coverage;
+use super::coverage::DumpCoverage;
 use super::files::{self, files_of};
 use super::modules::{ModulePolicy, Omissions, Unsupported};
 use super::shards;
@@ -64,7 +64,7 @@ pub(super) struct Settings {
     pub(super) slots: Option<SlotMap>,
     /// Counts those keys.
     pub(super) foreign_count: Arc<AtomicU64>,
-    /// In strict mode, the slots whose dump seems to be missing. It is set when all files are read.
+    /// The slots whose dump seems to be missing. It is set when all files are read.
     pub(super) missing_slots: Arc<OnceLock<String>>,
     /// What the RDB data says about its writer. It is set before the first command is sent.
     pub(super) origin: Arc<OnceLock<Origin>>,
@@ -102,6 +102,10 @@ impl Settings {
     /// Whether large keys go in pieces.
     fn has_pieces(&self) -> bool {
         self.format_level >= FormatLevel::FIVE
+    }
+
+    const fn is_for_all_shards(&self) -> bool {
+        matches!(self.route, Route::ShardImport | Route::ShardImportOverData)
     }
 
     fn has_commands(&self, path: &Path) -> SourceError {
@@ -330,8 +334,10 @@ pub(super) fn read_into(
     let dumps = shards::dumps(&settings.path, settings.slots.as_ref())?;
     // Dumps are independent of each other, so each is a last file.
     let are_parts = dumps.is_none();
+    // A primary and a backup of shards name their slots.
     let may_lack_slots =
-        settings.slots.is_some() && !dumps.as_deref().is_some_and(shards::is_backup);
+        settings.route != Route::Replica && !dumps.as_deref().is_some_and(shards::is_backup);
+    let coverage = may_lack_slots.then(|| DumpCoverage::new(dumps.as_ref().map_or(1, Vec::len)));
     let files = dumps.map_or_else(|| files_of(&settings.path, &settings.names), Ok)?;
     let count = if are_parts { files.len() } else { 1 };
     // A part of a multi-part AOF is empty until something is written to it.
@@ -357,7 +363,7 @@ pub(super) fn read_into(
         change_rules: Rules::default(),
         has_unsent_users: false,
         has_data: false,
-        coverage: may_lack_slots.then(Coverage::none),
+        coverage,
     };
     for (number, path) in files {
         info!(path = %path.display(), "reading import file");
@@ -371,14 +377,14 @@ pub(super) fn read_into(
     if !reader.has_data {
         return Err(SourceError::NoData(settings.path.clone()));
     }
-    if let Some(slots) = reader
-        .coverage
+    reader.send_batch()?;
+    let shard = settings
+        .slots
         .as_ref()
-        .and_then(Coverage::probably_missing)
-    {
+        .filter(|_| !settings.is_for_all_shards());
+    if let Some(slots) = reader.coverage.and_then(|it| it.probably_missing(shard)) {
         settings.missing_slots.get_or_init(|| slots);
     }
-    reader.send_batch()?;
     settings.state.get_or_init(|| reader.state);
     reader.counts.skipped = reader.omissions.skipped;
     Ok(reader.counts)
@@ -436,7 +442,7 @@ struct Reader<'s> {
     /// Whether any file has RDB data or a complete command.
     has_data: bool,
     /// The slots of the keys so far, if the files may be some of the dumps of a cluster.
-    coverage: Option<Coverage>,
+    coverage: Option<DumpCoverage>,
 }
 
 impl Reader<'_> {

@@ -268,6 +268,62 @@ fn an_import_of_two_dumps_of_three_names_the_missing_slots() {
     );
 }
 
+/// The keys below `k{count}` in the first `slots_count` slots, and the empty slot after them.
+fn dump_of_master(count: usize, slots_count: u16) -> (Vec<u8>, u16) {
+    let slot = |number: usize| hash_slot(format!("k{number}").as_bytes());
+    let keys = (0..count).filter(|&it| slot(it) < slots_count);
+    (
+        dump(0, keys.clone()),
+        keys.map(slot).max().expect("a key") + 1,
+    )
+}
+
+#[test]
+fn an_import_of_one_masters_dump_into_a_plain_node_names_the_missing_slots() {
+    // Redis's slot record, Valkey's, and none.
+    let cases: [(&[u8], usize); 3] = [
+        (b"\xf4\0\0\0", 600),
+        (b"\xfa\x09slot-info\x050,0,0", 600),
+        (b"", 3000),
+    ];
+    for (record, count) in cases {
+        let (dump, first) = dump_of_master(count, 5461);
+        let (header, body) = dump[..dump.len() - 8].split_at(9);
+        let no_checksum = [0; 8];
+        let mut hosts = [Host::new("true")];
+        share(
+            &hosts,
+            "0.rdb",
+            &[header, record, body, &no_checksum].concat(),
+        );
+        let path = hosts[0].path("files/0.rdb").display().to_string();
+        hosts[0].start(&["--logfile", "server.log", "--import", &path]);
+        hosts[0].await_log(&format!("no key in slots {first}-16383;"));
+    }
+}
+
+#[test]
+fn an_import_into_one_shard_misses_only_its_own_slots() {
+    let hosts = deployment::<2>(0, "");
+    let mut client = hosts[0].client();
+    for slots_count in [8192, 4096] {
+        let (dump, first) = dump_of_master(3000, slots_count);
+        let name = format!("{slots_count}.rdb");
+        share(&hosts, &name, &dump);
+        let reply = client.ask(&format!("HOLDFAST IMPORT {name} FLUSH"));
+        let mut info = String::new();
+        eventually(&format!("the import ends after {reply}"), || {
+            info = client.ask("INFO");
+            info.contains(&format!("{name}\r\nimport_last_keys"))
+        });
+        let missing = info
+            .lines()
+            .find_map(|it| it.strip_prefix("import_last_missing_slots:"));
+        let want = (slots_count < 8192).then(|| format!("{first}-8191"));
+        assert_eq!(missing, want.as_deref());
+    }
+}
+
 #[test]
 fn a_replica_of_one_shard_names_the_missing_slots() {
     let hosts = deployment::<2>(0, "");

@@ -21,7 +21,7 @@ use tracing::info;
 
 use super::stream::{Block, Stream};
 use crate::client::replicas::options::{NATIVE_CAPABILITY, STATE_CAPABILITY};
-use crate::migration::import::coverage::Coverage;
+use crate::migration::import::coverage::{Coverage, UNKNOWN};
 use crate::migration::import::{POLL_INTERVAL, REPORT_INTERVAL};
 use crate::storage::snapshot::files::PRIMARY_IMAGE_PREFIX;
 
@@ -188,7 +188,7 @@ impl<'a> Link<'a> {
             // A replica's user need not have this permission.
             _ => None,
         };
-        Ok(coverage.map_or_else(|| Some("unknown".to_owned()), |it| it.missing()))
+        Ok(coverage.map_or_else(|| Some(UNKNOWN.to_owned()), |it| it.missing()))
     }
 
     fn json_module(hello: &[Token<'_>]) -> Option<JsonModule> {

@@ -79,14 +79,35 @@ impl Reader<'_> {
                     name if KeyPrefix::has_field(name) => prefix.take(name, value),
                     // Later commands may extend a TTL, so no key counts as expired yet.
                     b"aof-base" | b"aof-preamble" if value != b"0" => now_ms = 0,
-                    slots::FIELD => is_of_shard = is_strict(&value),
+                    slots::FIELD => {
+                        is_of_shard = is_strict(&value);
+                        self.note_slot_map(&value);
+                    }
+                    b"slot-info" => self.note_cluster(),
                     name => self.read_field(path, name, value, unsupported)?,
                 },
                 Some(Record::Function(code)) => self.push(Item::Library(code))?,
                 Some(Record::NotKept(what)) => return Err(unsupported(what)),
                 Some(Record::ModuleAux { id, payload, .. }) => self.read_aux(path, id, &payload)?,
-                Some(Record::ResizeDb { .. } | Record::SlotInfo { .. }) => {}
+                Some(Record::SlotInfo { .. }) => self.note_cluster(),
+                Some(Record::ResizeDb { .. }) => {}
             }
+        }
+    }
+
+    const fn note_cluster(&mut self) {
+        if let Some(coverage) = &mut self.coverage {
+            coverage.note_cluster();
+        }
+    }
+
+    /// One shard's snapshot is all that a recovery needs, but only a part for any other import.
+    fn note_slot_map(&mut self, map: &[u8]) {
+        let has_others = |map: SlotMap| map.ranges().iter().any(|it| it.owner != map.shard);
+        if self.settings.route == Route::Recovery {
+            self.coverage = None;
+        } else if SlotMap::parse(map).is_some_and(has_others) {
+            self.note_cluster();
         }
     }
 
