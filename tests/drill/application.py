@@ -16,6 +16,8 @@ BANKS = [f"{{{tag}}}" for tag in spread_tags(8)]
 ACCOUNTS = {bank: [f"{bank}acct:{number}" for number in range(3)] for bank in BANKS}
 OPENING_BALANCE = Decimal("1000000.00")
 LOGIN = {"username": "clerk", "password": "second"}
+# Unlike XGROUP CREATE alone, this is safe to repeat.
+_START_AT_END = "redis.pcall('XGROUP', 'CREATE', KEYS[1], 'mirror', '$') return redis.call('XGROUP', 'SETID', KEYS[1], 'mirror', '$')"
 _RECIPE = re.compile(r"^<!-- run -->\n```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
@@ -39,7 +41,7 @@ class Application:
         self.client: Any = wait_for(lambda: redis.RedisCluster("127.0.0.1", **options), "a client", tolerated=self.errors)
         self.recipes: dict[str, Any] = {"redis": redis, "client": self.client}
         for code in _RECIPE.findall((repository_root() / "docs" / "recipes.md").read_text()):
-            exec(code, self.recipes)
+            exec(code, self.recipes)  # noqa: S102 (the code of the manual is what is tested)
 
     def call(self, recipe: str, *arguments: object) -> None:
         """Every recipe is safe to repeat."""
@@ -97,11 +99,11 @@ class Mirror:
         self.application, self.deployment = application, application.deployment
         self.deployment.shard("EACH", "CHANGES", "CREATE", "changes", *(word for bank in BANKS for word in ("PREFIX", f"{bank}acct:")))
         self.streams = [group.leader().call("CHANGES", "LIST")[0]["key"] for group in self.deployment.groups]
-        self._copy("CREATE")
+        self._copy()
 
-    def _copy(self, verb: str) -> None:
+    def _copy(self) -> None:
         for stream in self.streams:
-            self.deployment.call_by_key("XGROUP", verb, stream, "mirror", "$")
+            self.deployment.call_by_key("EVAL", _START_AT_END, 1, stream)
         self.balances = self.application.balances()
         self.epochs = dict.fromkeys(self.balances, 0)
 
@@ -121,5 +123,5 @@ class Mirror:
                 if epoch >= self.epochs[key]:
                     self.epochs[key], self.balances[key] = epoch, Decimal(change["new"])
         if rewound_count:
-            self._copy("SETID")
+            self._copy()
         return rewound_count

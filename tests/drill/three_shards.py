@@ -105,6 +105,8 @@ class ShardsDrill:
         for group, shard in zip(groups, report["shards"], strict=True):
             start(group.nodes[0], "--import", shard["file"])
             group.start()
+        for group in groups:
+            group.bootstrap()
         assert self.deployment.await_plans()["warnings"] == []
         assert self.deployment.shard("EACH", "ACL", "LIST") == self.users
         for node in self.deployment.nodes:

@@ -95,6 +95,7 @@ class Container:
         image, root = engine.image, engine.scratch / name
         mounts = {"/usr": Path("/usr"), "/dev/null": Path("/dev/null"), image.programs_target: image.programs, **spec.mounts}
         self._make_root(root, mounts)
+        Path(f"{root}{image.directory}").mkdir(exist_ok=True)
         script = [["hostname", spec.hostname], ["mount", "--bind", "-o", "ro", root, root]]
         script += [["mount", "--bind", source, f"{root}{target}"] for target, source in mounts.items()]
         script += [["mount", "-t", "proc", "proc", root / "proc"]]
