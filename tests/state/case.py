@@ -23,6 +23,8 @@ class Case(unittest.TestCase):
         """A group that has yet to start."""
         numbers = list(itertools.islice(self.numbers, size))
         common = ("--holdfast-files-dir", self.files, "--wal-segment-bytes", "1mb")
+        # Some sources have a clock that was stepped.
+        common += ("--holdfast-move-clock-skew-max-ms", 600_000)
         group = Group(self.binary, numbers, tuple(map(str, common + options)))
         for node in group.nodes:
             node.environment.update(environment or {}, PATH=f"{DOCTOR.parent}:{node.environment['PATH']}")

@@ -77,8 +77,8 @@ class Paths(Case):
         second = self.node()
         wait_for(lambda: first.call("SHARD", "ADD", second.address, "NOREBALANCE"), "SHARD ADD")
         wait_for(lambda: first.call("SHARD", "MOVE", 0, 99, 2), "SHARD MOVE")
-        wait_for(lambda: len(second.call("CLUSTER", "SLOTS")) == 2, "the move")
         wait_for(lambda: first.call("SHARD", "STATUS")["state"] == "stable", "the end of the move")
+        self.assertEqual(len(second.call("CLUSTER", "SLOTS")), 2, first.call("SHARD", "STATUS"))
         return [first, second]
 
     def test_shard_add_backup_and_import(self):
