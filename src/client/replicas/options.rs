@@ -2,6 +2,9 @@
 
 use holdfast_config::{ExportTarget, ReplicaFormat};
 use holdfast_engine::{CommandError, number};
+use holdfast_formats::BackLength;
+
+use crate::storage::export::losses::file_version;
 
 /// The capability with which Holdfast identifies itself to its primary.
 pub(crate) const NATIVE_CAPABILITY: &str = "holdfast";
@@ -9,11 +12,14 @@ pub(crate) const NATIVE_CAPABILITY: &str = "holdfast";
 pub(crate) const STATE_CAPABILITY: &str = "holdfast-state";
 /// The longest host name.
 const HOST_BYTES_MAX: usize = 255;
+/// The first version of Valkey that reads [`BackLength::Minimal`]. The RDB version did not change.
+const VALKEY_WITH_MINIMAL_LENGTHS: (i64, i64) = (9, 1);
 
 /// What the stream of a replica holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StreamFormat {
     pub(crate) data: ReplicaFormat,
+    pub(crate) back_length: BackLength,
     pub(super) state: SentState,
 }
 
@@ -34,8 +40,8 @@ pub(crate) struct ReplicaOptions {
     pub(super) listening_port: u16,
     /// The host that it wants to be listed with.
     pub(super) host: Option<String>,
-    /// Only Valkey announces a version.
-    valkey_major: Option<i64>,
+    /// The major and minor version. Only Valkey announces one.
+    valkey_version: Option<(i64, i64)>,
     is_holdfast: bool,
     state: SentState,
     /// It is a backup tool, such as `redis-cli --rdb`.
@@ -58,8 +64,9 @@ impl ReplicaOptions {
                 self.host = is_host.then(|| String::from_utf8_lossy(value).into_owned());
             }
             b"version" => {
-                let major = value.split(|byte| *byte == b'.').next();
-                self.valkey_major = Some(major.and_then(number::parse_i64).ok_or_else(invalid)?);
+                let mut numbers = value.split(|byte| *byte == b'.').map(number::parse_i64);
+                let major = numbers.next().flatten().ok_or_else(invalid)?;
+                self.valkey_version = Some((major, numbers.next().flatten().unwrap_or(0)));
             }
             b"capa" if value == STATE_CAPABILITY.as_bytes() => self.state = SentState::All,
             b"capa" => self.is_holdfast |= value.eq_ignore_ascii_case(NATIVE_CAPABILITY.as_bytes()),
@@ -70,15 +77,25 @@ impl ReplicaOptions {
     }
 
     /// The format to send. `configured` applies to a replica that has not identified itself.
-    pub(crate) const fn format(&self, configured: ReplicaFormat) -> StreamFormat {
-        let data = match self.valkey_major {
+    pub(crate) fn format(&self, configured: ReplicaFormat) -> StreamFormat {
+        let data = match self.valkey_version {
             // A backup must hold everything.
             _ if self.is_holdfast || self.is_rdb_only => ReplicaFormat::Native,
-            Some(9..) => ReplicaFormat::For(ExportTarget::Valkey9),
+            Some((9.., _)) => ReplicaFormat::For(ExportTarget::Valkey9),
             Some(_) => ReplicaFormat::For(ExportTarget::Redis7_0),
             None => configured,
         };
-        let state = self.state;
-        StreamFormat { data, state }
+        let is_older = self
+            .valkey_version
+            .is_some_and(|version| version < VALKEY_WITH_MINIMAL_LENGTHS);
+        let back_length = match data {
+            ReplicaFormat::For(target) if !is_older => file_version(target).back_length(),
+            _ => BackLength::Padded,
+        };
+        StreamFormat {
+            data,
+            back_length,
+            state: self.state,
+        }
     }
 }

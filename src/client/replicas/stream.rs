@@ -74,7 +74,8 @@ impl Stream {
                 &mut self.selected,
             );
         };
-        let mut translated = translate(target, keyspace, unit.database, unit.effects);
+        let back_length = self.format.back_length;
+        let mut translated = translate(target, back_length, keyspace, unit.database, unit.effects);
         for (beyond, key) in translated.losses {
             if !self.logged.contains(&beyond) {
                 self.logged.push(beyond);

@@ -8,9 +8,10 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::newer::claim_by_nobody;
 use holdfast_engine::saved::{self, Beyond, ValueBuilder};
 use holdfast_engine::value::{Value, ValueRef};
+use holdfast_formats::BackLength;
 use holdfast_formats::rdb::{self, Compression, DumpWriter};
 
-use crate::storage::export::losses::{file_version, keeps};
+use crate::storage::export::losses::keeps;
 
 /// The effects of one command, transaction or script, for one target.
 #[derive(Debug, Default)]
@@ -24,12 +25,14 @@ pub(super) struct Translated {
 /// they select another.
 pub(super) fn translate(
     target: ExportTarget,
+    back_length: BackLength,
     keyspace: &Keyspace,
     database: Option<DatabaseIndex>,
     unit: &[u8],
 ) -> Translated {
     let mut translator = Translator {
         target,
+        back_length,
         keyspace,
         database: database.unwrap_or_default(),
         out: Translated::default(),
@@ -63,6 +66,7 @@ struct Correction<'a> {
 
 struct Translator<'a> {
     target: ExportTarget,
+    back_length: BackLength,
     keyspace: &'a Keyspace,
     database: DatabaseIndex,
     out: Translated,
@@ -191,8 +195,8 @@ impl<'a> Translator<'a> {
             }
         }
         let mut writer = DumpWriter::new(Compression::Lzf);
-        let form = file_version(self.target).back_length();
-        saved::write_dumped_value(key, value.as_ref(), writer.value().with_back_length(form))
+        let output = writer.value().with_back_length(self.back_length);
+        saved::write_dumped_value(key, value.as_ref(), output)
             .expect("writing to memory cannot fail");
         let payload = writer.finish();
         self.push(&[&[*name, *key, *ttl, payload.as_slice()], options].concat());

@@ -108,7 +108,7 @@ pub(crate) async fn send_snapshot(
         snapshot.path.clone(),
         shared.borrow().group.keyspace().encodings,
     );
-    let opened = spawn_blocking(move || open_as(snapshot, format.data, &encodings)).await;
+    let opened = spawn_blocking(move || open_as(snapshot, format, &encodings)).await;
     let opened = opened
         .unwrap_or_else(|error| Err(error.into()))
         .map(Arc::new);
@@ -129,11 +129,11 @@ pub(crate) async fn send_snapshot(
 }
 
 /// Opens a snapshot, or a converted copy if the replica would refuse or miss a part of it.
-fn open_as(snapshot: Snapshot, format: ReplicaFormat, encodings: &Encodings) -> io::Result<File> {
+fn open_as(snapshot: Snapshot, format: StreamFormat, encodings: &Encodings) -> io::Result<File> {
     let Snapshot { path, beyond_stock } = snapshot;
-    let target = match format {
+    let target = match format.data {
         ReplicaFormat::For(target)
-            if beyond_stock.count() > 0 || back_lengths::differ(&path, target)? =>
+            if beyond_stock.count() > 0 || back_lengths::differ(&path, format.back_length)? =>
         {
             target
         }
@@ -145,7 +145,8 @@ fn open_as(snapshot: Snapshot, format: ReplicaFormat, encodings: &Encodings) -> 
         // Redis 7.0 skips the auxiliary fields that hold the TTLs of hash fields.
         (File::open(path)?, beyond_stock)
     } else {
-        convert::for_replica(&path, encodings, target).map_err(io::Error::other)?
+        convert::for_replica(&path, encodings, target, format.back_length)
+            .map_err(io::Error::other)?
     };
     if losses.count() > 0 {
         warn!(

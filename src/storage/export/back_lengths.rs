@@ -4,19 +4,17 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-use holdfast_config::ExportTarget;
 use holdfast_formats::rdb::{KeyRecord, Next, Part, RdbReader, Refused, ValueSink};
 use holdfast_formats::{BackLength, FormatError};
 
-use super::losses::file_version;
 use crate::platform::allocator;
 
 /// The type code of streams in snapshots. Other types avoid the disputed lengths.
 const STREAM: u8 = 19;
 
-/// Whether the snapshot at `path` has a back length that `target` encodes differently.
-pub(crate) fn differ(path: &Path, target: ExportTarget) -> io::Result<bool> {
-    if file_version(target).back_length() == BackLength::Padded {
+/// Whether the snapshot at `path` has a back length that `form` encodes differently.
+pub(crate) fn differ(path: &Path, form: BackLength) -> io::Result<bool> {
+    if form == BackLength::Padded {
         return Ok(false);
     }
     let file = File::open(path)?;

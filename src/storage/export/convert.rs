@@ -15,6 +15,7 @@ use holdfast_engine::saved::{self, ArrivingDeadlines, Beyond, KeyPrefix, ValueCo
 use holdfast_engine::state::{Entries, Kind, Route};
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
+use holdfast_formats::BackLength;
 use holdfast_formats::aof::{Manifest, ManifestFile};
 use holdfast_formats::rdb::{
     Checksum, Compression, Content, Dialect, KeyAttributes, KeyRecord, Part, RdbReader, RdbWriter,
@@ -125,7 +126,9 @@ fn write_all(job: Job) -> Result<Exported, ExportError> {
         fs::create_dir(&temporary).map_err(failed("create", &temporary))?;
     }
     let file = File::create_new(&image).map_err(failed("create", &image))?;
-    let mut converter = Converter::new(&file, target).map_err(failed("write", &image))?;
+    let back_length = file_version(target).back_length();
+    let mut converter =
+        Converter::new(&file, target, back_length).map_err(failed("write", &image))?;
     let is_base = matches!(output, Output::AppendOnly(_));
     write_head(&mut converter.writer, is_base).map_err(failed("write", &image))?;
     let mut written = converter.convert(snapshot, size, &encodings, &image)?;
@@ -166,12 +169,13 @@ pub(crate) fn for_replica(
     path: &Path,
     encodings: &Encodings,
     target: ExportTarget,
+    back_length: BackLength,
 ) -> Result<(File, Losses), ExportError> {
     let snapshot = File::open(path).map_err(failed("open", path))?;
     let size = snapshot.metadata().map_err(failed("stat", path))?.len();
     let dir = path.parent().unwrap_or(Path::new("."));
     let file = tempfile::tempfile_in(dir).map_err(failed("create a file in", dir))?;
-    let mut converter = Converter::new(&file, target).map_err(failed("write", dir))?;
+    let mut converter = Converter::new(&file, target, back_length).map_err(failed("write", dir))?;
     write_head(&mut converter.writer, false).map_err(failed("write", dir))?;
     let written = allocator::exempt(|| converter.convert(snapshot, size, encodings, dir))?;
     Ok((file, written.losses))
@@ -209,15 +213,17 @@ struct Written {
 struct Converter<'a> {
     writer: RdbWriter<&'a File>,
     target: ExportTarget,
+    back_length: BackLength,
     database: Option<u64>,
     written: Written,
 }
 
 impl<'a> Converter<'a> {
-    fn new(file: &'a File, target: ExportTarget) -> io::Result<Self> {
+    fn new(file: &'a File, target: ExportTarget, back_length: BackLength) -> io::Result<Self> {
         Ok(Self {
             writer: RdbWriter::for_version(file, Compression::Lzf, file_version(target))?,
             target,
+            back_length,
             database: None,
             written: Written::default(),
         })
@@ -327,7 +333,8 @@ impl<'a> Converter<'a> {
             idle_seconds: record.idle_seconds,
             frequency: record.frequency,
         };
-        self.writer.key(&record.key, attributes)
+        let writer = self.writer.key(&record.key, attributes)?;
+        Ok(writer.with_back_length(self.back_length))
     }
 }
 

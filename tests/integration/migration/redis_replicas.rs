@@ -4,7 +4,8 @@ use std::io::{BufRead as _, Read as _};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use holdfast_formats::rdb::{RdbReader, Record};
+use holdfast_formats::BackLength;
+use holdfast_formats::rdb::{self, Part, RdbReader, Record, Refused, ValueSink};
 use holdfast_resp::read_command;
 
 use super::large_keys::piece;
@@ -240,6 +241,57 @@ fn each_replica_is_sent_what_its_format_can_load() {
         .iter()
         .all(|it| log.contains(it))
     });
+}
+
+/// The form of the last disputed back length that was read.
+struct Form(Option<BackLength>);
+
+impl ValueSink for Form {
+    fn part(&mut self, _: Part<'_>) -> Result<(), Refused> {
+        Ok(())
+    }
+
+    fn back_length(&mut self, form: BackLength) {
+        self.0 = Some(form);
+    }
+}
+
+#[test]
+fn the_version_of_valkey_chooses_the_back_lengths_of_streams() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&["--holdfast-replica-format", "valkey9"]);
+    let add = format!("XADD s 1 f {}", "x".repeat(16_378));
+    let restore = "EVAL \"redis.call('RESTORE', 's', 0, redis.call('DUMP', 's'), 'REPLACE')\" 0";
+    let cases = [
+        ("version 8.1.0", BackLength::Padded),
+        ("version 9.0.3", BackLength::Padded),
+        ("version 9.1.0", BackLength::Minimal),
+        ("version 10.0.0", BackLength::Minimal),
+        ("capa eof", BackLength::Minimal),
+    ];
+    // With a Bloom filter, the snapshot is converted for every replica.
+    for write in [add.as_str(), "BF.ADD bloom x"] {
+        run(&mut client, &[write]);
+        let replicas = cases.map(|(option, expected)| {
+            let mut replica = Replica::attach(&host, &[option]);
+            let (file, mut form) = (replica.file(), Form(None));
+            let mut reader = RdbReader::new(&file[..], None).expect("an RDB file");
+            while let Some(record) = reader.next_record().expect("a record") {
+                if let Record::Key(_) = record {
+                    reader.read_value(&mut form).expect("a value");
+                }
+            }
+            assert_eq!(form.0, Some(expected), "the full sync, {option}");
+            replica
+        });
+        run(&mut client, &[restore]);
+        for (mut replica, (option, expected)) in replicas.into_iter().zip(cases) {
+            let sent = std::iter::repeat_with(|| replica.command()).find(|it| it[0] == b"RESTORE");
+            let mut form = Form(None);
+            rdb::restore(&sent.expect("a command")[3], &mut form).expect("a payload");
+            assert_eq!(form.0, Some(expected), "RESTORE, {option}");
+        }
+    }
 }
 
 #[test]
