@@ -131,7 +131,7 @@ pub(crate) fn read_whole(
             }
             Ok(Some(Record::ResizeDb { keys, .. })) => announced = announced.saturating_add(keys),
             Ok(Some(Record::Function(source))) => {
-                has_failing_library |= Library::of(&source) == Library::Fails
+                has_failing_library |= Library::of(&source) == Library::Fails;
             }
             Ok(Some(_)) => {}
             Ok(None) => {

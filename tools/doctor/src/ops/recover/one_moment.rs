@@ -141,7 +141,7 @@ fn choose(
                 );
                 match obstacle {
                     Obstacle::Handover(..) if wanted_ms - found_ms <= USUAL_LOSS_MS_MAX => {
-                        report.notes.push(remark)
+                        report.notes.push(remark);
                     }
                     _ => report.warnings.push(remark),
                 }
