@@ -3,11 +3,15 @@
 use std::io::Read;
 use std::time::Duration;
 
+use holdfast_engine::effects::Effects;
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::scripts::{Header, HeaderError, is_library_name};
+use holdfast_engine::values::encodings::Encodings;
+use holdfast_engine::{Keyspace, control};
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{RdbReader, Record};
-use holdfast_lua::{Job, Kind, Limits, Outcome, Vm};
+use holdfast_lua::{Dialect, Job, Kind, Limits, Outcome, Vm};
 
 /// The error text for such a library.
 pub(super) const BAD_LIBRARY: &str = "a function library that no server loads";
@@ -56,6 +60,7 @@ impl Library {
         ) else {
             return Self::Fails;
         };
+        vm.set_dialect(newest_dialect());
         let outcome = vm.perform(Job::Load(source.into(), LIMITS.load_time_max));
         vm.quit();
         match outcome {
@@ -66,6 +71,13 @@ impl Library {
             Outcome::Done | Outcome::Loaded(_) => Self::Valid,
         }
     }
+}
+
+/// The dialect in which a library may read the most names while it loads.
+fn newest_dialect() -> Dialect {
+    let mut keyspace = Keyspace::new(1, Encodings::default(), 1);
+    control::log_level(&mut keyspace, &mut Effects::default(), FormatLevel::NEWEST);
+    Dialect::of(&keyspace)
 }
 
 /// Whether the first line names an engine and the library.
@@ -79,5 +91,21 @@ pub(super) fn has_shebang(source: &[u8]) -> bool {
             Header::read_library(&[b"#!lua", rest].concat()).is_ok()
         }
         read => read.is_ok(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_library_may_read_valkeys_constants_while_it_loads() {
+        let reading = |name: &str| {
+            let register = "server.register_function('f', function() return n end)";
+            Library::of(format!("#!lua name=l\nlocal n = #server.{name}\n{register}").as_bytes())
+        };
+        assert_eq!(reading("SERVER_NAME"), Library::Valid);
+        assert_eq!(reading("VALKEY_VERSION"), Library::Valid);
+        assert_eq!(reading("UNKNOWN"), Library::Fails);
     }
 }

@@ -194,7 +194,7 @@ fn obstacle_at(shards: &[Ownership<'_>], time_ms: i64) -> Option<Obstacle> {
                 }
                 found = Some(Obstacle::NotCovered(shard));
             }
-            Defect::Unowned { slots, shard } if were_lost(&parts, shard, slots) => {}
+            Defect::Unowned { slots, shard } if were_lost(shards, &parts, shard, slots) => {}
             Defect::Unowned { slots, .. } | Defect::OwnedTwice { slots, .. } => {
                 found.get_or_insert(Obstacle::Handover(slots.0, slots.1));
             }
@@ -204,12 +204,24 @@ fn obstacle_at(shards: &[Ownership<'_>], time_ms: i64) -> Option<Obstacle> {
     found
 }
 
-/// Whether slots have no owner because `shard` lost them in an earlier recovery.
-fn were_lost(parts: &[Part], shard: u32, (first, last): (u16, u16)) -> bool {
+/// Whether slots have no owner because `shard` lost them in an earlier recovery. If they have
+/// had an owner since, they are in a handover that skewed clocks hide.
+fn were_lost(
+    shards: &[Ownership<'_>],
+    parts: &[Part],
+    shard: u32,
+    (first, last): (u16, u16),
+) -> bool {
     let mut moves = parts.iter().filter_map(|it| it.map.open_move());
+    let are_owned_after = |time_ms| {
+        let mut spans = shards.iter().flat_map(|it| &it.spans);
+        spans.any(|it| it.until_ms > time_ms && (first..=last).any(|slot| it.map.owns(slot)))
+    };
     parts
         .iter()
-        .any(|it| it.map.shard == shard && it.map.recovery().is_some())
+        .filter(|it| it.map.shard == shard)
+        .filter_map(|it| it.map.recovery())
+        .any(|recovery| !are_owned_after(recovery.imported_ms))
         && !moves.any(|open| open.first <= last && first <= open.last)
 }
 

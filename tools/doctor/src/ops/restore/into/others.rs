@@ -9,7 +9,7 @@ use super::restorer::Restorer;
 use crate::base::error::DoctorError;
 use crate::base::report::printable;
 use crate::ops::live::keys;
-use crate::ops::live::nodes::ENTRY_NODE;
+use crate::ops::live::nodes::{ENTRY_NODE, code_of};
 use crate::ops::restore::target::Rebuilt;
 use crate::ops::selection::Selection;
 
@@ -80,6 +80,11 @@ impl Others {
                 Ok(_) => tally.indexes.push(name),
                 // FT._LIST needs more permissions than FT.CREATE.
                 Err(error) if error.ends_with("Index already exists") => {}
+                Err(error) if listed.is_err() && code_of(&error) == "NOPERM" => {
+                    tally.warnings.push(format!(
+                        "the search index {name} is gone, unless it was created again: {error}"
+                    ));
+                }
                 Err(error) => tally
                     .missing
                     .push(format!("the search index {name} is still gone: {error}")),
