@@ -73,6 +73,8 @@ pub struct Session {
     pub user: Rc<User>,
     /// Whether the client has authenticated, or connected without needing to.
     pub is_authenticated: bool,
+    /// Whether the client has sent a password, even one that was not needed.
+    pub(crate) has_sent_password: bool,
     /// `CLIENT NO-EVICT`.
     pub no_evict: bool,
     /// `CLIENT NO-TOUCH`.
@@ -154,6 +156,7 @@ impl Session {
             library: Default::default(),
             is_authenticated: user.is_passwordless(),
             user,
+            has_sent_password: false,
             no_evict: false,
             no_touch: false,
             is_script: false,

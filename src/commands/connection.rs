@@ -225,6 +225,7 @@ fn auth(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
                 .permissions()
                 .needs_no_password() =>
         {
+            session.has_sent_password = true;
             return Err(CommandError::AuthWithoutPassword);
         }
         [password] => (DEFAULT_USER, *password),
@@ -282,6 +283,7 @@ fn authenticate(
     if core.clients.users().is_loading {
         return Err(CommandError::Loading);
     }
+    session.has_sent_password = true;
     let Credentials { user, password } = credentials;
     let Some(found) = core.clients.users().authenticate(user, password) else {
         users::log_auth_failure(core, session, user, command);

@@ -56,8 +56,10 @@ fn log_out_anonymous(core: &mut Core) {
             && !session.is_forwarded()
         {
             session.is_authenticated = false;
-            // What the leader pushes to a session needs no further command.
-            if session.is_monitor
+            // A client sends its password again only on a new connection. What the leader pushes
+            // to a session needs no further command.
+            if session.has_sent_password
+                || session.is_monitor
                 || !session.subscriptions.is_empty()
                 || session.tracking.is_some()
                 || session

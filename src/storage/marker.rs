@@ -17,6 +17,8 @@ impl Marker {
     /// All data came from a Redis primary and no client has written since, so a full
     /// resynchronization may replace it.
     pub(crate) const COPY: Self = Self("copy-of-primary");
+    /// A promoted copy has not been seen to fit into `maxmemory`, so none of it may be evicted.
+    pub(crate) const PROMOTED: Self = Self("promoted-copy");
     /// The cluster was bootstrapped for an import, so its empty log is not an empty data set.
     pub(crate) const INITIAL_IMPORT: Self = Self("initial-import");
     /// The group had a backup when this directory was created, so it must not bootstrap empty.
@@ -38,10 +40,11 @@ impl Marker {
     pub(crate) const COMPATIBILITY_8: Self = Self("compatibility-8");
 
     /// Every marker. `--rejoin` leaves behind a file that is not listed here.
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 12] = [
         Self::HAD_BACKUP,
         Self::UNFINISHED,
         Self::COPY,
+        Self::PROMOTED,
         Self::INITIAL_IMPORT,
         Self::USERS,
         Self::FORCED,

@@ -16,7 +16,6 @@ mod link;
 mod stream;
 
 use std::io;
-use std::path::Path;
 use std::rc::Rc;
 
 use holdfast_engine::CommandError;
@@ -33,14 +32,18 @@ use crate::storage::marker::Marker;
 
 /// A start without `replicaof` promotes the copy that the directory may hold.
 pub(crate) fn promote_at_startup(core: &Core) -> io::Result<()> {
-    if Marker::COPY.is_set(&core.config.dir) {
+    if Marker::COPY.is_set(&core.config.dir) || Marker::PROMOTED.is_set(&core.config.dir) {
         core.process.eviction().protect_copy();
     }
-    clear_replica_marker(&core.config.dir)
+    clear_replica_marker(core)
 }
 
 /// Records that the data is no longer a mere copy of a primary's, because clients may now write.
-fn clear_replica_marker(dir: &Path) -> io::Result<()> {
+fn clear_replica_marker(core: &Core) -> io::Result<()> {
+    let dir = &core.config.dir;
+    if core.process.eviction().protects_copy() && !Marker::PROMOTED.is_set(dir) {
+        Marker::PROMOTED.set(dir)?;
+    }
     Marker::COPY.remove(dir)
 }
 
@@ -96,7 +99,7 @@ pub(crate) fn set_primary(core: &mut Core, address: Option<Address>) -> Result<(
         source::unblock_clients(core);
     } else {
         check_copy_fits(core)?;
-        clear_replica_marker(&core.config.dir)
+        clear_replica_marker(core)
             .map_err(|error| CommandError::StillReplica(error.to_string().into()))?;
         info!(
             offset = core.jobs.primary().offset,

@@ -24,6 +24,7 @@ use crate::platform::{allocator, clock};
 use crate::raft_group::RaftGroup;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::capture;
+use crate::storage::marker::Marker;
 
 /// How long eviction runs before clients are served again. Equal to a connection's time slice.
 const SLICE: Duration = Duration::from_micros(200);
@@ -78,6 +79,11 @@ impl Eviction {
         self.promoted_copy.set(Some(PromotedCopy::Unmeasured));
     }
 
+    /// Whether a promoted copy has yet to be seen to fit.
+    pub(crate) const fn protects_copy(&self) -> bool {
+        self.promoted_copy.get().is_some()
+    }
+
     /// No key is evicted until the result is dropped.
     #[must_use]
     pub(crate) fn suspend(&self) -> Rc<()> {
@@ -96,7 +102,7 @@ pub(crate) fn is_imminent(core: &Core) -> bool {
 
 fn policy_in_force(core: &Core) -> EvictionPolicy {
     let is_suspended = Rc::strong_count(&core.process.eviction().suspensions) > 1
-        || core.process.eviction().promoted_copy.get().is_some();
+        || core.process.eviction().protects_copy();
     match is_suspended || core.jobs.is_loading_import() {
         true => EvictionPolicy::NoEviction,
         false => core.config.maxmemory_policy,
@@ -149,6 +155,9 @@ fn measure_copy(core: &Core) {
     }
     if !is_leading || !is_imminent(core) {
         copy.set(None);
+        if let Err(error) = Marker::PROMOTED.remove(&core.config.dir) {
+            tracing::warn!(%error, "cannot remove the marker of the promoted copy");
+        }
     } else if copy.replace(Some(PromotedCopy::TooLarge)) == Some(PromotedCopy::Unmeasured) {
         tracing::error!(
             bytes = counted_bytes(&core.group),

@@ -72,6 +72,8 @@ fn one_node_imports_keys_functions_and_users_for_all() {
     for client in &mut clients {
         assert_eq!(client.info("loading"), 1);
     }
+    let mut early = hosts[0].client();
+    assert_eq!(first_answer(&mut early, "AUTH default other"), "OK");
     import(&mut hosts[2], &source);
     clients.push(hosts[2].client());
     for client in &mut clients {
@@ -80,6 +82,7 @@ fn one_node_imports_keys_functions_and_users_for_all() {
         assert_eq!(first_answer(client, "DBSIZE"), "500");
         assert_eq!(first_answer(client, "FCALL f 0"), "7");
     }
+    assert!(early.rest().is_empty(), "it must reconnect to log in again");
 }
 
 #[test]

@@ -256,15 +256,25 @@ fn a_copy_that_a_restart_promotes_is_not_evicted_before_it_has_fit() {
     host.start(&[]);
     start_copy(&host, &port);
     wait_for_info(&host, "master_link_status:up");
-    host.kill();
-    let mut client = host.start(&["--maxmemory", "1", "--maxmemory-policy", "allkeys-lru"]);
-    assert!(first_answer(&mut client, "SET a 1").starts_with("OOM"));
-    assert_eq!(client.ask("DBSIZE"), "100");
+    let limit = ["--maxmemory", "1", "--maxmemory-policy", "allkeys-lru"];
+    for _ in 0..2 {
+        host.kill();
+        let mut client = host.start(&limit);
+        assert!(first_answer(&mut client, "SET a 1").starts_with("OOM"));
+        assert_eq!(client.ask("DBSIZE"), "100");
+    }
+    let mut client = host.client();
     assert_eq!(client.ask("CONFIG SET maxmemory 0"), "OK");
     eventually("the policy applies again", || {
         assert_eq!(client.ask("CONFIG SET maxmemory 1"), "OK");
         let has_evicted = client.ask("DBSIZE") != "100";
         assert_eq!(client.ask("CONFIG SET maxmemory 0"), "OK");
         has_evicted
+    });
+    assert_eq!(client.ask("SET a 1"), "OK");
+    host.kill();
+    let mut client = host.start(&limit);
+    eventually("the protection has ended for good", || {
+        client.ask("DBSIZE") == "0"
     });
 }
