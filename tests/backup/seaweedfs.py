@@ -1,5 +1,6 @@
 """A SeaweedFS server on loopback, and the few S3 requests with which the tests look into it."""
 
+import fcntl
 import hashlib
 import hmac
 import http.client
@@ -32,6 +33,22 @@ def program():
     raise Failure("SeaweedFS is missing: put `weed` on the PATH, or let .ci/run install it")
 
 
+def grpc_port():
+    """A port that no other suite's server has, even in another network namespace.
+
+    SeaweedFS also connects its parts by sockets in /tmp, which it names after these ports.
+    """
+    while True:
+        port = next_port()
+        lock = os.open(f"/tmp/seaweedfs-{port}.lock", os.O_RDONLY | os.O_CREAT)
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            os.close(lock)
+        else:
+            return port
+
+
 class SeaweedFS:
     def __init__(self, directory):
         directory.mkdir()
@@ -39,12 +56,12 @@ class SeaweedFS:
         command = [program(), "server", "-s3", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1"]
         command += ["-master.telemetry=false", "-master.peers=none", "-volume.max=32", "-volume.minFreeSpace=0"]
         command += ["-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0"]
-        command += [f"-s3.port={self.port}", f"-s3.port.grpc={next_port()}"]
+        command += [f"-s3.port={self.port}", f"-s3.port.grpc={grpc_port()}"]
         self.tls_port, self.certificate = next_port(), directory / "cert.pem"
         subprocess.run(SELF_SIGNED.split(), cwd=directory, capture_output=True, check=True)
         command += [f"-s3.port.https={self.tls_port}", "-s3.cert.file=cert.pem", "-s3.key.file=key.pem"]
         for part in ("master", "volume", "filer"):
-            command += [f"-{part}.port={next_port()}", f"-{part}.port.grpc={next_port()}"]
+            command += [f"-{part}.port={next_port()}", f"-{part}.port.grpc={grpc_port()}"]
         credentials = {"AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET}
         with open(directory / "weed.log", "wb") as log:
             self.process = subprocess.Popen(command, cwd=directory, env=credentials, stdout=log, stderr=log)
