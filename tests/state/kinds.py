@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 import socket
 import subprocess
 
@@ -89,9 +90,9 @@ def doctor(*words, status=0):
 
 
 def saved(node):
-    """Takes a snapshot, and returns its path."""
+    """Takes a snapshot, and returns the path of a copy, which no later snapshot replaces."""
     wait_for(lambda: node.call("SAVE"), "a snapshot")
-    return node.directory / "dump.rdb"
+    return shutil.copyfile(node.directory / "dump.rdb", node.directory / "saved-by-test")
 
 
 def state_of(node):

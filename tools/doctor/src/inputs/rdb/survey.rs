@@ -6,6 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
+use std::io::{self, Read};
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::thread;
 
@@ -160,20 +162,32 @@ pub(crate) fn survey(
     // recomputes it if there is trailing data.
     let summed = size.saturating_sub(TRAILER_BYTES);
     let (read, sum) = thread::scope(|scope| {
-        let sum = scope.spawn(|| stream::sum(stream::open_at(path, 0)?, summed, progress));
-        let read = read(file, size, depth, now_ms, progress, each);
+        let sum = scope.spawn(|| stream::sum(ReadAt(&file, 0), summed, progress));
+        let read = read(&file, size, depth, now_ms, progress, each);
         (read, sum.join().expect("summing does not panic"))
     });
     let survey = match read? {
         Ok(survey) => survey,
         Err(broken) => return Ok(Err(broken)),
     };
-    compare(path, survey, (summed, sum?), progress)
+    compare(path, &file, survey, (summed, sum?), progress)
+}
+
+/// A second reader of an open file, at an offset. The path may name a newer dump by now.
+struct ReadAt<'f>(&'f File, u64);
+
+impl Read for ReadAt<'_> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        let count = self.0.read_at(bytes, self.1)?;
+        self.1 += count as u64;
+        Ok(count)
+    }
 }
 
 /// Compares the checksum of the image, where it has one.
 fn compare(
     path: &Path,
+    file: &File,
     mut survey: Survey,
     (summed, sum): (u64, u64),
     progress: &Progress,
@@ -183,13 +197,13 @@ fn compare(
     }
     let at = survey.end.saturating_sub(TRAILER_BYTES);
     let mut stored = [0; 8];
-    std::io::Read::read_exact(&mut stream::open_at(path, at)?, &mut stored)
+    file.read_exact_at(&mut stored, at)
         .map_err(DoctorError::io("read", path))?;
     let stored = u64::from_le_bytes(stored);
     let computed = if at == summed {
         sum
     } else {
-        stream::sum(stream::open_at(path, 0)?, at, progress)?
+        stream::sum(ReadAt(file, 0), at, progress)?
     };
     survey.has_checksum = stored != 0;
     if stored == 0 && survey.header.is_newer() {
@@ -211,7 +225,7 @@ fn compare(
 }
 
 fn read(
-    file: File,
+    file: &File,
     size: u64,
     depth: Depth,
     now_ms: i64,
@@ -300,7 +314,7 @@ fn make_room(names: &mut NameHashes, record: &Record, size: u64) {
 /// Validates or skips a value, depending on `depth`. Module values are always read, to get the
 /// module's name.
 fn read_value(
-    reader: &mut RdbReader<File>,
+    reader: &mut RdbReader<&File>,
     depth: Depth,
     type_code: u8,
     distinct: &mut DuplicateCheck,
@@ -316,7 +330,7 @@ fn read_value(
 /// Tries to skip a value with damage inside a packed encoding, which servers load without
 /// validation. Returns whether it succeeded.
 fn pass_inside_damage(
-    reader: &mut RdbReader<File>,
+    reader: &mut RdbReader<&File>,
     start: u64,
     damage: &SurveyError,
 ) -> Result<bool, DoctorError> {
@@ -444,5 +458,20 @@ mod tests {
         let characters = [17u64, 30, 9, 18, 14, 13, 62, 17, 11];
         let id = characters.iter().fold(0, |id, six| id << 6 | six) << 10 | 3;
         assert_eq!(module_name(id), "ReJSON-RL");
+    }
+
+    #[test]
+    fn a_dump_that_is_replaced_while_it_is_read_is_not_damaged() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let [path, newer] = ["dump.rdb", "newer"].map(|name| folder.path().join(name));
+        let mut image = b"REDIS0010\0\x01k\x01v\xff".to_vec();
+        image.extend(holdfast_formats::crc64(0, &image).to_le_bytes());
+        std::fs::write(&path, image).expect("written");
+        std::fs::write(&newer, [1; 64]).expect("written");
+        let progress = Progress::new("Reading", 0, &Interrupt::default());
+        let surveyed = survey(&path, Depth::Shallow, 0, &progress, |_| {
+            std::fs::rename(&newer, &path).expect("renamed");
+        });
+        assert!(matches!(surveyed, Ok(Ok(found)) if found.keys == 1 && found.has_checksum));
     }
 }
