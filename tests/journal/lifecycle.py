@@ -178,16 +178,22 @@ def a_stalled_change_stream_stays_flat(archive):
     return fill_and_archive(archive, lambda pipe, value: pipe.set("account:1", value), "journal", status=1)
 
 
+def counted_bytes(client):
+    """What counts against `maxmemory`. The log's cached tail does not, and may stay while nothing is written."""
+    memory = client.info("memory")
+    return memory["used_memory"] - memory["mem_not_counted_for_evict"]
+
+
 def fill_and_archive(archive, write, key, status):
     """Each round writes until OOM. In the long run, twenty times `maxmemory` passes through."""
     client, requests, value_bytes = archive.client, archive.scene.gateway.requests, 4000
     room = 4 * 2**20
-    limit = client.info("memory")["used_memory"] + room
+    limit = counted_bytes(client) + room
     total_bytes = 20 * limit if archive.is_long else 2 * room
     numbers, written, rounds = itertools.count(), [], []
     while len(written) * value_bytes < total_bytes:
         client.config_set("maxmemory", limit)
-        wait_for(lambda: client.info("memory")["used_memory"] < limit - room / 2, "the memory of the last round")
+        wait_for(lambda: counted_bytes(client) < limit - room / 2, "the memory of the last round")
         refusals = []
         while not refusals:
             batch, pipe = list(itertools.islice(numbers, 16)), client.pipeline(transaction=False)
