@@ -291,6 +291,11 @@ impl Drop for Exemption {
     }
 }
 
+/// Call before a thread ends. What it has not reported would distort [`used_bytes`] for good.
+pub(super) fn flush_thread() {
+    flush(UNFLUSHED.take());
+}
+
 fn unflushed_bytes() -> isize {
     UNFLUSHED.try_with(Cell::get).unwrap_or(0)
 }

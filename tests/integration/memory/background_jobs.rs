@@ -109,3 +109,18 @@ fn a_snapshot_exempts_only_what_a_large_list_or_stream_has_lost() {
         }
     }
 }
+
+#[test]
+fn snapshots_leave_no_counted_memory_behind() {
+    let node = Node::start_with(&["--holdfast-history-seconds", "0"]);
+    let mut client = node.client();
+    let [before, _] = [10, 100].map(|count| {
+        for _ in 0..count {
+            expect(&mut client, &[("SET k v", "OK"), ("SAVE", "OK")]);
+        }
+        counted_bytes(&mut client)
+    });
+    eventually("the memory is back", || {
+        counted_bytes(&mut client) < before + (500 << 10)
+    });
+}
