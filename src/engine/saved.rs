@@ -538,7 +538,7 @@ impl ValueSink for ValueBuilder<'_> {
                 if !matches!(self.state, State::Nothing) {
                     return Err(MIXED);
                 }
-                self.state = State::Scored(SortedSetBuilder::new(count_hint));
+                self.state = State::Scored(SortedSetBuilder::new(count_hint, encodings.seed));
                 Ok(())
             }
             Part::ZsetMember { member, score } => self.add_scored(member, score),

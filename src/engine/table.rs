@@ -119,6 +119,13 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         }
     }
 
+    /// An empty table with capacity for `count` items, up to one segment.
+    pub(crate) fn with_capacity(count: usize) -> Self {
+        Self {
+            shape: Shape::One(HashTable::with_capacity(count.min(room_in(H::SLOTS_MAX)))),
+        }
+    }
+
     /// How many items there are.
     pub fn len(&self) -> usize {
         match &self.shape {

@@ -5,7 +5,8 @@
 //! give the same results.
 //!
 //! Files: `pairs` is the small encoding. `indexed` is the large one, built from `elements`, `tree`
-//! and a hash table. `range` has ranges and boundaries, and `iter` the iterator.
+//! and a hash table. `builder` builds either in bulk. `range` has ranges and boundaries, and `iter`
+//! the iterator.
 //!
 //! Every range is first turned into ranks (`ranks_by_score`, `ranks_by_lex`: one or two searches),
 //! so that counting, walking with offset and limit, and removing are the same for all of them.
@@ -37,6 +38,12 @@ use crate::values::encodings::Encodings;
 use indexed::Indexed;
 use pairs::Pairs;
 use view::View;
+
+/// From this many insertions on, rebuilding a listpack is faster than scanning it for each.
+const BULK_MEMBERS_MIN: usize = 16;
+/// The most elements that a rebuild copies per insertion. This bounds its memory by the size of the
+/// command, however large listpacks are configured to be.
+const BULK_COPIES_MAX: usize = 8;
 
 /// What an insertion did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,7 +117,11 @@ impl SortedSet {
         for (member, score) in &elements {
             fits &= block.has_room_for(member.as_ref().len() + pairs::SCORE_BYTES_MAX, 2);
             if !fits {
-                let indexed = Indexed::from_sorted(elements.into_iter(), encodings.seed)?;
+                let mut builder = SortedSetBuilder::new(elements.len(), encodings.seed);
+                for (member, score) in elements {
+                    builder.add(member.as_ref(), score);
+                }
+                let indexed = builder.finish_indexed()?;
                 return Some(Self {
                     form: Form::Indexed(Box::new(indexed)),
                 });
@@ -165,6 +176,41 @@ impl SortedSet {
         }
     }
 
+    /// Like [`Self::insert`] for each member in turn, and calls `each` with the result. Skips a
+    /// member if `condition` is false for its current and its new score.
+    pub(crate) fn insert_many(
+        &mut self,
+        members: &[(f64, &[u8])],
+        condition: Option<impl Fn(Option<f64>, f64) -> bool>,
+        encodings: &Encodings,
+        mut each: impl FnMut(Inserted),
+    ) {
+        let condition = condition.as_ref();
+        let is_bulk = members.len() >= BULK_MEMBERS_MIN
+            && matches!(self.form, Form::Pairs(_))
+            && self.as_ref().len() <= members.len() * BULK_COPIES_MAX;
+        if !is_bulk {
+            for &(score, member) in members {
+                if condition.is_none_or(|holds| holds(self.as_ref().score(member), score)) {
+                    each(self.insert(member, score, encodings));
+                }
+            }
+            return;
+        }
+        let mut builder = self.to_builder(members.len(), encodings);
+        let mut has_changed = false;
+        for &(score, member) in members {
+            if condition.is_none_or(|holds| holds(builder.score(member), score)) {
+                let inserted = builder.insert(member, score);
+                has_changed |= inserted != Inserted::Same;
+                each(inserted);
+            }
+        }
+        if has_changed {
+            *self = builder.finish(encodings).expect("a score is never NaN");
+        }
+    }
+
     /// Removes a member and returns its score.
     pub fn remove(&mut self, member: &[u8]) -> Option<f64> {
         match &mut self.form {
@@ -212,13 +258,15 @@ impl SortedSet {
     }
 
     fn make_indexed(&mut self, encodings: &Encodings) {
-        let pairs = self
-            .as_ref()
-            .iter()
-            .map(|(member, score)| (member.to_vec(), score));
-        let indexed =
-            Indexed::from_sorted(pairs, encodings.seed).expect("no member is twice in a set");
-        self.form = Form::Indexed(Box::new(indexed));
+        // A conversion is usually followed by an insertion.
+        let indexed = self.to_builder(1, encodings).finish_indexed();
+        self.form = Form::Indexed(Box::new(indexed.expect("no member is twice in a set")));
+    }
+
+    fn to_builder(&self, more_count: usize, encodings: &Encodings) -> SortedSetBuilder {
+        let mut builder = SortedSetBuilder::new(self.as_ref().len() + more_count, encodings.seed);
+        builder.add_all(self.as_ref().iter());
+        builder
     }
 
     /// Copies the parts that it shares with a clone.

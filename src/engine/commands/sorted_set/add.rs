@@ -187,16 +187,14 @@ pub(in crate::commands) fn add(
     let (mut added, mut updated) = (0, 0);
     let has_conditions =
         options.only_new || options.only_present || options.only_greater || options.only_less;
-    for &(given, member) in members {
-        if has_conditions && options.score(set.as_ref().score(member), given)?.is_none() {
-            continue;
-        }
-        match set.insert(member, given, &encodings) {
-            Inserted::Added => added += 1,
-            Inserted::Updated => updated += 1,
-            Inserted::Same => {}
-        }
-    }
+    // Only an increment can fail.
+    let allows = |current, given| matches!(options.score(current, given), Ok(Some(_)));
+    let count = |inserted| match inserted {
+        Inserted::Added => added += 1,
+        Inserted::Updated => updated += 1,
+        Inserted::Same => {}
+    };
+    set.insert_many(members, has_conditions.then_some(allows), &encodings, count);
     drop(set);
     if added + updated > 0 {
         context.changed(key, NotifyClasses::SORTED_SET, "zadd");

@@ -10,7 +10,7 @@ use holdfast_formats::DecimalBuffer;
 use super::elements::Elements;
 use super::range::Boundary;
 use super::tree::Tree;
-use super::{Inserted, Iter};
+use super::{Inserted, Iter, SortedSetBuilder};
 use crate::hashing::HashSeed;
 use crate::relocate::Mover;
 use crate::table::Table;
@@ -28,40 +28,20 @@ pub(super) struct Indexed {
 }
 
 impl Indexed {
-    /// Builds a set from sorted elements. `None` if a member is duplicated.
-    pub(super) fn from_sorted<M: AsRef<[u8]>>(
-        pairs: impl ExactSizeIterator<Item = (M, f64)>,
-        seed: HashSeed,
-    ) -> Option<Self> {
-        // A conversion from the listpack is usually followed by an insertion.
-        let mut elements = Elements::with_capacity(pairs.len() + 1);
-        let ids: Vec<u32> = pairs
-            .map(|(member, score)| elements.insert(score, member.as_ref()))
-            .collect();
-        Self::from_sorted_ids(elements, ids, seed)
-    }
-
-    /// Like [`Self::from_sorted`], for elements that are stored already.
-    pub(super) fn from_sorted_ids(
-        elements: Elements,
-        ids: Vec<u32>,
-        seed: HashSeed,
-    ) -> Option<Self> {
-        let tree = Tree::from_sorted(&elements, &ids);
-        let index = Table::new();
-        let mut indexed = Self {
+    /// Orders the elements of a [`SortedSetBuilder`], whose ids count from zero without a gap.
+    pub(super) fn from_unordered(elements: Elements, index: Table<u32>, seed: HashSeed) -> Self {
+        let mut ids: Vec<u32> = (0..).take(index.len()).collect();
+        // Ascending or descending input takes one pass.
+        ids.sort_unstable_by(|&one, &two| {
+            let by_score = elements.score(one).total_cmp(&elements.score(two));
+            by_score.then_with(|| elements.member(one).cmp(elements.member(two)))
+        });
+        Self {
+            tree: Tree::from_sorted(&elements, &ids),
             elements,
-            tree,
             index,
             seed,
-        };
-        for id in ids {
-            if indexed.find(indexed.elements.member(id)).is_some() {
-                return None;
-            }
-            indexed.index_insert(id);
         }
-        Some(indexed)
     }
 
     pub(super) fn len(&self) -> usize {
@@ -167,12 +147,11 @@ impl Indexed {
 
     /// A new set of the elements outside these ranks.
     pub(super) fn without_ranks(&self, ranks: Range<usize>) -> Self {
-        let mut rest = Vec::with_capacity(self.len() - ranks.len());
+        let mut rest = SortedSetBuilder::new(self.len() - ranks.len(), self.seed);
         for side in [0..ranks.start, ranks.end..self.len()] {
-            let elements = Iter::of_indexed(self, side, Direction::Forward);
-            rest.extend(elements.map(|(member, score)| (member.to_vec(), score)));
+            rest.add_all(Iter::of_indexed(self, side, Direction::Forward));
         }
-        Self::from_sorted(rest.into_iter(), self.seed).expect("no member is twice in a set")
+        rest.finish_indexed().expect("no member is twice in a set")
     }
 
     /// Visits some elements in hash order; see `Table::scan`.

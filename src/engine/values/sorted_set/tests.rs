@@ -274,6 +274,32 @@ fn look(step: Step, set: &SortedSet, model: &Model) {
     }
 }
 
+/// NX, XX and GT.
+static CONDITIONS: [fn(Option<f64>, f64) -> bool; 3] = [
+    |current, _| current.is_none(),
+    |current, _| current.is_some(),
+    |current, new| current.is_none_or(|current| new > current),
+];
+
+#[test]
+fn a_builder_of_any_size_refuses_a_repeated_member_and_nan() {
+    let encodings = encodings(128, 64);
+    for count in [1, 128, 3000] {
+        let model = (0..count).map(|n| (format!("m{n}").into_bytes(), f64::from(n)));
+        let model = Model(model.collect());
+        let build = |extra: Option<(Vec<u8>, f64)>| {
+            let mut builder = SortedSetBuilder::new(1 << 30, encodings.seed);
+            for (member, score) in model.0.iter().rev().chain(&extra) {
+                builder.add(member, *score);
+            }
+            builder.finish(&encodings)
+        };
+        check(&build(None).expect("the members differ"), &model);
+        assert!(build(Some((b"m0".to_vec(), 0.0))).is_none());
+        assert!(build(Some((b"new".to_vec(), f64::NAN))).is_none());
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
@@ -322,6 +348,34 @@ proptest! {
             }
             None => prop_assert!(!unique),
         }
+    }
+
+    #[test]
+    fn a_bulk_insertion_equals_single_insertions(
+        before in prop::collection::vec((score(), member()), 0..40),
+        members in prop::collection::vec((score(), member()), 0..220),
+        condition in prop::option::of(prop::sample::select(&CONDITIONS[..])),
+        entries in prop_oneof![Just(0usize), Just(30), Just(128)],
+        value in prop_oneof![Just(10usize), Just(64)],
+    ) {
+        let encodings = encodings(entries, value);
+        let mut single = SortedSet::new();
+        for (score, member) in &before {
+            single.insert(member, *score, &encodings);
+        }
+        let mut bulk = single.clone();
+        let members: Vec<_> = members.iter().map(|(score, it)| (*score, &it[..])).collect();
+        let (mut results, mut wanted) = (Vec::new(), Vec::new());
+        bulk.insert_many(&members, condition, &encodings, |it| results.push(it));
+        for (score, member) in members {
+            if condition.is_none_or(|holds| holds(single.as_ref().score(member), score)) {
+                wanted.push(single.insert(member, score, &encodings));
+            }
+        }
+        prop_assert_eq!(results, wanted);
+        check(&bulk, &Model(owned(single.as_ref().iter())));
+        let is_small = |set: &SortedSet| set.as_ref().as_listpack().is_some();
+        prop_assert_eq!(is_small(&bulk), is_small(&single));
     }
 
     #[test]
