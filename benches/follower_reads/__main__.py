@@ -18,7 +18,8 @@ from typing import NamedTuple
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[2] / "tests"))
 
-from servers import repository_root, target_directory
+from servers import target_directory
+from servers.generators import load_generator
 from servers.group import Group, Node
 
 _KEYS_COUNT = 10_000
@@ -43,7 +44,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=5, help="the modes alternate, and medians are printed")
     options = parser.parse_args()
     load = f"--keys {_KEYS_COUNT} --writes 0 --connections {options.clients} --pipeline {options.pipeline}"
-    command = [options.pace or _build_pace(), *load.split(), "--seconds", str(options.seconds)]
+    command = [options.pace or load_generator("pace"), *load.split(), "--seconds", str(options.seconds)]
 
     with Group(options.server) as cluster:
         _fill(cluster)
@@ -59,11 +60,6 @@ def main() -> None:
         print(f"| {name} | {cost.leader_micros:.2f} | {cost.follower_micros:.2f} | {cost.per_second:,.0f} |")
     print(f"\nThe leader's cost is {costs[1].leader_micros / costs[0].leader_micros:.2f} of a forwarded read's.")
     print(f"An idle leader uses {idle_micros:,.0f} µs per second.")
-
-
-def _build_pace() -> str:
-    subprocess.run(["cargo", "build", "-q", "--release", "-p", "holdfast-benches"], cwd=repository_root(), check=True)
-    return str(target_directory() / "release" / "pace")
 
 
 def _fill(cluster: Group) -> None:

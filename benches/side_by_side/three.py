@@ -19,7 +19,8 @@ from load import Figures  # noqa: E402
 from measure import Side, info  # noqa: E402
 from nodes import Cluster  # noqa: E402
 from report import rates  # noqa: E402
-from servers import Server, repository_root, target_directory  # noqa: E402
+from servers import Server  # noqa: E402
+from servers.generators import load_generator  # noqa: E402
 
 _KEYS = 100_000
 _SLICE_SECONDS = 0.5
@@ -52,7 +53,7 @@ ROWS = [
 
 def row(which, flavours, rounds, scale):
     """Alternates the trios; returns their sides."""
-    pace = _pace()
+    pace = load_generator("pace")
     sides = [Side(flavour.name) for flavour in flavours]
     one_round = _write if which.writes else _read
     for _ in range(rounds):
@@ -89,11 +90,6 @@ def _trios(flavours, mode):
 def _warm(pace, port, load, seconds):
     _run(pace, port, "--part", "fill", "--pipeline", 16, "--connections", 8)
     _run(pace, port, *load, "--seconds", seconds / 8)
-
-
-def _pace():
-    subprocess.run(["cargo", "build", "-q", "--release", "-p", "holdfast-benches"], cwd=repository_root(), check=True)
-    return target_directory() / "release" / "pace"
 
 
 def _run(pace, port, *options):

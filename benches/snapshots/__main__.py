@@ -19,7 +19,8 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests"))
 
-from servers import Server, flavour_of, repository_root, target_directory  # noqa: E402
+from servers import Server, flavour_of, target_directory  # noqa: E402
+from servers.generators import load_generator  # noqa: E402
 
 # Commands a second: 30 % of what redis-server answers to 50 clients without pipelining.
 _RATE = 15_000
@@ -35,9 +36,7 @@ class Pace:
     """The load generator (benches/pace.rs)."""
 
     def __init__(self, keys):
-        build = ["cargo", "build", "-q", "--release", "-p", "holdfast-benches"]
-        subprocess.run(build, cwd=repository_root(), check=True)
-        self.program = target_directory() / "release" / "pace"
+        self.program = load_generator("pace")
         self.keys = keys
 
     def run(self, server, *options):

@@ -24,7 +24,8 @@ import postgres_bank
 import resp_bank
 from resp_bank import RespBank
 from runs import CLIENTS_COUNT, Run
-from servers import Server, flavour_of, repository_root, target_directory
+from servers import Server, flavour_of, target_directory
+from servers.generators import load_generator
 from servers.postgres import find_programs
 from servers.references import VALKEY_9
 
@@ -45,7 +46,7 @@ def main() -> int:
     parser.add_argument("--accounts", type=int, default=1_000_000, help="in the rows with many accounts")
     options = parser.parse_args()
     options.valkey, options.postgres = VALKEY_9.binary(), find_programs()
-    options.generator = options.generator or build_generator()
+    options.generator = options.generator or load_generator("transfer-load")
     for program in (options.valkey, options.postgres / "postgres"):
         print(subprocess.check_output([program, "--version"], text=True).strip(), file=sys.stderr)
 
@@ -56,12 +57,6 @@ def main() -> int:
         print(f"a load generator used {highest_share:.0%} of a core, so it may have been the limit", file=sys.stderr)
         return 1
     return 0
-
-
-def build_generator() -> str:
-    command = ["cargo", "build", "--quiet", "--release", "--package", "holdfast-benches", "--bin", "transfer-load"]
-    subprocess.run(command, cwd=repository_root(), check=True)
-    return str(target_directory() / "release" / "transfer-load")
 
 
 def print_throughput(options: argparse.Namespace) -> float:
