@@ -4,21 +4,17 @@
 //! Each client sends a pipeline of transfers, and the next one when all are answered. Any error
 //! reply ends the run. It prints the number of committed transfers and the seconds that they took.
 
-use std::error::Error;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use holdfast_resp::{ReplyError, Token};
+use holdfast_benches::{Outcome, Random, Template, Transfer, after_reply};
+use holdfast_resp::Token;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 const READ_BYTES: usize = 64 * 1024;
 const REPLY_WAIT_MAX: Duration = Duration::from_secs(60);
-/// The placeholders in a command. Each is replaced by a number with as many digits.
-const PLACEHOLDERS: [&str; 3] = ["<payer>", "<payee>", "$$"];
-
-type Outcome<T> = Result<T, Box<dyn Error>>;
 
 /// Sends transfers between random accounts for a time.
 #[derive(Parser)]
@@ -59,7 +55,7 @@ fn main() -> Outcome<()> {
         check: options.check.as_deref().map(Template::new),
         ends: began + Duration::from_secs_f64(options.seconds),
         options,
-        random: 0x9e37_79b9_7f4a_7c15,
+        random: Random::default(),
         committed_count: 0,
         output: Vec::new(),
     };
@@ -95,9 +91,6 @@ fn readable(clients: &[Client]) -> Outcome<Vec<usize>> {
         .collect())
 }
 
-/// The payer, the payee and the amount, in the order of [`PLACEHOLDERS`].
-type Transfer = [u64; 3];
-
 struct Client {
     stream: TcpStream,
     input: Vec<u8>,
@@ -131,7 +124,7 @@ struct Load {
     transfer: Template,
     check: Option<Template>,
     ends: Instant,
-    random: u64,
+    random: Random,
     committed_count: u64,
     output: Vec<u8>,
 }
@@ -197,77 +190,6 @@ impl Load {
     }
 
     fn draw(&mut self) -> Transfer {
-        let count = self.options.accounts;
-        let payer = self.below(count);
-        let payee = (payer + 1 + self.below(count - 1)) % count;
-        [payer, payee, 10 + self.below(90)]
+        self.random.transfer(self.options.accounts)
     }
-
-    /// A step of xorshift64.
-    const fn below(&mut self, bound: u64) -> u64 {
-        self.random ^= self.random << 13;
-        self.random ^= self.random >> 7;
-        self.random ^= self.random << 17;
-        self.random % bound
-    }
-}
-
-/// Commands in RESP, with the places of their numbers.
-struct Template {
-    bytes: Vec<u8>,
-    commands_count: usize,
-    /// Each placeholder's offset, and its index in [`PLACEHOLDERS`].
-    places: Vec<(usize, usize)>,
-}
-
-impl Template {
-    fn new(commands: &str) -> Self {
-        let mut text = String::new();
-        for command in commands.split(';') {
-            text += &format!("*{}\r\n", command.split_whitespace().count());
-            for word in command.split_whitespace() {
-                text += &format!("${}\r\n{word}\r\n", word.len());
-            }
-        }
-        let places = PLACEHOLDERS.iter().enumerate().flat_map(|(index, name)| {
-            let offsets = text.match_indices(name);
-            offsets.map(move |(offset, _)| (offset, index))
-        });
-        Self {
-            places: places.collect(),
-            commands_count: commands.split(';').count(),
-            bytes: text.into_bytes(),
-        }
-    }
-
-    /// Appends the commands, and returns their number.
-    fn write(&self, transfer: Transfer, output: &mut Vec<u8>) -> usize {
-        let start = output.len();
-        output.extend_from_slice(&self.bytes);
-        for &(offset, index) in &self.places {
-            let mut number = transfer[index];
-            let digits = &mut output[start + offset..][..PLACEHOLDERS[index].len()];
-            for digit in digits.iter_mut().rev() {
-                *digit = b'0' + (number % 10) as u8;
-                number /= 10;
-            }
-        }
-        self.commands_count
-    }
-}
-
-/// The input after its first RESP2 reply, or `None` if that is incomplete. Fails on an error at any depth.
-fn after_reply(mut input: &[u8]) -> Outcome<Option<&[u8]>> {
-    let mut missing_count = 1;
-    while missing_count > 0 {
-        missing_count -= 1;
-        match Token::take(&mut input) {
-            Ok(Token::Error(text)) => {
-                return Err(format!("the server replied -{}", text.escape_ascii()).into());
-            }
-            Err(ReplyError::Incomplete) => return Ok(None),
-            token => missing_count += token?.children_count(),
-        }
-    }
-    Ok(Some(input))
 }

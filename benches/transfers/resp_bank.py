@@ -9,12 +9,12 @@ from servers.wire import Wire
 
 _ACCOUNTS_PER_SCRIPT = 50_000
 _JOURNAL = "XADD journal * from <payer> to <payee> amount $$"
-_SCRIPT = """if tonumber(redis.call('GET', KEYS[1])) < tonumber(ARGV[3]) then return redis.error_reply('OVERDRAFT') end
+SCRIPT = """if tonumber(redis.call('GET', KEYS[1])) < tonumber(ARGV[3]) then return redis.error_reply('OVERDRAFT') end
 redis.call('DECRBY', KEYS[1], ARGV[3])
 redis.call('INCRBY', KEYS[2], ARGV[3])
 redis.call('XADD', KEYS[3], '*', 'from', ARGV[1], 'to', ARGV[2], 'amount', ARGV[3])
 return 1"""
-_SCRIPT_SHA = hashlib.sha1(_SCRIPT.encode(), usedforsecurity=False).hexdigest()
+_SCRIPT_SHA = hashlib.sha1(SCRIPT.encode(), usedforsecurity=False).hexdigest()
 
 
 class Layout(NamedTuple):
@@ -57,7 +57,7 @@ class RespBank:
     def __init__(self, server: Server, generator: str, layout: Layout, accounts_count: int) -> None:
         self._server, self._generator, self._layout, self._accounts_count = server, generator, layout, accounts_count
         self._runs: list[Run] = []
-        self._ask("SCRIPT", "LOAD", _SCRIPT)
+        self._ask("SCRIPT", "LOAD", SCRIPT)
         self._for_each_account(f"redis.call({layout.opening})")
 
     def run(self, method: Method, depth: int, seconds: float) -> Run:

@@ -41,7 +41,7 @@ class Reference:
                 f" which needs micromamba, or set {self.variable} to the program"
             )
         banner = subprocess.run([path, "--version"], check=True, capture_output=True, text=True).stdout
-        if f" v={self.version}." not in banner:
+        if not any(f" {label}{self.version}." in banner for label in ("v=", "version ")):
             raise RuntimeError(f"{path} is not {self.program} {self.version}: {banner.strip()}")
         return str(path)
 
