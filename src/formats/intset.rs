@@ -44,7 +44,7 @@ impl Width {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IntsetError {
     /// The width is none of 2, 4 and 8.
-    #[error("an intset states integers of {0} bytes")]
+    #[error("an intset has an invalid integer width of {0} bytes")]
     Width(u32),
     /// The size does not follow from width and count.
     #[error("an intset of {found} bytes should have {expected}")]

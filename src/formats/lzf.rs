@@ -28,7 +28,7 @@ pub enum LzfError {
     #[error("compressed string refers to before its start")]
     Distance,
     /// The output size differs from the expected size, or the input is too short to produce it.
-    #[error("compressed string gives another size than the {expected} bytes announced")]
+    #[error("compressed string does not decompress to the declared {expected} bytes")]
     Size {
         /// The announced size.
         expected: usize,

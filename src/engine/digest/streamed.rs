@@ -166,7 +166,9 @@ impl<'e> StreamedDigest<'e> {
             self.stream_state.take(name, value);
             return Ok(());
         }
-        for (at_ms, field) in field_deadlines(&value).ok_or(Refused("a deadline cut short"))? {
+        for (at_ms, field) in
+            field_deadlines(&value).ok_or(Refused("a truncated hash field TTL"))?
+        {
             self.deadlines = self.deadlines.plus(of_deadline(field, at_ms));
         }
         Ok(())
@@ -240,8 +242,8 @@ impl ValueSink for StreamedDigest<'_> {
                 item_of(&part).into_iter().for_each(|it| sums.add(it));
             }
             (Elements::Stream(hash, last_id), Part::StreamNode { master_id, entries }) => {
-                let node =
-                    StreamValue::of_node(master_id, &entries).ok_or(Refused("a stream's node"))?;
+                let node = StreamValue::of_node(master_id, &entries)
+                    .ok_or(Refused("an invalid stream node"))?;
                 feed_stream_entries(hash, &node);
                 *last_id = node.last().map_or(*last_id, |entry| entry.id);
             }

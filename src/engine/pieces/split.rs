@@ -65,7 +65,7 @@ impl<'s> Splitter<'s> {
         self.prefix.give(&mut value, self.encodings.seed)?;
         match self.deadlines.is_none_or(|it| it.is_empty()) {
             true => Ok(value),
-            false => Err(Refused("a deadline without its field")),
+            false => Err(Refused("a TTL for a hash field that does not exist")),
         }
     }
 

@@ -94,9 +94,11 @@ impl ArrivingDeadlines {
     pub(super) fn take_by_field(&mut self) -> Result<BTreeMap<Box<[u8]>, i64>, Refused> {
         let mut by_field = BTreeMap::new();
         for piece in self.0.drain(..) {
-            for (at_ms, field) in field_deadlines(&piece).ok_or(Refused("a deadline cut short"))? {
+            for (at_ms, field) in
+                field_deadlines(&piece).ok_or(Refused("a truncated hash field TTL"))?
+            {
                 if by_field.insert(field.into(), at_ms).is_some() {
-                    return Err(Refused("a deadline twice"));
+                    return Err(Refused("a duplicate hash field TTL"));
                 }
             }
         }
@@ -110,13 +112,13 @@ impl ArrivingDeadlines {
     pub fn give(&mut self, value: &mut Value, seed: HashSeed) -> Result<(), Refused> {
         for piece in self.0.drain(..) {
             let Value::Hash(hash) = value else {
-                return Err(Refused("deadlines of fields before something else"));
+                return Err(Refused("hash field TTLs before a value that is not a hash"));
             };
-            let found = field_deadlines(&piece).ok_or(Refused("a deadline cut short"))?;
+            let found = field_deadlines(&piece).ok_or(Refused("a truncated hash field TTL"))?;
             for (at_ms, field) in found {
                 let is_new = hash.as_ref().deadline(field).is_none();
                 if !is_new || !hash.set_deadline(field, Some(at_ms), seed) {
-                    return Err(Refused("a deadline without its field, or twice"));
+                    return Err(Refused("a duplicate TTL, or one for a missing hash field"));
                 }
             }
         }

@@ -75,8 +75,8 @@ impl KeyPrefix {
         let state = StreamState::parse(&std::mem::take(&mut self.stream_state));
         match (state, value) {
             (Some(state), Value::Stream(stream)) => state.give(stream),
-            (None, _) => Err(Refused("a stream's state that is cut short")),
-            _ => Err(Refused("a stream's state before something else")),
+            (None, _) => Err(Refused("truncated stream state")),
+            _ => Err(Refused("stream state before a value that is not a stream")),
         }
     }
 }

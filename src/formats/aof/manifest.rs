@@ -78,9 +78,11 @@ impl Manifest {
         for (index, line) in text.split_inclusive(|byte| *byte == b'\n').enumerate() {
             let number = index.saturating_add(1);
             let error = |what| ManifestError { line: number, what };
-            let line = line.strip_suffix(b"\n").ok_or(error("cut short"))?;
+            let line = line
+                .strip_suffix(b"\n")
+                .ok_or(error("the line is truncated"))?;
             if line.len() > LINE_BYTES_MAX {
-                return Err(error("too long"));
+                return Err(error("the line is too long"));
             }
             if line.starts_with(b"#") {
                 continue;
@@ -109,13 +111,13 @@ impl Manifest {
 
     fn add(&mut self, role: Role, file: ManifestFile) -> Result<(), &'static str> {
         match role {
-            Role::Base if self.base.is_some() => return Err("a second base"),
+            Role::Base if self.base.is_some() => return Err("more than one base file"),
             Role::Base => self.base = Some(file),
             Role::History => self.history.push(file),
             Role::Incremental => {
                 let last = self.incremental.last();
                 if last.is_some_and(|last| last.sequence >= file.sequence) {
-                    return Err("an incremental file's number does not rise");
+                    return Err("the sequence numbers of the incremental files do not increase");
                 }
                 self.incremental.push(file);
             }
@@ -135,14 +137,14 @@ fn parse_line(line: &[u8]) -> Result<(Role, ManifestFile), &'static str> {
         .collect();
     let (pairs, rest) = words.as_chunks::<2>();
     if pairs.len() < 3 || !rest.is_empty() {
-        return Err("not three pairs of words or more");
+        return Err("expected `file NAME seq NUMBER type TYPE`");
     }
     let mut file = ManifestFile::default();
     let (mut named, mut numbered, mut role) = (false, false, None);
     for &[name, value] in pairs {
         if name.eq_ignore_ascii_case(b"file") {
             if matches!(value, b"" | b"." | b"..") || value.contains(&b'/') {
-                return Err("a file name that leaves the directory");
+                return Err("a file name that points outside the directory");
             }
             // File systems allow no longer names. The limit also keeps an escaped line below
             // `LINE_BYTES_MAX`.
@@ -154,7 +156,7 @@ fn parse_line(line: &[u8]) -> Result<(Role, ManifestFile), &'static str> {
         } else if name.eq_ignore_ascii_case(b"seq") {
             file.sequence = parse_number(value)
                 .filter(|n| *n > 0)
-                .ok_or("a bad number")?;
+                .ok_or("an invalid sequence number")?;
             numbered = true;
         } else if name.eq_ignore_ascii_case(b"type") {
             role = Some(match value {
@@ -172,7 +174,7 @@ fn parse_line(line: &[u8]) -> Result<(Role, ManifestFile), &'static str> {
     }
     match role {
         Some(role) if named && numbered => Ok((role, file)),
-        _ => Err("name, number or type is missing"),
+        _ => Err("`file`, `seq` or `type` is missing"),
     }
 }
 

@@ -185,7 +185,9 @@ impl<R: Read> AofReader<R> {
             let length = self.read_number("a bad length of an argument")?;
             self.input.append(length, &mut self.text)?;
             if self.input.array()? != *b"\r\n" {
-                return Err(self.input.corrupt("an argument of another length"));
+                return Err(self
+                    .input
+                    .corrupt("an argument that does not match its declared length"));
             }
             self.ends.push(self.text.len());
         }
@@ -199,7 +201,7 @@ impl<R: Read> AofReader<R> {
         };
         parse_i64(seconds)
             .map(AofStep::Timestamp)
-            .ok_or_else(|| self.input.corrupt("a timestamp that is no number"))
+            .ok_or_else(|| self.input.corrupt("a timestamp that is not a number"))
     }
 
     fn read_number(&mut self, what: &'static str) -> Result<u64, FormatError> {
@@ -221,7 +223,7 @@ impl<R: Read> AofReader<R> {
                 byte => self.line.push(byte),
             }
             if self.line.len() > bytes_max {
-                return Err(self.input.corrupt("a line without an end"));
+                return Err(self.input.corrupt("an unterminated line"));
             }
         }
     }

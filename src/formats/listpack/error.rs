@@ -4,7 +4,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ListpackError {
     /// The size in the header differs from the actual size, or is out of range.
-    #[error("a listpack of {found} bytes states {stated}")]
+    #[error("a listpack has {found} bytes, but its header says {stated}")]
     Size {
         /// The value in the header.
         stated: usize,
@@ -26,7 +26,7 @@ pub enum ListpackError {
         size: usize,
     },
     /// The stated count is not the number of entries.
-    #[error("a listpack of {found} elements states {stated}")]
+    #[error("a listpack has {found} elements, but its header says {stated}")]
     Count {
         /// The value in the header.
         stated: usize,

@@ -22,7 +22,7 @@ const TRUSTED_ELEMENTS: u64 = 1024;
 /// Corruption reason: invalid LZF data. Servers reject it regardless of the value's type.
 pub const BAD_COMPRESSION: &str = "a compressed string that does not decompress";
 /// Corruption reason: a packed block's size is wrong. Servers reject it without deep validation.
-pub const BAD_SIZE: &str = "a packed block that is not as long as it says";
+pub const BAD_SIZE: &str = "a packed value that does not match its declared length";
 /// Corruption reason: an invalid ziplist. Redis 7.0 and later reject it while converting it.
 pub const BAD_ZIPLIST: &str = "a bad ziplist";
 /// Corruption reason: an invalid zipmap. Redis 4.0 and later reject it while converting it.
@@ -243,7 +243,8 @@ impl<R: Read> Input<R> {
     /// Appends the next `count` bytes to `out`.
     #[inline]
     pub(crate) fn append(&mut self, count: u64, out: &mut Vec<u8>) -> Result<(), FormatError> {
-        let count = usize::try_from(count).map_err(|_| self.corrupt("length beyond memory"))?;
+        let count = usize::try_from(count)
+            .map_err(|_| self.corrupt("a length that is too large to allocate"))?;
         if let Some(bytes) = self.buffered(count) {
             out.extend_from_slice(bytes);
             return Ok(());
@@ -340,7 +341,7 @@ impl<R: Read> Input<R> {
     pub(crate) fn length(&mut self) -> Result<u64, FormatError> {
         match self.length_or_special()? {
             Length::Plain(length) => Ok(length),
-            Length::Special(_) => Err(self.corrupt("a special string where a length must stand")),
+            Length::Special(_) => Err(self.corrupt("an encoded string in place of a length")),
         }
     }
 
@@ -417,8 +418,8 @@ impl<R: Read> Input<R> {
     fn lzf_string(&mut self, out: &mut Vec<u8>) -> Result<(), FormatError> {
         let packed_bytes = self.length()?;
         let text_bytes = self.length()?;
-        let text_bytes =
-            usize::try_from(text_bytes).map_err(|_| self.corrupt("length beyond memory"))?;
+        let text_bytes = usize::try_from(text_bytes)
+            .map_err(|_| self.corrupt("a length that is too large to allocate"))?;
         let count = usize::try_from(packed_bytes).unwrap_or(usize::MAX);
         let result = if let Some(packed) = self.buffered(count) {
             lzf::decompress_into(packed, text_bytes, out)

@@ -262,14 +262,18 @@ impl<R: Read> RdbReader<R> {
                 opcode::KEY_META_OR_SLOT_IMPORT if self.dialect == Dialect::Redis => {
                     key.metadata = read_key_metadata(&mut self.input)?;
                     if key.metadata.is_empty() && self.version < VERSION_OF_KEY_METADATA {
-                        return Err(self.input.corrupt("key metadata in a version without it"));
+                        return Err(self
+                            .input
+                            .corrupt("key metadata, which this RDB version does not support"));
                     }
                 }
                 // KeyDB writes fields of its own between a key's TTL and the key.
                 opcode::AUX if *key != KeyRecord::default() => {
                     let name = self.input.owned_string()?;
                     if !is_of_keydb(&name) {
-                        return Err(self.input.corrupt("a deadline or age without its key"));
+                        return Err(self
+                            .input
+                            .corrupt("a TTL, LRU or LFU record that no key follows"));
                     }
                     self.input.skip_string()?;
                 }
@@ -277,7 +281,9 @@ impl<R: Read> RdbReader<R> {
                     if code != opcode::HASH_TEMPLATE || self.has_templates() =>
                 {
                     if *key != KeyRecord::default() {
-                        return Err(self.input.corrupt("a deadline or age without its key"));
+                        return Err(self
+                            .input
+                            .corrupt("a TTL, LRU or LFU record that no key follows"));
                     }
                     return self.read_other(code).map(Next::Other);
                 }
@@ -450,7 +456,9 @@ impl<R: Read> RdbReader<R> {
             opcode::MODULE_AUX => {
                 let id = input.length()?;
                 if input.length()? != super::codes::module_opcode::UNSIGNED {
-                    return Err(input.corrupt("a module's field without its time"));
+                    return Err(
+                        input.corrupt("module auxiliary data with an invalid `when` opcode")
+                    );
                 }
                 Record::ModuleAux {
                     id,

@@ -45,7 +45,7 @@ const AGGREGATORS: [&str; 13] = [
 ];
 
 /// The error for a truncated or malformed series.
-const BROKEN: Refused = Refused("a time series that is cut short or in another form than it says");
+const BROKEN: Refused = Refused("a truncated or malformed time series");
 
 /// A timestamp and its value.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]

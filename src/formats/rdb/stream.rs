@@ -35,7 +35,8 @@ pub const RELEASED_ENTRIES: &str =
     "that pending entries were released by XNACK: a consumer with an empty name owns them";
 
 /// The `Part::NotKept` of a stream whose stored length is not the number of its entries.
-pub const WRONG_STREAM_LENGTH: &str = "a stream's stated length, which its entries contradict";
+pub const WRONG_STREAM_LENGTH: &str =
+    "a stored stream length that differs from the number of entries";
 
 /// Whether each group ends with the ids of its released entries (type 27).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,12 +125,13 @@ pub(super) fn read_node<R: Read>(
 ) -> Result<NodeSummary, FormatError> {
     let mut blob = input.take_scratch();
     input.string(&mut blob)?;
-    let master_id = raw_id(&blob).ok_or_else(|| input.corrupt("a stream node's id"))?;
+    let master_id =
+        raw_id(&blob).ok_or_else(|| input.corrupt("a stream node with an invalid id"))?;
     input.keep_scratch(blob);
     let entries = read_listpack(input, receiver)?;
     let node = check_node(&entries, master_id)
         .filter(|node| node.in_order && last < Some(node.first_id))
-        .ok_or_else(|| input.corrupt("a stream node's entries"))?;
+        .ok_or_else(|| input.corrupt("a stream node with invalid or unordered entries"))?;
     receiver.part(input.position(), Part::StreamNode { master_id, entries })?;
     Ok(node)
 }
@@ -263,7 +265,7 @@ pub(super) fn read_group<R: Read>(
         };
         receiver.part(input.position(), part)?;
         if names.insert(name.clone(), consumer).is_some() {
-            return Err(input.corrupt("a stream consumer comes twice"));
+            return Err(input.corrupt("a duplicate stream consumer"));
         }
         read_owned(input, &mut pending, consumer, |_| ())?;
     }
@@ -338,7 +340,11 @@ fn read_owned<R: Read>(
             .ok()
             .and_then(|index| pending.get_mut(index))
             .filter(|entry| entry.consumer.is_none())
-            .ok_or_else(|| input.corrupt("a consumer's entry is not its group's"))?;
+            .ok_or_else(|| {
+                input.corrupt(
+                    "a consumer's pending entry that its group lacks, or that is assigned twice",
+                )
+            })?;
         entry.consumer = Some(consumer);
         each(entry);
     }
@@ -359,7 +365,7 @@ fn read_pending<R: Read>(input: &mut Input<R>) -> Result<Vec<Pending>, FormatErr
     }
     pending.sort_by_key(|entry| entry.id);
     if !pending.array_windows().all(|[one, two]| one.id != two.id) {
-        return Err(input.corrupt("a pending entry comes twice"));
+        return Err(input.corrupt("a duplicate pending entry"));
     }
     Ok(pending)
 }

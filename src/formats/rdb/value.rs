@@ -58,7 +58,8 @@ impl Dialect {
 
 /// The `Part::NotKept` for a zipmap count of 255. Some tools write it for "unknown", but servers
 /// accept only 254.
-pub const ZIPMAP_COUNT_255: &str = "a zipmap's count of 255, at which servers stop";
+pub const ZIPMAP_COUNT_255: &str =
+    "a zipmap with the invalid count 255, which servers refuse to load";
 
 /// Wraps a sink, and converts its rejections into `FormatError`s.
 pub(super) struct Receiver<'a>(pub(super) &'a mut dyn ValueSink);
@@ -91,7 +92,7 @@ pub(super) fn read<R: Read>(
         code::SET_LISTPACK => {
             let list = read_listpack(input, receiver)?;
             if !packed::is_set(&list) {
-                return Err(input.corrupt("a packed set with a member twice"));
+                return Err(input.corrupt("a packed set with a duplicate member"));
             }
             give_packed(input, receiver, list, Part::SetPacked)
         }
@@ -110,7 +111,9 @@ pub(super) fn read<R: Read>(
                 _ => read_listpack(input, receiver)?,
             };
             if !packed::is_map(&list) {
-                return Err(input.corrupt("a packed hash with half a pair or a field twice"));
+                return Err(
+                    input.corrupt("a packed hash with a missing value or a duplicate field")
+                );
             }
             give_packed(input, receiver, list, Part::HashPacked)
         }
@@ -333,7 +336,8 @@ fn read_expiring_hash<R: Read>(
             (Deadline::AfterValue, _) => match input.i64_le()? {
                 -1 => None,
                 at => Some(
-                    u64::try_from(at).map_err(|_| input.corrupt("a field's negative deadline"))?,
+                    u64::try_from(at)
+                        .map_err(|_| input.corrupt("a hash field with a negative expiry time"))?,
                 ),
             },
             (_, 0) => None,
@@ -342,7 +346,9 @@ fn read_expiring_hash<R: Read>(
                 minimum
                     .checked_add(above)
                     .and_then(|sum| sum.checked_sub(1))
-                    .ok_or_else(|| input.corrupt("a field's deadline beyond all time"))?,
+                    .ok_or_else(|| {
+                        input.corrupt("a hash field with an expiry time out of range")
+                    })?,
             ),
         };
         let part = Part::HashField {
@@ -364,7 +370,9 @@ fn read_packed_expiring_hash<R: Read>(
     let count = list.len() / 3;
     let whole = list.len().is_multiple_of(3);
     if !whole || !packed::all_differ(list.iter().step_by(3), count) {
-        return Err(input.corrupt("a packed hash with half a triple or a field twice"));
+        return Err(
+            input.corrupt("a packed hash with a missing value or TTL, or a duplicate field")
+        );
     }
     start_hash(input, receiver, u64::try_from(count).unwrap_or(u64::MAX))?;
     let (mut field_buffer, mut value_buffer) = (DecimalBuffer::new(), DecimalBuffer::new());
@@ -374,10 +382,13 @@ fn read_packed_expiring_hash<R: Read>(
     {
         let expires_at_ms = match deadline {
             Element::Integer(0) => None,
-            Element::Integer(at) => {
-                Some(u64::try_from(at).map_err(|_| input.corrupt("a field's negative deadline"))?)
+            Element::Integer(at) => Some(
+                u64::try_from(at)
+                    .map_err(|_| input.corrupt("a hash field with a negative expiry time"))?,
+            ),
+            Element::Text(_) => {
+                return Err(input.corrupt("a hash field with an expiry time that is not a number"));
             }
-            Element::Text(_) => return Err(input.corrupt("a field's deadline is no number")),
         };
         let part = Part::HashField {
             field: field.to_bytes(&mut field_buffer),
@@ -480,7 +491,9 @@ fn give_zset<R: Read>(
     list: Listpack,
 ) -> Result<Content, FormatError> {
     match packed::zset_order(&list) {
-        None => Err(input.corrupt("a packed sorted set with a bad score or a member twice")),
+        None => {
+            Err(input.corrupt("a packed sorted set with an invalid score or a duplicate member"))
+        }
         Some(ZsetOrder::Ascending) => give_packed(input, receiver, list, Part::ZsetPacked),
         Some(ZsetOrder::Other) => {
             let count_hint = list.len() / 2;

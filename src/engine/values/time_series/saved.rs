@@ -59,7 +59,7 @@ impl TimeSeries {
     pub fn of_module(id: u64, record: &[u8]) -> Result<Option<Self>, Refused> {
         if id == Self::MODULE_ID {
             let series = Self::from_record(record);
-            let series = series.ok_or(Refused("a time series that does not agree with itself"))?;
+            let series = series.ok_or(Refused("an inconsistent time series"))?;
             return Ok(Some(series));
         }
         let version = module_version(id, *b"TSDB-TYPE");

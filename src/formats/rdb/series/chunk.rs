@@ -20,7 +20,7 @@ const WORD_BYTES: usize = 8;
 /// The size of an uncompressed sample. An uncompressed chunk is at least this large.
 const SAMPLE_BYTES: usize = 16;
 
-const OTHERS: Refused = Refused("a time series with other samples in a chunk than it says");
+const OTHERS: Refused = Refused("a time series chunk whose samples do not match its header");
 
 /// A callback that receives each sample.
 pub(super) type Take<'t> = dyn FnMut(SeriesSample) -> Result<(), Refused> + 't;

@@ -147,7 +147,7 @@ impl<'a> SeriesReader<'a> {
     fn rule(&mut self) -> Result<SeriesRule, Refused> {
         let (destination, duration_ms, align_ms, number) = self.rule_terms().ok_or(BROKEN)?;
         let aggregator = name_of(&AGGREGATORS, number).ok_or(Refused(
-            "a time series with a rule whose aggregator is not known here",
+            "a time series compaction rule with an unknown aggregator",
         ))?;
         let bucket_ms = self.since(1).ok_or(BROKEN)?;
         self.since(9).ok_or(BROKEN)?;
