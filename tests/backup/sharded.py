@@ -97,7 +97,7 @@ def shards_return_at_one_moment_although_one_is_idle_and_one_backup_lags(scene: 
     expect(late["moment_ms"] == report["moment_ms"] and "backup1 ends first" in late["warnings"][0], late)
     for words, error in [
         (["backup1", "backup2"], "shard 3 had slots"),
-        (["shard2", *shards.backups], "both of shard 2"),
+        (["shard2", *shards.backups], "both belong to shard 2"),
         ([*shards.backups, "--to-time", "1d ago"], "no moment in common"),
         ([*shards.backups, "--shard", "4"], "no shard 4"),
     ]:

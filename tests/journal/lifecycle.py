@@ -162,7 +162,7 @@ def a_flush_is_undone_or_accepted(archive):
 
     client.flushall()
     archive.add([8])
-    assert "all archived entries leave" in archive.run("--rewind", status=1)
+    assert "all its archived files are set aside" in archive.run("--rewind", status=1)
 
 
 def a_journal_stays_flat(archive):

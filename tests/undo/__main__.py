@@ -83,7 +83,7 @@ class Undo(Case):
         self.assertEqual(self.counts(before, "--pattern", "acct:*", "--replace"), {"replaced": 2})
         self.assertEqual(client.mget(names), [b"10", b"20", b"30", None])
         self.assertIn("2 keys restored", self.doctor(before, "--pattern", "acct:*", "--replace").stdout)
-        self.assertIn("no key of that state is selected", self.doctor(before, "--pattern", "acct").stdout)
+        self.assertIn("no key of the restored state matches", self.doctor(before, "--pattern", "acct").stdout)
 
     def test_before_flush_finds_the_last_flush_and_keeps_the_writes_of_its_batch(self):
         client = self.start()

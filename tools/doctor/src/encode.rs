@@ -3,6 +3,7 @@
 //! | file | job |
 //! |---|---|
 //! | `format` | the list of formats, and the writer that counts what each one loses |
+//! | `loss_text` | how text reports describe each loss |
 //! | `rdb_value` | a value in the type codes of an RDB version |
 //! | `commands`, `json`, `csv` | a key as commands, JSON or CSV |
 //! | `text` | a key in human-readable form |
@@ -12,6 +13,7 @@ mod commands;
 mod csv;
 pub mod format;
 pub(crate) mod json;
+pub(crate) mod loss_text;
 pub mod rdb_value;
 mod text;
 pub(crate) mod time_series;

@@ -42,7 +42,7 @@ pub enum DoctorError {
         what: String,
     },
     /// An option does not apply to this kind of input.
-    #[error("{option} does not apply to {kind}, which {} is", shown_path(path))]
+    #[error("{option} does not apply to {kind} ({})", shown_path(path))]
     WrongOption {
         /// The option.
         option: &'static str,

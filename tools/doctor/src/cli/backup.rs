@@ -13,8 +13,7 @@ use crate::base::stdio::{note, print};
 use crate::inputs::backup::store::Access;
 use crate::ops::backup::{self, BackupOptions};
 
-const EXAMPLES: &str = "\
-Uploads the base snapshots and committed log entries that the backup lacks, reads them back, and
+const EXAMPLES: &str = "Uploads the base snapshots and committed log entries that the backup lacks, reads them back, and
 deletes what --keep no longer needs. The node keeps running. Any node of the same cluster can
 continue a backup. `check`, `restore` and `history` take the same path or URL.
 
@@ -26,7 +25,7 @@ S3 is configured by the environment:
   AWS_REGION                         the bucket's region (default us-east-1)
   AWS_ENDPOINT_URL                   another S3 server, such as http://127.0.0.1:8333
   HOLDFAST_INSTANCE_CREDENTIALS=yes  use the role of the EC2 instance
-  HOLDFAST_S3_RETRY_TIME             how long a request outlasts an outage (default 15m)
+  HOLDFAST_S3_RETRY_TIME             how long to retry during an outage (default 15m)
 
 Examples:
   holdfast-doctor backup /var/lib/holdfast --to /mnt/backup/holdfast
@@ -51,15 +50,15 @@ pub struct BackupArguments {
     /// [default for a new backup: 7d]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     keep: Option<Duration>,
-    /// The least time between two uploaded bases; a quarter of --keep, if that is shorter
+    /// The minimum time between uploads of base snapshots; at most a quarter of --keep is used
     #[arg(long, value_name = "DURATION", default_value = "6h", value_parser = duration)]
     base_interval: Duration,
-    /// The size at which a chunk of the log is complete; smaller ones are merged
+    /// The target size of a log chunk; smaller chunks are merged
     #[arg(long, value_name = "BYTES", default_value_t = 4 << 20, value_parser = clap::value_parser!(u64).range(1..=1 << 30))]
     chunk_bytes: u64,
     #[command(flatten)]
     encryption: Encryption,
-    /// The log archive, if the data directory does not name it
+    /// The log archive (log-archive-dir), if the data directory does not record its path
     #[arg(long, value_name = "DIRECTORY")]
     archive: Option<PathBuf>,
     /// Print the report as JSON

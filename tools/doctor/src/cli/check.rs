@@ -34,7 +34,7 @@ Examples:
 pub struct CheckArguments {
     /// The file, directory, backup or journal archive (a path or s3://bucket/prefix) to check; a node may be running on a data directory
     pub input: PathBuf,
-    /// A log archive that the data directory does not name
+    /// The log archive (log-archive-dir), if the data directory does not record its path
     #[arg(long, value_name = "DIRECTORY")]
     archive: Option<PathBuf>,
     /// A snapshot from which a data directory or an archive can be replayed; repeatable
@@ -136,7 +136,8 @@ pub(crate) fn run(
 
 /// A backup has no local file to recognize, and nothing to repair.
 fn check_backup(arguments: &CheckArguments, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
-    const ADVICE: &str = "Delete the damaged bases and chunks, and run `holdfast-doctor backup` again: it replaces what the node still has.\n";
+    const ADVICE: &str = "Delete the damaged bases and chunks, and run `holdfast-doctor backup` again: it uploads them again \
+     if the node still has their data.\n";
     let backup = Backup::open_alone(
         &arguments.input,
         arguments.archive.as_deref(),

@@ -14,6 +14,7 @@ use crate::base::progress::Interrupt;
 use crate::base::stdio::{note, print};
 use crate::base::text_options::TextOptions;
 use crate::encode::format::Form;
+use crate::encode::loss_text;
 use crate::ops::convert::{Conversion, Converted, TtlChange};
 use crate::ops::selection::{Selection, is_standard_output};
 
@@ -38,7 +39,7 @@ pub struct ConvertArguments {
     /// The output format
     #[arg(long, value_enum, default_value_t = Form::Rdb9)]
     pub to: Form,
-    /// Write --output as a directory that this server starts from, with or without appendonly
+    /// Write --output as a data directory that this server can start from, with or without appendonly
     #[arg(long = "for", value_enum, conflicts_with = "to", requires = "output")]
     server: Option<Server>,
     /// The file to write; `-` is standard output
@@ -109,7 +110,7 @@ pub(super) fn say_skipped(skipped: &[String]) -> Outcome {
 pub(super) fn say(converted: &Converted) -> Outcome {
     note(&format!("{} keys written", converted.keys));
     for (what, lost) in &converted.losses {
-        note(&format!("lost: {what} ({})", lost.count));
+        note(&loss_text::line(what, lost));
         for key in &lost.keys {
             note(&format!("  of key {key}"));
         }

@@ -51,7 +51,7 @@ pub struct HistoryArguments {
     /// Only changes at or before this time
     #[arg(long, value_name = "TIME", value_parser = parse_moment)]
     until: Option<i64>,
-    /// A log archive that the data directory does not name
+    /// The log archive (log-archive-dir), if the data directory does not record its path
     #[arg(long, value_name = "DIRECTORY")]
     archive: Option<PathBuf>,
     #[command(flatten)]
@@ -78,7 +78,8 @@ pub(crate) fn run(
     query.window.until_ms = arguments.until.map(|until| clock.last_log_ms(until));
     let mut limits = arguments.since.into_iter().chain(arguments.until);
     let doubt = limits.find_map(|time_ms| clock.doubt(time_ms));
-    let warning = doubt.map(|doubt| format!("{doubt}; the list covers all that it may mean"));
+    let warning =
+        doubt.map(|doubt| format!("{doubt}; the list covers every possible meaning of that time"));
     if !arguments.json
         && let Some(warning) = &warning
     {

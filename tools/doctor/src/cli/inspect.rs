@@ -15,7 +15,7 @@ use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, printable, unprintable};
 use crate::base::stdio::{OUTPUT, has_reader_gone, note};
 use crate::base::text_options::JsonOptions;
-use crate::encode::write_key;
+use crate::encode::{loss_text, write_key};
 use crate::inputs::detect::InputKind;
 use crate::inputs::open::Input;
 use crate::inputs::payload::{AsImage, Undone};
@@ -259,7 +259,7 @@ fn for_each_key(
     let skipped = source.read(interrupt, &mut |item| match item {
         Item::Key(key) => each(&key),
         Item::Note(what) => {
-            note(&format!("omitted: {what}"));
+            note(&format!("omitted: {}", loss_text::describe(&what)));
             Ok(())
         }
         Item::Function(_) | Item::Beside(_) => Ok(()),

@@ -63,19 +63,19 @@ pub(super) struct ArchiveArguments {
     /// The streams, as a glob pattern like that of KEYS; repeatable
     #[arg(long, value_name = "GLOB", required = true)]
     pattern: Vec<OsString>,
-    /// The age from which entries are archived, by their ids and the server's clock; 0s takes all
+    /// Archive entries older than this, going by their ids and the server's clock; 0s archives all
     #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = humantime::parse_duration)]
     older_than: Duration,
-    /// The size before compression at which a file is complete
+    /// The target size of a file, before compression
     #[arg(long, value_name = "BYTES", default_value_t = 16 << 20, value_parser = clap::value_parser!(u32).range(1..=1 << 30))]
     file_bytes: u32,
     /// Also trim archived entries that a consumer group has not read or acknowledged
     #[arg(long)]
     trim_unread: bool,
-    /// After a restore, set aside the files that differ from their stream. Stop all other runs first
+    /// After a restore, move the files that no longer match their stream to set-aside-TIME/. Stop all other runs first
     #[arg(long, conflicts_with = "accept_gap")]
     rewind: bool,
-    /// After DEL or a flush, continue the files of the old stream with the new one
+    /// After DEL or a flush, append the new stream to the old stream's archive, and record the gap
     #[arg(long)]
     accept_gap: bool,
     #[command(flatten)]

@@ -53,7 +53,8 @@ pub(super) fn after_intact(input: &Input, report: &Report) -> Result<String, Doc
     let server = Server::of_file(&image).filter(|_| own.is_none());
     let Some(server) = server.and_then(|server| server.to_possible_value()) else {
         return Ok(format!(
-            "to start Holdfast on it (`convert --for SERVER` prepares it for another server):\n  holdfast --import {path} --dir NEW-DIRECTORY\n"
+            "to start Holdfast from this file (`convert --for SERVER` prepares it for another server):\n \
+             holdfast --import {path} --dir NEW-DIRECTORY\n"
         ));
     };
     let mut text = String::new();
@@ -68,7 +69,8 @@ pub(super) fn after_intact(input: &Input, report: &Report) -> Result<String, Doc
     }
     let (server, output) = (server.get_name(), quoted(&input.shown, ".server"));
     Ok(format!(
-        "{text}to write a directory that its server starts from, with or without appendonly:\n  holdfast-doctor convert {path} --for {server} --output {output}\n"
+        "{text}to write a directory that the server can start from, with or without appendonly:\n \
+         holdfast-doctor convert {path} --for {server} --output {output}\n"
     ))
 }
 
@@ -95,7 +97,7 @@ fn form_option(form: Option<Form>) -> String {
 pub(super) fn after_check(input: &Input, report: &Report) -> Result<String, DoctorError> {
     let (path, kind) = (input.shown.as_path(), input.kind);
     if report.has(Severity::Unsupported) {
-        return Ok("it also has parts that this version of the doctor does not understand; keep it as it is\n".to_owned());
+        return Ok("the input also has parts that this version of the doctor does not understand; keep it as it is\n".to_owned());
     }
     if kind == InputKind::Empty {
         return Ok("nothing can be recovered from it; restore a backup\n".to_owned());

@@ -20,8 +20,8 @@ const EXAMPLES: &str = "\
 Finds the newest moment that the backups of all shards cover, and writes each shard's state at that
 moment to shard-<id>.rdb. Start one node of each shard with --import and its file.
 
-With --shard, the other shards live on. That shard's file has the last state of each of its slots,
-also of those that moved to it after its backup.
+With --shard, only that shard is recovered, and the others keep running. Its file has the last state
+of each of its slots, including slots that moved to it after its backup.
 
 The exit status is 1 if the files were written, but a WARNING says what they lack.
 
@@ -30,7 +30,7 @@ Examples:
   holdfast-doctor recover s3://backups/shard1 s3://backups/shard2 --to-time '10m ago' --output recovered
   holdfast-doctor recover /var/lib/holdfast s3://backups/shard2 --shard 2 --output recovered";
 
-/// Recover all shards to one moment, or one lost shard, from the backups of all
+/// Recover all shards to one point in time, or one lost shard, from every shard's backup
 #[derive(Debug, Parser)]
 #[command(name = NAME, after_help = EXAMPLES)]
 pub(super) struct RecoverArguments {
@@ -40,7 +40,7 @@ pub(super) struct RecoverArguments {
     /// The directory to create
     #[arg(long, value_name = "DIRECTORY")]
     output: PathBuf,
-    /// The moment: "10m ago", 2026-11-25T04:29:59+01:00 (UTC without an offset), or Unix seconds or milliseconds
+    /// Recover to this time: "10m ago", 2026-11-25T04:29:59+01:00 (UTC without an offset), or Unix seconds or milliseconds
     #[arg(long, value_name = "TIME", value_parser = parse_moment)]
     to_time: Option<i64>,
     /// Recover only this shard, with the last state of each of its slots

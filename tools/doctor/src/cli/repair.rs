@@ -60,7 +60,7 @@ pub struct RepairArguments {
     /// Convert the output to this format, to load it into a different server
     #[arg(long, value_enum)]
     pub to: Option<Form>,
-    /// Write --output as a directory that this server starts from, with or without appendonly
+    /// Write --output as a data directory that this server can start from, with or without appendonly
     #[arg(long = "for", value_enum, conflicts_with = "to", requires = "output")]
     server: Option<Server>,
     /// For a Holdfast data directory: its log archive (log-archive-dir)
@@ -271,7 +271,7 @@ fn repair_rdb(
         next
     } else if good == 0 && suspect > 0 && !arguments.keep_suspects {
         let written = match (output, &arguments.suspects) {
-            (_, Some(_)) => "only the suspects were written\n",
+            (_, Some(_)) => "only the suspect keys were written\n",
             (Some(_), None) => "nothing was written\n",
             (None, None) => "",
         };
@@ -349,7 +349,7 @@ fn text_of(report: &RepairReport) -> String {
     let method = match report.method {
         Method::Copied if report.report.findings.is_empty() => "nothing is damaged",
         Method::Copied if report.may_lack_more => {
-            "only the data up to the first checksum is recovered"
+            "only the data up to the first checksum is recovered; the rest of the file is omitted"
         }
         Method::Copied => "the decoded data is intact",
         Method::Undone => {

@@ -33,13 +33,14 @@ server's own code. Without --to-index, --to-time or --before-flush, the target i
 If it cannot be reached, nothing is changed; `repair` writes the last reachable state.
 
 --into puts the keys back into a running server, through any node of any shard. It keeps keys that
-exist unless --replace is given, deletes none unless --exact is, and names those that differ. --output
+exist unless --replace is given, deletes keys only with --exact, and lists those that differ. --output
 writes a file instead, with users and functions. Without either, this only checks that the target can
 be reached.
 
 --skip-flush is for counters and lists that were written after a flush: it replays those writes on
 the old values. That is a repair and not the true history. A DEL of a missing key was never logged,
-so a logout would be undone; --pattern must therefore say which keys to repair.
+so keys that clients deleted after the flush come back, such as a session after a logout. --pattern
+must therefore say which keys to repair.
 
 Examples:
   holdfast-doctor restore /var/lib/holdfast --to-time '10m ago' --pattern 'acct:*' --into redis://127.0.0.1:6379
@@ -68,7 +69,7 @@ pub struct RestoreArguments {
     /// Replay up to this time: "10m ago", 2026-11-25T04:29:59+01:00 (UTC without an offset), or Unix seconds or milliseconds
     #[arg(long, value_name = "TIME", value_parser = parse_moment)]
     pub to_time: Option<i64>,
-    /// Replay up to just before the last FLUSHALL or FLUSHDB; with --to-time or --to-index, the last one until then
+    /// Replay up to just before the last FLUSHALL or FLUSHDB; with --to-time or --to-index, the last one up to that point
     #[arg(long)]
     before_flush: bool,
     /// Like --before-flush, but also replay the later writes on the old values; needs --pattern
@@ -77,10 +78,10 @@ pub struct RestoreArguments {
     /// With --skip-flush, also repair the keys of transactions that may have run twice
     #[arg(long, requires = "skip_flush")]
     accept_doubt: bool,
-    /// How far before the last flush to look for others. One of them is chosen if the later ones removed no selected key
+    /// How far back from the last flush to look for earlier flushes. The newest one that removed a selected key is undone
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = humantime::parse_duration)]
     flush_lookback: Duration,
-    /// How often --skip-flush tries a key that keeps changing
+    /// How many times --skip-flush tries a key that keeps changing
     #[arg(long, value_name = "NUMBER", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
     attempts: u32,
     /// The file to write
@@ -95,7 +96,7 @@ pub struct RestoreArguments {
     /// Overwrite keys that exist on the server
     #[arg(long, requires = "into")]
     replace: bool,
-    /// Like --replace, and delete the selected keys that were created since
+    /// Like --replace, and delete the selected keys that were created after the target
     #[arg(long, requires = "into", conflicts_with_all = ["skip_flush", "types", "expiring", "persistent", "min_length"])]
     exact: bool,
     /// Go on even if the server evicts keys to make room
@@ -194,7 +195,7 @@ impl RestoreArguments {
     fn future_warning(&self) -> Option<String> {
         let time = utc_text(self.to_time.filter(|time_ms| *time_ms > now_ms())?);
         Some(format!(
-            "{time} is in the future, so it excludes no write; a time without an offset is UTC"
+            "{time} is in the future, so no write would be undone; a time without an offset is UTC"
         ))
     }
 
@@ -207,7 +208,8 @@ impl RestoreArguments {
         let (selection, address) = (&self.selection, endpoint.address());
         if self.skip_flush && selection.pattern.is_none() {
             return refuse(
-                "--skip-flush needs --pattern: a DEL of a missing key was never logged, so a logout since the flush would be undone",
+                "--skip-flush needs --pattern to name the keys to repair: it also brings back keys that clients \
+                 deleted after the flush, such as a session after a logout",
             );
         }
         if address.database.is_some() && selection.databases.len() > 1 {
@@ -324,7 +326,8 @@ impl<'r> Run<'r> {
         if arguments.undoes_flush() || plan.on_surplus.is_some() {
             for shard in state.other_shards(&selection) {
                 state.warnings.push(format!(
-                    "the keys of shard {shard} are not restored; if the mistake has reached it, repeat this with its own directory or backup"
+                    "the keys of shard {shard} are not restored; if that shard is affected too, repeat this command with \
+                     its data directory or backup"
                 ));
             }
         }
@@ -396,7 +399,7 @@ impl<'r> Run<'r> {
         if arguments.skip_flush {
             return Ok((state, removed));
         }
-        let note = "flushed keys that clients have deleted since, as at a logout, return too";
+        let note = "this also brings back keys that clients deleted after the flush, such as a session after a logout";
         state.restored.notes.push(note.to_owned());
         Ok((state, flush.removed_of(selection)))
     }

@@ -25,8 +25,8 @@ pub(super) const NAME: &str = "trial";
 
 const EXAMPLES: &str = "\
 Restores the newest state to a file in TMPDIR, as the server's --import does, reads it back and
-deletes it. A success is recorded in the backup. Its uploaders pass that on to their nodes, as the
-metric holdfast_backup_trial_age_seconds.
+deletes it. A success is recorded in the backup. Nodes that run `backup --follow` then report its
+age as the metric holdfast_backup_trial_age_seconds.
 
 Examples:
   holdfast-doctor trial s3://backups/ledger --key-file backup.key";

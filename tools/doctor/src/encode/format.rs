@@ -122,7 +122,7 @@ pub struct Lost {
     pub keys: Vec<String>,
 }
 
-/// All losses, by description.
+/// All losses, by name. The names are keys in JSON reports, and never change.
 pub type Losses = BTreeMap<String, Lost>;
 
 /// Writes keys in one format.
@@ -195,11 +195,17 @@ impl<W: Write> FormWriter<W> {
 
     /// Names an entry that is omitted because another one of its name was already written.
     pub(crate) fn leave_out_entry(&mut self, entry: &Entry) {
-        leave_behind(entry, "an earlier input has another definition");
+        leave_behind(entry, "an earlier input defines it differently");
         match entry.kind {
             Kind::Libraries | Kind::Users => self.leave_out_named(),
             kind if kind.is_data() => {
-                self.lose(&format!("{} of a name that came before", kind.name()), None);
+                self.lose(
+                    &format!(
+                        "{} with a duplicate name; the first definition was kept",
+                        kind.name()
+                    ),
+                    None,
+                );
             }
             _ => {}
         }

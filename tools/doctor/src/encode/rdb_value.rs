@@ -35,7 +35,7 @@ pub enum Loss {
 }
 
 impl Loss {
-    /// The description used in reports.
+    /// Its key in `Losses` and in JSON reports.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

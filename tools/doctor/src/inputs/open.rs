@@ -156,7 +156,7 @@ impl Input {
             offset: 0,
             end: None,
             severity,
-            expected: "the bytes that a server wrote".to_owned(),
+            expected: "the file as the server wrote it".to_owned(),
             found: format!("that {found}"),
             keys: Vec::new(),
         });

@@ -36,7 +36,7 @@ pub(crate) fn assess(
         match part_of(file) {
             Some(part) => parts.push(part),
             None => {
-                let found = "a file that names no slots".to_owned();
+                let found = "a snapshot without slot ownership information".to_owned();
                 report.add(finding(file, Severity::Damage, "a shard's snapshot", found));
             }
         }
@@ -47,7 +47,7 @@ pub(crate) fn assess(
         lost_keys = LostKeys::Unknown;
     }
     if parts.len() > 1 && parts.iter().all(|part| part.cut.is_none()) {
-        let found = "snapshots that may be of different moments".to_owned();
+        let found = "snapshots that may have been taken at different times".to_owned();
         let expected = "the files of one SHARD BACKUP";
         report.add(finding(dir, Severity::Warning, expected, found));
     }

@@ -375,7 +375,7 @@ fn put_stream(line: &Line<'_>, value: &RawValue, builder: &mut ValueBuilder) -> 
             .group()
             .map_err(refused)?
             .release(&ids, has_placeholder);
-        released.ok_or("released entries that do not fit the pending ones")?;
+        released.ok_or("`released` ids that do not match the pending entries")?;
     }
     Ok(())
 }

@@ -185,9 +185,12 @@ pub(crate) struct Overview {
     now_ms: i64,
 }
 
+/// The label of expired keys in JSON.
+const EXPIRED: &str = "none, it is over";
+
 /// The TTL histogram's buckets: upper bound in milliseconds, and label.
 const TIMES_LEFT: &[(i64, &str)] = &[
-    (0, "none, it is over"),
+    (0, EXPIRED),
     (60_000, "up to a minute"),
     (3_600_000, "up to an hour"),
     (86_400_000, "up to a day"),
@@ -302,6 +305,7 @@ impl Overview {
         }
         text += "remaining TTL:\n";
         for (name, keys) in self.by_time_left.iter().filter(|(_, keys)| *keys > 0) {
+            let name = if *name == EXPIRED { "expired" } else { name };
             let _ = writeln!(text, "  {name}: {keys} keys");
         }
         let _ = writeln!(text, "sizes {place}:");

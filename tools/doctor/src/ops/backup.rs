@@ -165,7 +165,8 @@ impl<'o> Run<'o> {
                 | BackupError::Doctor(DoctorError::Unsupported { .. }) => return Err(error),
                 BackupError::Conflict { .. } => {
                     self.is_standing_by = true;
-                    self.report.note_pause(&format!("{error}; standing by"));
+                    self.report
+                        .note_pause(&format!("{error}; standing by while the other run uploads"));
                     RACE_PAUSE
                 }
                 BackupError::Missing { .. } if self.races < RACES_MAX => {
@@ -282,7 +283,8 @@ impl<'o> Run<'o> {
         let catalog = destination.catalog();
         let reached = catalog.ranges().last().map(|range| range.latest.index);
         if reached < Some(wanted) {
-            self.report.note_pause("no other run keeps up; taking over");
+            self.report
+                .note_pause("no other run is keeping the backup up to date; taking over");
             return Ok(false);
         }
         (self.failures, self.races) = (0, 0);

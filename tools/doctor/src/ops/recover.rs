@@ -35,6 +35,7 @@ use crate::base::output_folder::OutputFolder;
 use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
 use crate::encode::format::Form;
+use crate::encode::loss_text;
 use crate::inputs::timeline::Timeline;
 
 /// What to recover.
@@ -113,11 +114,13 @@ fn check_belong_together(shards: &[Ownership<'_>]) -> Result<(), DoctorError> {
     for (one, next) in shards.iter().zip(shards.iter().skip(1)) {
         let other = shown_path(one.timeline.location());
         if one.last().map.deployment != next.last().map.deployment {
-            return Err(next.failed(format!("this is of another deployment than {other}")));
+            return Err(next.failed(format!(
+                "this input belongs to another deployment than {other}"
+            )));
         } else if one.shard() == next.shard() {
             let shard = one.shard();
             return Err(next.failed(format!(
-                "this and {other} are both of shard {shard}; give one of them"
+                "this input and {other} both belong to shard {shard}; give only one of them"
             )));
         }
     }
@@ -192,9 +195,7 @@ impl ShardPlan<'_> {
             }
             Ok(())
         })?;
-        let losses = losses
-            .iter()
-            .map(|(what, it)| format!("lost: {what} ({})", it.count));
+        let losses = losses.iter().map(|(what, it)| loss_text::line(what, it));
         report.warnings.extend(losses);
         Ok(keys)
     }
@@ -234,7 +235,7 @@ fn disown(map: &mut SlotMap, slots: &[u16], report: &mut RecoveryReport) {
             epoch: 0,
         });
         report.warnings.push(format!(
-            "slots {first}-{last} have no known state, and will have no owner until SHARD CLAIM"
+            "no input has the data of slots {first}-{last}; they will have no owner until you run SHARD CLAIM"
         ));
     }
 }

@@ -286,7 +286,7 @@ impl Source {
         for (what, (first, count)) in not_built {
             let first = printable(&first);
             sink(Item::Note(format!(
-                "{what}, in {count} keys starting with {first}"
+                "{what}, in {count} keys (the first is {first})"
             )))?;
         }
         let (mut is_first, mut skipped, mut keys) = (true, Skipped::default(), Vec::new());
@@ -306,7 +306,7 @@ fn note_newer(path: &Path, reader: &RdbReader<impl std::io::Read>) {
     if reader.is_newer() {
         let (path, version) = (shown_path(path), reader.version());
         note(&format!(
-            "note: {path} has the newer RDB version {version}; its records are known, and its checksum holds"
+            "note: {path} has the newer RDB version {version}; all its record types are known, and its checksum is valid"
         ));
     }
 }

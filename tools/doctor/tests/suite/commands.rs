@@ -45,7 +45,7 @@ fn a_lossy_conversion_is_reported_and_exits_with_1() {
     assert_eq!(lossy.status.code(), Some(1), "{lossy:?}");
     let said = String::from_utf8_lossy(&lossy.stderr).into_owned();
     assert!(
-        said.contains("lost: when fields of hashes expire (1)"),
+        said.contains("lost: hash field TTLs, so these fields will never expire (1)"),
         "{said}"
     );
     let whole = [
@@ -341,10 +341,7 @@ fn auxiliary_data_is_kept_in_rdb_and_its_loss_in_json_is_reported() {
 
     let (status, said) = convert("out.rdb", "json", "out.json");
     assert_eq!(status, Some(1), "{said}");
-    for lost in [
-        "lost: a loaded script (1)",
-        "lost: a user with its rights (ACL)",
-    ] {
+    for lost in ["lost: a loaded script (1)", "lost: an ACL user"] {
         assert!(said.contains(lost), "{said}");
     }
     let json = fs::read_to_string(folder.join("out.json")).expect("a file");

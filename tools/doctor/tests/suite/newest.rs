@@ -72,9 +72,9 @@ fn dropped_key_metadata_and_idmp_state_are_reported_and_show_in_diff() {
     ] {
         let (status, said) = convert(form, folder);
         assert_eq!(status, Some(1), "{form}: {said}");
-        let metadata = "what modules keep beside keys (KEY_META) (1)\n  of key text";
+        let metadata = "module metadata of keys (KEY_META) (1)\n  of key text";
         assert!(said.contains(metadata), "{form}: {said}");
-        let producers = "what streams remember of their producers (IDMP) (1)\n  of key stream";
+        let producers = "the idempotent ids of streams (IDMP), so a retried XADD may add a duplicate (1)\n  of key stream";
         assert_eq!(said.contains(producers), differing == 2, "{form}: {said}");
         let differs = doctor(&["diff", "in.rdb", form], folder);
         let found = String::from_utf8_lossy(&differs.stdout).into_owned();
@@ -101,9 +101,9 @@ fn preamble_data_dropped_by_replay_is_reported_as_lost() {
         let (status, said) = convert(form, folder.path());
         assert_eq!(status, Some(1), "{form}: {said}");
         assert!(said.contains("3 keys written"), "{form}: {said}");
-        let metadata = "what modules keep beside keys (KEY_META), in 1 keys starting with text";
+        let metadata = "module metadata of keys (KEY_META), in 1 keys (the first is text)";
         assert!(said.contains(metadata), "{form}: {said}");
-        let producers = "what streams remember of their producers (IDMP) (1)\n  of key stream";
+        let producers = "the idempotent ids of streams (IDMP), so a retried XADD may add a duplicate (1)\n  of key stream";
         assert_eq!(said.contains(producers), form == "rdb12", "{form}: {said}");
     }
 }

@@ -213,10 +213,7 @@ fn csv_reports_the_field_ttls_that_it_drops() {
     let folder = folder_of(&[("in", &bytes)]);
     let (status, said) = run(folder.path(), "convert in --to csv --output -");
     assert_eq!(status, 1, "{said}");
-    assert!(
-        said.contains("lost: when fields of hashes expire"),
-        "{said}"
-    );
+    assert!(said.contains("lost: hash field TTLs"), "{said}");
 }
 
 /// As Redis 8.8 logs it. The consumer with the empty name is a real one.

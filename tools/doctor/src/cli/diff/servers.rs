@@ -12,7 +12,7 @@ use crate::ops::live::tls::TlsFiles;
 
 #[derive(Args, Debug)]
 pub(super) struct ServerArguments {
-    /// How often to read a key again while it differs
+    /// How many times to reread a key that differs
     #[arg(long, value_name = "NUMBER", default_value_t = 5)]
     rechecks: u32,
     /// The pause before each of those reads

@@ -120,7 +120,7 @@ fn import(layout: &Layout, salvage: &Salvage, gaps: &Gaps, keys: u64) -> Action 
     let faults: usize = salvage.files.iter().map(faults).sum();
     let is_damaged = faults > usize::from(is_torn) || first_layout_damage(layout).is_some();
     let refusal = is_damaged
-        .then(|| "it imports no damaged files".to_owned())
+        .then(|| "it refuses to import damaged files; run `repair` first".to_owned())
         .or_else(|| gaps.foreign.clone())
         .or_else(|| gaps.skipped.first_refused());
     match refusal {
@@ -196,7 +196,7 @@ pub(super) fn layout_findings(layout: &Layout) -> Vec<Finding> {
                 &path,
                 Severity::Note,
                 "a file that the manifest lists",
-                format!("{bytes} bytes that are older than the listed files"),
+                format!("an unlisted file of {bytes} bytes, which is older than the listed files"),
             ),
             _ => {}
         }
@@ -281,7 +281,8 @@ fn found_text(bytes: &[u8], dropped: &Dropped) -> String {
         }
         Reason::Unknown(name) => format!("`{}`", crate::base::report::printable(name)),
         Reason::HalfTransaction if dropped.range.end < bytes.len() => {
-            "later writes, as a server appends them after a crash inside a transaction".to_owned()
+            "later writes, which the server appended after it crashed inside the transaction"
+                .to_owned()
         }
         Reason::HalfTransaction => format!("the end of the file; its MULTI is at byte {start}"),
         Reason::LoneExec => "another command".to_owned(),

@@ -216,12 +216,12 @@ impl Loader {
         if !at_once.is_empty() {
             let names = names(&at_once);
             self.destroyed
-                .push(format!("everything is ignored, and {names} overwritten"));
+                .push(format!("it starts empty and overwrites {names}"));
         }
         if !later.is_empty() {
             let names = names(&later);
             self.destroyed.push(format!(
-                "everything is ignored, and AOF rewrites will overwrite {names}"
+                "it starts empty, and AOF rewrites will overwrite {names}"
             ));
         }
     }
@@ -265,9 +265,11 @@ impl Loader {
         if is_last {
             return Ok(());
         }
-        Err("it is truncated, and only the last file may be"
-            .to_owned()
-            .into())
+        Err(
+            "it is truncated, which servers accept only for the last file"
+                .to_owned()
+                .into(),
+        )
     }
 
     fn execute(
@@ -294,7 +296,7 @@ impl Loader {
             // Servers queue a second MULTI like any command, and run all at the next EXEC.
             if self.build.in_transaction() {
                 self.missing.push(format!(
-                    "the rest of a torn transaction before byte {at}, whose first commands it runs"
+                    "the end of a torn transaction before byte {at}: it runs only the first part"
                 ));
                 return Ok(());
             }

@@ -223,7 +223,7 @@ fn report(
             // A requested truncation is not damage.
             if is_wished && salvage.commands_behind > 0 && is_end(&finding, file) {
                 finding.severity = Severity::Note;
-                finding.expected = "the requested end".to_owned();
+                finding.expected = "the end of the output, as requested".to_owned();
                 finding.found = "later commands, which are omitted".to_owned();
             }
             report.add(finding);

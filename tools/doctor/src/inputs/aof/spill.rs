@@ -145,9 +145,9 @@ impl Spill {
         };
         if command_names::reads_any_key(name) {
             let name = crate::base::report::printable(name);
-            return Err(self
-                .bound
-                .exceeded(format!("`{name}` may access any key, so all keys must fit")));
+            return Err(self.bound.exceeded(format!(
+                "`{name}` may access any key, so all keys must fit in memory"
+            )));
         }
         command_names::for_each_independent(words, &mut |words| {
             self.groups.join(&command_names::keys(words));

@@ -79,7 +79,7 @@ pub(crate) fn download(
     }
     drop(snapshot);
     if position.is_none_or(|(position, _)| position.index != base.index) {
-        let what = "it is not a snapshot at the index in its name";
+        let what = "it is not a snapshot of the log index in its file name";
         return Err(damaged(io::Error::other(what)));
     }
     Ok(object.bytes)

@@ -134,7 +134,7 @@ fn report(backup: &Backup, mut catalog: Catalog, verdicts: &Verdicts) -> (Report
     catalog.chunks.retain(|chunk, _| is_intact(chunk.name()));
     let ranges = catalog.ranges();
     if ranges.is_empty() {
-        let expected = "a base, or the log from entry 1";
+        let expected = "a base snapshot, or the log from entry 1";
         add(
             store.location().to_path_buf(),
             expected,

@@ -101,7 +101,9 @@ impl Chunk {
         }
         match is_in_order && found == self {
             true => Ok(()),
-            false => Err(io::Error::other("its entries do not match its name")),
+            false => Err(io::Error::other(
+                "its log entries do not match its file name",
+            )),
         }
     }
 }
@@ -147,7 +149,7 @@ impl Iterator for ChunkReader {
 
 fn take_log_id(input: &mut impl Read) -> io::Result<Vec<u8>> {
     if take(input)? != *MAGIC {
-        return Err(io::Error::other("it is not a chunk"));
+        return Err(io::Error::other("it is not a log chunk"));
     }
     let [bytes] = take(input)?;
     take_bytes(input, bytes.into())

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::base::error::DoctorError;
 use crate::base::report::shown_path;
 
-const WRONG_KEY: &str = "no given key opens this object; add the key that it was encrypted to, or a recovery key, to the key file";
+const WRONG_KEY: &str = "no given key decrypts this object; add the key that it was encrypted to, or a recovery key, to the key file";
 
 /// Why an operation on a backup failed.
 #[derive(Debug, thiserror::Error)]

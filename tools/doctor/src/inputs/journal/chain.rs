@@ -84,7 +84,10 @@ impl<'s> Chain<'s> {
             ));
         }
         if header.previous.is_none() != (number == 1) {
-            return Err(self.damaged(number, "it was written under another number"));
+            return Err(self.damaged(
+                number,
+                "its header does not match the number in its file name",
+            ));
         }
         Ok(file)
     }
@@ -150,7 +153,8 @@ impl<'s> Chain<'s> {
             return Ok(());
         }
         let next = shown_path(&self.path(next.number));
-        let what = format!("{next} does not continue it, so one of the two was changed");
+        let what =
+            format!("the next file, {next}, does not link to it, so one of the two was changed");
         Err(self.damaged(previous.number, &what))
     }
 

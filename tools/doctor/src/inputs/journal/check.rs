@@ -129,7 +129,7 @@ impl Checker<'_> {
             self.add(
                 Severity::Warning,
                 chain.path(file.number),
-                "every entry",
+                "every entry of the stream",
                 loss,
             );
         }

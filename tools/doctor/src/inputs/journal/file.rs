@@ -56,7 +56,7 @@ impl Summary {
             Some(0) => None,
             Some(count) => Some(loss_text(count)),
             None => Some(format!(
-                "an accepted gap before {}, with an unknown number of lost entries",
+                "an accepted gap before {} (--accept-gap), with an unknown number of lost entries",
                 self.first_id
             )),
         }

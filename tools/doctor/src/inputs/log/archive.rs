@@ -82,7 +82,9 @@ fn read(path: &Path, interrupt: &Interrupt) -> Result<(LogSummary, Vec<Gap>), Do
         let behind = reached.map_or(start, |reached| reached + 1);
         let is_open_end = may_go_on(archived, behind - 1);
         if is_open_end {
-            let what = format!("entries {behind} to {end}, which the archive alone does not give");
+            let what = format!(
+                "entries {behind} to {end}, which cannot be restored from the archive alone"
+            );
             gaps.push(Gap { is_open_end, what });
             break;
         }

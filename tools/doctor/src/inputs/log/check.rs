@@ -115,12 +115,12 @@ fn check_node(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError>
         End::Clean => return Ok(report),
         End::Torn => (
             Severity::Note,
-            "a complete frame or none: a node truncates this one, which was never acknowledged"
+            "a complete frame (this write was never acknowledged, and the node truncates it at startup)"
                 .to_owned(),
         ),
         End::Damaged => (
             Severity::Damage,
-            format!("an intact frame, because it was acknowledged: {REFUSES}"),
+            format!("an intact frame (this write was acknowledged, and {REFUSES})"),
         ),
     };
     report.add(Finding {

@@ -77,7 +77,10 @@ fn print(entry: &Entry, filter: &CommandFilter, out: &mut dyn Write) -> std::io:
         return writeln!(out, "{index}: ({what}, term {term})");
     }
     let Some(batch) = Batch::of(&entry.payload) else {
-        return writeln!(out, "{index}: (not a batch of this version)");
+        return writeln!(
+            out,
+            "{index}: (a batch that this version of the doctor cannot decode)"
+        );
     };
     let time_ms = batch.time_ms;
     if batch.parts != 1 {
@@ -92,7 +95,10 @@ fn print(entry: &Entry, filter: &CommandFilter, out: &mut dyn Write) -> std::io:
     while !rest.is_empty() {
         words.clear();
         let Ok((piece, length)) = next_piece(rest, &mut words) else {
-            return writeln!(out, "{index} {time_ms}: (the rest is not a command)");
+            return writeln!(
+                out,
+                "{index} {time_ms}: (the rest of this batch is malformed)"
+            );
         };
         match piece {
             Piece::Database(number) => database = number.0,

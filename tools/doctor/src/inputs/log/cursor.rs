@@ -161,7 +161,10 @@ impl<'o> LogCursor<'o> {
     fn note_damage(&mut self, file: PathBuf, offset: u64, fault: Fault) {
         let (expected, found) = match fault {
             Fault::Blank => ("a frame".to_owned(), "zeros".to_owned()),
-            Fault::Stale => ("a frame".to_owned(), "a stale one".to_owned()),
+            Fault::Stale => (
+                "a frame".to_owned(),
+                "a stale frame in a recycled segment".to_owned(),
+            ),
             Fault::Broken {
                 what,
                 expected,

@@ -20,13 +20,17 @@ const COPIES_COUNT: u64 = 5;
 /// Why a state may not be kept.
 #[derive(Debug, Error)]
 pub(super) enum HoldError {
-    #[error("the node keeps no history there")]
+    #[error("the node keeps no history in this directory")]
     NoHistory,
     #[error("the node's history folder cannot be written: {0}")]
     Io(#[from] io::Error),
-    #[error("the node did not answer the request to keep it (versions before 0.3.0 do not)")]
+    #[error(
+        "the node did not answer the request to hold its history (versions before 0.3.0 do not)"
+    )]
     NoAnswer,
-    #[error("the node's history has no base for it, or holdfast-history-hold-seconds is 0")]
+    #[error(
+        "the node's history has no base snapshot for that moment, or holdfast-history-hold-seconds is 0"
+    )]
     Refused,
     #[error("the node's disk has little free space, and writes take priority over the history")]
     LittleSpace,

@@ -346,8 +346,8 @@ impl Timeline for Origin {
             None => HoldError::NoHistory,
         };
         Some(format!(
-            "new writes, including those of this restore, may push this moment out of the history: \
-             {error}; `holdfast-doctor backup` keeps a copy"
+            "new writes, including those of this restore, may push this moment out of the history: {error}; run \
+             `holdfast-doctor backup` to keep a copy"
         ))
     }
 

@@ -62,12 +62,12 @@ fn check_base(base: &Base, report: &mut Report, interrupt: &Interrupt) -> Result
 
 /// The finding for an archive that restores nothing, or for trailing entries without a usable base.
 fn lack_of_base(origin: &Origin, survey: &Survey) -> Option<Finding> {
-    let expected = "a base from which the log can be replayed".to_owned();
+    let expected = "a base snapshot from which the log can be replayed".to_owned();
     let found = match survey.without_base {
         Some((first, last)) => format!("none: {}", needs_snapshot(first, last)),
         // A new node has nothing yet.
         None if survey.ranges.is_empty() && !origin.is_current() => {
-            "neither a base nor a committed entry".to_owned()
+            "neither a base snapshot nor a committed entry".to_owned()
         }
         None => return None,
     };

@@ -116,7 +116,7 @@ fn good(path: &Path, size: u64, survey: &Survey, tail: Option<Finding>) -> Repor
         ));
     }
     if !survey.has_checksum {
-        let expected = "a checksum, which would show changed bytes".into();
+        let expected = "a checksum (without one, changed bytes can go undetected)".into();
         report.add(note(path, survey.end, expected, "none", Severity::Note));
     }
     report

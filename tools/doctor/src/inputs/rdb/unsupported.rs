@@ -76,7 +76,7 @@ pub(crate) fn newer_version(path: &Path, image: &[u8]) -> Option<Finding> {
         severity: Severity::Note,
         expected: "a version up to that of Redis 8.8 or Valkey 9.1".into(),
         found: format!(
-            "the newer RDB version {}, with known records; no verdict covers its own server",
+            "the newer RDB version {}; all its record types are known, but the server that wrote it is not among those listed",
             header.version
         ),
         keys: Vec::new(),
@@ -98,7 +98,7 @@ pub(super) fn unsupported(path: &Path, error: &FormatError) -> DoctorError {
     let what = match error {
         FormatError::Version { version } if may_be_new(error) => {
             format!(
-                "unknown RDB version {version}, which is read only under its server's header and with a checksum"
+                "unknown RDB version {version}, without a checksum or with an unexpected signature"
             )
         }
         FormatError::Version { version } => format!("unknown RDB version {version}"),

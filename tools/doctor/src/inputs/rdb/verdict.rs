@@ -41,7 +41,7 @@ pub(crate) fn add_ignored_data(verdicts: &mut [Verdict]) {
             },
             (_, &Action::Loads { keys, .. }) => Action::Loses {
                 keys,
-                what: "the data behind the checksum".into(),
+                what: "the data after the checksum".into(),
             },
             _ => continue,
         };
@@ -78,7 +78,8 @@ fn action(target: Target, survey: &Survey) -> Action {
         return Action::Loses {
             keys: survey.keys - survey.expired,
             what: format!(
-                "the values of {} of them, which it loads without validation: commands on them may crash it or return garbage",
+                "the values of {} of them, which are damaged: it loads them without validation, and commands on them \
+                 may crash it or return garbage",
                 survey.inside.len()
             ),
         };
@@ -91,7 +92,8 @@ fn action(target: Target, survey: &Survey) -> Action {
     if other_form.is_some() && survey.back_length == other_form {
         return Action::Loses {
             keys: survey.keys - survey.expired,
-            what: "the values with an element whose encoding changed in Redis 8.8 and Valkey 9.1: they may crash it; `convert` rewrites them".into(),
+            what: "the values that use another version's listpack encoding (it changed in Redis 8.8 and Valkey 9.1): \
+             they may crash it; `convert` rewrites them".into(),
         };
     }
     Action::Loads {
@@ -103,7 +105,9 @@ fn action(target: Target, survey: &Survey) -> Action {
 
 /// An import reads every version that the doctor reads, and validates every value.
 fn refused_by_holdfast(survey: &Survey) -> Option<String> {
-    let foreign = |what| format!("it cannot hold {what}; holdfast-import-skips-modules skips it");
+    let foreign = |what| {
+        format!("it cannot hold {what}; set holdfast-import-skips-modules to import the rest")
+    };
     let damage = survey.inside.first().map(|broken| broken.error.to_string());
     damage
         .or_else(|| refused_database(survey))
@@ -147,7 +151,7 @@ fn refused_database(survey: &Survey) -> Option<String> {
     let (last, _) = survey.by_database.last_key_value()?;
     (*last >= DATABASES).then(|| {
         format!(
-            "database {last} is selected: set `databases {}` or more",
+            "the file uses database {last}: set `databases {}` or more",
             last + 1
         )
     })

@@ -81,7 +81,7 @@ fn compare_with_tip(
 
 pub(super) fn diverged(store: &dyn Store, stored: Tip, own: Tip) -> BackupError {
     let difference = match (stored.index, stored.term) == (own.index, own.term) {
-        true => format!("entry {} has other contents", own.index),
+        true => format!("entry {} differs", own.index),
         false => format!(
             "the backup has entry {} of term {}, and the log has entry {} of term {}",
             stored.index, stored.term, own.index, own.term

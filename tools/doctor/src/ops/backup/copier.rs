@@ -212,7 +212,7 @@ impl<'s> Copier<'s> {
         self.at = uploaded.or(of_backup).ok_or_else(|| DoctorError::NothingDone {
             path: self.source.location().to_path_buf(),
             what: format!(
-                "entry {} is gone, and there is no intact snapshot to continue from; run BGSAVE on the node",
+                "the node no longer has log entry {}, and there is no intact snapshot to continue from; run BGSAVE on the node",
                 at + 1
             ),
         })?;

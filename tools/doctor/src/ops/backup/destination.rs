@@ -310,7 +310,7 @@ fn replace_root(store: &dyn Store, log_id: &str) -> Result<(), BackupError> {
         }
         None => Err(BackupError::Doctor(DoctorError::NothingDone {
             path: store.location().to_path_buf(),
-            what: "the backup has disappeared, as if its volume were unmounted; start the command again to begin a new one".to_owned(),
+            what: "the backup has disappeared; check that its volume is mounted, or run the command again to begin a new backup".to_owned(),
         })),
     }
 }

@@ -38,7 +38,8 @@ pub(crate) fn update(
         )
     } else if let Some(lacking) = listed.difference(&own).find(|it| !dropped.contains(it)) {
         format!(
-            "it is encrypted to a recipient that this run lacks. Give its public key with --recipient, or stop using it with --drop-recipient {}",
+            "it is encrypted to a recipient that this command does not name. Give its public key with \
+             --recipient, or stop using it with --drop-recipient {}",
             lacking.escape_debug()
         )
     } else {

@@ -99,7 +99,7 @@ impl BackupReport {
     pub(super) fn count_base(&mut self, bytes: u64) {
         self.bases_uploaded += 1;
         self.bytes_uploaded += bytes;
-        self.log(&format!("uploaded a base of {bytes} bytes"));
+        self.log(&format!("uploaded a base snapshot of {bytes} bytes"));
     }
 
     pub(super) fn count_chunk(&mut self, chunk: Chunk, bytes: u64) {
@@ -187,7 +187,7 @@ impl BackupReport {
                 .map(|time_ms| format!(", {} s ago", (now_ms() - time_ms).max(0) / 1000));
             let age = age.unwrap_or_default();
             self.log(&format!(
-                "{to} is up to date with this node; its newest write is of {latest}{age}"
+                "{to} is up to date with this node; its newest write was at {latest}{age}"
             ));
         }
     }

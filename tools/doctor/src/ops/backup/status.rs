@@ -113,7 +113,9 @@ impl StatusFile {
         let mode = Mode::from_raw_mode(node.mode() & 0o666);
         let file = File::from(rustix::fs::open(path, flags, mode)?);
         file.try_lock().map_err(|error| match error {
-            fs::TryLockError::WouldBlock => io::Error::other("another run reports there"),
+            fs::TryLockError::WouldBlock => {
+                io::Error::other("another backup process has locked that file")
+            }
             fs::TryLockError::Error(error) => error,
         })?;
         // The node must be able to read it. Its own user needs no `fchown`, which the unit forbids.

@@ -140,7 +140,7 @@ impl Upkeep {
             BackupError::Doctor(DoctorError::Interrupted) => return Err(error),
             BackupError::Doctor(_) if options.follow.is_some() => {
                 report.note_error(&format!(
-                    "{error}; bases, merges and retention are postponed"
+                    "{error}; base snapshot uploads, chunk merges and the deletion of expired objects are postponed"
                 ));
                 self.failed_at = Some(Instant::now());
             }

@@ -74,7 +74,7 @@ impl Records {
         while let Some((name, digest)) = self.next()? {
             let bytes = TABLE_BYTES_PER_KEY + name.key.len() as u64;
             left = left.checked_sub(bytes).ok_or_else(|| {
-                let what = format!("one of the {PARTS_COUNT} partitions of the key names must fit");
+                let what = format!("the key names are split into {PARTS_COUNT} partitions, and each must fit in memory");
                 bound.exceeded(what)
             })?;
             table.insert(name, digest);

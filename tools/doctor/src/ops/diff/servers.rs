@@ -60,7 +60,7 @@ pub(crate) fn compare(
     ];
     if sides[0].is_same_as(&sides[1]) {
         return Err(DoctorError::Usage(
-            "both URLs lead to the same data".to_owned(),
+            "both URLs lead to the same data, so there is nothing to compare".to_owned(),
         ));
     }
     let mut comparison = Comparison {
@@ -243,7 +243,7 @@ impl ServerDifference {
             (
                 &self.ttl_only,
                 '~',
-                "of the keys that differ have equal values, but other TTLs",
+                "of the keys that differ have equal values, but different TTLs",
             ),
             (
                 &self.changing,

@@ -100,7 +100,7 @@ impl Coverage {
         }
         let mut text = match self.searched {
             Some(range) => format!("changes: {}; searched {range}", self.changes),
-            None => "changes: 0; no committed write was found (an archive alone lacks the newest)"
+            None => "changes: 0; no committed write was found (an archive lacks the newest writes; give the data directory)"
                 .to_owned(),
         };
         for gap in &self.gaps {

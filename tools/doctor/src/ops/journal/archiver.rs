@@ -104,7 +104,7 @@ impl<'a, 'e> Archiver<'a, 'e> {
         let mark = &state.mark;
         if state.last_id < mark.id {
             return Err(JournalError::Refused(format!(
-                "its last id is below its mark at {}, as after XSETID, so new entries would count as archived",
+                "its last id is below the last archived id {}, as after XSETID, so new entries would count as archived; raise it with XSETID",
                 mark.id
             )));
         }
@@ -180,7 +180,9 @@ impl<'a, 'e> Archiver<'a, 'e> {
     fn marked_file(&self, mark: &Mark) -> Result<Option<Summary>, JournalError> {
         let refused = |what: &str| {
             let path = shown_path(&self.chain.path(mark.number));
-            JournalError::Refused(format!("its mark names {path}, which {what}"))
+            JournalError::Refused(format!(
+                "the stream records {path} as its last archived file, but that file {what}"
+            ))
         };
         let file = match &self.verified {
             _ if mark.number == 0 => return Ok(None),
@@ -196,7 +198,7 @@ impl<'a, 'e> Archiver<'a, 'e> {
         };
         if file.hash != mark.hash {
             return Err(refused(
-                "has another hash; the file was changed, or the archive is another server's",
+                "has a different hash; it was changed, or the archive belongs to another server",
             ));
         }
         mark.verify_id(&file).map(|()| Some(file))
@@ -294,7 +296,8 @@ impl<'a, 'e> Archiver<'a, 'e> {
         let advice = match (self.options.on_mismatch, number) {
             (OnMismatch::Rewind, _) => {
                 if number == 1 && !self.starts_like_archive(mark)? {
-                    self.report_loss("it is a new stream, so all archived entries leave its history; after DEL or a flush, --accept-gap would have kept them");
+                    self.report_loss("it is a new stream, so all its archived files are set aside and `journal read` no longer shows them; \
+                     after DEL or a flush, --accept-gap would have kept them");
                 }
                 let folder = self.destination.set_aside(&self.chain, number)?;
                 let (key, folder) = (printable(self.key), shown_path(&folder));
@@ -305,7 +308,8 @@ impl<'a, 'e> Archiver<'a, 'e> {
             }
             (OnMismatch::AcceptGap, 1) => return self.accept_gap(mark),
             (_, 1) => {
-                "The stream has no mark. After DEL or a flush, restore it or use --accept-gap. After a restore from before the first run, use --rewind"
+                "The stream has no mark (the consumer group that records the archive position). After DEL or a flush, \
+                 restore it or use --accept-gap. After a restore from before the first run, use --rewind"
             }
             _ => {
                 "After a restore to an earlier moment, or if entries of that file were deleted from the stream, use --rewind"

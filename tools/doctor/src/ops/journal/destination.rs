@@ -53,7 +53,7 @@ impl<'o> Destination<'o> {
         self.create_root()?;
         match root::exists(&*self.store)? {
             true => Ok(()),
-            false => Err(self.refused("the store has not kept the archive's root object")),
+            false => Err(self.refused("the archive's root object is missing right after it was written; check the storage")),
         }
     }
 
@@ -159,7 +159,7 @@ impl<'o> Destination<'o> {
             if read(&copy)? != bytes {
                 let (path, what) = (
                     plain.path_of(&copy),
-                    "it differs from its original".to_owned(),
+                    "this copy differs from the original file".to_owned(),
                 );
                 return Err(BackupError::Damaged { path, what });
             }

@@ -10,7 +10,9 @@ pub(crate) enum JournalError {
     #[error("{0}")]
     Refused(String),
     /// What was read is out of date. A new attempt may succeed.
-    #[error("the stream or its mark was changed meanwhile; run the command again")]
+    #[error(
+        "another client changed the stream or its archive position during this run; run the command again"
+    )]
     Changed,
     #[error("a reply is too large")]
     TooLarge,

@@ -65,7 +65,7 @@ impl Mark {
         match found == expected {
             true => Ok(()),
             false => Err(JournalError::Refused(format!(
-                "its group {GROUP} is at {found}, but its last file ends at {expected}; move the group there with XGROUP SETID"
+                "its group {GROUP} is at {found}, but its last archived file ends at {expected}; move the group there with XGROUP SETID"
             ))),
         }
     }

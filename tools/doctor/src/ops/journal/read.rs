@@ -160,7 +160,8 @@ impl Reader<'_> {
         match page.state.mark.number > 0 || (!line.is_empty() && self.chain.load(1)?.lines().starts_with(&line)) {
             true => Ok(()),
             false => Err(JournalError::Refused(
-                "the stream has lost its mark, as after DEL or a flush; restore it, or run `journal archive --accept-gap`. Without --live, the files can be read".to_owned(),
+                "the stream has lost its mark (the consumer group that records the archive position), as after DEL or \
+                 a flush; restore it, or run `journal archive --accept-gap`. Without --live, the files can be read".to_owned(),
             )),
         }
     }
@@ -214,7 +215,10 @@ impl Reader<'_> {
             true => mark.verify_id(file),
             false => Err(self
                 .chain
-                .damaged(file.number, "the stream's mark has another hash")
+                .damaged(
+                    file.number,
+                    "its hash differs from the one that the stream on the server records",
+                )
                 .into()),
         }
     }

@@ -191,7 +191,8 @@ fn warn(shards: &[Ownership<'_>], map: &SlotMap, stale: Vec<u16>, report: &mut R
         ));
     }
     report.notes.push(format!(
-        "the later writes of shard {} are lost while the other shards keep theirs, so work that spans shards may be there in part",
+        "the later writes of shard {} are lost while the other shards keep theirs, so operations that span \
+         shards may be partly applied",
         map.shard
     ));
 }

@@ -20,8 +20,7 @@ use crate::inputs::timeline::batches::Chain;
 
 /// Healthy backups and slot moves cost seconds. To go back further gets a warning.
 const USUAL_LOSS_MS_MAX: i64 = 120_000;
-const ALTERNATIVE: &str =
-    "--import of each backup by itself keeps all writes, but at different moments";
+const ALTERNATIVE: &str = "to keep all writes, --import each backup separately, which restores the shards to different times";
 
 pub(super) fn plan<'t>(
     shards: &mut [Ownership<'t>],
@@ -82,7 +81,7 @@ pub(super) fn plan<'t>(
         .unwrap_or(0);
     if asked_ms.is_none() && lost_ms > USUAL_LOSS_MS_MAX {
         report.warnings.push(format!(
-            "one input ends early, so {} s of the others' writes are left out; {ALTERNATIVE}",
+            "one input ends early, so the last {} s of the other shards' writes are left out; {ALTERNATIVE}",
             lost_ms / 1000
         ));
     }
@@ -107,9 +106,10 @@ fn choose(
     );
     let ends = format!("{} ends first, at {}", shown_path(&path), utc_text(end_ms));
     match asked_ms.filter(|it| *it > end_ms) {
-        Some(asked_ms) => report
-            .warnings
-            .push(format!("{} is not covered: {ends}", utc_text(asked_ms))),
+        Some(asked_ms) => report.warnings.push(format!(
+            "the requested time {} is not covered by all inputs: {ends}",
+            utc_text(asked_ms)
+        )),
         None => report.notes.push(ends),
     }
     let wanted_ms = asked_ms.map_or(end_ms, |it| it.min(end_ms));
@@ -136,7 +136,7 @@ fn choose(
                 .rfind(|it| obstacle_at(shards, **it).is_none())
             {
                 let remark = format!(
-                    "{why}, so the moment is {} ms earlier",
+                    "{why}, so the recovery point is {} ms earlier",
                     wanted_ms - found_ms
                 );
                 match obstacle {
@@ -149,7 +149,8 @@ fn choose(
             }
         }
     }
-    let what = format!("this has no moment in common with all other shards: {why}; {ALTERNATIVE}");
+    let what =
+        format!("this input has no moment in common with all other shards: {why}; {ALTERNATIVE}");
     Err(DoctorError::NothingDone { path, what })
 }
 
@@ -165,9 +166,9 @@ fn is_retired(span: &Span, shard: u32) -> bool {
 enum Obstacle {
     #[error("shard {0} had slots, but its backup is not among the inputs")]
     NotGiven(u32),
-    #[error("no history has a state in cluster mode")]
+    #[error("no input has data from cluster mode at that time")]
     TooEarly,
-    #[error("the history of shard {0} has a gap, or has not begun")]
+    #[error("the history of shard {0} has a gap at that time, or begins later")]
     NotCovered(u32),
     #[error("slots {0}-{1} were changing owners")]
     Handover(u16, u16),

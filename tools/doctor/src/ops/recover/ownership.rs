@@ -92,7 +92,7 @@ impl<'t> Ownership<'t> {
             }
         }
         if read.spans.is_empty() {
-            let what = "this is not the history of a shard; `restore` and --import take it alone";
+            let what = "this is not the history of a shard; use `restore` or --import instead of `recover`";
             return Err(read.failed(read.damage.clone().unwrap_or_else(|| what.to_owned())));
         }
         if timeline.is_current() && !timeline.is_live() && read.damage.is_none() {

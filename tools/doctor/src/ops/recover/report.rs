@@ -47,12 +47,13 @@ impl RecoveryReport {
 impl fmt::Display for RecoveryReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(moment_ms) = self.moment_ms {
-            writeln!(f, "the moment of all shards is {}", utc_text(moment_ms))?;
+            writeln!(f, "all shards are recovered to {}", utc_text(moment_ms))?;
         }
         if let Some(skew_ms) = self.tolerated_skew_ms {
             writeln!(
                 f,
-                "clock skew: if the leaders' clocks differed by {skew_ms} ms or more, a write within that difference of the moment may be there without an earlier one on another shard"
+                "clock skew: if the leaders' clocks differed by {skew_ms} ms or more, a write that close to the \
+                 recovery point may be included while an earlier write on another shard is missing"
             )?;
         }
         for ShardReport {

@@ -137,7 +137,10 @@ impl Loader<'_> {
             Record::SelectDb(number) => self.database = number,
             Record::Function(source) => self.build.put_item(Item::Function(source))?,
             Record::Aux { name, value } if name == pieces::FIELD => {
-                let (at, what) = (self.reader.position(), "an invalid piece of an upload");
+                let (at, what) = (
+                    self.reader.position(),
+                    "an invalid piece of a large key that was being transferred",
+                );
                 let (database, words) =
                     pieces::parse_field(&value).ok_or(FormatError::Corrupt { at, what })?;
                 if words

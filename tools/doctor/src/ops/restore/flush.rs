@@ -63,7 +63,7 @@ pub(crate) fn before_flush<'t>(
         }
     }
     let (Some(last), Some(first)) = (flushes.first(), flushes.last()) else {
-        let what = "the history has no such FLUSHALL or FLUSHDB; `history` lists its changes";
+        let what = "the history has no such FLUSHALL or FLUSHDB; run `history` to see what changed";
         return Err(failed(target, what.to_owned()));
     };
     if otherwise == IfNothingRemoved::TakeLast {

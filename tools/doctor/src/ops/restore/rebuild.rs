@@ -49,11 +49,13 @@ pub(super) fn reach(
     let (state, mut restored, end) = rebuild.run()?;
     if state.is_partial && restored.is_complete() {
         let index = state.index;
-        let what =
-            format!("at index {index} the cluster had only a part of an import or a full sync");
+        let what = format!(
+            "at index {index} an import or a full sync was in progress, so the cluster had only a part of its data"
+        );
         if tail == Tail::Committed {
-            let advice =
-                format!("choose another time, or take that part with `--to-index {index}`");
+            let advice = format!(
+                "choose another time, or restore that partial data with `--to-index {index}`"
+            );
             return Err(failed(format!("{what}; {advice}")));
         }
         restored.notes.push(what);
@@ -151,7 +153,7 @@ impl Rebuild<'_> {
             && restored.is_complete()
             && restored.time_ms < Some(time_ms)
         {
-            let note = "this log has no later change, so this is its newest committed state";
+            let note = "this log has no change after the requested time, so its newest committed state is used";
             restored.notes.push(note.to_owned());
         }
         if !state.lineage.is_between_batches() {

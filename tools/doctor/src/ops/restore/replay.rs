@@ -66,7 +66,7 @@ impl Replayer<'_> {
             let findings = entries.take_findings().into_iter();
             for finding in findings.filter(|finding| finding.severity == Severity::Damage) {
                 let (path, offset) = (shown_path(&finding.file), finding.offset);
-                let note = format!("{path} is damaged at byte {offset}, which cost no entry");
+                let note = format!("{path} is damaged at byte {offset}, but no log entry was lost");
                 self.restored.notes.push(note);
             }
         }

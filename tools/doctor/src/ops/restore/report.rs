@@ -8,6 +8,7 @@ use serde::Serialize;
 use crate::base::outcome::Outcome;
 use crate::base::report::shown_path;
 use crate::encode::format::Losses;
+use crate::encode::loss_text;
 
 /// The snapshot that a restore started from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -120,7 +121,7 @@ impl Restored {
             let _ = writeln!(text, "LOSSY: {missing}");
         }
         for (what, lost) in &self.losses {
-            let _ = writeln!(text, "lost: {what} ({})", lost.count);
+            let _ = writeln!(text, "{}", loss_text::line(what, lost));
         }
         if let Some(output) = &self.output {
             let _ = writeln!(text, "{} keys written to {}", self.keys, shown_path(output));

@@ -149,14 +149,14 @@ impl State {
     /// Ends the replay.
     pub(super) fn finish(mut self, restored: &mut Restored) -> Result<Built, DoctorError> {
         if !self.scope.is_everything() {
-            let note = "only the selected keys, and those that they depend on, were replayed; the digest covers these";
+            let note = "only the selected keys, and those that they depend on, were replayed; the digest covers only these keys";
             restored.notes.push(note.to_owned());
         }
         if self.is_staging {
             let mut effects = Effects::default();
             effects.push(STAGING, &[b"FLUSHDB"]);
             self.build.execute_batch(&effects.take(), 0)?;
-            let note = "the keys of an unfinished move to this shard were omitted";
+            let note = "the keys of an unfinished slot move to this shard were omitted";
             restored.notes.push(note.to_owned());
         }
         self.build.finish()

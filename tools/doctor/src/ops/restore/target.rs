@@ -171,9 +171,9 @@ impl<'t> Rebuilt<'t> {
         self.built.for_each_part(&mut |part| {
             self.interrupt.check()?;
             if let Some(why) = part.first_failure() {
-                return Err(
-                    self.failed(format!("{why}; a larger --memory would identify the entry"))
-                );
+                return Err(self.failed(format!(
+                    "{why}; run again with a larger --memory to find the log entry that fails"
+                )));
             }
             let is_first = parts == 0;
             each(part, is_first)?;

@@ -41,7 +41,7 @@ impl<R: Read + Seek> Walk<'_, R> {
             return None;
         }
         if digest.is_inconsistent {
-            return Some("a value that contradicts itself");
+            return Some("a value with inconsistent metadata");
         }
         // Some tools write types that their header does not have, so those before the damage count.
         let plausibility = self.profile.plausibility(key);
@@ -51,7 +51,7 @@ impl<R: Read + Seek> Walk<'_, R> {
         };
         let is_ordinary = self.header.has_code(key.type_code) && key.metadata.is_empty();
         let is_proven = is_ordinary || is_real || self.profile.has_codes_of(key);
-        (!is_proven).then_some("a kind of key that the file's server does not write")
+        (!is_proven).then_some("a value type that this file's server version does not write")
     }
 
     /// Whether the damage before the key at `at` may have taken its TTL, which precedes its name.

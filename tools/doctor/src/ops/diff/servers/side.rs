@@ -47,7 +47,7 @@ impl<'s> Side<'s> {
                 .is_ok_and(|info| is_overfull_replica(&info))
             {
                 note(&format!(
-                    "warning: the replica {} is above its maxmemory; raise that before its promotion",
+                    "warning: the replica {} is above its maxmemory; raise maxmemory before you promote it",
                     nodes.name(node)
                 ));
             }

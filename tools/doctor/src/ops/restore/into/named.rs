@@ -56,18 +56,19 @@ impl fmt::Display for Reason {
             Self::Refused(error) => write!(f, "{error}"),
             Self::ChangedMeanwhile => write!(
                 f,
-                "left alone: it has changes that are not in this log yet; pause its writers and repeat"
+                "left alone: it has changes that are not in this log yet; pause its writers and run the command again"
             ),
             Self::Outlived => write!(f, "left alone: without the flush it would have expired"),
             Self::CreatedSince => write!(f, "kept, but the restored state does not have it"),
             Self::Deleted => write!(f, "deleted, because the restored state does not have it"),
             Self::UndoneOnce => write!(
                 f,
-                "not selected, but the ONCE record of an undone request; delete it, or a retry does nothing"
+                "not selected, but it is the ONCE record of an undone request; delete it, or a retry of that request will not run"
             ),
             Self::InDoubt(cause) => write!(
                 f,
-                "left alone: its transaction might not have run on the old value of {cause}; if it was no repetition, add --accept-doubt"
+                "left alone: its transaction may be a duplicate that the flushed value of {cause} would have \
+                 prevented; if it is not, add --accept-doubt"
             ),
             Self::Overwritten(effect) => {
                 write!(f, "left alone: {effect} would overwrite or remove old data")
@@ -80,7 +81,7 @@ impl fmt::Display for Reason {
             ),
             Self::Moved(effect) => write!(
                 f,
-                "left alone: its slot moved at {effect}, so this log lacks its changes and repairs on the other shard"
+                "left alone: its slot moved at {effect}, so this log lacks what was written to it on the other shard"
             ),
         }
     }

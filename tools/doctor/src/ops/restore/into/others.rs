@@ -82,7 +82,7 @@ impl Others {
                 Err(error) if error.ends_with("Index already exists") => {}
                 Err(error) if listed.is_err() && code_of(&error) == "NOPERM" => {
                     tally.warnings.push(format!(
-                        "the search index {name} is gone, unless it was created again: {error}"
+                        "cannot check or recreate the search index {name}, so it may still be gone: {error}"
                     ));
                 }
                 Err(error) => tally

@@ -368,7 +368,7 @@ impl<'p> Restorer<'p> {
             }
             ("BUSYKEY", ..) => self.note(
                 key,
-                Reason::KeptUnread("it was created just now".to_owned()),
+                Reason::KeptUnread("a client created it during the restore".to_owned()),
             ),
             _ if is_about_key(error) => self.note(key, Reason::Refused(error.to_owned())),
             _ => return Err(error.to_owned()),

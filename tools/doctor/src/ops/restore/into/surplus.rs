@@ -42,7 +42,8 @@ pub(super) fn check_can_delete(
         && state.other_shards(selection).is_empty()
         && !state.has_any(|key| selection.wants_stored(key))?
     {
-        return Err(failed("this state has no selected key and knows no other shard, so --exact would delete the keys of all shards; give --slots".to_owned()));
+        return Err(failed("the restored state has no selected key and lists no other shard, so --exact would delete the keys of \
+         all shards; limit it with --slots".to_owned()));
     }
     Ok(())
 }

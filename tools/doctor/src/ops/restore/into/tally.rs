@@ -168,7 +168,7 @@ impl Tally {
             ),
         ];
         if restored == 0 && others.iter().all(|(count, _)| *count == 0) && self.stopped.is_none() {
-            text.push_str("no key of that state is selected; `history` shows when a key existed\n");
+            text.push_str("no key of the restored state matches the selection; `history` shows when a key existed\n");
         }
         for (count, what) in others.iter().filter(|(count, _)| *count > 0) {
             let _ = writeln!(text, "{count} {what}");
@@ -176,7 +176,7 @@ impl Tally {
         text += &self.named.to_text();
         if let Some(why) = &self.stopped {
             let _ = writeln!(text, "STOPPED before the last key: {why}");
-            text.push_str("to restore the rest, run the command again, with no relative time\n");
+            text.push_str("to restore the rest, run the command again, with an absolute time in place of one like '10m ago'\n");
         }
         text
     }

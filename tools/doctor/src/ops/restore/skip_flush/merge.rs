@@ -383,9 +383,10 @@ impl Merge {
     /// What the user must know about the result.
     pub(super) fn warnings(&self) -> Vec<String> {
         let mut warnings = vec![
-            "this is a repair and not the true history: the later commands saw the flushed state. A write that \
-             changed nothing there was never logged, such as DEL, SREM, HDEL or EXPIRE of a missing key, so a logout \
-             since the flush is undone. A request that only a counter kept from repeating may count twice"
+            "this is a repair and not the true history: the commands after the flush ran without the flushed \
+             keys. A DEL, SREM, HDEL or EXPIRE of a missing key was never logged, so data that clients deleted \
+             after the flush is back, such as a session after a logout. A request that relied on a flushed \
+             counter to detect retries may be applied twice"
                 .to_owned(),
         ];
         if let count @ 1.. = self.flushes_count.saturating_sub(1) {

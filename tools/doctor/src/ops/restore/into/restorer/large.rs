@@ -111,7 +111,7 @@ impl Restorer<'_> {
         if let Some(is_same) = is_same {
             return Ok((
                 Found::Compared { is_same },
-                Live::Unreadable("it is large".to_owned()),
+                Live::Unreadable("it is too large to read at once".to_owned()),
             ));
         }
         let bytes = key.entry.allocated_bytes() as u64;
