@@ -279,7 +279,7 @@ enum State {
 }
 
 const MIXED: Refused = Refused("parts of different types in one value");
-const TWICE: Refused = Refused("an element twice");
+const TWICE: Refused = Refused("a duplicate element");
 
 impl<'e> ValueBuilder<'e> {
     /// Creates an empty builder. `encodings` selects the encoding of small collections.
@@ -349,7 +349,7 @@ impl<'e> ValueBuilder<'e> {
         value: &[u8],
         at_ms: u64,
     ) -> Result<(), Refused> {
-        let at_ms = i64::try_from(at_ms).map_err(|_| Refused("a deadline beyond all time"))?;
+        let at_ms = i64::try_from(at_ms).map_err(|_| Refused("an expiry time out of range"))?;
         self.add_field(field, value)?;
         let seed = self.encodings.seed;
         let hash = self.collection::<HashValue>()?;
@@ -384,13 +384,15 @@ impl<'e> ValueBuilder<'e> {
         match part {
             Part::StreamNode { master_id, entries } => {
                 let is_node = stream.add_node(master_id, entries);
-                is_node.then_some(()).ok_or(Refused("a stream's node"))
+                is_node
+                    .then_some(())
+                    .ok_or(Refused("an invalid stream node"))
             }
             Part::StreamMeta(meta) => {
                 let agrees = stream.set_facts(&meta);
                 agrees
                     .then_some(())
-                    .ok_or(Refused("a stream's last id below an entry's"))
+                    .ok_or(Refused("a stream with an entry above its last id"))
             }
             Part::StreamGroup {
                 name,
@@ -404,7 +406,7 @@ impl<'e> ValueBuilder<'e> {
                 let is_valid = !keeps_state || stream.set_producers(bytes);
                 is_valid
                     .then_some(())
-                    .ok_or(Refused("a stream's producers"))
+                    .ok_or(Refused("invalid IDMP state of a stream"))
             }
             Part::StreamConsumer {
                 name,
