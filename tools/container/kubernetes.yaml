@@ -200,7 +200,7 @@ spec:
         resources:
           requests:
             # With 1 GB of data, this keeps 24 hours of history up to about 200 writes a second.
-            # 1,000 a second need 40Gi: see docs/backup.md#size-the-history. Choose before the first
+            # 1,000 a second need 40Gi: see docs/undo.md#size-the-history. Choose before the first
             # apply, because Kubernetes refuses to change this template.
             storage: 20Gi
 ---

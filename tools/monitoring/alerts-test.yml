@@ -253,11 +253,11 @@ tests:
           - exp_labels: {job: "holdfast", instance: "now", severity: "warning"}
             exp_annotations:
               summary: "The history of now is, or will be, shorter than its target"
-              description: "It needs 3GiB at the current write rate. Give it that space, or lower the target: docs/backup.md#size-the-history."
+              description: "It needs 3GiB at the current write rate. Give it that space, or lower the target: docs/undo.md#size-the-history."
           - exp_labels: {job: "holdfast", instance: "soon", severity: "warning"}
             exp_annotations:
               summary: "The history of soon is, or will be, shorter than its target"
-              description: "It needs 3GiB at the current write rate. Give it that space, or lower the target: docs/backup.md#size-the-history."
+              description: "It needs 3GiB at the current write rate. Give it that space, or lower the target: docs/undo.md#size-the-history."
   - interval: 1m
     input_series:
       - {series: 'holdfast_shard_up{job="holdfast", instance="bad", shard="2"}', values: "0x60"}
@@ -348,7 +348,7 @@ tests:
           - exp_labels: {job: "holdfast", group: "bare", severity: "warning"}
             exp_annotations:
               summary: "Raft group bare has no backup"
-              description: "Run holdfast-doctor backup --follow beside one of its nodes: docs/backup.md#backups-off-the-machine."
+              description: "Run holdfast-doctor backup --follow beside one of its nodes: docs/backup.md."
       - eval_time: 30m
         alertname: HoldfastBackupStale
         exp_alerts:

@@ -129,7 +129,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The history of {{ $labels.instance }} is, or will be, shorter than its target"
-          description: "It needs {{ $value | humanize1024 }}B at the current write rate. Give it that space, or lower the target: docs/backup.md#size-the-history."
+          description: "It needs {{ $value | humanize1024 }}B at the current write rate. Give it that space, or lower the target: docs/undo.md#size-the-history."
       # One uploader is enough for a group.
       - alert: HoldfastBackupAbsent
         expr: >-
@@ -139,7 +139,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Raft group {{ $labels.group }} has no backup"
-          description: "Run holdfast-doctor backup --follow beside one of its nodes: docs/backup.md#backups-off-the-machine."
+          description: "Run holdfast-doctor backup --follow beside one of its nodes: docs/backup.md."
       # A node that is cut off lacks writes, and so does its backup.
       - alert: HoldfastBackupStale
         expr: >-
