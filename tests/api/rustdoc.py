@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from servers import target_directory
 from servers.releases import unpack_release
 
+# Releases up to 0.3.0 have a stand-in for base2histogram.
 DEVELOPMENT_PACKAGES = {"base2histogram", "holdfast-benches", "holdfast-simulation", "xtask"}
 # RUSTC_BOOTSTRAP is for rustdoc alone: Cargo would otherwise compile all dependencies again.
 # Without private items, a public type in a private module would be missing, although its methods can be called.

@@ -18,7 +18,7 @@ _NOT_BUILT = {"tests", "tests.rs", "benches", "examples", "fuzz"}
 # Answers cargo's questions about the compiler, and notes each crate that it is asked to compile.
 _COMPILER = """#!/bin/sh
 case "$*" in *--print* | *-vV*) exec "$@" ;; esac
-echo "$CARGO_PKG_NAME $CARGO_MANIFEST_DIR" >> "$0.asked"
+echo "$CARGO_PKG_NAME" >> "$0.asked"
 exit 1
 """
 
@@ -62,7 +62,7 @@ def _included_by(source):
 
 
 def check_install_from_git(scratch):
-    """The manual's command finds both packages in a clone, accepts the lock file and applies `[patch]`."""
+    """The manual's command finds both packages in a clone, and accepts the lock file."""
     repository = scratch / "holdfast.git"
     run("git", "init", "--quiet", "--bare", repository)
     git = ["git", "--git-dir", repository, "--work-tree", ROOT, "-c", "user.name=test", "-c", "user.email=test@localhost"]
@@ -91,5 +91,4 @@ def check_install_from_git(scratch):
     asked = Path(f"{compiler}.asked")
     assert asked.exists(), said
     # It has no dependencies, so the server's build gets as far as this crate. The doctor does not need it.
-    histograms = [line for line in asked.read_text().splitlines() if line.startswith("base2histogram ")]
-    assert [line.endswith("raft/no-histograms") for line in histograms] == [True], (histograms, said)
+    assert "base2histogram" in asked.read_text().splitlines(), said

@@ -11,7 +11,8 @@ use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver as _;
 
 use crate::Node;
-use crate::node::membership::{ChangeLock, commit, member};
+use crate::node::change::ChangeError;
+use crate::node::membership::{ChangeLock, commit, finish_joint_change, member};
 use crate::node::outbox::Outbox;
 use crate::state::leader_contact::LeaderContact;
 use crate::storage::state_machine::OpenRaft;
@@ -114,29 +115,33 @@ impl AddressChanges {
     }
 
     async fn correct(self, addresses: Addresses) {
-        let _guard = self.change_lock.lock().await;
-        let Ok(known) = member(&self.raft, addresses.id) else {
-            return;
-        };
-        let node = addresses.corrected(&self.local, &known).await;
-        if node == known {
-            return;
-        }
-        let description = format!("{} (clients: {})", node.address, node.client_address);
-        let pause = self.outbox.pause(&self.raft);
-        let moved = ChangeMembers::SetNodes(BTreeMap::from([(addresses.id, node)]));
-        match commit(&self.raft, moved, true).await {
-            Ok(()) => tracing::info!(
-                node = addresses.id,
-                "member address changed to {description}"
-            ),
+        if let Err(error) = self.record(&addresses).await {
             // The member will announce itself again.
-            Err(error) => tracing::debug!(
+            tracing::debug!(
                 node = addresses.id,
                 "cannot record the address change: {error}"
-            ),
+            );
         }
-        drop(pause);
+    }
+
+    async fn record(&self, addresses: &Addresses) -> Result<(), ChangeError> {
+        let _guard = self.change_lock.lock().await;
+        // This may remove the member, which `SetNodes` would add again.
+        finish_joint_change(&self.raft).await?;
+        let known = member(&self.raft, addresses.id)?;
+        let node = addresses.corrected(&self.local, &known).await;
+        if node == known {
+            return Ok(());
+        }
+        let description = format!("{} (clients: {})", node.address, node.client_address);
+        let _pause = self.outbox.pause(&self.raft);
+        let moved = ChangeMembers::SetNodes(BTreeMap::from([(addresses.id, node)]));
+        commit(&self.raft, moved).await?;
+        tracing::info!(
+            node = addresses.id,
+            "member address changed to {description}"
+        );
+        Ok(())
     }
 
     /// Keeps the other members informed of this node's addresses, and warns if this node was

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_wal::mutants::{Mutant, has};
 use openraft::{Config, SnapshotPolicy};
 
 use crate::{Options, RaftError};
@@ -34,10 +33,9 @@ pub(crate) fn config(options: &Options) -> Result<Arc<Config>, RaftError> {
         election_timeout_min: milliseconds(options.election_timeout_min),
         election_timeout_max,
         enable_pre_vote: Some(true),
-        // A leader that resumed its old term after losing its unsynced tail would reuse a (term,
-        // index) for different data. Followers would accept it, and acknowledged writes would be
-        // lost silently.
-        enable_leader_restore: Some(has(Mutant::LeaderRestored)),
+        // `start_campaigning` decides when a node may campaign, also for a former leader.
+        enable_elect: false,
+        enable_leader_restore: Some(false),
         allow_log_reversion: None,
         quorum_loss_probe_interval: Some(election_timeout_max.saturating_mul(5) / 2),
         max_payload_entries: 1024,
@@ -47,20 +45,15 @@ pub(crate) fn config(options: &Options) -> Result<Arc<Config>, RaftError> {
         max_in_snapshot_log_to_keep: u64::MAX,
         purge_batch_size: 256,
         api_channel_size: Some(api_channel_size),
-        api_batch_linger_ms: 0,
+        api_batch_linger_ms: Some(0),
         // openraft's core task must never wait for a slow command on the server's thread. The queue
         // can be this large because each item is only a range of indexes.
         state_machine_channel_size: Some(1 << 20),
         install_snapshot_timeout: 60_000,
-        backoff: "20ms 50ms 100ms 200ms 500ms".to_owned(),
         ..Config::default()
     };
     let config = config
         .validate()
         .map_err(|error| RaftError::Options(error.to_string()))?;
-    assert!(
-        config.enable_leader_restore == Some(false) || has(Mutant::LeaderRestored),
-        "a restarted leader must not continue in its old term"
-    );
     Ok(Arc::new(config))
 }

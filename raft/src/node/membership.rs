@@ -14,13 +14,16 @@ use tokio::time::Instant;
 use crate::Node;
 use crate::node::change::{Change, ChangeError, Done, refused};
 use crate::node::{bootstrap, upgrade};
-use crate::state::leadership::Leadership;
+use crate::state::leadership::{Leadership, TRANSFER_MAX};
 use crate::storage::state_machine::OpenRaft;
 use crate::transport::{LocalNode, Purpose};
 use crate::types::ElectionTimeout;
 
-/// The timeout for a leadership transfer.
-const TRANSFER_MAX: Duration = Duration::from_millis(1500);
+mod log_entries;
+
+use log_entries::{VoterChange, change_voters};
+pub(crate) use log_entries::{commit, finish_joint_change};
+
 /// How long a future voter or leader may take to catch up.
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 /// A node that has not answered for this long is considered dead.
@@ -107,12 +110,7 @@ pub(crate) async fn change(
         Change::Promote { id } => {
             member(&raft, id)?;
             ready(&raft, id, Duration::ZERO).await?;
-            commit(
-                &raft,
-                ChangeMembers::AddVoterIds(BTreeSet::from([id])),
-                true,
-            )
-            .await
+            change_voters(&raft, VoterChange::Promote(id)).await
         }
         Change::Remove { id } => remove(&raft, id).await,
         Change::Replace { id, peer_address } => {
@@ -130,7 +128,9 @@ pub(crate) async fn change(
             transfer(&raft, &leadership, to).await
         }
         #[cfg(test)]
-        Change::HalfRemove { id } => remove_half(&raft, id).await,
+        Change::HalfRemove { id } => {
+            log_entries::begin_joint_change(&raft, VoterChange::Remove(id)).await
+        }
     }
 }
 
@@ -147,51 +147,6 @@ async fn init(
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
-}
-
-/// Completes a joint membership that a former leader left behind.
-///
-/// Fails if that or an earlier change removed this node: it is no longer the leader, and openraft
-/// would abort on a change from it.
-async fn finish_joint_change(raft: &OpenRaft) -> Result<(), ChangeError> {
-    if is_joint(raft).await? {
-        // A node that loses its vote was being removed: no other change demotes a voter.
-        let nobody_else = ChangeMembers::AddVoterIds(BTreeSet::new());
-        commit(raft, nobody_else, false).await?;
-    }
-    let own_id = *raft.node_id();
-    let is_member = raft.with_raft_state(move |state| {
-        let effective = state.membership_state.effective().membership();
-        effective.get_node(&own_id).is_some()
-    });
-    if is_member.await.map_err(refused)? {
-        Ok(())
-    } else {
-        Err(ChangeError::NotLeader)
-    }
-}
-
-async fn is_joint(raft: &OpenRaft) -> Result<bool, ChangeError> {
-    let sets_count = raft.with_raft_state(|state| {
-        let effective = state.membership_state.effective().membership();
-        effective.get_joint_config().len()
-    });
-    Ok(sets_count.await.map_err(refused)? > 1)
-}
-
-/// Commits one membership change, including the joint phase if it needs one.
-pub(crate) async fn commit(
-    raft: &OpenRaft,
-    members: ChangeMembers<u64, Node>,
-    retain: bool,
-) -> Result<(), ChangeError> {
-    let changed = raft.change_membership(members, retain).await;
-    changed.map(drop).map_err(|error| {
-        if error.forward_to_leader().is_some() {
-            return ChangeError::NotLeader;
-        }
-        refused(error)
-    })
 }
 
 fn members(raft: &OpenRaft) -> (BTreeSet<u64>, BTreeMap<u64, Node>) {
@@ -242,7 +197,6 @@ async fn add(
         commit(
             raft,
             ChangeMembers::SetNodes(BTreeMap::from([(local.id, itself)])),
-            true,
         )
         .await?;
     }
@@ -251,12 +205,7 @@ async fn add(
         client_address: info.client_address,
         dir_id: info.dir_id,
     };
-    commit(
-        raft,
-        ChangeMembers::AddNodes(BTreeMap::from([(id, node)])),
-        true,
-    )
-    .await
+    commit(raft, ChangeMembers::AddNodes(BTreeMap::from([(id, node)]))).await
 }
 
 async fn remove(raft: &OpenRaft, id: u64) -> Result<(), ChangeError> {
@@ -273,32 +222,9 @@ async fn remove(raft: &OpenRaft, id: u64) -> Result<(), ChangeError> {
                 left.len()
             ))
         })?;
-        return commit(
-            raft,
-            ChangeMembers::RemoveVoters(BTreeSet::from([id])),
-            false,
-        )
-        .await;
+        return change_voters(raft, VoterChange::Remove(id)).await;
     }
-    commit(
-        raft,
-        ChangeMembers::RemoveNodes(BTreeSet::from([id])),
-        false,
-    )
-    .await
-}
-
-#[cfg(test)]
-async fn remove_half(raft: &OpenRaft, id: u64) -> Result<(), ChangeError> {
-    use openraft::entry::RaftPayload as _;
-
-    let (voters, nodes) = members(raft);
-    let without = voters.iter().copied().filter(|voter| *voter != id);
-    let sets = vec![voters.clone(), without.collect()];
-    let joint = crate::types::Members::new(sets, nodes).map_err(refused)?;
-    let blank = crate::types::EntryPayload::blank();
-    let appended = raft.append_membership(joint, blank, []).await;
-    appended.map(drop).map_err(refused)
+    commit(raft, ChangeMembers::RemoveNodes(BTreeSet::from([id]))).await
 }
 
 /// Removes the old member before adding the new one, so that the id never counts twice. Returns
@@ -356,7 +282,8 @@ async fn promote_when_caught_up(
             () = becomes_unreachable(local, &address) => return Err(ChangeError::NotReady(id, "does not answer")),
         }
         let _guard = wait_for(raft, change_lock).await?;
-        commit(raft, ChangeMembers::AddVoterIds(BTreeSet::from([id])), true).await
+        finish_joint_change(raft).await?;
+        change_voters(raft, VoterChange::Promote(id)).await
     };
     votes.await.map_err(|error| {
         refused(format!(
@@ -489,13 +416,9 @@ async fn transfer(raft: &OpenRaft, leadership: &Leadership, to: u64) -> Result<(
         return moved;
     }
     let leader = metrics.borrow_watched().current_leader;
-    if leader == Some(*raft.node_id()) {
-        if leadership.has_yielded() {
-            // The metrics stay unchanged while a slow disk syncs the vote for the target.
-            return Ok(());
-        }
-        // openraft never cancels a transfer, so this node needs a new term to lead again.
-        raft.trigger().elect(false).await.map_err(refused)?;
+    if leader == Some(*raft.node_id()) && leadership.has_yielded() {
+        // The metrics stay unchanged while a slow disk syncs the vote for the target.
+        return Ok(());
     }
     Err(refused(format!(
         "node {to} did not become the leader within {transfer_max:?}"

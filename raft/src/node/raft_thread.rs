@@ -9,10 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wal::Wal;
-use holdfast_wal::mutants::{Mutant, has};
 use openraft::Config;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::errors::Fatal;
+use openraft::errors::{Fatal, RaftError as OpenRaftError};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -105,7 +104,10 @@ pub(crate) async fn build(
     store.start_building();
     let raft = OpenRaft::build(options.node_id, config, network, store.clone(), machine).await;
     store.end_building();
-    raft.map_err(fatal)
+    raft.map_err(|error| match error {
+        OpenRaftError::APIError(error) => RaftError::Options(error.to_string()),
+        OpenRaftError::Fatal(error) => fatal(error),
+    })
 }
 
 /// Runs the node until shutdown. A failure is reported to the server as an event. The caller closes
@@ -265,6 +267,7 @@ async fn start_campaigning(
 ) -> Result<Option<JoinHandle<()>>, RaftError> {
     if parts.store.is_uninitialized() && parts.delivered.end() == 0 {
         if let Some(local) = parts.local.clone() {
+            raft.runtime_config().elect(true);
             let (raft, leadership) = (raft.clone(), Arc::clone(&parts.leadership));
             let (wal, leader_contact) = (parts.wal.clone(), parts.leader_contact.clone());
             let grace_period = options.election_timeout_max.saturating_mul(2);
@@ -301,19 +304,12 @@ async fn start_campaigning(
     }
     if leadership::is_sole_voter(&members, options.node_id) {
         // No other node can have been the leader, so there is no lease to wait for.
-        return raft
-            .trigger()
-            .elect(false)
-            .await
-            .map(|()| None)
-            .map_err(fatal);
-    }
-    if has(Mutant::VotesAtOnce) {
+        raft.trigger().elect(false).await.map_err(fatal)?;
+        raft.runtime_config().elect(true);
         return Ok(None);
     }
-    // openraft forgets on restart which leader it granted a lease. The transport refuses vote
-    // requests for the same period.
-    raft.runtime_config().elect(false);
+    // After a restart openraft waits for the current election timeout, but an earlier run may have
+    // promised a longer one. The transport refuses vote requests for the same period.
     let local = parts.local.as_ref();
     let delay_ends = local.map_or_else(Instant::now, |local| local.vote_gate.restart_delay_ends());
     let (raft, wal, leader_contact) = (

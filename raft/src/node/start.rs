@@ -171,7 +171,7 @@ pub(crate) fn prepare(
     force(&store, &options, recovery.cut.as_ref())?;
     let delivered = Delivered::from_snapshot(options.snapshot.as_ref())?;
     snapshot_boundary::check(&store, options.snapshot.as_ref())?;
-    let machine = StateMachine::new(delivered.clone(), Arc::clone(&leadership), queue.clone());
+    let machine = StateMachine::new(store.clone(), delivered.clone(), queue.clone());
     let leader_contact = LeaderContact::new();
     let proposals = Proposals::new(queue.clone());
     let outbox = Outbox::new(store.clone(), Arc::clone(&proposals));

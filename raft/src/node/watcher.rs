@@ -19,6 +19,8 @@ use crate::transport::LocalNode;
 use crate::types::error::fatal;
 use crate::types::{ElectionTimeout, TypeConfig};
 
+type ServerMetrics = WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
+
 /// Follows openraft's role and health until it stops.
 pub(super) async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, local: Option<LocalNode>) {
     let mut server = raft.server_metrics();
@@ -26,13 +28,15 @@ pub(super) async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, local: Op
     let election_timeout = ElectionTimeout::of(raft.config());
     let silence_max = election_timeout.scale(SILENCE_MAX);
     let (mut has_changed, mut stall) = (true, Stall::new(election_timeout));
+    let mut observed = role(&server);
     loop {
         if has_changed {
-            observe(&server.borrow_watched(), &leadership, local.as_ref());
+            observed = role(&server);
+            observe(&observed, &leadership, local.as_ref());
         }
         has_changed = tokio::select! {
             biased;
-            changed = server.changed() => match changed {
+            changed = next_role(&mut server, &observed) => match changed {
                 Ok(()) => true,
                 Err(_) => break,
             },
@@ -57,6 +61,24 @@ pub(super) async fn watch(raft: OpenRaft, leadership: Arc<Leadership>, local: Op
         .err()
         .map_or_else(|| RaftError::Fatal("openraft exited".to_owned()), fatal);
     leadership.failed(error);
+}
+
+/// Waits until the role, the leader or the membership differs from `observed`.
+async fn next_role(
+    server: &mut ServerMetrics,
+    observed: &RaftServerMetrics<TypeConfig>,
+) -> Result<(), RecvError> {
+    while role(server) == *observed {
+        server.changed().await?;
+    }
+    Ok(())
+}
+
+/// The metrics without the one that changes with every request from the leader.
+fn role(server: &ServerMetrics) -> RaftServerMetrics<TypeConfig> {
+    let mut metrics = server.borrow_watched().clone();
+    metrics.last_leader_contact = None;
+    metrics
 }
 
 /// Records unresponsive followers.

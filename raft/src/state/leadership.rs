@@ -13,6 +13,7 @@ use bytes::Bytes;
 use holdfast_wal::mutants::{Mutant, has};
 use openraft::ServerState;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::state::announced_commit::AnnouncedCommit;
 use crate::state::lease::{Awake, Lease};
@@ -29,6 +30,8 @@ const LEASE_PERCENT: u32 = 60;
 const _: () = assert!(LEASE_PERCENT < 100, "a lease ends before its promises");
 /// A lease with at least this share left is not renewed yet.
 const FRESH_PERCENT: u32 = 95;
+/// The timeout for a leadership transfer, at the default election timeout.
+pub(crate) const TRANSFER_MAX: Duration = Duration::from_millis(1500);
 
 #[derive(Debug, Default)]
 struct State {
@@ -39,6 +42,8 @@ struct State {
     /// The term in which leadership was offered to another node. That node can be elected
     /// regardless of this node's lease.
     transferred: Option<u64>,
+    /// When that offer was made.
+    transferred_at: Option<Instant>,
     sole_voter: bool,
     /// This node is the sole voter and there are no learners.
     sole_member: bool,
@@ -185,7 +190,7 @@ impl Leadership {
     }
 
     /// Gives up the lease before a leadership transfer. Voters elect the target without waiting for
-    /// the lease to expire, and openraft never cancels a transfer, so the lease is not renewed in
+    /// the lease to expire, and the offer cannot be withdrawn, so the lease is not renewed in
     /// this term.
     pub(crate) fn begin_transfer(&self) {
         if has(Mutant::LeaseGivenAway) {
@@ -193,7 +198,19 @@ impl Leadership {
         }
         let mut state = self.lock();
         state.transferred = state.campaigned;
+        state.transferred_at = Some(Instant::now());
         self.lease.end();
+    }
+
+    /// Whether this node has offered its leadership, and the target still has time to take it.
+    pub(crate) fn awaits_successor(&self) -> bool {
+        let state = self.lock();
+        let transfer_max = self.election_timeout.scale(TRANSFER_MAX);
+        state.campaigned.is_some()
+            && state.campaigned == state.transferred
+            && state
+                .transferred_at
+                .is_some_and(|at| at.elapsed() < transfer_max)
     }
 
     /// Renews the lease from what these voters have promised.
@@ -348,7 +365,7 @@ mod tests {
         let acknowledge = |term| {
             let promise = Promise {
                 term,
-                sent_at: tokio::time::Instant::now(),
+                sent_at: Instant::now(),
                 latency: Duration::ZERO,
                 timeout,
             };
@@ -372,10 +389,12 @@ mod tests {
         acknowledge(6);
         assert!(lease.is_valid_in(6));
         leadership.begin_transfer();
+        assert!(leadership.awaits_successor());
         assert!(!lease.is_valid_in(6));
         acknowledge(6);
         assert!(!lease.is_valid_in(6), "a late answer gives none");
         lead(8);
+        assert!(!leadership.awaits_successor());
         assert!(lease.is_valid_in(8));
     }
 }

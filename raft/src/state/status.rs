@@ -100,7 +100,7 @@ pub(crate) fn status_of(
         snapshot_index: index(metrics.snapshot),
         purged_index: index(metrics.purged),
         voters: members.voter_ids().collect(),
-        learners: members.learner_ids().collect(),
+        learners: members.non_write_voter_ids().collect(),
         peers: replication
             .filter(|(id, _)| **id != metrics.id)
             .map(|(id, matched)| {

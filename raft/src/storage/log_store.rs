@@ -30,10 +30,12 @@ use crate::{Membership, Node, RaftError};
 mod catch_up;
 mod early_append;
 mod reader;
+mod stubs;
 mod truncation;
 
 pub(crate) use catch_up::Retention;
 use early_append::EarlyAppends;
+use stubs::Stubs;
 
 /// This crate's Raft group in the log. Other ids are reserved for shards.
 pub(crate) const GROUP: GroupId = GroupId(0);
@@ -65,6 +67,7 @@ struct State {
     /// The last entry that openraft has appended.
     last: Option<LogId>,
     early_appends: EarlyAppends,
+    stubs: Stubs,
     reading: Reading,
     /// When the commit index last moved.
     committed_at: Option<Instant>,
@@ -75,11 +78,13 @@ struct State {
 /// The purpose of a multi-entry read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reading {
-    /// Normal operation: return all entries.
+    /// openraft has not started: return all entries.
     Entries,
     /// openraft is starting, and scans the log backwards for the latest memberships. Return only
     /// those: reading every entry would nearly double the startup time for a long log.
     Memberships,
+    /// openraft is running. Return [`Stubs`] for the state machine, and otherwise all entries.
+    Stubs,
 }
 
 impl LogStore {
@@ -101,6 +106,7 @@ impl LogStore {
             first: after(purged),
             last,
             early_appends: EarlyAppends::default(),
+            stubs: Stubs::default(),
             reading: Reading::Entries,
             committed_at: None,
             committed_end: None,
@@ -206,9 +212,9 @@ impl LogStore {
         self.lock().reading = Reading::Memberships;
     }
 
-    /// Switches back to normal reads.
+    /// Switches to [`Reading::Stubs`].
     pub(crate) fn end_building(&self) {
-        self.lock().reading = Reading::Entries;
+        self.lock().reading = Reading::Stubs;
     }
 
     /// The memberships in the range, without the entries between them.
@@ -339,6 +345,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let last_index;
         {
             let mut state = self.lock();
+            let leader = state.record.vote.map(|vote| vote.leader_id.voted_for);
             for mut entry in entries {
                 let index = entry.log_id.index;
                 if state.last.is_none() {
@@ -348,6 +355,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                     assert!(index == due, "appending entry {index}, expected {due}");
                 }
                 state.last = Some(entry.log_id);
+                if leader == Some(self.leadership.node_id) {
+                    state.stubs.push(&entry);
+                }
                 if state.early_appends.take_matching(&entry) {
                     continue;
                 }

@@ -5,6 +5,7 @@
 //! only task that may wait for the server. See "Raft never waits for commands" in
 //! `docs/internals/invariants.md`.
 
+use std::collections::VecDeque;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,6 +16,7 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 
 use crate::state::leadership::Leadership;
+use crate::storage::log_store::LogStore;
 use crate::types::codec;
 use crate::types::queue::EventQueue;
 use crate::types::{EntryPayload, LogEntry, LogId, Payload, StoredMembers, TypeConfig};
@@ -161,8 +163,8 @@ impl Delivered {
 }
 
 /// Turns applied entries and installed snapshots into events.
-#[derive(Debug)]
 pub(crate) struct StateMachine {
+    store: LogStore,
     delivered: Delivered,
     leadership: Arc<Leadership>,
     queue: EventQueue,
@@ -176,14 +178,11 @@ struct Chunk {
 }
 
 impl StateMachine {
-    pub(crate) fn new(
-        delivered: Delivered,
-        leadership: Arc<Leadership>,
-        queue: EventQueue,
-    ) -> Self {
+    pub(crate) fn new(store: LogStore, delivered: Delivered, queue: EventQueue) -> Self {
         Self {
+            leadership: Arc::clone(&store.leadership),
+            store,
             delivered,
-            leadership,
             queue,
         }
     }
@@ -232,18 +231,28 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         ))
     }
 
-    async fn apply<Strm>(&mut self, mut entries: Strm) -> Result<(), io::Error>
+    // openraft passes only stubs of some entries; see `log_store/stubs.rs`.
+    async fn apply<Strm>(&mut self, stubs: Strm) -> Result<(), io::Error>
     where
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
+        let mut stubs: VecDeque<_> = stubs.try_collect().await?;
         let mut chunk = Chunk::default();
-        while let Some((entry, responder)) = entries.try_next().await? {
-            self.take(entry, &mut chunk);
-            if let Some(responder) = responder {
-                responder.send(());
+        while let Some((last, _)) = stubs.back() {
+            let end = last.log_id.index.saturating_add(1);
+            for entry in self.store.read_to_apply(self.delivered.end(), end)? {
+                let stub = stubs.pop_front_if(|(stub, _)| stub.log_id == entry.log_id);
+                self.take(entry, &mut chunk);
+                if let Some((_, Some(responder))) = stub {
+                    responder.send(());
+                }
+                if chunk.bytes >= CHUNK_BYTES {
+                    self.deliver(&mut chunk).await;
+                }
             }
-            if chunk.bytes >= CHUNK_BYTES {
-                self.deliver(&mut chunk).await;
+            if !stubs.is_empty() {
+                // Lets the other tasks on the raft thread run.
+                tokio::task::yield_now().await;
             }
         }
         self.deliver(&mut chunk).await;

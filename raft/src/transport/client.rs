@@ -1,26 +1,26 @@
 //! Outgoing Raft requests: openraft's network traits.
 //!
 //! Appends are pipelined, and responses arrive in request order. A link outlives the streams that
-//! use it: when openraft drops a stream, the next one receives the outstanding responses. So a slow
-//! follower causes no reconnects, and every future here is cancel-safe.
+//! use it, so a slow follower causes no reconnects. openraft waits for every request without a
+//! limit, so each has a timeout here.
 
 use std::collections::VecDeque;
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
 use openraft::alias::{SnapshotOf, VoteOf};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{AnyError, OptionalSend};
-use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::Node;
@@ -39,7 +39,11 @@ mod heartbeat;
 use appends::{Appends, InFlight};
 
 type Rpc<T> = Result<T, RPCError<TypeConfig>>;
-type AppendStream<'s> = BoxStream<'s, Rpc<StreamAppendResult<TypeConfig>>>;
+type AppendStream<'s> = BoxStream<'s, Rpc<AppendResult<TypeConfig>>>;
+
+/// The delay after the first failed request to a peer. It doubles with each further one.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(20);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// Creates peer clients for openraft.
 #[derive(Clone)]
@@ -59,21 +63,13 @@ pub(crate) struct Peer {
     node: Node,
     purpose: Purpose,
     link: Option<Link>,
-    /// A separate task, so that connecting continues if the waiting future is dropped.
-    connecting: Option<JoinHandle<io::Result<Link>>>,
+    /// The last attempt to open `link` failed.
+    is_down: Arc<AtomicBool>,
     next_seq: u64,
     /// When the link was opened, or last carried a response.
     answered_at: Instant,
     /// The heartbeats on the link that outlasted their streams.
     unanswered: VecDeque<InFlight>,
-}
-
-impl Drop for Peer {
-    fn drop(&mut self) {
-        if let Some(connecting) = &self.connecting {
-            connecting.abort();
-        }
-    }
 }
 
 impl Peer {
@@ -86,7 +82,7 @@ impl Peer {
             node: node.clone(),
             purpose,
             link: None,
-            connecting: None,
+            is_down: Arc::default(),
             next_seq: 1,
             answered_at: Instant::now(),
             unanswered: VecDeque::new(),
@@ -112,34 +108,23 @@ impl Peer {
         })
     }
 
-    /// The link, connecting first if necessary.
-    async fn link(&mut self) -> io::Result<&mut Link> {
+    /// Opens the link, unless it is open.
+    async fn ensure_connected(&mut self) -> io::Result<()> {
         if self.link.is_none() {
-            let made = self.connect().await?;
-            self.link = Some(made);
+            let connected = self.connect().await;
+            self.is_down.store(connected.is_err(), Ordering::Relaxed);
+            self.link = Some(connected?);
             self.answered_at = Instant::now();
             self.unanswered.clear();
         }
-        self.link
-            .as_mut()
-            .ok_or_else(|| io::ErrorKind::NotConnected.into())
+        Ok(())
     }
 
-    async fn connect(&mut self) -> io::Result<Link> {
-        let local = self.local()?.clone();
-        let connecting = match &mut self.connecting {
-            Some(connecting) => connecting,
-            none => {
-                let (target, node, purpose) = (self.target, self.node.clone(), self.purpose);
-                none.insert(tokio::spawn(async move {
-                    let connected = local.take_link(target, &node, purpose).await;
-                    connected.map(|(_, link)| link)
-                }))
-            }
-        };
-        let made = connecting.await;
-        self.connecting = None;
-        made.map_err(io::Error::other)?
+    async fn connect(&self) -> io::Result<Link> {
+        let connected = self
+            .local()?
+            .take_link(self.target, &self.node, self.purpose);
+        connected.await.map(|(_, link)| link)
     }
 
     /// Closes a failed link. The outcome of its outstanding requests is unknown.
@@ -197,25 +182,28 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 impl RaftNetworkV2<TypeConfig> for Peer {
     type SnapshotData = SnapshotFile;
 
+    // The delay does not grow while the peer is down: the quorum may need it as soon as it is back.
+    fn backoff(&self) -> Option<Backoff> {
+        let (is_down, mut delay) = (Arc::clone(&self.is_down), Duration::ZERO);
+        Some(Backoff::new(std::iter::repeat_with(move || {
+            delay = match is_down.load(Ordering::Relaxed) {
+                true => RETRY_DELAY_MIN,
+                false => (delay * 2).clamp(RETRY_DELAY_MIN, RETRY_DELAY_MAX),
+            };
+            delay
+        })))
+    }
+
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
+    ) -> Rpc<AppendResult<TypeConfig>> {
         let mut answers = self
             .stream_append(futures_util::stream::iter([request]), option)
             .await?;
-        match answers.next().await {
-            Some(Ok(Ok(_))) => Ok(AppendEntriesResponse::Success),
-            Some(Ok(Err(StreamAppendError::Conflict(_)))) => Ok(AppendEntriesResponse::Conflict),
-            Some(Ok(Err(StreamAppendError::HigherVote(vote)))) => {
-                Ok(AppendEntriesResponse::HigherVote(vote))
-            }
-            Some(Err(error)) => Err(error),
-            None => Err(RPCError::Network(NetworkError::new(&AnyError::error(
-                "no answer",
-            )))),
-        }
+        let no_answer = || RPCError::Network(NetworkError::new(&AnyError::error("no answer")));
+        answers.next().await.ok_or_else(no_answer)?
     }
 
     fn stream_append<'s, S>(
@@ -227,12 +215,11 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let began = Instant::now();
-            if let Err(error) = self.link().await {
+            if let Err(error) = self.ensure_connected().await {
                 return Err(self.drop_link(&error));
             }
             if self.purpose == Purpose::Control {
-                let answer = heartbeat::send(self, input, began, option.hard_ttl());
+                let answer = heartbeat::send(self, input, option.hard_ttl());
                 let answers: AppendStream<'s> = Box::pin(futures_util::stream::once(answer));
                 return Ok(answers);
             }
@@ -271,22 +258,15 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let local = self
-            .local()
-            .cloned()
-            .map_err(|error| self.drop_link(&error))?;
+        // openraft may drop this future with a part half sent, so each attempt has its own link.
         let sending = async {
-            let link = self.link().await?;
-            snapshot::send(link, &local, vote, &snapshot).await
+            let mut link = self.connect().await?;
+            snapshot::send(&mut link, self.local()?, vote, &snapshot).await
         };
         let sent = tokio::select! {
             biased;
             sent = sending => sent,
-            closed = cancel => {
-                // A part may be half sent.
-                self.link = None;
-                return Err(StreamingError::Closed(closed));
-            }
+            closed = cancel => return Err(StreamingError::Closed(closed)),
         };
         match sent {
             Ok(vote) => Ok(SnapshotResponse::new(vote)),

@@ -5,8 +5,8 @@ use std::io;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 
 use crate::transport::frame::malformed;
@@ -250,20 +250,20 @@ fn check_terms(request: &AppendEntriesRequest<TypeConfig>) -> io::Result<()> {
 }
 
 /// The body of the response to an append.
-pub(crate) fn put_append_result(out: &mut BytesMut, result: &StreamAppendResult<TypeConfig>) {
+pub(crate) fn put_append_result(out: &mut BytesMut, result: &AppendResult<TypeConfig>) {
     match result {
         Ok(log_id) => put_log_id(out, log_id.as_ref()),
-        Err(StreamAppendError::Conflict(log_id)) => put_log_id(out, Some(log_id)),
-        Err(StreamAppendError::HigherVote(vote)) => put_vote(out, vote),
+        Err(AppendError::Conflict { log_id, .. }) => put_log_id(out, Some(log_id)),
+        Err(AppendError::HigherVote(vote)) => put_vote(out, vote),
     }
 }
 
 /// The kind of [`put_append_result`]'s body.
-pub(crate) fn append_result_kind(result: &StreamAppendResult<TypeConfig>) -> u8 {
+pub(crate) fn append_result_kind(result: &AppendResult<TypeConfig>) -> u8 {
     match result {
         Ok(_) => kind::APPENDED,
-        Err(StreamAppendError::Conflict(_)) => kind::CONFLICT,
-        Err(StreamAppendError::HigherVote(_)) => kind::HIGHER_VOTE,
+        Err(AppendError::Conflict { .. }) => kind::CONFLICT,
+        Err(AppendError::HigherVote(_)) => kind::HIGHER_VOTE,
     }
 }
 
@@ -296,16 +296,21 @@ pub(crate) fn take_append_result(
     result_kind: u8,
     body: Bytes,
     asked: &SentAppend,
-) -> io::Result<StreamAppendResult<TypeConfig>> {
+) -> io::Result<AppendResult<TypeConfig>> {
     let mut fields = Fields(body);
     let result = match result_kind {
         kind::APPENDED => (fields.log_id()? == asked.last).then_some(Ok(asked.last)),
         kind::CONFLICT => (fields.log_id()?)
             .filter(|at| Some(*at) == asked.previous)
-            .map(|at| Err(StreamAppendError::Conflict(at))),
+            .map(|at| {
+                Err(AppendError::Conflict {
+                    log_id: at,
+                    hint: None,
+                })
+            }),
         kind::HIGHER_VOTE => Some(fields.vote_answering(&asked.vote)?)
             .filter(|vote| vote.leader_id.term > asked.vote.leader_id.term)
-            .map(|vote| Err(StreamAppendError::HigherVote(vote))),
+            .map(|vote| Err(AppendError::HigherVote(vote))),
         other => {
             return Err(malformed(format!(
                 "frame kind {other} is not an append response"
@@ -320,25 +325,26 @@ pub(crate) fn take_append_result(
 pub(crate) fn put_vote_request(out: &mut BytesMut, request: &VoteRequest<TypeConfig>) {
     put_vote(out, &request.vote);
     put_log_id(out, request.last_log_id.as_ref());
-    out.put_u8(u8::from(request.leadership_transfer));
+    out.put_u8(u8::from(request.leadership_transfer_from.is_some()));
 }
 
-/// Decodes [`put_vote_request`].
+/// Decodes [`put_vote_request`]. Also returns whether the request is for a leadership transfer: the
+/// body does not name the leader that offered it.
 ///
 /// # Errors
 /// The body is malformed, or the candidate claims to be elected already. openraft would follow such
 /// a candidate.
-pub(crate) fn take_vote_request(body: Bytes) -> io::Result<VoteRequest<TypeConfig>> {
+pub(crate) fn take_vote_request(body: Bytes) -> io::Result<(VoteRequest<TypeConfig>, bool)> {
     let mut fields = Fields(body);
-    let mut request = VoteRequest::<TypeConfig>::new(fields.vote()?, fields.log_id()?);
-    request.leadership_transfer = fields.flag("the transfer flag")?;
+    let request = VoteRequest::<TypeConfig>::new(fields.vote()?, fields.log_id()?);
+    let is_transfer = fields.flag("the transfer flag")?;
     fields.end()?;
     if request.vote.committed {
         return Err(malformed(
             "vote request from a node that claims to be elected",
         ));
     }
-    Ok(request)
+    Ok((request, is_transfer))
 }
 
 /// The body of [`kind::VOTED`].

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::BufMut as _;
 use futures_util::StreamExt as _;
 use holdfast_wal::Wal;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use tokio::sync::mpsc;
 
 use crate::state::leader_contact::LeaderContact;
@@ -312,11 +312,7 @@ impl Service {
     }
 }
 
-fn answer_append(
-    link: &mut Link,
-    seq: u64,
-    result: &StreamAppendResult<TypeConfig>,
-) -> io::Result<()> {
+fn answer_append(link: &mut Link, seq: u64, result: &AppendResult<TypeConfig>) -> io::Result<()> {
     let answer_kind = message::append_result_kind(result);
     link.push(answer_kind, seq, |out| {
         message::put_append_result(out, result);

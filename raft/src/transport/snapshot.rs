@@ -16,7 +16,6 @@ use std::time::Duration;
 use bytes::{BufMut as _, Bytes};
 use holdfast_wal::uncached;
 use openraft::alias::SnapshotOf;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -419,26 +418,7 @@ async fn install(
         .check_positions(&offer.vote(), std::iter::once(last))
         .await?;
     let installed = raft.install_full_snapshot(offer.vote(), snapshot).await;
-    let vote = installed.map_err(io::Error::other)?.vote;
-    if vote != offer.vote() {
-        return Ok(vote);
-    }
-    // openraft acknowledges a snapshot at or below its commit index at once, although those entries
-    // may not be synced yet. It answers an empty append only when they are.
-    let barrier = AppendEntriesRequest {
-        vote,
-        prev_log_id: None,
-        entries: Vec::new(),
-        leader_commit: None,
-    };
-    match raft
-        .append_entries(barrier)
-        .await
-        .map_err(io::Error::other)?
-    {
-        AppendEntriesResponse::HigherVote(higher) => Ok(higher),
-        _ => Ok(vote),
-    }
+    Ok(installed.map_err(io::Error::other)?.vote)
 }
 
 /// Runs slow work, and sends "busy" frames meanwhile.

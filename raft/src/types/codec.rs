@@ -2,7 +2,7 @@
 //!
 //! Any change here is a format change. A new kind of entry gets a new number.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
@@ -175,7 +175,7 @@ pub(crate) fn members_of(membership: &Membership) -> Result<Members, RaftError> 
         what: "membership",
         reason,
     };
-    if membership.voters.is_empty() {
+    if membership.voters.is_empty() || membership.voters.iter().any(BTreeSet::is_empty) {
         return Err(malformed("no voters".to_owned()));
     }
     Members::new(membership.voters.clone(), membership.nodes.clone())
@@ -184,8 +184,6 @@ pub(crate) fn members_of(membership: &Membership) -> Result<Members, RaftError> 
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
     use crate::Node;
 
@@ -220,6 +218,16 @@ mod tests {
         let mut flags = encode_state(&LogStateRecord::default()).to_vec();
         flags[1] = 4;
         assert!(decode_state(&flags).is_err(), "an unknown flag");
+    }
+
+    #[test]
+    fn a_membership_without_a_quorum_is_refused() {
+        let (one, none) = (BTreeSet::from([1]), BTreeSet::new());
+        for voters in [vec![], vec![none.clone()], vec![one, none]] {
+            let nodes = BTreeMap::from([(1, Node::default())]);
+            let membership = Membership { voters, nodes };
+            assert!(members_of(&membership).is_err(), "{membership:?}");
+        }
     }
 
     #[test]

@@ -37,6 +37,8 @@ impl RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = LeaderId;
     type Vote = Vote;
+    type Membership = Members;
+    type MembershipEdit = openraft::ChangeMembers<u64, Node>;
     type Payload = EntryPayload;
     type Entry = DefaultEntryOf<Self>;
     type AsyncRuntime = RaftRuntime;
@@ -94,8 +96,7 @@ impl fmt::Display for EntryPayload {
 
 impl RaftPayload for EntryPayload {
     type D = Payload;
-    type NodeId = u64;
-    type Node = Node;
+    type Membership = Members;
 
     fn blank() -> Self {
         Self::Blank { leader: 0 }

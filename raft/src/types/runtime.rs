@@ -24,8 +24,8 @@ use openraft::rt::AsyncRuntime;
 )]
 type Tokio = openraft::impls::TokioRuntime;
 
-/// Shorter sleeps yield instead. Longer ones use the timer: woken early by a yield, openraft's
-/// ticker would spin until its deadline.
+/// Shorter sleeps yield instead. Longer ones use the timer: woken early by a yield, a task that
+/// waits for a deadline would spin.
 const YIELD_MAX: Duration = Duration::from_micros(10);
 
 /// tokio, without rounding short sleeps up to a millisecond.

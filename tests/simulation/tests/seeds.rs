@@ -107,12 +107,6 @@ fn is_convicted(mutant: Mutant) -> bool {
 
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
-fn a_leader_that_goes_on_in_its_old_term_is_detected() {
-    assert!(is_convicted(Mutant::LeaderRestored));
-}
-
-#[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn replies_before_the_commit_are_detected() {
     assert!(is_convicted(Mutant::AcknowledgedEarly));
 }

@@ -1,5 +1,7 @@
 //! Nodes that restart with different addresses.
 
+use std::collections::BTreeSet;
+
 use super::*;
 
 impl Cluster {
@@ -34,6 +36,28 @@ fn an_address_change_of_a_follower_or_leader_is_recorded() {
         cluster.write(&format!("node {id} has moved"), &[1, 2, 3]);
     }
     cluster.assert_equal_histories();
+}
+
+#[test]
+fn an_address_change_completes_an_interrupted_removal() {
+    let mut cluster = Cluster::started(4);
+    cluster.write("before", &[1, 2, 3, 4]);
+    let removed = cluster.leader() % 4 + 1;
+    let moved = removed % 4 + 1;
+    cluster
+        .change(Change::HalfRemove { id: removed })
+        .expect("half of it");
+    cluster.move_node(moved);
+    cluster.until("the address is recorded", |nodes| {
+        let known = nodes[&moved].raft.membership().nodes;
+        known
+            .get(&moved)
+            .is_some_and(|known| known.client_address.starts_with("moved"))
+    });
+    let left: BTreeSet<u64> = (1..=4).filter(|id| *id != removed).collect();
+    let membership = cluster.nodes[&moved].raft.membership();
+    assert!(membership.nodes.keys().eq(&left), "{membership:?}");
+    assert_eq!(membership.voters, [left]);
 }
 
 #[test]

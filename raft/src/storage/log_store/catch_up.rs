@@ -56,9 +56,6 @@ impl LogStore {
         let bytes_max = if is_sequential { READ_BYTES_MAX } else { 1 };
         let store = self.clone();
         let entries = match run_blocking(move || store.read(start, end, bytes_max)).await {
-            // The stream was closed during the read, which released a pending purge. Returning the
-            // error would stop the node.
-            Err(_) if start < self.lock().first => Vec::new(),
             // The server reports the damage and purges these entries. The follower then gets the snapshot.
             Err(_) if self.wal.is_skipped(GROUP, start) => Vec::new(),
             read => read?,

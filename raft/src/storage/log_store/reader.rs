@@ -5,11 +5,13 @@ use std::io;
 use std::ops::RangeBounds;
 
 use futures_util::Stream;
+use holdfast_wal::mutants::{Mutant, has};
 use openraft::OptionalSend;
 use openraft::storage::RaftLogReader;
 
+use super::stubs::stub;
 use super::{GROUP, LogStore, READ_BYTES_MAX, Reading};
-use crate::types::{EntryPayload, LogEntry, LogId, TypeConfig, Vote};
+use crate::types::{LogEntry, LogId, TypeConfig, Vote};
 
 /// The most that the state machine reads at once. The log reads whole frames, of up to this size.
 const APPLIED_BYTES_MAX: usize = 4 << 20;
@@ -26,17 +28,20 @@ impl RaftLogReader<TypeConfig> for LogStore {
         }
         if reading == Reading::Memberships && start < end && self.wal.is_skipped(GROUP, start) {
             // openraft bisects the log for the first entry of each term, and uses only the ids.
-            let entry = self.term_at(start).map(|term| LogEntry {
-                log_id: LogId::new(term.into(), start),
-                payload: EntryPayload::Blank { leader: 0 },
-            });
-            return Ok(entry.into_iter().collect());
+            return Ok(self.log_id_at(start).map(stub).into_iter().collect());
         }
         self.read_all(start, end)
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.lock().record.vote)
+        let mut vote = self.lock().record.vote;
+        if has(Mutant::VotesAtOnce)
+            && let Some(vote) = &mut vote
+        {
+            // openraft would renew the lease of a leader that it remembers.
+            vote.committed = false;
+        }
+        Ok(vote)
     }
 
     async fn limited_get_log_entries(
@@ -51,8 +56,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         self.read(start, end, READ_BYTES_MAX)
     }
 
-    // The state machine reads through this, one bounded chunk at a time. Yielding between chunks
-    // lets the other tasks on the raft thread run.
+    // Only openraft's state machine worker calls this.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -61,36 +65,41 @@ impl RaftLogReader<TypeConfig> for LogStore {
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let (start, end) = self.bounds_of(&range);
-        let chunk = Vec::new().into_iter();
-        futures_util::stream::try_unfold(
-            (self.clone(), start, chunk),
-            move |(store, next, mut chunk)| async move {
-                if let Some(entry) = chunk.next() {
-                    return Ok(Some((entry, (store, next, chunk))));
-                }
-                if next >= end {
-                    return Ok(None);
-                }
-                if next > start {
-                    tokio::task::yield_now().await;
-                }
-                let mut chunk = store.read(next, end, APPLIED_BYTES_MAX)?.into_iter();
-                let Some(entry) = chunk.next() else {
-                    return Err(io::Error::new(
-                        io::ErrorKind::UnexpectedEof,
-                        format!("entry {next} is not in the log"),
-                    ));
-                };
-                let next = chunk
-                    .as_slice()
-                    .last()
-                    .unwrap_or(&entry)
-                    .log_id
-                    .index
-                    .saturating_add(1);
-                store.wal.pin_from(GROUP, next);
-                Ok(Some((entry, (store, next, chunk))))
-            },
-        )
+        let reading = self.lock().reading;
+        let read = match reading {
+            Reading::Stubs => self.take_stubs(start, end),
+            Reading::Entries | Reading::Memberships => self.read_all(start, end),
+        };
+        let (entries, error) = match read {
+            Ok(entries) => (entries, None),
+            Err(error) => (Vec::new(), Some(Err(error))),
+        };
+        futures_util::stream::iter(entries.into_iter().map(Ok).chain(error))
     }
+}
+
+impl LogStore {
+    /// Reads a non-empty prefix of `start..end` for the state machine, and lets it leave memory.
+    pub(crate) fn read_to_apply(&self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
+        let entries = self.read(start, end, APPLIED_BYTES_MAX)?;
+        let last = entries.last().ok_or_else(|| missing(start))?;
+        self.wal
+            .pin_from(GROUP, last.log_id.index.saturating_add(1));
+        Ok(entries)
+    }
+
+    fn take_stubs(&self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
+        let index = end.saturating_sub(1);
+        let last = self.log_id_at(index).ok_or_else(|| missing(index))?;
+        Ok(self.lock().stubs.take(start, last))
+    }
+
+    fn log_id_at(&self, index: u64) -> Option<LogId> {
+        Some(LogId::new(self.term_at(index)?.into(), index))
+    }
+}
+
+fn missing(index: u64) -> io::Error {
+    let reason = format!("entry {index} is not in the log");
+    io::Error::new(io::ErrorKind::UnexpectedEof, reason)
 }

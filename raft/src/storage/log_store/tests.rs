@@ -459,15 +459,23 @@ fn catch_up_is_throttled_only_while_others_commit_and_the_lag_shrinks() {
 }
 
 #[test]
-fn a_purge_that_overtakes_a_read_for_a_follower_is_no_failure() {
+fn openraft_gets_only_stubs_of_own_entries_and_of_the_last_one() {
     let dir = tempfile::tempdir().expect("a directory");
     run(async {
-        let mut store = on_disk_only(&dir).await;
+        let mut store = leading(&dir).await;
+        store.end_building();
+        let log_id = |index| LogId::new(1.into(), index);
+        append_eighths(&mut store, 1..5).await;
         store
-            .purge_through(LogId::new(1.into(), 4))
-            .expect("purged");
-        let read = store.read_for_lagging(0, 9).await;
-        assert_eq!(read.expect("no failure").len(), 0);
+            .save_vote(&Vote::new_committed(2, 2))
+            .await
+            .expect("saved");
+        store.truncate_after(Some(log_id(3))).await.expect("cut");
+        append_eighths(&mut store, 4..50).await;
+        for (range, indexes) in [(1..3, [1, 2]), (3..50, [3, 49])] {
+            let read: io::Result<Vec<_>> = store.entries_stream(range).await.try_collect().await;
+            assert_eq!(read.expect("read"), indexes.map(log_id).map(stubs::stub));
+        }
     });
 }
 
@@ -488,8 +496,7 @@ fn entries_stay_in_memory_until_they_are_applied_or_a_later_commit_releases_them
         run(store.save_committed(Some(LogId::new(1.into(), index)))).expect("a hint");
     };
     run(append_eighths(&mut store, 0..2));
-    let applied: io::Result<Vec<_>> =
-        run(async { store.entries_stream(0..2).await.try_collect().await });
+    let applied = store.read_to_apply(0, 2);
     assert_eq!(applied.expect("read").len(), 2);
     run(append_eighths(&mut store, 2..9));
     commit(&mut store, 4);

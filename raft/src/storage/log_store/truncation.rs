@@ -21,6 +21,7 @@ impl LogStore {
         }
         let kept = after(last);
         state.early_appends.truncated(kept);
+        state.stubs.truncate(kept);
         state
             .record
             .memberships

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use tokio::time::{Instant, Sleep};
 
 use super::{Peer, Rpc, expect};
@@ -18,9 +18,9 @@ use crate::transport::message::{self, SentAppend, kind};
 use crate::transport::{LocalNode, Purpose};
 use crate::types::{LogId, TypeConfig};
 
-/// The limit on unacknowledged bytes. Every response, even to a heartbeat, waits until all earlier
-/// entries are on the follower's disk. With more in flight than a slow disk writes within a lease,
-/// a large write would fence its own leader.
+/// The limit on unacknowledged bytes. A follower of release 0.3.0 or older answers a heartbeat only
+/// once all earlier entries are on its disk. With more in flight than a slow disk writes within a
+/// lease, a large write would fence its own leader.
 const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 /// The limit on unacknowledged requests, which matches what the receiver queues.
 const IN_FLIGHT_COUNT_MAX: usize = 64;
@@ -141,7 +141,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
     }
 
     /// The next response. `None` once the input has ended and every request is answered.
-    pub(super) async fn next(&mut self) -> Option<Rpc<StreamAppendResult<TypeConfig>>> {
+    pub(super) async fn next(&mut self) -> Option<Rpc<AppendResult<TypeConfig>>> {
         if self.ended || (self.input_ended && self.in_flight.is_empty() && self.held.is_none()) {
             return None;
         }
@@ -163,7 +163,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         }
     }
 
-    async fn advance(&mut self) -> io::Result<Option<StreamAppendResult<TypeConfig>>> {
+    async fn advance(&mut self) -> io::Result<Option<AppendResult<TypeConfig>>> {
         loop {
             if self.input_ended {
                 self.send_held()?;
@@ -348,7 +348,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         Ok(())
     }
 
-    fn answered(&mut self, frame: Frame) -> io::Result<Option<StreamAppendResult<TypeConfig>>> {
+    fn answered(&mut self, frame: Frame) -> io::Result<Option<AppendResult<TypeConfig>>> {
         if frame.kind == kind::UNAVAILABLE {
             expect(frame, kind::APPENDED)?;
             return Ok(None);
@@ -385,9 +385,9 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         let term = answered.asked.vote.leader_id.term;
         match &result {
             Ok(Some(last)) => self.note_confirmed(term, last.index),
-            Err(StreamAppendError::Conflict(at)) => self.check_conflict(term, at.index)?,
+            Err(AppendError::Conflict { log_id: at, .. }) => self.check_conflict(term, at.index)?,
             Ok(None) => {}
-            Err(StreamAppendError::HigherVote(_)) => return Ok(Some(result)),
+            Err(AppendError::HigherVote(_)) => return Ok(Some(result)),
         }
         let link = self.peer.link.as_ref().ok_or(io::ErrorKind::NotConnected)?;
         let promise = Promise {

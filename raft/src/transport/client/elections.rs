@@ -20,6 +20,10 @@ impl Peer {
     ) -> io::Result<VoteResponse<TypeConfig>> {
         let (local, began) = (self.local()?, Instant::now());
         local.vote_gate.check_election().map_err(io::Error::other)?;
+        // openraft gives up on a transfer before a distant target can have connected and won.
+        if self.leadership.awaits_successor() {
+            return Err(io::Error::other("a leadership transfer is under way"));
+        }
         let response = self.request_vote(kind::PRE_VOTE, request).await?;
         // Two nodes whose pre-votes cross would split the vote, so the higher id gives way.
         let rival = local.vote_gate.granted_since(began);
@@ -42,23 +46,21 @@ impl Peer {
         message::take_vote_response(frame.body, &vote)
     }
 
-    /// Sends one request and waits for its response. The exchange runs in its own task, so that the
-    /// next round finds an open link even if openraft has stopped waiting for this one.
+    /// Sends one request and waits for its response.
     pub(super) async fn request(
         &self,
         request_kind: u8,
         answer_kind: u8,
-        write: impl FnOnce(&mut BytesMut) + Send + 'static,
+        write: impl FnOnce(&mut BytesMut) + Send,
     ) -> io::Result<Frame> {
-        let (local, target, node) = (self.local()?.clone(), self.target, self.node.clone());
-        let exchange = tokio::spawn(async move {
-            let (key, mut link) = local.take_link(target, &node, Purpose::Append).await?;
-            link.push(request_kind, 1, write)?;
-            let answer = tokio::time::timeout(local.election_timeout.duration(), link.exchange());
-            let frame = expect(answer.await??, answer_kind)?;
-            local.keep_link(key, link);
-            Ok(frame)
-        });
-        exchange.await.map_err(io::Error::other)?
+        let local = self.local()?;
+        let (key, mut link) = local
+            .take_link(self.target, &self.node, Purpose::Append)
+            .await?;
+        link.push(request_kind, 1, write)?;
+        let answer = tokio::time::timeout(local.election_timeout.duration(), link.exchange());
+        let frame = expect(answer.await??, answer_kind)?;
+        local.keep_link(key, link);
+        Ok(frame)
     }
 }

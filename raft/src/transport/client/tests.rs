@@ -137,6 +137,17 @@ async fn a_follower_outside_the_quorum_gets_batched_requests() {
     assert_eq!(time_for(9).await, Duration::ZERO, "it has to catch up");
 }
 
+#[tokio::test]
+async fn retries_slow_down_unless_the_peer_is_down() {
+    let (mut peer, _link) = connected(&leadership(), Purpose::Append);
+    let mut delays = peer.backoff().expect("our own delays");
+    assert_eq!(delays.next(), Some(RETRY_DELAY_MIN));
+    assert_eq!(delays.nth(10), Some(RETRY_DELAY_MAX));
+    peer.link = None;
+    assert!(peer.ensure_connected().await.is_err());
+    assert_eq!(delays.nth(10), Some(RETRY_DELAY_MIN));
+}
+
 /// Sends a heartbeat as openraft does. Returns whether it counts as acknowledged.
 async fn heartbeat(peer: &mut Peer) -> bool {
     let interval = Duration::from_millis(100);
@@ -144,7 +155,7 @@ async fn heartbeat(peer: &mut Peer) -> bool {
     let sending = peer.append_entries(request(4, 0, 4), RPCOption::new(interval));
     let answer = tokio::time::timeout_at(next, sending).await;
     tokio::time::sleep_until(next).await;
-    matches!(answer, Ok(Ok(AppendEntriesResponse::Success)))
+    matches!(answer, Ok(Ok(Ok(_))))
 }
 
 #[tokio::test(start_paused = true)]

@@ -118,18 +118,21 @@ fn asked() -> SentAppend {
     }
 }
 
-fn taken(result: &StreamAppendResult<TypeConfig>) -> io::Result<StreamAppendResult<TypeConfig>> {
+fn taken(result: &AppendResult<TypeConfig>) -> io::Result<AppendResult<TypeConfig>> {
     let bytes = bytes_of(|out| put_append_result(out, result));
     take_append_result(append_result_kind(result), bytes, &asked())
 }
 
 #[test]
 fn responses_that_do_not_match_the_request_are_refused() {
-    let higher = |vote| Err(StreamAppendError::HigherVote(vote));
+    let higher = |vote| Err(AppendError::HigherVote(vote));
     for result in [
         Ok(None),
         Ok(Some(log_id(4, 6))),
-        Err(StreamAppendError::Conflict(log_id(3, 3))),
+        Err(AppendError::Conflict {
+            log_id: log_id(3, 3),
+            hint: None,
+        }),
         higher(vote(4)),
         higher(vote(u64::MAX)),
     ] {
@@ -156,8 +159,11 @@ fn vote_requests_with_a_committed_vote_or_an_impossible_position_are_refused() {
 fn responses_and_votes_round_trip() {
     for result in [
         Ok(Some(log_id(4, 5))),
-        Err(StreamAppendError::Conflict(log_id(3, 4))),
-        Err(StreamAppendError::HigherVote(Vote::new_committed(9, 1))),
+        Err(AppendError::Conflict {
+            log_id: log_id(3, 4),
+            hint: None,
+        }),
+        Err(AppendError::HigherVote(Vote::new_committed(9, 1))),
     ] {
         assert_eq!(taken(&result).expect("our own bytes"), result);
         let bytes = bytes_of(|out| put_append_result(out, &result));
@@ -165,11 +171,11 @@ fn responses_and_votes_round_trip() {
         refuses_cuts(&bytes, |bytes| take_append_result(kind, bytes, &asked()));
     }
     let mut request = VoteRequest::new(vote(5), Some(log_id(1, 2)));
-    request.leadership_transfer = true;
+    request.leadership_transfer_from = Some(vote(4));
     let bytes = bytes_of(|out| put_vote_request(out, &request));
     assert_eq!(
         take_vote_request(bytes.clone()).expect("our own bytes"),
-        request
+        (VoteRequest::new(request.vote, request.last_log_id), true)
     );
     refuses_cuts(&bytes, take_vote_request);
     let response = VoteResponse::new(vote(5), None, true);

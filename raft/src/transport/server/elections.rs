@@ -10,6 +10,7 @@ use crate::transport::Purpose;
 use crate::transport::frame::{Frame, Link};
 use crate::transport::handshake::Caller;
 use crate::transport::message::{self, kind};
+use crate::types::Vote;
 
 impl Service {
     /// Queues the response to a pre-vote or vote request.
@@ -19,15 +20,18 @@ impl Service {
         caller: &Caller,
         frame: Frame,
     ) -> io::Result<()> {
-        let mut request = message::take_vote_request(frame.body)?;
+        let (mut request, is_transfer) = message::take_vote_request(frame.body)?;
         self.admission.check_vote(caller, &request.vote)?;
         self.admission
             .waive_learners_log(caller, &mut request)
             .await?;
+        if is_transfer {
+            request.leadership_transfer_from = self.vote_before(&request.vote).await?;
+        }
         // Checked last, so that no append can reach openraft between the check and the request.
         let gate = &self.local.vote_gate;
         let allowed = match frame.kind {
-            kind::VOTE if request.leadership_transfer => gate.check_transfer(),
+            kind::VOTE if request.leadership_transfer_from.is_some() => gate.check_transfer(),
             _ => gate.check_election(),
         };
         if let Err(reason) = allowed {
@@ -46,6 +50,15 @@ impl Service {
         link.push(kind::VOTED, frame.seq, |out| {
             message::put_vote_response(out, &response);
         })
+    }
+
+    /// This node's vote, if it is of the term before the candidate's. The target of a transfer
+    /// campaigns in the next term, so no other term's leader has given up its lease for it.
+    async fn vote_before(&self, candidate: &Vote) -> io::Result<Option<Vote>> {
+        let own = self.raft.with_raft_state(|state| *state.vote_ref()).await;
+        let own = own.map_err(io::Error::other)?;
+        let is_before = own.leader_id.term.checked_add(1) == Some(candidate.leader_id.term);
+        Ok(is_before.then_some(own))
     }
 
     /// Queues the response to the leader's announcement of a transfer.

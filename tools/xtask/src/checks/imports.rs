@@ -9,7 +9,6 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("holdfast-resp", &[]),
     ("holdfast-commit", &[]),
     ("xtask", &[]),
-    ("base2histogram", &[]),
     ("holdfast-net", &[]),
     ("holdfast-raft", &["holdfast-wal", "holdfast-net"]),
     ("holdfast-formats", &["holdfast-resp"]),
