@@ -8,7 +8,7 @@ use std::path::Path;
 use crate::file::Line;
 use crate::kind::Origin;
 use crate::start::{Program, StartError};
-use crate::{Config, SetError, options, secret_file};
+use crate::{Config, SetError, options, secret_file, spelling};
 
 /// How the options of the modules that come with Redis 8 and Valkey begin.
 const MODULE_PREFIXES: [&str; 7] = ["bf-", "cf-", "search-", "ts-", "bf.", "json.", "search."];
@@ -125,8 +125,11 @@ fn explained(name: &str, words: &[&[u8]], error: SetError) -> (String, SetError)
     // The rest of the word is not shown: in `requirepass=…` it is a secret.
     if let Some((at, separator)) = name.char_indices().find(|(_, it)| !is_in_names(*it))
         && let Some(option) = name.get(..at)
-        && options::find(option.as_bytes()).is_some()
+        && spelling::for_directive(option).is_some()
     {
+        if !spelling::is_known(option) {
+            return (option.to_owned(), error);
+        }
         let mut reason = "put only a space between the name and the value".to_owned();
         if !separator.is_ascii_graphic() {
             reason += &format!(", not U+{:04X}", u32::from(separator));

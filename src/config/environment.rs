@@ -10,8 +10,8 @@ use tracing::warn;
 
 use crate::file::Line;
 use crate::options::{self, Definition};
-use crate::secret_file;
 use crate::start::StartError;
+use crate::{secret_file, spelling};
 
 const PREFIX: &str = "HOLDFAST_";
 
@@ -31,9 +31,6 @@ const NOT_OPTIONS: &[&str] = &[
     "SAMPLES",
     "SEED",
 ];
-
-/// An unknown name that is at most this many edits from a known one is taken for a misspelling.
-const TYPO_EDITS_MAX: usize = 2;
 
 /// What the environment sets.
 #[derive(Debug, Default)]
@@ -91,17 +88,9 @@ impl Environment {
 pub(super) fn warn_of_unknown(variable: &str) {
     let upper = variable.to_ascii_uppercase();
     let name = upper.strip_prefix(PREFIX).unwrap_or_default();
-    let files = options::all().filter(|it| it.is_secret());
-    let files = files.map(|it| variable_name(&format!("{}{}", it.name, secret_file::SUFFIX)));
-    let nearest = options::all()
-        .flat_map(Definition::names)
-        .map(variable_name)
-        .chain(files)
-        .map(|known| (strsim::osa_distance(name, &known), known))
-        .min();
-    let advice = match nearest {
-        Some((edits, known)) if edits <= TYPO_EDITS_MAX => format!("did you mean {PREFIX}{known}?"),
-        _ => "see --help".to_owned(),
+    let advice = match spelling::nearest_option(name) {
+        Some(option) => format!("did you mean {PREFIX}{}?", variable_name(&option)),
+        None => "see --help".to_owned(),
     };
     warn!(
         variable,

@@ -15,6 +15,7 @@ const CONFIG_INTRODUCTION: &str = "\
 #
 # Each option is shown with its default. To change one, remove the # before its name. A comment
 # must be on a line of its own. Sizes accept the units k, kb, m, mb, g and gb.
+# After an edit, validate this file with: holdfast FILE --check-config
 #
 # Before you let `bind` name another address than loopback, set `requirepass`. Before the first
 # start of a cluster's node, set `node-id`, `cluster` and `cluster-secret`.

@@ -1,4 +1,4 @@
-//! The text of `--help`: the usage, then the option table.
+//! The texts of `-h` and `--help`. The second is the usage, then the option table.
 
 use super::options::{self, Changes, Definition, Meaning};
 
@@ -7,16 +7,49 @@ const WIDTH: usize = 100;
 /// The indentation of descriptions.
 pub(super) const INDENT: &str = "            ";
 
+/// The text of `-h`. It fits a terminal of 80 by 24.
+pub(super) const SUMMARY: &str = "\
+holdfast: a Redis-compatible database that fsyncs every write before it replies
+
+Usage: holdfast [FILE] [--option value ...]
+
+Examples:
+    holdfast                                 Serve ./data on 127.0.0.1:6379
+    holdfast holdfast.conf --port 7000       Read a file, and override an option
+    holdfast holdfast.conf --check-config    Validate it without starting
+    holdfast --dir new --import dump.rdb     Start with the data of Redis
+    holdfast --generate config               Print a commented sample file
+    holdfast --node-id 1 --cluster '1=a:6379 2=b:6379 3=c:6379' \\
+        --bind a --cluster-secret-file key   Run one node of three
+
+Common options, also as lines of FILE or variables such as HOLDFAST_DIR:
+    --dir PATH                 Data directory
+    --bind ADDRESS ...         Addresses to listen on
+    --requirepass-file PATH    File with the clients' password
+    --maxmemory SIZE           Memory limit, such as 4gb
+    --http-port PORT           Health checks, metrics and the status page
+    --logfile PATH             Server log, in place of standard error
+
+--help lists all options and the recovery flags. --version prints the version.
+";
+
 /// The part before the options. The manual page and the completion scripts are made from it too.
 pub(super) const USAGE: &str = "\
 holdfast: a Redis-compatible database that fsyncs every write on a quorum before it replies
 
 Usage:
     holdfast [FILE] [--option value ...] [-]
-    holdfast --version | --help
+    holdfast --version | --help | -h
 
 FILE is a configuration file in the redis.conf syntax; - reads one from standard input.
 Options on the command line override the file. --include PATH reads a further file at its position.
+-h prints a summary with examples.
+
+Checking a configuration:
+    --check-config
+            Validate the options, the users, the certificates and the other files that they name,
+            and exit with status 0 or 1. It writes no file and opens no port, so it works beside a
+            running node. Give it the user, environment and working directory of the service.
 
 Environment and secrets:
     HOLDFAST_<OPTION>
@@ -108,4 +141,35 @@ pub(super) fn wrapped(sentences: &str, prefix: &str) -> String {
         line += &format!("{word} ");
     }
     text + line.trim_end() + "\n"
+}
+
+/// An argument that is not an option.
+pub(super) struct Flag {
+    pub(super) name: &'static str,
+    /// Empty unless there is a fixed set.
+    pub(super) values: Vec<&'static str>,
+}
+
+/// The flags that the usage names and the option table lacks. In `--target 7.0|7.4`, the bars separate the values.
+pub(super) fn flags() -> Vec<Flag> {
+    let words: Vec<&str> = USAGE
+        .split_whitespace()
+        .map(|word| word.trim_matches(['[', ']', '.', ',', ';', ':', '`']))
+        .collect();
+    let mut flags: Vec<Flag> = Vec::new();
+    for (at, word) in words.iter().enumerate() {
+        if let Some(name) = word.strip_prefix("--")
+            && name != "option"
+            && name.bytes().all(|it| it.is_ascii_lowercase() || it == b'-')
+            && options::find(name.as_bytes()).is_none()
+            && flags.iter().all(|flag| flag.name != name)
+        {
+            let values = match words.get(at + 1) {
+                Some(next) if *next != "|" && next.contains('|') => next.split('|').collect(),
+                _ => Vec::new(),
+            };
+            flags.push(Flag { name, values });
+        }
+    }
+    flags
 }

@@ -9,6 +9,7 @@
 //! - `start`, `help`      the command line; `--help`
 //! - `environment`, `secret_file`  options from environment variables; secrets from files
 //! - `directives`         applies the lines of all these sources
+//! - `spelling`           suggests a name for a mistyped one
 //! - `layers`             local, replicated and configured values of an option
 //! - `groups`, `limits`, `logging`, `command_log`, `defrag`, `export`  the typed parts of [`Config`]
 //! - `nodes`, `renames`   the values of `cluster` and `replicaof`; `rename-command`
@@ -39,6 +40,7 @@ mod parsers;
 mod renames;
 pub mod rewrite;
 mod secret_file;
+mod spelling;
 pub mod start;
 
 use std::collections::BTreeMap;
@@ -127,6 +129,8 @@ pub struct Config {
     pub is_running: bool,
     /// The command-line flags that apply to this start only.
     pub once: StartupFlags,
+    /// `--check-config`: the program validates this configuration and does not serve.
+    pub is_check_only: bool,
     /// `--import-time`: the moment of a backup that `--import` restores.
     pub import_time: Option<String>,
     /// `--import-setting`: the values that replace the replicated settings of that source.
@@ -336,6 +340,7 @@ impl Config {
             file: None,
             is_running: false,
             once: StartupFlags::default(),
+            is_check_only: false,
             import_time: None,
             import_settings: Default::default(),
             backup_location: None,

@@ -1,9 +1,9 @@
 //! Parses the command line, `holdfast [file] [--option value]… [-]`. Options have the same names and syntax as in the
 //! configuration file, and `-` reads a file from standard input.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::iter::Peekable;
-use std::os::unix::ffi::OsStringExt;
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt};
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
@@ -12,8 +12,11 @@ use super::directives::Source;
 use super::environment::Environment;
 use super::file::{self, FileError, Line};
 use super::kind::Origin;
-use super::{Config, SetError, directives, generate, help, hostname, options};
+use super::{Config, SetError, directives, generate, help, hostname, options, spelling};
 use crate::ExportTarget;
+
+/// The place of an option that is given as an argument.
+const COMMAND_LINE: &str = "command line";
 
 /// What the parser needs to know about the server.
 #[derive(Debug)]
@@ -40,7 +43,7 @@ pub enum StartError {
     #[error(transparent)]
     File(#[from] FileError),
     /// An option is unknown or has an invalid value.
-    #[error("{place}: {name}: {source}")]
+    #[error("{place}: {name}: {source}{}", advice(place, name, source))]
     Option {
         /// File and line, an environment variable, or the command line.
         place: String,
@@ -52,6 +55,16 @@ pub enum StartError {
     /// An argument is missing or misplaced, or there are several errors, which the text lists.
     #[error("{0}")]
     Arguments(String),
+}
+
+/// The end of the message about an unknown option.
+fn advice(place: &str, name: &str, error: &SetError) -> String {
+    let advice = match error {
+        SetError::Unknown if place == COMMAND_LINE => spelling::for_argument(name),
+        SetError::Unknown => spelling::for_directive(name),
+        _ => None,
+    };
+    advice.map_or_else(String::new, |advice| format!("; {advice}"))
 }
 
 /// Parses the arguments (without the program name) and the configuration file that they name.
@@ -88,22 +101,30 @@ pub fn start_with_environment(
     program: &Program,
     later_errors: impl FnOnce(&Config) -> Option<String>,
 ) -> Result<Start, StartError> {
-    let arguments: Vec<Vec<u8>> = arguments.into_iter().map(OsString::into_vec).collect();
+    // The flag may precede the file. It is never an option's value: `--logfile $UNSET --check-config` must not start a node.
+    let (check_flags, arguments): (Vec<_>, Vec<_>) = arguments
+        .into_iter()
+        .map(OsString::into_vec)
+        .partition(|argument| argument == b"--check-config");
     match arguments.first().map(Vec::as_slice) {
         Some(b"--version" | b"-v") => return Ok(Start::Print(program.version.clone())),
-        Some(b"--help" | b"-h") => return Ok(Start::Print(help::text())),
+        Some(b"-h") => return Ok(Start::Print(help::SUMMARY.to_owned())),
+        Some(b"--help") => return Ok(Start::Print(help::text())),
         Some(b"--generate") => return generated(&arguments[1..], program),
         _ => {}
     }
     let (file, rest) = match arguments.split_first() {
-        Some((first, rest)) if !first.starts_with(b"--") => (Some(first), rest),
+        Some((first, rest)) if names_file(first) => (Some(first), rest),
         _ => (None, &arguments[..]),
     };
     let (rest, has_input) = match rest.split_last() {
         Some((last, rest)) if last == b"-" => (rest, true),
         _ => (rest, false),
     };
-    let mut config = Config::default();
+    let mut config = Config {
+        is_check_only: !check_flags.is_empty(),
+        ..Config::default()
+    };
     let mut reader = file::Reader::default();
     if let Some(name) = file {
         let path = PathBuf::from(OsString::from_vec(name.clone()));
@@ -134,6 +155,15 @@ pub fn start_with_environment(
         return Err(combined(errors));
     }
     finish(config).map(Start::Serve)
+}
+
+/// Whether the first argument is the configuration file. `-p` is a mistyped option, unless a file has that name.
+fn names_file(argument: &[u8]) -> bool {
+    match argument {
+        [b'-', b'-', ..] => false,
+        [b'-', _, ..] => Path::new(OsStr::from_bytes(argument)).exists(),
+        _ => true,
+    }
 }
 
 /// Applies what depends on several options.
@@ -200,7 +230,7 @@ fn set_dir(config: &mut Config, dir: &Path) -> Result<(), StartError> {
 
 /// Converts the options on the command line to configuration lines, and applies the startup flags.
 fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>, StartError> {
-    let place = "command line";
+    let place = COMMAND_LINE;
     let mut lines: Vec<Line> = Vec::new();
     let mut arguments = arguments.iter().peekable();
     while let Some(argument) = arguments.next() {
@@ -259,15 +289,20 @@ fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>,
             lines.push(Line { words, place });
             continue;
         }
-        let Some(line) = lines.last_mut() else {
-            let shown = String::from_utf8_lossy(argument);
-            return Err(StartError::Arguments(format!(
-                "{shown:?} is not an option; see --help"
-            )));
-        };
+        let line = lines.last_mut().ok_or_else(|| stray(argument))?;
         line.words.push(argument.clone());
     }
     Ok(lines)
+}
+
+/// The error for an argument that follows no option.
+fn stray(argument: &[u8]) -> StartError {
+    let shown = String::from_utf8_lossy(argument);
+    let advice = spelling::for_argument(&shown);
+    let advice = advice
+        .as_deref()
+        .unwrap_or("options look like --port 7000; see -h");
+    StartError::Arguments(format!("{shown:?} is not an option; {advice}"))
 }
 
 fn recovery_flag<'c>(argument: &[u8], config: &'c mut Config) -> Option<&'c mut bool> {

@@ -69,7 +69,12 @@ pub(super) fn fish() -> String {
 
 fn all() -> impl Iterator<Item = Completion> {
     let options = options::all().filter(|it| is_offered(it));
-    flags().into_iter().chain(options.map(|option| Completion {
+    let flags = help::flags().into_iter().map(|flag| Completion {
+        name: flag.name,
+        values: flag.values,
+        summary: "",
+    });
+    flags.chain(options.map(|option| Completion {
         name: option.name,
         values: match option.kind {
             Kind::YesNo => vec!["yes", "no"],
@@ -78,34 +83,6 @@ fn all() -> impl Iterator<Item = Completion> {
         },
         summary: first_sentence(option.summary),
     }))
-}
-
-/// The flags that the usage names and the option table lacks. In `--target 7.0|7.4`, the bars separate the values.
-fn flags() -> Vec<Completion> {
-    let words: Vec<&str> = help::USAGE
-        .split_whitespace()
-        .map(|word| word.trim_matches(['[', ']', '.', ',', ';', ':', '`']))
-        .collect();
-    let mut flags: Vec<Completion> = Vec::new();
-    for (at, word) in words.iter().enumerate() {
-        if let Some(name) = word.strip_prefix("--")
-            && name != "option"
-            && name.bytes().all(|it| it.is_ascii_lowercase() || it == b'-')
-            && options::find(name.as_bytes()).is_none()
-            && flags.iter().all(|flag| flag.name != name)
-        {
-            let values = match words.get(at + 1) {
-                Some(next) if *next != "|" && next.contains('|') => next.split('|').collect(),
-                _ => Vec::new(),
-            };
-            flags.push(Completion {
-                name,
-                values,
-                summary: "",
-            });
-        }
-    }
-    flags
 }
 
 fn first_sentence(summary: &str) -> &str {

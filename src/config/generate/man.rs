@@ -6,6 +6,13 @@ use crate::help::INDENT;
 const TERM_INDENT: &str = "    ";
 
 const CLOSING: &str = "\
+.SH EXAMPLES
+.TP
+.B holdfast \\-\\-dir /srv/holdfast \\-\\-port 7000
+Run a single node.
+.TP
+.B holdfast /etc/holdfast/holdfast.conf \\-\\-check\\-config
+Validate an edited file before a restart.
 .SH FILES
 .TP
 .I /etc/holdfast/holdfast.conf

@@ -123,6 +123,49 @@ fn help_names_every_option() {
     }
 }
 
+#[test]
+fn the_summary_fits_one_screen_and_names_only_what_exists() {
+    let text = serve(&["-h"]).expect_err("printed");
+    assert!(text.lines().count() < 24, "{text}");
+    assert!(text.lines().all(|line| line.len() <= 80), "{text}");
+    for name in text
+        .split_whitespace()
+        .filter_map(|it| it.strip_prefix("--"))
+    {
+        assert!(spelling::is_known(name), "{name}");
+    }
+}
+
+#[test]
+fn a_mistyped_argument_gets_a_suggestion() {
+    for (argument, end) in [
+        ("--prot", "did you mean --port?"),
+        ("--prot=1", "did you mean --port?"),
+        ("-port", "did you mean --port?"),
+        ("--history-seconds", "--holdfast-history-seconds?"),
+        ("--histroy-seconds", "--holdfast-history-seconds?"),
+        ("--holdfst-history-seconds", "--holdfast-history-seconds?"),
+        ("--election-timeout", "--holdfast-election-timeout-ms?"),
+        ("--holdfast-http-port", "--http-port?"),
+        ("--TLS_CA_CERT_FILE", "--tls-ca-cert-file?"),
+        ("--requirepass-fiel", "--requirepass-file?"),
+        ("--rejion", "--rejoin?"),
+        ("--check", "--check-config?"),
+        ("--import=a", "a space between the name and the value"),
+        ("--tls", "unknown option"),
+        ("--xy", "unknown option"),
+        ("-p", "options look like --port 7000; see -h"),
+    ] {
+        let error = serve(&[argument, "1"]).expect_err("refused");
+        assert!(error.ends_with(end), "{argument}: {error}");
+    }
+}
+
+#[test]
+fn check_config_is_never_the_value_of_an_option() {
+    assert!(serve(&["--logfile", "--check-config"]).is_err());
+}
+
 fn serve_file(text: &str, options: &[&str]) -> Result<Config, String> {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let path = dir.path().join("a.conf");
@@ -176,7 +219,23 @@ fn a_mistyped_line_is_refused_with_its_cause() {
             "requirepass: put only a space between the name and the value, not U+00A0",
         ),
         ("\u{200b}port 1", "\\u{200b}port: unknown option"),
-        ("maxmemory-polcy x", "maxmemory-polcy: unknown option"),
+        (
+            "maxmemory-polcy x",
+            "maxmemory-polcy: unknown option; did you mean maxmemory-policy?",
+        ),
+        (
+            "requirpass=secret",
+            "requirpass: unknown option; did you mean requirepass?",
+        ),
+        ("--port 1", "--port: unknown option; did you mean port?"),
+        (
+            "inculde a",
+            "inculde: unknown option; did you mean include?",
+        ),
+        (
+            "rejoin",
+            "rejoin: unknown option; --rejoin works only on the command line",
+        ),
     ] {
         let error = serve_file(line, &[]).expect_err("refused");
         assert_eq!(error, format!("a.conf:1: {want}"));
