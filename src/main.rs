@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use holdfast::platform::allocator::{self, Counting};
 use holdfast::platform::logging;
-use holdfast::server::{banner, command_line};
+use holdfast::server::{banner, check_config, command_line};
 use holdfast_config::start::Start;
 use holdfast_config::{Config, descriptors};
 use tracing::{error, warn};
@@ -30,6 +30,7 @@ fn main() -> ExitCode {
             let _ = std::io::stdout().write_all(text.as_bytes());
             ExitCode::SUCCESS
         }
+        Ok(Start::Serve(config)) if config.is_check_only => check(*config),
         Ok(Start::Serve(config)) => serve_on_core_thread(*config),
         Err(error) => fail_early(&error.to_string()),
     }
@@ -69,6 +70,25 @@ fn enable_mutant() -> Result<(), String> {
 fn fail_early(reason: &str) -> ExitCode {
     let _ = writeln!(std::io::stderr(), "holdfast: {reason}");
     ExitCode::FAILURE
+}
+
+/// `--check-config`. Warnings and errors go to standard error, never to `logfile`.
+fn check(mut config: Config) -> ExitCode {
+    if let Err(error) = logging::set_up(&Config::default()) {
+        return fail_early(&format!("cannot start the log thread: {error}"));
+    }
+    config.warn_of_unfollowed();
+    let errors = check_config::errors(&config);
+    logging::flush();
+    if !errors.is_empty() {
+        return fail_early(&errors.join("\nholdfast: "));
+    }
+    let verdict = match &config.file {
+        Some(file) => format!("the configuration is valid: {}", file.display()),
+        None => "the configuration is valid (no file was named)".to_owned(),
+    };
+    let _ = writeln!(std::io::stdout(), "{verdict}");
+    ExitCode::SUCCESS
 }
 
 /// The command thread is not the main thread, because the name of that one is the process name

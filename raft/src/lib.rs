@@ -42,5 +42,5 @@ pub use types::event::{
     Entry, EntryKind, Event, InstallTicket, Membership, Node, Rejection, SnapshotPosition,
 };
 pub use types::format_levels::{FORMAT_LEVEL_MAX, FormatLevels};
-pub use types::initial_import::{InitialImport, SourceKind};
+pub use types::initial_import::{ImportExpectation, InitialImport, SourceKind};
 pub use types::queue::Events;

@@ -1,7 +1,7 @@
 //! Opens listening sockets on the addresses of `bind`, for clients and for peers.
 
 use std::io;
-use std::net::{TcpListener, ToSocketAddrs as _};
+use std::net::{SocketAddr, TcpListener, ToSocketAddrs as _};
 
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 use tracing::info;
@@ -43,14 +43,22 @@ pub fn listen_on_all(
     Ok(sockets)
 }
 
-fn listen_on(bind: &str, port: u16, backlog: u32) -> io::Result<TcpListener> {
+/// The socket address for one address of `bind`.
+///
+/// # Errors
+/// It is neither an IP address nor a known host name.
+pub fn resolve(bind: &str, port: u16) -> io::Result<SocketAddr> {
     let host = match bind {
         "*" => "0.0.0.0",
         "::*" => "::",
         host => host,
     };
     let address = (host, port).to_socket_addrs()?.next();
-    let address = address.ok_or(io::ErrorKind::AddrNotAvailable)?;
+    address.ok_or_else(|| io::ErrorKind::AddrNotAvailable.into())
+}
+
+fn listen_on(bind: &str, port: u16, backlog: u32) -> io::Result<TcpListener> {
+    let address = resolve(bind, port)?;
     let family = match address.is_ipv4() {
         true => AddressFamily::INET,
         false => AddressFamily::INET6,

@@ -13,7 +13,6 @@ mod lag;
 mod readiness;
 mod report;
 
-use std::io;
 use std::path::Path;
 use std::time::Duration;
 
@@ -35,25 +34,8 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 /// # Errors
 /// The port cannot be bound.
 pub(crate) fn start(config: &Config) -> Result<Option<HttpServer>, BindError> {
-    let port = config.http.port;
-    if port == 0 {
+    if config.http.port == 0 {
         return Ok(None);
-    }
-    // Otherwise the port that is bound later would be blamed.
-    let sentinel = &config.sentinel;
-    if [
-        config.port,
-        config.tls.port,
-        config.balancer_port,
-        sentinel.port,
-        sentinel.tls_port,
-    ]
-    .contains(&port)
-    {
-        return Err(BindError {
-            address: format!("port {port}"),
-            source: io::Error::other("http-port must differ from the node's other ports"),
-        });
     }
     let dir = config.dir.clone();
     HttpServer::start_with_commit(settings(config, None), config.commit, move || measure(&dir))

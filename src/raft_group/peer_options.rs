@@ -53,10 +53,21 @@ fn peer_port(config: &Config, own: &Listed) -> Option<u16> {
     listed_peer_port(own)
 }
 
-/// The port on which node `id` would listen for peers, if the options determine one.
-pub(crate) fn peer_port_of(config: &Config, id: u64) -> Option<u16> {
-    let list = parse_members(config, peer_port_offset(config, id)).ok()?;
-    peer_port(config, list.iter().find(|listed| listed.id == id)?)
+/// The port on which node `id` would listen for peers.
+///
+/// # Errors
+/// The options determine none.
+pub(crate) fn peer_port_of(config: &Config, id: u64) -> Result<u16, String> {
+    let port = peer_port(config, &own_entry(config, id)?);
+    port.ok_or_else(|| "this node's peer port is unknown; set `peer-port`".to_owned())
+}
+
+fn own_entry(config: &Config, id: u64) -> Result<Listed, String> {
+    let list = parse_members(config, peer_port_offset(config, id))?;
+    let own = list.into_iter().find(|listed| listed.id == id);
+    own.ok_or_else(|| {
+        format!("`cluster` must list all nodes, but has no entry for this one (node {id})")
+    })
 }
 
 /// The Raft membership. The addresses of a sole member come from `cluster`: Raft learns addresses
@@ -118,21 +129,10 @@ pub(crate) fn peers(
         return Ok(None);
     }
     let mut list = parse_members(config, peer_port_offset(config, identity.node_id))?;
-    let own = list
-        .iter()
-        .find(|listed| listed.id == identity.node_id)
-        .ok_or_else(|| {
-            format!(
-                "`cluster` must list all nodes, but has no entry for this one (node {})",
-                identity.node_id
-            )
-        })?;
-    let port = peer_port(config, own).ok_or("this node's peer port is unknown; set `peer-port`")?;
-    check_secrets(config)?;
+    let port = peer_port_of(config, identity.node_id)?;
     let (accept, dial) = open_port(config, port)?;
     if let Some(own) = list.iter_mut().find(|listed| listed.id == identity.node_id) {
         own.client_address = announced(config, &own.client_address);
-        check_announced(config, &own.client_address);
     }
     let belonging = cluster_identity(&config.dir, identity)
         .with_format_levels(format_levels.clone())
@@ -152,6 +152,21 @@ pub(crate) fn peers(
         transfer_bytes_per_second: config.laggards.transfer_rate_bytes_max,
         clocks: PeerClocks::new(wall_ms),
     }))
+}
+
+/// Validates the options of a member. Its id is `None` if the data directory has it and is unreadable.
+///
+/// # Errors
+/// The options contradict each other.
+pub(crate) fn check(config: &Config, id: Option<u64>) -> Result<(), String> {
+    if let Some(id) = id {
+        peer_port_of(config, id)?;
+        check_announced(
+            config,
+            &announced(config, &own_entry(config, id)?.client_address),
+        );
+    }
+    check_secrets(config)
 }
 
 /// Refuses secrets that protect less than they seem to, and warns while a rotation is unfinished.

@@ -6,9 +6,9 @@
 use holdfast_config::Config;
 use tracing::{Level, event};
 
+use super::validation::node_id;
 use crate::platform::version::TEST_BUILD_WARNING;
 use crate::raft_group::peer_options;
-use crate::storage::identity::{DEFAULT_NODE_ID, Identity};
 
 /// No `loglevel` hides the line of a test build.
 const LEVEL: Level = match TEST_BUILD_WARNING {
@@ -19,7 +19,7 @@ const LEVEL: Level = match TEST_BUILD_WARNING {
 /// Logs the build, node id, addresses and data directory. Disabled listeners are left out.
 pub fn log(config: &Config) {
     let node_id = node_id(config);
-    let peer_port = node_id.and_then(|id| peer_options::peer_port_of(config, id));
+    let peer_port = node_id.and_then(|id| peer_options::peer_port_of(config, id).ok());
     let dir = std::path::absolute(&config.dir).unwrap_or_else(|_| config.dir.clone());
     let unix_socket = config.unix_socket.as_deref();
     event!(
@@ -36,15 +36,6 @@ pub fn log(config: &Config) {
         dir = dir.display().to_string(),
         "starting Holdfast"
     );
-}
-
-/// The configured id, else the stored one. Startup reports an unreadable identity file later.
-fn node_id(config: &Config) -> Option<u64> {
-    if config.node_id.is_some() {
-        return config.node_id;
-    }
-    let stored = Identity::load(&config.dir, None).ok()?;
-    Some(stored.map_or(DEFAULT_NODE_ID, |identity| identity.node_id))
 }
 
 /// The `bind` addresses with a port, or `None` if the port is disabled.

@@ -12,7 +12,7 @@ use holdfast_engine::level::FormatLevel;
 use holdfast_raft::{FormatLevels, InitialImport, PeerOptions};
 use tracing::warn;
 
-use super::{ServerError, data_source, rejoin};
+use super::{ServerError, backup_guard, data_source, rejoin};
 use crate::raft_group::peer_options::{self, Transport};
 use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::identity::{self, Identity, IdentityError};
@@ -55,7 +55,7 @@ impl Claim {
         if config.once.import.is_none() {
             identity::refuse_foreign_data(&config.dir)?;
         }
-        data_source::check_for_backup(config)?;
+        let expectation = backup_guard::check(config)?;
         // A new member gets its level from its cluster.
         let level = if config.cluster.is_empty() {
             FormatLevel::NEWEST
@@ -73,6 +73,7 @@ impl Claim {
             identity.leave_cluster();
         }
         let initial_import = data_source::initial_import(config);
+        backup_guard::apply(config, expectation, &initial_import)?;
         let peers = peer_options::peers(
             config,
             &identity,
@@ -81,13 +82,10 @@ impl Claim {
             open_peer_port,
         )
         .map_err(ServerError::Cluster)?;
-        if config.once.export.is_some() && (peers.is_some() || identity.cluster_id.is_some()) {
-            let reason = "--export is for a single node: in a cluster, only a quorum knows which entries \
-                are committed; run HOLDFAST EXPORT on the leader";
-            return Err(ServerError::Cluster(reason.to_owned()));
+        if identity.cluster_id.is_some() {
+            data_source::refuse_export_of_member(config)?;
         }
-        data_source::check(config)?;
-        check_timeouts(config)?;
+        data_source::refuse_unfinished_import(config)?;
         if config.once.force_new_cluster {
             Marker::REWOUND
                 .set(&config.dir)
@@ -158,16 +156,4 @@ fn ignore_repeated_force(config: &mut Config, identity: &Identity) {
         );
         config.once.force_new_cluster = false;
     }
-}
-
-/// Refuses heartbeats that are too rare to keep the leader's lease valid.
-fn check_timeouts(config: &Config) -> Result<(), ServerError> {
-    if config.election_timeout < config.heartbeat_interval * 4 {
-        return Err(ServerError::Cluster(format!(
-            "holdfast-election-timeout-ms ({}) must be at least 4 times holdfast-heartbeat-interval-ms ({})",
-            config.election_timeout.as_millis(),
-            config.heartbeat_interval.as_millis()
-        )));
-    }
-    Ok(())
 }

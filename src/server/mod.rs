@@ -3,8 +3,9 @@
 //! | module | job |
 //! |---|---|
 //! | `command_line`, `banner` | parse the options; write the first log line |
+//! | `validation`, `check_config` | check the options together, for a start and for `--check-config` |
 //! | `directory`, `rejoin`, `permissions` | claim and prepare the data directory |
-//! | `data_source` | checks `--import` and `replicaof` |
+//! | `data_source`, `backup_guard` | check `--import` and `replicaof`; look for a backup of a new directory |
 //! | `recovery` | falls back to older data if a snapshot or the log is damaged |
 //! | `startup` | opens the log and builds the node's state |
 //! | `tasks`, `timed`, `cron` | spawn and time the background tasks; periodic work |
@@ -15,7 +16,9 @@
 //! | `simulation` | starts a node in the deterministic simulation |
 
 mod admission;
+mod backup_guard;
 pub mod banner;
+pub mod check_config;
 pub mod command_line;
 mod cron;
 mod data_source;
@@ -33,6 +36,7 @@ pub mod simulation;
 mod startup;
 mod supervision;
 mod tasks;
+mod validation;
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -43,6 +47,7 @@ use holdfast_raft::{Events, Loss};
 use tokio::sync::mpsc::unbounded_channel;
 use tracing::info;
 
+use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::io_threads::IoThreads;
 use crate::migration::import::primary;
 use crate::node::core::Shared;
@@ -81,9 +86,7 @@ pub fn run(config: Config) -> Result<i32, ServerError> {
 
 fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, ServerError> {
     startup::disable_huge_pages();
-    if let Some(loaded) = config.tls.load()? {
-        config.tls.credentials.replace(loaded);
-    }
+    let users = validation::run(&config)?;
     let umasks = Umasks::install(config.file_mode);
     let claim = Claim::acquire(&mut config, peer_options::open_peer_port)?;
     // Before the log is opened, which can take longer than a liveness probe waits.
@@ -96,7 +99,17 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
     files::remove_temporaries(&config.dir).map_err(failed)?;
     files::restore_from_dump(&config.dir, &config.dump_file, identity.owner()).map_err(failed)?;
     let generations = files::list(&config.dir).map_err(failed)?;
-    let start = |point: StartPoint| run_from(&config, &claim, umasks, systemd, http.clone(), point);
+    let start = |point: StartPoint| {
+        run_from(
+            &config,
+            &users,
+            &claim,
+            umasks,
+            systemd,
+            http.clone(),
+            point,
+        )
+    };
     let result = start(StartPoint::with(generations.first(), Loss::Nothing));
     let result = match result {
         // The log is retained from the older snapshot on for exactly this case.
@@ -115,6 +128,7 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
 /// Runs a node from one start point, until it exits or finds that data damaged.
 fn run_from(
     config: &Config,
+    users: &ConfiguredUsers,
     claim: &Claim,
     umasks: Umasks,
     systemd: Option<&Rc<Systemd>>,
@@ -147,7 +161,7 @@ fn run_from(
         .global_queue_interval(TASKS_PER_POLL)
         .build()
         .map_err(ServerError::Runtime)?;
-    let mut core = startup::build_core(config, claim, &raft, keyspace)?;
+    let mut core = startup::build_core(config, users.clone(), claim, &raft, keyspace);
     startup::open_history(&mut core, identity.log_id, &start_point);
     core.group.snapshots_mut().facts.last_error = start_point.fallback_reason;
     core.clients.set_io_threads(Rc::clone(&io_threads));

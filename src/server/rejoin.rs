@@ -21,14 +21,8 @@ use crate::storage::marker::Marker;
 /// Sets the node's files aside, unless the previous start did so.
 ///
 /// # Errors
-/// The options name no other node, the directory belongs to another node or server, or a file
-/// cannot be moved.
+/// The directory belongs to another node or server, or a file cannot be moved.
 pub(super) fn run(config: &Config) -> Result<(), ServerError> {
-    if config.cluster.len() < 2 {
-        let reason =
-            "--rejoin needs `cluster` to list the other nodes, which supply this node's data";
-        return Err(ServerError::Cluster(reason.to_owned()));
-    }
     let dir = &config.dir;
     let is_resumed = staging_folder(dir).exists();
     match Identity::load(dir, config.node_id) {

@@ -44,12 +44,6 @@ const PROTECTED: &[u8] = b"-DENIED Holdfast runs in protected mode: its Sentinel
 /// A port cannot be bound.
 pub(super) fn listen(config: &Config) -> Result<Vec<Listener>, BindError> {
     let options = &config.sentinel;
-    if options.tls_port != 0 && config.tls.port == 0 {
-        return Err(BindError {
-            address: format!("port {}", options.tls_port),
-            source: io::Error::other("sentinel-tls-port requires tls-port"),
-        });
-    }
     let mut listeners = Vec::new();
     for (kind, port) in [(Port::Plain, options.port), (Port::Tls, options.tls_port)] {
         if port != 0 {

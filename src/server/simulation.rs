@@ -31,6 +31,7 @@ use tokio::task::LocalSet;
 use super::directory::Claim;
 use super::startup::{self, StartPoint};
 use super::{listeners, tasks};
+use crate::client::acl::configured::ConfiguredUsers;
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::{link, moves};
 use crate::platform::simulation::WallClock;
@@ -145,7 +146,8 @@ impl Node {
         adjust(&mut options);
         let (keyspace, load) = startup::begin_load(&config, identity, &start_point);
         let started = runtime.block_on(holdfast_raft::simulation::start(options, setup.disk))?;
-        let core = startup::build_core(&config, &claim, &started.raft, keyspace)?;
+        let users = ConfiguredUsers::default();
+        let core = startup::build_core(&config, users, &claim, &started.raft, keyspace);
         let shared = Rc::new(RefCell::new(core));
         let (relay, events) = Relay::open();
         let tasks = LocalSet::new();

@@ -105,10 +105,11 @@ pub(super) fn raft_options(
 /// Builds the state of a node that has loaded no data yet.
 pub(super) fn build_core(
     config: &Config,
+    users: ConfiguredUsers,
     claim: &Claim,
     raft: &Raft,
     keyspace: Keyspace,
-) -> Result<Core, ServerError> {
+) -> Core {
     let Claim {
         identity, peers, ..
     } = claim;
@@ -133,11 +134,9 @@ pub(super) fn build_core(
         .snapshots_mut()
         .set_log_start(raft.wal().first_lsn());
     core.clients.users_mut().is_loading = Marker::USERS.is_set(&config.dir);
-    let configured = ConfiguredUsers::read(config, core.execution.registry())?;
-    configured.warn_if_open(config, core.execution.registry());
-    core.clients.users_mut().configured = configured;
+    core.clients.users_mut().configured = users;
     reconfigure::apply(&mut core);
-    Ok(core)
+    core
 }
 
 /// Gives the node the history of its log.

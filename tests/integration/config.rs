@@ -1,5 +1,7 @@
 //! Options from files, the environment and CONFIG SET.
 
+mod backup_location;
+mod check_config;
 mod environment;
 mod mixed_config_set;
 mod mode_change_warning;

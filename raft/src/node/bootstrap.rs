@@ -57,6 +57,8 @@ enum Wait {
     Rejoins,
     /// This node would bootstrap, but its list is too short to do so without `RAFT INIT`.
     NeedsInit,
+    /// This node would bootstrap, but does not know whether the cluster may start empty.
+    Undecided,
     /// This node belongs to a cluster, but its log is empty.
     NoLogYet(ClusterId),
 }
@@ -83,6 +85,7 @@ impl Wait {
                 "node {id} lists fewer than {LISTED_COUNT_MIN} nodes and cannot tell a first start \
                  from lost disks (run RAFT INIT here to create a new, empty cluster)"
             ),
+            Self::Undecided => format!("node {id} cannot tell yet whether a backup exists"),
             Self::NoLogYet(cluster) => format!(
                 "node {id} is in cluster {cluster} and is waiting for its leader; if RAFT INIT was \
                  interrupted, empty the data directory, which holds no data yet"
@@ -225,6 +228,9 @@ async fn probe_all(local: &LocalNode) -> Result<BTreeMap<u64, Node>, Vec<(u64, W
     }
     if let Some(lowest) = members.keys().next().filter(|lowest| **lowest < local.id) {
         return Err(vec![(*lowest, Wait::Bootstraps)]);
+    }
+    if local.initial_import().is_undecided(members.keys().copied()) {
+        return Err(vec![(local.id, Wait::Undecided)]);
     }
     if let Some(own) = local.listed(local.id) {
         let itself = Node {

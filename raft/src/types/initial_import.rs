@@ -20,6 +20,18 @@ pub enum SourceKind {
     Primary,
 }
 
+/// Whether a cluster that this node bootstraps requires an import even if no node has a source yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ImportExpectation {
+    /// It may start empty.
+    None,
+    /// It waits for an import.
+    Expected,
+    /// The bootstrap waits until that is known. The node may join a cluster meanwhile.
+    Unknown,
+}
+
 /// Stores durably whether the cluster was bootstrapped for an import.
 type Persist = Box<dyn Fn(bool) -> io::Result<()> + Send + Sync>;
 
@@ -28,13 +40,13 @@ type Persist = Box<dyn Fn(bool) -> io::Result<()> + Send + Sync>;
 pub struct InitialImport {
     state: Arc<Mutex<State>>,
     source: Option<SourceKind>,
-    is_expected: bool,
     persist: Arc<Persist>,
 }
 
 #[derive(Debug)]
 struct State {
     is_required: bool,
+    expectation: ImportExpectation,
     /// The nodes that announced a source in their latest handshake.
     peers: BTreeMap<u64, SourceKind>,
 }
@@ -58,9 +70,12 @@ impl InitialImport {
     pub fn new(is_required: bool, persist: Persist) -> Self {
         let peers = BTreeMap::new();
         Self {
-            state: Arc::new(Mutex::new(State { is_required, peers })),
+            state: Arc::new(Mutex::new(State {
+                is_required,
+                expectation: ImportExpectation::None,
+                peers,
+            })),
             source: None,
-            is_expected: false,
             persist: Arc::new(persist),
         }
     }
@@ -75,17 +90,25 @@ impl InitialImport {
         }
     }
 
-    /// Makes a cluster that this node bootstraps require an import, even if no node has a source yet.
-    #[must_use]
-    pub fn expected(self) -> Self {
-        Self {
-            is_expected: true,
-            ..self
-        }
+    /// Sets what holds for a cluster that this node bootstraps from now on.
+    pub fn set_expectation(&self, expectation: ImportExpectation) {
+        self.lock().expectation = expectation;
     }
 
-    pub(crate) const fn is_expected(&self) -> bool {
-        self.is_expected
+    /// What [`Self::set_expectation`] last set.
+    #[must_use]
+    pub fn expectation(&self) -> ImportExpectation {
+        self.lock().expectation
+    }
+
+    pub(crate) fn is_expected(&self) -> bool {
+        self.expectation() == ImportExpectation::Expected
+    }
+
+    /// Whether it is unknown if a cluster of this node and `peers` would require an import.
+    pub(crate) fn is_undecided(&self, mut peers: impl Iterator<Item = u64>) -> bool {
+        self.expectation() == ImportExpectation::Unknown
+            && !peers.any(|id| self.peer_has_source(id))
     }
 
     /// Whether the cluster was bootstrapped for an import. This stays true after the import.

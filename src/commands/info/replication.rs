@@ -130,7 +130,7 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
         .remaining()
         .map_or(-1, |left| i128::try_from(left.as_millis()).unwrap_or(-1));
     raft_role(core, &status, text);
-    if let Some(port) = crate::raft_group::peer_options::peer_port_of(&core.config, status.id) {
+    if let Ok(port) = crate::raft_group::peer_options::peer_port_of(&core.config, status.id) {
         text.line("raft_peer_port", port);
     }
     text.line("raft_last_log_term", index(raft.last_log_term()));

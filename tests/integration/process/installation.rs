@@ -42,7 +42,14 @@ fn generated_files_name_every_option_that_has_an_effect() {
             .map(|it| it.name)
             .collect();
         if kind != "config" {
-            names.extend(["help", "import", "import-time", "rejoin", "generate"]);
+            names.extend([
+                "help",
+                "import",
+                "import-time",
+                "rejoin",
+                "generate",
+                "check-config",
+            ]);
         }
         for name in names {
             assert!(text.contains(&format!("{prefix}{name}")), "{kind}: {name}");

@@ -1,0 +1,132 @@
+//! The checks of a configuration that need neither the data nor a port. Every start runs them
+//! first, and so does `--check-config`. They write nothing but warnings.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::UNIX_EPOCH;
+
+use holdfast_config::Config;
+use tracing::warn;
+
+use super::{ServerError, data_source};
+use crate::client::acl::configured::ConfiguredUsers;
+use crate::client::registry::Registry;
+use crate::raft_group::peer_options;
+use crate::storage::identity::{DEFAULT_NODE_ID, Identity};
+
+type Check = fn(&Config) -> Result<(), ServerError>;
+
+const CHECKS: [Check; 5] = [
+    load_certificates,
+    data_source::check_options,
+    check_cluster,
+    check_timeouts,
+    check_ports,
+];
+
+/// Validates the configuration of a start, loads its certificates, and returns its users.
+///
+/// # Errors
+/// The first of [`all_errors`].
+pub(super) fn run(config: &Config) -> Result<ConfiguredUsers, ServerError> {
+    CHECKS.iter().try_for_each(|check| check(config))?;
+    read_users(config)
+}
+
+/// The error of each check that fails.
+pub(super) fn all_errors(config: &Config) -> Vec<ServerError> {
+    let errors = CHECKS.iter().filter_map(|check| check(config).err());
+    errors.chain(read_users(config).err()).collect()
+}
+
+fn load_certificates(config: &Config) -> Result<(), ServerError> {
+    if let Some(loaded) = config.tls.load()? {
+        config.tls.credentials.replace(loaded);
+    }
+    for (role, expiry) in config.tls.credentials.expiries() {
+        if UNIX_EPOCH.elapsed().is_ok_and(|now| now > expiry) {
+            warn!("the {role} certificate has expired; whoever verifies it will refuse to connect");
+        }
+    }
+    Ok(())
+}
+
+fn read_users(config: &Config) -> Result<ConfiguredUsers, ServerError> {
+    let registry = Registry::new();
+    let users = ConfiguredUsers::read(config, &registry)?;
+    users.warn_if_open(config, &registry);
+    Ok(users)
+}
+
+fn check_cluster(config: &Config) -> Result<(), ServerError> {
+    if config.cluster.is_empty() {
+        return Ok(());
+    }
+    peer_options::check(config, node_id(config)).map_err(ServerError::Cluster)
+}
+
+/// Refuses heartbeats that are too rare to keep the leader's lease valid.
+fn check_timeouts(config: &Config) -> Result<(), ServerError> {
+    if config.election_timeout < config.heartbeat_interval * 4 {
+        return Err(ServerError::Cluster(format!(
+            "holdfast-election-timeout-ms ({}) must be at least 4 times holdfast-heartbeat-interval-ms ({})",
+            config.election_timeout.as_millis(),
+            config.heartbeat_interval.as_millis()
+        )));
+    }
+    Ok(())
+}
+
+fn check_ports(config: &Config) -> Result<(), ServerError> {
+    let refused = |port: u16, reason: &str| ServerError::Listen {
+        address: format!("port {port}"),
+        source: io::Error::other(reason),
+    };
+    let has_port = config.client_port() != 0 || config.balancer_port != 0;
+    if !has_port && config.unix_socket.is_none() && config.once.export.is_none() {
+        return Err(ServerError::Nowhere);
+    }
+    if config.sentinel.tls_port != 0 && config.tls.port == 0 {
+        return Err(refused(
+            config.sentinel.tls_port,
+            "sentinel-tls-port requires tls-port",
+        ));
+    }
+    let mut names = BTreeMap::new();
+    for (name, port) in ports(config) {
+        if port != 0
+            && let Some(other) = names.insert(port, name)
+        {
+            return Err(refused(port, &format!("{name} must differ from {other}")));
+        }
+    }
+    Ok(())
+}
+
+/// The ports that have sockets of their own; 0 for none.
+fn ports(config: &Config) -> [(&'static str, u16); 7] {
+    let is_shared = [config.port, config.tls.port].contains(&config.balancer_port);
+    let member_id = config.cluster.first().and_then(|_| node_id(config));
+    let peer_port = member_id.and_then(|id| peer_options::peer_port_of(config, id).ok());
+    [
+        ("port", config.port),
+        ("tls-port", config.tls.port),
+        ("the peer port", peer_port.unwrap_or(0)),
+        (
+            "balancer-port",
+            if is_shared { 0 } else { config.balancer_port },
+        ),
+        ("sentinel-port", config.sentinel.port),
+        ("sentinel-tls-port", config.sentinel.tls_port),
+        ("http-port", config.http.port),
+    ]
+}
+
+/// The configured id, else the stored one. Startup reports an unreadable identity file later.
+pub(super) fn node_id(config: &Config) -> Option<u64> {
+    if config.node_id.is_some() {
+        return config.node_id;
+    }
+    let stored = Identity::load(&config.dir, None).ok()?;
+    Some(stored.map_or(DEFAULT_NODE_ID, |identity| identity.node_id))
+}

@@ -1,0 +1,115 @@
+//! `--check-config` gives the verdict of a start, and changes nothing.
+
+use std::fs;
+use std::net::TcpListener;
+
+use crate::harness::{Host, names_in};
+
+/// The exit status and standard error.
+fn check(host: &Host, arguments: &[&str]) -> (Option<i32>, String) {
+    let mut command = host.command(&[&["--check-config"], arguments].concat());
+    let output = command.output().expect("the server runs");
+    let errors = String::from_utf8_lossy(&output.stderr).into_owned();
+    (output.status.code(), errors)
+}
+
+/// A host with a certificate, its key, another key, and an invalid ACL file.
+fn host_with_files() -> Host {
+    let host = Host::new("true");
+    let [key, other] = [(); 2].map(|()| rcgen::KeyPair::generate().expect("a key"));
+    let params = rcgen::CertificateParams::new(["localhost".to_owned()]).expect("a name");
+    host.put("crt", &params.self_signed(&key).expect("signed").pem());
+    host.put("key", &key.serialize_pem());
+    host.put("other-key", &other.serialize_pem());
+    host.put("bad.acl", "user app on +nosuch\n");
+    host
+}
+
+#[test]
+fn a_valid_configuration_creates_no_file_and_needs_no_port() {
+    let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let port = taken.local_addr().expect("bound").port();
+    let mut host = host_with_files();
+    host.options.clear();
+    let text = format!(
+        "port 0\ntls-port {port}\nbalancer-port {port}\ntls-cert-file crt\ntls-key-file key\ntls-auth-clients no\n\
+         logfile server.log\npidfile pid\nunixsocket data/socket\nappendfsync no\n"
+    );
+    host.put("node.conf", &text);
+    let before = names_in(&host.path(""));
+    let (status, warnings) = check(&host, &["node.conf"]);
+    assert_eq!(status, Some(0), "{warnings}");
+    assert!(warnings.contains("appendfsync"), "{warnings}");
+    assert_eq!(names_in(&host.path("")), before);
+}
+
+#[test]
+fn a_running_node_is_not_disturbed() {
+    let mut host = Host::new("true");
+    let options = ["--pidfile", "pid", "--logfile", "server.log"];
+    assert_eq!(host.start(&options).ask("SET k v"), "OK");
+    let pid = fs::read(host.path("pid")).expect("written");
+    let rejoin = [
+        "--rejoin",
+        "--cluster",
+        "1=127.0.0.1:1 2=127.0.0.1:2",
+        "--appendfsync",
+        "no",
+    ];
+    let (status, errors) = check(&host, &[&options[..], &rejoin].concat());
+    assert_eq!(status, Some(0), "{errors}");
+    assert_eq!(fs::read(host.path("pid")).ok(), Some(pid));
+    assert!(host.path("data/identity").exists());
+    assert!(!host.log().contains("appendfsync"));
+    assert_eq!(host.client().ask("GET k"), "v");
+}
+
+#[test]
+fn the_check_and_a_start_refuse_alike_before_the_directory_exists() {
+    let mut host = host_with_files();
+    host.options.clear();
+    for (line, cause) in [
+        ("--include missing.conf", "missing.conf"),
+        ("--requirepass-file missing", "cannot read the file"),
+        ("--aclfile bad.acl", "bad.acl:1"),
+        ("--user app +nosuch", "nosuch"),
+        (
+            "--tls-port 1 --tls-auth-clients no --tls-cert-file crt --tls-key-file other-key",
+            "TLS: ",
+        ),
+        ("--cluster 2=127.0.0.1:1", "no entry for this one"),
+        ("--cluster 1=127.0.0.1:1 --requirepass x", "unauthenticated"),
+        (
+            "--cluster 1=127.0.0.1:1:2 --port 2",
+            "the peer port must differ from port",
+        ),
+        ("--port 1 --http-port 1", "http-port must differ from port"),
+        ("--port 1 --sentinel-tls-port 2", "requires tls-port"),
+        ("--unixsocket ", "no client could connect"),
+        ("--holdfast-heartbeat-interval-ms 1000", "at least 4 times"),
+        ("--rejoin", "--rejoin needs"),
+        ("--import-time now", "--import-time needs"),
+        ("--logfile missing/log", "No such file"),
+    ] {
+        let line = format!("--port 0 --unixsocket socket {line}");
+        let arguments: Vec<&str> = line.split(' ').collect();
+        let (status, errors) = check(&host, &arguments);
+        assert_eq!(status, Some(1), "{line}: {errors}");
+        for errors in [errors, host.refusal(&arguments)] {
+            assert!(errors.contains(cause), "{line}: {errors}");
+        }
+        assert!(!host.path("data").exists(), "{line}");
+    }
+}
+
+#[test]
+fn independent_errors_are_listed_together() {
+    let mut host = host_with_files();
+    host.options.clear();
+    let line = "--aclfile bad.acl --tls-port 1 --import missing --unixsocket missing/socket --dir crt/data";
+    let (status, errors) = check(&host, &line.split(' ').collect::<Vec<_>>());
+    assert_eq!(status, Some(1), "{errors}");
+    for cause in ["bad.acl:1", "TLS: ", "--import: ", "unixsocket: ", "dir: "] {
+        assert!(errors.contains(cause), "{cause}: {errors}");
+    }
+}
