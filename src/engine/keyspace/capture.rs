@@ -3,7 +3,8 @@
 //! The server starts a capture at a batch boundary and advances it a few keys at a time. The
 //! traversal follows SCAN positions, which do not change when a table grows. A key that the
 //! traversal has not reached is copied before its first change, and marked to be skipped. New keys
-//! are marked too. When a database is flushed, the capture takes over its old contents.
+//! are marked too. When hash slots change their database, the capture follows them. When they are
+//! flushed or given to another shard, it takes over their tables.
 //!
 //! A large hash, set or sorted set is only registered at that point. It is captured in pieces after
 //! the traversal, so that no other key comes between its pieces.
@@ -11,14 +12,19 @@
 //! Invariants: exactly the keys that existed at the start are captured, each once and with its
 //! value at that time. A source's `keys_left` is the number of keys still to capture.
 
+mod by_slot;
+
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use super::budget::Budget;
-use super::database::{Database, place_of, position, scan_position};
+use super::database::{Database, place_of, position, scan_position, slot_at};
 use super::{DatabaseIndex, Discarded, Entry, Key, Keyspace, Part};
 use crate::captured::{CapturedKeys, LargeKey, Piece};
 use crate::hashing::HashSeed;
+use crate::slots::LAST_SLOT;
 use crate::table::Table;
+use by_slot::BySlot;
 
 /// A step ends early if its keys have more than this size on average.
 const BYTES_PER_KEY: usize = 16 << 10;
@@ -28,8 +34,8 @@ const BYTES_PER_KEY: usize = 16 << 10;
 pub(super) struct Capture {
     /// The databases as they were numbered at the beginning.
     sources: Vec<Source>,
-    /// Which source each database of the keyspace holds now; none after a flush.
-    held: Vec<Option<usize>>,
+    /// For each database of the keyspace, the source whose keys a slot holds now; none after a flush.
+    held: Vec<BySlot<Option<usize>>>,
     /// The source that is being walked.
     at: usize,
     captured: CapturedKeys,
@@ -44,7 +50,10 @@ pub(super) struct Capture {
 /// One database as it was at the beginning.
 #[derive(Debug)]
 struct Source {
-    place: Place,
+    /// The database of the keyspace that a slot is in now; none if it is in `own`.
+    places: BySlot<Option<DatabaseIndex>>,
+    /// The tables that have left the keyspace, without their indexes.
+    own: Option<Box<Database>>,
     /// The first SCAN position not yet visited; `None` once the traversal has finished.
     next: Option<u64>,
     keys_left: usize,
@@ -52,16 +61,6 @@ struct Source {
     passed: Table<Mark>,
     /// The registered keys whose last piece is still to come.
     large: BTreeMap<Box<[u8]>, LargeKey>,
-}
-
-#[derive(Debug)]
-enum Place {
-    /// The database is in the keyspace at this index.
-    Keyspace(DatabaseIndex),
-    /// The database was flushed, and the capture owns its old contents.
-    Own(Box<Database>),
-    /// The database has been traversed.
-    Done,
 }
 
 /// A 128-bit key fingerprint: the key's hash and an independent checksum.
@@ -85,10 +84,6 @@ impl Source {
 
     fn has_reached(&self, key: Key<'_>) -> bool {
         self.next.is_none_or(|next| scan_position(key.place) < next)
-    }
-
-    fn has_left(&self, slot: u16) -> bool {
-        self.next.is_none_or(|next| position(slot + 1, 0) <= next)
     }
 
     fn is_passed(&self, mark: Mark) -> bool {
@@ -140,7 +135,8 @@ impl Keyspace {
         self.end_capture();
         let numbers = (0..self.allocated_databases_count()).map(DatabaseIndex);
         let sources = numbers.map(|index| Source {
-            place: Place::Keyspace(index),
+            places: BySlot::all(Some(index)),
+            own: None,
             next: Some(0),
             keys_left: self.len(index),
             passed: Table::new(),
@@ -148,7 +144,10 @@ impl Keyspace {
         });
         self.capture = Some(Box::new(Capture {
             sources: sources.collect(),
-            held: (0..self.databases.len()).map(Some).collect(),
+            held: (0..self.databases.len())
+                .map(Some)
+                .map(BySlot::all)
+                .collect(),
             at: 0,
             captured: CapturedKeys::default(),
             captured_count: 0,
@@ -219,9 +218,7 @@ impl Keyspace {
         let mut large = Vec::new();
         for source in capture.sources {
             large.extend(source.large.into_values());
-            if let Place::Own(database) = source.place {
-                self.discarded.push(Discarded::database(database));
-            }
+            self.discarded.extend(source.own.map(Discarded::database));
         }
         if !capture.captured.is_empty() || !large.is_empty() {
             self.discarded
@@ -241,76 +238,77 @@ impl Keyspace {
         let Some(mut capture) = self.capture.take() else {
             return;
         };
-        if let Some(number) = capture.held[index.0 as usize] {
+        if let Some(number) = capture.held[index.0 as usize].get(key.place.slot) {
             let found = self.database(index).find(key);
             capture.before_part_changes(self, number, key, found, part);
         }
         self.capture = Some(capture);
     }
 
-    /// Like [`Self::capture_part`] in database `index`, for each key of a slot of `holder`.
-    /// Once the traversal has left the slot, only its large keys are visited.
-    pub(super) fn capture_slot(&mut self, index: DatabaseIndex, holder: DatabaseIndex, slot: u16) {
-        let Some(mut capture) = self.capture.take() else {
-            return;
-        };
-        if let Some(number) = capture.held[index.0 as usize] {
-            capture.before_slot_changes(self, number, index, self.database(holder), slot);
-        }
-        self.capture = Some(capture);
-    }
-
-    /// Discards a flushed database, or hands it to the capture if that still needs it.
+    /// Discards a flushed database, except what the capture still needs of it.
     pub(super) fn let_go(&mut self, index: DatabaseIndex, database: Database) {
-        let database = Box::new(database);
-        let Some(capture) = &mut self.capture else {
-            return self.discarded.push(Discarded::database(database));
-        };
-        let number = capture.held[index.0 as usize].take();
-        match number.map(|number| &mut capture.sources[number]) {
-            Some(source) if source.needs_database() => source.place = Place::Own(database),
-            _ => self.discarded.push(Discarded::database(database)),
-        }
+        self.let_slots_go(index, 0..=LAST_SLOT, database);
     }
 
-    /// Updates the capture after SWAPDB.
-    pub(super) fn capture_swapped(&mut self, one: DatabaseIndex, other: DatabaseIndex) {
+    /// Like [`Self::let_go`], for the keys that were `removed` from some slots.
+    pub(super) fn let_slots_go(
+        &mut self,
+        index: DatabaseIndex,
+        slots: RangeInclusive<u16>,
+        mut removed: Database,
+    ) {
+        if let Some(capture) = &mut self.capture {
+            capture.take_over(index, slots, &mut removed);
+        }
+        self.discarded.push(Discarded::database(Box::new(removed)));
+    }
+
+    /// Updates the capture after two databases have exchanged the keys of `slots`.
+    pub(super) fn capture_swapped(
+        &mut self,
+        one: DatabaseIndex,
+        other: DatabaseIndex,
+        slots: RangeInclusive<u16>,
+    ) {
         let Some(capture) = &mut self.capture else {
             return;
         };
-        capture.held.swap(one.0 as usize, other.0 as usize);
-        for index in [one, other] {
-            if let Some(number) = capture.held[index.0 as usize]
-                && let Place::Keyspace(place) = &mut capture.sources[number].place
-            {
-                *place = index;
+        let held = [one, other].map(|it| capture.release(it, slots.clone()));
+        for (index, ranges) in [other, one].into_iter().zip(held) {
+            for (slots, number) in ranges {
+                capture.held[index.0 as usize].replace(slots.clone(), Some(number));
+                capture.sources[number].places.replace(slots, Some(index));
             }
         }
     }
 }
 
 impl Capture {
-    fn before_slot_changes(
+    /// Notes that `slots` of a database hold no source's keys any more. Returns whose they held.
+    fn release(
         &mut self,
-        keyspace: &Keyspace,
-        number: usize,
         index: DatabaseIndex,
-        holder: &Database,
-        slot: u16,
+        slots: RangeInclusive<u16>,
+    ) -> Vec<(RangeInclusive<u16>, usize)> {
+        let held = self.held[index.0 as usize].replace(slots, None).into_iter();
+        held.filter_map(|(slots, number)| Some((slots, number?)))
+            .collect()
+    }
+
+    fn take_over(
+        &mut self,
+        index: DatabaseIndex,
+        slots: RangeInclusive<u16>,
+        removed: &mut Database,
     ) {
-        let source = &self.sources[number];
-        let entries: Box<dyn Iterator<Item = &Entry> + '_> = if source.has_left(slot) {
-            let keys = source.large.keys().map(|name| keyspace.key(name));
-            let in_slot = keys.filter(|key| key.place.slot == slot);
-            let large: Vec<&Entry> = in_slot.filter_map(|key| holder.find(key)).collect();
-            Box::new(large.into_iter())
-        } else {
-            Box::new(holder.iter_slot(slot))
-        };
-        for entry in entries {
-            let key = keyspace.key(entry.key());
-            let found = keyspace.database(index).find(key);
-            self.before_part_changes(keyspace, number, key, found, &mut Part::All);
+        for (slots, number) in self.release(index, slots) {
+            let source = &mut self.sources[number];
+            source.places.replace(slots.clone(), None);
+            if source.needs_database() && removed.has_keys_in(slots.clone()) {
+                let empty = || Box::new(Database::new(self.seed));
+                let own = source.own.get_or_insert_with(empty);
+                slots.for_each(|slot| own.put_table(slot, removed.take_table(slot)));
+            }
         }
     }
 
@@ -376,18 +374,17 @@ impl Capture {
 
     fn next_piece(&mut self, keyspace: &Keyspace) -> Option<Piece> {
         let source = self.sources.iter_mut().find(|it| !it.large.is_empty())?;
-        let database = match &source.place {
-            Place::Keyspace(index) => keyspace.database(*index),
-            Place::Own(database) => database,
-            Place::Done => unreachable!("a database is kept for its large keys"),
-        };
         let (name, mut large) = source.large.pop_first()?;
         let key = Key {
             bytes: &name,
             place: place_of(self.seed, &name),
         };
+        let place = source.places.get(key.place.slot);
+        let database = place
+            .map(|it| keyspace.database(it))
+            .or(source.own.as_deref());
         self.large_bytes -= large.bytes();
-        let piece = large.next_piece(database.find(key));
+        let piece = large.next_piece(database.and_then(|it| it.find(key)));
         if !large.is_complete() {
             self.large_bytes += large.bytes();
             source.large.insert(name, large);
@@ -406,22 +403,21 @@ impl Capture {
                 self.at += 1;
                 continue;
             };
+            let (last_slot, place) = source.places.range_of(slot_at(from));
+            let end = position(last_slot + 1, 0);
             // Move it out temporarily so that `self` can be borrowed mutably.
-            let place = std::mem::replace(&mut source.place, Place::Done);
-            let next = match &place {
-                Place::Keyspace(index) => {
-                    self.walk_database(keyspace, keyspace.database(*index), from, budget)
-                }
-                Place::Own(database) => self.walk_database(keyspace, database, from, budget),
-                Place::Done => None,
-            };
+            let own = source.own.take();
+            let database = place.map(|it| keyspace.database(it)).or(own.as_deref());
+            let next = database
+                .filter(|it| it.has_keys_in(slot_at(from)..=last_slot))
+                .and_then(|it| self.walk_database(keyspace, it, from, budget))
+                .filter(|&next| next < end)
+                .or((last_slot < LAST_SLOT).then_some(end));
             let source = &mut self.sources[self.at];
             source.next = next;
-            match place {
-                Place::Own(database) if !source.needs_database() => {
-                    keyspace.discarded.push(Discarded::database(database));
-                }
-                place => source.place = place,
+            match source.needs_database() {
+                true => source.own = own,
+                false => keyspace.discarded.extend(own.map(Discarded::database)),
             }
             if next.is_none() {
                 source.passed = Table::new();

@@ -43,6 +43,11 @@ impl SlotCounts {
         self.change(slot, u32::MAX); // wraps: minus one
     }
 
+    pub(super) fn resize(&mut self, slot: u16, old_len: usize, new_len: usize) {
+        self.total = self.total - old_len + new_len;
+        self.change(slot, new_len.wrapping_sub(old_len) as u32);
+    }
+
     /// Adds the counts of other keys.
     pub(super) fn add(&mut self, other: &Self) {
         self.total += other.total;

@@ -7,6 +7,7 @@
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use super::budget::Budget;
 use super::counts::{SLOTS, SlotCounts};
@@ -127,6 +128,11 @@ impl Database {
         self.slots.get(usize::from(slot)).map_or(0, Table::len)
     }
 
+    pub(super) fn has_keys_in(&self, slots: RangeInclusive<u16>) -> bool {
+        let first = self.counts.next_occupied(*slots.start());
+        first.is_some_and(|slot| slots.contains(&slot))
+    }
+
     pub(super) fn find(&self, key: Key<'_>) -> Option<&Entry> {
         self.slots
             .get(usize::from(key.place.slot))?
@@ -211,11 +217,9 @@ impl Database {
 
     /// Removes and returns all keys of a hash slot.
     pub(super) fn take_slot(&mut self, slot: u16) -> Table<Entry> {
-        let table = self.slots.get_mut(usize::from(slot));
-        let table = table.map(std::mem::take).unwrap_or_default();
+        let table = self.take_table(slot);
         for entry in table.iter() {
             let key = self.key_of(slot, entry);
-            self.counts.decrease(slot);
             if let Some(deadline) = entry.expires_at_ms() {
                 self.remove_deadline(deadline, key.place);
             }
@@ -226,10 +230,8 @@ impl Database {
 
     /// Fills an empty hash slot with what [`Self::take_slot`] has returned in another database.
     pub(super) fn put_slot(&mut self, slot: u16, table: Table<Entry>) {
-        assert_eq!(self.slot_len(slot), 0, "slot {slot} must be empty");
         for entry in table.iter() {
             let place = self.key_of(slot, entry).place;
-            self.counts.increase(slot);
             if let Some(deadline) = entry.expires_at_ms() {
                 self.add_deadline(deadline, place, Index::of(entry));
             }
@@ -240,8 +242,25 @@ impl Database {
                 self.field_deadlines.insert(Deadline::new(at_ms, place));
             }
         }
-        self.slots.resize_with(SLOTS, Table::new);
-        self.slots[usize::from(slot)] = table;
+        self.put_table(slot, table);
+    }
+
+    /// Like [`Self::take_slot`] in constant time, for a database whose indexes are no longer used.
+    pub(super) fn take_table(&mut self, slot: u16) -> Table<Entry> {
+        let table = self.slots.get_mut(usize::from(slot));
+        let table = table.map(std::mem::take).unwrap_or_default();
+        self.counts.resize(slot, table.len(), 0);
+        table
+    }
+
+    /// Like [`Self::put_slot`], for such a database.
+    pub(super) fn put_table(&mut self, slot: u16, table: Table<Entry>) {
+        assert_eq!(self.slot_len(slot), 0, "slot {slot} must be empty");
+        if !table.is_empty() {
+            self.counts.resize(slot, 0, table.len());
+            self.slots.resize_with(SLOTS, Table::new);
+            self.slots[usize::from(slot)] = table;
+        }
     }
 
     /// Merges in a database with the same seed. Returns `None` on a duplicate key, which leaves
@@ -654,6 +673,11 @@ pub(crate) fn scan_position(place: KeyHash) -> u64 {
 
 pub(super) fn position(slot: u16, place: u64) -> u64 {
     u64::from(slot) << SCAN_PLACE_BITS | place
+}
+
+/// The hash slot of a valid SCAN position.
+pub(super) const fn slot_at(position: u64) -> u16 {
+    (position >> SCAN_PLACE_BITS) as u16
 }
 
 fn below(random: &mut dyn FnMut() -> u64, bound: usize) -> Option<usize> {

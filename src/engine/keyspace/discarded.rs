@@ -1,11 +1,9 @@
 //! Removed values and databases, which the server frees on another thread.
 
-use super::Entry;
 use super::database::Database;
 use super::outgoing::Outgoing;
 use crate::captured::{CapturedKeys, LargeKey};
 use crate::search::Maintained;
-use crate::table::Table;
 use crate::value::Value;
 
 /// Large removed data. It is freed on the thread that drops this wrapper.
@@ -25,10 +23,6 @@ impl Discarded {
         Self(Garbage::Outgoing(copy))
     }
 
-    pub(super) const fn slots(tables: Vec<Table<Entry>>) -> Self {
-        Self(Garbage::Slots(tables))
-    }
-
     pub(super) fn index(index: Maintained) -> Self {
         Self(Garbage::Index(Box::new(index)))
     }
@@ -44,7 +38,6 @@ impl Discarded {
             Garbage::Captured(it) => (it.0.len() + it.1.len()) as u64,
             Garbage::Index(it) => it.index.documents_count() as u64,
             Garbage::Database(database) => database.len() as u64,
-            Garbage::Slots(tables) => tables.iter().map(|table| table.len() as u64).sum(),
         }
     }
 }
@@ -59,7 +52,6 @@ enum Garbage {
     #[expect(dead_code, reason = "as above")]
     Outgoing(Box<Outgoing>),
     Database(Box<Database>),
-    Slots(Vec<Table<Entry>>),
     Index(Box<Maintained>),
     /// What an aborted snapshot has not written.
     Captured(Box<(CapturedKeys, Vec<LargeKey>)>),

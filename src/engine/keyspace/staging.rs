@@ -9,7 +9,7 @@
 use std::ops::RangeInclusive;
 
 use super::database::Database;
-use super::{DatabaseIndex, Discarded, Keyspace, Mode};
+use super::{DatabaseIndex, Keyspace, Mode};
 use crate::hashing::hash_slot;
 use crate::slots::{LAST_SLOT, SlotMap};
 
@@ -62,38 +62,31 @@ impl Keyspace {
         let mut count = 0;
         for slot in slots.clone() {
             count += self.slot_len(SERVED, slot);
-            self.capture_slot(SERVED, SERVED, slot);
             if self.mode == Mode::Execute && self.changed.is_followed() {
                 let entries = self.databases[SERVED.0 as usize].iter_slot(slot);
                 entries.for_each(|it| self.changed.note(it.key()));
             }
         }
-        if count == 0 {
-            return;
-        }
         self.changes_count += count as u64;
-        let seed = self.seed;
+        let mut removed = Database::new(self.seed);
         let served = self.database_mut(SERVED);
-        let removed = if count > served.len() / 2 {
-            let mut old = Box::new(std::mem::replace(served, Database::new(seed)));
+        if count > served.len() / 2 {
+            std::mem::swap(served, &mut removed);
             let others = (0..=LAST_SLOT).filter(|it| !slots.contains(it));
-            transfer(others, &mut old, served);
-            Discarded::database(old)
+            transfer(others, &mut removed, served);
         } else {
-            Discarded::slots(slots.map(|slot| served.take_slot(slot)).collect())
-        };
-        self.discarded.push(removed);
+            for slot in slots.clone() {
+                removed.put_table(slot, served.take_slot(slot));
+            }
+        }
+        self.let_slots_go(SERVED, slots, removed);
     }
 
     /// Replaces the keys of `slots` in database 0 by the staged ones.
     pub(crate) fn adopt_staged(&mut self, slots: RangeInclusive<u16>) {
         self.remove_slots(slots.clone());
-        let mut count = 0;
-        for slot in slots.clone() {
-            count += self.slot_len(STAGING, slot);
-            self.capture_slot(STAGING, STAGING, slot);
-            self.capture_slot(SERVED, STAGING, slot);
-        }
+        self.capture_swapped(SERVED, STAGING, slots.clone());
+        let count: usize = slots.clone().map(|it| self.slot_len(STAGING, it)).sum();
         self.changes_count += count as u64;
         if let [served, staged, ..] = &mut self.databases[..] {
             if count == staged.len() && count > served.len() {

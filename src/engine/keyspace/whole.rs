@@ -81,7 +81,7 @@ impl Keyspace {
     /// Exchanges two databases.
     pub(crate) fn swap(&mut self, one: DatabaseIndex, other: DatabaseIndex) {
         self.databases.swap(one.0 as usize, other.0 as usize);
-        self.capture_swapped(one, other);
+        self.capture_swapped(one, other, 0..=crate::slots::LAST_SLOT);
         self.mark_databases_changed(&[one, other]);
     }
 }

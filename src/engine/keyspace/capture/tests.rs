@@ -109,10 +109,25 @@ fn collect(keyspace: &mut Keyspace, into: &mut (Digest, usize)) {
     }
 }
 
+/// Gives or takes a random range of slots.
+fn random_handover(keyspace: &mut Keyspace, dice: &mut Dice) {
+    let [one, other] = [(); 2].map(|()| match dice.below(8) {
+        0 => 0,
+        1 => LAST_SLOT,
+        _ => dice.below(LAST_SLOT.into()) as u16,
+    });
+    let slots = one.min(other)..=one.max(other);
+    match dice.below(2) {
+        0 => keyspace.remove_slots(slots),
+        _ => keyspace.adopt_staged(slots),
+    }
+    keyspace.check_indexes("after a handover");
+}
+
 #[test]
 fn a_capture_is_point_in_time_under_random_commands() {
     let table = CommandTable::default();
-    for seed in 1..25 {
+    for seed in 1..49 {
         let names = if seed % 2 == 0 { SCATTERED } else { TOGETHER };
         let mut dice = Dice(seed * 0x9e37_79b9);
         let mut keyspace = keyspace();
@@ -127,6 +142,9 @@ fn a_capture_is_point_in_time_under_random_commands() {
         loop {
             for _ in 0..dice.below(60) {
                 random_command(&mut keyspace, &table, &mut dice, names);
+            }
+            if seed > 24 && steps < 10 {
+                random_handover(&mut keyspace, &mut dice);
             }
             let step = usize::try_from(dice.below(20)).expect("small");
             let walked = keyspace.walk_capture(step);
@@ -227,12 +245,11 @@ fn a_handover_at_any_point_leaves_the_capture_complete() {
         for _ in 0..steps {
             keyspace.walk_capture(1);
         }
+        let progress = keyspace.capture_progress();
         keyspace.adopt_staged(slot..=slot);
+        assert_eq!(keyspace.capture_progress(), progress, "it copies no key");
         while keyspace.walk_capture(64) == Walk::Underway {}
-        let whole_count = keyspace.take_captured(CapturedKeys::default()).len();
-        // A registered hash has left its database, so the capture must hold it.
-        let holds_hash = keyspace.uncaptured_pieces_bytes() > 0;
-        assert_eq!(holds_hash, whole_count < 6002, "{steps}");
+        assert_eq!(keyspace.uncaptured_pieces_bytes(), 0, "it clones no hash");
         while keyspace.capture_piece().is_some() {}
         let end = keyspace.end_capture().expect("a capture");
         assert_eq!((end.keys_count, end.missed_count), (6002, 0), "{steps}");
