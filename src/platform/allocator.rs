@@ -1,82 +1,18 @@
-//! The global allocator: mimalloc, plus a count of allocated bytes for `used_memory` and
-//! `maxmemory`. Each thread counts locally and flushes to the global counter in large steps, which
-//! avoids contention on one cache line.
+//! The allocator of `holdfast-memory`, and how a node returns its free pages to the system.
 
-#![expect(unsafe_code, reason = "`GlobalAlloc` is an unsafe trait")]
-
-use std::alloc::{GlobalAlloc, Layout};
-use std::cell::Cell;
-use std::ffi::c_void;
-use std::sync::atomic::{AtomicIsize, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use holdfast_engine::relocate::{Block, Page};
+pub use holdfast_memory::{Counting, peak_bytes, used_bytes};
+pub(crate) use holdfast_memory::{
+    Exemption, Footprint, collect, counted_bytes, exempt, exempt_bytes, flush_thread, page_of,
+    purge, thread_bytes, with_exemption,
+};
 use holdfast_resp::Reply;
-use mimalloc::MiMalloc;
 
-/// A thread flushes its local count once it reaches this many bytes, in either direction.
-const FLUSH_THRESHOLD_BYTES: isize = 32 * 1024;
 /// Shorter than mimalloc's `purge_delay`, so that other threads never find pages due for purging.
 const PURGE_INTERVAL: Duration = Duration::from_millis(700);
 /// A smaller change of the allocated bytes does not count for [`Trimmer`].
 const SETTLED_BYTES_MAX: usize = 256 << 10;
-/// Every block of mimalloc has this alignment. [`MiMalloc`] requests it anyway, and the padding for
-/// that moves a block that fills its size class into the next one, which is up to 25 % larger.
-const NATURAL_ALIGNMENT: usize = align_of::<usize>();
-/// A larger block has a page of its own.
-const CLASS_BYTES_MAX: usize = 512 << 10;
-
-/// The allocated bytes that count against `maxmemory`. They have their own counter, because a
-/// difference of two would be wrong while another thread changes both.
-static COUNTED: AtomicIsize = AtomicIsize::new(0);
-/// All other allocated bytes.
-static EXEMPT: AtomicIsize = AtomicIsize::new(0);
-/// What rounding up to size classes adds to all of them. Defragmentation cannot recover it.
-static PADDING: AtomicIsize = AtomicIsize::new(0);
-static PEAK: AtomicUsize = AtomicUsize::new(0);
-
-thread_local! {
-    static FLUSHED: Cell<isize> = const { Cell::new(0) };
-    static UNFLUSHED: Cell<isize> = const { Cell::new(0) };
-    static UNFLUSHED_PADDING: Cell<isize> = const { Cell::new(0) };
-    /// Whether the thread is inside [`Exemption::cover`].
-    static IS_EXEMPT: Cell<bool> = const { Cell::new(false) };
-}
-
-/// Mimalloc with a count of allocated bytes.
-#[derive(Debug)]
-pub struct Counting;
-
-// SAFETY: the signatures match those of the linked mimalloc, and any thread may call these
-// functions at any time.
-unsafe extern "C" {
-    safe fn mi_thread_init();
-    safe fn mi_collect(force: bool);
-    safe fn mi_malloc(size: usize) -> *mut c_void;
-    safe fn mi_zalloc(size: usize) -> *mut c_void;
-}
-
-/// `mi_heap_area_t`.
-#[derive(Default)]
-#[repr(C)]
-struct Area {
-    blocks: usize,
-    reserved: usize,
-    committed: usize,
-    used: usize,
-    block_size: usize,
-    full_block_size: usize,
-    page: usize,
-}
-
-// These are internal, so `Cargo.toml` pins mimalloc's version. The public
-// `mi_unsafe_heap_page_is_under_utilized` ignores pages that no thread owns, which hold all data
-// from a snapshot. The public heap walk allows no other running thread.
-// SAFETY: the signatures match those of the pinned mimalloc.
-unsafe extern "C" {
-    fn _mi_safe_ptr_page(address: *const c_void) -> *mut c_void;
-    fn _mi_heap_area_init(area: *mut Area, page: *mut c_void);
-}
 
 /// Starts a thread that returns free pages to the operating system. Without it, mimalloc purges on
 /// whichever thread calls it a second after the pages were freed. That is usually the command
@@ -85,15 +21,14 @@ unsafe extern "C" {
 /// # Errors
 /// The thread cannot be started.
 pub fn start_purging() -> std::io::Result<()> {
-    let purge = || {
-        mi_thread_init();
+    let run = || {
         loop {
             std::thread::sleep(PURGE_INTERVAL);
-            mi_collect(true);
+            purge();
         }
     };
     let thread = std::thread::Builder::new().name("purger".to_owned());
-    thread.spawn(purge).map(drop)
+    thread.spawn(run).map(drop)
 }
 
 /// Makes a thread give up its free pages once memory use has settled. mimalloc otherwise keeps them
@@ -116,78 +51,6 @@ impl Trimmer {
     }
 }
 
-/// Returns all free pages to the operating system now. Too slow for the command thread.
-pub(crate) fn purge() {
-    mi_thread_init();
-    mi_collect(true);
-}
-
-/// Takes back the blocks that other threads have freed in this thread's pages, and gives up the
-/// pages that are empty.
-pub(crate) fn collect() {
-    mi_collect(false);
-}
-
-/// The page of a block, if mimalloc has allocated it. Blocks that another thread has freed may
-/// count as used until [`collect`].
-pub(crate) fn page_of(block: Block<'_>) -> Option<Page> {
-    let mut area = Area::default();
-    // SAFETY: the lookup accepts any address. The block keeps its page allocated, and the page's
-    // header is only read. Another thread may be changing its two 16-bit counts, but an outdated
-    // count only makes a block move, or stay, needlessly.
-    unsafe {
-        let page = _mi_safe_ptr_page(block.as_ptr().cast());
-        if page.is_null() {
-            return None;
-        }
-        _mi_heap_area_init(&raw mut area, page);
-    }
-    Some(Page {
-        address: area.blocks,
-        block_bytes: area.full_block_size,
-        used_bytes: area.used * area.full_block_size,
-        bytes: area.committed,
-    })
-}
-
-/// How the process uses its resident memory, apart from mapped files.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Footprint {
-    /// [`used_bytes`], with each allocation rounded up to its size class.
-    pub(crate) allocated_bytes: usize,
-    /// The rest: mostly free blocks in pages that are still in use.
-    pub(crate) waste_bytes: usize,
-}
-
-impl Footprint {
-    pub(crate) fn measure() -> Self {
-        let padding = PADDING.load(Ordering::Relaxed) + UNFLUSHED_PADDING.get();
-        let allocated_bytes = used_bytes().saturating_add_signed(padding.max(0));
-        Self {
-            allocated_bytes,
-            waste_bytes: super::process_info::anonymous_bytes().saturating_sub(allocated_bytes),
-        }
-    }
-
-    pub(crate) const fn active_bytes(self) -> usize {
-        self.allocated_bytes + self.waste_bytes
-    }
-}
-
-/// The bytes currently allocated, accurate to 32 KiB per thread.
-pub fn used_bytes() -> usize {
-    let flushed = COUNTED.load(Ordering::Relaxed) + EXEMPT.load(Ordering::Relaxed);
-    let used = usize::try_from(flushed + unflushed_bytes()).unwrap_or(0);
-    PEAK.fetch_max(used, Ordering::Relaxed);
-    used
-}
-
-/// The largest value that `used_bytes` has returned.
-pub fn peak_bytes() -> usize {
-    used_bytes();
-    PEAK.load(Ordering::Relaxed)
-}
-
 /// The resident set size, if the operating system reports it.
 pub fn resident_bytes() -> Option<usize> {
     let text = std::fs::read_to_string("/proc/self/statm").ok()?;
@@ -195,277 +58,7 @@ pub fn resident_bytes() -> Option<usize> {
     pages.checked_mul(rustix::param::page_size())
 }
 
-/// The exact number of bytes that this thread has allocated minus those it has freed.
-pub(crate) fn thread_bytes() -> isize {
-    FLUSHED.get().wrapping_add(unflushed_bytes())
-}
-
 /// [`thread_bytes`] without a reply buffer, which has its own limit.
 pub(crate) fn thread_bytes_besides(reply: &Reply) -> isize {
     thread_bytes().wrapping_sub_unsigned(reply.capacity())
-}
-
-/// [`used_bytes`] without the [`Exemption`]s.
-pub(crate) fn counted_bytes() -> usize {
-    usize::try_from(COUNTED.load(Ordering::Relaxed) + unflushed_bytes()).unwrap_or(0)
-}
-
-/// The sum of all [`Exemption`]s.
-pub(crate) fn exempt_bytes() -> usize {
-    usize::try_from(EXEMPT.load(Ordering::Relaxed)).unwrap_or(0)
-}
-
-/// Runs `work`. What it allocates does not count against `maxmemory` until it returns.
-pub(crate) fn exempt<T>(work: impl FnOnce() -> T) -> T {
-    Exemption::default().cover(work)
-}
-
-/// Runs `work`. What it allocates does not count against `maxmemory` until the exemption ends.
-pub(crate) fn with_exemption<T>(work: impl FnOnce() -> T) -> (T, Exemption) {
-    let mut exemption = Exemption::default();
-    (exemption.cover(work), exemption)
-}
-
-/// Allocated bytes that do not count against `maxmemory` until the exemption is ended or dropped.
-/// It is negative if it has covered the freeing of another one's memory.
-#[derive(Debug, Default)]
-pub(crate) struct Exemption(isize);
-
-impl Exemption {
-    /// Exempts this many bytes.
-    pub(crate) fn of(bytes: usize) -> Self {
-        let mut exemption = Self::default();
-        exemption.resize(bytes);
-        exemption
-    }
-
-    /// Runs `work`, and exempts each of its allocations on this thread at once. What it frees is
-    /// subtracted. Of nested calls, the outermost gets all bytes.
-    pub(crate) fn cover<T>(&mut self, work: impl FnOnce() -> T) -> T {
-        if IS_EXEMPT.get() {
-            return work();
-        }
-        flush(UNFLUSHED.take());
-        let bytes_before = thread_bytes();
-        IS_EXEMPT.set(true);
-        let result = work();
-        flush(UNFLUSHED.take());
-        IS_EXEMPT.set(false);
-        self.0 += thread_bytes().wrapping_sub(bytes_before);
-        result
-    }
-
-    /// Also exempts what this thread has allocated since [`thread_bytes`] returned `bytes_before`.
-    pub(crate) fn extend_since(&mut self, bytes_before: isize) {
-        self.add(thread_bytes().wrapping_sub(bytes_before).max(0));
-    }
-
-    /// Exempts exactly this many bytes from now on.
-    pub(crate) fn resize(&mut self, bytes: usize) {
-        self.add(signed(bytes) - self.0);
-    }
-
-    /// Takes over another exemption.
-    pub(crate) fn absorb(&mut self, mut other: Self) {
-        self.0 += std::mem::take(&mut other.0);
-    }
-
-    /// Ends the exemption.
-    pub(crate) fn end(&mut self) {
-        self.resize(0);
-    }
-
-    fn add(&mut self, bytes: isize) {
-        // Most are empty, and I/O threads would contend for the counters on every reply.
-        if bytes != 0 {
-            self.0 += bytes;
-            COUNTED.fetch_sub(bytes, Ordering::Relaxed);
-            EXEMPT.fetch_add(bytes, Ordering::Relaxed);
-        }
-    }
-}
-
-impl Drop for Exemption {
-    fn drop(&mut self) {
-        self.end();
-    }
-}
-
-/// Call before a thread ends. What it has not reported would distort [`used_bytes`] for good.
-pub(super) fn flush_thread() {
-    flush(UNFLUSHED.take());
-}
-
-fn unflushed_bytes() -> isize {
-    UNFLUSHED.try_with(Cell::get).unwrap_or(0)
-}
-
-#[inline]
-fn count(change: isize, padding_change: isize) {
-    let _ = UNFLUSHED_PADDING.try_with(|padding| padding.set(padding.get() + padding_change));
-    // An exiting thread may have lost its thread-local count. Its changes go straight to the global
-    // counter.
-    let left = UNFLUSHED.try_with(|unflushed| {
-        let total = unflushed.get() + change;
-        let is_large = total.abs() >= FLUSH_THRESHOLD_BYTES;
-        unflushed.set(if is_large { 0 } else { total });
-        if is_large { total } else { 0 }
-    });
-    let add = left.unwrap_or(change);
-    if add != 0 {
-        flush(add);
-    }
-}
-
-#[cold]
-fn flush(bytes: isize) {
-    let is_exempt = IS_EXEMPT.try_with(Cell::get).unwrap_or(false);
-    let counter = if is_exempt { &EXEMPT } else { &COUNTED };
-    counter.fetch_add(bytes, Ordering::Relaxed);
-    let padding = UNFLUSHED_PADDING.try_with(Cell::take).unwrap_or(0);
-    PADDING.fetch_add(padding, Ordering::Relaxed);
-    let _ = FLUSHED.try_with(|flushed| flushed.set(flushed.get().wrapping_add(bytes)));
-}
-
-#[inline]
-fn padding(size: usize) -> isize {
-    signed(class_bytes(size) - size)
-}
-
-/// The size class of an allocation. There are four for each power of two, at least 16 bytes apart.
-/// This is `mi_good_size` without the cost of a call.
-#[inline]
-const fn class_bytes(size: usize) -> usize {
-    match size {
-        ..=8 => 8,
-        9..=CLASS_BYTES_MAX => {
-            let last = size - 1;
-            (last | usize::MAX >> ((last | 64).leading_zeros() + 3)) + 1
-        }
-        _ => size,
-    }
-}
-
-#[inline]
-fn signed(bytes: usize) -> isize {
-    // No allocation is larger than isize::MAX, by the contract of `Layout`.
-    bytes as isize
-}
-
-// SAFETY: every call is forwarded to mimalloc, which frees and resizes plain and aligned blocks
-// alike. Counting neither allocates nor unwinds.
-unsafe impl GlobalAlloc for Counting {
-    #[inline]
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        count(signed(layout.size()), padding(layout.size()));
-        if layout.align() <= NATURAL_ALIGNMENT {
-            return mi_malloc(layout.size()).cast();
-        }
-        // SAFETY: mimalloc has the same requirements as this method.
-        unsafe { MiMalloc.alloc(layout) }
-    }
-
-    #[inline]
-    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        count(-signed(layout.size()), -padding(layout.size()));
-        // SAFETY: mimalloc has the same requirements as this method.
-        unsafe { MiMalloc.dealloc(pointer, layout) }
-    }
-
-    #[inline]
-    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        count(signed(layout.size()), padding(layout.size()));
-        if layout.align() <= NATURAL_ALIGNMENT {
-            return mi_zalloc(layout.size()).cast();
-        }
-        // SAFETY: mimalloc has the same requirements as this method.
-        unsafe { MiMalloc.alloc_zeroed(layout) }
-    }
-
-    #[inline]
-    unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
-        let size = layout.size();
-        count(
-            signed(new_size) - signed(size),
-            padding(new_size) - padding(size),
-        );
-        // mimalloc would keep a block of up to twice the new size, and its page would look full.
-        if class_bytes(new_size) < size
-            && size <= CLASS_BYTES_MAX
-            && layout.align() <= NATURAL_ALIGNMENT
-        {
-            let smaller: *mut u8 = mi_malloc(new_size).cast();
-            if !smaller.is_null() {
-                // SAFETY: both blocks have at least `new_size` bytes, and the caller gives up the old one.
-                unsafe {
-                    smaller.copy_from_nonoverlapping(pointer, new_size);
-                    MiMalloc.dealloc(pointer, layout);
-                }
-            }
-            return smaller;
-        }
-        // SAFETY: mimalloc has the same requirements as this method.
-        unsafe { MiMalloc.realloc(pointer, layout, new_size) }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    // SAFETY: the signatures match those of the linked mimalloc.
-    unsafe extern "C" {
-        safe fn mi_good_size(size: usize) -> usize;
-        fn mi_usable_size(block: *const c_void) -> usize;
-    }
-
-    #[test]
-    fn a_block_that_shrinks_moves_to_its_new_size_class() {
-        let [large, small] = [1000, 600].map(|size| Layout::from_size_align(size, 1).unwrap());
-        // SAFETY: no size is zero, and the block is used and freed with its current layout.
-        unsafe {
-            let block = Counting.alloc(large);
-            block.write_bytes(7, large.size());
-            let block = Counting.realloc(block, large, small.size());
-            assert_eq!(mi_usable_size(block.cast()), 640);
-            assert_eq!(std::slice::from_raw_parts(block, small.size()), [7; 600]);
-            Counting.dealloc(block, small);
-        }
-    }
-
-    #[test]
-    fn a_block_that_fills_its_size_class_stays_in_it() {
-        for size in [48, 160, 1536, 3584] {
-            let layout = Layout::from_size_align(size, NATURAL_ALIGNMENT).unwrap();
-            // SAFETY: the size is not zero, and each block is freed once, with its layout.
-            unsafe {
-                for block in [Counting.alloc(layout), Counting.alloc_zeroed(layout)] {
-                    assert_eq!(block.addr() % NATURAL_ALIGNMENT, 0);
-                    assert_eq!(mi_usable_size(block.cast()), size);
-                    Counting.dealloc(block, layout);
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn size_classes_are_those_of_mimalloc() {
-        for size in 1..=CLASS_BYTES_MAX {
-            assert_eq!(class_bytes(size), mi_good_size(size), "{size}");
-        }
-    }
-
-    #[test]
-    fn a_page_reports_its_use_after_its_thread_has_ended() {
-        const BYTES: usize = 7168;
-        // SAFETY: the block is zeroed and never freed.
-        let allocate = || unsafe { &*mi_zalloc(BYTES).cast::<[u8; BYTES]>() };
-        let thread = std::thread::spawn(move || [allocate(), allocate()]);
-        for block in thread.join().unwrap() {
-            let page = page_of(Block::of(&block[100]).unwrap()).unwrap();
-            assert_eq!((page.block_bytes, page.used_bytes), (BYTES, 2 * BYTES));
-            assert!((page.address..page.address + page.bytes).contains(&block.as_ptr().addr()));
-        }
-        assert!(page_of(Block::of("static").unwrap()).is_none());
-    }
 }

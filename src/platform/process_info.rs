@@ -17,13 +17,6 @@ pub(crate) fn resident_bytes() -> usize {
     pages * rustix::param::page_size()
 }
 
-/// The resident memory that no file backs.
-pub(super) fn anonymous_bytes() -> usize {
-    let statm = fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let (resident, shared): (usize, usize) = (field(&statm, 1), field(&statm, 2));
-    resident.saturating_sub(shared) * rustix::param::page_size()
-}
-
 /// The machine's total memory.
 pub(crate) fn machine_bytes() -> usize {
     let meminfo = fs::read_to_string("/proc/meminfo").unwrap_or_default();

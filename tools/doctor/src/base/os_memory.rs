@@ -4,18 +4,16 @@
 
 #![expect(
     unsafe_code,
-    reason = "a mapping keeps memory constant whatever the file's size, and an allocator counts"
+    reason = "a mapping keeps memory constant whatever the file's size"
 )]
 
-use std::alloc::{GlobalAlloc, Layout};
-use std::cell::Cell;
 use std::fs::File;
 use std::ops::Deref;
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
+pub use holdfast_memory::Counting;
 use memmap2::{Mmap, UncheckedAdvice};
-use mimalloc::MiMalloc;
 
 use super::error::DoctorError;
 
@@ -91,67 +89,9 @@ impl Deref for FileBytes {
     }
 }
 
-/// Each thread updates the global counter in steps of this many bytes. An atomic addition per
-/// allocation would cost as much as the allocation itself.
-const STEP_BYTES: u64 = 16 * 1024;
-
-/// Bytes in use. It wraps below zero if one thread frees what another has not yet counted.
-static USED_BYTES: AtomicU64 = AtomicU64::new(0);
-
-thread_local! {
-    /// This thread's unpublished delta, biased by `STEP_BYTES` to keep it unsigned.
-    static UNCOUNTED: Cell<u64> = const { Cell::new(STEP_BYTES) };
-}
-
-/// The binary's allocator: mimalloc, plus a count of the bytes in use. Nothing is counted in a
-/// program that installs a different allocator.
-#[derive(Debug)]
-pub struct Counting;
-
-/// How many bytes are allocated, exact to 16 KiB for each thread.
+/// How many bytes are allocated, exact to 32 KiB for each other thread. Nothing is counted in a
+/// program whose allocator is not [`Counting`].
 #[must_use]
 pub fn used_bytes() -> u64 {
-    let used = USED_BYTES.load(Ordering::Relaxed);
-    if used > u64::MAX / 2 { 0 } else { used }
-}
-
-/// Adds `change` modulo 2^64, so a decrease is passed as its two's complement.
-fn count(change: u64) {
-    // An exiting thread may have lost its thread-local. Its last frees are negligible.
-    let _ending = UNCOUNTED.try_with(|uncounted| {
-        let sum = uncounted.get().wrapping_add(change);
-        if sum <= 2 * STEP_BYTES {
-            uncounted.set(sum);
-        } else {
-            uncounted.set(STEP_BYTES);
-            USED_BYTES.fetch_add(sum.wrapping_sub(STEP_BYTES), Ordering::Relaxed);
-        }
-    });
-}
-
-// SAFETY: every call is passed on to mimalloc unchanged; counting neither allocates nor unwinds.
-unsafe impl GlobalAlloc for Counting {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        count(layout.size() as u64);
-        // SAFETY: the caller upholds the `GlobalAlloc` contract, which is all mimalloc needs.
-        unsafe { MiMalloc.alloc(layout) }
-    }
-
-    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        count((layout.size() as u64).wrapping_neg());
-        // SAFETY: the caller upholds the `GlobalAlloc` contract, which is all mimalloc needs.
-        unsafe { MiMalloc.dealloc(pointer, layout) }
-    }
-
-    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        count(layout.size() as u64);
-        // SAFETY: the caller upholds the `GlobalAlloc` contract, which is all mimalloc needs.
-        unsafe { MiMalloc.alloc_zeroed(layout) }
-    }
-
-    unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
-        count((new_size as u64).wrapping_sub(layout.size() as u64));
-        // SAFETY: the caller upholds the `GlobalAlloc` contract, which is all mimalloc needs.
-        unsafe { MiMalloc.realloc(pointer, layout, new_size) }
-    }
+    holdfast_memory::counted_bytes() as u64
 }
