@@ -304,7 +304,13 @@ impl Capture {
         for (slots, number) in self.release(index, slots) {
             let source = &mut self.sources[number];
             source.places.replace(slots.clone(), None);
-            if source.needs_database() && removed.has_keys_in(slots.clone()) {
+            let needed_from = match (source.large.is_empty(), source.next) {
+                (false, _) => 0,
+                (true, Some(next)) => slot_at(next),
+                (true, None) => continue,
+            };
+            let slots = needed_from.max(*slots.start())..=*slots.end();
+            if removed.has_keys_in(slots.clone()) {
                 let empty = || Box::new(Database::new(self.seed));
                 let own = source.own.get_or_insert_with(empty);
                 slots.for_each(|slot| own.put_table(slot, removed.take_table(slot)));

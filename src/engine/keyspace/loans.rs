@@ -63,7 +63,11 @@ impl Extent {
 
 impl Account {
     fn update(&mut self, keyspace: &Keyspace) {
-        let entry = keyspace.stored(self.database, keyspace.key(&self.key));
+        let stored = |database| keyspace.stored(database, keyspace.key(&self.key));
+        // The end of a move takes a staged key to database 0.
+        let was_staged = self.database == super::STAGING && keyspace.slots.is_some();
+        let entry =
+            stored(self.database).or_else(|| stored(DatabaseIndex(0)).filter(|_| was_staged));
         let live = entry.and_then(Extent::of).unwrap_or_default();
         let shrinkage = self.seen.bytes.saturating_sub(live.bytes);
         let is_overwritten = std::mem::take(&mut self.has_changed)
