@@ -9,6 +9,7 @@
 //! | `skipped` | counts the commands that a replay could not execute |
 //! | `command_filter` | selects commands by their keys |
 //! | `build`, `spill`, `key_groups` | replay within the memory limit, through temporary files |
+//! | `defrag` | keeps a replay's resident memory near the size of its keys |
 //! | `loader`, `server_behavior` | predict what each server would load |
 //! | `plan`, `suspect_keys`, `salvage` | decide what to keep, and track which keys the damage affects |
 //! | `torn` | finds the writes behind a torn transaction |
@@ -18,6 +19,7 @@ pub mod build;
 mod check;
 mod command_filter;
 pub(crate) mod command_names;
+mod defrag;
 mod inspect;
 pub mod item;
 mod key_groups;

@@ -9,6 +9,7 @@ use holdfast_engine::origin::Origin;
 use holdfast_formats::rdb::{RdbReader, Record};
 
 use super::command_names;
+use super::defrag::Defrag;
 use super::replay::{Replay, configured_origin};
 use super::spill::{Parts, Spill};
 use crate::base::error::DoctorError;
@@ -35,6 +36,7 @@ pub struct Build {
     /// The size of the largest key when it was last measured, if that does not count.
     exempt_bytes: u64,
     held: Storage,
+    defrag: Defrag,
     /// The server that wrote the append-only files. `None` for a Raft log.
     origin: Option<Origin>,
 }
@@ -90,6 +92,7 @@ impl Build {
             used_before: used_bytes(),
             exempt_bytes: 0,
             held: Storage::Keys(replay),
+            defrag: Defrag::new(),
             origin: None,
         }
     }
@@ -207,8 +210,11 @@ impl Build {
             .exceeded(format!("{name} makes a string of {reach} bytes")))
     }
 
-    /// Spills all keys to disk if they exceed the memory limit.
+    /// Defragments the keys, and spills all of them to disk if they exceed the memory limit.
     fn make_room(&mut self) -> Result<(), DoctorError> {
+        if let Storage::Keys(replay) = &mut self.held {
+            self.defrag.run_if_due(replay.keyspace_mut());
+        }
         let keys_bytes = used_bytes().saturating_sub(self.used_before);
         let bytes_max = self.bound.keys_bytes_max();
         if keys_bytes.saturating_sub(self.exempt_bytes) <= bytes_max {
@@ -225,7 +231,7 @@ impl Build {
             }
         }
         if self.times_sorted == SORTED_TIMES_MAX {
-            let what = "one key, or all keys that commands use together, must fit in addition to the database tables";
+            let what = "a single key, or a group of keys that commands use together, does not fit";
             return Err(self.bound.exceeded(what.to_owned()));
         }
         if let Storage::Keys(replay) = &mut self.held {

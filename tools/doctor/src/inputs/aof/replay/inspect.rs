@@ -12,6 +12,10 @@ impl Replay {
         &self.keyspace
     }
 
+    pub(crate) const fn keyspace_mut(&mut self) -> &mut Keyspace {
+        &mut self.keyspace
+    }
+
     /// Whether there is a key of this name that has not expired by `time_ms`.
     pub(crate) fn has_at(&self, database: u64, name: &[u8], time_ms: i64) -> bool {
         let Some(entry) = self.entry(database, name) else {
