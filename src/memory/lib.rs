@@ -33,6 +33,9 @@ thread_local! {
     static FLUSHED: Cell<isize> = const { Cell::new(0) };
     static UNFLUSHED: Cell<isize> = const { Cell::new(0) };
     static UNFLUSHED_PADDING: Cell<isize> = const { Cell::new(0) };
+    /// 0 before a thread's first flush and once it is ending: each change is then flushed.
+    static THRESHOLD: Cell<isize> = const { Cell::new(0) };
+    static AT_EXIT: FlushAtExit = const { FlushAtExit };
     /// Whether the thread is inside [`Exemption::cover`].
     static IS_EXEMPT: Cell<bool> = const { Cell::new(false) };
 }
@@ -144,7 +147,7 @@ fn anonymous_bytes() -> usize {
 #[inline]
 pub fn used_bytes() -> usize {
     let flushed = COUNTED.load(Ordering::Relaxed) + EXEMPT.load(Ordering::Relaxed);
-    let used = usize::try_from(flushed + unflushed_bytes()).unwrap_or(0);
+    let used = usize::try_from(flushed + UNFLUSHED.get()).unwrap_or(0);
     PEAK.fetch_max(used, Ordering::Relaxed);
     used
 }
@@ -158,18 +161,13 @@ pub fn peak_bytes() -> usize {
 /// The exact number of bytes that this thread has allocated minus those it has freed.
 #[inline]
 pub fn thread_bytes() -> isize {
-    FLUSHED.get().wrapping_add(unflushed_bytes())
+    FLUSHED.get().wrapping_add(UNFLUSHED.get())
 }
 
 /// [`used_bytes`] without the [`Exemption`]s.
 #[inline]
 pub fn counted_bytes() -> usize {
-    usize::try_from(COUNTED.load(Ordering::Relaxed) + unflushed_bytes()).unwrap_or(0)
-}
-
-/// The sum of all [`Exemption`]s.
-pub fn exempt_bytes() -> usize {
-    usize::try_from(EXEMPT.load(Ordering::Relaxed)).unwrap_or(0)
+    usize::try_from(COUNTED.load(Ordering::Relaxed) + UNFLUSHED.get()).unwrap_or(0)
 }
 
 /// Runs `work`. What it allocates does not count against `maxmemory` until it returns.
@@ -202,11 +200,11 @@ impl Exemption {
         if IS_EXEMPT.get() {
             return work();
         }
-        flush(UNFLUSHED.take());
+        flush();
         let bytes_before = thread_bytes();
         IS_EXEMPT.set(true);
         let result = work();
-        flush(UNFLUSHED.take());
+        flush();
         IS_EXEMPT.set(false);
         self.0 += thread_bytes().wrapping_sub(bytes_before);
         result
@@ -254,41 +252,37 @@ impl Drop for Exemption {
     }
 }
 
-/// Call before a thread ends. What it has not reported would distort [`used_bytes`] for good.
-pub fn flush_thread() {
-    flush(UNFLUSHED.take());
-}
+/// Flushes a thread's count when it ends. The rest would distort [`used_bytes`] for good.
+struct FlushAtExit;
 
-#[inline]
-fn unflushed_bytes() -> isize {
-    UNFLUSHED.try_with(Cell::get).unwrap_or(0)
+impl Drop for FlushAtExit {
+    fn drop(&mut self) {
+        THRESHOLD.set(0);
+        flush();
+    }
 }
 
 #[inline]
 fn count(change: isize, padding_change: isize) {
-    let _ = UNFLUSHED_PADDING.try_with(|padding| padding.set(padding.get() + padding_change));
-    // An exiting thread may have lost its thread-local count. Its changes go straight to the global
-    // counter.
-    let left = UNFLUSHED.try_with(|unflushed| {
-        let total = unflushed.get() + change;
-        let is_large = total.abs() >= FLUSH_THRESHOLD_BYTES;
-        unflushed.set(if is_large { 0 } else { total });
-        if is_large { total } else { 0 }
-    });
-    let add = left.unwrap_or(change);
-    if add != 0 {
-        flush(add);
+    UNFLUSHED_PADDING.set(UNFLUSHED_PADDING.get() + padding_change);
+    let unflushed = UNFLUSHED.get() + change;
+    UNFLUSHED.set(unflushed);
+    if unflushed.abs() >= THRESHOLD.get() {
+        flush();
     }
 }
 
 #[cold]
-fn flush(bytes: isize) {
-    let is_exempt = IS_EXEMPT.try_with(Cell::get).unwrap_or(false);
-    let counter = if is_exempt { &EXEMPT } else { &COUNTED };
+fn flush() {
+    let bytes = UNFLUSHED.take();
+    let counter = if IS_EXEMPT.get() { &EXEMPT } else { &COUNTED };
     counter.fetch_add(bytes, Ordering::Relaxed);
-    let padding = UNFLUSHED_PADDING.try_with(Cell::take).unwrap_or(0);
-    PADDING.fetch_add(padding, Ordering::Relaxed);
-    let _ = FLUSHED.try_with(|flushed| flushed.set(flushed.get().wrapping_add(bytes)));
+    PADDING.fetch_add(UNFLUSHED_PADDING.take(), Ordering::Relaxed);
+    FLUSHED.set(FLUSHED.get().wrapping_add(bytes));
+    // The first access registers the destructor, for which std does not use the global allocator.
+    if AT_EXIT.try_with(|_| ()).is_ok() {
+        THRESHOLD.set(FLUSH_THRESHOLD_BYTES);
+    }
 }
 
 #[inline]

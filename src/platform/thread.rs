@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::{allocator, simulation};
+use super::simulation;
 
 /// Runs `work` on a thread of its own. It must end without help from the caller, because a
 /// simulation runs it at once on the calling thread.
@@ -15,11 +15,7 @@ pub(crate) fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Res
         return Ok(());
     }
     let thread = std::thread::Builder::new().name(name.to_owned());
-    let counted = || {
-        work();
-        allocator::flush_thread();
-    };
-    thread.spawn(counted).map(drop)
+    thread.spawn(work).map(drop)
 }
 
 /// Like [`spawn`], and waits for the result.

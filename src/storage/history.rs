@@ -33,6 +33,7 @@ use holdfast_config::{Config, HistoryLimits};
 use holdfast_wal::archive::{Control, HISTORY_DIRECTORY, directory_of};
 use holdfast_wal::{Covered, GroupId, Recovery, Wal, WalError, WalOptions};
 
+use crate::platform::allocator;
 use crate::storage::snapshot::lower_priority;
 use forecast::{Forecast, Outlook};
 use keeper::Keeper;
@@ -201,7 +202,8 @@ impl History {
 
     /// Adds the bases that are due and prunes. Blocks.
     pub(crate) fn update(&self) {
-        lock(&self.0.keeper).update();
+        // Its buffers must evict no key.
+        allocator::exempt(|| lock(&self.0.keeper).update());
     }
 
     /// Gives way if the next snapshot needs the space. Blocks.

@@ -171,10 +171,10 @@ fn all_sessions<'c>(
 
 /// `# Memory`.
 pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
-    // Read this before the used memory, as eviction does, so that subtracting one from the other
-    // never overstates usage.
-    let uncounted = crate::node::tasks::eviction::uncounted_bytes(&core.group);
+    // The difference of the two fields is what eviction sees, whatever other threads allocate meanwhile.
+    let counted = crate::node::tasks::eviction::counted_bytes(&core.group);
     let (used, peak) = (allocator::used_bytes(), allocator::peak_bytes());
+    let uncounted = used.saturating_sub(counted);
     let resident = process_info::resident_bytes();
     let buffers: usize = all_sessions(&core.clients, session)
         .filter(|one| one.replica.is_none())

@@ -294,19 +294,14 @@ fn is_above(core: &Core, bytes_max: usize) -> bool {
     allocator::used_bytes() > bytes_max && counted_bytes(&core.group) > bytes_max
 }
 
-/// The memory that counts against `maxmemory`.
+/// The memory that counts against `maxmemory`. What eviction would not reduce does not: the log's
+/// copies of recent entries, held push messages, replica streams, and the copies of keys that
+/// background jobs make (Redis does not count a fork's either).
 pub(crate) fn counted_bytes(group: &RaftGroup) -> usize {
     // Read this first. In the other order, memory that the log frees in between would count as data
     // and cause evictions.
     let buffered = buffered_bytes(group);
     allocator::counted_bytes().saturating_sub(buffered)
-}
-
-/// The memory that does not count against `maxmemory`, because eviction would not reduce it: the
-/// log's copies of recent entries, held push messages, replica streams, and the copies of keys that
-/// background jobs make (Redis does not count a fork's either).
-pub(crate) fn uncounted_bytes(group: &RaftGroup) -> usize {
-    buffered_bytes(group) + allocator::exempt_bytes()
 }
 
 /// The memory of the log, and of the keys that a snapshot has yet to write or a move to send.

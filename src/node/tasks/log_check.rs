@@ -9,7 +9,7 @@ use holdfast_wal::{Wal, WalError};
 use tracing::error;
 
 use crate::node::core::{Core, Shared};
-use crate::platform::{simulation, thread};
+use crate::platform::{allocator, simulation, thread};
 use crate::raft_group::snapshots::{self, Purpose};
 
 /// How long the disk is left to the clients and followers that return after a restart.
@@ -32,7 +32,7 @@ pub(crate) async fn run(shared: Shared) {
         }
     }
     let wal = shared.borrow().group.raft().wal().clone();
-    match thread::run("log-check", move || check(&wal)).await {
+    match thread::run("log-check", move || allocator::exempt(|| check(&wal))).await {
         Ok(Ok(())) => {}
         Ok(Err(damage)) => replace(&mut shared.borrow_mut(), &damage),
         Err(error) => error!(%error, "cannot check the log before the snapshot"),

@@ -1,5 +1,7 @@
 //! The copies of keys that background jobs make do not count against `maxmemory`.
 
+use std::time::{Duration, Instant};
+
 use crate::harness::{Client, Host, Node, eventually, expect, free_ports, number_in};
 
 /// The size of the key `{a}`.
@@ -123,4 +125,22 @@ fn snapshots_leave_no_counted_memory_behind() {
     eventually("the memory is back", || {
         counted_bytes(&mut client) < before + (500 << 10)
     });
+}
+
+#[test]
+fn the_forecast_of_the_history_takes_no_counted_memory() {
+    let node = Node::start();
+    let mut client = node.client();
+    // It compresses a sample of the log every two seconds, in buffers of a megabyte.
+    let end = Instant::now() + Duration::from_secs(5);
+    let mut samples = Vec::new();
+    while samples.len() < 200 || Instant::now() < end {
+        expect(&mut client, &[("SET k v", "OK")]);
+        samples.push(counted_bytes(&mut client));
+    }
+    let rises = samples[100..]
+        .windows(2)
+        .map(|it| it[1].saturating_sub(it[0]));
+    let rise = rises.max().unwrap();
+    assert!(rise < 500 << 10, "{rise}");
 }
