@@ -33,7 +33,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         .alias("lua-enable-deprecated-api")
         .only_default(LUA),
     choice("rdb-version-check", &["strict", "relaxed"], "strict")
-        .only_default("An RDB file of an unknown version is always refused."),
+        .only_default("A newer RDB version is read if all its records are known."),
     integer("aof-load-corrupt-tail-max-size", 0, LONG_MAX, "0")
         .only_default("Acknowledged writes are never dropped without `--accept-data-loss`."),
     yes_no("import-mode", "no")
