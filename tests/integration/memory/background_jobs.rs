@@ -132,15 +132,17 @@ fn the_forecast_of_the_history_takes_no_counted_memory() {
     let node = Node::start();
     let mut client = node.client();
     // It compresses a sample of the log every two seconds, in buffers of a megabyte.
-    let end = Instant::now() + Duration::from_secs(5);
-    let mut samples = Vec::new();
-    while samples.len() < 200 || Instant::now() < end {
+    let (began, mut before) = (Instant::now(), usize::MAX);
+    for count in 0..1000 {
         expect(&mut client, &[("SET k v", "OK")]);
-        samples.push(counted_bytes(&mut client));
+        loop {
+            let counted = counted_bytes(&mut client);
+            let rise = counted.saturating_sub(std::mem::replace(&mut before, counted));
+            // The node is still starting at first.
+            assert!(count < 100 || rise < 500 << 10, "{rise}");
+            if began.elapsed() > Duration::from_millis(5 * count) {
+                break;
+            }
+        }
     }
-    let rises = samples[100..]
-        .windows(2)
-        .map(|it| it[1].saturating_sub(it[0]));
-    let rise = rises.max().unwrap();
-    assert!(rise < 500 << 10, "{rise}");
 }
