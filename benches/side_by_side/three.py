@@ -102,7 +102,7 @@ def _run(pace, port, *options):
 @contextlib.contextmanager
 def _redis(flavour, mode):
     """A redis-server with two that replicate it; yields its port."""
-    with Server(flavour, mode) as leader:
+    with Server(flavour, mode, ("--repl-diskless-sync-delay", "0")) as leader:
         follows = ("--replicaof", "127.0.0.1", str(leader.port))
         with Server(flavour, mode, follows), Server(flavour, mode, follows):
             deadline = time.monotonic() + _FOLLOWS_WITHIN_SECONDS
