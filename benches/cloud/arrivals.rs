@@ -58,9 +58,7 @@ fn main() -> Outcome<()> {
         random: Random::default(),
         options,
     };
-    let began = Instant::now();
-    load.run(began)?;
-    println!("seconds={}", began.elapsed().as_secs_f64());
+    println!("per_second={}", load.run()?);
     load.reads.print("read");
     load.writes.print("write");
     Ok(())
@@ -86,7 +84,10 @@ struct Load {
 }
 
 impl Load {
-    fn run(&mut self, began: Instant) -> Outcome<()> {
+    /// Returns the requests answered per second. The wait for the last replies does not count,
+    /// because one slow reply would skew a short run.
+    fn run(&mut self) -> Outcome<f64> {
+        let began = Instant::now();
         let ends = began + Duration::try_from_secs_f64(self.options.seconds)?;
         let mut next = began;
         while Instant::now() < ends {
@@ -102,13 +103,15 @@ impl Load {
             }
             self.receive(if self.idle.is_empty() { ends } else { next })?;
         }
+        let answered_count = self.reads.latencies.len() + self.writes.latencies.len();
+        let per_second = answered_count as f64 / began.elapsed().as_secs_f64();
         while !self.busy.is_empty() {
             if ends.elapsed() >= REPLY_WAIT_MAX {
                 return Err("the server does not answer".into());
             }
             self.receive(ends + REPLY_WAIT_MAX)?;
         }
-        Ok(())
+        Ok(per_second)
     }
 
     /// Exponentially distributed gaps make the arrivals a Poisson process.
@@ -176,7 +179,8 @@ impl Request {
         }
         while let Some(rest) = after_reply(&self.input)? {
             self.input.drain(..self.input.len() - rest.len());
-            self.awaited_count -= 1;
+            let left = self.awaited_count.checked_sub(1);
+            self.awaited_count = left.ok_or("more replies than commands")?;
         }
         Ok(self.awaited_count == 0)
     }

@@ -1,0 +1,52 @@
+"""The imitated cloud: slow volumes, and the distance between zones."""
+
+import contextlib
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from servers import free_port
+from servers.generators import load_generator
+
+
+class Delays(NamedTuple):
+    sync_micros: int
+    round_trip_micros: int
+
+    def write_ms_min(self, nodes_count: int) -> float:
+        """No durable write can be faster: one sync, and with replicas one round trip."""
+        return (self.sync_micros + (self.round_trip_micros if nodes_count > 1 else 0)) / 1000
+
+
+class Cloud:
+    """Owns the directories and processes of one measurement; see `imitated`."""
+
+    def __init__(self, delays: Delays, cleanup: contextlib.ExitStack) -> None:
+        self._delays, self.cleanup = delays, cleanup
+        # The data is in memory, so that the real disk adds no noise.
+        self._data = cleanup.enter_context(tempfile.TemporaryDirectory(dir="/dev/shm"))
+        self._library = f"{cleanup.enter_context(tempfile.TemporaryDirectory())}/slow_disk.so"
+        flags = ["-O2", "-Wall", "-shared", "-fPIC", f"-DSYNC_MICROS={delays.sync_micros}"]
+        subprocess.run(["cc", *flags, "-o", self._library, Path(__file__).with_name("slow_disk.c")], check=True)
+
+    def volume(self) -> dict[str, Any]:
+        """The settings of a `Server` on a new, slow volume."""
+        return {"directory": tempfile.mkdtemp(dir=self._data), "environment": {"LD_PRELOAD": self._library}}
+
+    def from_another_zone(self, port: int) -> int:
+        """Returns a port that leads to this one with a delay."""
+        distant: int = free_port()
+        command = [load_generator("delay-proxy"), f"--from={distant}", f"--to={port}"]
+        command += [f"--round-trip-micros={self._delays.round_trip_micros}"]
+        proxy = self.cleanup.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+        if not (proxy.stdout and proxy.stdout.readline()):
+            raise RuntimeError(f"the proxy on port {distant} did not start")
+        return distant
+
+
+@contextlib.contextmanager
+def imitated(delays: Delays) -> Iterator[Cloud]:
+    with contextlib.ExitStack() as cleanup:
+        yield Cloud(delays, cleanup)
