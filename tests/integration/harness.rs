@@ -7,7 +7,7 @@ mod host;
 mod node;
 mod resp_client;
 
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 pub(crate) use client::{Client, expect, expect_silence, number_in};
@@ -30,7 +30,16 @@ pub(crate) fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
+/// Ports for servers. Each is left in `TIME_WAIT`, so that for a minute the kernel gives it to no other
+/// test, even while its server is down. The server can bind it, because it sets `SO_REUSEADDR`.
 pub(crate) fn free_ports<const COUNT: usize>() -> [u16; COUNT] {
-    let listeners = [(); COUNT].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
-    listeners.map(|listener| listener.local_addr().expect("it is bound").port())
+    [(); COUNT].map(|()| {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let address = listener.local_addr().expect("it is bound");
+        let _client = TcpStream::connect(address).expect("it listens");
+        drop(listener.accept().expect("a connection"));
+        // A child that another test has just forked would keep it listening. Only Linux supports this.
+        let _ = rustix::net::shutdown(&listener, rustix::net::Shutdown::Read);
+        address.port()
+    })
 }

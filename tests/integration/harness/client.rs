@@ -42,10 +42,11 @@ impl Client {
         self.next()
     }
 
-    /// Sends a line.
+    /// Sends a line in one write.
     pub(crate) fn tell(&mut self, line: &str) {
         let stream = self.0.stream.get_mut();
-        write!(stream, "{line}\r\n").expect("the server reads");
+        let sent = stream.write_all(format!("{line}\r\n").as_bytes());
+        sent.expect("the server reads");
     }
 
     /// Sends a line to a server that may have closed the connection already.

@@ -1,9 +1,7 @@
 //! Small Raft groups for the tests of several shards. Clients use their Unix sockets; the client
 //! ports that they are listed with only tell the nodes apart.
 
-use std::net::TcpListener;
-
-use super::{Client, Host, eventually};
+use super::{Client, Host, eventually, free_ports};
 
 /// One Raft group. Node `n` of group `g` is listed with client port `10 * g + n`.
 pub(crate) struct Group {
@@ -23,13 +21,11 @@ impl Group {
     /// Like [`Self::start`], on existing hosts.
     pub(crate) fn start_on(number: usize, hosts: Vec<Host>, options: &[&str]) -> Self {
         let size = hosts.len();
-        let bind = |_| TcpListener::bind("127.0.0.1:0").expect("a port");
-        let sockets: Vec<_> = (0..size).map(bind).collect();
-        let address = |(socket, id): (TcpListener, usize)| {
-            let peer_port = socket.local_addr().expect("bound").port();
+        let address = |id| {
+            let [peer_port] = free_ports();
             format!("127.0.0.1:{}:{peer_port}", 10 * number + id)
         };
-        let addresses: Vec<_> = sockets.into_iter().zip(1..).map(address).collect();
+        let addresses: Vec<_> = (1..=size).map(address).collect();
         let listed = addresses
             .iter()
             .zip(1..)

@@ -1,7 +1,6 @@
 //! [`Host`]: a server whose files, user, limits and restarts the test controls.
 
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::os::unix::fs::chown;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -10,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use super::{Client, eventually};
+use super::{Client, eventually, free_ports};
 
 const NOBODY: u32 = 65534;
 
@@ -64,8 +63,7 @@ impl Host {
 
     /// Three members of a new cluster, not started yet.
     pub(crate) fn members(prelude: &'static str, options: &[&str]) -> [Self; 3] {
-        let sockets = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
-        let ports = sockets.map(|socket| socket.local_addr().expect("bound").port());
+        let ports = free_ports::<3>();
         let member = |id: usize| format!("{id}=127.0.0.1:{id}:{}", ports[id - 1]);
         let members = [1, 2, 3].map(member).join(" ");
         ["1", "2", "3"].map(|id| {
@@ -167,13 +165,9 @@ impl Host {
 
     /// Sets a port option to a free port, and returns that.
     pub(crate) fn open_port(&self, option: &str) -> u16 {
-        let (mut client, mut port) = (self.client(), 0);
-        eventually("a port is free", || {
-            let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
-            port = socket.local_addr().expect("bound").port();
-            drop(socket);
-            client.ask(&format!("CONFIG SET {option} {port}")) == "OK"
-        });
+        let [port] = free_ports();
+        let line = format!("CONFIG SET {option} {port}");
+        eventually(&line, || self.client().ask(&line) == "OK");
         port
     }
 

@@ -1,12 +1,11 @@
 //! JSON documents in imports, exports and the stream of a primary, at and below their format level.
 
 use std::fs;
-use std::net::TcpListener;
 
 use holdfast_formats::crc64;
 use holdfast_formats::rdb::{JSON_TYPE, json_payload, module_id};
 
-use crate::harness::{Client, Host, Node, eventually, expect};
+use crate::harness::{Client, Host, Node, eventually, expect, free_ports};
 
 const TEXT: &str = r#"{"z":[1,2.0],"a":null}"#;
 const CBOR: &[u8] = b"\xa2\x61z\x82\x01\xf9\x40\x00\x61a\xf6";
@@ -120,9 +119,7 @@ fn an_export_has_the_module_form_or_names_the_loss() {
 
 #[test]
 fn a_replica_gets_documents_in_the_full_sync_and_in_the_stream() {
-    let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let port = socket.local_addr().expect("bound").port().to_string();
-    drop(socket);
+    let [port] = free_ports().map(|port: u16| port.to_string());
     let primary = Node::start_with(&["--bind", "127.0.0.1", "--port", &port]);
     let mut writer = primary.client();
     expect(&mut writer, &[(&format!("JSON.SET doc $ '{TEXT}'"), "OK")]);

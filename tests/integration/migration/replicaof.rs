@@ -1,16 +1,13 @@
 //! REPLICAOF on a cluster, with a single node as the primary.
 
 use std::fs;
-use std::net::TcpListener;
 
 use super::initial_import::{LIBRARY, first_answer, import, is_not_ready};
-use crate::harness::{Client, Host, Node, eventually};
+use crate::harness::{Client, Host, Node, eventually, free_ports};
 
 /// A primary with `count` keys and the password `secret`, a client of it, and its port.
 fn primary(count: usize) -> (Node, Client, String) {
-    let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let port = socket.local_addr().expect("bound").port().to_string();
-    drop(socket);
+    let [port] = free_ports().map(|port: u16| port.to_string());
     let node = Node::start_with(&["--bind", "127.0.0.1", "--port", &port]);
     let mut client = node.client();
     assert_eq!(client.ask(&format!("DEBUG POPULATE {count}")), "OK");

@@ -1,6 +1,8 @@
 //! Several shards: joining, redirects, PUBLISH, SHARD EACH, and shards that are lost.
 
-use crate::harness::{Group, Host, Node, await_blocked, deployment, eventually, expect, hand_over};
+use crate::harness::{
+    Group, Host, Node, await_blocked, deployment, eventually, expect, free_ports, hand_over,
+};
 
 const LIBRARY: &str =
     "\"#!lua name=one\\nredis.register_function('one', function() return 1 end)\"";
@@ -88,12 +90,8 @@ fn a_single_node_with_data_becomes_the_first_shard() {
         &[("SET a 1", "OK"), ("SHARD MODE STRICT", "OK")],
     );
     let two = Group::start(2, 1, &[]);
-    let socket = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-    let listed = format!(
-        "1=127.0.0.1:11:{}",
-        socket.local_addr().expect("bound").port()
-    );
-    drop(socket);
+    let [port] = free_ports();
+    let listed = format!("1=127.0.0.1:11:{port}");
     let mut client = host.start(&["--cluster", &listed, "--bind", "127.0.0.1"]);
     eventually("it joins", || client.ask(&add(&two)) == "[2]");
     two.await_reply("GET a", "MOVED 15495 127.0.0.1:11");
@@ -246,12 +244,8 @@ fn a_shard_is_found_again_after_all_its_addresses_have_changed() {
     let [mut one, mut two] = deployment(&[]);
     one.hosts[0].kill();
     two.hosts[0].kill();
-    let socket = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-    let listed = format!(
-        "1=127.0.0.1:19:{}",
-        socket.local_addr().expect("bound").port()
-    );
-    drop(socket);
+    let [port] = free_ports();
+    let listed = format!("1=127.0.0.1:19:{port}");
     one.hosts[0]
         .options
         .extend(["--cluster".to_owned(), listed]);

@@ -4,7 +4,7 @@ use std::fs::{self, Permissions};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
 
-use crate::harness::{Host, eventually, names_in, write_megabytes};
+use crate::harness::{Host, eventually, free_ports, names_in, write_megabytes};
 
 /// Files whose names resemble Holdfast's own.
 const FOREIGN: [&str; 9] = [
@@ -47,9 +47,8 @@ fn expect_foreign_files(host: &Host) {
 
 /// Starts the server with `--rejoin`, as a member whose only peer never answers.
 fn rejoin(host: &mut Host, peer: &TcpListener) {
-    let port_of = |socket: &TcpListener| socket.local_addr().expect("bound").port();
-    let own = port_of(&TcpListener::bind("127.0.0.1:0").expect("a port"));
-    let members = format!("1=127.0.0.1:1:{own} 2=127.0.0.1:2:{}", port_of(peer));
+    let ([own], other) = (free_ports(), peer.local_addr().expect("bound").port());
+    let members = format!("1=127.0.0.1:1:{own} 2=127.0.0.1:2:{other}");
     let options = ["data/holdfast.conf", "--rejoin", "--bind", "127.0.0.1"];
     host.spawn(&[&options[..], &["--node-id", "1", "--cluster", &members]].concat());
     host.client().ask("PING");
