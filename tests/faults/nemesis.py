@@ -266,7 +266,7 @@ class BitRot(Fault):
         self.place = self.flip()
 
     def flip(self):
-        """Turns one bit well before the end of the log; returns where, and what was there."""
+        """Turns one bit well before the end of the log; returns where, what was there, and the file up to that byte."""
         written = [place for place in map(written_part, (self.victim.directory / "wal").glob("*.seg")) if place]
         if not written:
             return None
@@ -279,15 +279,17 @@ class BitRot(Fault):
                 if old != b"\0":
                     file.seek(at)
                     file.write(bytes((old[0] ^ 1 << self.random.randrange(8),)))
-                    return path, at, old
+                    return path, at, old, path.read_bytes()[: at + 1]
         return None
 
     def end(self):
         if self.place is None:
             return
-        path, at, old = self.place
-        damaged = path.read_bytes()[: at + 1]
+        path, at, old, damaged = self.place
         self.victim.damaged_segments.add(path.name)
+        # Before the first frame's nonce, the byte may belong to a frame that begins, and is reported, a segment earlier.
+        if damaged.find(damaged[24:32], 4096) < 0:
+            self.victim.damaged_segments.add(f"{int(path.stem, 16) - 1:016x}.seg")
         named_before = self.victim.count_lines(path.name)
         self.victim.may_die = True
         self.victim.start()
