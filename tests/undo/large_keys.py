@@ -47,12 +47,12 @@ class LargeKeys(Case):
         self.assertNotIn("cmdstat_dump", client.info("commandstats"))
 
     def test_a_key_is_replaced_only_if_both_values_fit(self):
-        client = self.filled(1500)
+        client = self.filled(3000)
         moment, memory = self.moment(), client.info("memory")
         client.rpush("list", "later")
         client.config_set("maxmemory", memory["used_memory"] - memory["mem_not_counted_for_evict"] + 1_000_000)
         self.assertIn("beside its old value", self.doctor(moment, "--replace", "--pattern", "list", status=4).stdout)
-        self.assertEqual(client.llen("list"), 1501)
+        self.assertEqual(client.llen("list"), 3001)
 
     def test_a_flush_is_skipped_once(self):
         client = self.filled()

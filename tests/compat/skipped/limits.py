@@ -42,8 +42,8 @@ def the_memory_limit_holds(place):
 
             def beyond():
                 """Bytes above the limit. The log's own buffers have another limit."""
-                used, apart = (int(stat(link, "memory", name)) for name in ("used_memory", "mem_not_counted_for_evict"))
-                return used - apart - limit
+                memory = link.info("memory")
+                return memory["used_memory"] - memory["mem_not_counted_for_evict"] - limit
 
             # A connection's buffers come and go beside the data.
             at_once = beyond()
