@@ -8,6 +8,7 @@ mod corruption;
 mod io_errors;
 mod model;
 mod optional_archive;
+mod overlap;
 mod power_loss;
 mod scrub;
 mod skipping;

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `wal` | the public handle, with `options`, `types` and `error` |
 //! | `state`, `group_log` | the queue and in-memory tails that callers and the writer share |
-//! | `writer` | the thread that encodes, writes and syncs frames |
+//! | `writer` | the threads that encode, write and sync frames, several at a time on a slow disk |
 //! | `preallocator` | the thread that creates and recycles segments |
 //! | `reader`, `disk_log` | reads of entries that left memory, and their sparse index |
 //! | `recovery`, `replay` | opens a log, replays its records and truncates a torn tail |

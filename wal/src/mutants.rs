@@ -81,7 +81,6 @@ pub const fn has(_: Mutant) -> bool {
 #[cfg(feature = "mutants")]
 thread_local! {
     static OF_THREAD: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
-    static REGRESSION: std::cell::Cell<Option<Regression>> = const { std::cell::Cell::new(None) };
 }
 
 /// Enables a bug for this thread only. Each simulation runs on its own thread.
@@ -143,8 +142,7 @@ pub fn named(name: &str) -> Option<Mutant> {
     })
 }
 
-/// A bug that was once fixed, for the staged run that guards the fix. [`Mutant`] is released as exhaustive, so it cannot
-/// grow.
+/// A further deliberate bug, for the test that guards against it. [`Mutant`] is released as exhaustive, so it cannot grow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Regression {
@@ -152,9 +150,13 @@ pub enum Regression {
     OvertakenLogKept,
     /// `learner-defends-log`: a learner with a newer log refuses its vote to the candidate that has promoted it.
     LearnerDefendsLog,
+    /// `zeros-erase-frame`: a frame starts while the zeros behind its predecessor are in flight.
+    ZerosEraseFrame,
+    /// `frames-complete-together`: when one write returns, all frames in flight count as durable.
+    FramesCompleteTogether,
 }
 
-#[cfg(not(feature = "mutants"))]
+#[cfg(not(any(test, feature = "mutants")))]
 impl Regression {
     /// Whether this bug is enabled.
     #[must_use]
@@ -163,12 +165,25 @@ impl Regression {
     }
 }
 
-#[cfg(feature = "mutants")]
+#[cfg(any(test, feature = "mutants"))]
+thread_local! {
+    static REGRESSION: std::cell::Cell<Option<Regression>> = const { std::cell::Cell::new(None) };
+}
+
+#[cfg(any(test, feature = "mutants"))]
+static REGRESSION_OF_PROCESS: std::sync::OnceLock<Regression> = std::sync::OnceLock::new();
+
+#[cfg(any(test, feature = "mutants"))]
 impl Regression {
-    /// Whether this bug is enabled for this thread.
+    /// Whether this bug is enabled for the process or for this thread.
     #[must_use]
     pub fn is_enabled(self) -> bool {
-        REGRESSION.get() == Some(self)
+        REGRESSION.get() == Some(self) || REGRESSION_OF_PROCESS.get() == Some(&self)
+    }
+
+    /// Enables this bug for all threads. Only the first call counts.
+    pub fn choose_for_this_process(self) {
+        REGRESSION_OF_PROCESS.get_or_init(|| self);
     }
 
     /// Enables a bug for this thread only.
@@ -182,6 +197,8 @@ impl Regression {
         match name {
             "overtaken-log-kept" => Some(Self::OvertakenLogKept),
             "learner-defends-log" => Some(Self::LearnerDefendsLog),
+            "zeros-erase-frame" => Some(Self::ZerosEraseFrame),
+            "frames-complete-together" => Some(Self::FramesCompleteTogether),
             _ => None,
         }
     }

@@ -1,9 +1,10 @@
-//! The state that callers share with the writer thread: the groups and the operation queue.
+//! The state that callers share with the writer: the groups and the operation queue.
 //!
 //! One lock protects it, and is never held during I/O or callbacks. The callers bound the queue: Raft limits the
 //! entries in flight, and every queued payload is shared with the in-memory tail.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -54,8 +55,10 @@ pub(crate) enum Phase {
 pub(crate) struct Counters {
     pub(crate) written_bytes: u64,
     pub(crate) syncs_count: u64,
+    pub(crate) overlapped_count: u64,
     pub(crate) records_count: u64,
     pub(crate) sync_last: Duration,
+    /// Of the oldest frame in flight.
     pub(crate) sync_began: Option<Instant>,
     pub(crate) sync_max: Duration,
     pub(crate) sync_average: Duration,
@@ -86,6 +89,9 @@ pub(crate) struct State {
 pub(crate) struct Shared {
     state: Mutex<State>,
     work: Condvar,
+    /// See [`crate::Wal::allow_overlap`].
+    pub(crate) overlap_iops: AtomicU32,
+    is_overlapping: AtomicBool,
 }
 
 impl Shared {
@@ -106,12 +112,23 @@ impl Shared {
         Shared {
             state: Mutex::new(state),
             work: Condvar::new(),
+            overlap_iops: AtomicU32::new(0),
+            is_overlapping: AtomicBool::new(false),
         }
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         // A poisoned lock means a bug that the panicking thread reports. The state itself is never left half updated.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether a frame may currently start before the previous one is complete.
+    pub(crate) fn is_overlapping(&self) -> bool {
+        self.is_overlapping.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_overlapping(&self, is_overlapping: bool) {
+        self.is_overlapping.store(is_overlapping, Ordering::Relaxed);
     }
 
     /// Queues `op` and wakes the writer if it sleeps.

@@ -1,22 +1,28 @@
 //! A log without threads, for deterministic simulation. The simulator decides when the writer and the preallocator run.
 //!
 //! It runs the same code in the same order as the threads. Between `write` and `sync` a frame is written but not
-//! durable, so a simulated power failure can lose it.
+//! durable, so a simulated power failure can lose it. Frames that overlap reach the disk in the order that the
+//! simulator chooses.
 
 use std::sync::Arc;
 
+use crate::WalError;
 use crate::preallocator::Preallocator;
 use crate::state::Shared;
-use crate::writer::{self, Completions, Writer, Written};
-use crate::{Failure, WalError};
+use crate::storage::SimulatedDisk;
+use crate::writer::{DetachedWrite, Encoded, Writer, Written};
 
 /// Drives one log. Dropping it with work pending leaves the log as a killed process would.
 pub struct Stepper {
     writer: Writer,
     preallocator: Arc<Preallocator>,
-    shared: Arc<Shared>,
-    failure: Failure,
-    unsynced: Option<(Completions, Written)>,
+    pub(crate) shared: Arc<Shared>,
+    /// A frame that waits until no other is in flight.
+    draining: Option<Encoded>,
+    /// A frame that was written alone.
+    unsynced: Option<Written>,
+    /// The writes of frames that overlap, in log order.
+    detached: Vec<DetachedWrite>,
 }
 
 /// Whether a pending seal counts as work.
@@ -33,53 +39,90 @@ impl Stepper {
         writer: Writer,
         preallocator: Arc<Preallocator>,
         shared: Arc<Shared>,
-        failure: Failure,
     ) -> Self {
         Self {
             writer,
             preallocator,
             shared,
-            failure,
+            draining: None,
             unsynced: None,
+            detached: Vec::new(),
         }
+    }
+
+    /// Lets frames overlap from now on, as on a slow disk.
+    pub fn overlap(&self) {
+        self.shared.set_overlapping(true);
+    }
+
+    /// How many writes have begun and are not synced.
+    pub fn unsynced_count(&self) -> usize {
+        self.detached.len() + usize::from(self.unsynced.is_some())
     }
 
     /// Whether a frame is to be written, or was written and is to be synced.
     pub fn has_work(&self, seal: Seal) -> bool {
-        self.unsynced.is_some() || self.writer.is_due(seal == Seal::Due)
+        self.unsynced_count() > 0
+            || self.draining.is_some()
+            || self.writer.is_due(seal == Seal::Due)
     }
 
     /// Whether more is queued than the last frame had room for.
     pub fn is_behind(&self) -> bool {
-        self.writer.is_due(false)
+        self.draining.is_some() || self.writer.is_due(false)
     }
 
     /// Whether a frame was written and is to be synced.
     #[deprecated(note = "call `sync`, which does nothing if no frame was written")]
     pub fn must_sync(&self) -> bool {
-        self.unsynced.is_some()
+        self.unsynced_count() > 0
     }
 
-    /// Writes the next frame. Without a spare segment nothing happens.
+    /// Starts the next frame. Nothing is written without a spare segment, or if the frame must wait for others.
     pub fn write(&mut self) {
-        assert!(self.unsynced.is_none(), "a frame waits for its sync");
-        if self.preallocator.counts().0 == 0 {
+        let writer = &mut self.writer;
+        let has_room = self.unsynced.is_none() && writer.in_flight.has_room();
+        if !has_room || self.preallocator.counts().0 == 0 {
             return;
         }
-        match self.writer.write_queued() {
-            Ok(written) => self.unsynced = written,
-            Err(error) => writer::fail(&self.failure, &self.shared, error),
+        let encoded = self.draining.take().unwrap_or_else(|| {
+            writer.take_queue();
+            writer.encode()
+        });
+        if encoded.may_overlap {
+            self.detached.extend(writer.detach(encoded, None));
+        } else if writer.in_flight.is_empty() {
+            let completions = writer.add_header(encoded);
+            self.unsynced = writer.write_alone(completions, None).ok();
+        } else {
+            self.draining = Some(encoded);
         }
     }
 
-    /// Syncs the written frame and runs its callbacks.
+    /// Syncs the oldest unsynced write, and runs the callbacks that are then due.
     pub fn sync(&mut self) {
-        let Some((completions, written)) = self.unsynced.take() else {
-            return;
-        };
-        if let Err(error) = self.writer.sync_written(completions, &written) {
-            writer::fail(&self.failure, &self.shared, error);
+        self.sync_nth(0);
+    }
+
+    /// Like `sync`, for any of the unsynced writes.
+    pub fn sync_nth(&mut self, position: usize) {
+        if let Some(written) = self.unsynced.take() {
+            // The writer has reported a failure itself.
+            let _ = self.writer.sync(&written);
+        } else if position < self.detached.len() {
+            self.detached.remove(position).run();
         }
+    }
+
+    /// A copy of the log's disk on which the overlapping writes have arrived unsynced, so that a crash keeps any part of
+    /// each.
+    pub fn with_writes_in_flight(&self, disk: &SimulatedDisk) -> SimulatedDisk {
+        let copy = disk.copy();
+        for write in &self.detached {
+            let offset = write.segment.offset_of(write.lsn);
+            copy.write_unsynced(&write.segment.name(), offset, write.bytes.as_slice());
+        }
+        copy
     }
 
     /// Runs the preallocator until it has enough spares or cannot create more.
@@ -92,7 +135,7 @@ impl Stepper {
             }
         };
         if let Err(error) = kept {
-            writer::fail(&self.failure, &self.shared, error);
+            self.writer.in_flight.give_up(error);
         }
     }
 }

@@ -25,6 +25,8 @@ pub use files::{DESCRIPTORS_MAX, FileStorage, is_in_use, is_log_file};
 pub use lossy::{LossyOptions, LossyStorage};
 pub use read_only::{PlainFile, PlainSegment, ReadableFile, ReadableStorage};
 pub use removal::RemovedFile;
+#[cfg(test)]
+pub(crate) use simulated::SplitMix64;
 #[cfg(any(test, feature = "simulated-disk"))]
 pub use simulated::{Crash, Observer, SimulatedDisk};
 

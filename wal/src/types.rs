@@ -57,7 +57,7 @@ impl fmt::Display for Lsn {
     }
 }
 
-/// Called on the writer thread once its operation is durable. It must be short and must not call `close`.
+/// Called on a writer thread, in log order, once its operation is durable. It must be short and must not call `close`.
 pub type Synced = Box<dyn FnOnce() + Send>;
 
 /// What one group's log holds at this moment (appended, not necessarily durable yet).
@@ -151,7 +151,7 @@ pub struct WalStats {
     pub records_count: u64,
     /// How long the last group commit took to become durable.
     pub sync_last: Duration,
-    /// How long the current group commit has been running, or zero if there is none.
+    /// How long the oldest group commit in flight has been running, or zero if there is none.
     pub sync_running: Duration,
     /// The longest group commit.
     pub sync_max: Duration,

@@ -6,6 +6,7 @@
 
 use std::ops::Range;
 use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Instant;
@@ -28,6 +29,8 @@ use crate::{
 
 /// The maximum size of a state or hint. Every segment repeats them.
 const STATE_BYTES_MAX: usize = 64 << 10;
+
+const WRITER_THREAD: &str = "wal-writer";
 
 /// An open log. Cloning shares it; all methods may be called from any thread. When the last clone is
 /// dropped, what is queued is still written; `close` also says whether that worked.
@@ -166,7 +169,15 @@ impl Wal {
 
     fn start_threads(&self, writer: Writer, failure: Failure) -> Result<(), WalError> {
         let inner = &self.inner;
-        inner.start("wal-writer", move || writer.run())?;
+        let writer = Arc::new(Mutex::new(Some(writer)));
+        let writers_count = if inner.can_overlap() {
+            writer::FRAMES_MAX
+        } else {
+            1
+        };
+        for writer in std::iter::repeat_n(writer, writers_count.into()) {
+            inner.start(WRITER_THREAD, move || writer::run(&writer))?;
+        }
         let (preallocator, shared) = (Arc::clone(&inner.preallocator), Arc::clone(&inner.shared));
         inner.start("wal-prealloc", move || {
             if let Err(error) = preallocator.run() {
@@ -207,13 +218,12 @@ impl Wal {
         storage: impl Storage,
         covered: Option<Covered>,
     ) -> Result<(Wal, Recovery, crate::Stepper), WalError> {
-        let failure = options.failure.clone();
         let (wal, writer, recovery) = Self::recover(options, storage, Archiving::Off, covered)?;
         let (preallocator, shared) = (
             Arc::clone(&wal.inner.preallocator),
             Arc::clone(&wal.inner.shared),
         );
-        let stepper = crate::Stepper::new(writer, preallocator, shared, failure);
+        let stepper = crate::Stepper::new(writer, preallocator, shared);
         Ok((wal, recovery, stepper))
     }
 
@@ -512,6 +522,27 @@ impl Wal {
         self.inner.shared.lock().may_busy_poll = is_allowed;
     }
 
+    /// Lets up to four frames be in flight on a slow disk, while the log stays within `iops` writes a second. It is off
+    /// at first, with 0, and with [`Method::Fdatasync`].
+    pub fn allow_overlap(&self, iops: u32) {
+        if self.inner.can_overlap() {
+            self.inner
+                .shared
+                .overlap_iops
+                .store(iops, Ordering::Relaxed);
+        }
+    }
+
+    /// Whether an append may currently start its write before earlier ones are durable. Takes no lock.
+    pub fn is_overlapping(&self) -> bool {
+        self.inner.shared.is_overlapping()
+    }
+
+    /// How many group commits began while another was in flight.
+    pub fn overlapped_count(&self) -> u64 {
+        self.inner.shared.lock().counters.overlapped_count
+    }
+
     /// Calls `listener` from a thread of the log whenever `space` changes; replaces an earlier listener.
     pub fn on_space_change(&self, listener: Box<dyn Fn(Space) + Send + Sync>) {
         self.inner.preallocator.listen(listener);
@@ -612,6 +643,11 @@ impl Wal {
 }
 
 impl Inner {
+    /// An `fdatasync` covers the whole file, and only one of several concurrent calls would see an error.
+    fn can_overlap(&self) -> bool {
+        self.storage.method() == Method::Direct
+    }
+
     fn start(&self, name: &str, run: impl FnOnce() + Send + 'static) -> Result<(), WalError> {
         let started = std::thread::Builder::new()
             .name(name.to_string())
@@ -624,7 +660,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Stops the threads. The writer stops first, because it may still need a segment from the preallocator.
+    /// Stops the threads. The writers stop first, because they may still need a segment from the preallocator.
     fn stop(&self) {
         self.shared.close();
         self.preallocator.drain();
@@ -633,16 +669,23 @@ impl Inner {
         }
         let threads =
             std::mem::take(&mut *self.threads.lock().unwrap_or_else(PoisonError::into_inner));
-        for (index, thread) in threads.into_iter().enumerate() {
-            if index > 0 {
-                self.preallocator.close();
-            }
-            // A callback may hold the last clone: the writer cannot wait for itself.
-            if thread.thread().id() != std::thread::current().id() {
-                // The panic hook has already reported a panic of that thread.
-                let _ = thread.join();
-            }
+        let (writers, others): (Vec<_>, Vec<_>) = threads
+            .into_iter()
+            .partition(|it| it.thread().name() == Some(WRITER_THREAD));
+        // A callback may hold the last clone. Its thread cannot wait for itself, nor for the writers that wait for it.
+        let is_current = |it: &JoinHandle<()>| it.thread().id() == std::thread::current().id();
+        // The panic hook has already reported a panic of that thread.
+        let join = |thread: JoinHandle<()>| drop(thread.join());
+        if !writers.iter().any(is_current) {
+            writers.into_iter().for_each(join);
         }
+        if !others.is_empty() {
+            self.preallocator.close();
+        }
+        others
+            .into_iter()
+            .filter(|it| !is_current(it))
+            .for_each(join);
     }
 }
 

@@ -1,16 +1,22 @@
-//! The writer thread, which does group commit: it encodes queued operations as a frame, writes and syncs it, and runs
-//! the callbacks.
+//! The writer, which does group commit: it encodes queued operations as a frame, writes and syncs it, and runs the
+//! callbacks.
+//!
+//! On a slow disk, plain frames within one segment overlap. Any other frame is written alone: it waits for those in
+//! flight, and the next one waits for it.
 //!
 //! Invariants: a callback runs only after its frame and all earlier frames are durable. A frame certifies only bytes
-//! that are durable. Nothing is written after a failed write or sync.
+//! that are durable. No frame starts after a failed write or sync.
 
 mod encoding;
 mod filling;
+mod in_flight;
+mod pacing;
+mod threads;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::Write as _;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::archive::{Archiver, PurgedSegment};
 use crate::busy_poll::BusyPoll;
@@ -18,12 +24,14 @@ use crate::fields::{in_memory, on_disk};
 use crate::frame::{AlignedBuffer, Chain, FRAME_HEADER_BYTES, FrameHeader, OVERSIZED_BYTES};
 use crate::preallocator::Preallocator;
 use crate::record::{Compression, RecordWriter};
-use crate::replay::evict;
 use crate::segment::{HEADER_BYTES, SegmentHeader};
 use crate::segments::{LiveSegment, Segments};
-use crate::state::{Phase, Queued, Shared, State};
+use crate::state::{Queued, Shared, State};
 use crate::{Failure, GroupId, Lsn, Synced, WalError, WalOptions};
 use encoding::{apply_to_disk_logs, begin_frame, blocks_of, encode_ops, first_bytes};
+use in_flight::{InFlight, Place};
+pub(crate) use pacing::FRAMES_MAX;
+pub(crate) use threads::run;
 
 /// The initial size of the encode buffer. It shrinks back to this when the log is idle.
 const BUFFER_BYTES: usize = 256 << 10;
@@ -32,12 +40,13 @@ const BUFFER_KEPT_BYTES: usize = 8 << 20;
 /// This many zeros follow a small frame into allocated but unwritten space. The first write there also syncs extent
 /// metadata, and the zeros spare the next small frames that cost.
 const ZEROS_BYTES: u64 = 64 << 10;
+/// The same while frames overlap. The next frame must wait for the zeros, so they come less often.
+const ZEROS_OVERLAPPING_BYTES: u64 = 240 << 10;
+/// A larger frame is written alone. That keeps at most 4 MiB in flight, well within the distance at which recovery finds
+/// and erases the frames behind a torn one.
+const OVERLAPPING_BYTES_MAX: u64 = 1 << 20;
 
-/// How long a commit hint waits for a frame to join, before it gets its own. Readers of a live log use only the entries
-/// that a hint covers.
-const HINT_AFTER: Duration = Duration::from_millis(250);
-
-/// What the writer thread owns.
+/// The end of the log, and the operations that are not in a frame yet.
 pub(crate) struct Writer {
     options: WalOptions,
     shared: Arc<Shared>,
@@ -45,10 +54,9 @@ pub(crate) struct Writer {
     archiver: Option<Arc<Archiver>>,
     segments: Segments,
     chain: Chain,
-    durable_through: Lsn,
+    pub(crate) in_flight: Arc<InFlight>,
     /// The last segment has been written to, if only with zeros, up to this position.
     zeroed_through: Lsn,
-    durable_ticket: u64,
     /// The last frame announced an oversized frame.
     has_announced: bool,
     /// Frames that carry records were written since the last seal.
@@ -65,21 +73,37 @@ pub(crate) struct Writer {
     spent: Vec<Queued>,
 }
 
-/// A frame that is written and not synced yet.
-pub(crate) struct Written {
-    bytes: u64,
-    touched: Vec<Arc<LiveSegment>>,
+/// A frame in the buffer that has its records, and no header yet.
+pub(crate) struct Encoded {
+    completions: Completions,
+    records_checksum: u32,
+    announced_blocks: u32,
+    pub(crate) may_overlap: bool,
 }
 
-impl Written {
-    fn sync(&self) -> Result<(), WalError> {
-        for segment in &self.touched {
-            segment
-                .file
-                .sync()
-                .map_err(|e| WalError::io("sync", segment.name(), e))?;
+/// A frame that was written alone, and is not synced yet.
+pub(crate) struct Written {
+    lsn: Lsn,
+    bytes: u64,
+    touched: Vec<Arc<LiveSegment>>,
+    purges: bool,
+}
+
+/// The write of a frame in flight. It runs without the writer.
+pub(crate) struct DetachedWrite {
+    in_flight: Arc<InFlight>,
+    pub(crate) segment: Arc<LiveSegment>,
+    pub(crate) lsn: Lsn,
+    pub(crate) bytes: AlignedBuffer,
+}
+
+impl DetachedWrite {
+    pub(crate) fn run(self) {
+        let (segment, bytes) = (&self.segment, self.bytes.as_slice());
+        match write(segment, bytes, segment.offset_of(self.lsn)).and_then(|()| sync(segment)) {
+            Ok(()) => self.in_flight.finish(self.lsn, on_disk(bytes.len())),
+            Err(error) => _ = self.in_flight.give_up(error),
         }
-        Ok(())
     }
 }
 
@@ -90,21 +114,14 @@ pub(crate) struct Completions {
     appends: BTreeMap<GroupId, Synced>,
     states: Vec<Synced>,
     durable_ticket: u64,
+    /// How much of the durable entries stays in memory.
+    tail_bytes_max: usize,
     records_count: u32,
     purges: bool,
 }
 
-/// Why the loop stops.
-enum Stop {
-    Closed,
-    OutOfSpace,
-}
-
-/// How long the writer busy-polls for more work before it sleeps.
-const POLL_TIME: Duration = Duration::from_micros(200);
-/// It busy-polls only after a frame with at most this many bytes of records. A larger frame means more clients, which
-/// need the CPUs.
-const SMALL_FRAME_BYTES: usize = 1024;
+/// The log has closed, or has failed and reported why.
+pub(crate) struct Stopped;
 
 impl Writer {
     pub(crate) fn new(
@@ -116,6 +133,7 @@ impl Writer {
         chain: Chain,
     ) -> Self {
         let compression = Compression::new(options.compress_from_bytes);
+        let in_flight = InFlight::new(Arc::clone(&shared), options.failure.clone(), chain.lsn);
         Writer {
             options,
             shared,
@@ -123,9 +141,8 @@ impl Writer {
             archiver,
             segments,
             chain,
-            durable_through: chain.lsn,
+            in_flight: Arc::new(in_flight),
             zeroed_through: chain.lsn,
-            durable_ticket: 0,
             has_announced: false,
             // The recovered frames may lack a seal. A new log needs a first frame, or it would look like a lost one.
             needs_seal: true,
@@ -140,151 +157,23 @@ impl Writer {
         }
     }
 
-    /// The thread's main loop.
-    pub(crate) fn run(mut self) {
-        if let Err(error) = crate::kernel::ask_for_short_slices() {
-            tracing::debug!(%error, "cannot request short time slices for the log writer");
-        }
-        loop {
-            match self.turn() {
-                Ok(()) => {}
-                Err(Stop::Closed) => return,
-                Err(Stop::OutOfSpace) => {
-                    // An orderly shutdown on a full disk. Nothing is damaged, and the unwritten operations were never
-                    // reported durable.
-                    let full = std::io::ErrorKind::StorageFull.into();
-                    let error = WalError::io("extend", "the log", full);
-                    self.shared.fail(error);
-                    return;
-                }
-            }
-        }
-    }
-
-    fn turn(&mut self) -> Result<(), Stop> {
-        if self.pending.is_empty() {
-            self.fetch()?;
-        }
-        let started = Instant::now();
-        self.shared.lock().counters.sync_began = Some(started);
-        // Dropping a callback wakes its waiter, so the callbacks must live until a failure has been reported.
-        let completions = self.encode();
-        self.write_and_sync(completions, started)?;
-        if self.is_scrubbing && self.encode_filler() {
-            self.write_and_sync(Completions::default(), Instant::now())?;
-        }
-        Ok(())
-    }
-
-    /// Writes and syncs what is in `buffer`, and completes it.
-    fn write_and_sync(&mut self, completions: Completions, started: Instant) -> Result<(), Stop> {
-        let written = match self.write() {
-            Ok(Some(written)) => written,
-            Ok(None) => return Err(Stop::OutOfSpace),
-            Err(error) => return Err(self.give_up(error)),
-        };
-        if let Err(error) = written.sync() {
-            return Err(self.give_up(error));
-        }
-        self.complete(completions, written.bytes, started.elapsed());
-        Ok(())
-    }
-
-    fn give_up(&self, error: WalError) -> Stop {
-        fail(&self.options.failure, &self.shared, error);
-        Stop::Closed
-    }
-
     /// Whether there is a frame to write. `seal` says whether a pending seal counts.
     #[cfg(any(test, feature = "simulated-disk"))]
     pub(crate) fn is_due(&self, seal: bool) -> bool {
         let state = self.shared.lock();
-        let is_failed = matches!(state.phase, Phase::Failed(_));
+        let is_failed = matches!(state.phase, crate::state::Phase::Failed(_));
         let has_work = !self.pending.is_empty() || !state.queue.is_empty();
         !is_failed && (has_work || seal && self.needs_seal)
     }
 
-    /// For a log without threads: writes the next frame and does not sync it. `None` if there is no space for it.
-    #[cfg(any(test, feature = "simulated-disk"))]
-    pub(crate) fn write_queued(&mut self) -> Result<Option<(Completions, Written)>, WalError> {
+    /// Makes the queued operations pending.
+    pub(crate) fn take_queue(&mut self) {
         std::mem::swap(&mut self.shared.lock().queue, &mut self.spent);
         self.pending.extend(self.spent.drain(..));
-        let completions = self.encode();
-        Ok(self.write()?.map(|written| (completions, written)))
-    }
-
-    /// For a log without threads: syncs the frame from `write_queued` and completes it.
-    #[cfg(any(test, feature = "simulated-disk"))]
-    pub(crate) fn sync_written(
-        &mut self,
-        completions: Completions,
-        written: &Written,
-    ) -> Result<(), WalError> {
-        written.sync()?;
-        self.complete(completions, written.bytes, Duration::ZERO);
-        Ok(())
-    }
-
-    /// Busy-polls the queue briefly after a small frame. The client that waited for that frame may be about to write
-    /// again, and a wake-up costs about as much as the whole spin. The spin yields to other threads.
-    fn poll_queue(&mut self) {
-        let was_small = (1..=SMALL_FRAME_BYTES).contains(&self.last_bytes);
-        if !was_small || !self.shared.lock().may_busy_poll || !self.busy_poll.is_due() {
-            return;
-        }
-        let began = Instant::now();
-        let has_missed = loop {
-            if !self.shared.lock().queue.is_empty() {
-                break false;
-            }
-            if began.elapsed() >= POLL_TIME {
-                break true;
-            }
-            std::thread::yield_now();
-        };
-        self.busy_poll.note(!has_missed);
-    }
-
-    /// Takes what is queued. Returns with nothing pending when a seal or a commit hint is due.
-    fn fetch(&mut self) -> Result<(), Stop> {
-        self.poll_queue();
-        let mut state = self.shared.lock();
-        let mut deadline = None;
-        loop {
-            if matches!(state.phase, Phase::Failed(_)) {
-                return Err(Stop::Closed);
-            }
-            if !state.queue.is_empty() {
-                std::mem::swap(&mut state.queue, &mut self.spent);
-                drop(state);
-                self.pending.extend(self.spent.drain(..));
-                return Ok(());
-            }
-            let delay = if self.needs_seal {
-                Some(self.options.seal_after)
-            } else {
-                (!state.hints.is_empty()).then_some(HINT_AFTER)
-            };
-            if !matches!(state.phase, Phase::Open) {
-                return delay.map(drop).ok_or(Stop::Closed);
-            }
-            if state.is_rotating() {
-                return Ok(());
-            }
-            let limit = delay.map(|delay| {
-                let now = Instant::now();
-                let due = *deadline.get_or_insert(now + delay);
-                due.saturating_duration_since(now)
-            });
-            if limit == Some(Duration::ZERO) {
-                return Ok(());
-            }
-            state = self.shared.wait(state, limit);
-        }
     }
 
     /// Encodes the next frame from the pending operations into `buffer`, or a seal if there are none.
-    fn encode(&mut self) -> Completions {
+    pub(crate) fn encode(&mut self) -> Encoded {
         let kept_bytes = if self.pending.is_empty() {
             BUFFER_BYTES
         } else {
@@ -310,6 +199,8 @@ impl Writer {
                 .list
                 .last()
                 .is_some_and(|last| last.header.first_frame == Some(lsn));
+        self.needs_seal = !self.pending.is_empty();
+        let mut completions = self.new_completions();
         let mut records = RecordWriter {
             buffer: &mut self.buffer,
             compression: &mut self.compression,
@@ -317,9 +208,7 @@ impl Writer {
             count: 0,
         };
         begin_frame(&mut self.shared.lock(), &mut records, begins_segment);
-        let mut completions = Completions::default();
         let mut applied = Vec::new();
-        self.needs_seal = !self.pending.is_empty();
         if !announces {
             let frame_bytes_max = self.options.frame_bytes_max;
             encode_ops(
@@ -337,13 +226,53 @@ impl Writer {
         } else {
             0
         };
-        self.finish_frame(
-            completions.records_count,
+        let mut state = self.shared.lock();
+        apply_to_disk_logs(&mut state, &applied, lsn);
+        // A seal must certify all earlier frames, and so must a segment's first frame, where recovery may start. An
+        // announcement must be durable before its frame starts.
+        let is_plain = self.needs_seal && !begins_segment && !announces;
+        // The disk logs are ahead of the disk by the frames in flight, and they decide which segments are retired.
+        let may_retire = completions.purges || state.scrub_before > 0;
+        drop(state);
+        Encoded {
+            completions,
             records_checksum,
             announced_blocks,
+            may_overlap: self.shared.is_overlapping()
+                && is_plain
+                && !may_retire
+                && self.fits_beside(),
+        }
+    }
+
+    /// Whether the frame in `buffer` is small enough to overlap, and needs no next segment.
+    fn fits_beside(&self) -> bool {
+        let extent = on_disk(self.buffer.len()).next_multiple_of(HEADER_BYTES);
+        extent <= OVERLAPPING_BYTES_MAX && self.chain.lsn.0 + extent < self.segments.end().0
+    }
+
+    fn new_completions(&self) -> Completions {
+        // A seal means that the log was idle, so readers have caught up and the tail can go. Later readers use the
+        // files.
+        let tail_bytes_max = if self.needs_seal {
+            self.options.tail_bytes_max
+        } else {
+            0
+        };
+        Completions {
+            tail_bytes_max,
+            ..Completions::default()
+        }
+    }
+
+    /// Finishes an encoded frame. It certifies what is durable now.
+    pub(crate) fn add_header(&mut self, encoded: Encoded) -> Completions {
+        self.finish_frame(
+            encoded.completions.records_count,
+            encoded.records_checksum,
+            encoded.announced_blocks,
         );
-        apply_to_disk_logs(&mut self.shared.lock(), &applied, lsn);
-        completions
+        encoded.completions
     }
 
     /// Puts the header before the records in `buffer`, and chains the next frame to it.
@@ -359,7 +288,7 @@ impl Writer {
             records_count,
             records_checksum,
             previous_checksum: self.chain.checksum,
-            durable_through: self.durable_through,
+            durable_through: self.in_flight.durable_through(),
             nonce: self.nonce_at(lsn),
             announced_blocks,
         };
@@ -375,9 +304,9 @@ impl Writer {
             "extent of the frame at {lsn}"
         );
         assert!(
-            self.durable_through <= lsn,
+            header.durable_through <= lsn,
             "{} durable at {lsn}",
-            self.durable_through
+            header.durable_through
         );
         let sequence = header.sequence + 1;
         self.chain = Chain {
@@ -399,7 +328,12 @@ impl Writer {
     fn zeros_behind(&self) -> u64 {
         let (frame_end, end) = (self.chain.lsn.0, self.segments.end().0);
         let is_small = on_disk(self.buffer.len()) < ZEROS_BYTES / 4;
-        let zeros_bytes = ZEROS_BYTES.min(self.options.segment_bytes / 4) & !(HEADER_BYTES - 1);
+        let wanted_bytes = if self.shared.is_overlapping() {
+            ZEROS_OVERLAPPING_BYTES
+        } else {
+            ZEROS_BYTES
+        };
+        let zeros_bytes = wanted_bytes.min(self.options.segment_bytes / 4) & !(HEADER_BYTES - 1);
         if is_small && frame_end > self.zeroed_through.0 && frame_end + zeros_bytes < end {
             zeros_bytes
         } else {
@@ -407,13 +341,62 @@ impl Writer {
         }
     }
 
-    /// Writes the frame in `buffer`, taking new segments where it goes past the last. `None` if the log closed while it waited
-    /// for one.
-    fn write(&mut self) -> Result<Option<Written>, WalError> {
-        let mut lsn = Lsn(self.chain.lsn.0 - on_disk(self.buffer.len()));
-        let zeros_bytes = self.zeros_behind();
+    /// Adds the zeros to the frame in `buffer`, and counts it as in flight. Returns where it starts.
+    fn begin(&mut self, completions: Completions, now: Option<Instant>) -> Result<Lsn, Stopped> {
+        let lsn = Lsn(self.chain.lsn.0 - on_disk(self.buffer.len()));
+        let (frame, zeros_bytes) = (lsn..self.chain.lsn, self.zeros_behind());
         self.buffer
             .resize(self.buffer.len() + in_memory(zeros_bytes));
+        self.zeroed_through = self.zeroed_through.max(Lsn(frame.end.0 + zeros_bytes));
+        self.in_flight
+            .begin(Place { frame, zeros_bytes }, completions, now)?;
+        Ok(lsn)
+    }
+
+    /// Starts a frame that may overlap, and returns its write.
+    pub(crate) fn detach(
+        &mut self,
+        encoded: Encoded,
+        now: Option<Instant>,
+    ) -> Result<DetachedWrite, Stopped> {
+        let completions = self.add_header(encoded);
+        let lsn = self.begin(completions, now)?;
+        let segment = self.segments.find(lsn);
+        let mut bytes = AlignedBuffer::with_capacity(self.buffer.len());
+        bytes.extend(self.buffer.as_slice());
+        Ok(DetachedWrite {
+            in_flight: Arc::clone(&self.in_flight),
+            segment: Arc::clone(segment.expect("a frame overlaps only within the last segment")),
+            lsn,
+            bytes,
+        })
+    }
+
+    /// Writes the frame in `buffer` while no other is in flight.
+    pub(crate) fn write_alone(
+        &mut self,
+        completions: Completions,
+        now: Option<Instant>,
+    ) -> Result<Written, Stopped> {
+        assert!(self.in_flight.is_empty(), "earlier frames are in flight");
+        let purges = completions.purges;
+        let lsn = self.begin(completions, now)?;
+        match self.write(lsn) {
+            Ok(Some(written)) => Ok(Written { purges, ..written }),
+            // An orderly shutdown on a full disk. Nothing is damaged, and the unwritten operations were never reported
+            // durable.
+            Ok(None) => Err(self.in_flight.abandon(|| {
+                let full = std::io::ErrorKind::StorageFull.into();
+                self.shared.fail(WalError::io("extend", "the log", full));
+            })),
+            Err(error) => Err(self.in_flight.give_up(error)),
+        }
+    }
+
+    /// Writes `buffer` at `start`, taking new segments where it goes past the last. `None` if the log closed while it
+    /// waited for one.
+    fn write(&mut self, start: Lsn) -> Result<Option<Written>, WalError> {
+        let mut lsn = start;
         let bytes = self.buffer.as_slice();
         let mut written = on_disk(bytes.len());
         let mut rest = bytes;
@@ -438,7 +421,7 @@ impl Writer {
                     } else {
                         self.chain.checksum
                     },
-                    durable_through: self.durable_through,
+                    durable_through: self.in_flight.durable_through(),
                 };
                 let segment = Arc::new(LiveSegment {
                     header,
@@ -464,10 +447,11 @@ impl Writer {
             rest = behind;
             lsn = Lsn(lsn.0 + on_disk(room));
         }
-        self.zeroed_through = self.zeroed_through.max(lsn);
         Ok(Some(Written {
+            lsn: start,
             bytes: written,
             touched,
+            purges: false,
         }))
     }
 
@@ -483,61 +467,36 @@ impl Writer {
         }
     }
 
-    /// Completes a durable frame: runs its callbacks, evicts durable entries from memory, and retires purged segments.
-    fn complete(&mut self, completions: Completions, written_bytes: u64, took: Duration) {
+    /// Syncs a frame that was written alone, and completes it.
+    pub(crate) fn sync(&mut self, written: &Written) -> Result<(), Stopped> {
+        for segment in &written.touched {
+            sync(segment).map_err(|error| self.in_flight.give_up(error))?;
+        }
+        self.update_segments(written);
+        self.in_flight.finish(written.lsn, written.bytes);
+        Ok(())
+    }
+
+    /// Shows new segments to readers, and retires purged ones. All encoded frames must be durable.
+    fn update_segments(&mut self, written: &Written) {
         let (durable, end) = (self.chain.lsn, self.segments.end());
-        assert!(
-            self.durable_through < durable,
-            "the frame that ends at {durable} was durable already"
-        );
         assert!(
             durable <= end,
             "{durable} is durable, but the segments end at {end}"
         );
-        self.durable_through = durable;
-        // A seal, or a frame with only a part of an append, completes no operation.
-        self.durable_ticket = self.durable_ticket.max(completions.durable_ticket);
-        // A seal means that the log was idle, so readers have caught up and the tail can go. Later readers use the
-        // files.
-        let tail_bytes_max = if self.needs_seal {
-            self.options.tail_bytes_max
-        } else {
-            0
+        let mut state = self.shared.lock();
+        self.is_scrubbing = state.scrub_before > 0;
+        let stream = (written.purges || self.is_scrubbing).then(|| self.segments.clone());
+        let retired = match stream {
+            Some(_) => retire(&mut self.segments, durable, &state),
+            None => Vec::new(),
         };
-        {
-            let mut state = self.shared.lock();
-            let state = &mut *state;
-            let counters = &mut state.counters;
-            counters.written_bytes += written_bytes;
-            counters.syncs_count += 1;
-            counters.records_count += u64::from(completions.records_count);
-            counters.sync_last = took;
-            counters.sync_began = None;
-            counters.sync_max = counters.sync_max.max(took);
-            counters.sync_durations.record(took);
-            counters.sync_average = (counters.sync_average * 7 + took) / 8;
-            counters.durable_through = self.durable_through;
-            counters.tail_bytes = evict(&mut state.groups, tail_bytes_max, self.durable_ticket);
-            self.is_scrubbing = state.scrub_before > 0;
-            let stream = (completions.purges || self.is_scrubbing).then(|| self.segments.clone());
-            let retired = match stream {
-                Some(_) => retire(&mut self.segments, self.durable_through, state),
-                None => Vec::new(),
-            };
-            if !retired.is_empty() || state.segments.list.len() != self.segments.list.len() {
-                state.segments = Arc::new(self.segments.clone());
-            }
-            // Under the lock, so that a segment that has left the log is always in some queue.
-            if let Some(stream) = stream.filter(|_| !retired.is_empty()) {
-                self.hand_over(retired, stream);
-            }
+        if !retired.is_empty() || state.segments.list.len() != self.segments.list.len() {
+            state.segments = Arc::new(self.segments.clone());
         }
-        for callback in completions
-            .states
-            .into_iter()
-            .chain(completions.appends.into_values())
-        {
-            callback();
+        // Under the lock, so that a segment that has left the log is always in some queue.
+        if let Some(stream) = stream.filter(|_| !retired.is_empty()) {
+            self.hand_over(retired, stream);
         }
     }
 
@@ -607,6 +566,11 @@ fn write(segment: &LiveSegment, bytes: &[u8], offset: u64) -> Result<(), WalErro
         .file
         .write_at(bytes, offset)
         .map_err(|e| WalError::io("write", segment.name(), e))
+}
+
+fn sync(segment: &LiveSegment) -> Result<(), WalError> {
+    let synced = segment.file.sync();
+    synced.map_err(|e| WalError::io("sync", segment.name(), e))
 }
 
 /// Handles a failed write or sync according to `policy`. The log reports nothing as durable afterwards.

@@ -78,10 +78,10 @@ struct Content {
 }
 
 /// A deterministic random number generator, so that equal seeds give equal disks.
-struct SplitMix64(u64);
+pub(crate) struct SplitMix64(pub(crate) u64);
 
 impl SplitMix64 {
-    fn next(&mut self) -> u64 {
+    pub(crate) fn next(&mut self) -> u64 {
         // One step of SplitMix64.
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -90,7 +90,7 @@ impl SplitMix64 {
         mixed ^ (mixed >> 31)
     }
 
-    fn below(&mut self, limit: usize) -> usize {
+    pub(crate) fn below(&mut self, limit: usize) -> usize {
         in_memory(self.next() % on_disk(limit.max(1)))
     }
 }
@@ -223,6 +223,14 @@ impl SimulatedDisk {
         }
     }
 
+    /// Adds a write that is still in flight.
+    pub(crate) fn write_unsynced(&self, name: &str, offset: u64, bytes: &[u8]) {
+        let disk = &mut *self.disk();
+        if let Some(content) = disk.names.get(name).and_then(|id| disk.files.get_mut(id)) {
+            content.write(in_memory(offset), bytes);
+        }
+    }
+
     /// Removes a file directly, to simulate its loss.
     pub fn lose_file(&self, name: &str) {
         let mut disk = self.disk();
@@ -266,6 +274,11 @@ impl SimulatedDisk {
 }
 
 impl Content {
+    fn write(&mut self, offset: usize, bytes: &[u8]) {
+        put(Arc::make_mut(&mut self.now), offset, bytes);
+        self.unsynced.push((offset, Arc::new(bytes.to_vec())));
+    }
+
     fn crash(&mut self, crash: Crash, chance: &mut SplitMix64) {
         let mut bytes = self.synced.to_vec();
         let count = self.unsynced.len();
@@ -417,10 +430,7 @@ impl SegmentFile for SimulatedFile {
         } else {
             bytes
         };
-        self.change(|content| {
-            put(Arc::make_mut(&mut content.now), offset, bytes);
-            content.unsynced.push((offset, Arc::new(bytes.to_vec())));
-        });
+        self.change(|content| content.write(offset, bytes));
         if fails {
             return Err(io::Error::other("simulated write failure"));
         }
