@@ -126,6 +126,10 @@ def audit(flavour, options, name, syncs, enough, images=None):
         passed = False
     if syncs:
         print(f"  {tally.syncs:,} syncs seen, {tally.changes_undone:,} writes or sectors and {tally.names_undone} names lost")
+        print(f"  {tally.writes_overtaken:,} writes were overtaken by the next one")
+        if options.mode == "long" and flavour.name == "holdfast" and not options.option and not tally.writes_overtaken:
+            print("  !!! the log's writes never overlapped")
+            passed = False
         if not tally.syncs:
             print("  !!! no sync went through the shim: the server does not sync through libc")
             passed = False

@@ -21,6 +21,8 @@ from shim import KINDS, Shim, cut
 from writer import WriterProcess
 
 _DEATH_WHILE_RECOVERING = 0.1
+# Enough for a write to overtake the one before it.
+_JITTER = {"POWERCUT_JITTER_US": "1000"}
 
 
 @dataclass
@@ -34,6 +36,7 @@ class Tally:
     seconds_to_serve: list = field(default_factory=list)
     seconds_beyond_loading: list = field(default_factory=list)
     syncs: int = 0
+    writes_overtaken: int = 0
     changes_undone: int = 0
     names_undone: int = 0
     refused: str = ""
@@ -52,7 +55,7 @@ class Rounds:
         self.shim = Shim(data, syncs, KINDS if flavour.survives_tearing else KINDS[:2]) if syncs else None
         self.lenient_start = flavour.name != "holdfast"
         self.extra = tuple(extra)
-        environment = self.shim.environment() if syncs else None
+        environment = self.shim.environment() | _JITTER if syncs else None
         self.server = Server(flavour, directory=data, environment=environment)
         self.tally = Tally()
         self._cast(seed, writers, per_second / (writers * len(firehose.KINDS)))
@@ -147,6 +150,7 @@ class Rounds:
             result = cut(self.shim, self.random)
             self.shim.reset()
             self.tally.syncs += result.syncs
+            self.tally.writes_overtaken += result.writes_overtaken
             self.tally.changes_undone += result.writes_undone + result.sectors_undone
             self.tally.names_undone += result.names_undone
 

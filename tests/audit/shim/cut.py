@@ -43,6 +43,7 @@ class Cut:
 
     kind: str = "none"
     syncs: int = 0
+    writes_overtaken: int = 0
     writes_undone: int = 0
     sectors_undone: int = 0
     sectors_kept: int = 0
@@ -101,7 +102,7 @@ def cut(shim, random):
     """Applies one power cut to the directory of `shim`."""
     data, names, syncs = unsynced(shim.log)
     kind = random.choice(shim.kinds)
-    result = Cut(kind, syncs)
+    result = Cut(kind, syncs, _overtaken(shim.log))
     places = _places(shim)
     end = random.random()
     for inode, changes in data.items():
@@ -112,6 +113,16 @@ def cut(shim, random):
         _undo_name(record, shim)
         result.names_undone += 1
     return result
+
+
+def _overtaken(log):
+    """How many writes reached their file right after the one that follows them in it."""
+    starts, count = {}, 0
+    for record in read_log(log):
+        if record.kind == _WRITE:
+            count += starts.get(record.inode) == record.offset + record.length
+            starts[record.inode] = record.offset
+    return count
 
 
 def _places(shim):

@@ -15,6 +15,8 @@
  * POWERCUT_NOSYNC=1 makes every sync a lie: the "build without fsync" that the audit must catch.
  * POWERCUT_DELAY_US=n replaces the real sync by a pause, which is kinder to a shared disk; a write to
  * a synchronous descriptor pauses as long.
+ * POWERCUT_JITTER_US=n holds each write to a synchronous descriptor back for up to n, at random, so that
+ * concurrent ones reach the file and return in any order.
  * POWERCUT_CONTROL names a file of one page, `struct control`, in which the driver orders other faults
  * while the server runs, and reads how often each of them was met.
  */
@@ -81,6 +83,7 @@ static char limbo[PATH_MAX];
 static int log_fd = -1;
 static int no_sync;
 static int delay_us = -1;
+static int jitter_us;
 static struct control no_control, *control = &no_control;
 static uint64_t *sequence; /* shared with forked children */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -109,6 +112,7 @@ __attribute__((constructor)) static void begin(void) {
     real_close(fd);
     no_sync = getenv("POWERCUT_NOSYNC") != NULL;
     if (getenv("POWERCUT_DELAY_US")) delay_us = atoi(getenv("POWERCUT_DELAY_US"));
+    if (getenv("POWERCUT_JITTER_US")) jitter_us = atoi(getenv("POWERCUT_JITTER_US"));
     if (getenv("POWERCUT_CONTROL")) {
         int orders = real_open(getenv("POWERCUT_CONTROL"), O_RDWR | O_CLOEXEC);
         control = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_SHARED, orders, 0);
@@ -265,6 +269,7 @@ static size_t total(const struct iovec *parts, int count) {
     do {                                                                             \
         struct stat st;                                                              \
         if (!ours(fd, &st)) return call;                                             \
+        if (jitter_us && fds[fd].synchronous) usleep(random() % jitter_us);          \
         pthread_mutex_lock(&lock);                                                   \
         fstat(fd, &st);                                                              \
         off_t at = (fcntl(fd, F_GETFL) & O_APPEND) ? st.st_size : (where);           \

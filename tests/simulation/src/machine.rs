@@ -4,6 +4,7 @@
 //! The process runs the node's real tasks on its own runtime, whose clock advances only in
 //! [`Machine::run`]. The node runs only inside calls from the world, on the world's thread.
 
+use std::collections::VecDeque;
 use std::error::Error;
 use std::path::PathBuf;
 use std::pin::pin;
@@ -38,6 +39,8 @@ pub struct Settings {
     pub lagging_log_bytes_max: u64,
     /// The limit on committed payloads queued for the core.
     pub events_bytes_max: usize,
+    /// Whether the log has several frames in flight, as on a slow disk.
+    pub overlaps_writes: bool,
 }
 
 /// The durable log state, which must survive a crash.
@@ -68,11 +71,18 @@ struct Process {
 struct Log {
     stepper: Stepper,
     wal: Wal,
-    sync_due_ms: Option<u64>,
-    /// The state that becomes durable when the written frame is synced.
-    written: Option<Durable>,
+    /// The frames in flight, in log order.
+    written: VecDeque<Written>,
     idle_since_ms: u64,
     has_failed: Arc<AtomicBool>,
+}
+
+/// A frame in flight.
+struct Written {
+    /// `None` once it is synced.
+    sync_due_ms: Option<u64>,
+    /// The state that is durable once it and all earlier frames are synced.
+    durable: Durable,
 }
 
 /// A node with its process, disk and clock.
@@ -269,6 +279,9 @@ impl Machine {
         };
         let has_failed = Arc::new(AtomicBool::new(false));
         let (node, started) = Node::start(setup, |options| self.adjust(options, &has_failed))?;
+        if self.settings.overlaps_writes {
+            started.stepper.overlap();
+        }
         let entered = node.enter();
         let began = Instant::now();
         drop(entered);
@@ -280,8 +293,7 @@ impl Machine {
             log: Log {
                 stepper: started.stepper,
                 wal: started.wal,
-                sync_due_ms: None,
-                written: None,
+                written: VecDeque::new(),
                 idle_since_ms: now_ms,
                 has_failed,
             },
@@ -317,9 +329,10 @@ impl Machine {
         };
         self.network.part(self.id, parting);
         let left = raft_node::promise_of(&process.log.wal).unwrap_or_default();
-        let written_end = process.log.written.map(|written| written.promise.end);
         let end = self.durable.promise.end;
-        self.durable.is_cut |= left.end < end || written_end.is_some_and(|written| written < end);
+        let may_cut = |it: &Written| it.durable.is_cut || it.durable.promise.end < end;
+        self.durable.is_cut |= left.end < end || process.log.written.iter().any(may_cut);
+        self.disk = process.log.stepper.with_writes_in_flight(&self.disk);
         drop(process);
         let crash = match parting {
             Parting::Process => Crash::KeepsAll,
@@ -408,11 +421,10 @@ impl Machine {
         };
         let _entered = process.node.enter();
         let log = &mut process.log;
-        if log.sync_due_ms.is_some_and(|due| due <= now_ms) {
-            log.sync(&mut self.durable);
-        }
+        log.sync_due(now_ms, &mut self.durable);
         log.stepper.keep();
-        if log.sync_due_ms.is_some() {
+        let unsynced_count = log.stepper.unsynced_count();
+        if unsynced_count > 0 && !(self.settings.overlaps_writes && log.stepper.is_behind()) {
             return;
         }
         let is_idle = now_ms >= log.idle_since_ms + SEAL_AFTER_MS;
@@ -422,23 +434,26 @@ impl Machine {
         }
         log.idle_since_ms = now_ms;
         log.stepper.write();
+        if log.stepper.unsynced_count() == unsynced_count {
+            return;
+        }
         // The in-memory state matches the frame only if the frame holds everything queued.
         let is_behind = log.stepper.is_behind();
         let promise = raft_node::promise_of(&log.wal).unwrap_or_default();
-        log.written = Some(Durable {
+        let durable = Durable {
             promise: if is_behind {
                 self.durable.promise
             } else {
                 promise
             },
             is_cut: is_behind,
-        });
+        };
         let took = self.chance.between(self.sync_ms.0, self.sync_ms.1);
-        if took == 0 {
-            log.sync(&mut self.durable);
-        } else {
-            log.sync_due_ms = Some(now_ms + took);
-        }
+        log.written.push_back(Written {
+            sync_due_ms: Some(now_ms + took),
+            durable,
+        });
+        log.sync_due(now_ms, &mut self.durable);
     }
 
     /// Opens a client connection, if the node is up.
@@ -451,14 +466,20 @@ impl Machine {
 }
 
 impl Log {
-    fn sync(&mut self, durable: &mut Durable) {
-        self.sync_due_ms = None;
-        self.stepper.sync();
+    /// Syncs the frames whose time has come, even if earlier ones take longer.
+    fn sync_due(&mut self, now_ms: u64, durable: &mut Durable) {
+        let mut position = 0;
+        for written in &mut self.written {
+            if written.sync_due_ms.take_if(|due| *due <= now_ms).is_some() {
+                self.stepper.sync_nth(position);
+            }
+            position += usize::from(written.sync_due_ms.is_some());
+        }
         if self.has_failed.load(Ordering::SeqCst) {
             return;
         }
-        if let Some(written) = self.written.take() {
-            *durable = written;
+        while let Some(synced) = self.written.pop_front_if(|it| it.sync_due_ms.is_none()) {
+            *durable = synced.durable;
         }
     }
 }

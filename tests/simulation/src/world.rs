@@ -213,6 +213,7 @@ impl World {
             tail_bytes_max: 1 << chance.between(12, 20),
             lagging_log_bytes_max: 1 << chance.between(14, 21),
             events_bytes_max: 1 << chance.between(12, 22),
+            overlaps_writes: run.staged.is_none() && run.seed % 4 == 3,
         };
         let lag_percent = chance.below(40);
         let spares_count = chance.between(1, 2).min(spares_count_max);
