@@ -59,9 +59,11 @@ fn enable_mutant() -> Result<(), String> {
     use holdfast_wal::mutants;
     if let Some(name) = std::env::var_os("HOLDFAST_MUTANT") {
         let name = name.to_string_lossy();
-        let mutant = mutants::named(&name)
-            .ok_or_else(|| format!("HOLDFAST_MUTANT={name} names no mutant"))?;
-        mutants::choose_for_this_process(mutant);
+        match (mutants::named(&name), mutants::Regression::named(&name)) {
+            (Some(mutant), _) => mutants::choose_for_this_process(mutant),
+            (None, Some(regression)) => regression.choose_for_this_process(),
+            (None, None) => return Err(format!("HOLDFAST_MUTANT={name} names no mutant")),
+        }
     }
     Ok(())
 }

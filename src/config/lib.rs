@@ -217,6 +217,8 @@ pub struct Config {
     pub log_files: LogFiles,
     /// `holdfast-busy-poll`.
     pub busy_poll: bool,
+    /// `wal-overlap-iops`; 0 for one write at a time.
+    pub overlap_iops: u32,
     /// Options for import, export and MIGRATE.
     pub transfers: TransferOptions,
     /// `holdfast-import-search-indexes`.
@@ -383,6 +385,7 @@ impl Config {
             forwarding: ForwardingLimits::default(),
             log_files: LogFiles::default(),
             busy_poll: false,
+            overlap_iops: 0,
             transfers: TransferOptions::default(),
             imports_search_indexes: false,
             log_archive: LogArchive::default(),

@@ -74,7 +74,8 @@ impl OutputLimit {
 /// Limits on uncommitted writes.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplicationLimits {
-    /// Batches that are proposed but not committed. The next batch fills meanwhile. A busy single node uses one.
+    /// Batches that are proposed but not committed. The next batch fills meanwhile. A busy single node uses one,
+    /// unless its log overlaps writes. 0 chooses the number from the disk.
     pub batches_in_flight_max: usize,
     /// Bytes of uncommitted effects. Above it, write commands wait.
     pub uncommitted_bytes_max: usize,

@@ -18,6 +18,7 @@ pub(crate) fn apply(core: &mut Core) {
         .set_compatibility(config.engine.compatibility);
     apply_to_keyspace(config, core.group.keyspace_mut());
     group_commit::allow_busy_poll(&mut core.group, config.busy_poll);
+    core.group.raft().wal().allow_overlap(config.overlap_iops);
     if let Some(history) = core.group.snapshots().history() {
         history.set_limits(config.history);
     }

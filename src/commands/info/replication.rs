@@ -175,10 +175,17 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
             ),
         );
     }
-    let wal = &status.wal;
+    wal(core, &status.wal, text);
+}
+
+fn wal(core: &Core, wal: &holdfast_wal::WalStats, text: &mut Text) {
     text.line("wal_method", wal.method);
     text.line("wal_written_bytes", wal.written_bytes);
     text.line("wal_syncs", wal.syncs_count);
+    text.line(
+        "wal_syncs_overlapped",
+        core.group.raft().wal().overlapped_count(),
+    );
     text.line("wal_records", wal.records_count);
     text.line("wal_sync_running_usec", wal.sync_running.as_micros());
     text.line("wal_sync_last_usec", wal.sync_last.as_micros());

@@ -289,6 +289,14 @@ pub(super) const OPTIONS: &[Definition] = &[
                 Ok(())
             },
         ),
+    integer("wal-overlap-iops", 0, 1_000_000, "2500").sets(
+        "On a slow disk, the log overlaps up to four direct writes while it stays below this many writes a second. Keep it under \
+         the volume's IOPS limit. 0 turns overlapping off.",
+        |config, value| {
+            config.overlap_iops = u32::try_from(value.number).unwrap_or(u32::MAX);
+            Ok(())
+        },
+    ),
     yes_no("holdfast-busy-poll", "no").sets(
         "Whether the command thread and the log writer spin while they wait for a commit. With idle cores, that lowers the latency \
          of writes.",
@@ -306,10 +314,11 @@ pub(super) const OPTIONS: &[Definition] = &[
                 Ok(())
             },
         ),
-    integer("holdfast-batches-in-flight-max", 1, 1024, "2")
+    integer("holdfast-batches-in-flight-max", 0, 1024, "0")
         .at_start_unlike_redis()
         .sets(
-            "Maximum number of batches that are proposed but not yet committed. A busy single node uses one.",
+            "Maximum number of batches that are proposed but not yet committed. 0 means 16 while the log overlaps writes, and otherwise 2. \
+             Without overlapping, a busy single node uses one.",
             |config, value| {
                 config.replication.batches_in_flight_max = value.size();
                 Ok(())

@@ -12,6 +12,12 @@ use super::{InFlight, Phase, Replication};
 /// attempt.
 const TOKEN_SEQ_BITS: u32 = 40;
 
+/// The default limit on batches in flight: one syncs while the next is on its way.
+const SERIAL_BATCHES_MAX: usize = 2;
+/// The same while the log overlaps writes: enough for all of its frames, and for a round trip
+/// between zones.
+const OVERLAPPING_BATCHES_MAX: usize = 16;
+
 impl Replication {
     /// Whether the open batch is large enough to be sealed before the event-loop iteration ends.
     pub fn batch_is_large(&self) -> bool {
@@ -58,7 +64,7 @@ impl Replication {
     /// batch may be durable already, but that is only reported between iterations, so the
     /// single-node limit of one batch in flight does not apply.
     pub(crate) fn seal_early(&mut self, keyspace: &mut Keyspace) {
-        if self.may_seal_within(self.limits.batches_in_flight_max) {
+        if self.may_seal_within(self.pipelined_max()) {
             self.seal_and_propose(keyspace);
         }
     }
@@ -116,12 +122,20 @@ impl Replication {
     }
 
     /// The limit on batches in flight. A sole voter commits so quickly that one is best: the next
-    /// batch fills during the sync. In a cluster, batches are pipelined.
+    /// batch fills during the sync. In a cluster, or if syncs overlap, batches are pipelined.
     fn in_flight_max(&self) -> usize {
-        if self.local_commit_seq > self.committed_seq {
+        if self.local_commit_seq > self.committed_seq && !self.raft.wal().is_overlapping() {
             1
         } else {
-            self.limits.batches_in_flight_max
+            self.pipelined_max()
+        }
+    }
+
+    fn pipelined_max(&self) -> usize {
+        match self.limits.batches_in_flight_max {
+            0 if self.raft.wal().is_overlapping() => OVERLAPPING_BATCHES_MAX,
+            0 => SERIAL_BATCHES_MAX,
+            configured => configured,
         }
     }
 
