@@ -26,7 +26,7 @@ pub enum Mutant {
     ReadsWithoutLease,
     /// `vote-not-persisted`: a vote is kept in memory only.
     VoteNotPersisted,
-    /// `leader-restored`: a restarted leader continues in its old term.
+    /// Has no effect, because openraft cannot continue a restarted leader's term. It stays because it was released.
     LeaderRestored,
     /// `votes-at-once`: a restarted node votes and campaigns before the leases that it may have granted expire.
     VotesAtOnce,
@@ -117,7 +117,6 @@ pub fn named(name: &str) -> Option<Mutant> {
         "acknowledged-early" => Mutant::AcknowledgedEarly,
         "reads-without-lease" => Mutant::ReadsWithoutLease,
         "vote-not-persisted" => Mutant::VoteNotPersisted,
-        "leader-restored" => Mutant::LeaderRestored,
         "votes-at-once" => Mutant::VotesAtOnce,
         "lease-given-away" => Mutant::LeaseGivenAway,
         "gaps-accepted" => Mutant::GapsAccepted,

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use holdfast_wal::mutants::{Mutant, has};
@@ -69,6 +70,8 @@ struct State {
     early_appends: EarlyAppends,
     stubs: Stubs,
     reading: Reading,
+    /// While appends wait for the disk: their last index, and since when no sync has ended.
+    unsynced: Option<(u64, Instant)>,
     /// When the commit index last moved.
     committed_at: Option<Instant>,
     /// One past the commit index, once it is known.
@@ -108,6 +111,7 @@ impl LogStore {
             early_appends: EarlyAppends::default(),
             stubs: Stubs::default(),
             reading: Reading::Entries,
+            unsynced: None,
             committed_at: None,
             committed_end: None,
         };
@@ -139,6 +143,12 @@ impl LogStore {
     pub(crate) fn current_term(&self) -> u64 {
         let vote = self.lock().record.vote;
         vote.map_or(0, |vote| vote.leader_id.term)
+    }
+
+    /// How long appends have waited for the disk without any progress.
+    pub(crate) fn stalled_for(&self) -> Duration {
+        let unsynced = self.lock().unsynced;
+        unsynced.map_or(Duration::ZERO, |(_, since)| since.elapsed())
     }
 
     /// True if nothing was ever stored.
@@ -380,6 +390,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 }
                 return Ok(());
             }
+            let since = state.unsynced.map_or_else(Instant::now, |(_, since)| since);
+            state.unsynced = Some((last_index, since));
         }
         let is_decided = new_record.is_none() && self.leadership.commits_alone();
         let decided = last_proposal.filter(|_| is_decided);
@@ -436,7 +448,12 @@ impl LogStore {
             if let Some(payload) = decided {
                 leadership.decided(payload);
             }
-            let earlier = lock(&state).early_appends.synced(last_index);
+            let earlier = {
+                let mut state = lock(&state);
+                let left = state.unsynced.filter(|(last, _)| *last > last_index);
+                state.unsynced = left.map(|(last, _)| (last, Instant::now()));
+                state.early_appends.synced(last_index)
+            };
             for callback in earlier.into_iter().chain(callback) {
                 callback.io_completed(Ok(()));
             }

@@ -51,6 +51,11 @@ impl Admission {
         vote.leader_id.term >= self.store.current_term()
     }
 
+    /// Whether entries have waited for this node's disk for a whole election timeout.
+    pub(crate) fn is_disk_hanging(&self) -> bool {
+        self.store.stalled_for() >= self.local.election_timeout.duration()
+    }
+
     /// Refuses entries that could not be applied, or that contradict known log positions. An
     /// accepted request must be passed to openraft, because its positions are now recorded.
     pub(crate) async fn check_append(

@@ -233,9 +233,13 @@ impl Service {
                 // heartbeats must still get through.
                 return Err(unavailable(&mut link, 0, "its disk is not responding").await);
             }
+            // openraft answers heartbeats without the disk, but the leader takes an answer to mean
+            // that this node can help to commit. The next heartbeat repeats the check.
+            let is_silent = caller.purpose == Purpose::Control && self.admission.is_disk_hanging();
+            let may_answer = !pending.is_empty() && !is_silent;
             tokio::select! {
                 biased;
-                answer = answers.next(), if !pending.is_empty() => {
+                answer = answers.next(), if may_answer => {
                     let result = match answer {
                         Some(Ok(result)) => result,
                         Some(Err(fatal)) => return Err(io::Error::other(fatal)),
@@ -261,7 +265,7 @@ impl Service {
                         requests.send(request).await.map_err(io::Error::other)?;
                     }
                 }
-                () = idle.expired(), if pending.is_empty() => return Ok(()),
+                () = idle.expired(), if !may_answer => return Ok(()),
             }
         }
     }

@@ -62,3 +62,31 @@ fn a_voter_that_restarts_with_a_shorter_timeout_keeps_its_promise() {
     });
     assert!(!cluster.nodes[&old].has_lease());
 }
+
+#[test]
+fn a_follower_whose_disk_hangs_is_silent_until_it_recovers() {
+    let mut cluster = Cluster::of(3);
+    for id in 1..=3 {
+        let disk = SimulatedDisk::new(crate::Method::Fdatasync);
+        cluster.log_disks.insert(id, disk);
+        cluster.start(id);
+    }
+    cluster.write("before", &[1, 2, 3]);
+    let hung = cluster.leader() % 3 + 1;
+    let is_silent = |nodes: &BTreeMap<u64, Node>| {
+        let peers = nodes[&leader_of(nodes)?].raft.status().peers;
+        let silence = peers
+            .iter()
+            .find(|peer| peer.id == hung)
+            .map(|peer| peer.silence);
+        Some(silence.is_some_and(|it| it.is_none_or(|it| it > Duration::from_secs(1))))
+    };
+
+    let gate = Arc::new(Mutex::new(()));
+    let (closed, passage) = (gate.lock(), Arc::clone(&gate));
+    cluster.log_disks[&hung].observe(Arc::new(move |_| drop(passage.lock())));
+    cluster.propose("unsynced");
+    cluster.until("it is silent", |nodes| is_silent(nodes) == Some(true));
+    drop(closed);
+    cluster.until("it answers", |nodes| is_silent(nodes) == Some(false));
+}

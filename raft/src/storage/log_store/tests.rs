@@ -13,7 +13,6 @@ use tempfile::TempDir;
 use super::*;
 use crate::state::lease::Lease;
 use crate::types::{Members, Payload, StoredMembers, Vote};
-use std::time::Duration;
 
 /// The suite needs a state machine that keeps state, which the production one does not.
 #[derive(Clone, Default)]
