@@ -4,7 +4,7 @@
 //! entries in flight, and every queued payload is shared with the in-memory tail.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -92,6 +92,8 @@ pub(crate) struct Shared {
     /// See [`crate::Wal::allow_overlap`].
     pub(crate) overlap_iops: AtomicU32,
     is_overlapping: AtomicBool,
+    /// See [`crate::Wal::overlapping_bytes`].
+    pub(crate) copied_bytes: AtomicUsize,
 }
 
 impl Shared {
@@ -114,6 +116,7 @@ impl Shared {
             work: Condvar::new(),
             overlap_iops: AtomicU32::new(0),
             is_overlapping: AtomicBool::new(false),
+            copied_bytes: AtomicUsize::new(0),
         }
     }
 

@@ -90,7 +90,9 @@ impl Stepper {
             writer.encode()
         });
         if encoded.may_overlap {
-            self.detached.extend(writer.detach(encoded, None));
+            if let Ok((segment, lsn)) = writer.begin_beside(encoded, None) {
+                self.detached.push(writer.detach(segment, lsn));
+            }
         } else if writer.in_flight.is_empty() {
             let completions = writer.add_header(encoded);
             self.unsynced = writer.write_alone(completions, None).ok();

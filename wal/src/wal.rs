@@ -538,6 +538,11 @@ impl Wal {
         self.inner.shared.is_overlapping()
     }
 
+    /// The memory of the frames that overlap now. Takes no lock.
+    pub fn overlapping_bytes(&self) -> usize {
+        self.inner.shared.copied_bytes.load(Ordering::Relaxed)
+    }
+
     /// How many group commits began while another was in flight.
     pub fn overlapped_count(&self) -> u64 {
         self.inner.shared.lock().counters.overlapped_count

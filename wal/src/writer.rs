@@ -16,6 +16,7 @@ mod threads;
 use std::collections::{BTreeMap, VecDeque};
 use std::io::Write as _;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use crate::archive::{Archiver, PurgedSegment};
@@ -91,6 +92,7 @@ pub(crate) struct Written {
 
 /// The write of a frame in flight. It runs without the writer.
 pub(crate) struct DetachedWrite {
+    shared: Arc<Shared>,
     in_flight: Arc<InFlight>,
     pub(crate) segment: Arc<LiveSegment>,
     pub(crate) lsn: Lsn,
@@ -99,11 +101,11 @@ pub(crate) struct DetachedWrite {
 
 impl DetachedWrite {
     pub(crate) fn run(self) {
-        let (segment, bytes) = (&self.segment, self.bytes.as_slice());
-        match write(segment, bytes, segment.offset_of(self.lsn)).and_then(|()| sync(segment)) {
-            Ok(()) => self.in_flight.finish(self.lsn, on_disk(bytes.len())),
-            Err(error) => _ = self.in_flight.give_up(error),
-        }
+        let written = write_durably(&self.segment, self.bytes.as_slice(), self.lsn);
+        let bytes = self.bytes.len();
+        drop(self.bytes);
+        self.shared.copied_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        self.in_flight.report(self.lsn, written);
     }
 }
 
@@ -353,23 +355,34 @@ impl Writer {
         Ok(lsn)
     }
 
-    /// Starts a frame that may overlap, and returns its write.
-    pub(crate) fn detach(
+    /// Starts a frame that may overlap. Returns where to write `buffer`.
+    pub(crate) fn begin_beside(
         &mut self,
         encoded: Encoded,
         now: Option<Instant>,
-    ) -> Result<DetachedWrite, Stopped> {
+    ) -> Result<(Arc<LiveSegment>, Lsn), Stopped> {
         let completions = self.add_header(encoded);
         let lsn = self.begin(completions, now)?;
         let segment = self.segments.find(lsn);
+        let segment = segment.expect("a frame overlaps only within the last segment");
+        Ok((Arc::clone(segment), lsn))
+    }
+
+    /// Copies `buffer`, so that the next frame can be encoded during its write.
+    pub(crate) fn detach(&self, segment: Arc<LiveSegment>, lsn: Lsn) -> DetachedWrite {
+        let shared = Arc::clone(&self.shared);
+        shared
+            .copied_bytes
+            .fetch_add(self.buffer.len(), Ordering::Relaxed);
         let mut bytes = AlignedBuffer::with_capacity(self.buffer.len());
         bytes.extend(self.buffer.as_slice());
-        Ok(DetachedWrite {
+        DetachedWrite {
+            shared,
             in_flight: Arc::clone(&self.in_flight),
-            segment: Arc::clone(segment.expect("a frame overlaps only within the last segment")),
+            segment,
             lsn,
             bytes,
-        })
+        }
     }
 
     /// Writes the frame in `buffer` while no other is in flight.
@@ -554,6 +567,13 @@ fn previous_checksum(frame: &[u8]) -> u32 {
         .get(AT..AT + 4)
         .and_then(|b| b.try_into().ok())
         .map_or(0, u32::from_le_bytes)
+}
+
+/// Writes and syncs a frame that lies within one segment. Returns the bytes written.
+fn write_durably(segment: &LiveSegment, bytes: &[u8], lsn: Lsn) -> Result<u64, WalError> {
+    write(segment, bytes, segment.offset_of(lsn))?;
+    sync(segment)?;
+    Ok(on_disk(bytes.len()))
 }
 
 fn write(segment: &LiveSegment, bytes: &[u8], offset: u64) -> Result<(), WalError> {

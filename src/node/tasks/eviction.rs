@@ -320,5 +320,6 @@ fn log_bytes(group: &RaftGroup) -> usize {
     let in_flight = replication.in_flight_bytes();
     let tail = replication.raft().log_tail_bytes();
     let shared = in_flight.min(tail).min(SHARED_LOG_BYTES_MAX);
-    replication.effects.transient_bytes() + in_flight + tail - shared
+    let frames = replication.raft().wal().overlapping_bytes();
+    replication.effects.transient_bytes() + frames + in_flight + tail - shared
 }

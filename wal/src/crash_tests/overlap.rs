@@ -255,10 +255,12 @@ fn threads_write_past_a_hanging_frame_and_report_nothing_before_it() {
     }
     assert_eq!(run.reported.load(Ordering::SeqCst), 40);
     assert!(run.wal.stats().sync_running > Duration::ZERO);
+    assert!(run.wal.overlapping_bytes() >= 4096);
     drop(release);
     run.wal.clone().close().expect("the disk is well");
     assert_eq!(run.reported.load(Ordering::SeqCst), 44);
     assert_eq!(run.wal.overlapped_count(), 3);
+    assert_eq!(run.wal.overlapping_bytes(), 0);
     let (wal, _) = open_to_read(&disk.after_crash(Crash::LosesAll)).expect("a sealed log");
     assert_eq!(run.model.matching(&wal, 44), Ok(44));
 }

@@ -90,6 +90,10 @@ impl InFlight {
         self.lock().has_room()
     }
 
+    pub(super) fn is_writing_zeros(&self) -> bool {
+        self.lock().is_writing_zeros()
+    }
+
     /// Waits until another frame may start.
     pub(super) fn wait_for_room(&self) -> Result<(), Stopped> {
         self.wait(|queue| {
@@ -148,6 +152,14 @@ impl InFlight {
             written_bytes: None,
         });
         Ok(())
+    }
+
+    /// Takes the result of writing the frame at `lsn` durably.
+    pub(super) fn report(&self, lsn: Lsn, written: Result<u64, WalError>) {
+        match written {
+            Ok(written_bytes) => self.finish(lsn, written_bytes),
+            Err(error) => _ = self.give_up(error),
+        }
     }
 
     /// Notes that the frame at `lsn` is on disk, and completes the frames that no longer wait for an earlier one.
@@ -228,13 +240,14 @@ impl InFlight {
 
 impl Queue {
     fn has_room(&self) -> bool {
-        // The next frame belongs where the zeros go. If they reached the disk after it, they would erase it.
-        let writes_zeros = |last: &Frame| {
-            last.place.zeros_bytes > 0
-                && last.written_bytes.is_none()
-                && !Regression::ZerosEraseFrame.is_enabled()
-        };
-        self.frames.len() < usize::from(FRAMES_MAX) && !self.frames.back().is_some_and(writes_zeros)
+        self.frames.len() < usize::from(FRAMES_MAX) && !self.is_writing_zeros()
+    }
+
+    /// The next frame belongs where the zeros go. If they reached the disk after it, they would erase it.
+    fn is_writing_zeros(&self) -> bool {
+        let writes_zeros =
+            |last: &Frame| last.place.zeros_bytes > 0 && last.written_bytes.is_none();
+        self.frames.back().is_some_and(writes_zeros) && !Regression::ZerosEraseFrame.is_enabled()
     }
 
     const fn check(&self) -> Result<(), Stopped> {

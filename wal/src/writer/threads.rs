@@ -7,7 +7,7 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use super::{Completions, DetachedWrite, Stopped, Writer};
+use super::{Completions, DetachedWrite, Stopped, Writer, write_durably};
 use crate::state::Phase;
 
 /// How long a commit hint waits for a frame to join, before it gets its own. Readers of a live log use only the entries
@@ -50,7 +50,14 @@ impl Writer {
             }
             let encoded = self.encode();
             if encoded.may_overlap {
-                return self.detach(encoded, Some(Instant::now()));
+                let (segment, lsn) = self.begin_beside(encoded, Some(Instant::now()))?;
+                if !self.in_flight.is_writing_zeros() {
+                    return Ok(self.detach(segment, lsn));
+                }
+                // No frame can start during this write, so it needs neither a copy nor another thread.
+                let written = write_durably(&segment, self.buffer.as_slice(), lsn);
+                self.in_flight.report(lsn, written);
+                continue;
             }
             self.in_flight.drain()?;
             let completions = self.add_header(encoded);
