@@ -9,6 +9,7 @@
     python3 tests/audit --mode snapshots --deaths 400   the same, so many times
     python3 tests/audit --mode nosync               syncs that lie: the audit must fail
     python3 tests/audit --mode slow                 syncs of 50 ms: does anything leave before its sync?
+    python3 tests/audit --mode mutants              a build with the feature `mutants`: power cuts must find its log's bugs
 
 Exit status: 0 all is well, 1 something was lost, doubled or wrong (`kill`, `long`: or slow), 2 a tool is missing.
 """
@@ -30,6 +31,8 @@ from shim import ShimMissing  # noqa: E402
 
 _NOSYNC_CUTS_MAX = 10
 _NOSYNC_ATTEMPTS_MAX = 30
+_MUTANTS = ("zeros-erase-frame", "frames-complete-together")
+_MUTANT_CUTS_MAX = 200
 _LONG_CUTS = 200
 _LONG_ACKS = 1_000_000
 _LONG_RATE_MIN = 10_000
@@ -53,7 +56,7 @@ def arguments():
     """The command line."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"), help="binary to audit")
-    parser.add_argument("--mode", choices=["fast", "kill", "cut", "long", "snapshots", "nosync", "slow"], default="fast")
+    parser.add_argument("--mode", choices=["fast", "kill", "cut", "long", "snapshots", "nosync", "slow", "mutants"], default="fast")
     parser.add_argument("--minutes", type=float, default=2.0)
     parser.add_argument("--deaths", type=int, help="in the mode `snapshots`: this many in all, however long it takes")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
@@ -97,6 +100,8 @@ def modes(options):
         ]
     if options.mode == "nosync":
         return [lie]
+    if options.mode == "mutants":
+        return [lambda flavour, o, name=name: convict(flavour, o, name) for name in _MUTANTS]
     if options.mode == "slow":
         return [slow_disk]
     return [kills(20), lambda flavour, o: audit(flavour, o, "power cuts", syncs, timed(30)), lie, slow_disk]
@@ -159,6 +164,19 @@ def lie(flavour, options):
     caught = tally.findings.lost > 0
     how = "refused to start" if tally.refused else f"{tally.findings.lost} lost, {tally.findings.wrong} wrong"
     print(f"syncs that lie: {'caught' if caught else 'NOT CAUGHT'} after {tally.deaths} power cuts ({how})")
+    return caught
+
+
+def convict(flavour, options, mutant):
+    """With a bug in its overlapping writes, the server must lose a write or find a hole in its log."""
+    extra = [*options.option, "--wal-method", "direct"]
+    rounds = Rounds(flavour, options.seed, "delayed", extra, options.writers, options.rate)
+    # So slow a disk that even a debug build mostly has several frames in flight.
+    rounds.server.environment.update(HOLDFAST_MUTANT=mutant, POWERCUT_JITTER_US="20000")
+    tally = rounds.run(lambda tally: tally.deaths >= _MUTANT_CUTS_MAX)
+    caught = tally.findings.lost > 0 or (tally.deaths > 0 and ".seg" in tally.refused)
+    print(f"mutant {mutant}: {'caught' if caught else 'NOT CAUGHT'} after {tally.deaths} power cuts")
+    show(tally, rounds, caught, options)
     return caught
 
 

@@ -16,6 +16,8 @@ from shim import Shim
 
 DELAY_S = 0.05
 _HEAD_START_S = 0.004
+# The log judges its disk after 32 writes.
+_PAIRS_MAX = 200
 
 
 class Line:
@@ -85,6 +87,7 @@ def _run(flavour, options):
         complaints += _pushes(server.port)
         if flavour.name == "holdfast":
             complaints += _others(server.port)
+            complaints += _overlaps(server.port)
     except (OSError, WireError) as error:
         complaints.append(f"{error}\n{server.log_tail()}")
     finally:
@@ -171,3 +174,34 @@ def _others(port):
     if waits[-2] > DELAY_S / 2:
         return [f"a read of a settled key waited {1000 * waits[-2]:.1f} ms for other keys' syncs"]
     return []
+
+
+def _overlaps(port):
+    """Direct writes overlap unless that is turned off, and each still waits for its own sync."""
+    first, second, complaints = Line(port), Line(port), []
+
+    def info(name):
+        return first.wire.command("INFO", "raft").decode().split(f"{name}:")[1].split()[0]
+
+    def does_pair_overlap():
+        before = info("wal_syncs_overlapped")
+        first.send("INCR", "first")
+        time.sleep(DELAY_S / 2)
+        began = time.monotonic()
+        _, came = second.ask("INCR", "second")
+        complaints.extend(_early("the reply to the second of two writes", came - began))
+        first.first()
+        return info("wal_syncs_overlapped") != before
+
+    if info("wal_method") == "direct":
+        first.wire.command("CONFIG", "SET", "wal-overlap-iops", "2500")
+        first.ask("INCR", "first")
+        if not any(does_pair_overlap() for _ in range(_PAIRS_MAX)):
+            complaints.append("writes never overlap")
+        first.wire.command("CONFIG", "SET", "wal-overlap-iops", "0")
+        # The log takes note when a write returns. Frames that began before then are complete after one more.
+        first.ask("INCR", "first")
+        first.ask("INCR", "first")
+    if any(does_pair_overlap() for _ in range(3)):
+        complaints.append("writes overlap although they must not")
+    return complaints

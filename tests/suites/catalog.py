@@ -75,7 +75,7 @@ def long_checks(server: Path) -> list[Suite]:
     # A directory of its own, so that this server never replaces the ordinary one.
     mutants = target_directory().resolve() / "mutants"
     build_mutants = f"cargo build --features mutants --target-dir {shlex.quote(str(mutants))}"
-    trials = ("faults --mutant all", "changes --mutant expiry-in-frozen-range --sessions 10000")
+    trials = ("faults --mutant all", "audit --mode mutants", "changes --mutant expiry-in-frozen-range --sessions 10000")
     convict = "; ".join(map(_commands_for(mutants / "debug" / "holdfast"), trials))
     kubernetes = shlex.quote(str(target_directory().resolve() / "kubernetes"))
     rollouts = (
