@@ -18,7 +18,7 @@ _SPAN = 3
 
 def draw(panels: dict[str, Results], subtitle: str) -> str:
     shapes = [_text(8, 20, "Median latency of a durable write", 'font-weight="bold"'), _text(8, 38, subtitle)]
-    for number, name in enumerate(max(panels.values(), key=len)):
+    for number, name in enumerate(dict.fromkeys(name for results in panels.values() for name in results)):
         x = 8 + _LEGEND_STEP * number
         shapes += [f'<path d="M{x} 56h24" {_stroke(name)}/>', _text(x + 30, 60, name)]
     width = _WIDTH // len(panels)
