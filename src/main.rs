@@ -87,7 +87,7 @@ fn check(mut config: Config) -> ExitCode {
     }
     let verdict = match &config.file {
         Some(file) => format!("the configuration is valid: {}", file.display()),
-        None => "the configuration is valid (no file was named)".to_owned(),
+        None => "the configuration is valid".to_owned(),
     };
     let _ = writeln!(std::io::stdout(), "{verdict}");
     ExitCode::SUCCESS

@@ -141,6 +141,9 @@ fn explained(name: &str, words: &[&[u8]], error: SetError) -> (String, SetError)
         SetError::Refused(reason) if words.iter().skip(1).any(|word| word.starts_with(b"#")) => {
             SetError::Refused(format!("{reason} (a comment must be on a line of its own)"))
         }
+        SetError::Refused(reason) if matches!(words, [b"=", _, ..]) => {
+            SetError::Refused(format!("{reason} (leave out the `=`)"))
+        }
         other => other,
     };
     // Escapes make invisible characters visible.

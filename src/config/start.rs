@@ -101,11 +101,8 @@ pub fn start_with_environment(
     program: &Program,
     later_errors: impl FnOnce(&Config) -> Option<String>,
 ) -> Result<Start, StartError> {
-    // The flag may precede the file. It is never an option's value: `--logfile $UNSET --check-config` must not start a node.
-    let (check_flags, arguments): (Vec<_>, Vec<_>) = arguments
-        .into_iter()
-        .map(OsString::into_vec)
-        .partition(|argument| argument == b"--check-config");
+    let mut arguments: Vec<Vec<u8>> = arguments.into_iter().map(OsString::into_vec).collect();
+    let is_check_only = take_check_flag(&mut arguments);
     match arguments.first().map(Vec::as_slice) {
         Some(b"--version" | b"-v") => return Ok(Start::Print(program.version.clone())),
         Some(b"-h") => return Ok(Start::Print(help::SUMMARY.to_owned())),
@@ -122,7 +119,7 @@ pub fn start_with_environment(
         _ => (rest, false),
     };
     let mut config = Config {
-        is_check_only: !check_flags.is_empty(),
+        is_check_only,
         ..Config::default()
     };
     let mut reader = file::Reader::default();
@@ -155,6 +152,20 @@ pub fn start_with_environment(
         return Err(combined(errors));
     }
     finish(config).map(Start::Serve)
+}
+
+/// Removes `--check-config`, and moves a file that follows it to the front. The flag is never an option's value:
+/// `--logfile $UNSET --check-config` must not start a node.
+fn take_check_flag(arguments: &mut Vec<Vec<u8>>) -> bool {
+    let is_flag = |argument: &Vec<u8>| argument == b"--check-config";
+    let Some(at) = arguments.iter().position(is_flag) else {
+        return false;
+    };
+    arguments.retain(|argument| !is_flag(argument));
+    if arguments.get(at).is_some_and(|it| !it.starts_with(b"-")) {
+        arguments[..=at].rotate_right(1);
+    }
+    true
 }
 
 /// Whether the first argument is the configuration file. `-p` is a mistyped option, unless a file has that name.

@@ -12,6 +12,9 @@ use tracing::warn;
 
 use super::{data_source, validation};
 
+/// `holdfast.service` creates these when it starts.
+const SERVICE_FOLDERS: [&str; 2] = ["/run/holdfast", "/var/log/holdfast"];
+
 /// Why a node would not start with this configuration. Warnings go to the server log.
 #[must_use]
 pub fn errors(config: &Config) -> Vec<String> {
@@ -39,11 +42,27 @@ pub fn errors(config: &Config) -> Vec<String> {
     {
         warn!(path = %path.display(), %error, "cannot write the pidfile");
     }
-    let existing = config.dir.ancestors().find(|path| path.exists());
-    if let Some(path) = existing.filter(|path| !path.is_dir()) {
-        errors.push(format!("dir: {} is not a directory", path.display()));
+    let archive = config.log_archive.dir.as_ref();
+    let archive = archive.map(|path| ("log-archive-dir", config.dir.join(path)));
+    for (option, path) in [("dir", config.dir.clone())].into_iter().chain(archive) {
+        if let Err(error) = check_directory(&path) {
+            errors.push(format!("{option}: {}: {error}", path.display()));
+        }
+    }
+    let certificate = config.settings.text("tls-cert-file").unwrap_or_default();
+    if !certificate.is_empty() && config.tls.port == 0 && !config.tls.is_between_nodes() {
+        warn!("`tls-cert-file` is neither used nor checked, because `tls-port` is 0");
     }
     errors
+}
+
+/// Whether this user may write in the directory, or create it with its parents.
+fn check_directory(path: &Path) -> io::Result<()> {
+    let existing = path.ancestors().find(|it| it.exists()).unwrap_or(path);
+    if !existing.is_dir() {
+        return Err(io::ErrorKind::NotADirectory.into());
+    }
+    Ok(access(existing, Access::WRITE_OK | Access::EXEC_OK)?)
 }
 
 /// For a file that a start creates after the data directory and its parents.
@@ -64,5 +83,12 @@ fn check_writable(path: &Path) -> io::Result<()> {
         Some(folder) if !path.try_exists()? => folder,
         _ => &path,
     };
+    if SERVICE_FOLDERS.map(Path::new).contains(&checked) && !checked.exists() {
+        warn!(
+            "{} does not exist; only the systemd service creates it",
+            checked.display()
+        );
+        return Ok(());
+    }
     Ok(access(checked, Access::WRITE_OK)?)
 }

@@ -13,6 +13,7 @@ use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::registry::Registry;
 use crate::raft_group::peer_options;
 use crate::storage::identity::{DEFAULT_NODE_ID, Identity};
+use crate::storage::marker::Marker;
 
 type Check = fn(&Config) -> Result<(), ServerError>;
 
@@ -62,7 +63,16 @@ fn check_cluster(config: &Config) -> Result<(), ServerError> {
     if config.cluster.is_empty() {
         return Ok(());
     }
-    peer_options::check(config, node_id(config)).map_err(ServerError::Cluster)
+    let id = node_id(config);
+    if let Some(stored) = id.filter(|id| *id != config.node_id.unwrap_or(DEFAULT_NODE_ID))
+        && config.once.rejoin
+        && !Marker::REJOINED.is_set(&config.dir)
+    {
+        return Err(ServerError::Cluster(format!(
+            "--rejoin needs `node-id {stored}`, because it sets the stored id aside"
+        )));
+    }
+    peer_options::check(config, id).map_err(ServerError::Cluster)
 }
 
 /// Refuses heartbeats that are too rare to keep the leader's lease valid.

@@ -87,6 +87,8 @@ fn the_check_and_a_start_refuse_alike_before_the_directory_exists() {
         ("--port 1 --sentinel-tls-port 2", "requires tls-port"),
         ("--unixsocket ", "no client could connect"),
         ("--holdfast-heartbeat-interval-ms 1000", "at least 4 times"),
+        ("--dir crt/data", "crt/data"),
+        ("--maxmemory = 1gb", "leave out the `=`"),
         ("--rejoin", "--rejoin needs"),
         ("--import-time now", "--import-time needs"),
         ("--logfile missing/log", "No such file"),
@@ -112,4 +114,27 @@ fn independent_errors_are_listed_together() {
     for cause in ["bad.acl:1", "TLS: ", "--import: ", "unixsocket: ", "dir: "] {
         assert!(errors.contains(cause), "{cause}: {errors}");
     }
+}
+
+#[test]
+fn the_file_may_follow_the_flag_after_other_options() {
+    let mut host = Host::new("true");
+    host.put("node.conf", "prot 1\n");
+    let errors = host.refusal(&["--hz", "20", "--check-config", "node.conf"]);
+    assert_eq!(
+        errors,
+        "holdfast: node.conf:1: prot: unknown option; did you mean port?\n"
+    );
+}
+
+#[test]
+fn rejoin_does_not_forget_an_id_that_only_the_directory_has() {
+    let mut host = Host::new("true");
+    host.start(&["--node-id", "2"]);
+    let (status, errors) = check(
+        &host,
+        &["--rejoin", "--cluster", "1=127.0.0.1:1 2=127.0.0.1:2"],
+    );
+    assert_eq!(status, Some(1), "{errors}");
+    assert!(errors.contains("--rejoin needs `node-id 2`"), "{errors}");
 }
