@@ -4,13 +4,8 @@
     python3 benches/cloud --variant 'no overlap' '--wal-overlap-iops 0'    also Holdfast with these options
     python3 benches/cloud --nodes 1 --rounds 1                             a trial
 
-A write sets a session of 300 bytes with a TTL, and the session mix has 80 % reads. The transfers are those of
-benches/transfers, but Kvrocks does not check for an overdraft. On three nodes, Valkey's clients send WAIT 1 with each
-write. Kvrocks runs on one node only, because its WAIT can hang under this load. The systems alternate, and the figures
-are medians of the rounds.
-
-Needs a C compiler, and micromamba to install the peers. Prints Markdown. Fails if any write is faster than the delays
-allow, or if the accounts do not match the acknowledged transfers.
+Needs Linux 6.6, a C compiler, and micromamba to install the peers. Prints Markdown. Fails if any write is faster than
+the delays allow, or if the accounts do not match the acknowledged transfers.
 """
 
 import argparse
@@ -33,6 +28,13 @@ from systems import KVROCKS, System
 from tables import print_tables
 
 _TITLES = {1: "One node", 3: "Three nodes"}
+_NOTES = """
+- The imitated volume lets syncs overlap freely, and has no IOPS limit. Clients, proxies and nodes share one machine.
+- The systems alternate. Figures are medians of {rounds} runs of {seconds:g} s, so a p99 is rough and leaves out rare stalls.
+- A write sets a session of 300 bytes with a TTL. The session rows have 80 % reads.
+- A transfer uses ASSERT on Holdfast, Lua on Valkey, and MULTI without an overdraft check on Kvrocks. All transfers
+  append to one journal.
+- On three nodes, Valkey's clients send `WAIT 1 0` with each write. Kvrocks is left out, because its WAIT can hang."""
 
 
 def main() -> None:
@@ -41,8 +43,9 @@ def main() -> None:
         peer.install()
     delays = Delays(options.sync_micros, options.round_trip_micros)
     sync_ms, round_trip_ms = (micros / 1000 for micros in delays)
-    method = f"Imitated delays: {sync_ms:g} ms for a sync, and {round_trip_ms:g} ms for a round trip between nodes."
+    method = f"Imitated delays: {sync_ms:g} ms per sync, {round_trip_ms:g} ms per round trip."
     print(method)
+    print(_NOTES.format(rounds=options.rounds, seconds=options.seconds))
     panels = {}
     for nodes_count in options.nodes:
         title = _TITLES[nodes_count]
@@ -51,7 +54,7 @@ def main() -> None:
         print(f"\n### {title}")
         print_tables(panels[title])
     if options.plot:
-        options.plot.write_text(plot.draw(panels, f"{method} A line ends at overload."))
+        options.plot.write_text(plot.draw(panels, f"{method} Syncs may overlap freely. A line ends at overload."))
 
 
 def parse_options() -> argparse.Namespace:

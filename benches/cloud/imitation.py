@@ -1,6 +1,7 @@
 """The imitated cloud: slow volumes, and the distance between zones."""
 
 import contextlib
+import os
 import subprocess
 import tempfile
 from collections.abc import Iterator
@@ -27,6 +28,7 @@ class Cloud:
         self._delays, self.cleanup = delays, cleanup
         # The data is in memory, so that the real disk adds no noise.
         self._data = cleanup.enter_context(tempfile.TemporaryDirectory(dir="/dev/shm"))
+        _require_direct_writes(self._data)
         self._library = f"{cleanup.enter_context(tempfile.TemporaryDirectory())}/slow_disk.so"
         flags = ["-O2", "-Wall", "-shared", "-fPIC", f"-DSYNC_MICROS={delays.sync_micros}"]
         subprocess.run(["cc", *flags, "-o", self._library, Path(__file__).with_name("slow_disk.c")], check=True)
@@ -50,3 +52,11 @@ class Cloud:
 def imitated(delays: Delays) -> Iterator[Cloud]:
     with contextlib.ExitStack() as cleanup:
         yield Cloud(delays, cleanup)
+
+
+def _require_direct_writes(directory: str) -> None:
+    """Without them, Holdfast would fall back to fdatasync, unlike on a real volume."""
+    try:
+        os.close(os.open(f"{directory}/probe", os.O_CREAT | os.O_WRONLY | os.O_DIRECT))
+    except OSError as error:
+        raise RuntimeError(f"{directory} does not support O_DIRECT; tmpfs needs Linux 6.6 for that") from error

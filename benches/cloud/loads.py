@@ -10,9 +10,10 @@ from systems import System
 _KEYS_COUNT = 20_000
 _KEYS_PER_COMMAND = 1000
 _SESSION = "v" * 300
-_POOL_SIZE = 200
+# Enough for the highest rate at a latency of 50 ms.
+_POOL_SIZE = 1000
 # A system that answers less than this share of the arrivals has a growing queue, and no steady latency.
-_ANSWERED_SHARE_MIN = 0.9
+_ANSWERED_SHARE_MIN = 0.95
 
 
 class Figures(NamedTuple):
