@@ -7,7 +7,8 @@ from place import expect, stat, wait_for
 
 
 def _used(link):
-    return int(stat(link, "memory", "used_memory")) - int(stat(link, "memory", "mem_not_counted_for_evict"))
+    memory = link.info("memory")
+    return memory["used_memory"] - memory["mem_not_counted_for_evict"]
 
 
 @contextlib.contextmanager
