@@ -43,13 +43,12 @@ pub fn set_up(config: &Config) -> io::Result<LevelControl> {
         Some(path) => LogQueue::start(LogFile::open(path)?)?,
     };
     let writer = QUEUE.get_or_init(|| lines).clone();
-    let to_terminal = config.logging.file.is_none() && io::IsTerminal::is_terminal(&io::stderr());
     let (level, handle) = reload::Layer::new(filter(config.logging.level));
     let lines = tracing_subscriber::fmt::layer().with_writer(writer);
     let all = tracing_subscriber::registry().with(level);
     match config.logging.format {
         LogFormat::Json => all.with(lines.json()).init(),
-        LogFormat::Human => all.with(lines.with_ansi(to_terminal)).init(),
+        LogFormat::Human => all.with(lines.with_ansi(false)).init(),
     }
     let change = move |level| drop(handle.reload(filter(level)));
     Ok(LevelControl::new(change))
