@@ -123,13 +123,15 @@ pub(crate) fn make_room(core: &mut Core) -> Headroom {
 /// Starts to enforce `maxmemory` without waiting for a command, after the option has changed or
 /// this node has become the leader.
 pub(crate) fn on_limit_changed(core: &mut Core) {
+    let mut interim_bytes_max = counted_bytes(&core.group);
     if (1..core.process.startup_bytes()).contains(&core.config.maxmemory) {
         tracing::warn!(
             empty_bytes = core.process.startup_bytes(),
             "maxmemory is below the memory use of an empty node, so no key can be stored"
         );
+        interim_bytes_max = 0;
     }
-    core.process.eviction_mut().interim_bytes_max = counted_bytes(&core.group);
+    core.process.eviction_mut().interim_bytes_max = interim_bytes_max;
     core.process.eviction().backlog_begins.notify_one();
 }
 
