@@ -13,7 +13,7 @@
 //! | `raft_thread` | the main task: first election, control messages, shutdown |
 //! | `restart_delay` | how long a restarted node stays out of elections |
 //! | `start` | recovers the log and starts the raft thread |
-//! | `timers` | campaigns when the leader's process has died; extra heartbeats |
+//! | `timers` | campaigns when the leader's process has died; adds and pauses heartbeats |
 //! | `upgrade` | prepares all members for a new format level |
 //! | `watcher` | follows openraft's metrics |
 

@@ -37,7 +37,8 @@ pub(crate) fn config(options: &Options) -> Result<Arc<Config>, RaftError> {
         enable_elect: false,
         enable_leader_restore: Some(false),
         allow_log_reversion: None,
-        quorum_loss_probe_interval: Some(election_timeout_max.saturating_mul(5) / 2),
+        // It would silence a leader that has only stalled, and hold back entries. See `Timers`.
+        quorum_loss_probe_interval: None,
         max_payload_entries: 1024,
         max_append_entries: Some(4096),
         // The server decides when to take a snapshot and what to purge.

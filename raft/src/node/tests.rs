@@ -483,6 +483,19 @@ fn an_isolated_leader_has_no_lease_and_its_proposals_are_never_committed() {
 }
 
 #[test]
+fn a_leader_without_a_quorum_lets_its_last_follower_vote() {
+    let mut cluster = Cluster::started(5);
+    let old = cluster.leader();
+    let others: Vec<u64> = (1..=5).filter(|id| *id != old).collect();
+    // Any quorum needs the first of the others, which still hears the old leader.
+    cluster.partitions.isolate(old, &others[1..]);
+    cluster.stop(others[3]);
+    cluster.until("another leader", |nodes| {
+        leader_of(nodes).is_some_and(|id| id != old)
+    });
+}
+
+#[test]
 fn two_leases_never_hold_at_once() {
     let mut cluster = Cluster::started(3);
     cluster.write("before", &[1, 2, 3]);

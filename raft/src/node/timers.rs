@@ -7,6 +7,7 @@
 //! deposes nobody.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use holdfast_wal::Wal;
@@ -31,6 +32,10 @@ const HEARTBEAT_INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// How often a leader looks for such a follower.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// For how many heartbeats a leader without a quorum pauses, and then tries again. A follower
+/// campaigns within two election timeouts.
+const PAUSED_HEARTBEATS: u32 = HEARTBEATS_PER_TIMEOUT * 5 / 2;
+
 /// The state that the timers use.
 pub(super) struct Timers {
     pub(super) raft: OpenRaft,
@@ -43,10 +48,12 @@ pub(super) struct Timers {
 impl Timers {
     /// Runs until it is aborted.
     pub(super) async fn run(self) {
+        let is_paused = AtomicBool::new(false);
         tokio::join!(
             self.end_restart_delay(),
             self.campaign_after_disconnects(),
-            self.send_extra_heartbeats(),
+            self.pause_heartbeats_without_quorum(&is_paused),
+            self.send_extra_heartbeats(&is_paused),
         );
     }
 
@@ -123,16 +130,42 @@ impl Timers {
         may_campaign.then(|| others.collect())
     }
 
+    /// A leader's heartbeats keep the followers that it still reaches from electing another one. So
+    /// after an election timeout without a quorum, it sends them only half of the time. This counts
+    /// ticks rather than time, so that a leader that has stalled first tries again.
+    async fn pause_heartbeats_without_quorum(&self, is_paused: &AtomicBool) {
+        let (server, data) = (self.raft.server_metrics(), self.raft.data_metrics());
+        let (mut last_seen, mut missed_count) = (None, 0_u32);
+        loop {
+            sleep(self.local.election_timeout.duration() / HEARTBEATS_PER_TIMEOUT).await;
+            let acked_at = data.borrow_watched().last_quorum_acked;
+            let metrics = server.borrow_watched();
+            let mut voters = metrics.membership_config.membership().voter_ids();
+            let needs_acks = metrics.state.is_leader() && voters.any(|id| id != self.local.id);
+            let seen = (metrics.vote.leader_id.term, acked_at);
+            missed_count = match last_seen.replace(seen) == Some(seen) && needs_acks {
+                true => missed_count.wrapping_add(1),
+                false => 0,
+            };
+            let overdue = missed_count.checked_sub(HEARTBEATS_PER_TIMEOUT);
+            let pauses = overdue.is_some_and(|count| (count / PAUSED_HEARTBEATS).is_multiple_of(2));
+            if is_paused.swap(pauses, Ordering::Relaxed) != pauses {
+                self.raft.runtime_config().heartbeat(!pauses);
+            }
+        }
+    }
+
     /// Keeps a follower with a shorter election timeout from timing out between two heartbeats, and
     /// renews the lease that it shortens.
-    async fn send_extra_heartbeats(&self) {
+    async fn send_extra_heartbeats(&self, is_paused: &AtomicBool) {
         loop {
             self.local.link_pool.close_expired();
             let Some(timeout) = self.leadership.shorter_timeout() else {
                 sleep(CHECK_INTERVAL).await;
                 continue;
             };
-            if self.raft.trigger().heartbeat().await.is_err() {
+            if !is_paused.load(Ordering::Relaxed) && self.raft.trigger().heartbeat().await.is_err()
+            {
                 return;
             }
             sleep((timeout.duration() / HEARTBEATS_PER_TIMEOUT).max(HEARTBEAT_INTERVAL_MIN)).await;
