@@ -81,7 +81,7 @@ def mistakes_trim_nothing(archive):
     archive.refuse("no archive here", to="mistyped")
     assert not (archive.scene.directory / "mistyped").exists()
     client.rename(KEY, "a-journal")
-    assert "a-journal: its mark names" in archive.run(status=4)
+    assert "a-journal: the stream records" in archive.run(status=4)
     assert (client.xlen("a-journal"), client.xlen("new-journal")) == (2, 0)
     archive.node.kill()
     assert "cannot connect" in archive.run(status=4)

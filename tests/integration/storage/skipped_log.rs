@@ -87,9 +87,11 @@ fn the_fallback_reads_the_segments_that_a_damaged_snapshot_covers() {
 
 #[test]
 fn a_follower_catches_up_from_skipped_segments_or_else_from_the_snapshot() {
+    // Only two nodes take the writes, so a stall of either would end the leadership.
+    let options = [LOGGED, ["--holdfast-election-timeout-ms", "2000"]].concat();
     for text in DAMAGES.map(Some).into_iter().chain([None]) {
         let is_damaged = text.is_some();
-        let [mut leader, mut second, mut lagging] = cluster(&LOGGED);
+        let [mut leader, mut second, mut lagging] = cluster(&options);
         lagging.kill();
         fill_and_save(&leader);
         second.kill();
