@@ -97,6 +97,8 @@ impl Nodes {
                 .args(["--http-port", &self.http_ports[id - 1].to_string()])
                 .args(&self.options)
                 .args(["--enable-debug-command", "yes"])
+                // Some INFO fields exist only for commands that have entered the slow log.
+                .args(["--slowlog-log-slower-than", "0"])
                 // The fixtures age, and their keys have TTLs.
                 .args(["--holdfast-clock-ahead-max", "0"])
                 .arg("--unixsocket")
