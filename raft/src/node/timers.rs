@@ -32,7 +32,7 @@ const HEARTBEAT_INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// How often a leader looks for such a follower.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// For how many heartbeats a leader without a quorum pauses, and then tries again. A follower
+/// For how many heartbeats a leader without a quorum keeps trying, and then pauses. A follower
 /// campaigns within two election timeouts.
 const PAUSED_HEARTBEATS: u32 = HEARTBEATS_PER_TIMEOUT * 5 / 2;
 
@@ -131,8 +131,8 @@ impl Timers {
     }
 
     /// A leader's heartbeats keep the followers that it still reaches from electing another one. So
-    /// after an election timeout without a quorum, it sends them only half of the time. This counts
-    /// ticks rather than time, so that a leader that has stalled first tries again.
+    /// without a quorum, it sends them only half of the time. It begins by sending, and counts ticks
+    /// rather than time, so that a short stall of any node does not cost an election.
     async fn pause_heartbeats_without_quorum(&self, is_paused: &AtomicBool) {
         let (server, data) = (self.raft.server_metrics(), self.raft.data_metrics());
         let (mut last_seen, mut missed_count) = (None, 0_u32);
@@ -147,8 +147,7 @@ impl Timers {
                 true => missed_count.wrapping_add(1),
                 false => 0,
             };
-            let overdue = missed_count.checked_sub(HEARTBEATS_PER_TIMEOUT);
-            let pauses = overdue.is_some_and(|count| (count / PAUSED_HEARTBEATS).is_multiple_of(2));
+            let pauses = (missed_count / PAUSED_HEARTBEATS) % 2 == 1;
             if is_paused.swap(pauses, Ordering::Relaxed) != pauses {
                 self.raft.runtime_config().heartbeat(!pauses);
             }
