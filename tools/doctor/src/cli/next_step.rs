@@ -53,7 +53,7 @@ pub(super) fn after_intact(input: &Input, report: &Report) -> Result<String, Doc
     let server = Server::of_file(&image).filter(|_| own.is_none());
     let Some(server) = server.and_then(|server| server.to_possible_value()) else {
         return Ok(format!(
-            "to start Holdfast from this file (`convert --for SERVER` prepares it for another server):\n \
+            "to start Holdfast from this file (`convert --for SERVER` prepares it for another server):\n  \
              holdfast --import {path} --dir NEW-DIRECTORY\n"
         ));
     };
@@ -69,7 +69,7 @@ pub(super) fn after_intact(input: &Input, report: &Report) -> Result<String, Doc
     }
     let (server, output) = (server.get_name(), quoted(&input.shown, ".server"));
     Ok(format!(
-        "{text}to write a directory that the server can start from, with or without appendonly:\n \
+        "{text}to write a directory that the server can start from, with or without appendonly:\n  \
          holdfast-doctor convert {path} --for {server} --output {output}\n"
     ))
 }

@@ -235,7 +235,8 @@ fn disown(map: &mut SlotMap, slots: &[u16], report: &mut RecoveryReport) {
             epoch: 0,
         });
         report.warnings.push(format!(
-            "no input has the data of slots {first}-{last}; they will have no owner until you run SHARD CLAIM"
+            "the recovered files lack slots {first}-{last}, which will have no owner; recover their keys by the \
+             lost-shard runbook, or give them up with SHARD CLAIM"
         ));
     }
 }

@@ -100,7 +100,8 @@ impl Coverage {
         }
         let mut text = match self.searched {
             Some(range) => format!("changes: {}; searched {range}", self.changes),
-            None => "changes: 0; no committed write was found (an archive lacks the newest writes; give the data directory)"
+            None => "changes: 0; no committed write was found (check --since and --until; \
+                     only the data directory has the newest writes)"
                 .to_owned(),
         };
         for gap in &self.gaps {

@@ -52,8 +52,8 @@ impl fmt::Display for RecoveryReport {
         if let Some(skew_ms) = self.tolerated_skew_ms {
             writeln!(
                 f,
-                "clock skew: if the leaders' clocks differed by {skew_ms} ms or more, a write that close to the \
-                 recovery point may be included while an earlier write on another shard is missing"
+                "clock skew: if the leaders' clocks differed by {skew_ms} ms or more, a write within their difference \
+                 of the recovery point may be included while an earlier write on another shard is missing"
             )?;
         }
         for ShardReport {
