@@ -15,6 +15,16 @@ const MODULE_PREFIXES: [&str; 7] = ["bf-", "cf-", "search-", "ts-", "bf.", "json
 const NO_MODULES: &str =
     "Modules are not supported; JSON, Bloom filters and time series are built in.";
 
+/// The flags that take no value.
+const SWITCHES: [&str; 6] = [
+    "accept-data-loss",
+    "check-config",
+    "force-new-cluster",
+    "help",
+    "rejoin",
+    "version",
+];
+
 /// Where lines come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Source {
@@ -129,6 +139,10 @@ fn explained(name: &str, words: &[&[u8]], error: SetError) -> (String, SetError)
     {
         if !spelling::is_known(option) {
             return (option.to_owned(), error);
+        }
+        if SWITCHES.contains(&option) {
+            let reason = "this command-line flag takes no value".to_owned();
+            return (option.to_owned(), SetError::Refused(reason));
         }
         let mut reason = "put only a space between the name and the value".to_owned();
         if !separator.is_ascii_graphic() {

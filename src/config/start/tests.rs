@@ -152,6 +152,8 @@ fn a_mistyped_argument_gets_a_suggestion() {
         ("--rejion", "--rejoin?"),
         ("--check", "--check-config?"),
         ("--import=a", "a space between the name and the value"),
+        ("--rejoin=yes", "takes no value"),
+        ("--check-config=a.conf", "takes no value"),
         ("--tls", "unknown option"),
         ("--xy", "unknown option"),
         ("-p", "options look like --port 7000; see -h"),
