@@ -15,6 +15,7 @@ class Conflicts(Case):
     def single_node(self, *options):
         node = self.enterContext(Node(self.binary, next(self.numbers), tuple(map(str, options))))
         wait_for(lambda: node.call("DBSIZE") >= 0, "the import")
+        wait_for(lambda: re.search("imported.*keys", node.log_path.read_text()), "the import's log line")
         return node
 
     def test_a_deleted_user_stays_deleted_and_a_new_line_applies(self):

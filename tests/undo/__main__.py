@@ -128,6 +128,8 @@ class Undo(Case):
         with Group(OPTIONS.server) as cluster:
             stopped, running = cluster.followers()
             running.redis_py().set("a", 1)
+            history = ("history", stopped.directory, "a")
+            wait_for(lambda: " SET " in self.run_doctor(*history, status=(0, 1, 4)).stdout, "the commit on the follower's disk")
             stopped.kill()
             running.redis_py().set("a", 2)
             moment, self.url = self.moment(), f"redis://127.0.0.1:{running.port}"
