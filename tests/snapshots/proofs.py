@@ -237,7 +237,7 @@ def forged(flavour, dice):
             try:
                 link.restore("forged", 0, _mutated(dice.choice(payloads), dice))
             except redis.ResponseError as error:
-                expect(str(error) in _REFUSALS, True, f"{error} among the answers of RESTORE")
+                expect(str(error).partition(": this version does not support ")[0] in _REFUSALS, True, f"{error} among the answers of RESTORE")
                 continue
             taken += 1
             _use(link, "forged")

@@ -371,6 +371,7 @@ fn a_learner_votes_for_a_candidate_that_promoted_it_despite_a_newer_log() {
     let added = applied_at(&cluster.nodes[&4]);
     cluster.stop(2);
     cluster.stop(3);
+    cluster.partitions.isolate(1, &[4]);
     // Wait for all leases to expire.
     std::thread::sleep(Duration::from_secs(2));
     let grants = |to, membership_index| {
