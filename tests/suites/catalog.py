@@ -98,7 +98,8 @@ def long_checks(server: Path) -> list[Suite]:
         Suite("encrypted backups", run("backup --encrypted"), 1, _HOUR),
         Suite("journal archives", run("journal --long"), 1, _HOUR),
         Suite("expiry in change streams", run("changes --only expiry --sessions 100000"), 1, _HOUR),
-        Suite("power cuts", run("audit --mode long"), 1, _HOUR),
+        # It compares the elapsed time of each start with its CPU time, so it must not wait for a core.
+        Suite("power cuts", run("audit --mode long"), 2, _HOUR),
         Suite("tcl", run("compat/tcl --all"), 1, _HOUR),
         Suite("tcl at a follower", run("compat/tcl --all --follower"), 1, _HOUR),
         Suite("tcl in cluster mode", run("compat/tcl --all --cluster-mode"), 1, _HOUR),
