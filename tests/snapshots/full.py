@@ -96,6 +96,7 @@ def full(flavour, dice):
     _change_stream(flavour)
     _transactions(flavour)
     _little_data(flavour, dice)
+    _no_inodes(flavour)
 
 
 def _too_large(flavour):
@@ -334,3 +335,23 @@ def _little_data(flavour: Flavour, dice: random.Random) -> None:
         for number in range(1500):
             link.set(f"key:{number % 15}", dice.randbytes(100_000))
         expect(link.dbsize(), 15, "the keys after writing twice the disk's size")
+
+
+def _no_inodes(flavour: Flavour) -> None:
+    """A disk that refuses files although it has free bytes is full for the history too, which resumes by itself."""
+    options = ("--holdfast-history-seconds", "0", "--wal-segment-bytes", "1mb")
+    with _small_disk() as place, Server(flavour, extra=options, directory=place / "data") as server:
+        link = client(server)
+        link.set("a", 1)
+        _until("the spare segments", lambda: link.info("persistence")["log_disk_bytes"] >= 3 << 20)
+        subprocess.run(["mount", "-o", "remount,nr_inodes=100", place], check=True)
+        with contextlib.suppress(OSError):
+            for number in range(100):
+                (place / f"other{number}").touch()
+        link.config_set("holdfast-history-seconds", 3600)
+        _until("the history gives way", lambda: link.info("persistence")["history_state"] == "no-space")
+        expect("the history is kept again" in server.log_path.read_text(), False, "a recovery in the log")
+        for other in list(place.glob("other*")):
+            other.unlink()
+        _until("the history resumes", lambda: link.info("persistence")["history_state"] == "on")
+        expect("ALARM" in server.log_path.read_text(), False, "an alarm in the log")

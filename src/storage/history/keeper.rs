@@ -14,8 +14,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use holdfast_config::{Config, HistoryLimits};
-use holdfast_wal::Lsn;
 use holdfast_wal::archive::{Base, Control, Extent, HISTORY_DIRECTORY, directory_of};
+use holdfast_wal::{Lsn, Shortage};
 use tracing::{error, info, warn};
 
 use super::catalog::Catalog;
@@ -144,10 +144,15 @@ impl Keeper {
                 "the folder holds an archive of release 0.1.0; move it away, or name it with log-archive-dir",
             ));
         }
-        let state = match self.kind {
+        let mut state = match self.kind {
             Kind::Default => self.state_within(limits, retention, &disk)?,
             Kind::Archive { .. } => State::On,
         };
+        let prepared = (state == State::On).then(|| self.folder.prepare());
+        // The free space shows neither a quota nor a lack of inodes.
+        if matches!(&prepared, Some(Err(error)) if self.is_out_of_space(error)) {
+            state = State::NoSpace;
+        }
         self.enter(state);
         if state != State::On {
             if !self.is_protected() {
@@ -158,7 +163,7 @@ impl Keeper {
             }
             return self.folder.remove_if_empty();
         }
-        self.folder.prepare()?;
+        prepared.transpose()?;
         self.control.resume();
         if let Some(index) = self.live.resumed_after {
             self.folder.note_gap(index)?;
@@ -459,12 +464,22 @@ impl Keeper {
         Ok(())
     }
 
+    /// Whether the default history has met a full disk. That is expected, since it only borrows free space.
+    fn is_out_of_space(&self, error: &io::Error) -> bool {
+        matches!(self.kind, Kind::Default) && Shortage::of(error) == Shortage::DiskSpace
+    }
+
     fn note(&mut self, result: io::Result<()>) {
-        let error = result.err().map(|error| error.to_string());
-        if let Some(error) = error.as_ref().filter(|_| self.error.is_none()) {
-            error!(path = %self.folder.path.display(), error, "ALARM: cannot maintain the history");
+        let text = result.as_ref().err().map(ToString::to_string);
+        if let Some(error) = result.err().filter(|_| text != self.error) {
+            let path = self.folder.path.display();
+            if self.is_out_of_space(&error) {
+                warn!(%path, error = text, "the history waits for disk space");
+            } else {
+                error!(%path, error = text, "ALARM: cannot maintain the history");
+            }
         }
-        self.error = error;
+        self.error = text;
     }
 }
 
