@@ -99,6 +99,8 @@ const RESET: Command<ServerHandler> = command("reset", reset)
     .arity(Exactly(1))
     .flags(BEFORE_AUTH)
     .flags(Flags::NEVER_QUEUED.with(Flags::ALLOW_SUBSCRIBED))
+    .flags(Flags::SHOWN_BY_FOLLOWER)
+    .routing(Routing::Resets)
     .doc(
         "6.2.0",
         "O(1)",

@@ -134,7 +134,7 @@ impl Flags {
     pub const ALLOW_STRANGER: Self = Self::bit(59);
     /// Tells cluster clients where the slots are.
     pub const DESCRIBES_SHARDS: Self = Self::bit(60);
-    /// A follower shows it to its own monitors before it sends it to the leader.
+    /// A follower shows it to its own monitors, although it also sends it to the leader.
     pub const SHOWN_BY_FOLLOWER: Self = Self::bit(61);
 
     const NAMES: &[(Self, &'static str)] = &[

@@ -157,6 +157,8 @@ pub enum Routing {
     SetsLocalOptions,
     /// It forwards the command if an option is replicated.
     UnsetsOptions,
+    /// It runs the command once the leader has stopped sending messages to the session.
+    Resets,
 }
 
 impl Rules {

@@ -209,6 +209,10 @@ fn consult_leader(
     }
     match command.rules.routing {
         Routing::ReportsCounts => counts::fetch(session, arguments),
+        Routing::Resets if !has_pending => {
+            let is_sent = session.upstream.as_mut()?.reset_at_leader();
+            is_sent.then_some(Flow::Park)
+        }
         Routing::Probes => ping(core, session, command, arguments),
         _ if command.selects_database() => select(core, session, command, arguments),
         _ => None,

@@ -1,6 +1,8 @@
 //! What a library has set up on a connection outlasts a leader change, or the connection ends.
 
-use crate::harness::{Client, Host, cluster, eventually, expect, hand_over};
+use rustix::process::Signal;
+
+use crate::harness::{Client, Host, cluster, eventually, expect, hand_over, signal};
 
 const SETUP: [&str; 6] = [
     "AUTH app secret",
@@ -83,4 +85,49 @@ fn the_receiver_of_invalidations_is_closed_with_its_tracking_client() {
         let rest = client.rest();
         assert!(rest.is_empty() || rest.ends_with(b"-1\r\n"), "{rest:?}");
     }
+}
+
+#[test]
+fn reset_at_a_follower_has_ended_the_messages_at_the_leader_when_it_replies() {
+    let hosts = cluster(&[]);
+    let [mut observer, mut client] = [hosts[0].client(), hosts[1].client()];
+    let describe = format!("CLIENT LIST ID {}", client.ask("CLIENT ID"));
+    for (line, flag) in [
+        ("SUBSCRIBE news", 'P'),
+        ("MONITOR", 'O'),
+        ("CLIENT TRACKING ON", 't'),
+    ] {
+        let mut has_flag = || {
+            let reply = observer.ask(&describe);
+            let flags = reply.split(' ').find_map(|it| it.strip_prefix("flags="));
+            flags.is_some_and(|flags| flags.contains(flag))
+        };
+        for _ in 0..100 {
+            client.ask(line);
+            assert!(has_flag(), "{line}");
+            assert_eq!(client.ask("RESET"), "RESET");
+            assert!(!has_flag(), "{line}");
+        }
+    }
+    client.tell("SUBSCRIBE news\r\nRESET\r\nPUBLISH news late");
+    assert_eq!(
+        [(); 3].map(|()| client.next()),
+        ["[subscribe news 1]", "RESET", "0"]
+    );
+}
+
+#[test]
+fn reset_at_a_follower_outlasts_a_leader_that_hangs() {
+    let hosts = cluster(&[]);
+    let mut client = hosts[1].client();
+    assert_eq!(client.ask("SUBSCRIBE news"), "[subscribe news 1]");
+    signal(&hosts[0], Signal::STOP);
+    expect(
+        &mut client,
+        &[
+            ("RESET", "RESET"),
+            ("GET a", "nil"),
+            ("PUBLISH news late", "0"),
+        ],
+    );
 }

@@ -25,6 +25,20 @@ pub(crate) fn leave(host: &mut impl Host, session: &mut Session) {
 }
 
 impl Upstream {
+    /// Sends RESET if the leader pushes messages to the session, and returns whether it did. Closing
+    /// the link would end them too, but other clients could see the subscriber or monitor for a
+    /// moment after its reply.
+    pub(crate) fn reset_at_leader(&mut self) -> bool {
+        let gets_messages = self.is_subscribed || self.is_tracking || self.has_feed;
+        if !gets_messages || !self.is_connected() || self.replica.is_some() {
+            return false;
+        }
+        // From now on, the end of the link neither closes the client nor renews its subscriptions.
+        (self.is_subscribed, self.is_tracking, self.has_feed) = (false, false, false);
+        self.push(self.state, Request::Reset, &[&[b"RESET"]]);
+        true
+    }
+
     /// Finds out what became of the commands on a broken link. Returns `Ok` while it waits for the
     /// log.
     pub(super) fn recover(
@@ -185,6 +199,7 @@ fn own_reply(request: Request) -> Option<bytes::Bytes> {
         Request::Command(_)
         | Request::Internal
         | Request::Resubscribe
+        | Request::Reset
         | Request::ReadIndex
         | Request::Counts
         | Request::FlushesCount(_) => None,

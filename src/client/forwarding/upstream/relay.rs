@@ -316,6 +316,11 @@ impl Upstream {
                 }
             }
             Request::Resubscribe if is_error(reply) => session.closing = Closing::Now,
+            Request::Reset => {
+                // Another client may have redirected its invalidations here in the meantime.
+                self.has_feed = false;
+                self.reset_link(host, session);
+            }
             Request::ReadIndex => self.read_index = Some(read_integer(reply)),
             Request::FlushesCount(sha) => {
                 if let Some(script) = session.scripts.by_sha(&sha) {

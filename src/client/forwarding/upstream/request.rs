@@ -19,6 +19,8 @@ pub(crate) enum Request {
     Internal,
     /// Renews subscriptions at a new leader. If that fails, the client is closed.
     Resubscribe,
+    /// RESET. Its reply ends the link, because the session at the leader has lost its user.
+    Reset,
     /// RAFT INDEX.
     ReadIndex,
     /// RAFT COUNTS.
