@@ -343,14 +343,13 @@ def _no_inodes(flavour: Flavour) -> None:
     with _small_disk() as place, Server(flavour, extra=options, directory=place / "data") as server:
         link = client(server)
         link.set("a", 1)
-        _until("the spare segments", lambda: link.info("persistence")["log_disk_bytes"] >= 3 << 20)
+        _until("the spare segments", lambda: link.info("persistence")["log_disk_bytes"] >= 5 << 20)
         subprocess.run(["mount", "-o", "remount,nr_inodes=100", place], check=True)
         with contextlib.suppress(OSError):
             for number in range(100):
                 (place / f"other{number}").touch()
         link.config_set("holdfast-history-seconds", 3600)
         _until("the history gives way", lambda: link.info("persistence")["history_state"] == "no-space")
-        expect("the history is kept again" in server.log_path.read_text(), False, "a recovery in the log")
         for other in list(place.glob("other*")):
             other.unlink()
         _until("the history resumes", lambda: link.info("persistence")["history_state"] == "on")

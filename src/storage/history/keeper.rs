@@ -150,8 +150,14 @@ impl Keeper {
         };
         let prepared = (state == State::On).then(|| self.folder.prepare());
         // The free space shows neither a quota nor a lack of inodes.
-        if matches!(&prepared, Some(Err(error)) if self.is_out_of_space(error)) {
-            state = State::NoSpace;
+        if let Some(Err(error)) = &prepared
+            && self.is_out_of_space(error)
+            && Cut::everything(&self.folder.catalog).is_empty()
+        {
+            if self.state != State::NoSpace {
+                warn!(%error, "cannot create the history's folder");
+            }
+            (state, self.gave_way_at) = (State::NoSpace, Some(Instant::now()));
         }
         self.enter(state);
         if state != State::On {
