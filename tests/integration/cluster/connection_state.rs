@@ -91,22 +91,16 @@ fn the_receiver_of_invalidations_is_closed_with_its_tracking_client() {
 fn reset_at_a_follower_has_ended_the_messages_at_the_leader_when_it_replies() {
     let hosts = cluster(&[]);
     let [mut observer, mut client] = [hosts[0].client(), hosts[1].client()];
-    let describe = format!("CLIENT LIST ID {}", client.ask("CLIENT ID"));
-    for (line, flag) in [
-        ("SUBSCRIBE news", 'P'),
-        ("MONITOR", 'O'),
-        ("CLIENT TRACKING ON", 't'),
+    for (line, question, sign) in [
+        ("SUBSCRIBE news", "PUBSUB CHANNELS", "news"),
+        ("MONITOR", "CLIENT LIST", "flags=O"),
+        ("CLIENT TRACKING ON", "INFO clients", "tracking_clients:1"),
     ] {
-        let mut has_flag = || {
-            let reply = observer.ask(&describe);
-            let flags = reply.split(' ').find_map(|it| it.strip_prefix("flags="));
-            flags.is_some_and(|flags| flags.contains(flag))
-        };
         for _ in 0..100 {
             client.ask(line);
-            assert!(has_flag(), "{line}");
+            assert!(observer.ask(question).contains(sign), "{line}");
             assert_eq!(client.ask("RESET"), "RESET");
-            assert!(!has_flag(), "{line}");
+            assert!(!observer.ask(question).contains(sign), "{line}");
         }
     }
     client.tell("SUBSCRIBE news\r\nRESET\r\nPUBLISH news late");
