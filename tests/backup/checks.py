@@ -2,8 +2,10 @@
 
 import http.server
 import json
+import os
 import random
 import shutil
+import signal
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -105,6 +107,53 @@ def following_a_replaced_directory(scene):
     write(node.wait_until_serving(), 10)
     wait_for(lambda: follower.poll() is not None, "the refusal")
     expect(follower.returncode == 4 and "diverged" in scene.log("follow-node.log"), "the older copy was accepted")
+
+
+def diverge(scene, node):
+    """Continues from the copy in `older`. Its entries are larger, so each index lies further into the file."""
+    node.kill()
+    node.directory.rename(scene.directory / "newer")
+    (scene.directory / "older").rename(node.directory)
+    node.launch().wait_until_serving()
+    for _ in range(40):
+        node.client.set("diverged", random.randbytes(60_000))
+
+
+def copy_and_write(scene, node):
+    """Copies the directory of the running node, as a snapshot of its volume would."""
+    node.process.send_signal(signal.SIGSTOP)
+    os.waitpid(node.process.pid, os.WUNTRACED)
+    shutil.copytree(node.directory, scene.directory / "older")
+    node.process.send_signal(signal.SIGCONT)
+    write(node, 20)
+
+
+def following_a_directory_that_is_replaced_between_two_rounds(scene):
+    node = scene.node("--wal-segment-bytes", "1mb")
+    write(node, 3)
+    copy_and_write(scene, node)
+    follower = scene.follow(node, "--interval", "1s")
+    follower.send_signal(signal.SIGSTOP)
+    diverge(scene, node)
+    follower.send_signal(signal.SIGCONT)
+    wait_for(lambda: follower.poll() is not None, "the refusal")
+    expect(follower.returncode == 4 and "has diverged" in scene.log("follow-node.log"), "the older copy was accepted")
+    scene.run("restore", scene.url, "--output", "restored.rdb")
+    expect(b"diverged" not in (scene.directory / "restored.rdb").read_bytes(), "the backup has writes of both logs")
+
+
+def following_a_directory_that_is_replaced_after_the_last_upload(scene):
+    node = scene.node("--wal-segment-bytes", "1mb")
+    write(node, 3)
+    follower = scene.follow(node, "--interval", "1s")
+    follower.send_signal(signal.SIGSTOP)
+    copy_and_write(scene, node)
+    diverge(scene, node)
+    node.client.set("last", "the end")
+    follower.send_signal(signal.SIGCONT)
+    wait_for(lambda: "the end" in scene.run("history", scene.url, "last"), "the upload")
+    scene.stop(follower)
+    scene.expect_backup_equals(node)
 
 
 def following_to_an_unmounted_volume(scene):
@@ -257,6 +306,8 @@ CHECKS = [
     killed_and_cut_multipart_uploads,
     following_across_outages_and_restarts,
     following_a_replaced_directory,
+    following_a_directory_that_is_replaced_between_two_rounds,
+    following_a_directory_that_is_replaced_after_the_last_upload,
     following_to_an_unmounted_volume,
     all_disks_lost,
 ]

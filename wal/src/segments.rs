@@ -81,7 +81,8 @@ impl Frame {
         Lsn(self.header.lsn.0.saturating_add(self.header.extent()))
     }
 
-    pub(crate) fn checksum(&self) -> u32 {
+    /// The checksum that the next frame's header repeats.
+    pub fn checksum(&self) -> u32 {
         self.checksum
     }
 

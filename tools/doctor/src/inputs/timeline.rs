@@ -148,6 +148,12 @@ pub(crate) trait Entries {
     fn take_findings(&mut self) -> Vec<Finding> {
         Vec::new()
     }
+
+    /// Whether, since the last call, it has read a frame that no checksum links to the one before.
+    /// From there on it may be in another copy of the log, because files are opened by name.
+    fn take_chain_break(&mut self) -> bool {
+        false
+    }
 }
 
 /// One step of a cursor.

@@ -30,6 +30,9 @@ pub(super) struct LogCursor<'o> {
     /// The first damage that may have cost an entry which has not been delivered.
     damage: Option<Damage>,
     findings: Vec<Finding>,
+    /// The checksum of the last frame.
+    last_checksum: Option<u32>,
+    has_chain_break: bool,
 }
 
 struct Damage {
@@ -55,6 +58,8 @@ impl<'o> LogCursor<'o> {
             seems_single_node,
             damage: None,
             findings: Vec::new(),
+            last_checksum: None,
+            has_chain_break: false,
         })
     }
 
@@ -98,6 +103,8 @@ impl<'o> LogCursor<'o> {
     }
 
     fn add(&mut self, frame: &Frame) -> Result<(), DoctorError> {
+        let previous = self.last_checksum.replace(frame.checksum());
+        self.has_chain_break |= previous.is_some_and(|it| it != frame.header().previous_checksum);
         for record in frame.records() {
             let (group, record) = record.map_err(|error| self.failed(&error))?;
             if group != GROUP {
@@ -254,6 +261,10 @@ impl Entries for LogCursor<'_> {
 
     fn take_findings(&mut self) -> Vec<Finding> {
         std::mem::take(&mut self.findings)
+    }
+
+    fn take_chain_break(&mut self) -> bool {
+        std::mem::take(&mut self.has_chain_break)
     }
 }
 

@@ -27,17 +27,35 @@ pub(super) fn compare(
     destination: &mut Destination<'_>,
     interrupt: &Interrupt,
 ) -> Result<Agreement, BackupError> {
-    let compared = compare_with_tip(source, destination, interrupt);
-    if matches!(compared, Err(BackupError::Refused { .. })) {
+    let was_refused = destination.manifest().diverged.contains(&source.log_id());
+    compare_with_tip(source, destination, was_refused, interrupt)
+        .inspect_err(|error| remember_refusal(error, source, destination))
+}
+
+/// Compares again, because the source's directory can be replaced at any time. Call it between
+/// opening and uploading anything that no checksum links to the last upload. An earlier refusal
+/// does not count: the source has agreed since.
+pub(super) fn confirm(
+    source: &dyn Timeline,
+    destination: &mut Destination<'_>,
+    interrupt: &Interrupt,
+) -> Result<Agreement, BackupError> {
+    destination.check_source()?;
+    compare_with_tip(source, destination, false, interrupt)
+        .inspect_err(|error| remember_refusal(error, source, destination))
+}
+
+fn remember_refusal(error: &BackupError, source: &dyn Timeline, destination: &mut Destination<'_>) {
+    if matches!(error, BackupError::Refused { .. }) {
         // The refusal matters more than a failure to record it.
         drop(destination.remember_diverged(source.log_id()));
     }
-    compared
 }
 
 fn compare_with_tip(
     source: &dyn Timeline,
     destination: &Destination<'_>,
+    was_refused: bool,
     interrupt: &Interrupt,
 ) -> Result<Agreement, BackupError> {
     let Some(tip) = destination.tip() else {
@@ -48,7 +66,7 @@ fn compare_with_tip(
         false => Err(diverged(&*destination.store, stored, own)),
     };
     // Copies of a single node can diverge within one term, so terms prove nothing after a gap.
-    let without_overlap = || match destination.manifest().diverged.contains(&source.log_id()) {
+    let without_overlap = || match was_refused {
         true => Err(refusal(
             &*destination.store,
             "an earlier run found that this log has diverged from the backup",

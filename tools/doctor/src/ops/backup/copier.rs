@@ -5,7 +5,7 @@
 //! from the next base.
 
 use super::destination::{self, Destination};
-use super::{BackupOptions, BackupReport};
+use super::{BackupOptions, BackupReport, agreement};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
@@ -58,6 +58,8 @@ pub(super) struct Copier<'s> {
     gap_until: Option<u64>,
     /// At the entry after `at`.
     cursor: Option<Box<dyn Entries + 's>>,
+    /// The source has agreed with the backup since the cursor was opened or met a gap.
+    is_confirmed: bool,
     /// Damage in the source has stopped the walk at this index.
     damaged_at: Option<u64>,
 }
@@ -83,6 +85,7 @@ impl<'s> Copier<'s> {
             at: start.saturating_sub(1),
             gap_until: (start > 0).then_some(start),
             cursor: None,
+            is_confirmed: false,
             damaged_at: None,
         })
     }
@@ -135,6 +138,7 @@ impl<'s> Copier<'s> {
         report: &mut BackupReport,
         interrupt: &Interrupt,
     ) -> Result<Stop, BackupError> {
+        let is_new = self.cursor.is_none();
         let cursor = match &mut self.cursor {
             Some(cursor) => cursor,
             none => none.insert(self.source.entries(self.at + 1)?),
@@ -165,7 +169,18 @@ impl<'s> Copier<'s> {
                 Next::End => break Stop::End,
             }
         };
+        let continues = !is_new && !matches!(stop, Stop::Gap { .. });
+        if cursor.take_chain_break() && continues {
+            // The entries may come from two copies of the log, so they are read again.
+            self.cursor = None;
+            return Ok(Stop::Limit);
+        }
+        self.is_confirmed &= continues;
         if let Some(last) = last {
+            if !self.is_confirmed {
+                agreement::confirm(self.source, destination, interrupt)?;
+                self.is_confirmed = true;
+            }
             destination.claim(Tip::of(&last))?;
             let (chunk, bytes) =
                 destination::put_chunk(&*destination.store, &destination.log_id, writer)?;
@@ -230,6 +245,7 @@ impl<'s> Copier<'s> {
         let file = file.ok_or_else(|| BackupError::Missing {
             path: base.location.clone(),
         })?;
+        agreement::confirm(self.source, destination, interrupt)?;
         destination.claim(Tip {
             index: base.index,
             term: base_object::term_of(&file)?,

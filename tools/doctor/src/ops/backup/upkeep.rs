@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_wal::archive::Base;
 
+use super::agreement::{self, Agreement};
 use super::destination::{self, Destination};
 use super::{BackupOptions, BackupReport, plan};
 use crate::base::clock::now_ms;
@@ -99,6 +100,11 @@ impl Upkeep {
         }
         if job.is_none() {
             job = self.choose(context, destination)?;
+        }
+        if matches!(job, Some(Job::Upload(..)))
+            && agreement::confirm(context.0, destination, &self.interrupt)? == Agreement::Behind
+        {
+            return Ok(false);
         }
         self.running = job.map(|job| {
             let (store, interrupt) = (Arc::clone(&self.store), self.interrupt.clone());
