@@ -22,6 +22,8 @@ import downloads
 from scheduler import Outcome, run_all
 from servers import doctor_program, target_directory
 
+_REPEATED_CHARACTERS_MAX = 10_000
+
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -57,14 +59,18 @@ def main() -> int:
 
 
 def summarize(outcomes: list[Outcome]) -> int:
-    """Prints the time of each suite, and returns the exit status."""
+    """Prints the time of each suite and why any failed, and returns the exit status."""
     print(f"\n{'suite':44} {'result':8} {'time':>7} {'CPU':>7}")
     for outcome in outcomes:
         result = "FAILED" if outcome.status else "passed"
         print(f"{outcome.suite.name:44} {result:8} {outcome.seconds:5.0f} s {outcome.cpu_seconds:5.0f} s")
-    failed_count = sum(outcome.status != 0 for outcome in outcomes)
-    print(f"{len(outcomes) - failed_count} passed, {failed_count} failed")
-    return 1 if failed_count else 0
+    failed = [outcome for outcome in outcomes if outcome.status]
+    # A CI service may keep only the end of the output.
+    for outcome in failed:
+        end = outcome.output[-_REPEATED_CHARACTERS_MAX // len(failed) :]
+        print(f"\n== {outcome.suite.name} FAILED; its output ends with:\n{end}")
+    print(f"{len(outcomes) - len(failed)} passed, {len(failed)} failed")
+    return 1 if failed else 0
 
 
 if __name__ == "__main__":

@@ -2,7 +2,6 @@
 
 import os
 import subprocess
-import sys
 import time
 from dataclasses import dataclass
 
@@ -46,6 +45,7 @@ class Outcome:
     status: int
     seconds: float
     cpu_seconds: float
+    output: str
 
 
 class _Run:
@@ -70,10 +70,10 @@ class _Run:
     def finish(self, wait_status: int, cpu_seconds: float) -> Outcome:
         self.process.returncode = status = os.waitstatus_to_exitcode(wait_status)
         seconds = time.monotonic() - self.began
-        print(f"\n== {self.suite.name}: {self.suite.command}", flush=True)
-        sys.stdout.buffer.write(self.log.read_bytes())
+        output = self.log.read_text(errors="replace")
+        print(f"\n== {self.suite.name}: {self.suite.command}\n{output}", end="")
         print(f"-- {self.suite.name}: status {status}, {seconds:.0f} s", flush=True)
-        return Outcome(self.suite, status, seconds, cpu_seconds)
+        return Outcome(self.suite, status, seconds, cpu_seconds, output)
 
 
 def run_all(suites: list[Suite], cores: float) -> list[Outcome]:
