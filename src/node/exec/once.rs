@@ -23,9 +23,7 @@ use crate::client::forwarding::report::CallFlags;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{OwnedCommand, Session};
 use crate::node::core::Core;
-use crate::node::log_space;
 use crate::node::push::monitor;
-use crate::node::tasks::eviction::Headroom;
 use crate::node::users;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::replication::Phase;
@@ -33,6 +31,17 @@ use record::{Record, Request};
 
 /// The number of arguments before the wrapped command: `ONCE key ttl-ms`.
 pub(crate) const PREFIX_LEN: usize = 3;
+
+/// The codes of the temporary errors that a request can still meet after its admission.
+const REFUSAL_CODES: [&str; 7] = [
+    "CLUSTERDOWN",
+    "LOADING",
+    "MISCONF",
+    "NOPERM",
+    "NOREPLICAS",
+    "NOSCRIPT",
+    "OOM",
+];
 
 /// A request without a record. Pass it to [`complete`] once it has run.
 #[derive(Debug)]
@@ -105,7 +114,6 @@ pub(super) fn execute(
     };
 
     let reply_start = session.out.reply.len();
-    let effects_before = core.group.replication().effects.count();
     let executed = call::execute(core, session, command, arguments, caller);
     let waits_for_keys = command.has(Flags::BLOCKING)
         && session.blocked.is_some()
@@ -117,10 +125,8 @@ pub(super) fn execute(
         return (executed.required_seq, None);
     }
     count_wrapped(core, session, command, &executed);
-    let has_effects = core.group.replication().effects.count() > effects_before;
     let error = executed.error;
-    let may_retry = |error| log_space::is_refusal(error) || !has_effects && is_refusal(core, error);
-    if error.as_ref().is_some_and(may_retry) {
+    if error.as_ref().is_some_and(|it| is_refusal(core, it)) {
         return (executed.required_seq, error);
     }
     let record_seq = complete(core, session, attempt, reply_start);
@@ -240,15 +246,22 @@ pub(crate) fn complete(
     core.group.keyspace().dirty.filling()
 }
 
-/// Whether an error means that the command could not start, so that a retry may run it.
-pub(super) const fn is_refusal(core: &Core, error: &CommandError) -> bool {
+/// Rises with each effect in the open batch, and with each published message.
+pub(super) fn actions_count(core: &Core) -> u64 {
+    core.group.replication().effects.count() as u64 + core.execution.messages_count()
+}
+
+/// Whether the command that has just failed has changed nothing, and its error is temporary. A
+/// retry may run it then.
+pub(super) fn is_refusal(core: &Core, error: &CommandError) -> bool {
     match error {
-        CommandError::NoScript | CommandError::NoFunction => true,
-        // Compiling the script may have used up the memory that admission saw.
-        CommandError::Script { .. } => {
-            matches!(core.process.eviction().headroom(), Headroom::Lacking)
-        }
-        _ => false,
+        CommandError::NoFunction => true,
+        CommandError::Script { .. } if core.execution.scripts().last_kept_changes => false,
+        // A script passes on the errors of its commands as text.
+        _ => error
+            .to_string()
+            .split_once(' ')
+            .is_some_and(|(code, _)| REFUSAL_CODES.contains(&code)),
     }
 }
 

@@ -48,6 +48,8 @@ pub struct Scripts {
     pub(crate) suspended: Option<Suspended>,
     /// Wakes the task that resumes it.
     pub(crate) waker: Option<Waker>,
+    /// Whether the last script wrote or published something that its failure would not roll back.
+    pub(crate) last_kept_changes: bool,
     /// Lets scripts call `noscript` commands. Set by DEBUG, for tests.
     pub(crate) allows_noscript_commands: bool,
 }

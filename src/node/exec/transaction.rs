@@ -14,7 +14,8 @@ use smallvec::SmallVec;
 
 use super::assertion::{self, Assertion};
 use super::atomic::{self, Scope};
-use super::{admission, blocking, call, dispatch, inspect, once};
+use super::once::{self, actions_count};
+use super::{admission, blocking, call, dispatch, inspect};
 use crate::client::acl::log::DenialContext;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
@@ -58,8 +59,10 @@ pub(crate) struct Progress {
     database: DatabaseIndex,
     /// Whether a command could not start, for a reason that may pass.
     has_refusal: bool,
-    /// [`actions_count`] when it began, plus the effects of its reads, such as expiry.
+    /// [`actions_count`] when it began, plus the effects of its reads and refusals, such as expiry.
     idle_actions_count: u64,
+    /// [`actions_count`] before the last command's own actions.
+    actions_before: u64,
     /// Net bytes allocated by its commands under a savepoint, with the undo log's copies.
     grown_bytes: isize,
     /// The batch that the reply depends on.
@@ -154,17 +157,13 @@ pub(crate) fn execute(
         database: session.database,
         has_refusal: false,
         idle_actions_count: actions_count(core),
+        actions_before: 0,
         grown_bytes: 0,
         // What EXEC has read so far, for its conditions.
         required_seq: std::mem::take(&mut session.need),
         partial: Vec::new(),
     };
     run_remaining(core, session, progress, reply_start)
-}
-
-/// Rises with each effect in the open batch, and with each published message.
-fn actions_count(core: &Core) -> u64 {
-    core.group.replication().effects.count() as u64 + core.execution.messages_count()
 }
 
 fn makes_atomic(line: &OwnedCommand) -> bool {
@@ -298,17 +297,30 @@ impl Progress {
         };
         let allocated = |session: &Session| allocator::thread_bytes_besides(&session.out.reply);
         let bytes_before = core.execution.outer_scope().map(|_| allocated(session));
-        let actions_before = actions_count(core);
+        self.actions_before = actions_count(core);
         let executed = call::execute(core, session, command, &arguments, caller);
         call::record(core, session, command, &arguments, &executed);
         self.required_seq = self.required_seq.max(executed.required_seq);
-        self.has_refusal |= executed.error.is_some_and(|it| once::is_refusal(core, &it));
-        if command.has(Flags::READONLY) {
-            self.idle_actions_count += actions_count(core).saturating_sub(actions_before);
+        if executed.error.is_some_and(|it| once::is_refusal(core, &it)) {
+            self.note_refusal(core);
+        } else if command.has(Flags::READONLY) {
+            self.note_idle(core);
         }
         if let Some(bytes_before) = bytes_before {
             self.grown_bytes += allocated(session).wrapping_sub(bytes_before);
         }
+    }
+
+    /// Notes that the last command was refused.
+    pub(super) fn note_refusal(&mut self, core: &Core) {
+        self.has_refusal = true;
+        self.note_idle(core);
+    }
+
+    /// Notes that the last command's effects so far are no changes of its own.
+    fn note_idle(&mut self, core: &Core) {
+        let before = std::mem::replace(&mut self.actions_before, actions_count(core));
+        self.idle_actions_count += self.actions_before.saturating_sub(before);
     }
 
     /// Checks that the user may still run a queued command. The error is the text of its reply.

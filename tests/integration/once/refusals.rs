@@ -1,7 +1,7 @@
 //! What ONCE refuses. A refusal runs nothing and records nothing.
 
 use super::{block, transact};
-use crate::harness::{Node, expect};
+use crate::harness::{Node, eventually, expect};
 
 const MISPLACED: &str = "ERR ONCE must be followed by a command, or be the first command of a transaction and have none";
 const KEY_IN_USE: &str =
@@ -193,6 +193,7 @@ const BY_SHA: &str = "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0";
 fn a_refusal_in_a_transaction_is_recorded_only_after_a_change() {
     let node = Node::start_with(&["--busy-reply-threshold", "1"]);
     let mut client = node.client();
+    let slow = "EVAL \"for i = 1, 3e6 do end return redis.error_reply('OOM x')\" 0";
     for (lines, reason, records_count) in [
         (&["ATOMIC", "INCR n", BY_SHA][..], "NOSCRIPT", "0"),
         (&["ATOMIC", super::SLOW_INCR, BY_SHA], "NOSCRIPT", "0"),
@@ -201,6 +202,9 @@ fn a_refusal_in_a_transaction_is_recorded_only_after_a_change() {
         (&["ASSERT n EXISTS EQ 1", BY_SHA], "ASSERT failed", "1"),
         (&[BY_SHA, "INCR n"], "NOSCRIPT", "1"),
         (&["PUBLISH c m", BY_SHA], "NOSCRIPT", "1"),
+        (&["ATOMIC", "INCR n", slow], "OOM", "0"),
+        (&["INCR n", slow], "OOM", "1"),
+        (&[slow, "INCR n"], "OOM", "1"),
     ] {
         let reply = transact(&mut client, "op", lines);
         assert!(reply.contains(reason), "{lines:?}: {reply}");
@@ -213,4 +217,59 @@ fn a_refusal_in_a_transaction_is_recorded_only_after_a_change() {
     expect(&mut node.client(), &[("ACL SETUSER default -incr", "OK")]);
     assert!(client.ask("EXEC").starts_with("ROLLEDBACK 3 NOPERM"));
     expect(&mut client, &[("EXISTS op", "0")]);
+}
+
+/// A disk can fill, or a follower leave, between a script's admission and its first write.
+#[test]
+fn a_refusal_in_a_script_is_recorded_only_after_a_change() {
+    let node = Node::start_with(&["--busy-reply-threshold", "1"]);
+    let mut client = node.client();
+    expect(&mut client, &[("DEBUG SET-ACTIVE-EXPIRE 0", "OK")]);
+    let rolled_back =
+        "redis.call('ATOMIC') redis.call('INCR', 'n') redis.call('PUBLISH', 'c', 'm')";
+    for (start, code, records_count) in [
+        ("", "OVERDRAFT", "1"),
+        (rolled_back, "OVERDRAFT", "1"),
+        ("redis.call('INCR', 'n')", "OOM", "1"),
+        ("redis.call('PUBLISH', 'c', 'm')", "OOM", "1"),
+        ("", "MISCONF", "0"),
+        ("", "NOREPLICAS", "0"),
+        ("redis.call('DEL', 'absent')", "OOM", "0"),
+        (rolled_back, "LOADING", "0"),
+        ("redis.call('GET', 'expired')", "MISCONF", "0"),
+    ] {
+        // The longer script is suspended.
+        for (steps, is_queued) in [("1", false), ("1", true), ("3e6", false), ("3e6", true)] {
+            expect(&mut client, &[("SET expired v PX 1", "OK")]);
+            std::thread::sleep(std::time::Duration::from_millis(2));
+            let line = format!(
+                "EVAL \"{start} for i = 1, {steps} do end return redis.error_reply('{code} x')\" 0"
+            );
+            let reply = match is_queued {
+                true => transact(&mut client, "op", &[&line]),
+                false => client.ask(&format!("ONCE op 600000 {line}")),
+            };
+            assert!(reply.contains(code), "{line}: {reply}");
+            assert_eq!(client.ask("DEL op"), records_count, "{line}, {is_queued}");
+        }
+    }
+}
+
+#[test]
+fn a_script_whose_command_was_refused_runs_at_its_retry() {
+    let node = Node::start();
+    let mut client = node.client();
+    let line = "ONCE op 600000 EVAL \"redis.call('FT.SEARCH', 'i', '*') return redis.call('INCR', 'n')\" 0";
+    expect(
+        &mut client,
+        &[
+            ("FT.CREATE i PREFIX 1 user: SCHEMA name TAG", "OK"),
+            ("ACL SETUSER default resetkeys ~op ~n", "OK"),
+        ],
+    );
+    let reply = client.ask(line);
+    assert!(reply.starts_with("NOPERM"), "{reply}");
+    expect(&mut client, &[("ACL SETUSER default allkeys", "OK")]);
+    eventually("the retry runs", || client.ask(line) == "1");
+    expect(&mut client, &[(line, "1")]);
 }

@@ -20,7 +20,7 @@ use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{Session, SessionId};
 use crate::node::core::Core;
 use crate::node::exec::atomic::{self, Scope};
-use crate::node::exec::{admission, blocking, call};
+use crate::node::exec::{admission, blocking, call, once};
 use crate::node::execution::Execution;
 use crate::node::log_space::{self, NO_ROOM, SMALL_WRITE_BYTES};
 use crate::node::push::tracking;
@@ -120,6 +120,7 @@ pub(crate) struct Running {
     pub wrote: bool,
     /// Whether it has called a command that writes or publishes. ATOMIC comes too late then.
     has_acted: bool,
+    first_change: Option<Change>,
     pub started: Instant,
     is_read_only: bool,
     allows_oom: bool,
@@ -133,6 +134,13 @@ pub(crate) struct Running {
     disk: DiskGuard,
     /// In cluster mode, the slot of its keys, unless it may use several.
     placement: Option<Placement>,
+}
+
+/// An effect of a write command, or a published message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Change {
+    InBlock,
+    Irreversible,
 }
 
 /// How a script is kept from stopping halfway on a full disk.
@@ -162,6 +170,7 @@ pub(crate) fn start(
     start: Start<'_>,
 ) -> Result<(), CommandError> {
     session.need = session.need.max(start.required_seq);
+    core.execution.scripts_mut().last_kept_changes = false;
     let is_out_of_memory = eviction::make_room(core) == eviction::Headroom::Lacking;
     if let Err(text) = may_run(core, &start, is_out_of_memory) {
         core.execution.scripts_mut().put_back(start.kind, start.vm);
@@ -186,6 +195,7 @@ pub(crate) fn start(
         required_seq: start.required_seq,
         wrote: false,
         has_acted: false,
+        first_change: None,
         started: core.execution.command_began(),
         is_read_only: start.is_read_only || start.flags.no_writes,
         allows_oom: start.flags.allow_oom,
@@ -266,8 +276,12 @@ pub(super) fn finish(
     if running.disk == DiskGuard::Overflowed {
         atomic::roll_back(core, Scope::TentativeScript);
         atomic::roll_back(core, Scope::Script);
-        return Err(log_space::error(NO_ROOM));
+        core.execution.scripts_mut().last_kept_changes =
+            running.first_change == Some(Change::Irreversible);
+        return Err(error(Outcome::failed(NO_ROOM)));
     }
+    core.execution.scripts_mut().last_kept_changes =
+        running.first_change.is_some() && !running.is_atomic(&core.execution);
     atomic::commit(core, Scope::TentativeScript);
     match outcome {
         Outcome::Done | Outcome::Loaded(_) => {
@@ -333,7 +347,9 @@ impl Running {
         match self.admit(core, vm, &registry, arguments) {
             Ok(command) => {
                 self.wrote |= command.has(Flags::WRITE);
-                self.has_acted |= self.wrote || command.has(Flags::MAY_REPLICATE);
+                let acts = command.has(Flags::WRITE) || command.has(Flags::MAY_REPLICATE);
+                self.has_acted |= acts;
+                let actions_before = once::actions_count(core);
                 let caller = Caller {
                     no_touch: self.session.no_touch,
                     in_script: true,
@@ -359,6 +375,11 @@ impl Running {
                 self.required_seq = self.required_seq.max(executed.required_seq);
                 self.grown_bytes +=
                     allocator::thread_bytes_besides(&reply).wrapping_sub(bytes_before);
+                if acts && once::actions_count(core) != actions_before {
+                    let scope = core.execution.outer_scope();
+                    self.first_change
+                        .get_or_insert(scope.map_or(Change::Irreversible, |_| Change::InBlock));
+                }
                 if executed.error.is_some_and(|it| log_space::is_refusal(&it)) {
                     self.overflow(core, vm);
                 }

@@ -18,7 +18,6 @@ use crate::client::session::{OwnedCommand, Session};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::transaction::{self, Ending, Progress};
 use crate::node::exec::{blocking, completion, dispatch, once};
-use crate::node::log_space;
 
 /// How long a suspended script runs before the sockets are served again.
 const SLICE: Duration = Duration::from_millis(5);
@@ -112,7 +111,7 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
     let Suspended {
         vm,
         running,
-        transaction: progress,
+        transaction: mut progress,
         once: mut attempt,
         stream,
         database,
@@ -138,9 +137,11 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
     if let Err(error) = run::finish(core, &mut session, &running, &vm, outcome) {
         session.out.reply.error(error.to_string());
         core.process.stats_mut().count_error_of(&error);
-        if progress.is_none() && log_space::is_refusal(&error) {
-            // Nothing was written, so a retry may run it.
-            attempt = None;
+        if once::is_refusal(core, &error) {
+            match &mut progress {
+                Some(progress) => progress.note_refusal(core),
+                None => attempt = None,
+            }
         }
     }
     core.execution.scripts_mut().put_back(running.kind, vm);
