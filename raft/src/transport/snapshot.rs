@@ -421,7 +421,8 @@ async fn install(
     Ok(installed.map_err(io::Error::other)?.vote)
 }
 
-/// Runs slow work, and sends "busy" frames meanwhile.
+/// Runs slow work, and sends "busy" frames meanwhile. The work finishes even if the link breaks,
+/// because openraft cannot cancel an install, and needs the file until then.
 async fn while_busy<T>(
     link: &mut Link,
     work: impl Future<Output = io::Result<T>>,
@@ -432,16 +433,39 @@ async fn while_busy<T>(
             biased;
             done = &mut work => return done,
             () = tokio::time::sleep(BUSY_INTERVAL) => {
-                link.push(kind::SNAPSHOT_BUSY, 0, |_| {})?;
-                link.flush().await?;
+                if let Err(broken) = send_busy(link).await {
+                    return work.await.and(Err(broken));
+                }
             }
         }
     }
 }
 
+async fn send_busy(link: &mut Link) -> io::Result<()> {
+    link.push(kind::SNAPSHOT_BUSY, 0, |_| {})?;
+    link.flush().await
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_broken_link_does_not_cancel_an_install() {
+        let (stream, _) = tokio::io::duplex(64);
+        let mut is_installed = false;
+        let install = async {
+            tokio::time::sleep(3 * BUSY_INTERVAL).await;
+            is_installed = true;
+            Ok(())
+        };
+        let result = while_busy(&mut Link::new(Box::new(stream)), install).await;
+        assert_eq!(
+            result.map_err(|it| it.kind()),
+            Err(io::ErrorKind::BrokenPipe)
+        );
+        assert!(is_installed);
+    }
 
     #[test]
     fn unsynced_snapshot_bytes_are_received_again() {
