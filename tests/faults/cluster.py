@@ -34,6 +34,7 @@ class Node:
         self.cluster = cluster
         self.binary = binary
         self.damaged_segments = set()
+        self.had_failing_syncs = False
         self.host = cluster.network.host(number)
         self.directory = cluster.scratch / f"node{number}"
         self.directory.mkdir()
@@ -131,6 +132,9 @@ class Node:
         lines = self.log_path.read_text(errors="replace").splitlines()
         # Damage before the snapshot does not stop a node, which must then raise an alarm about that very file.
         expected = [re.compile(f"ALARM: .*{name} is damaged") for name in self.damaged_segments]
+        # If the log is idle, the history may be the first to meet a failing sync.
+        if self.had_failing_syncs:
+            expected.append(re.compile("ALARM: cannot maintain the history .*Input/output error"))
         return [line for line in lines if _DEADLY.search(line) and not any(it.search(line) for it in expected)]
 
 

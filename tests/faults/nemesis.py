@@ -213,7 +213,7 @@ class SyncFails(Fault):
         self.victims = [self.victim, self.random.choice(self.others)] if self.random.random() < 0.5 else [self.victim]
         self.before = sum(node.control.count("syncs_failed") for node in self.victims)
         for node in self.victims:
-            node.may_die = True
+            node.may_die = node.had_failing_syncs = True
             node.control.order(sync_fails=1)
 
     def end(self):
