@@ -48,8 +48,8 @@ pub struct LeaderClock {
 }
 
 impl LeaderClock {
-    /// Starts at the wall clock's time. Later changes of the wall clock are slewed whether or not
-    /// this node leads, so a term that starts after a step expires nothing early.
+    /// Starts at the wall clock's time. A term continues from this clock if the wall clock is
+    /// ahead of it, so one that starts after a step expires nothing early.
     pub fn start() -> Self {
         let (anchor, anchor_us) = read_clocks();
         Self {
@@ -72,6 +72,14 @@ impl LeaderClock {
     pub fn advance_to(&mut self, floor_ms: i64) {
         self.set_anchor(read_clocks());
         self.anchor_us = self.anchor_us.max(floor_ms.saturating_mul(US_PER_MS));
+    }
+
+    /// Sets the clock back to the wall clock if it is ahead, but not below `floor_ms`. A follower
+    /// does not read its wall clock, so it may have missed a correction.
+    fn restart(&mut self, floor_ms: i64) {
+        self.set_anchor(read_clocks());
+        self.anchor_us = self.anchor_us.min(self.anchor_wall_us);
+        self.advance_to(floor_ms);
     }
 
     /// How far the clock is ahead of the log, if that exceeds `ahead_max` and no peer's clock
@@ -214,7 +222,7 @@ pub(crate) fn start_term(
     let log_time_ms = group.replication.log_time_ms();
     // This leader's clock record must not apply to the last batch of the previous one.
     let first_ms = log_time_ms.saturating_add(1);
-    group.clock.advance_to(first_ms);
+    group.clock.restart(first_ms);
     // A wall clock that is ahead of the previous leader's cannot be told from time without writes.
     let previous_ms = group.keyspace.clock_records.wall_ms_at(first_ms);
     let step_us = group.clock.anchor_wall_us - previous_ms.saturating_mul(US_PER_MS);
@@ -362,11 +370,24 @@ mod tests {
     }
 
     #[test]
+    fn a_term_starts_ahead_of_a_corrected_wall_clock_only_if_the_log_is() {
+        for (log_minutes, want_minutes) in [(-3, 0), (2, 2)] {
+            let began_ms = wall_ms();
+            let mut clock = LeaderClock::start();
+            // The wall clock was five minutes ahead.
+            clock.anchor_us += 300_000_000;
+            clock.anchor_wall_us += 300_000_000;
+            clock.restart(began_ms + log_minutes * 60_000);
+            assert_eq!((clock.now_ms() - began_ms) / 60_000, want_minutes);
+        }
+    }
+
+    #[test]
     fn a_term_does_not_start_at_a_stepped_wall_clock() {
         let mut clock = LeaderClock::start();
         clock.anchor_us -= 3_600_000_000; // the wall clock is an hour ahead of where it was
         let before = clock.now_ms();
-        clock.advance_to(before - 5);
+        clock.restart(before - 5);
         let gained = clock.now_ms() - before;
         assert!((0..60_000).contains(&gained), "{gained} ms at once");
     }

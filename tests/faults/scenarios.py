@@ -163,17 +163,37 @@ def a_leader_whose_clock_is_a_year_ahead_expires_nothing(cluster):
     wrong.kill()
     wrong.control.order(clock_offset_ns=_YEAR_NS)
     wrong.start()
-    deadline = time.monotonic() + SECONDS_MAX
-    while cluster.leader() is not wrong:
-        assert time.monotonic() < deadline, f"node {wrong.number} does not lead"
-        ask_leader(cluster, "RAFT", "TRANSFER", str(wrong.number))
-        time.sleep(0.2)
+    _transfer_to(cluster, wrong)
     left = Link(wrong.host, PORT, 1.0).call("TTL", "session")
     assert 0 < left <= 3600, f"{left} seconds are left to a session of an hour"
     assert wrong.count_lines("no other node's clock agrees") == 1, wrong.log_tail()
     wrong.control.order(clock_offset_ns=0)
     wrong.kill()
     wrong.start()
+
+
+def a_clock_that_is_corrected_on_a_follower_expires_nothing_early(cluster: Cluster) -> None:
+    """The leader's clock steps ahead. An operator moves the leadership away, corrects the clock, and moves it back."""
+    node = cluster.leader(SECONDS_MAX)
+    began = time.monotonic()
+    node.control.order(clock_offset_ns=_SKEW_NS)
+    wait_until(lambda: node.count_lines("the system clock stepped"), "the step is not noticed")
+    _transfer_to(cluster, next(other for other in cluster.nodes if other is not node))
+    node.control.order(clock_offset_ns=0)
+    # The log's time slews back for as long as it slewed ahead. The follower gains 0.2 s in the 4 s after that.
+    time.sleep(time.monotonic() - began + 4)
+    _transfer_to(cluster, node)
+    write_anywhere([node], "SET", "session", "alive", "EX", 3600)
+    ahead_seconds = node.call("PEXPIRETIME", "session") / 1000 - 3600 - time.time()
+    require(ahead_seconds < 0.1, f"keys expire {ahead_seconds:.2f} s early")
+
+
+def _transfer_to(cluster: Cluster, node: Node) -> None:
+    deadline = time.monotonic() + SECONDS_MAX
+    while cluster.leader() is not node:
+        assert time.monotonic() < deadline, f"node {node.number} does not lead"
+        ask_leader(cluster, "RAFT", "TRANSFER", str(node.number))
+        time.sleep(0.2)
 
 
 def an_expired_session_stays_expired_under_a_leader_whose_clock_is_behind(cluster: Cluster) -> None:
@@ -265,6 +285,7 @@ SCENARIOS = (
     nobody_waits_for_a_follower_without_room,
     a_follower_whose_disk_hangs_passes_commands_on,
     a_leader_whose_clock_is_a_year_ahead_expires_nothing,
+    a_clock_that_is_corrected_on_a_follower_expires_nothing_early,
     an_expired_session_stays_expired_under_a_leader_whose_clock_is_behind,
     a_watched_key_that_is_read_at_a_follower_loses_no_update,
 )

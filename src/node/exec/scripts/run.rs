@@ -139,7 +139,9 @@ pub(crate) struct Running {
 /// An effect of a write command, or a published message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Change {
+    /// An overflow takes it back. After the block's release, the script ends in another way.
     InBlock,
+    /// No block was open.
     Irreversible,
 }
 
