@@ -202,7 +202,8 @@ def _undo_name(record, shim):
         if os.path.lexists(path):
             os.unlink(path)
     elif record.kind == _NAME_GONE:
-        if kept.exists() and not os.path.lexists(path):
+        # A folder whose removal is durable takes its files with it.
+        if kept.exists() and not os.path.lexists(path) and os.path.isdir(os.path.dirname(path)):
             os.rename(kept, path)
     elif record.kind == _DIR_NEW:
         shutil.rmtree(path, ignore_errors=True)
