@@ -220,8 +220,9 @@ pub(crate) fn start_term(
     ahead_max: Duration,
 ) -> Result<(), ClockTooFarAhead> {
     let log_time_ms = group.replication.log_time_ms();
-    // This leader's clock record must not apply to the last batch of the previous one.
-    let first_ms = log_time_ms.saturating_add(1);
+    // This leader's clock record must not apply to the last batch of the previous one. If that was
+    // this node, its commands may have seen a later time than the log has.
+    let first_ms = log_time_ms.max(group.keyspace.now_ms()).saturating_add(1);
     group.clock.restart(first_ms);
     // A wall clock that is ahead of the previous leader's cannot be told from time without writes.
     let previous_ms = group.keyspace.clock_records.wall_ms_at(first_ms);

@@ -165,11 +165,12 @@ impl RaftGroup {
     }
 
     /// Sets the time that commands see. A follower uses the log's time and never its own clock,
-    /// so that it hides exactly the keys that the leader has seen expire.
+    /// so that it hides exactly the keys that the leader has seen expire. So does a node that loads:
+    /// this time never falls, and the clock is not checked before a term starts.
     pub(crate) fn update_time(&mut self) {
         let now_ms = match self.phase() {
-            Phase::Following => self.replication.log_time_ms(),
-            _ => self.clock.now_ms(),
+            Phase::Following | Phase::Loading => self.replication.log_time_ms(),
+            Phase::Leading | Phase::Frozen => self.clock.now_ms(),
         };
         self.keyspace.set_now_ms(now_ms);
     }

@@ -162,7 +162,11 @@ def a_leader_whose_clock_is_a_year_ahead_expires_nothing(cluster):
     wrong = next(node for node in cluster.nodes if node is not old)
     wrong.kill()
     wrong.control.order(clock_offset_ns=_YEAR_NS)
+    # It loads until it hears a leader, and answers INFO meanwhile.
+    cluster.network.drop(cluster.network.isolating(wrong.number))
     wrong.start()
+    wait_until(wrong.raft, f"node {wrong.number} does not start")
+    cluster.network.heal()
     _transfer_to(cluster, wrong)
     left = Link(wrong.host, PORT, 1.0).call("TTL", "session")
     assert 0 < left <= 3600, f"{left} seconds are left to a session of an hour"

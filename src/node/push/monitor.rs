@@ -42,7 +42,7 @@ fn show_to(monitors: Vec<SessionId>, core: &mut Core, session: &Session, argumen
 fn line(core: &Core, session: &Session, arguments: &[&[u8]]) -> Vec<u8> {
     let now_ms = match core.group.phase() {
         // A follower's keyspace clock advances only with writes.
-        Phase::Following => crate::platform::clock::wall_ms(),
+        Phase::Following | Phase::Loading => crate::platform::clock::wall_ms(),
         _ => core.group.keyspace().now_ms(),
     };
     let address = if session.is_script {
