@@ -90,6 +90,9 @@ def unsynced(log):
     for record in sorted(changes, key=lambda record: record.seq):
         inodes = (record.inode, record.offset) if record.kind == _RENAME else (record.inode,)
         if record.seq <= whole or record.seq in done or all(record.seq <= through.get(i, 0) for i in inodes):
+            if record.kind == _DIR_GONE and record.seq not in done:
+                # A folder's removal is not durable before the changes that emptied it.
+                names = [name for name in names if not name.path.startswith(record.path + b"/")]
             continue
         if record.kind in _NAMES:
             names.append(record)
@@ -202,8 +205,7 @@ def _undo_name(record, shim):
         if os.path.lexists(path):
             os.unlink(path)
     elif record.kind == _NAME_GONE:
-        # A folder whose removal is durable takes its files with it.
-        if kept.exists() and not os.path.lexists(path) and os.path.isdir(os.path.dirname(path)):
+        if kept.exists() and not os.path.lexists(path):
             os.rename(kept, path)
     elif record.kind == _DIR_NEW:
         shutil.rmtree(path, ignore_errors=True)
