@@ -3,6 +3,7 @@
 Caller: `__main__.py`. A scenario gets a cluster that has formed, and raises `AssertionError` where the cluster is wrong.
 """
 
+import random
 import time
 
 from cluster import PORT, Cluster, Node
@@ -160,13 +161,16 @@ def a_leader_whose_clock_is_a_year_ahead_expires_nothing(cluster):
     old = cluster.leader(SECONDS_MAX)
     write_anywhere(cluster.nodes, "SET", "session", "wanted", "EX", "3600")
     wrong = next(node for node in cluster.nodes if node is not old)
+    # So that it answers INFO while it loads its snapshot.
+    for part in range(30):
+        write_anywhere(cluster.nodes, "EVAL", "for i = 1, 1e4 do redis.call('SET', ARGV[1] .. i, i) end", 0, f"{part}:")
+    before = int(old.raft()["raft_last_log_index"])
+    write_anywhere([old], "SET", "filler", random.randbytes(1 << 20))
+    wait_until(lambda: int(wrong.raft().get("raft_snapshot_index", -1)) > before, "no snapshot is taken")
     wrong.kill()
     wrong.control.order(clock_offset_ns=_YEAR_NS)
-    # It loads until it hears a leader, and answers INFO meanwhile.
-    cluster.network.drop(cluster.network.isolating(wrong.number))
     wrong.start()
     wait_until(wrong.raft, f"node {wrong.number} does not start")
-    cluster.network.heal()
     _transfer_to(cluster, wrong)
     left = Link(wrong.host, PORT, 1.0).call("TTL", "session")
     assert 0 < left <= 3600, f"{left} seconds are left to a session of an hour"
