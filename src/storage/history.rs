@@ -27,7 +27,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::thread::Thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use holdfast_config::{Config, HistoryLimits};
 use holdfast_wal::archive::{Control, HISTORY_DIRECTORY, directory_of};
@@ -62,6 +62,8 @@ struct Inner {
 #[derive(Debug)]
 struct Board {
     limits: HistoryLimits,
+    /// When this node last saw the leader's time advance, and that time.
+    leader_time: Option<(Instant, i64)>,
     status: Status,
 }
 
@@ -160,6 +162,7 @@ impl History {
         records::name_archive(config);
         let board = Arc::new(Mutex::new(Board {
             limits: config.history,
+            leader_time: None,
             status: Status::default(),
         }));
         let mut keeper = Keeper::new(config, log_id, control.clone(), Arc::clone(&board));
@@ -193,6 +196,14 @@ impl History {
         let old = std::mem::replace(&mut lock(&self.0.board).limits, limits);
         if let Some(thread) = self.0.thread.get().filter(|_| old != limits) {
             thread.unpark();
+        }
+    }
+
+    /// Keeps the window from moving ahead of the leader's time. The node may have started with a wrong clock.
+    pub(crate) fn note_leader_time(&self, time_ms: i64) {
+        let known = &mut lock(&self.0.board).leader_time;
+        if known.is_none_or(|(_, known_ms)| known_ms < time_ms) {
+            *known = Some((Instant::now(), time_ms));
         }
     }
 

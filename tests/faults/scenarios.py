@@ -167,7 +167,9 @@ def a_leader_whose_clock_is_a_year_ahead_expires_nothing(cluster):
     before = int(old.raft()["raft_last_log_index"])
     write_anywhere([old], "SET", "filler", random.randbytes(1 << 20))
     wait_until(lambda: int(wrong.raft().get("raft_snapshot_index", -1)) > before, "no snapshot is taken")
+    wait_until(lambda: any(wrong.directory.glob("history/*/*.zst")), "no segment is archived")
     wrong.kill()
+    archived = list(wrong.directory.glob("history/*/*.zst"))
     wrong.control.order(clock_offset_ns=_YEAR_NS)
     wrong.start()
     wait_until(wrong.raft, f"node {wrong.number} does not start")
@@ -175,6 +177,8 @@ def a_leader_whose_clock_is_a_year_ahead_expires_nothing(cluster):
     left = Link(wrong.host, PORT, 1.0).call("TTL", "session")
     assert 0 < left <= 3600, f"{left} seconds are left to a session of an hour"
     assert wrong.count_lines("no other node's clock agrees") == 1, wrong.log_tail()
+    time.sleep(1)  # two rounds of the history's thread
+    require(all(path.exists() for path in archived), "the history is pruned by the wrong clock")
     wrong.control.order(clock_offset_ns=0)
     wrong.kill()
     wrong.start()

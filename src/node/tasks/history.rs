@@ -48,6 +48,9 @@ enum PurgeError {
 /// Starts the history's thread once the data has loaded, and a purge if one is due. Called by the cron task.
 pub(crate) fn plan(core: &Core) {
     let group = &core.group;
+    if let Some(history) = group.snapshots().history() {
+        history.note_leader_time(group.keyspace().now_ms());
+    }
     if group.phase() == Phase::Loading {
         return;
     }

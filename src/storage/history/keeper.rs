@@ -212,15 +212,14 @@ impl Keeper {
     }
 
     fn now_ms(&self) -> i64 {
-        let (started, started_ms) = self.started;
-        let elapsed_ms = i64::try_from(started.elapsed().as_millis()).unwrap_or(i64::MAX);
         let logged_ms = self.snapshots.last().map(|it| it.base.log_time_ms);
-        trusted_time(wall_ms(), started_ms.saturating_add(elapsed_ms), logged_ms)
+        trusted_time(wall_ms(), extrapolate(self.started), logged_ms)
     }
 
     fn retention(&self, limits: HistoryLimits, disk: &Disk) -> Retention {
         let length_ms = i64::try_from(limits.window.as_millis()).unwrap_or(i64::MAX);
-        let start_ms = self.now_ms().saturating_sub(length_ms);
+        let leader_ms = lock(&self.board).leader_time.map_or(i64::MAX, extrapolate);
+        let start_ms = self.now_ms().min(leader_ms).saturating_sub(length_ms);
         match self.kind {
             Kind::Default => Retention {
                 window: Some(Window {
@@ -510,4 +509,9 @@ fn candidate(generation: &Generation) -> Option<Candidate> {
         bytes: fs::metadata(&generation.path).ok()?.len(),
         owner: position.log_id,
     })
+}
+
+/// The time now, in milliseconds, by a clock that showed `then_ms` at `then`.
+fn extrapolate((then, then_ms): (Instant, i64)) -> i64 {
+    then_ms.saturating_add(i64::try_from(then.elapsed().as_millis()).unwrap_or(i64::MAX))
 }
