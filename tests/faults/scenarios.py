@@ -165,9 +165,12 @@ def a_leader_whose_clock_is_a_year_ahead_expires_nothing(cluster):
     for part in range(30):
         write_anywhere(cluster.nodes, "EVAL", "for i = 1, 1e4 do redis.call('SET', ARGV[1] .. i, i) end", 0, f"{part}:")
     before = int(old.raft()["raft_last_log_index"])
-    write_anywhere([old], "SET", "filler", random.randbytes(1 << 20))
-    wait_until(lambda: int(wrong.raft().get("raft_snapshot_index", -1)) > before, "no snapshot is taken")
-    wait_until(lambda: any(wrong.directory.glob("history/*/*.zst")), "no segment is archived")
+
+    def has_snapshot_and_history() -> bool:
+        write_anywhere(cluster.nodes, "SET", "filler", random.randbytes(50_000))
+        return int(wrong.raft().get("raft_snapshot_index", -1)) > before and any(wrong.directory.glob("history/*/*.zst"))
+
+    wait_until(has_snapshot_and_history, "no snapshot is taken, or no segment is archived")
     wrong.kill()
     archived = list(wrong.directory.glob("history/*/*.zst"))
     wrong.control.order(clock_offset_ns=_YEAR_NS)

@@ -216,10 +216,14 @@ impl Keeper {
         trusted_time(wall_ms(), extrapolate(self.started), logged_ms)
     }
 
+    fn window_end_ms(&self) -> i64 {
+        let leader_ms = lock(&self.board).leader_time.map_or(i64::MAX, extrapolate);
+        self.now_ms().min(leader_ms)
+    }
+
     fn retention(&self, limits: HistoryLimits, disk: &Disk) -> Retention {
         let length_ms = i64::try_from(limits.window.as_millis()).unwrap_or(i64::MAX);
-        let leader_ms = lock(&self.board).leader_time.map_or(i64::MAX, extrapolate);
-        let start_ms = self.now_ms().min(leader_ms).saturating_sub(length_ms);
+        let start_ms = self.window_end_ms().saturating_sub(length_ms);
         match self.kind {
             Kind::Default => Retention {
                 window: Some(Window {
@@ -442,7 +446,7 @@ impl Keeper {
 
     /// Removes the default history from before `log-archive-dir`, once it has left the window or its space is needed.
     fn expire_leftover(&mut self, limits: HistoryLimits, disk: &Disk) -> io::Result<()> {
-        let now = UNIX_EPOCH + Duration::from_millis(self.now_ms().unsigned_abs());
+        let now = UNIX_EPOCH + Duration::from_millis(self.window_end_ms().unsigned_abs());
         let is_short = disk.free_bytes < self.reserved_bytes();
         let Kind::Archive { leftover, .. } = &mut self.kind else {
             return Ok(());
