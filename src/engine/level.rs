@@ -25,8 +25,10 @@ impl FormatLevel {
     pub const FOUR: Self = Self(4);
     /// Adds values that arrive in pieces, and digests of ranges.
     pub const FIVE: Self = Self(5);
+    /// Adds a log time that is independent of the wall clock.
+    pub const SIX: Self = Self(6);
     /// The newest level that this version supports.
-    pub const NEWEST: Self = Self::FIVE;
+    pub const NEWEST: Self = Self::SIX;
 
     /// Parses a positive decimal number.
     #[must_use]
