@@ -6,7 +6,7 @@ import sys
 
 from .process import repository_root, target_directory
 
-COMMITS = {"0.1.0": "e011891", "0.2.0": "c57d54e", "0.3.0": "b5aafbb"}
+COMMITS = {"0.1.0": "e011891", "0.2.0": "c57d54e", "0.3.0": "b5aafbb", "0.4.0": "a5bc9ec"}
 
 
 def unpack_release(version, folder):

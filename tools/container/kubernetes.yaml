@@ -86,7 +86,7 @@ spec:
       initContainers:
         # A sidecar, which stops after the node. It is idle until the Secret `holdfast-backup` exists.
         - name: backup
-          image: holdfast:0.4.0
+          image: holdfast:0.5.0
           restartPolicy: Always
           # A container that exits makes its pod unready, so one expired token would take all nodes out
           # of the Service. The loop prevents that, and picks up a changed Secret.
@@ -122,7 +122,7 @@ spec:
             - {name: backup, mountPath: /run/secrets/backup, readOnly: true}
       containers:
         - name: holdfast
-          image: holdfast:0.4.0
+          image: holdfast:0.5.0
           # A recovery flag such as --rejoin must reach one pod only, so it comes from that pod's key in
           # the optional ConfigMap `holdfast-flags`. Kubernetes turns $$ into $.
           # With the backup's settings, --import can read the backup, and empty volumes wait for that.
@@ -234,7 +234,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: trial
-              image: holdfast:0.4.0
+              image: holdfast:0.5.0
               command:
                 - sh
                 - -aec
@@ -293,7 +293,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: journal
-              image: holdfast:0.4.0
+              image: holdfast:0.5.0
               command:
                 - sh
                 - -aefc
