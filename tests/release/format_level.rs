@@ -3,6 +3,8 @@
 
 use std::fs;
 
+use holdfast_engine::level::FormatLevel;
+
 use crate::fixtures::FIRST_RELEASE;
 use crate::nodes::Nodes;
 
@@ -40,11 +42,12 @@ fn check_upgrade(mut nodes: Nodes, old_level: u8) {
             (reply == "OK").then_some(())
         });
     }
+    let newest = u8::try_from(FormatLevel::NEWEST.0).expect("a small number");
     nodes.restart();
-    check_level(&mut nodes, 5);
+    check_level(&mut nodes, newest);
     // This start has only the snapshot to tell the level.
     nodes.restart();
-    check_level(&mut nodes, 5);
+    check_level(&mut nodes, newest);
 }
 
 /// Checks the level of each node, its identity file, and a snapshot that it takes now.

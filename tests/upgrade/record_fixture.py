@@ -18,7 +18,6 @@ from members import IDS, Cluster
 
 # Commands with the replies that every node must give. A map may have more fields than these.
 READS = [
-    (["RAFT", "STATUS"], {"level": 5}),
     (["SHARD", "STATUS"], {"shard": 1, "mode": "open"}),
     (["CONFIG", "GET", "maxmemory-policy"], {"maxmemory-policy": "volatile-ttl"}),
     (["CONFIG", "GET", "set-max-intset-entries"], {"set-max-intset-entries": "7"}),
@@ -206,6 +205,7 @@ def main():
             client = cluster.client(2)
             asked = [words for prefix in PREFIXES for words in commands(NEWER_READS, prefix)]
             reads = [(words, replicated_part(client(*words))) for words in asked]
+            reads.append((["RAFT", "STATUS"], {"level": int(client.info()["raft_format_level_max"])}))
         for node in IDS:
             for path, content in cluster.files(node).items():
                 pack(output / path.relative_to(cluster.folder), content)

@@ -3,6 +3,8 @@
 mod large_keys;
 mod maxmemory;
 
+use holdfast_engine::level::FormatLevel;
+
 use crate::atomic::{FAIL, transact};
 use crate::commands::streams;
 use crate::harness::{Client, Group, Host, await_blocked, cluster, eventually, expect};
@@ -404,11 +406,13 @@ fn slots_move_to_a_lower_format_level_only_after_its_upgrade() {
     let levels = hosts
         .each_ref()
         .map(|it| it.client().info("raft_format_level"));
-    assert_eq!(levels, [2, 5]);
+    let newest = FormatLevel::NEWEST;
+    assert_eq!(levels, [2, newest.0 as usize]);
     move_to(&hosts, 1);
 
     begin_move(&hosts, 0);
-    await_status(&hosts[1], "source is at format level 5, and shard 1 is not");
+    let reason = format!("source is at format level {newest}, and shard 1 is not");
+    await_status(&hosts[1], &reason);
     expect(&mut hosts[1].client(), &[("GET {a}key", "kept")]);
     expect(&mut hosts[0].client(), &[("RAFT UPGRADE", "OK")]);
     let line = format!("SHARD MOVE {SLOT} {SLOT} 1");
@@ -426,8 +430,11 @@ fn a_group_at_a_lower_format_level_is_added_only_after_its_upgrade() {
     for line in ["SHARD INIT", "SHARD MODE STRICT"] {
         eventually(line, || client.ask(line) == "OK");
     }
-    let refusal = "it is at format level 2, and this shard is at 5; upgrade its nodes, then run RAFT UPGRADE there";
-    eventually(refusal, || client.ask(&add).ends_with(refusal));
+    let refusal = format!(
+        "it is at format level 2, and this shard is at {}; upgrade its nodes, then run RAFT UPGRADE there",
+        FormatLevel::NEWEST
+    );
+    eventually(&refusal, || client.ask(&add).ends_with(&refusal));
     let status = client.ask("SHARD STATUS");
     assert!(!status.contains("[shard 2 "), "{status}");
     eventually("the upgrade", || old.client().ask("RAFT UPGRADE") == "OK");

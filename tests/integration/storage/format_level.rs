@@ -4,17 +4,21 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use holdfast_engine::level::FormatLevel;
 use holdfast_formats::crc64;
 
 use crate::harness::{Group, Host, eventually, names_in};
 
+const NEWEST: usize = FormatLevel::NEWEST.0 as usize;
+
 fn expect_newest_level(host: &Host) {
     let mut client = host.client();
     eventually("the level is applied", || {
-        client.info("raft_format_level") == 5
+        client.info("raft_format_level") == NEWEST
     });
     let identity = fs::read_to_string(host.path("data/identity")).expect("an identity");
-    assert!(identity.starts_with("holdfast-identity 5\n"), "{identity}");
+    let header = format!("holdfast-identity {NEWEST}\n");
+    assert!(identity.starts_with(&header), "{identity}");
 }
 
 #[test]
@@ -23,9 +27,10 @@ fn a_new_single_node_is_at_the_newest_level_also_after_a_reload_and_a_restart() 
     let mut client = host.start(&["--enable-debug-command", "yes"]);
     for line in ["SET a 1", "DEBUG RELOAD", "FLUSHALL", "SAVE"] {
         assert_eq!(client.ask(line), "OK");
-        assert_eq!(client.info("raft_format_level"), 5, "{line}");
+        assert_eq!(client.info("raft_format_level"), NEWEST, "{line}");
     }
-    assert!(client.ask("RAFT STATUS").ends_with("level 5]] level 5]"));
+    let levels = format!("level {NEWEST}]] level {NEWEST}]");
+    assert!(client.ask("RAFT STATUS").ends_with(&levels));
     host.start(&[]);
     expect_newest_level(&host);
 }
