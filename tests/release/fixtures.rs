@@ -7,11 +7,16 @@ use std::path::{Path, PathBuf};
 use serde_json::Value as Json;
 
 pub(crate) const FIRST_RELEASE: &str = "release-0.1.0";
-pub(crate) const NEWEST_RELEASE: &str = "release-0.3.0";
+pub(crate) const NEWEST_RELEASE: &str = "release-0.4.0";
 /// The releases that have shards, a history, backups and an HTTP port.
-pub(crate) const LATER_RELEASES: [&str; 2] = ["release-0.2.0", NEWEST_RELEASE];
+pub(crate) const LATER_RELEASES: [&str; 3] = ["release-0.2.0", "release-0.3.0", NEWEST_RELEASE];
 /// The folders of all releases, oldest first.
-pub(crate) const RELEASES: [&str; 3] = [FIRST_RELEASE, "release-0.2.0", NEWEST_RELEASE];
+pub(crate) const RELEASES: [&str; 4] = [
+    FIRST_RELEASE,
+    "release-0.2.0",
+    "release-0.3.0",
+    NEWEST_RELEASE,
+];
 
 /// The content of a fixture file.
 fn read(name: impl AsRef<Path>) -> Vec<u8> {

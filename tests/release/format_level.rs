@@ -33,6 +33,11 @@ fn a_cluster_of_level_four_is_upgraded_on_request() {
     check_upgrade(Nodes::cluster("release-0.3.0"), 4);
 }
 
+#[test]
+fn a_cluster_of_level_five_is_upgraded_on_request() {
+    check_upgrade(Nodes::cluster("release-0.4.0"), 5);
+}
+
 fn check_upgrade(mut nodes: Nodes, old_level: u8) {
     check_level(&mut nodes, old_level);
     for _ in 0..2 {

@@ -140,10 +140,12 @@ fn the_command_line_accepts_every_flag_and_option() {
     for line in lines {
         assert!(accepts(&words(&line)), "{line} is refused");
     }
-    for flag in ["--help", "-h", "--version", "-v"] {
-        let output = run_server(&[flag]);
-        assert!(output.status.success(), "{flag}: {output:?}");
-        assert!(!output.stdout.is_empty(), "{flag} prints nothing");
+    let flags = ["--help", "-h", "--version", "-v"].map(|flag| vec![flag]);
+    let files = ["config", "man", "bash", "zsh", "fish"].map(|kind| vec!["--generate", kind]);
+    for line in flags.iter().chain(&files) {
+        let output = run_server(line);
+        assert!(output.status.success(), "{line:?}: {output:?}");
+        assert!(!output.stdout.is_empty(), "{line:?} prints nothing");
     }
 }
 

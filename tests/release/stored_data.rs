@@ -31,6 +31,12 @@ fn two_shards_open_with_the_slots_and_keys_that_their_moves_left_them() {
 }
 
 #[test]
+fn a_recovered_shard_opens_and_tells_its_consumers_of_the_recovery() {
+    let fixture = "release-0.4.0/recovered";
+    check_fixture(Nodes::shard(fixture), fixture);
+}
+
+#[test]
 fn directories_of_format_level_two_open_with_all_their_contents_on_every_node() {
     let fixture = "level-2";
     check_fixture(Nodes::open(fixture, 3), fixture);

@@ -23,9 +23,10 @@ from nodes import Nodes
 from servers.clock import SteppingClock
 from servers.polling import wait_for
 from servers.resp3 import Client
+from uploads import Uploads
 
-# A leader logs the digest of 1,024 hash slots each second in which something was written.
-DIGESTS_PER_DATABASE = 16
+# A leader logs the digest of the next keys each second in which something was written.
+DIGESTS_MIN = 16
 FILLER_BYTES = 400_000
 # The hash tags of the slots that each shard has in the end.
 TAGS_BY_SHARD = {1: ["{stays}", "{returns}"], 2: ["{before}", "{across}", "{after}"]}
@@ -39,9 +40,8 @@ def record_single(arguments, scratch):
         write_lines(arguments.output / "commands.txt", interface.commands(client))
         write_lines(arguments.output / "options.txt", interface.options(client, arguments.server))
         write_json(arguments.output / "flags.jsonl", interface.flags(client, arguments.server))
-        workload.before_snapshot(client)
-        client("SAVE")
-        workload.after_snapshot(client)
+        uploads = Uploads(client)
+        write_around_snapshot(client, uploads)
         reads = workload.reads(client)
         write_lines(arguments.output / "info-single.txt", interface.info_fields(client))
         write_lines(arguments.output / "http-single.txt", interface.http_names(client))
@@ -49,26 +49,37 @@ def record_single(arguments, scratch):
     record_directories(arguments, "single", directories, reads)
 
 
+def write_around_snapshot(client, uploads):
+    workload.before_snapshot(client)
+    uploads.before_snapshot()
+    client("SAVE")
+    workload.after_snapshot(client)
+    uploads.after_snapshot()
+
+
 def record_cluster(arguments, scratch):
-    """Three nodes. Their logs have receipts, settings, clock records, a leadership transfer and all digests of database 0."""
+    """Three nodes. Their logs have receipts, settings, clock records, a leadership transfer and digests of all keys."""
     directories = [scratch / f"node-{number}" for number in (1, 2, 3)]
     clock = SteppingClock(scratch)
     clock.set(-20)
     with Nodes(arguments.server, arguments.port, directories, environment=clock.environment()) as nodes:
         leader = nodes.clients()[0]
         clock.set(-10)
+        uploads = Uploads(leader)
         workload.before_snapshot(leader)
+        uploads.before_snapshot()
         workload.set_options(leader, workload.SETTINGS_IN_SNAPSHOT)
         for client in nodes.clients():
             client("SAVE")
         leader, follower, _ = nodes.clients()
         clock.set(0)
         workload.after_snapshot(follower)
+        uploads.after_snapshot()
         workload.set_options(follower, workload.SETTINGS_IN_LOG)
         follower("CONFIG", "UNSET", "maxmemory-samples")
         leader("RAFT", "TRANSFER", follower.info()["raft_node_id"])
         wait_for(lambda: follower.info()["raft_phase"] == "leading", "the transfer")
-        for _ in range(2 * DIGESTS_PER_DATABASE):
+        for _ in range(2 * DIGESTS_MIN):
             follower("INCR", "ticks")
             time.sleep(1)
         leader, follower, _ = nodes.clients()
@@ -77,7 +88,7 @@ def record_cluster(arguments, scratch):
         write_lines(arguments.output / "info-follower.txt", interface.info_fields(follower))
         write_lines(arguments.output / "http-leader.txt", interface.http_names(leader))
     logged = doctor(arguments, "inspect", directories[0], "--commands")
-    assert logged.count("HOLDFAST.DIGEST") > DIGESTS_PER_DATABASE
+    assert logged.count("HOLDFAST.DIGEST") > DIGESTS_MIN
     assert any(b"HOLDFAST.CLOCK" in segment.read_bytes() for segment in directories[0].glob("wal/*.seg"))
     assert b"hf-clock" in (directories[0] / "dump.rdb").read_bytes()
     record_directories(arguments, "cluster", directories, reads)
@@ -87,6 +98,8 @@ def record_directories(arguments, name, directories, reads):
     """Stores the directories, then opens them with the released server to record what it finds."""
     folder = arguments.output / name
     for directory in directories:
+        snapshot = (directory / "dump.rdb").read_bytes()
+        assert all(field in snapshot for field in (b"hf-piece", b"hf-script-flushes"))
         pack(directory, folder / directory.name)
     with Nodes(arguments.server, arguments.port, directories) as nodes:
         leader = nodes.clients()[0]
@@ -132,6 +145,7 @@ def record_shards(arguments, scratch):
         first("SHARD", "INIT")
         first("SHARD", "MODE", "STRICT")
         first("CHANGES", "CREATE", "changes", "PREFIX", "{stays}:doc", "PREFIX", "{after}:later")
+        first("XGROUP", "CREATE", "changes", "mirror", 0)
         for tag in TAGS_BY_SHARD[1] + TAGS_BY_SHARD[2]:
             workload.fill_slot(first, tag)
         first("SHARD", "ADD", target.nodes[0].member_address, "NOREBALANCE")
@@ -141,9 +155,12 @@ def record_shards(arguments, scratch):
         first("SAVE")
         digest, keys_count = second("DEBUG", "DIGEST"), second("DBSIZE")
         move("{across}", 2, save_open_move)
+        workload.add_large_keys(first, "{after}")
         move("{after}", 2)
         move("{returns}", 1)
         reads = {1: shard_reads(first), 2: shard_reads(second)}
+    assert any(b"PIECES" in segment.read_bytes() for segment in directories[1].glob("wal/*.seg"))
+    doctor(arguments, "recover", *directories, "--output", scratch / "files")
     for shard, tags in TAGS_BY_SHARD.items():
         folder = arguments.output / f"shard-{shard}"
         assert "HOLDFAST.MOVE" in doctor(arguments, "inspect", directories[shard - 1], "--commands")
@@ -159,6 +176,32 @@ def record_shards(arguments, scratch):
                 time.sleep(3)
                 write_lines(arguments.output / "info-shard.txt", interface.info_fields(client))
                 write_lines(arguments.output / "http-shard.txt", interface.http_names(client))
+    record_recovery(arguments, scratch / "files", scratch / "recovered")
+
+
+def record_recovery(arguments, files, scratch):
+    """The files that `recover` wrote for the two shards, and shard 1 after both have imported theirs."""
+    folder = arguments.output / "recovered"
+
+    def start(shard, *options):
+        directories = [scratch / str(shard) / "node-1"]
+        return Nodes(arguments.server, arguments.port + shard - 1, directories, is_shard=True, options=options)
+
+    with start(1, "--import", files / "shard-1.rdb") as first, start(2, "--import", files / "shard-2.rdb") as second:
+        for nodes in (first, second):
+            wait_for(lambda nodes=nodes: nodes.nodes[0].call("RAFT", "INIT"), "a new cluster")
+        [client] = first.clients()
+        wait_for(lambda: client("EXISTS", "{stays}int") and client("SHARD", "STATUS")["state"] == "stable", "the shards")
+        reads = shard_reads(client)
+    assert any(b"\nrecovery " in segment.read_bytes() for segment in scratch.glob("1/node-1/wal/*.seg"))
+    pack(files, folder)
+    pack(scratch / "1" / "node-1", folder / "node-1")
+    with start(1) as nodes:
+        [client] = nodes.clients()
+        assert shard_reads(client) == reads, "a restart changed the contents"
+        write_json(folder / "reads.jsonl.zst", reads)
+        [rule] = client("CHANGES", "LIST")
+        write_json(folder / "continuation.jsonl.zst", workload.first_reads_after_recovery(client, rule["key"], "mirror"))
 
 
 def shard_reads(client):
@@ -172,9 +215,8 @@ def record_history(arguments, scratch):
     folder, directory, backup = arguments.output / "history", scratch / "node-1", scratch / "backup"
     with Nodes(arguments.server, arguments.port, [directory]) as nodes:
         [client] = nodes.clients()
-        workload.before_snapshot(client)
-        client("SAVE")
-        workload.after_snapshot(client)
+        uploads = Uploads(client)
+        write_around_snapshot(client, uploads)
     # The restart drops what is not logged: when consumers were last seen.
     with Nodes(arguments.server, arguments.port, [directory]) as nodes:
         [client] = nodes.clients()
@@ -192,6 +234,7 @@ def record_history(arguments, scratch):
 
         wait_for(is_archived, "the history")
         doctor(arguments, "backup", directory, "--to", backup)
+        doctor(arguments, "trial", backup)
         doctor(arguments, "keygen", "--output", scratch / "backup.key")
         doctor(arguments, "backup", directory, "--to", scratch / "encrypted", "--key-file", scratch / "backup.key")
     for name in ("node-1", "backup", "encrypted", "backup.key"):

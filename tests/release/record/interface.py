@@ -11,8 +11,10 @@ from servers.group import HTTP_PORT_OFFSET
 FLAGS = [
     ["--import", "dump.rdb"],
     ["--import", "backup", "--import-time", "2026-01-01T00:00:00Z"],
+    ["--import", "dump.rdb", "--import-setting", "maxmemory", "1gb"],
     ["--export", "dump.rdb"],
-    *(["--export", "dump.rdb", "--target", target] for target in ("7.0", "7.4", "8", "stack")),
+    *(["--export", "dump.rdb", "--target", target] for target in ("7.0", "7.4", "8", "8.8", "stack", "valkey9")),
+    ["--check-config"],
     ["--rejoin"],
     ["--force-new-cluster"],
     ["--accept-data-loss"],
@@ -114,7 +116,7 @@ def doctor_flags(doctor):
         for entry in re.split(r"^ +(?=--|-h,)", text.split("Options:")[1], flags=re.MULTILINE)[1:]:
             if found := re.match(r"(--[\w-]+)(?: <(\S+)>)?", entry):
                 flag, placeholder = found.groups()
-                values = re.findall(r"^ +- (\w+):", entry, re.MULTILINE) or [SAMPLE_VALUES.get(placeholder, "1")]
+                values = re.findall(r"^ +- ([\w.-]+):", entry, re.MULTILINE) or [SAMPLE_VALUES.get(placeholder, "1")]
                 for spelling in [flag, *re.findall(r"\[alias: (--[\w-]+)\]", entry)]:
                     lines += [[*name, spelling, value] for value in values] if placeholder else [[*name, spelling]]
     for line in lines:

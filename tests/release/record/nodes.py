@@ -13,9 +13,9 @@ class Nodes:
     Their client ports count from `port`. With `is_shard`, a single node is a cluster too.
     """
 
-    def __init__(self, server, port, directories, is_shard=False, environment=None):
+    def __init__(self, server, port, directories, is_shard=False, environment=None, options=()):
         self.nodes = [
-            Node(server, options=OPTIONS, port=own, directory=directory, environment=environment)
+            Node(server, options=(*OPTIONS, *options), port=own, directory=directory, environment=environment)
             for own, directory in enumerate(directories, port)
         ]
         for node in self.nodes:

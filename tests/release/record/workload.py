@@ -8,6 +8,7 @@ from pathlib import Path
 
 from record_fixture import NEWER_CONTINUATION, NEWER_WRITES
 from record_fixture import commands as level_commands
+from servers.resp3 import ReplyError
 
 PREFIXES = ("snapshot_", "both_", "log_")
 DATABASES = range(16)
@@ -45,12 +46,35 @@ ONCE @once-number 28000000000000 INCRBY @counted 30
 ONCE @once-array 28000000000000 EVAL 'return {redis.call("INCR", KEYS[1]), "text"}' 1 @counted
 GET @counted
 """
+# Each of these values is too large to move to another shard in one piece.
+LARGE_VALUES = """
+for number = 1, 300 do
+    local text = number .. string.rep('x', 2000)
+    redis.call('RPUSH', KEYS[1], text)
+    redis.call('SADD', KEYS[2], text)
+    redis.call('HSET', KEYS[3], number, text)
+    redis.call('ZADD', KEYS[4], number % 7, text)
+    redis.call('XADD', KEYS[5], number, 'field', text)
+end
+redis.call('HPEXPIREAT', KEYS[3], '32503680000456', 'FIELDS', 2, 1, 300)
+redis.call('XGROUP', 'CREATE', KEYS[5], 'readers', 0)
+redis.call('XREADGROUP', 'GROUP', 'readers', 'first', 'COUNT', 3, 'STREAMS', KEYS[5], '>')
+"""
+LARGE_KEYS = ("huge-list", "huge-set", "huge-hash-ttl", "huge-zset", "huge-stream")
+# Commands that show whether a change rule still awaits its group.
+AWAITED_GROUPS = """
+SELECT 6
+XTRIM @flushed-changes MAXLEN 0 ACKED
+XGROUP DESTROY @flushed-changes awaited
+SELECT 0
+"""
 SETTINGS_IN_SNAPSHOT = {"maxmemory-policy": "volatile-ttl", "holdfast-json-depth-max": "64", "maxmemory-samples": "9"}
 SETTINGS_IN_LOG = {"holdfast-compatibility": "8", "holdfast-json-depth-max": "99", "notify-keyspace-events": "Ea"}
 
 
 def before_snapshot(client):
     """Keys that only the snapshot holds, and keys that the log changes afterwards."""
+    client("SCRIPT", "FLUSH")
     _create(client, "snapshot_")
     _run(client, _text("modify.txt"), "snapshot_")
     _create(client, "both_")
@@ -73,8 +97,12 @@ def fill_slot(client, tag):
     _run(client, keys_of_database_0 + ONCE, tag)
     for command in level_commands(NEWER_WRITES, tag):
         # Several shards cannot have indexes, and a change rule cannot be named with a hash tag.
-        if not command[0].startswith(("ACL", "FT.", "CHANGES")):
+        if not command[0].startswith(("ACL", "FT.")) and f"{tag}:changes" not in command:
             client(*command)
+
+
+def add_large_keys(client, tag):
+    client("EVAL", LARGE_VALUES, len(LARGE_KEYS), *(tag + name for name in LARGE_KEYS))
 
 
 def reads(client, databases=DATABASES):
@@ -106,6 +134,7 @@ def continuation(client):
     """Pairs of command and reply that write to the opened data, call its scripts and log in as its users."""
     pairs, commands = continuation_of_keys(client, PREFIXES), []
     for prefix in PREFIXES:
+        commands += _commands(AWAITED_GROUPS, prefix)
         commands.append(["FCALL", f"{prefix}function", "0"])
         commands.append(["EVALSHA", hashlib.sha1(f'return "{prefix}script"'.encode()).hexdigest(), "0"])
     for prefix in PREFIXES:
@@ -120,6 +149,17 @@ def continuation_of_keys(client, prefixes):
         commands += _commands(CONTINUATION + ONCE, prefix)
         commands += (level_commands(line, prefix)[0] for line, _ in NEWER_CONTINUATION)
     return _ask(client, commands)
+
+
+def first_reads_after_recovery(client, stream, group):
+    """Pairs of command and reply: a group of a change stream is told of a recovery, and only once."""
+    command = ["XREADGROUP", "GROUP", group, "reader", "COUNT", "1", "STREAMS", stream, ">"]
+    try:
+        client(*command)
+    except ReplyError as error:
+        text = str(error)
+        return [[command, {"error": text[text.index("REWOUND") :]}], *_ask(client, [command])]
+    raise AssertionError("the group was not told of the recovery")
 
 
 def _ask(client, commands):

@@ -48,7 +48,14 @@ fn an_archive_with_a_base_restores_by_itself() {
 
 #[test]
 fn a_journal_archive_returns_its_entries_and_names_its_gaps() {
-    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/journal-1");
+    check_journal("journal-1");
+    check_journal("release-0.4.0/journal");
+}
+
+/// An archive is compressed already, so these fixtures are read in place.
+fn check_journal(fixture: &str) {
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures");
+    let fixture = fixtures.join(fixture);
     let expected = fs::read(fixture.join("expected.jsonl")).expect("the fixture has it");
     for archive in [&["plain"][..], &["encrypted", "--key-file", "test.key"]] {
         let read = [&["journal", "read"][..], archive, &["journal"]].concat();
@@ -84,7 +91,36 @@ fn a_backup_restores_all_that_a_flush_has_removed() {
         check_restore(&format!("{release}/history"), &["backup", "--before-flush"]);
     }
     let encrypted = ["encrypted", "--key-file", "backup.key", "--before-flush"];
-    check_restore("release-0.3.0/history", &encrypted);
+    for release in ["release-0.3.0", "release-0.4.0"] {
+        check_restore(&format!("{release}/history"), &encrypted);
+    }
+}
+
+#[test]
+fn two_shards_are_recovered_to_what_the_released_doctor_wrote() {
+    let scratch = tempfile::tempdir().expect("a temporary folder");
+    unpack("release-0.4.0/recovered", &scratch.path().join("released"));
+    for shard in ["shard-1", "shard-2"] {
+        unpack(
+            format!("release-0.4.0/{shard}"),
+            &scratch.path().join(shard),
+        );
+    }
+    for line in [
+        &[
+            "recover",
+            "shard-1/node-1",
+            "shard-2/node-1",
+            "--output",
+            "new",
+        ][..],
+        &["diff", "new/shard-1.rdb", "released/shard-1.rdb"],
+        &["diff", "new/shard-2.rdb", "released/shard-2.rdb"],
+        &["check", "released/node-1"],
+    ] {
+        let ran = doctor(line, scratch.path());
+        assert!(ran.status.success(), "{line:?}: {ran:?}");
+    }
 }
 
 #[test]
