@@ -13,6 +13,7 @@
 //! - `users`: the user table that sessions share
 //! - `accounts`: a copy of it for the HTTP thread
 //! - `configured`: users defined in configuration files
+//! - `shared_password`: the `requirepass` that the nodes of a cluster share
 //! - `level`: the rules that older nodes do not understand
 //! - `log`: the ACL LOG
 //!
@@ -30,6 +31,7 @@ pub(crate) mod log;
 pub(crate) mod permissions;
 pub(crate) mod rule;
 mod selector;
+pub(crate) mod shared_password;
 pub(crate) mod users;
 
 pub use check::Denied;

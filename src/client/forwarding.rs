@@ -9,6 +9,7 @@
 //! - `receipt`: the copy of those frames in the log, which outlives the leader.
 //! - `mirror`: the follower's copy of the session state at the leader.
 //! - `read_rounds`: the requests for a read index that a follower's clients share.
+//! - `user_checks`: the questions whether a follower has a user's committed rules.
 //! - `survey`: CLIENT LIST and CLIENT KILL on their way to the other nodes.
 //! - `dedicated`: the connection per client that nodes of format level 1 use.
 
@@ -26,3 +27,4 @@ pub(crate) mod survey;
 pub(crate) mod trunk;
 pub(crate) mod trunks;
 pub(crate) mod upstream;
+pub(crate) mod user_checks;

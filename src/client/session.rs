@@ -3,6 +3,7 @@
 mod capabilities;
 mod io_state;
 pub(crate) mod kept_scripts;
+pub(crate) mod login;
 mod origin;
 mod parts;
 mod progress;
@@ -31,6 +32,7 @@ use crate::platform::rates::Traffic;
 use capabilities::Capabilities;
 use io_state::IoState;
 use kept_scripts::KeptScripts;
+use login::Login;
 use progress::Progress;
 
 pub use crate::client::subscriptions::Subscriptions;
@@ -52,6 +54,7 @@ pub struct Session {
     pub(crate) origin: Origin,
     pub(crate) capabilities: Capabilities,
     pub(crate) io: IoState,
+    pub(crate) login: Login,
     pub(crate) progress: Progress,
     pub(crate) usage: Usage,
     pub(crate) scripts: KeptScripts,
@@ -144,6 +147,7 @@ impl Session {
             origin: Origin::Client,
             capabilities: Capabilities::default(),
             io: IoState::new(now),
+            login: Login::default(),
             progress: Progress::default(),
             usage: Usage::default(),
             scripts: KeptScripts::default(),

@@ -1,7 +1,5 @@
 //! Connection commands: PING, ECHO, SELECT, QUIT, RESET, AUTH and HELLO.
 
-use std::rc::Rc;
-
 use holdfast_config::Config;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Needs, Routing};
@@ -11,13 +9,11 @@ use holdfast_resp::{Protocol, Reply};
 
 use super::ServerHandler;
 use crate::client::acl::DEFAULT_USER;
-use crate::client::forwarding::upstream;
 use crate::client::session::{Closing, Reads, ReplyMode, Session, SessionId};
 use crate::commands::server::unsupported::{module_names, write_modules};
 use crate::node::core::Core;
 use crate::node::push::tracking;
-use crate::node::users;
-use crate::node::{sharding, topology};
+use crate::node::{logins, sharding, topology};
 use crate::raft_group::watch;
 
 /// The commands of this module.
@@ -209,8 +205,7 @@ fn reset(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
     if session.may_run_commands() {
         session.out.note_reset();
     }
-    session.user = Rc::clone(core.clients.users().default_user());
-    session.is_authenticated = session.user.is_passwordless();
+    logins::begin(core, session);
     session.out.reply.set_protocol(Protocol::Resp2);
     session.out.reply.simple("RESET");
     Ok(())
@@ -285,19 +280,11 @@ fn authenticate(
     if core.clients.users().is_loading {
         return Err(CommandError::Loading);
     }
-    session.has_sent_password = true;
     let Credentials { user, password } = credentials;
-    let Some(found) = core.clients.users().authenticate(user, password) else {
-        users::log_auth_failure(core, session, user, command);
-        return Err(CommandError::WrongPassword);
-    };
-    let user = Rc::clone(found);
-    if !Rc::ptr_eq(&user, &session.user) {
-        upstream::disconnect::leave(core, session);
+    match logins::log_in(core, session, [user, password], command) {
+        true => Ok(()),
+        false => Err(CommandError::WrongPassword),
     }
-    session.user = user;
-    session.is_authenticated = true;
-    Ok(())
 }
 
 fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {

@@ -18,6 +18,9 @@ pub struct UserStore {
     /// once, so later changes and deletions survive a restart.
     seeded: VecDeque<Box<[u8]>>,
     version: u64,
+    /// The version that created each user, for those created since `replaced_at`.
+    created_at: BTreeMap<Box<[u8]>, u64>,
+    replaced_at: u64,
 }
 
 impl UserStore {
@@ -47,19 +50,42 @@ impl UserStore {
         self.version
     }
 
+    /// The [version](Self::version) that created a user, unless the contents were replaced since.
+    pub fn created_at(&self, name: &[u8]) -> Option<u64> {
+        self.created_at.get(name).copied()
+    }
+
+    /// The [version](Self::version) that last replaced the contents, as a snapshot does.
+    pub const fn replaced_at(&self) -> u64 {
+        self.replaced_at
+    }
+
+    /// Applies a logged effect if it changes users, and ignores any other.
+    pub fn apply_effect(&mut self, effect: &[&[u8]]) {
+        match effect {
+            [b"ACL", b"SETUSER", name, _reset, rules @ ..] => self.set(name, &rules.join(&b' ')),
+            [b"ACL", b"DELUSER", name] => self.remove(name),
+            [b"ACL", b"SEEDED", digest] => self.note_seeded(digest),
+            _ => false,
+        };
+    }
+
     /// Sets a user's rules. Returns whether they changed.
     pub fn set(&mut self, name: &[u8], rules: &[u8]) -> bool {
         if self.rules.get(name).is_some_and(|known| **known == *rules) {
             return false;
         }
         self.version += 1;
-        self.rules.insert(name.into(), rules.into());
+        if self.rules.insert(name.into(), rules.into()).is_none() {
+            self.created_at.insert(name.into(), self.version);
+        }
         true
     }
 
     /// Removes a user. Returns whether it existed.
     pub(crate) fn remove(&mut self, name: &[u8]) -> bool {
         self.version += 1;
+        self.created_at.remove(name);
         self.rules.remove(name).is_some()
     }
 
@@ -84,7 +110,12 @@ impl UserStore {
     /// Replaces the contents with those of `other`.
     pub(crate) fn replace_by(&mut self, other: Self) {
         let version = self.version + 1;
-        *self = Self { version, ..other };
+        *self = Self {
+            version,
+            created_at: BTreeMap::new(),
+            replaced_at: version,
+            ..other
+        };
     }
 }
 

@@ -10,6 +10,7 @@
 //! | `changes` | when change streams are filled and trimmed |
 //! | `uploads` | drops the pieces of values that nobody will finish |
 //! | `users` | keeps the ACL users in step with the log |
+//! | `logins` | checks logins against the leader's users |
 //! | `state` | logs users, rules and other state that come from outside the group |
 //! | `routing` | decides whether a command runs here or on the leader, and sends it there |
 //! | `tasks` | group commit, Raft events, snapshots, expiry, eviction, leadership transfer |
@@ -31,6 +32,7 @@ pub mod jobs;
 pub(crate) mod journal;
 pub(crate) mod listeners;
 pub(crate) mod log_space;
+pub(crate) mod logins;
 pub(crate) mod monitoring;
 pub(crate) mod probes;
 pub(crate) mod process;

@@ -7,6 +7,7 @@
 
 pub(crate) mod change;
 mod compatibility;
+pub(crate) mod password;
 
 use std::time::{Duration, Instant};
 

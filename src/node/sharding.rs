@@ -38,6 +38,7 @@ use tokio::task::LocalSet;
 use tracing::{error, info};
 
 use crate::client::acl::level::compared_form;
+use crate::client::acl::shared_password;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
 use crate::node::source;
@@ -181,11 +182,12 @@ fn compared_rules(core: &Core) -> Option<Vec<u8>> {
     (!rules.is_empty()).then(|| rules.unplaced().encode())
 }
 
-/// The name and then the rules of each user.
+/// The name and then the rules of each user. `requirepass` may differ between shards.
 fn compared_users(core: &Core) -> Vec<Vec<u8>> {
     let (users, registry) = (&core.group.keyspace().users, core.execution.registry());
     users
         .iter()
+        .filter(|(name, rules)| !shared_password::is_shared(name, rules))
         .flat_map(|(name, rules)| [name.to_vec(), compared_form(registry, rules)])
         .collect()
 }

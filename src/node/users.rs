@@ -20,15 +20,16 @@ use crate::client::registry::Registered;
 use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
 use crate::node::exec::internal;
-use crate::node::monitoring;
+use crate::node::{logins, monitoring};
 use crate::raft_group::peer_options;
-use crate::raft_group::replication::Phase;
 
 /// Updates the user table if the stored rules have changed or loading has finished.
 pub(crate) fn sync_users(core: &mut Core) {
     let was_open = core.jobs.is_loading_import() && is_open(core);
-    if core.clients.users().is_loading && core.group.phase() != Phase::Loading {
-        core.clients.users_mut().is_loading = false;
+    let table = core.clients.users();
+    if (table.is_loading || table.unreplayed.is_some()) && logins::restart::has_replayed(core) {
+        let table = core.clients.users_mut();
+        (table.is_loading, table.unreplayed) = (false, None);
         refresh_users(core, None);
     } else if !core
         .clients
@@ -95,7 +96,9 @@ pub(crate) fn refresh_users(core: &mut Core, running: Option<&mut Session>) {
         error!("ALARM: {}", peer_options::OPEN_TO_PEERS);
     }
     for session in core.clients.sessions_mut().iter_mut() {
-        if must_close(&session.user, &session.subscriptions, &changed) {
+        if must_close(&session.user, &session.subscriptions, &changed)
+            || logins::has_lapsed(session, &changed)
+        {
             session.close_now();
         }
     }

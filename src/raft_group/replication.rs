@@ -19,6 +19,7 @@
 //! | `receipts` | logs the replies of forwarded writes, and finds them in committed batches |
 //! | `reload`, `rebuild` | replace the keyspace after a rollback or a snapshot from the leader |
 //! | `snapshots` | says where a snapshot may start, and resumes from one |
+//! | `user_scan` | reads the users from the entries that are not replayed yet |
 //! | `timing` | measures how long batches take to execute and to commit |
 //! | `errors` | fatal errors, and the replies while the log cannot grow |
 
@@ -34,6 +35,7 @@ pub(crate) mod receipts;
 mod reload;
 mod snapshots;
 mod timing;
+pub(crate) mod user_scan;
 
 use std::collections::VecDeque;
 use std::path::PathBuf;

@@ -21,6 +21,7 @@ use crate::client::sessions::TOO_MANY_CLIENTS;
 use crate::node::connection::Connection;
 use crate::node::core::{Core, Shared};
 use crate::node::listeners::{ClientPort, Listener, Listeners, Listening};
+use crate::node::logins;
 
 pub(super) fn listen_unix(config: &Config, mode: u32) -> Result<Option<Listener>, ServerError> {
     let Some(path) = &config.unix_socket else {
@@ -131,6 +132,7 @@ pub(super) fn open_session(shared: &Shared, stream: Stream) {
     let user = Rc::clone(core.clients.users().default_user());
     let mut session = Session::new(id, Rc::clone(&stream), user);
     session.io.set_pipe(pipe);
+    logins::begin(&core, &mut session);
     if let Some(refusal) = refusal {
         // A TLS client can be told only after the handshake, which the connection's task performs.
         session.out.reply.raw(refusal);

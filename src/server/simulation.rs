@@ -193,6 +193,11 @@ impl Node {
         listeners::open_session(&self.shared, stream);
     }
 
+    /// Whether it has given up waiting for a leader, so that its own users decide logins.
+    pub fn lacks_quorum(&self) -> bool {
+        self.with_core(|core| crate::node::logins::check::lacks_quorum(core))
+    }
+
     /// Requests a snapshot, as BGSAVE does.
     pub fn request_save(&self) {
         self.with_core(|core| snapshots::request(&mut core.group, Purpose::Save));

@@ -9,6 +9,7 @@ mod forwarding;
 mod graceful_shutdown;
 mod info;
 mod kept_scripts;
+mod logins;
 mod reload;
 mod secret_rotation;
 mod sentinel;

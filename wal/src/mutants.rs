@@ -153,6 +153,8 @@ pub enum Regression {
     ZerosEraseFrame,
     /// `frames-complete-together`: when one write returns, all frames in flight count as durable.
     FramesCompleteTogether,
+    /// `logins-unchecked`: a node decides logins by its own users, however far it is behind.
+    LoginsUnchecked,
 }
 
 #[cfg(not(any(test, feature = "mutants")))]
@@ -198,6 +200,7 @@ impl Regression {
             "learner-defends-log" => Some(Self::LearnerDefendsLog),
             "zeros-erase-frame" => Some(Self::ZerosEraseFrame),
             "frames-complete-together" => Some(Self::FramesCompleteTogether),
+            "logins-unchecked" => Some(Self::LoginsUnchecked),
             _ => None,
         }
     }

@@ -218,11 +218,19 @@ impl Raft {
                 index: delivered_end,
             });
         }
+        self.read_stored(indexes)
+    }
+
+    /// Like [`Self::read`], but the entries need not be committed, so a leader may replace them.
+    ///
+    /// # Errors
+    /// The entries are not in the log, or cannot be read.
+    pub fn read_stored(&self, indexes: Range<u64>) -> Result<Vec<Entry>, RaftError> {
         let entries = self
             .shared
             .store
             .read(indexes.start, indexes.end, READ_BYTES_MAX);
-        let entries = entries.map_err(|error| log_failed("reading committed entries", error))?;
+        let entries = entries.map_err(|error| log_failed("reading entries", error))?;
         if entries.is_empty() && !indexes.is_empty() {
             return Err(RaftError::NotInLog {
                 index: indexes.start,

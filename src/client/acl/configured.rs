@@ -122,6 +122,13 @@ impl ConfiguredUsers {
         file.map(|it| &*it.0).or(line.map(|it| &*it.0))
     }
 
+    /// Whether the Raft log lacks any of the definitions.
+    pub(super) fn has_unlogged(&self, store: &UserStore) -> bool {
+        let of_file = self.file.iter().map(|(digest, _)| digest);
+        let mut digests = of_file.chain(self.lines.iter().map(|(digest, _)| digest));
+        digests.any(|digest| !store.has_seeded(digest.as_bytes()))
+    }
+
     /// Overrides the stored rules with the definitions that are not in the Raft log yet.
     pub(super) fn apply(
         &self,

@@ -211,10 +211,14 @@ impl Permissions {
 
     /// Whether the user is enabled and the password is valid.
     pub(crate) fn accepts(&self, password: &[u8]) -> bool {
+        self.accepts_hash(PasswordHash::of(password))
+    }
+
+    /// Like [`Self::accepts`], for the hash of a password.
+    pub(crate) fn accepts_hash(&self, hash: PasswordHash) -> bool {
         if !self.is_enabled {
             return false;
         }
-        let hash = PasswordHash::of(password);
         self.is_nopass
             || self
                 .passwords

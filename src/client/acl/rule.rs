@@ -74,7 +74,7 @@ impl PasswordHash {
 }
 
 /// The SHA-256 of a text in hexadecimal.
-pub(super) fn digest_of(text: &[u8]) -> String {
+pub(crate) fn digest_of(text: &[u8]) -> String {
     PasswordHash::of(text).to_hex()
 }
 

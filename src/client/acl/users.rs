@@ -17,7 +17,7 @@ use super::check::Denied;
 use super::configured::ConfiguredUsers;
 use super::log::AclLog;
 use super::permissions::Permissions;
-use super::rule::PasswordHash;
+use super::shared_password::{self, SharedPassword};
 use super::{DEFAULT_USER, DatabaseScope, claims};
 use crate::client::registry::{Registered, Registry};
 use crate::client::subscriptions::Subscriptions;
@@ -31,6 +31,9 @@ pub struct User {
     /// Lets the permission check return early for a user who may do everything.
     is_unrestricted: Cell<bool>,
     is_removed: Cell<bool>,
+    /// Whether the Raft log defines it.
+    is_logged: Cell<bool>,
+    may_be_another: Cell<bool>,
     current: RefCell<(Arc<[u8]>, Rc<Permissions>)>,
 }
 
@@ -40,6 +43,8 @@ impl User {
             name: name.into(),
             is_unrestricted: Cell::new(permissions.is_unrestricted()),
             is_removed: Cell::new(false),
+            is_logged: Cell::new(false),
+            may_be_another: Cell::new(false),
             current: RefCell::new((text, Rc::new(permissions))),
         }
     }
@@ -98,6 +103,11 @@ impl User {
         permissions.is_enabled && permissions.is_nopass
     }
 
+    /// Whether its last change skipped log entries, which may have deleted it and created it again.
+    pub(crate) const fn may_be_another(&self) -> bool {
+        self.may_be_another.get()
+    }
+
     fn set(&self, text: Arc<[u8]>, permissions: Permissions) {
         self.is_unrestricted.set(permissions.is_unrestricted());
         self.current.replace((text, Rc::new(permissions)));
@@ -118,6 +128,12 @@ pub struct Users {
     /// The Raft log defines users but has not been replayed yet. Nobody can authenticate until it
     /// has.
     pub(crate) is_loading: bool,
+    /// The users as of the end of the Raft log. They apply until it is replayed.
+    pub(crate) unreplayed: Option<UserStore>,
+    /// Whether the table was built from `unreplayed`.
+    is_read_ahead: bool,
+    has_unlogged_definitions: bool,
+    pub(crate) shared_password: SharedPassword,
     has_marker_file: bool,
     /// The users defined in configuration files.
     pub(crate) configured: ConfiguredUsers,
@@ -131,7 +147,7 @@ type RulesByUser = BTreeMap<Box<[u8]>, Arc<[u8]>>;
 impl Users {
     /// Creates a table with only the default user.
     pub(crate) fn new(registry: &Registry, config: &Config) -> Self {
-        let text = default_rules(config);
+        let text = shared_password::own_rules(config);
         let permissions = parse_or_deny_all(registry, DEFAULT_USER, &text);
         let default = Rc::new(User::new(DEFAULT_USER, text, permissions));
         Self {
@@ -139,6 +155,10 @@ impl Users {
             default,
             version: None,
             is_loading: false,
+            unreplayed: None,
+            is_read_ahead: false,
+            has_unlogged_definitions: false,
+            shared_password: SharedPassword::default(),
             has_marker_file: false,
             configured: ConfiguredUsers::default(),
             log: AclLog::default(),
@@ -174,11 +194,21 @@ impl Users {
         registry: &Registry,
         config: &Config,
     ) -> Vec<Rc<User>> {
-        self.version = Some(store.version());
-        let rules_by_user = self.effective_rules(store, config);
+        let synced_at = self.version.replace(store.version()).unwrap_or_default();
+        let unreplayed = self.unreplayed.take();
+        let was_read_ahead = std::mem::replace(&mut self.is_read_ahead, unreplayed.is_some());
+        let is_replay = was_read_ahead || self.is_read_ahead;
+        let has_skipped = is_replay || store.replaced_at() > synced_at;
+        let logged = unreplayed.as_ref().unwrap_or(store);
+        self.has_unlogged_definitions = self.configured.has_unlogged(logged);
+        let rules_by_user = self.effective_rules(logged, config);
         let mut changed = Vec::new();
         self.by_name.retain(|name, user| {
-            let is_kept = rules_by_user.contains_key(name);
+            let is_recreated = user.is_logged.get()
+                && !is_replay
+                && store.created_at(name).is_some_and(|at| at > synced_at);
+            let is_kept =
+                **name == *DEFAULT_USER || rules_by_user.contains_key(name) && !is_recreated;
             if !is_kept {
                 user.is_removed.set(true);
                 changed.push(Rc::clone(user));
@@ -186,40 +216,50 @@ impl Users {
             is_kept
         });
         for (name, text) in rules_by_user {
-            let known = self.by_name.get(&name);
-            if known.is_some_and(|user| user.has_rules(&text)) {
-                continue;
-            }
-            let permissions = parse_or_deny_all(registry, &name, &text);
-            match known {
-                Some(user) => {
-                    user.set(text, permissions);
-                    changed.push(Rc::clone(user));
-                }
-                None => {
-                    let user = User::new(&name, text, permissions);
-                    self.by_name.insert(name, Rc::new(user));
-                }
+            let is_logged = logged.rules(&name).is_some();
+            let user = self.by_name.entry(name).or_insert_with_key(|name| {
+                let permissions = parse_or_deny_all(registry, name, &text);
+                Rc::new(User::new(name, Arc::clone(&text), permissions))
+            });
+            user.is_logged.set(is_logged);
+            if !user.has_rules(&text) {
+                let permissions = parse_or_deny_all(registry, &user.name, &text);
+                user.set(text, permissions);
+                user.may_be_another
+                    .set(has_skipped && *user.name != *DEFAULT_USER);
+                changed.push(Rc::clone(user));
             }
         }
+        self.unreplayed = unreplayed;
         changed
     }
 
     /// The stored rules, overridden by configured users that the Raft log does not have yet. Adds
     /// the default user if neither defines it.
-    fn effective_rules(&self, store: &UserStore, config: &Config) -> RulesByUser {
+    fn effective_rules(&mut self, store: &UserStore, config: &Config) -> RulesByUser {
         if self.is_loading {
             return RulesByUser::from([(DEFAULT_USER.into(), b"off -@all".as_slice().into())]);
         }
         let mut rules_by_user: RulesByUser = store
             .iter()
+            .filter(|(name, text)| !shared_password::is_shared(name, text))
             .map(|(name, text)| (name.into(), Arc::clone(text)))
             .collect();
         self.configured.apply(store, &mut rules_by_user);
         rules_by_user
             .entry(DEFAULT_USER.into())
-            .or_insert_with(|| default_rules(config));
+            .or_insert_with(|| self.shared_password.default_rules(store, config));
         rules_by_user
+    }
+
+    /// The users in this node's log, given those of its keyspace.
+    pub(crate) fn logged<'a>(&'a self, replayed: &'a UserStore) -> &'a UserStore {
+        self.unreplayed.as_ref().unwrap_or(replayed)
+    }
+
+    /// Whether this node's configuration overrides any of the logged users.
+    pub(crate) const fn has_unlogged_definitions(&self) -> bool {
+        self.has_unlogged_definitions
     }
 
     /// Whether the table reflects this version of the stored rules.
@@ -238,21 +278,6 @@ impl Users {
             error!(%error, "ALARM: cannot write the users marker file; after a restart, ACL users will not be enforced until the Raft log is replayed");
         }
     }
-}
-
-/// The default user's rules until ACL rules replace them. `requirepass` is its password.
-fn default_rules(config: &Config) -> Arc<[u8]> {
-    let passwords: Vec<String> = config
-        .passwords
-        .iter()
-        .map(|password| format!("#{}", PasswordHash::of(password).to_hex()))
-        .collect();
-    let passwords = if passwords.is_empty() {
-        "nopass".to_owned()
-    } else {
-        passwords.join(" ")
-    };
-    format!("on {passwords} ~* &* +@all").into_bytes().into()
 }
 
 /// Parses a user's rules. If this version cannot, the user is disabled and has no permissions.

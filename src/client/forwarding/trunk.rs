@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use super::read_rounds::{ReadGrant, ReadRounds};
 use super::receipt::{Receipt, Undelivered};
 use super::survey::{Found, Survey};
+use super::user_checks::{UserAnswer, UserChecks};
 
 /// How often each end of a trunk sends a keep-alive.
 pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(100);
@@ -51,6 +52,12 @@ pub(crate) enum Message {
     Transferring,
     /// The answer to `Transferring`, if no client of the follower listens to Sentinel's events.
     NoListeners,
+    /// From the leader, third: it answers `CheckUser`.
+    ChecksUsers,
+    /// From the follower: a user's name, and the digest of its logged rules if that is of use.
+    CheckUser(Vec<u8>, Option<String>),
+    /// The answer to the oldest `CheckUser`.
+    UserChecked(UserAnswer),
 }
 
 impl Message {
@@ -98,6 +105,7 @@ pub(crate) struct Trunk {
     pub(crate) leader: u64,
     pub(crate) multiplexer: Multiplexer,
     pub(crate) read_rounds: ReadRounds,
+    pub(crate) user_checks: UserChecks,
     is_retired: Cell<bool>,
     resolution: Cell<Resolution>,
     /// By channel.
@@ -114,6 +122,7 @@ impl Trunk {
             leader,
             multiplexer,
             read_rounds: ReadRounds::default(),
+            user_checks: UserChecks::default(),
             is_retired: Cell::new(false),
             resolution: Cell::new(Resolution::NotNeeded),
             undelivered: RefCell::default(),
@@ -266,11 +275,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_messages_of_read_rounds_keep_their_encoding() {
+    fn the_messages_of_read_rounds_and_user_checks_keep_their_encoding() {
         let granted = ReadGrant::Granted { end: 7, time_ms: 9 };
         for (json, message) in [
             (r#""GrantsReads""#, Message::GrantsReads),
             (r#""ReadRound""#, Message::ReadRound),
+            (r#""ChecksUsers""#, Message::ChecksUsers),
+            (
+                r#"{"CheckUser":[[97],"0f"]}"#,
+                Message::CheckUser(b"a".into(), Some("0f".into())),
+            ),
+            (
+                r#"{"UserChecked":"Same"}"#,
+                Message::UserChecked(UserAnswer::Same),
+            ),
+            (
+                r#"{"UserChecked":{"At":7}}"#,
+                Message::UserChecked(UserAnswer::At(7)),
+            ),
             (
                 r#"{"ReadGrant":"Declined"}"#,
                 Message::ReadGrant(ReadGrant::Declined),

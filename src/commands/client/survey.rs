@@ -24,7 +24,8 @@ pub(super) fn run(
     found.extend(includes_caller.then(|| survey::found(survey.action, session)));
     let closes = includes_caller && survey.action.closes();
     // A transaction cannot wait.
-    let reaches_others = session.may_block && survey.filter.node != Some(own_id);
+    let reaches_others =
+        session.may_block && session.login.is_confirmed() && survey.filter.node != Some(own_id);
     let others = reaches_others.then(|| survey::ask_others(core, survey, own_id));
     let Some(others) = others.filter(|others| !others.is_empty()) else {
         if closes {

@@ -18,6 +18,7 @@ use tracing::info;
 
 use super::check_may_log;
 use super::peer::reply_with_map;
+use crate::client::acl::shared_password;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::internal;
@@ -215,6 +216,7 @@ fn parse_definition(&[word, name, text]: &[&[u8]; 3]) -> Option<Field> {
 /// Removes what must be the same on all shards.
 fn remove_definitions(core: &mut Core) -> Result<(), CommandError> {
     let users = core.group.keyspace().users.iter();
+    let users = users.filter(|(name, rules)| !shared_password::is_shared(name, rules));
     let former: Vec<Box<[u8]>> = users.map(|(name, _)| name.into()).collect();
     for name in former {
         users::record_removal(core, &name)?;

@@ -13,7 +13,7 @@ use crate::node::changes;
 use crate::node::core::Core;
 use crate::node::tasks::eviction::{self, Headroom};
 use crate::node::users;
-use crate::node::{log_space, probes, source, topology};
+use crate::node::{log_space, logins, probes, source, topology};
 use crate::raft_group::loading;
 use crate::raft_group::replication::Phase;
 
@@ -30,6 +30,9 @@ pub(super) fn admit<'r>(
     let command = find(registry, arguments).inspect_err(|_| session.last_command = NO_COMMAND)?;
     // Set before the checks: ACL LOG and CLIENT LIST also name a command that is refused.
     session.last_command = command.full_name;
+    if !session.may_run_commands() {
+        logins::log_in_by_config_set(core, session, command, arguments);
+    }
     if command.has(Flags::RUNS_TRANSACTION)
         && let Some(first) = arguments.get(1)
     {

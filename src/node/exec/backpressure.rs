@@ -44,8 +44,9 @@ pub(super) fn holds_before_execution(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> bool {
-    // A command that cannot run twice must not start without the lease.
-    if needs_leader(core, session, command, arguments)
+    // A command that cannot run twice must not start without the lease. Nor must a login.
+    let may_log_in = command.has(Flags::NO_AUTH.with(Flags::CHANGES_CONNECTION));
+    if (may_log_in || needs_leader(core, session, command, arguments))
         && !dispatch::is_repeatable(&core.group, command)
         && core.group.replication().awaits_lease()
     {

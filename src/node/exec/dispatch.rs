@@ -13,6 +13,7 @@ use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Run};
 use crate::client::session::{Closing, NO_COMMAND, Session};
 use crate::node::core::Core;
+use crate::node::logins::{self, Stop};
 use crate::node::push;
 use crate::node::routing::{reloading, route, send};
 use crate::node::sharding::strangers::{self, Objection};
@@ -59,7 +60,7 @@ pub(crate) fn dispatch_renamed(
 }
 
 /// The position of the command that a line names among its arguments.
-fn inner_command_at(line: &[&[u8]]) -> Option<usize> {
+pub(crate) fn inner_command_at(line: &[&[u8]]) -> Option<usize> {
     let at = match line.first()? {
         name if once::is_once(name) => once::PREFIX_LEN,
         name if assertion::is_assert(name) => assertion::COMMAND_AT,
@@ -81,6 +82,12 @@ pub(crate) fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8
     if loading::forwards_commands(&core.group) && reloading::holds(core, session, arguments) {
         core.clients.park(session.id);
         return Flow::Park;
+    }
+
+    match logins::prepare(core, session, arguments) {
+        Ok(()) => {}
+        Err(Stop::Wait) => return Flow::Park,
+        Err(Stop::Refuse(refusal)) => return reject(core, session, arguments, refusal),
     }
 
     // 1. Look the command up, and check its arity, the user's permissions and the node's state.

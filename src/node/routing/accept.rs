@@ -13,6 +13,8 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::warn;
 
 use super::trunk::{leader, resolve};
+use crate::client::acl::DEFAULT_USER;
+use crate::client::acl::rule::digest_of;
 use crate::client::forwarding::dedicated;
 use crate::client::forwarding::forwarded::{ForwardedClient, OnTrunk};
 use crate::client::forwarding::frame::{FrameKind, head};
@@ -53,11 +55,14 @@ pub(super) struct ClientIdentity {
     /// Release 0.3.0 and older do not send it.
     #[serde(default)]
     no_evict: bool,
+    /// The digest of the user's logged passwords on the follower, since release 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    passwords: Option<String>,
 }
 
 impl ClientIdentity {
     /// Encodes the identity of a session.
-    pub(super) fn of(session: &Session) -> Bytes {
+    pub(super) fn of(core: &Core, session: &Session) -> Bytes {
         let label = |text: &[u8]| text.get(..LABEL_BYTES_MAX).unwrap_or(text).to_vec();
         to_json(&Self {
             id: session.id.0,
@@ -66,8 +71,18 @@ impl ClientIdentity {
             name: label(&session.name),
             library: (label(&session.library.0), label(&session.library.1)),
             no_evict: session.no_evict,
+            passwords: passwords_digest(core, &session.user.name),
         })
     }
+}
+
+/// `None` for the default user, which cannot be deleted, and for one that is not in the log.
+fn passwords_digest(core: &Core, name: &[u8]) -> Option<String> {
+    let store = core.clients.users().logged(&core.group.keyspace().users);
+    let rules = store.rules(name).filter(|_| name != DEFAULT_USER)?;
+    let words = rules.split(|byte| *byte == b' ');
+    let passwords = words.filter(|word| word.starts_with(b"#") || *word == b"nopass");
+    Some(digest_of(&Vec::from_iter(passwords).concat()))
 }
 
 fn to_json(value: &impl Serialize) -> Bytes {
@@ -115,8 +130,15 @@ pub(super) fn close_earlier_session(core: &mut Core, identity: &ClientIdentity) 
     earlier.map(Session::close_now).is_some()
 }
 
-/// Counts a new client. Returns the frame that refuses it, if it exceeds `maxclients`.
+/// Counts a new client. Returns the frame that refuses it, if it exceeds `maxclients`, or if its
+/// user may have been deleted and created again. The follower tries again, and knows once it has
+/// caught up.
 pub(super) fn refusal(core: &mut Core, identity: &ClientIdentity) -> Option<Vec<u8>> {
+    if let Some(theirs) = &identity.passwords
+        && passwords_digest(core, &identity.user).is_some_and(|own| own != *theirs)
+    {
+        return Some(head(FrameKind::Moved, 0).to_vec());
+    }
     core.process.stats_mut().connections += 1;
     // Only the leader enforces `maxclients`: any other node answers `Moved`. A client that
     // reconnects replaces its earlier session.

@@ -180,10 +180,10 @@ fn route_data_command(
             hiding::update(core);
             return has_pending.then_some(Flow::Park);
         }
-        Reads::Linearizable => {
+        Reads::Linearizable if session.login.is_confirmed() => {
             return follower_reads::route(core, session, command, arguments, has_pending);
         }
-        Reads::Leader => {}
+        Reads::Linearizable | Reads::Leader => {}
     }
     Some(forward(core, session, command, arguments))
 }
@@ -197,6 +197,9 @@ fn consult_leader(
     arguments: &[&[u8]],
     has_pending: bool,
 ) -> Option<Flow> {
+    if !session.login.is_confirmed() {
+        return None;
+    }
     // The reply must reflect the client's own writes, such as key counts or a new user.
     if command.has(Flags::READS_OWN_WRITES)
         && has_written(session)

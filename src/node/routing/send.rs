@@ -203,10 +203,14 @@ pub(super) enum Connectivity {
 
 /// Like [`connect`], but leaves it to the caller to park or refuse the command.
 pub(super) fn try_connect(core: &Core, session: &Session, upstream: &mut Upstream) -> Connectivity {
-    if upstream.is_connected() {
-        return Connectivity::Ready;
-    }
-    let Err(backoff) = open_link(core, session, upstream) else {
+    let opened = match session.login.is_confirmed() {
+        true if upstream.is_connected() => Ok(()),
+        true => open_link(core, session, upstream),
+        // A slow leader fails no command. If it is gone, its trunk ends.
+        false if session.login.awaits_answer() => return Connectivity::Wait(None),
+        false => Err(None),
+    };
+    let Err(backoff) = opened else {
         return Connectivity::Ready;
     };
     let wait = core.config.forwarding.leader_wait;
@@ -217,11 +221,11 @@ pub(super) fn try_connect(core: &Core, session: &Session, upstream: &mut Upstrea
     Connectivity::Wait(backoff)
 }
 
-/// Opens the session's link to the leader.
+/// Opens the session's link to the leader. Only a confirmed login may send commands on it.
 ///
 /// # Errors
 /// There is no route to a leader, or the session must back off for this long.
-pub(super) fn open_link(
+pub(crate) fn open_link(
     core: &Core,
     session: &Session,
     upstream: &mut Upstream,
@@ -231,7 +235,7 @@ pub(super) fn open_link(
     if let Some(backoff) = upstream.backoff_for(leader) {
         return Err(Some(backoff));
     }
-    let identity = ClientIdentity::of(session);
+    let identity = ClientIdentity::of(core, session);
     let link = match route {
         Route::Trunk(trunk) => {
             let has_receipts = receipts::are_logged(core.group.keyspace());

@@ -17,8 +17,8 @@ use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
-use crate::node::settings::are_replicated;
 use crate::node::settings::change::{self, Pair};
+use crate::node::settings::{are_replicated, password};
 use crate::raft_group::replication::Phase;
 
 /// How often a command that waits for a leader checks its timeout.
@@ -117,7 +117,7 @@ fn check(core: &Core, session: &Session, arguments: &[&[u8]]) -> Result<(), Comm
 fn local_part<'a>(core: &Core, pairs: &[Pair<'a>]) -> Vec<Pair<'a>> {
     let local = pairs
         .iter()
-        .filter(|[name, _]| !change::is_logged(core, name));
+        .filter(|[name, _]| password::is_named(name) || !change::is_logged(core, name));
     local.copied().collect()
 }
 

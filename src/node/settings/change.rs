@@ -15,9 +15,8 @@ use holdfast_net::bind::BindError;
 use holdfast_net::tls::TlsContext;
 use tracing::warn;
 
+use super::password::{self, PasswordChange};
 use super::{announce, are_replicated, log, refresh};
-use crate::client::acl::DEFAULT_USER;
-use crate::client::acl::permissions::Permissions;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::listeners;
@@ -27,8 +26,6 @@ use crate::raft_group::replication::Phase;
 
 /// An option's name and value.
 pub(crate) type Pair<'a> = [&'a [u8]; 2];
-
-const PASSWORD: &[u8] = b"requirepass";
 
 /// Splits the arguments of CONFIG SET.
 ///
@@ -52,13 +49,13 @@ fn is_replicated(core: &Core, name: &[u8]) -> bool {
 
 /// Whether [`is_logged`] can hold for this option.
 pub(crate) fn may_be_logged(name: &[u8]) -> bool {
-    name.eq_ignore_ascii_case(PASSWORD)
+    password::is_named(name)
         || options::find(name).is_some_and(|(_, option)| option.is_replicated())
 }
 
 /// Whether setting this option is a write, which only the leader can make.
 pub(crate) fn is_logged(core: &Core, name: &[u8]) -> bool {
-    is_logged_password(core, name)
+    password::is_named(name) && password::is_logged(core)
         || (are_replicated(core) || awaits_first_batch(core)) && is_replicated(core, name)
 }
 
@@ -69,11 +66,6 @@ fn awaits_first_batch(core: &Core) -> bool {
     group.phase() == Phase::Following
         && !group.replication().has_batches()
         && group.format_levels().directory() >= FormatLevel::TWO.0
-}
-
-/// Once the Raft log holds the default user, `requirepass` is that user's password there.
-fn is_logged_password(core: &Core, name: &[u8]) -> bool {
-    name.eq_ignore_ascii_case(PASSWORD) && core.group.keyspace().users.rules(DEFAULT_USER).is_some()
 }
 
 /// CONFIG SET. If the replicated options cannot be logged, they change on this node only.
@@ -87,7 +79,7 @@ pub(crate) fn set(
 ) -> Result<(), CommandError> {
     let changed = validate(core, session, pairs)?;
     let values = replicated_values(core, pairs, &changed);
-    let password = new_password(core, pairs, &changed)?;
+    let password = password::change_for(core, session, pairs, &changed)?;
     let names = || pairs.iter().map(|[name, _]| *name);
     let is_for_all = applies_to_all_nodes(core, session, names())?;
     if is_for_all || password.is_some() {
@@ -97,12 +89,12 @@ pub(crate) fn set(
         check_format_level(core, &values)?;
     }
     // The follower applies the node-local options of a forwarded command.
-    if !(session.is_forwarded() && are_replicated(core)) {
+    if !(session.is_forwarded() && are_replicated(core)
+        || password::is_only_shared(core, session, pairs))
+    {
         install(core, pairs, changed)?;
-    } else if password.is_some() {
-        let own = pairs
-            .iter()
-            .filter(|[name, _]| is_logged_password(core, name));
+    } else if matches!(password, Some(PasswordChange::Rules(_))) {
+        let own = pairs.iter().filter(|[name, _]| password::is_named(name));
         let own: Vec<_> = own.copied().collect();
         let changed = validate(core, session, &own)?;
         install(core, &own, changed)?;
@@ -112,8 +104,8 @@ pub(crate) fn set(
     } else {
         warn_of_missing_quorum(core, names());
     }
-    if let Some(permissions) = password {
-        users::record_user(core, DEFAULT_USER, &permissions.text())?;
+    if let Some(change) = password {
+        change.record(core)?;
     }
     users::refresh_users(core, Some(session));
     Ok(())
@@ -164,7 +156,7 @@ pub(crate) fn unset(
 }
 
 /// Why this node cannot write to the Raft log, if it cannot.
-fn log_obstacle(core: &Core) -> Option<&'static str> {
+pub(super) fn log_obstacle(core: &Core) -> Option<&'static str> {
     let replication = core.group.replication();
     if core.group.phase() == Phase::Loading && replication.live_leader().is_some() {
         Some("this node is loading its data")
@@ -246,32 +238,6 @@ fn replicated_values(core: &Core, pairs: &[Pair<'_>], changed: &Config) -> Value
         .collect()
 }
 
-/// The default user with the new `requirepass`, if that has to be logged.
-fn new_password(
-    core: &Core,
-    pairs: &[Pair<'_>],
-    changed: &Config,
-) -> Result<Option<Permissions>, CommandError> {
-    let Some([name, _]) = pairs
-        .iter()
-        .find(|[name, _]| is_logged_password(core, name))
-    else {
-        return Ok(None);
-    };
-    if changed.passwords == core.config.passwords {
-        return Ok(None);
-    }
-    if core.group.phase() != Phase::Leading {
-        return Err(refused(
-            name,
-            "the default user is in the Raft log, and there is no leader",
-        ));
-    }
-    let mut permissions = Permissions::clone(&core.clients.users().default_user().permissions());
-    permissions.set_only_password(changed.passwords.first().map(AsRef::as_ref));
-    Ok(Some(permissions))
-}
-
 /// Like [`validate`], for CONFIG SET-LOCAL.
 ///
 /// # Errors
@@ -284,7 +250,7 @@ pub(crate) fn validate_local(
     check_may_set(core, session, pairs.iter().map(|[name, _]| *name))?;
     match pairs
         .iter()
-        .find(|[name, _]| is_logged_password(core, name))
+        .find(|[name, _]| password::is_named(name) && password::is_replicated(core))
     {
         Some([name, _]) => Err(refused(
             name,
@@ -401,6 +367,7 @@ pub(crate) fn install(
             .layers
             .keep_local(name, &changed);
     }
+    password::on_install(core, pairs);
     let before = std::mem::replace(&mut core.config, changed);
     core.config.warn_of_unfollowed();
     refresh(core, before.maxmemory);
@@ -443,7 +410,7 @@ fn bind_failed((option, BindError { address, source }): (&str, BindError)) -> Co
     refused(option.as_bytes(), reason)
 }
 
-fn refused(name: &[u8], reason: &str) -> CommandError {
+pub(super) fn refused(name: &[u8], reason: &str) -> CommandError {
     failed(name, SetError::Refused(reason.to_owned()))
 }
 

@@ -22,7 +22,7 @@ use crate::node::push::{replicas, sentinel, tracking};
 use crate::node::routing::step_down;
 use crate::node::routing::trunk::resolve;
 use crate::node::users;
-use crate::node::{changes, settings, sharding, source};
+use crate::node::{changes, logins, settings, sharding, source};
 use crate::platform::clock::now;
 use crate::raft_group::leadership::TransferStage;
 use crate::raft_group::replication::{Change, ReplicationError};
@@ -39,6 +39,7 @@ pub(crate) async fn run(shared: Shared, events: Events, startup: Option<StartupL
     {
         return;
     }
+    logins::restart::begin(&shared);
     let turn = Mutex::new(());
     let Err(error) = tokio::select! {
         biased;

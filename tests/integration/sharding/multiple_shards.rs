@@ -172,7 +172,10 @@ fn every_node_of_a_new_shard_needs_a_password_if_this_one_has_one() {
         "2000",
     ];
     let [one, two] = [1, 2].map(|size| Group::start(size, size, &options));
-    let protect = [("CONFIG SET requirepass word", "OK"), ("AUTH word", "OK")];
+    let protect = [
+        ("CONFIG SET-LOCAL requirepass word", "OK"),
+        ("AUTH word", "OK"),
+    ];
     let mut client = one.client();
     expect(&mut client, &protect);
     let mut others = [0, 1].map(|at| two.hosts[at].client());
@@ -187,6 +190,24 @@ fn every_node_of_a_new_shard_needs_a_password_if_this_one_has_one() {
     await_status("warnings []");
     expect(&mut others[1], &[("CONFIG SET requirepass \"\"", "OK")]);
     await_status("node 2 of shard 2 asks for no password");
+}
+
+#[test]
+fn a_first_password_closes_the_nodes_of_a_shard_and_is_no_difference_between_users() {
+    let [one, two] = deployment(&["--cluster-secret", "the-common-secret"]);
+    let mut client = one.client();
+    expect(&mut client, &[("CONFIG SET requirepass word", "OK")]);
+    let mut status = String::new();
+    eventually("the open shard is reported", || {
+        status = client.ask("SHARD STATUS");
+        status.contains("of shard 2 asks for no password")
+    });
+    assert!(!status.contains("different users"), "{status}");
+    let each = "SHARD EACH CONFIG SET requirepass word";
+    expect(&mut client, &[(each, "[1 OK 2 OK]")]);
+    for host in one.hosts.iter().chain(&two.hosts) {
+        assert!(host.client().ask("DBSIZE").starts_with("NOAUTH"));
+    }
 }
 
 #[test]

@@ -13,6 +13,7 @@
 //! | `clients` | the client workload |
 //! | `bank` | transfers that must roll back, and their audit |
 //! | `sessions` | keys and fields that expire while all nodes read them |
+//! | `logins` | a user that changes while its clients log in at all nodes |
 //! | `members` | membership changes |
 //! | `oracle`, `history` | the correctness checks |
 //! | `trace`, `chance` | the event trace, and the seeded random choices |
@@ -25,6 +26,7 @@ pub mod clients;
 pub mod faults;
 pub mod history;
 mod hosts;
+mod logins;
 pub mod machine;
 mod members;
 pub mod network;

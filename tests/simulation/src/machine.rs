@@ -226,6 +226,11 @@ impl Machine {
         self.core().is_some_and(Node::may_serve)
     }
 
+    /// Whether it runs, and has given up waiting for a leader.
+    pub(crate) fn lacks_quorum(&self) -> bool {
+        self.core().is_some_and(Node::lacks_quorum)
+    }
+
     /// Whether it believes that it leads.
     #[must_use]
     pub fn leads(&self) -> bool {

@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use holdfast_raft::Event;
 
 use crate::hosts::{Group, group_of};
+use crate::logins::{self, UserHistory};
 use data::Data;
 pub use data::{Position, TakenJob, Version};
 use log::{Effect, Log};
@@ -33,6 +34,7 @@ pub struct Oracle {
     counted: BTreeMap<Group, u64>,
     data: Data,
     pub(crate) ownership: Ownership,
+    pub(crate) user_history: UserHistory,
     /// How many digests were compared with one that another node had made.
     pub compared_count: u64,
     /// The number of stale batches.
@@ -154,6 +156,12 @@ impl Oracle {
         match words[..] {
             [b"HOLDFAST.SLOTS", text] => self.ownership.claim(group, text),
             [b"HOLDFAST.MOVE", step, text] => self.ownership.step(group, step, text, &self.data),
+            [b"ACL", ..] => {
+                self.user_history.apply(&words);
+                Ok(())
+            }
+            // Logins are judged by their replies.
+            [b"SET", key, _] if key == logins::PREFIX.as_bytes() => Ok(()),
             [b"HOLDFAST.RESOLVED", ..] => {
                 self.end_marks_count += 1;
                 Ok(())

@@ -5,6 +5,7 @@ mod calm;
 mod disturbing;
 mod follower_reads;
 mod forwarding;
+mod logins;
 mod membership;
 mod moves;
 mod observer;
@@ -26,6 +27,7 @@ use crate::clients::{self, Client, Habit, Request};
 use crate::faults::{self, Active, Counts, Kind};
 use crate::history::{self, Act, Answer, Operation};
 use crate::hosts::{Group, group_of, host_of, member_of};
+use crate::logins::Logins;
 use crate::machine::{Machine, Settings, Witness};
 use crate::members::{Operator, Wish};
 use crate::network::{CLIENTS, Link, Network, Parting, address_of};
@@ -50,6 +52,8 @@ const ACTIVE_COUNT_MAX: usize = 4;
 const CHANGE_STREAM_SEEDS: std::ops::Range<u64> = 20..60;
 /// Likewise, these runs have expiring sessions.
 const SESSION_SEEDS: std::ops::Range<u64> = 0..40;
+/// Likewise, a user changes in these runs while its clients log in.
+const LOGIN_SEEDS: std::ops::Range<u64> = 60..100;
 /// The time between two sessions of a random run.
 const SESSION_PERIOD_MS: u64 = 1530;
 
@@ -172,6 +176,7 @@ struct World {
     clients: Vec<Client>,
     bank: Bank,
     sessions: Sessions,
+    logins: Logins,
     operations: Vec<Operation>,
     followers_reads_count: u64,
     /// One for each group.
@@ -242,6 +247,7 @@ impl World {
             clients,
             bank: Bank::new(Chance::new(!run.seed)),
             sessions: Sessions::new(Chance::new(!run.seed).fork()),
+            logins: Logins::new(Chance::new(!run.seed).fork().fork()),
             operations: Vec::new(),
             followers_reads_count: 0,
             operators: (0..groups_count).map(|_| Operator::default()).collect(),
@@ -334,6 +340,9 @@ impl World {
             self.bank.begin_transfers(self.now_ms);
             if SESSION_SEEDS.contains(&(self.run.seed % 100)) {
                 self.use_sessions(SESSION_PERIOD_MS);
+            }
+            if LOGIN_SEEDS.contains(&(self.run.seed % 100)) {
+                self.use_logins();
             }
             self.send(|_| true);
             self.tick();

@@ -66,6 +66,29 @@ fn a_leader_is_elected_after_a_disk_was_lost_while_a_promotion_was_in_one_log() 
     );
 }
 
+#[test]
+fn logins_see_every_acknowledged_change_of_their_user() {
+    let symptom = "ignores an acknowledged change";
+    assert_guarded(Scenario::UsersChange, Regression::LoginsUnchecked, symptom);
+}
+
+#[test]
+fn a_first_password_closes_a_follower_that_is_behind() {
+    let symptom = "and not NOAUTH";
+    assert_guarded(
+        Scenario::FirstPassword,
+        Regression::LoginsUnchecked,
+        symptom,
+    );
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+fn logins_survive_random_faults() {
+    let runs = [60, 61, 62, 63].map(|seed| of_seed(seed, None));
+    assert_eq!(violations(&run_all(&runs)), Vec::<&String>::new());
+}
+
 /// Asserts that each run of the scenario passes, and fails with this symptom without its fix.
 fn assert_guarded(scenario: Scenario, regression: Regression, symptom: &str) {
     let mut runs = staged(scenario, None);
@@ -131,6 +154,7 @@ fn staged(scenario: Scenario, mutant: Option<Mutant>) -> Vec<Run> {
         Scenario::SessionsExpire | Scenario::FollowerAppliesFirst => 250,
         // These wait for each of their steps.
         Scenario::SnapshotOvertakesLog | Scenario::PromotionInOneLog => 250,
+        Scenario::UsersChange | Scenario::FirstPassword => 250,
         _ => 20,
     };
     let moments = (0..500).step_by(step_ms);

@@ -201,6 +201,7 @@ fn own_reply(request: Request) -> Option<bytes::Bytes> {
         | Request::Resubscribe
         | Request::Reset
         | Request::ReadIndex
+        | Request::UserCheck(_)
         | Request::Counts
         | Request::FlushesCount(_) => None,
     }

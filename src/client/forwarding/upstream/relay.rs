@@ -14,6 +14,7 @@ use super::{Link, Request, Upstream, sizes};
 use crate::client::forwarding::frame::{FrameKind, HEAD_BYTES, read_head};
 use crate::client::forwarding::host::Host;
 use crate::client::forwarding::link_state::Disconnect;
+use crate::client::forwarding::user_checks::UserAnswer;
 use crate::client::forwarding::{mirror, report};
 use crate::client::input_buffer::make_room;
 use crate::client::session::{Closing, Session};
@@ -322,6 +323,12 @@ impl Upstream {
                 self.reset_link(host, session);
             }
             Request::ReadIndex => self.read_index = Some(read_integer(reply)),
+            Request::UserCheck(promise) => promise.keep(match read_integer(reply) {
+                Ok(end) => UserAnswer::At(end),
+                Err(error) if error.starts_with(b"-CLUSTERDOWN") => UserAnswer::Declined,
+                // It is busy or loading, and an operator must get through to end that.
+                Err(_) => UserAnswer::Same,
+            }),
             Request::FlushesCount(sha) => {
                 if let Some(script) = session.scripts.by_sha(&sha) {
                     script.flushes_count = read_integer(reply).unwrap_or(script.flushes_count);

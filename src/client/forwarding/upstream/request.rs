@@ -5,6 +5,7 @@ use holdfast_engine::scripts::ScriptSha;
 use tokio::time::Instant;
 
 use crate::client::forwarding::mirror::SessionChanges;
+use crate::client::forwarding::user_checks::Promise;
 use crate::client::transaction::Transaction;
 use crate::client::types::OwnedCommand;
 
@@ -23,6 +24,8 @@ pub(crate) enum Request {
     Reset,
     /// RAFT INDEX.
     ReadIndex,
+    /// RAFT INDEX, for a login under a leader of release 0.4.0 or older.
+    UserCheck(Promise),
     /// RAFT COUNTS.
     Counts,
     /// RAFT SCRIPT, whose reply is recorded with this script.

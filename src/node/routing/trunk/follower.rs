@@ -139,7 +139,7 @@ async fn drive(shared: Shared, trunk: Rc<Trunk>, mut driver: Driver) {
     );
     drop(driver);
     requests.abort();
-    for id in trunk.read_rounds.abort() {
+    for id in trunk.read_rounds.abort().chain(trunk.user_checks.abort()) {
         shared.borrow().clients.wake(id);
     }
     changed.notify_waiters();
@@ -170,6 +170,12 @@ fn on_message(core: &mut Core, trunk: &Trunk, json: &[u8]) {
                 core.clients.wake(id);
             }
         }
+        Some(Message::ChecksUsers) => trunk.user_checks.note_support(),
+        Some(Message::UserChecked(answer)) => {
+            if let Some(id) = trunk.user_checks.finish(answer) {
+                core.clients.wake(id);
+            }
+        }
         Some(Message::Transferring) if !sentinel::has_listeners(core) => {
             Message::NoListeners.send(&trunk.multiplexer);
         }
@@ -177,6 +183,7 @@ fn on_message(core: &mut Core, trunk: &Trunk, json: &[u8]) {
             Message::Accepted
             | Message::Resolve(_)
             | Message::ReadRound
+            | Message::CheckUser(..)
             | Message::Transferring
             | Message::NoListeners,
         )

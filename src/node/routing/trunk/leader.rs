@@ -17,6 +17,7 @@ use crate::client::forwarding::trunk::{Message, TrunkId};
 use crate::client::forwarding::trunks::AcceptedTrunk;
 use crate::node::connection::survey;
 use crate::node::core::{Core, Shared};
+use crate::node::logins::check;
 use crate::node::routing::accept::{self, ClientIdentity};
 use crate::node::routing::follower_reads;
 use crate::raft_group::peer_options::is_responsive;
@@ -38,6 +39,7 @@ pub(in crate::node::routing) async fn serve(
     let multiplexer = driver.multiplexer().clone();
     Message::Accepted.send(&multiplexer);
     Message::GrantsReads.send(&multiplexer);
+    Message::ChecksUsers.send(&multiplexer);
     let trunk = AcceptedTrunk {
         id,
         follower,
@@ -137,12 +139,17 @@ fn on_message(core: &mut Core, origin: (u64, Multiplexer), json: &[u8]) {
             core.clients.trunks_mut().surveys.on_answer(number, found);
         }
         Some(Message::ReadRound) => Message::ReadGrant(follower_reads::grant(core)).send(&origin.1),
+        Some(Message::CheckUser(name, digest)) => {
+            Message::UserChecked(check::answer(core, &name, digest.as_deref())).send(&origin.1);
+        }
         Some(Message::NoListeners) => core.clients.trunks_mut().note_no_listeners(origin.0),
         Some(
             Message::Accepted
             | Message::Transferring
             | Message::Retired
             | Message::GrantsReads
+            | Message::ChecksUsers
+            | Message::UserChecked(_)
             | Message::ReadGrant(_),
         )
         | None => {}

@@ -28,22 +28,26 @@ impl Console {
         commands: &[impl AsRef<str>],
         gives_up_ms: u64,
     ) -> Self {
-        let stream = machine.connect();
-        if let Some(stream) = &stream {
-            let mut output = BytesMut::new();
-            for command in commands {
-                encode_command(
-                    &command.as_ref().split(' ').collect::<Vec<_>>(),
-                    &mut output,
-                );
-            }
-            stream.send(&output);
-        }
-        Self {
-            stream,
+        let console = Self {
+            stream: machine.connect(),
             input: BytesMut::new(),
             gives_up_ms,
+        };
+        console.send_more(commands);
+        console
+    }
+
+    /// Sends further commands on the same connection.
+    pub(crate) fn send_more(&self, commands: &[impl AsRef<str>]) {
+        let Some(stream) = &self.stream else {
+            return;
+        };
+        let mut output = BytesMut::new();
+        for command in commands {
+            let words: Vec<_> = command.as_ref().split(' ').collect();
+            encode_command(&words, &mut output);
         }
+        stream.send(&output);
     }
 
     /// The next reply, if it has arrived. A timeout or a closed connection yields an UNKNOWN error.

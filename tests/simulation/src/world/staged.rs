@@ -51,6 +51,10 @@ pub enum Scenario {
     SnapshotOvertakesLog,
     /// A disk is lost while a learner's promotion is in one log only.
     PromotionInOneLog,
+    /// A user changes while a follower is behind, down or cut off, and while the leader sleeps.
+    UsersChange,
+    /// The first password is set while one follower is behind. The other restarts without a quorum.
+    FirstPassword,
 }
 
 impl Scenario {
@@ -68,6 +72,8 @@ impl Scenario {
         Self::FollowerAppliesFirst,
         Self::SnapshotOvertakesLog,
         Self::PromotionInOneLog,
+        Self::UsersChange,
+        Self::FirstPassword,
         Self::Moves(Hazard::SourceDies),
         Self::Moves(Hazard::TargetDies),
         Self::Moves(Hazard::WritesDuringMove),
@@ -125,6 +131,8 @@ impl World {
             Scenario::FollowerAppliesFirst => self.follower_applies_first(leader, late_ms),
             Scenario::SnapshotOvertakesLog => self.snapshot_overtakes_log(leader, late_ms),
             Scenario::PromotionInOneLog => self.promotion_in_one_log(leader, late_ms),
+            Scenario::UsersChange => self.users_change(leader, late_ms),
+            Scenario::FirstPassword => self.first_password(leader, late_ms),
             Scenario::Moves(_) => {}
         }
         self.pass(REST_MS);

@@ -97,6 +97,10 @@ impl World {
         if let Err(what) = self.sessions.receive(self.moment()) {
             self.observer.oracle.violated(what);
         }
+        let history = &self.observer.oracle.user_history;
+        if let Err(what) = self.logins.receive(self.now_ms, history, &self.machines) {
+            self.observer.oracle.violated(what);
+        }
         if let Err(what) = self.bank.receive(self.now_ms, &mut self.observer.trace) {
             self.observer.oracle.violated(what);
         }

@@ -1,0 +1,67 @@
+//! [`Login`]: how a session came by its user, and whether the Raft log has confirmed that.
+//! `node::logins` decides.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use crate::client::acl::User;
+use crate::client::acl::rule::PasswordHash;
+use crate::client::forwarding::user_checks::{Ticket, UserAnswer};
+
+/// A user's rules in this node's copy of the log, or `None` if that does not define the user.
+pub(crate) type LoggedRules = Option<Arc<[u8]>>;
+
+/// The login of a session. Those that the server opens itself are confirmed.
+#[derive(Debug, Default)]
+pub(crate) struct Login {
+    /// The password that the client has given.
+    pub(crate) password: Option<PasswordHash>,
+    /// Set while it is unknown whether these rules, which accepted the login, were current.
+    pub(crate) unconfirmed: Option<LoggedRules>,
+    /// The latest attempt to find that out.
+    pub(crate) check: Option<Box<Check>>,
+}
+
+/// An attempt to find out whether this node has the committed rules of a user.
+#[derive(Debug)]
+pub(crate) struct Check {
+    pub(crate) user: Box<[u8]>,
+    /// Where the command that needs it ends in the session's input.
+    pub(crate) command_end: u64,
+    pub(crate) began: Instant,
+    /// The question to the leader, with the rules that this node had then.
+    pub(crate) asked: Option<(Ticket, LoggedRules)>,
+    /// Whether the node had the committed rules when the command was last dispatched.
+    pub(crate) has_passed: bool,
+}
+
+impl Login {
+    /// Whether the session's commands may reach the log and other nodes.
+    #[inline]
+    pub(crate) const fn is_confirmed(&self) -> bool {
+        self.unconfirmed.is_none()
+    }
+
+    /// Whether the leader has been asked, and has yet to answer.
+    pub(crate) fn awaits_answer(&self) -> bool {
+        let asked = self.check.as_ref().and_then(|it| it.asked.as_ref());
+        asked.is_some_and(|(ticket, _)| ticket.answer().is_none())
+    }
+
+    /// Whether the leader has said that the rules which accepted the login were current.
+    pub(crate) fn was_current(&self, user: &User) -> bool {
+        let check = self.check.as_ref().filter(|it| it.user == user.name);
+        let asked = check.and_then(|it| it.asked.as_ref());
+        asked.is_some_and(|(ticket, rules)| {
+            ticket.answer() == Some(UserAnswer::Same) && self.unconfirmed.as_ref() == Some(rules)
+        })
+    }
+
+    /// Whether `user` would accept the same login now.
+    pub(crate) fn is_valid_for(&self, user: &User) -> bool {
+        match self.password {
+            Some(password) => user.permissions().accepts_hash(password),
+            None => user.is_passwordless(),
+        }
+    }
+}

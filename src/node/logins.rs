@@ -1,0 +1,243 @@
+//! Makes logins see every acknowledged change of their user, on any node. See "Logins" in
+//! `docs/internals/invariants.md`.
+//!
+//! A login is AUTH, HELLO with AUTH, or the default user that a new or reset connection gets. It is
+//! *confirmed* once it has passed rules that are known to be current: on a leader with its lease,
+//! or after the leader has vouched for them (`check`). Without a quorum, the node's own rules
+//! decide, and the login stays unconfirmed. `restart` provides those rules after a start.
+//!
+//! Invariant: no command of an unconfirmed login is logged or sent to another node.
+
+pub(crate) mod check;
+pub(crate) mod restart;
+
+use std::rc::Rc;
+
+use holdfast_engine::command::{Flags, Routing};
+use holdfast_wal::mutants::Regression;
+
+use crate::client::acl::rule::PasswordHash;
+use crate::client::acl::{DEFAULT_USER, User};
+use crate::client::forwarding::upstream;
+use crate::client::refusal::Refusal;
+use crate::client::registry::{Found, Registered};
+use crate::client::session::login::{LoggedRules, Login};
+use crate::client::session::{Reads, Session};
+use crate::node::core::Core;
+use crate::node::exec::dispatch;
+use crate::node::settings::password;
+use crate::node::users;
+use crate::raft_group::replication::Phase;
+use check::{Need, Outcome};
+
+/// Why a command does not go on to admission.
+#[derive(Debug)]
+pub(crate) enum Stop {
+    /// It is dispatched again when the session is woken.
+    Wait,
+    Refuse(Refusal),
+}
+
+/// Gives a new or reset connection the default user.
+pub(crate) fn begin(core: &Core, session: &mut Session) {
+    session.user = Rc::clone(core.clients.users().default_user());
+    session.is_authenticated = session.user.is_passwordless();
+    session.login = Login::default();
+    if !has_authority(core) && !session.is_forwarded() {
+        session.login.unconfirmed = Some(logged_rules(core, DEFAULT_USER));
+        // As in Redis, a connection that is older than the password needs none.
+        if session.is_authenticated {
+            check::begin_early(core, session);
+        }
+    }
+}
+
+/// Logs a session in, and returns whether the user accepts the password. `command` is the name
+/// that ACL LOG shows.
+pub(crate) fn log_in(
+    core: &mut Core,
+    session: &mut Session,
+    [name, password]: [&[u8]; 2],
+    command: &[u8],
+) -> bool {
+    session.has_sent_password = true;
+    let Some(user) = core.clients.users().authenticate(name, password) else {
+        users::log_auth_failure(core, session, name, command);
+        return false;
+    };
+    let user = Rc::clone(user);
+    if !Rc::ptr_eq(&user, &session.user) {
+        upstream::disconnect::leave(core, session);
+    }
+    let is_current = has_authority(core) || check::has_passed(session, name);
+    session.login = Login {
+        password: Some(PasswordHash::of(password)),
+        unconfirmed: (!is_current).then(|| logged_rules(core, name)),
+        check: None,
+    };
+    session.user = user;
+    session.is_authenticated = true;
+    true
+}
+
+/// Takes `CONFIG SET requirepass` with the password in force for a login. A script that sets the
+/// first password on each node in turn finds all but the first one closed already.
+#[cold]
+pub(crate) fn log_in_by_config_set(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) {
+    if command.rules.routing != Routing::SetsOptions
+        || core.config.cluster.is_empty()
+        || core.clients.users().is_loading
+    {
+        return;
+    }
+    let mut pairs = arguments.as_chunks::<2>().0.iter().skip(1);
+    if let Some([_, password]) = pairs.find(|[name, _]| password::is_named(name)) {
+        let name = command.full_name.as_bytes();
+        log_in(core, session, [DEFAULT_USER, password], name);
+    }
+}
+
+/// Brings the rules that decide a command up to date, before admission uses them.
+///
+/// # Errors
+/// The command must wait for that, or cannot run.
+#[inline]
+pub(crate) fn prepare(core: &mut Core, session: &mut Session, line: &[&[u8]]) -> Result<(), Stop> {
+    let is_plain = core.group.phase() == Phase::Leading
+        && session.login.is_confirmed()
+        && session.is_authenticated
+        && session.user.is_unrestricted();
+    match is_plain {
+        true => Ok(()),
+        false => update_rules(core, session, line),
+    }
+}
+
+#[inline(never)]
+fn update_rules(core: &mut Core, session: &mut Session, line: &[&[u8]]) -> Result<(), Stop> {
+    if session.is_forwarded()
+        || session.origin.is_internal()
+        || session.progress.is_retrying()
+        || core.clients.users().is_loading
+        || session.login.is_confirmed() && has_authority(core)
+    {
+        return Ok(());
+    }
+    if session.login.was_current(&session.user) {
+        session.login.unconfirmed = None;
+    }
+    let Some(need) = need_of(core, session, line) else {
+        return Ok(());
+    };
+    match check::advance(core, session, need) {
+        Outcome::Current if !matches!(need, Need::Login(_)) => confirm(core, session),
+        Outcome::Current | Outcome::Unknown => Ok(()),
+        Outcome::Pending => Err(Stop::Wait),
+        Outcome::Outdated => Err(Stop::Refuse(Refusal::Loading)),
+    }
+}
+
+/// Whether this node's users include every acknowledged change, without anyone having to say so.
+fn has_authority(core: &Core) -> bool {
+    core.config.cluster.is_empty()
+        || core.group.replication().may_serve()
+        || Regression::LoginsUnchecked.is_enabled()
+}
+
+fn logged_rules(core: &Core, name: &[u8]) -> LoggedRules {
+    let store = core.clients.users().logged(&core.group.keyspace().users);
+    store.rules(name).cloned()
+}
+
+/// Why a command needs current rules, if it does.
+fn need_of<'a>(core: &Core, session: &Session, line: &[&'a [u8]]) -> Option<Need<'a>> {
+    let Found::Command(command) = core.execution.registry().find(line) else {
+        return None;
+    };
+    if command.has(Flags::NO_AUTH) {
+        // QUIT and RESET end the login.
+        if !command.has(Flags::CHANGES_CONNECTION) {
+            return None;
+        }
+        if let Some(name) = named_user(command, line) {
+            return Some(Need::Login(name));
+        }
+    }
+    let is_stale_read = session.reads == Reads::Stale && command.only_reads();
+    if !is_stale_read && is_in_doubt(core, session, command, line) {
+        return Some(match command.has(Flags::LOCAL) {
+            true => Need::LocalDenial,
+            false => Need::Denial,
+        });
+    }
+    (!session.login.is_confirmed()).then_some(Need::Confirmation)
+}
+
+/// The user of AUTH, or of HELLO if that has credentials.
+fn named_user<'a>(command: &Registered, line: &[&'a [u8]]) -> Option<&'a [u8]> {
+    if command.full_name == "auth" {
+        return match line {
+            [_, _] => Some(DEFAULT_USER),
+            [_, name, _] => Some(name),
+            _ => None,
+        };
+    }
+    let (mut options, mut user) = (line.get(2..)?, None);
+    loop {
+        options = match options {
+            [option, name, _, rest @ ..] if option.eq_ignore_ascii_case(b"auth") => {
+                user = Some(*name);
+                rest
+            }
+            [_, _, rest @ ..] => rest,
+            _ => return user,
+        };
+    }
+}
+
+/// Whether this node would have the last word on a command: it denies it, or lets it pass without
+/// a login. The leader checks the permissions of a forwarded command again.
+fn is_in_doubt(core: &Core, session: &Session, command: &Registered, line: &[&[u8]]) -> bool {
+    let is_denied = |command, line| users::check(core, session, command, line).is_err();
+    if !session.is_authenticated || is_denied(command, line) {
+        return true;
+    }
+    let inner = dispatch::inner_command_at(line).map(|at| &line[at..]);
+    inner.is_some_and(|line| {
+        let found = core.execution.registry().find(line);
+        matches!(found, Found::Command(command) if is_denied(command, line))
+    })
+}
+
+/// Judges an unconfirmed login by the current rules.
+fn confirm(core: &Core, session: &mut Session) -> Result<(), Stop> {
+    let Some(rules) = &session.login.unconfirmed else {
+        return Ok(());
+    };
+    // A change of this node's own `requirepass` ends no login.
+    let is_unchanged = *rules == logged_rules(core, &session.user.name);
+    session.is_authenticated =
+        session.is_authenticated && is_unchanged || session.login.is_valid_for(&session.user);
+    if !session.is_authenticated && session.login.password.is_some() {
+        // Its client takes it for logged in, and sends its password only on a new connection.
+        session.close_after_replies();
+        return Err(Stop::Refuse(Refusal::NotAuthenticated));
+    }
+    session.login.unconfirmed = None;
+    Ok(())
+}
+
+/// Whether a session must close because its login is no longer valid, and never may have been:
+/// its user may have been deleted and created again, or it monitors this node without a confirmation.
+pub(crate) fn has_lapsed(session: &Session, changed: &[Rc<User>]) -> bool {
+    let is_doubtful = session.user.may_be_another() && session.login.password.is_some()
+        || session.is_monitor && !session.login.is_confirmed();
+    is_doubtful
+        && changed.iter().any(|user| Rc::ptr_eq(user, &session.user))
+        && !session.login.is_valid_for(&session.user)
+}

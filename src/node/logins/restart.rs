@@ -1,0 +1,93 @@
+//! The users of a cluster's node between its start and its first contact with a leader.
+//!
+//! The node replays its log only as far as a leader calls it committed. Without a quorum, the users
+//! of its snapshot would let old passwords in, or everybody. So it reads the changes of users ahead.
+
+use std::time::Duration;
+
+use tracing::warn;
+
+use super::check;
+use crate::client::acl::DEFAULT_USER;
+use crate::client::forwarding::user_checks::{Ticket, UserAnswer};
+use crate::node::core::{Core, Shared};
+use crate::node::users;
+use crate::platform::thread;
+use crate::raft_group::replication::Phase;
+use crate::raft_group::replication::user_scan::UserScan;
+
+/// How often a node checks whether it has caught up.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Starts the work. The snapshot has been loaded, and no entry has been applied yet.
+pub(crate) fn begin(shared: &Shared) {
+    let core = shared.borrow();
+    if core.config.cluster.is_empty() {
+        return;
+    }
+    let scan = core.group.replication().scan_users(core.group.keyspace());
+    let shared = Shared::clone(shared);
+    tokio::task::spawn_local(async move {
+        read_ahead(&shared, scan).await;
+        await_catch_up(&shared).await;
+    });
+}
+
+/// Whether the keyspace has all changes of users that it had before the start.
+pub(crate) fn has_replayed(core: &Core) -> bool {
+    match core.group.phase() {
+        Phase::Loading => false,
+        Phase::Following => core.group.replication().has_replayed_log(),
+        Phase::Leading | Phase::Frozen => true,
+    }
+}
+
+async fn read_ahead(shared: &Shared, mut scan: UserScan) {
+    while shared.borrow().clients.users().is_loading {
+        if scan.is_complete() {
+            let core = &mut *shared.borrow_mut();
+            let table = core.clients.users_mut();
+            (table.unreplayed, table.is_loading) = (Some(scan.into_users()), false);
+            return users::refresh_users(core, None);
+        }
+        let read = thread::run("loader", move || scan.advance()).await;
+        match read.and_then(|read| read.map_err(std::io::Error::other)) {
+            Ok(advanced) => scan = advanced,
+            // A leader may have truncated or purged the log meanwhile.
+            Err(error) => {
+                return warn!(%error, "cannot read the users ahead; logins wait for the replay of the log");
+            }
+        }
+    }
+}
+
+/// Notes when the node has the current default user for the first time.
+async fn await_catch_up(shared: &Shared) {
+    let mut ticket = None;
+    while !has_caught_up(&shared.borrow(), &mut ticket) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    let core = &mut *shared.borrow_mut();
+    core.clients.users_mut().shared_password.note_caught_up();
+    users::refresh_users(core, None);
+}
+
+fn has_caught_up(core: &Core, ticket: &mut Option<Ticket>) -> bool {
+    if !has_replayed(core) {
+        return false;
+    }
+    match ticket.as_ref().map(Ticket::answer) {
+        _ if core.group.replication().may_serve() => true,
+        Some(Some(UserAnswer::Same)) => true,
+        Some(Some(UserAnswer::At(end))) => check::has_applied(core, end),
+        Some(None) => false,
+        Some(Some(UserAnswer::Declined)) | None => {
+            let Some(trunk) = check::answering_trunk(core) else {
+                // An older leader does not answer.
+                return check::route(core).is_some();
+            };
+            *ticket = check::ask(core, &trunk, DEFAULT_USER, None);
+            false
+        }
+    }
+}

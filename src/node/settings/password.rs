@@ -1,0 +1,126 @@
+//! What `CONFIG SET requirepass` logs. Only a hash of the password enters the Raft log.
+//!
+//! | The default user is | The command |
+//! |---|---|
+//! | Defined by ACL rules | Changes that user on all nodes |
+//! | Open on a cluster's node, or has a shared password | Changes this node's password, and the shared one |
+//! | Protected by each node's own `requirepass` | Changes this node's password |
+//!
+//! `client::acl::shared_password` says which nodes use the shared password.
+
+use holdfast_config::Config;
+use holdfast_engine::CommandError;
+use tracing::warn;
+
+use super::change::{Pair, log_obstacle, refused};
+use crate::client::acl::permissions::Permissions;
+use crate::client::acl::{DEFAULT_USER, shared_password};
+use crate::client::session::Session;
+use crate::node::core::Core;
+use crate::node::users;
+use crate::raft_group::replication::Phase;
+
+const NAME: &[u8] = b"requirepass";
+
+/// A change of the default user that the leader has to log.
+#[derive(Debug)]
+pub(super) enum PasswordChange {
+    /// ACL rules define the user, and these replace them.
+    Rules(Vec<u8>),
+    /// The rules of the new shared password, or `None` to remove it.
+    Shared(Option<Vec<u8>>),
+}
+
+pub(crate) fn is_named(name: &[u8]) -> bool {
+    name.eq_ignore_ascii_case(NAME)
+}
+
+/// Whether ACL rules define the default user, so that `requirepass` is that user's password there.
+pub(crate) fn is_replicated(core: &Core) -> bool {
+    shared_password::is_overruled(&core.group.keyspace().users)
+}
+
+/// Whether setting the password on this node is a write.
+pub(super) fn is_logged(core: &Core) -> bool {
+    core.group.keyspace().users.rules(DEFAULT_USER).is_some()
+        || !core.config.cluster.is_empty() && core.clients.users().default_user().is_passwordless()
+}
+
+/// Whether a follower has sent its client's password only for it to be shared. Outside a
+/// transaction, it sends nothing that is not logged.
+pub(super) fn is_only_shared(core: &Core, session: &Session, pairs: &[Pair<'_>]) -> bool {
+    session.is_forwarded()
+        && session.may_block
+        && !is_replicated(core)
+        && matches!(pairs, [[name, _]] if is_named(name))
+}
+
+/// What has to be logged for a CONFIG SET that results in `changed`.
+///
+/// # Errors
+/// The default user is replicated, and this node does not lead.
+pub(super) fn change_for(
+    core: &Core,
+    session: &Session,
+    pairs: &[Pair<'_>],
+    changed: &Config,
+) -> Result<Option<PasswordChange>, CommandError> {
+    let Some([name, _]) = pairs.iter().find(|[name, _]| is_named(name)) else {
+        return Ok(None);
+    };
+    let password = changed.passwords.first().map(AsRef::as_ref);
+    if !is_replicated(core) {
+        // A follower may be open although this node is not.
+        let is_shared = is_logged(core) || session.is_forwarded();
+        return Ok(is_shared.then(|| shared_change(core, password)).flatten());
+    }
+    if changed.passwords == core.config.passwords {
+        return Ok(None);
+    }
+    if core.group.phase() != Phase::Leading {
+        let reason = "the default user is in the Raft log, and there is no leader";
+        return Err(refused(name, reason));
+    }
+    let mut permissions = Permissions::clone(&core.clients.users().default_user().permissions());
+    permissions.set_only_password(password);
+    Ok(Some(PasswordChange::Rules(permissions.text())))
+}
+
+fn shared_change(core: &Core, password: Option<&[u8]>) -> Option<PasswordChange> {
+    let rules = password.map(shared_password::rules_for);
+    let stored = shared_password::stored(&core.group.keyspace().users);
+    if stored.map(AsRef::as_ref) == rules.as_deref() {
+        return None;
+    }
+    if let Some(reason) = log_obstacle(core) {
+        warn!(
+            reason,
+            "CONFIG SET changed `requirepass` on one node only; repeat it on the others"
+        );
+        return None;
+    }
+    Some(PasswordChange::Shared(rules))
+}
+
+impl PasswordChange {
+    /// Logs the change.
+    ///
+    /// # Errors
+    /// The engine rejects it.
+    pub(super) fn record(self, core: &mut Core) -> Result<(), CommandError> {
+        match self {
+            Self::Rules(rules) | Self::Shared(Some(rules)) => {
+                users::record_user(core, DEFAULT_USER, &rules)
+            }
+            Self::Shared(None) => users::record_removal(core, DEFAULT_USER),
+        }
+    }
+}
+
+/// Makes this node go by its own `requirepass`, even an empty one, if `pairs` set that.
+pub(super) fn on_install(core: &mut Core, pairs: &[Pair<'_>]) {
+    if pairs.iter().any(|[name, _]| is_named(name)) {
+        let shared = &mut core.clients.users_mut().shared_password;
+        shared.drop_current(&core.group.keyspace().users);
+    }
+}

@@ -1,0 +1,205 @@
+//! Logins at followers and without a quorum, and `requirepass` in a cluster.
+
+use rustix::process::Signal;
+
+use crate::harness::{Client, Host, cluster, eventually, expect, names_in, signal};
+
+const OPTIONS: [&str; 4] = ["--cluster-secret", "the-secret", "--logfile", "server.log"];
+const NOAUTH: &str = "NOAUTH Authentication required.";
+
+fn accepts(host: &Host, credentials: &str) -> bool {
+    let reply = host.client().ask(&format!("AUTH {credentials}"));
+    assert!(reply == "OK" || reply.starts_with("WRONGPASS"), "{reply}");
+    reply == "OK"
+}
+
+fn logged_in(host: &Host, credentials: &str) -> Client {
+    let mut client = host.client();
+    expect(&mut client, &[(&format!("AUTH {credentials}"), "OK")]);
+    client
+}
+
+/// Restarts a node so that it gives up waiting for a leader at once.
+fn restart_impatient(host: &mut Host) {
+    let at = host.options.iter().position(|it| it == "50000");
+    host.options[at.expect("the wait for a leader")] = "0".to_owned();
+    host.spawn(&[]);
+}
+
+#[test]
+fn followers_see_each_acknowledged_password_and_permission() {
+    let [leader, followers @ ..] = cluster(&OPTIONS);
+    let mut admin = leader.client();
+    for round in 1..=20 {
+        let change = format!("ACL SETUSER app reset on >word{round} ~* +get");
+        expect(&mut admin, &[(&change, "OK")]);
+        assert!(!accepts(&followers[0], &format!("app word{}", round - 1)));
+        let mut client = followers[1].client();
+        client.tell(&format!(
+            "HELLO 2 SETNAME auth AUTH app word{round}\r\nGET k"
+        ));
+        assert!(client.next().starts_with("[server redis"));
+        assert_eq!(client.next(), "nil");
+        expect(&mut admin, &[("ACL SETUSER app +del", "OK")]);
+        expect(&mut client, &[("DEL k", "0")]);
+    }
+}
+
+#[test]
+fn a_login_at_a_follower_needs_no_leader_that_executes_commands() {
+    let options = [&OPTIONS[..], &["--busy-reply-threshold", "1"]].concat();
+    let [leader, follower, _other] = cluster(&options);
+    let mut admin = leader.client();
+    expect(&mut admin, &[("ACL SETUSER operator on >word +@all", "OK")]);
+    let mut watcher = leader.client();
+    admin.tell("EVAL \"while true do end\" 0");
+    eventually("it is busy", || watcher.ask("GET k").starts_with("BUSY"));
+    let mut operator = logged_in(&follower, "operator word");
+    expect(&mut operator, &[("SCRIPT KILL", "OK")]);
+}
+
+#[test]
+fn a_user_that_is_deleted_and_created_again_loses_its_connections_on_followers() {
+    let [leader, follower, _other] = cluster(&OPTIONS);
+    let mut admin = leader.client();
+    let create = "ACL SETUSER app on >word ~* +@all";
+    expect(&mut admin, &[(create, "OK")]);
+    let idle = logged_in(&follower, "app word");
+    let again = [
+        ("MULTI", "OK"),
+        ("ACL DELUSER app", "QUEUED"),
+        (create, "QUEUED"),
+    ];
+    expect(&mut admin, &again);
+    expect(&mut admin, &[("EXEC", "[1 OK]")]);
+    assert_eq!(idle.rest(), b"");
+}
+
+#[test]
+fn a_login_without_a_quorum_stays_on_its_node_until_it_is_confirmed() {
+    let [leader, mut absent, other] = cluster(&OPTIONS);
+    let mut admin = leader.client();
+    for user in ["leaver", "operator"] {
+        let create = format!("ACL SETUSER {user} on >word ~* +@all");
+        expect(&mut admin, &[(&create, "OK")]);
+    }
+    let mut saver = logged_in(&absent, "operator word");
+    expect(&mut saver, &[("SAVE", "OK")]);
+    absent.kill();
+    expect(&mut admin, &[("ACL SETUSER leaver off", "OK")]);
+    for host in [&leader, &other] {
+        signal(host, Signal::STOP);
+    }
+    restart_impatient(&mut absent);
+    eventually("an operator can log in", || {
+        absent.client().ask("AUTH operator word") == "OK"
+    });
+    let [mut leaver, mut operator] =
+        ["leaver word", "operator word"].map(|it| logged_in(&absent, it));
+    assert!(operator.ask("INFO raft").contains("raft_quorum:0"));
+    for host in [&leader, &other] {
+        signal(host, Signal::CONT);
+    }
+    eventually("the operator writes", || operator.ask("SET k 1") == "OK");
+    expect(&mut leaver, &[("SET k 2", NOAUTH)]);
+    assert_eq!(leaver.rest(), b"");
+    expect(&mut operator, &[("GET k", "1")]);
+}
+
+#[test]
+fn a_first_password_closes_every_node_and_only_its_hash_is_stored() {
+    let hosts = cluster(&OPTIONS);
+    let mut earlier = hosts[2].client();
+    expect(&mut earlier, &[("GET k", "nil")]);
+    let set = [
+        ("CONFIG SET requirepass first-word", "OK"),
+        ("GET k", "nil"),
+    ];
+    expect(&mut hosts[1].client(), &set);
+    for host in &hosts {
+        for command in ["FLUSHALL", "PING", "CONFIG SET requirepass other"] {
+            expect(&mut host.client(), &[(command, NOAUTH)]);
+        }
+        assert!(accepts(host, "first-word"));
+    }
+    let reset = [("GET k", "nil"), ("RESET", "RESET"), ("GET k", NOAUTH)];
+    expect(&mut earlier, &reset);
+    let log = hosts[0].path("data/wal");
+    let segments = names_in(&log)
+        .into_iter()
+        .filter_map(|it| std::fs::read(log.join(it)).ok());
+    let bytes = segments.collect::<Vec<_>>().concat();
+    let has = |text: &[u8]| bytes.windows(text.len()).any(|it| it == text);
+    assert!(has(b"SETUSER") && !has(b"first-word"));
+}
+
+#[test]
+fn a_password_is_set_changed_and_removed_node_by_node() {
+    let hosts = cluster(&OPTIONS);
+    for host in &hosts {
+        let get = ("CONFIG GET requirepass", "[requirepass one]");
+        expect(
+            &mut host.client(),
+            &[("CONFIG SET requirepass one", "OK"), get],
+        );
+    }
+    for (old, new) in [("one", "two"), ("two", "\"\"")] {
+        for host in hosts.iter().rev() {
+            let set = format!("CONFIG SET requirepass {new}");
+            expect(&mut logged_in(host, old), &[(&set, "OK")]);
+        }
+    }
+    for host in &hosts {
+        expect(&mut host.client(), &[("GET k", "nil")]);
+    }
+}
+
+#[test]
+fn a_node_keeps_the_shared_password_until_its_turn_or_its_restart() {
+    let [leader, follower, mut other] = cluster(&OPTIONS);
+    let mut admin = leader.client();
+    expect(&mut admin, &[("CONFIG SET requirepass one", "OK")]);
+    assert!(accepts(&follower, "one") && accepts(&other, "one"));
+    expect(&mut admin, &[("CONFIG SET requirepass two", "OK")]);
+    assert!(accepts(&follower, "one") && !accepts(&leader, "one"));
+    other.spawn(&[]);
+    eventually("it has the new one", || {
+        other.client().ask("AUTH two") == "OK"
+    });
+    assert!(!accepts(&other, "one"));
+    let set = [("CONFIG SET requirepass two", "OK")];
+    expect(&mut logged_in(&follower, "one"), &set);
+    assert!(accepts(&follower, "two") && !accepts(&follower, "one"));
+}
+
+#[test]
+fn a_node_that_restarts_without_a_quorum_knows_the_password_in_its_log() {
+    let [mut leader, mut follower, mut other] = cluster(&OPTIONS);
+    other.kill();
+    expect(
+        &mut leader.client(),
+        &[("CONFIG SET requirepass word", "OK")],
+    );
+    assert!(accepts(&follower, "word"));
+    leader.kill();
+    follower.kill();
+    for host in [&mut leader, &mut follower] {
+        restart_impatient(host);
+        eventually("it has its users", || {
+            let reply = host.client().ask("ECHO open");
+            assert_ne!(reply, "open");
+            reply == NOAUTH
+        });
+        expect(&mut logged_in(host, "word"), &[("ECHO in", "in")]);
+        host.kill();
+    }
+}
+
+#[test]
+fn a_single_node_takes_no_config_set_for_a_login() {
+    let mut host = Host::new("true");
+    let set = "CONFIG SET requirepass word";
+    expect(&mut host.start(&[]), &[(set, "OK")]);
+    expect(&mut host.client(), &[(set, NOAUTH)]);
+    expect(&mut host.start(&[]), &[("GET k", "nil")]);
+}
