@@ -6,6 +6,7 @@ use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Needs
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{Args, CommandError};
 use holdfast_resp::{Protocol, Reply};
+use holdfast_wal::mutants::Regression;
 
 use super::ServerHandler;
 use crate::client::acl::DEFAULT_USER;
@@ -173,7 +174,22 @@ fn echo(_core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
 }
 
 fn select(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    session.database = core.group.keyspace().database_named(args.next()?)?;
+    let number = args.next()?;
+    let is_from_follower = session.is_forwarded()
+        && !core.execution.is_atomic_block_open()
+        && !Regression::ForwardedSelectFails.is_enabled();
+    session.database = if is_from_follower {
+        // The follower has accepted the client's SELECT, and has sent the commands behind it.
+        // They must not run in another database.
+        let database = DatabaseIndex::parse(number)?;
+        if !core.group.keyspace_mut().provide_database(database) {
+            session.close_after_replies();
+            return Err(CommandError::DatabaseOutOfRange);
+        }
+        database
+    } else {
+        core.group.keyspace().database_named(number)?
+    };
     session.out.reply.ok();
     Ok(())
 }

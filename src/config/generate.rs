@@ -52,8 +52,12 @@ fn sample_config() -> String {
                 Changes::AtRunTime => "",
                 _ => " A change needs a restart.",
             };
+            let scope = match definition.scope() {
+                options::Scope::MustAgree => " It must be the same on all nodes of a cluster.",
+                _ => "",
+            };
             text += "\n";
-            text += &help::wrapped(&format!("{}{note}", definition.summary), "# ");
+            text += &help::wrapped(&format!("{}{note}{scope}", definition.summary), "# ");
             let default = definition.default_value();
             for line in definition.kind.lines(definition.name, &default) {
                 text += &format!("#{line}\n");

@@ -12,7 +12,7 @@ use tracing::{info, warn};
 
 use crate::Config;
 use crate::kind::{Origin, Value};
-use crate::options::{self, Definition};
+use crate::options::{self, Definition, Scope};
 
 /// The values of all replicated options, by source.
 #[derive(Debug)]
@@ -47,9 +47,7 @@ struct Sources {
 impl Layers {
     /// Takes the configured values from the configuration that a node starts with.
     pub fn new(config: &Config) -> Self {
-        let replicated = options::all()
-            .enumerate()
-            .filter(|(_, it)| it.is_replicated());
+        let replicated = options::of_scope(Scope::Replicated);
         let sources = |(index, definition): (usize, &'static Definition)| Sources {
             definition,
             index,

@@ -1,11 +1,11 @@
-//! The option table. Each entry gives an option's name, type, default, mutability, effect and description. The configuration
+//! The option table. Each entry gives an option's name, type, default, mutability, scope, effect and description. The configuration
 //! file, the command line, `CONFIG`, `--help` and `docs/configuration.md` are all driven by it.
 //!
 //! It contains every option of Redis 7.0 to 8.8 and of Valkey 8 and 9. Those that apply to Holdfast set a field of [`Config`].
 //! The others are stored and shown by `CONFIG GET`, and setting one logs a warning.
 //!
 //! To add an option, add an entry to the submodule of its topic and a field to [`Config`], then regenerate the reference as
-//! `tests/reference.rs` describes. If it decides what a command does on the leader, list it in `replicated` too.
+//! `tests/reference.rs` describes. Unless the nodes of a cluster are free to differ in it, give it a [`Scope`].
 
 mod cluster;
 mod data;
@@ -15,26 +15,37 @@ mod network;
 mod newer;
 mod process;
 mod replicated;
+mod row;
 mod sharding;
 mod tls;
 
 use super::Config;
-use super::kind::{Kind, Origin, Reader, Value};
+use super::kind::{Kind, Origin, Value};
 pub use http::HttpOptions;
 pub use replicated::{PRIMARY_LOGIN, level_of_value};
+use row::{Row, choice, clamped, integer, memory, text, words, yes_no};
 
-/// The options by topic, in the order of `--help` and the configuration reference.
-pub const SECTIONS: &[(&str, &[Definition])] = &[
-    ("Network and clients", network::OPTIONS),
-    ("Keyspace and memory", data::OPTIONS),
-    ("Log and snapshots", durability::OPTIONS),
-    ("Cluster and replication", cluster::OPTIONS),
-    ("Cluster mode", sharding::OPTIONS),
-    ("TLS", tls::OPTIONS),
-    ("HTTP", http::OPTIONS),
-    ("Process, scripts and ACL", process::OPTIONS),
-    ("Newer options of Redis and Valkey", newer::OPTIONS),
-];
+/// Declares [`SECTIONS`] and `ROWS`. A released [`Definition`] cannot gain a field for the scope.
+macro_rules! table {
+    ($($title:literal => $rows:expr,)*) => {
+        /// The options by topic, in the order of `--help` and the configuration reference.
+        pub const SECTIONS: &[(&str, &[Definition])] =
+            &[$(($title, &row::definitions::<{ $rows.len() }>($rows))),*];
+        const ROWS: &[&[Row]] = &[$($rows),*];
+    };
+}
+
+table! {
+    "Network and clients" => network::OPTIONS,
+    "Keyspace and memory" => data::OPTIONS,
+    "Log and snapshots" => durability::OPTIONS,
+    "Cluster and replication" => cluster::OPTIONS,
+    "Cluster mode" => sharding::OPTIONS,
+    "TLS" => tls::OPTIONS,
+    "HTTP" => http::OPTIONS,
+    "Process, scripts and ACL" => process::OPTIONS,
+    "Newer options of Redis and Valkey" => newer::OPTIONS,
+}
 
 /// The options whose values are secret.
 const SECRETS: &[&str] = &[
@@ -59,6 +70,18 @@ pub enum Changes {
     AtStartUnlikeRedis,
     /// At startup, and with `CONFIG SET` if `enable-protected-configs` allows it, as in Redis.
     Protected,
+}
+
+/// How the nodes of a Raft group relate in an option. No option may decide how an effect is replayed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Scope {
+    /// Each node has its own value.
+    Local,
+    /// It decides what a command does on the leader, so `CONFIG SET` puts it in the Raft log.
+    Replicated,
+    /// Each node has its own value, but clients would notice a difference, so the nodes compare theirs. It is no secret.
+    MustAgree,
 }
 
 /// What setting an option does.
@@ -100,69 +123,6 @@ pub struct Definition {
 }
 
 impl Definition {
-    const fn new(name: &'static str, kind: Kind, default: &'static str) -> Self {
-        Self {
-            name,
-            alias: None,
-            kind,
-            default,
-            changes: Changes::AtRunTime,
-            meaning: Meaning::Ignored { why: "", but: None },
-            summary: "",
-            is_hidden: false,
-        }
-    }
-
-    const fn alias(mut self, alias: &'static str) -> Self {
-        self.alias = Some(alias);
-        self
-    }
-
-    const fn hidden(mut self) -> Self {
-        self.is_hidden = true;
-        self
-    }
-
-    const fn at_start(mut self) -> Self {
-        self.changes = Changes::AtStart;
-        self
-    }
-
-    const fn at_start_unlike_redis(mut self) -> Self {
-        self.changes = Changes::AtStartUnlikeRedis;
-        self
-    }
-
-    const fn protected(mut self) -> Self {
-        self.changes = Changes::Protected;
-        self
-    }
-
-    const fn sets(mut self, summary: &'static str, apply: Apply) -> Self {
-        self.summary = summary;
-        self.meaning = Meaning::Applied(apply);
-        self
-    }
-
-    /// The option is ignored, and every value causes a warning.
-    const fn ignored(mut self, why: &'static str) -> Self {
-        self.summary = why;
-        self.meaning = Meaning::Ignored { why, but: None };
-        self
-    }
-
-    /// The option is ignored, and Holdfast always behaves as if it had this value.
-    const fn only(mut self, value: &'static str, why: &'static str) -> Self {
-        let but = Some(value);
-        self.summary = why;
-        self.meaning = Meaning::Ignored { why, but };
-        self
-    }
-
-    const fn only_default(self, why: &'static str) -> Self {
-        self.only(self.default, why)
-    }
-
     /// The reason to log if this value has no effect.
     pub(super) fn warning(&self, value: &Value) -> Option<&'static str> {
         match self.meaning {
@@ -179,9 +139,16 @@ impl Definition {
         is(self.name) || self.alias.is_some_and(is)
     }
 
+    /// Whether it is local, replicated, or must be the same on all nodes.
+    pub fn scope(&self) -> Scope {
+        let mut rows = ROWS.iter().copied().flatten();
+        let row = rows.find(|row| row.definition.name == self.name);
+        row.map_or(Scope::Local, |row| row.scope)
+    }
+
     /// Whether `CONFIG SET` changes it on all nodes of a cluster.
     pub fn is_replicated(&self) -> bool {
-        replicated::NAMES.contains(&self.name)
+        self.scope() == Scope::Replicated
     }
 
     /// Whether its value is a secret, which can be read from a file and is never logged.
@@ -203,38 +170,6 @@ impl Definition {
     }
 }
 
-const fn yes_no(name: &'static str, default: &'static str) -> Definition {
-    Definition::new(name, Kind::YesNo, default)
-}
-
-const fn integer(name: &'static str, min: i64, max: i64, default: &'static str) -> Definition {
-    Definition::new(name, Kind::Integer { min, max }, default)
-}
-
-const fn clamped(name: &'static str, min: i64, max: i64, default: &'static str) -> Definition {
-    Definition::new(name, Kind::Clamped { min, max }, default)
-}
-
-const fn memory(name: &'static str, min: i64, max: i64, default: &'static str) -> Definition {
-    Definition::new(name, Kind::Memory { min, max }, default)
-}
-
-const fn choice(
-    name: &'static str,
-    choices: &'static [&'static str],
-    default: &'static str,
-) -> Definition {
-    Definition::new(name, Kind::Choice(choices), default)
-}
-
-const fn text(name: &'static str, default: &'static str) -> Definition {
-    Definition::new(name, Kind::Text, default)
-}
-
-const fn words(name: &'static str, reader: Reader, default: &'static str) -> Definition {
-    Definition::new(name, Kind::Words(reader), default)
-}
-
 /// The largest value of a C `int`, the bound of many of Redis's options.
 const INT_MAX: i64 = i32::MAX as i64;
 /// The largest value of a C `unsigned int`.
@@ -244,6 +179,13 @@ const LONG_MAX: i64 = i64::MAX;
 /// All options, in the order of the table.
 pub fn all() -> impl Iterator<Item = &'static Definition> {
     SECTIONS.iter().flat_map(|(_, options)| options.iter())
+}
+
+/// The options of one scope, with their indexes in the table.
+pub fn of_scope(scope: Scope) -> impl Iterator<Item = (usize, &'static Definition)> {
+    let rows = ROWS.iter().copied().flatten().enumerate();
+    let wanted = rows.filter(move |(_, row)| row.scope == scope);
+    wanted.map(|(index, row)| (index, &row.definition))
 }
 
 /// The option with this name or alias, and its index in the table.
@@ -338,6 +280,18 @@ mod tests {
             );
             let again = definition.kind.read(b"", &[&value.text], Origin::Command);
             assert_eq!(again, Ok(value), "{}", definition.name);
+        }
+    }
+
+    #[test]
+    fn shared_options_have_an_effect_and_can_be_shared() {
+        for (index, option) in of_scope(Scope::Replicated).chain(of_scope(Scope::MustAgree)) {
+            let name = option.name;
+            assert_eq!(find(name.as_bytes()).map(|it| it.0), Some(index), "{name}");
+            assert!(matches!(option.meaning, Meaning::Applied(_)), "{name}");
+            assert_eq!(option.is_secret(), PRIMARY_LOGIN.contains(&name), "{name}");
+            let is_settable = option.changes == Changes::AtRunTime;
+            assert!(is_settable || !option.is_replicated(), "{name}");
         }
     }
 

@@ -67,6 +67,7 @@ impl Default for Limits {
 pub fn create(engine: &mut Engine<'_>, rule: Rule) -> Result<(), CommandError> {
     let keyspace = &*engine.keyspace;
     keyspace.format_level().require(FormatLevel::FOUR)?;
+    keyspace.check_writable(rule.database)?;
     let (rules, limits) = (&keyspace.change_rules, keyspace.options.changes);
     match rules.named(rule.database, &rule.name) {
         Some(known) if known.unplaced() == rule => return Ok(()),

@@ -104,6 +104,9 @@ impl Engine<'_> {
                 self.expire_fields(&met);
                 reply.truncate(reply_before);
             },
+            Handler::Write(_) if let Err(error) = self.keyspace.check_writable(database) => {
+                Err(error)
+            }
             Handler::Write(run) => {
                 let mut context =
                     WriteContext::new(self.keyspace, self.effects, database, caller, arguments);

@@ -14,6 +14,7 @@
 //! | `undo` | taking back the changes of a transaction or script |
 //! | `change_capture` | noting changes for change streams |
 //! | `budget` | the size of a step of background work |
+//! | `count` | the number of databases, where members differ in it |
 //! | `whole` | flushing and swapping databases |
 //! | `discarded` | removed data that another thread frees |
 //! | `loans` | the memory that snapshots and moves share with large values |
@@ -27,6 +28,7 @@ mod budget;
 mod capture;
 mod change_capture;
 mod changed;
+mod count;
 mod counts;
 mod database;
 mod defrag;
@@ -75,11 +77,9 @@ use undo::UndoLog;
 
 use crate::changes::{Pending, Rules};
 use crate::clock::ClockRecords;
-use crate::error::CommandError;
 use crate::hashing::HashSeed;
 use crate::level::FormatLevel;
 use crate::notify::{Notice, NotifyClasses};
-use crate::number;
 use crate::options::Options;
 use crate::pieces::Uploads;
 use crate::scripts::ScriptStore;
@@ -161,6 +161,9 @@ pub struct Keyspace {
     /// At least two, because of [`STAGING`].
     databases: Vec<Database>,
     databases_count: u32,
+    /// The databases from this number on are closed to clients, because another member lacks them.
+    databases_limit: u32,
+    may_add_databases: bool,
     seed: HashSeed,
     random: Cell<u64>,
     now_ms: i64,
@@ -239,6 +242,8 @@ impl Keyspace {
                 .map(|_| Database::new(seed))
                 .collect(),
             databases_count: databases_count.max(1),
+            databases_limit: u32::MAX,
+            may_add_databases: false,
             seed,
             random: Cell::new(random | 1),
             now_ms: 0,
@@ -328,25 +333,6 @@ impl Keyspace {
 
     pub(crate) fn raise_format_level(&mut self, level: FormatLevel) {
         self.format_level = self.format_level.max(level);
-    }
-
-    /// How many databases clients can name.
-    pub const fn databases_count(&self) -> u32 {
-        self.databases_count
-    }
-
-    /// Parses a database number from a client's argument.
-    ///
-    /// # Errors
-    /// The argument is not an integer or is out of range.
-    pub fn database_named(&self, text: &[u8]) -> Result<DatabaseIndex, CommandError> {
-        let number = number::parse_i64(text).ok_or(CommandError::NotAnInteger)?;
-        let number = i32::try_from(number).map_err(|_| CommandError::BeyondSmallRange)?;
-        u32::try_from(number)
-            .ok()
-            .filter(|&number| number < self.databases_count())
-            .map(DatabaseIndex)
-            .ok_or(CommandError::DatabaseOutOfRange)
     }
 
     /// Computes a key's hash slot and hash.

@@ -75,7 +75,7 @@ pub fn check_entry(table: &CommandTable, entry: &Bytes) -> Result<(), EntryError
     let mut group = Group::default();
     let mut at = 0;
     while header.parts == 1 && at < body.len() {
-        at = group.read(&body, at, u32::MAX)?;
+        at = group.read(&body, at, |_| true)?;
         for words in group.commands() {
             if is_control(words) {
                 control::check(words)?;
@@ -120,7 +120,7 @@ fn replay_all(
     let mut group = Group::default();
     let (mut at, mut count) = (0, 0);
     while at < body.len() {
-        at = group.read(body, at, keyspace.stored_databases_count())?;
+        at = group.read(body, at, |database| keyspace.provide_database(database))?;
         if group.ends.len() > 1 {
             let keys = group.commands().filter_map(|words| words.get(1).copied());
             keyspace.warm(group.database, keys);
@@ -163,11 +163,12 @@ struct Group<'a> {
 
 impl<'a> Group<'a> {
     /// Replaces the group by the effects that start at byte `at`. Returns the offset after them.
+    /// `exists` is asked about a database only once all earlier effects have run.
     fn read(
         &mut self,
         body: &'a [u8],
         mut at: usize,
-        databases_count: u32,
+        mut exists: impl FnMut(DatabaseIndex) -> bool,
     ) -> Result<usize, ReplayError> {
         self.arguments.clear();
         self.ends.clear();
@@ -180,7 +181,7 @@ impl<'a> Group<'a> {
             match piece {
                 Piece::Command => self.ends.push(self.arguments.len()),
                 Piece::Database(index) if index != self.database && !self.ends.is_empty() => break,
-                Piece::Database(index) if index.0 >= databases_count => {
+                Piece::Database(index) if !exists(index) => {
                     return Err(ReplayError::Database(index.0));
                 }
                 Piece::Database(index) => self.database = index,

@@ -11,7 +11,8 @@ use holdfast_files::BackupStatus;
 
 use crate::backup::Backup;
 use crate::report::{
-    Catalog, ChangeStreams, Fragmentation, HistoryForecast, NotReady, Report, Resources,
+    Catalog, ChangeStreams, Fragmentation, HistoryForecast, NotReady, OptionStates, Report,
+    Resources,
 };
 use crate::series::{Point, Series};
 
@@ -27,6 +28,7 @@ pub(crate) struct Board {
     change_streams: Mutex<ChangeStreams>,
     catalog: Mutex<Arc<Catalog>>,
     fragmentation: Mutex<Fragmentation>,
+    option_states: Mutex<OptionStates>,
     data_directory: Mutex<Option<PathBuf>>,
     /// As it was read, with its range in the log's time.
     backup_file: Mutex<Option<BackupStatus>>,
@@ -50,6 +52,7 @@ pub(crate) struct View {
     pub(crate) change_streams: ChangeStreams,
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) fragmentation: Fragmentation,
+    pub(crate) option_states: OptionStates,
     pub(crate) backup: Option<Backup>,
     pub(crate) started_ms: i64,
     pub(crate) now_ms: i64,
@@ -68,6 +71,7 @@ impl Board {
             change_streams: Mutex::default(),
             catalog: Mutex::default(),
             fragmentation: Mutex::default(),
+            option_states: Mutex::default(),
             data_directory: Mutex::default(),
             backup_file: Mutex::default(),
             backup: Mutex::default(),
@@ -98,6 +102,10 @@ impl Board {
 
     pub(crate) fn set_fragmentation(&self, fragmentation: Fragmentation) {
         *lock(&self.fragmentation) = fragmentation;
+    }
+
+    pub(crate) fn set_option_states(&self, states: OptionStates) {
+        *lock(&self.option_states) = states;
     }
 
     pub(crate) fn set_data_directory(&self, directory: PathBuf) {
@@ -160,6 +168,7 @@ impl Board {
             change_streams: *lock(&self.change_streams),
             catalog: Arc::clone(&lock(&self.catalog)),
             fragmentation: *lock(&self.fragmentation),
+            option_states: lock(&self.option_states).clone(),
             backup: backup.map(|status| Backup::new(status, wall_ms())),
             started_ms: self.started_ms,
             now_ms: wall_ms(),

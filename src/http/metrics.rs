@@ -14,8 +14,8 @@ use prometheus_client::registry::Registry;
 
 use crate::board::View;
 use crate::report::{
-    ChangeStreams, Clients, Data, Fragmentation, History, HistoryForecast, RaftState, Report, Role,
-    Sharding, Storage,
+    ChangeStreams, Clients, Data, Fragmentation, History, HistoryForecast, OptionStates, RaftState,
+    Report, Role, Sharding, Storage,
 };
 use writer::Writer;
 
@@ -53,6 +53,7 @@ impl Collector for Scrape {
         data(out, &report.data)?;
         fragmentation(out, &self.view.fragmentation)?;
         change_streams(out, &self.view.change_streams)?;
+        options(out, &self.view.option_states)?;
         raft(out, &report.raft)?;
         peers(out, &report.raft)?;
         writes(out, report)?;
@@ -174,6 +175,24 @@ fn fragmentation(out: &mut Writer<'_>, fragmentation: &Fragmentation) -> fmt::Re
         "Time during which defragmentation was running.",
     )
     .is(fragmentation.defrag_time.as_secs_f64())
+}
+
+fn options(out: &mut Writer<'_>, states: &OptionStates) -> fmt::Result {
+    out.gauge(
+        "holdfast_config_differing_options",
+        "Options that should be the same on all members, and are not.",
+    )
+    .is(states.differing.len() as u64)?;
+    out.gauge(
+        "holdfast_config_pending_options",
+        "Options that this node has changed, and waits to log.",
+    )
+    .is(states.pending.len() as u64)?;
+    out.gauge(
+        "holdfast_config_dropped_options",
+        "Options whose pending change was dropped, and that have not been set since.",
+    )
+    .is(states.dropped.len() as u64)
 }
 
 fn change_streams(out: &mut Writer<'_>, streams: &ChangeStreams) -> fmt::Result {

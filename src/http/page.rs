@@ -7,7 +7,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::backup::Backup;
 use crate::board::View;
-use crate::report::{Catalog, HistoryForecast, NotReady, Report, Resources};
+use crate::report::{Catalog, HistoryForecast, NotReady, OptionStates, Report, Resources};
 use crate::series::Point;
 
 const DOCUMENT: &str = include_str!("page/index.html");
@@ -25,6 +25,7 @@ struct Status<'a> {
     report: Option<&'a Report>,
     history_forecast: HistoryForecast,
     backup: Option<&'a Backup>,
+    options: &'a OptionStates,
     #[serde(flatten)]
     catalog: &'a Catalog,
     points: &'a [Point],
@@ -55,6 +56,7 @@ pub(crate) fn status(view: &View, points: &[Point]) -> String {
         report: view.report.as_deref(),
         history_forecast: view.history_forecast,
         backup: view.backup.as_ref(),
+        options: &view.option_states,
         catalog: &view.catalog,
         points,
     };

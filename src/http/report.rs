@@ -339,6 +339,28 @@ pub struct Fragmentation {
     pub defrag_time: std::time::Duration,
 }
 
+/// The options that need attention. It has their names, but not their values.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct OptionStates {
+    /// They should be the same on all members, and are not.
+    pub differing: Vec<&'static str>,
+    /// This node has changed them, and waits to log that.
+    pub pending: Vec<&'static str>,
+    /// The pending changes that were given up.
+    pub dropped: Vec<DroppedChange>,
+}
+
+/// A change of an option that was accepted, but not logged.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct DroppedChange {
+    /// The option's name.
+    pub option: &'static str,
+    /// Why, as a clause.
+    pub reason: String,
+}
+
 /// Each change stream and search index. It has their names, but not their prefixes.
 #[derive(Clone, Debug, Default, Serialize)]
 #[non_exhaustive]

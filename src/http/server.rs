@@ -26,7 +26,9 @@ use tracing::{debug, info, warn};
 
 use crate::access::{Access, Peer};
 use crate::board::Board;
-use crate::report::{Catalog, ChangeStreams, Fragmentation, HistoryForecast, Report, Resources};
+use crate::report::{
+    Catalog, ChangeStreams, Fragmentation, HistoryForecast, OptionStates, Report, Resources,
+};
 use crate::{routes, series};
 
 /// How long a failing listener pauses.
@@ -134,6 +136,11 @@ impl HttpServer {
     /// Updates the list of change streams and search indexes.
     pub fn set_catalog(&self, catalog: Catalog) {
         self.board.set_catalog(catalog);
+    }
+
+    /// Updates the options that need attention.
+    pub fn set_option_states(&self, states: OptionStates) {
+        self.board.set_option_states(states);
     }
 
     /// Updates the figures on fragmentation.

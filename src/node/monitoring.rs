@@ -4,6 +4,7 @@
 //! - `report`: counters and state
 //! - `cluster`: the members and shards
 //! - `catalog`: the change streams and search indexes
+//! - `settings`: options that differ, and changes that are pending or were dropped
 //! - `readiness`: whether this node can serve
 //! - `lag`: whether it has caught up
 
@@ -12,6 +13,7 @@ mod cluster;
 mod lag;
 mod readiness;
 mod report;
+mod settings;
 
 use std::path::Path;
 use std::time::Duration;
@@ -52,6 +54,7 @@ pub(crate) async fn run(shared: Shared) {
     loop {
         http.set_change_streams(report::change_streams(&shared.borrow().group));
         http.set_catalog(catalog::build(shared.borrow().group.keyspace()));
+        http.set_option_states(settings::build(&shared.borrow()));
         http.set_fragmentation(report::fragmentation(&shared.borrow()));
         http.set_history_forecast(report::history_forecast(&shared.borrow().group));
         http.publish_backup(|log_ms| {

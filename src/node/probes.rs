@@ -1,8 +1,9 @@
 //! Finds out which members are down. Raft tells that only to the leader, so every node also probes
-//! the others. Status replies, the readiness check and the server log use the results; replication
-//! does not.
+//! the others. Status replies, the readiness check, the server log and the comparison of options use
+//! the results; replication does not.
 
 mod alarm;
+mod older;
 mod reports;
 mod shard_events;
 
@@ -10,13 +11,15 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use holdfast_config::Config;
+use holdfast_engine::level::FormatLevel;
 use holdfast_raft::{ProbeAnswer, SentinelPorts, Status};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use crate::node::core::{Core, Shared};
 use crate::node::push::sentinel::{events, promotion};
-use crate::node::sharding;
+use crate::node::settings::members::{MemberOptions, limit_databases};
 use crate::node::sharding::members::{self, Description};
+use crate::platform::clock;
 use crate::raft_group::loading;
 use crate::raft_group::peer_options::is_responsive;
 use crate::raft_group::replication::Phase;
@@ -55,6 +58,11 @@ struct Member {
     /// As of its last answer.
     sentinel_ports: SentinelPorts,
     description: Option<Description>,
+    options: Option<MemberOptions>,
+    /// Whether its last answer lacked the options.
+    is_older: bool,
+    /// When it was asked for them instead, and the answer to that.
+    asked: Option<(Instant, oneshot::Receiver<MemberOptions>)>,
     probed_at: Option<Instant>,
     pending: Option<oneshot::Receiver<Option<ProbeAnswer>>>,
 }
@@ -86,10 +94,24 @@ impl Probes {
     pub(crate) fn description(&self, id: u64) -> Option<&Description> {
         self.members.get(&id)?.description.as_ref()
     }
+
+    /// The options of the members that have named theirs since this node started.
+    pub(crate) fn options(&self) -> impl Iterator<Item = (u64, &MemberOptions)> {
+        let members = self.members.iter();
+        members.filter_map(|(id, member)| Some((*id, member.options.as_ref()?)))
+    }
+
+    /// Whether a member did not answer its last probe.
+    pub(crate) fn has_failed(&self, id: u64) -> bool {
+        self.members.get(&id).is_some_and(|it| it.has_failed)
+    }
 }
 
 impl Member {
     fn collect(&mut self) {
+        if let Some(Ok(options)) = self.asked.as_mut().map(|(_, answer)| answer.try_recv()) {
+            self.options = Some(options);
+        }
         let answer = match self.pending.as_mut().map(oneshot::Receiver::try_recv) {
             None | Some(Err(TryRecvError::Empty)) => return,
             Some(answer) => answer.ok().flatten(),
@@ -97,18 +119,31 @@ impl Member {
         self.pending = None;
         self.has_failed = answer.is_none();
         let Some(answer) = answer else {
+            (self.is_older, self.asked) = (false, None);
             return;
         };
         self.has_answered = true;
         self.sentinel_ports = answer.sentinel_ports;
-        if let Ok(description) = serde_json::from_slice(&answer.description) {
-            self.description = Some(description);
-        }
+        let mut description = serde_json::from_slice::<Description>(&answer.description).ok();
+        let options = description.as_mut().and_then(|it| it.options.take());
+        self.is_older = options.is_none();
+        self.asked.take_if(|_| options.is_some());
+        self.options = options.or(self.options.take());
+        self.description = description.or(self.description.take());
+    }
+
+    fn must_be_asked(&self) -> bool {
+        let asked = self.asked.as_ref();
+        self.is_older && asked.is_none_or(|(at, _)| clock::elapsed(*at) >= older::PERIOD)
     }
 
     fn is_due(&self, period: Duration) -> bool {
+        // A member that has just started describes itself a moment later.
+        let is_starting = self.is_older && self.asked.is_none();
         self.pending.is_none()
-            && (self.has_failed || self.probed_at.is_none_or(|at| at.elapsed() >= period))
+            && (self.has_failed
+                || is_starting
+                || self.probed_at.is_none_or(|at| clock::elapsed(at) >= period))
     }
 }
 
@@ -124,6 +159,8 @@ pub(crate) async fn run(shared: Shared) {
             core.process.topology_mut().last_leader = Some(leader);
         }
         probe_members(&mut core);
+        ask_older_members(&mut core);
+        limit_databases(&mut core);
         let status = core.group.raft().status();
         check_quorum(&mut core, &status);
         report(&mut core, &status);
@@ -144,7 +181,7 @@ pub(crate) fn members(core: &Core, status: &Status) -> Vec<MemberHealth> {
             is_voter: status.voters.contains(&id),
             is_down,
             lag_entries: peer.map(|peer| peer.lag_entries),
-            down_for: is_down.then(|| since.map(|at| at.elapsed()).unwrap_or_default()),
+            down_for: is_down.then(|| since.map(clock::elapsed).unwrap_or_default()),
         }
     };
     let ids = status.voters.iter().chain(&status.learners);
@@ -180,7 +217,7 @@ fn report(core: &mut Core, status: &Status) {
             .members
             .get_mut(&health.id)
         {
-            let since = member.down_since.unwrap_or_else(Instant::now);
+            let since = member.down_since.unwrap_or_else(clock::now);
             member.down_since = health.is_down.then_some(since);
         }
     }
@@ -200,6 +237,7 @@ fn describe(core: &Core) {
         let peers = raft.status().peers;
         let mut description = Description::own(core);
         description.lags = peers.iter().map(|it| (it.id, it.lag_entries)).collect();
+        description.options = Some(MemberOptions::own(core));
         let json = serde_json::to_vec(&description);
         let json = json.expect("texts and integers always serialize");
         raft.describe(json.into());
@@ -222,24 +260,35 @@ fn probe_members(core: &mut Core) {
     let nodes = raft.membership().nodes;
     let leader = core.group.replication().live_leader().map(|(id, _)| *id);
     let options = &core.config.sentinel;
-    let has_ports = options.port != 0 || options.tls_port != 0 || core.config.http.port != 0;
-    let needs_answer =
-        has_ports || sharding::is_on(core) || core.sharding.evidence.may_be_stranger();
     let members = &mut core.process.topology_mut().probes.members;
     members.retain(|id, _| nodes.contains_key(id));
     for &id in nodes.keys().filter(|id| **id != raft.id()) {
         let member = members.entry(id).or_default();
         member.collect();
         let is_leader = leader == Some(id);
-        if member.is_due(options.probe_period) && (needs_answer || !is_leader) {
+        if member.is_due(options.probe_period) {
             let (done, pending) = oneshot::channel();
             // The member may have been removed meanwhile.
             raft.probe(id, |answer| done.send(answer).unwrap_or_default());
             member.pending = Some(pending);
-            member.probed_at = Some(Instant::now());
+            member.probed_at = Some(clock::now());
         }
         member.has_failed &= !is_leader;
         member.has_answered |= is_leader;
+    }
+}
+
+/// Asks the members whose answers lack their options. From format level 6 on, none is that old.
+fn ask_older_members(core: &mut Core) {
+    if core.group.keyspace().format_level() >= FormatLevel::SIX {
+        return;
+    }
+    let members = core.process.topology().probes.members.iter();
+    let due = members.filter(|(_, member)| member.must_be_asked());
+    for id in due.map(|(id, _)| *id).collect::<Vec<_>>() {
+        let asked = (clock::now(), older::ask(core, id));
+        let members = &mut core.process.topology_mut().probes.members;
+        members.entry(id).or_default().asked = Some(asked);
     }
 }
 
@@ -251,7 +300,7 @@ fn check_quorum(core: &mut Core, status: &Status) {
         .count();
     let is_minority = up_count <= status.voters.len() / 2;
     let since = &mut core.process.topology_mut().probes.minority_since;
-    *since = is_minority.then(|| since.unwrap_or_else(Instant::now));
+    *since = is_minority.then(|| since.unwrap_or_else(clock::now));
 }
 
 /// Whether this node has been without a quorum for longer than commands wait for a leader. An
@@ -265,7 +314,7 @@ pub(crate) fn lacks_quorum(core: &Core) -> bool {
         Phase::Following | Phase::Frozen => {
             let minority_since = core.process.topology().probes.minority_since;
             core.group.has_lacked_leader_for(wait)
-                || minority_since.is_some_and(|since| since.elapsed() >= wait)
+                || minority_since.is_some_and(|since| clock::elapsed(since) >= wait)
         }
     }
 }

@@ -1,13 +1,16 @@
 //! Keeps the node's configuration in step with the replicated settings in the Raft log, and reports
 //! where it differs from the leader's. `holdfast_config::layers` defines the precedence, and
-//! `change` implements CONFIG SET. `compatibility` notices a start in another mode.
+//! `change` implements CONFIG SET. `pending` completes one that had no quorum, `members` compares the
+//! options that must agree, and `compatibility` notices a start in another mode.
 //!
 //! A single node neither logs settings nor uses logged ones: as with Redis, its file and command
 //! line decide at each start.
 
 pub(crate) mod change;
 mod compatibility;
+pub(crate) mod members;
 pub(crate) mod password;
+pub(crate) mod pending;
 
 use std::time::{Duration, Instant};
 
@@ -23,22 +26,29 @@ use crate::node::core::Core;
 use crate::node::exec::completion;
 use crate::node::push::tracking;
 use crate::node::reconfigure;
-use crate::node::sharding::members;
+use crate::node::sharding::members::leader_id;
 use crate::node::tasks::eviction;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
+use pending::PendingChanges;
 
 /// How long a difference lasts before it is logged. A new leader announces its values sooner.
 const REPORT_DELAY: Duration = Duration::from_secs(2);
+
+const RISK: &str = "a failover would change how commands behave; CONFIG SET sets a replicated option on \
+    all nodes, and any other must be set on each";
 
 /// The sources of the replicated options, and what follows from them.
 #[derive(Debug)]
 pub(crate) struct Settings {
     pub(crate) layers: Layers,
+    pub(crate) pending: PendingChanges,
     replay: Replay,
     /// What this node announces while it leads.
     leader_values: Values,
     differing: Vec<&'static str>,
+    /// The options that differ between any members, as last seen, and since when.
+    differences: Vec<&'static str>,
     differing_since: Instant,
     /// The differences that the server log last named.
     reported: Vec<&'static str>,
@@ -50,7 +60,9 @@ impl Settings {
     pub(crate) fn new(config: &Config) -> Self {
         let layers = Layers::new(config);
         Self {
+            pending: PendingChanges::start(&config.dir),
             replay: Replay::Running,
+            differences: Vec::new(),
             leader_values: layers.leader_values(),
             differing: layers.differing_from_leader(),
             differing_since: clock::now(),
@@ -67,7 +79,17 @@ pub(crate) fn are_replicated(core: &Core) -> bool {
 }
 
 /// The options whose values differ from the leader's.
-pub(crate) fn differing(core: &Core) -> &[&'static str] {
+pub(crate) fn differing(core: &Core) -> Vec<&'static str> {
+    let (leader, mut names) = (leader_id(core), replicated_differing(core).to_vec());
+    let mut others = core.process.topology().probes.options();
+    if let Some((_, leader)) = others.find(|(id, _)| Some(*id) == leader) {
+        names.extend(leader.disagreements(core));
+    }
+    names
+}
+
+/// The replicated ones among them.
+fn replicated_differing(core: &Core) -> &[&'static str] {
     if are_replicated(core) && core.group.phase() != Phase::Leading {
         &core.process.settings().differing
     } else {
@@ -79,6 +101,7 @@ pub(crate) fn differing(core: &Core) -> &[&'static str] {
 pub(crate) fn sync(core: &mut Core) {
     if !core.config.cluster.is_empty() {
         follow_log(core);
+        pending::note_progress(core);
     }
     compatibility::track(core);
 }
@@ -103,10 +126,7 @@ fn refresh(core: &mut Core, maxmemory_before: usize) {
     let own = core.process.settings_mut();
     own.layers.resolve(&mut core.config);
     own.leader_values = own.layers.leader_values();
-    let differing = own.layers.differing_from_leader();
-    if own.differing != differing {
-        (own.differing, own.differing_since) = (differing, clock::now());
-    }
+    own.differing = own.layers.differing_from_leader();
     reconfigure::apply(core);
     compatibility::track(core);
     if core.config.maxmemory != maxmemory_before {
@@ -118,6 +138,9 @@ fn refresh(core: &mut Core, maxmemory_before: usize) {
 /// On the leader, logs a change and applies it.
 pub(crate) fn log(core: &mut Core, change: Change) {
     let engine = core.group.engine();
+    let (seq, before) = (engine.keyspace.dirty.filling(), &engine.keyspace.settings);
+    let pending = &mut core.process.settings_mut().pending;
+    pending.note_logged(seq, before.clone());
     settings::log(engine.keyspace, engine.effects, change);
     sync(core);
 }
@@ -167,31 +190,44 @@ fn announce(core: &mut Core) -> bool {
     is_due
 }
 
-/// Announces the leader's values, or reports a follower's differences. Called on each cron tick.
+/// Completes pending changes, announces the leader's values, and reports differences. Called on each
+/// cron tick.
 pub(crate) fn compare_with_leader(core: &mut Core) {
     // The keyspace is empty while a snapshot is being installed.
     if core.group.phase() == Phase::Loading {
         return;
     }
     sync(core);
+    pending::advance(core);
     if are_replicated(core) && core.may_write_in_background() && announce(core) {
         completion::propagate(core);
     }
+    report_differences(core);
+}
+
+fn report_differences(core: &mut Core) {
+    let (differences, leader) = (members::differences(core), leader_id(core));
+    let own_options = differing(core);
+    let own = core.process.settings_mut();
     // A new leader needs a moment to announce its values.
-    if members::leader_id(core).is_none() {
-        core.process.settings_mut().differing_since = clock::now();
+    if own.differences != differences || leader.is_none() {
+        (own.differences, own.differing_since) = (differences, clock::now());
     }
-    let (differing, own) = (differing(core), core.process.settings());
-    if own.reported == differing || clock::elapsed(own.differing_since) < REPORT_DELAY {
+    if own.reported == own.differences || clock::elapsed(own.differing_since) < REPORT_DELAY {
         return;
     }
-    if differing.is_empty() {
-        info!("this node's settings no longer differ from the leader's");
+    own.reported.clone_from(&own.differences);
+    if own.reported.is_empty() {
+        info!("the settings of the nodes no longer differ");
+    } else if own_options.is_empty() {
+        warn!(
+            options = own.reported.join(" "),
+            "another node's settings differ from this node's, so {RISK}"
+        );
     } else {
         warn!(
-            options = differing.join(" "),
-            "this node's settings differ from the leader's, so a failover would change how commands behave; CONFIG SET sets them on all nodes"
+            options = own_options.join(" "),
+            "this node's settings differ from the leader's, so {RISK}"
         );
     }
-    core.process.settings_mut().reported = differing.to_vec();
 }

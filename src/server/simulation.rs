@@ -85,6 +85,8 @@ pub struct Setup {
     pub disk: SimulatedDisk,
     /// The words of the `cluster` option.
     pub members: Vec<String>,
+    /// Further options. With any, the node also probes the other members to compare them.
+    pub options: Vec<(&'static str, &'static str)>,
     /// The peer port.
     pub accept: Arc<dyn Accept>,
     /// Opens connections to peers.
@@ -108,6 +110,9 @@ impl Setup {
         // The snapshot writer and the log measure real time.
         config.snapshot_rate_bytes_max = 0;
         config.laggards.leader_sync_max = Duration::ZERO;
+        for (name, value) in &self.options {
+            config.set(name.as_bytes(), &[value.as_bytes()], Origin::First)?;
+        }
         Ok(config)
     }
 }
@@ -154,6 +159,9 @@ impl Node {
         tasks::spawn_cluster_tasks(&tasks, &shared, forwarded);
         let spawning = tasks.enter();
         tasks::spawn_node_tasks(&shared, &config, events, load);
+        if !setup.options.is_empty() {
+            tasks.spawn_local(crate::node::probes::run(Rc::clone(&shared)));
+        }
         drop((spawning, entered));
         let node = Self {
             tasks,
@@ -272,6 +280,12 @@ impl Node {
     pub fn exit_reason(&self) -> Option<String> {
         let core = self.shared.borrow();
         core.process.shutdown().map(|it| it.reason.clone())
+    }
+
+    /// The digest of all keys in all databases.
+    #[must_use]
+    pub fn whole_digest(&self) -> String {
+        digest::of_keyspace(self.shared.borrow().group.keyspace()).to_string()
     }
 
     /// The digest of these keys' slots, the key counts and the state of cluster mode, if the

@@ -5,6 +5,7 @@ use holdfast_config::Config;
 use holdfast_engine::Keyspace;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_raft::{ArchiveOptions, Events, Loss, Options, PeerOptions, Raft};
+use holdfast_wal::mutants::Regression;
 use tracing::warn;
 
 use super::ServerError;
@@ -166,6 +167,9 @@ pub(super) fn begin_load(
         crate::platform::random::random_u64(),
     );
     reconfigure::apply_to_keyspace(config, &mut keyspace);
+    if !config.cluster.is_empty() && !Regression::MemberLacksDatabase.is_enabled() {
+        keyspace.allow_more_databases();
+    }
     let begin = |generation| StartupLoad::begin(generation, &keyspace, identity.owner());
     let load = start_point.generation.clone().map(begin);
     (keyspace, load)

@@ -38,9 +38,12 @@ impl Marker {
     pub(crate) const COMPATIBILITY_7: Self = Self("compatibility-7");
     /// The node last ran with `holdfast-compatibility 8`.
     pub(crate) const COMPATIBILITY_8: Self = Self("compatibility-8");
+    /// A CONFIG SET is pending. Its note names the options.
+    pub(crate) const CONFIG_PENDING: Self = Self("config-pending");
 
     /// Every marker. `--rejoin` leaves behind a file that is not listed here.
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 13] = [
+        Self::CONFIG_PENDING,
         Self::HAD_BACKUP,
         Self::UNFINISHED,
         Self::COPY,
@@ -70,6 +73,11 @@ impl Marker {
 
     pub(crate) fn set(self, dir: &Path) -> io::Result<()> {
         durable::create(&self.path(dir), b"")
+    }
+
+    /// Sets the marker, with a note in it unless the disk is full.
+    pub(crate) fn set_with_note(self, dir: &Path, note: &str) -> io::Result<()> {
+        durable::create(&self.path(dir), note.as_bytes()).or_else(|_| self.set(dir))
     }
 
     pub(crate) fn remove(self, dir: &Path) -> io::Result<()> {

@@ -195,14 +195,17 @@ def peer_ports_need_not_be_listed(binary):
 
 
 def a_follower_that_cannot_stay_equal_stops(binary):
-    """It lacks the database that is written to. The others go on."""
+    """While it was down, the others wrote to a database beyond those that it would add. They go on."""
     with Cluster(binary) as cluster:
         node = cluster.follower()
         cluster.kill(node)
-        cluster.start(node, "--databases", "2")
-        cluster.all_follow()
-        leader = cluster.client(cluster.leader(), db=5)
+        for other in cluster.ports.keys() - {node}:
+            cluster.kill(other)
+        for other in cluster.ports.keys() - {node}:
+            cluster.start(other, "--databases", "65537")
+        leader = cluster.client(cluster.leader(), db=65536)
         leader.incr("far")
+        cluster.start(node)
         assert cluster.processes.pop(node).wait(_SECONDS_MAX) != 0
         assert "this node has diverged" in cluster.log(node).read_text()
         assert leader.incr("far") == 2

@@ -2,6 +2,7 @@
 
 mod backup_location;
 mod check_config;
+mod differing;
 mod environment;
 mod mixed_config_set;
 mod mode_change_warning;

@@ -136,6 +136,19 @@ def mixed_bootstrap(cluster, programs, new, old_level):
         assert program != new or cluster.level(node) == old_level
 
 
+def old_member_lacks_a_database(cluster, old, new):
+    step("a new leader refuses a database that an old member lacks")
+    cluster.nodes[3].extra += ("--databases", "4")
+    cluster.start_all([new, new, old])
+    cluster.transfer(1)
+    for node in (1, 2):
+        client = cluster.client(node)
+        wait_for(lambda it=client: "databases" in it.info()["config_differs_between_nodes"], "the difference")
+        expect_refusal(client, ["SELECT", 4], "out of range")
+        assert [client("SELECT", 3), client("INCR", "near")] == ["OK", node]
+    cluster.wait_until_current(3)
+
+
 def check_upgrade(old, new):
     folder = temporary_directory("upgrade")
     print(f"data and server logs: {folder}", flush=True)
@@ -156,6 +169,8 @@ def check_upgrade(old, new):
     for name, programs in (("old-first", [old, new, new]), ("old-last", [new, new, old])):
         with Cluster(folder / name) as cluster:
             mixed_bootstrap(cluster, programs, new, old_level)
+    with Cluster(folder / "databases") as cluster:
+        old_member_lacks_a_database(cluster, old, new)
     shutil.rmtree(folder)
     print(f"passed: {load.summary()}")
 

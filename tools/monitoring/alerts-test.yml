@@ -15,6 +15,36 @@ tests:
               description: "Restart or replace the node: docs/runbooks/dead-node.md."
   - interval: 1m
     input_series:
+      - {series: 'holdfast_config_differing_options{job="holdfast", instance="bad"}', values: "1x60"}
+      - {series: 'holdfast_config_differing_options{job="holdfast", instance="good"}', values: "0x27 1 0x30"}
+      - {series: 'holdfast_config_pending_options{job="holdfast", instance="bad"}', values: "1x60"}
+      - {series: 'holdfast_config_pending_options{job="holdfast", instance="good"}', values: "0x27 1 0x30"}
+      - {series: 'holdfast_config_dropped_options{job="holdfast", instance="bad"}', values: "1x60"}
+      - {series: 'holdfast_config_dropped_options{job="holdfast", instance="good"}', values: "0x27 1 0x30"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastOptionsDiffer
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "bad sees nodes whose options differ"
+              description: "config_differs_between_nodes in INFO names them: docs/cluster.md#settings."
+      - eval_time: 30m
+        alertname: HoldfastOptionPending
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "A CONFIG SET on bad has not reached the other nodes"
+              description: "It waits for a quorum or for disk space, and a restart drops it: docs/cluster.md#settings."
+      - eval_time: 30m
+        alertname: HoldfastOptionDropped
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "A CONFIG SET on bad was dropped"
+              description: "The server log says why. Set the option again, or run CONFIG RESETSTAT: docs/cluster.md#settings."
+  - interval: 1m
+    input_series:
       - {series: 'holdfast_raft_has_leader{job="holdfast", instance="bad"}', values: "0x60"}
       - {series: 'holdfast_raft_has_leader{job="holdfast", instance="good"}', values: "1x60"}
       - {series: 'holdfast_raft_voters{job="holdfast", instance="bad"}', values: "3x60"}

@@ -179,6 +179,27 @@ groups:
         annotations:
           summary: "All nodes of Raft group {{ $labels.group }} have vanished"
           description: "Start them, or follow docs/runbooks/lost-cluster.md. Silence this for a day if the group was removed or recovered."
+      - alert: HoldfastOptionsDiffer
+        expr: holdfast_config_differing_options > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} sees nodes whose options differ"
+          description: "config_differs_between_nodes in INFO names them: docs/cluster.md#settings."
+      - alert: HoldfastOptionPending
+        expr: holdfast_config_pending_options > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A CONFIG SET on {{ $labels.instance }} has not reached the other nodes"
+          description: "It waits for a quorum or for disk space, and a restart drops it: docs/cluster.md#settings."
+      - alert: HoldfastOptionDropped
+        expr: holdfast_config_dropped_options > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A CONFIG SET on {{ $labels.instance }} was dropped"
+          description: "The server log says why. Set the option again, or run CONFIG RESETSTAT: docs/cluster.md#settings."
       - alert: HoldfastShardDown
         expr: holdfast_shard_up == 0
         for: 1m

@@ -155,6 +155,14 @@ pub enum Regression {
     FramesCompleteTogether,
     /// `logins-unchecked`: a node decides logins by its own users, however far it is behind.
     LoginsUnchecked,
+    /// `member-lacks-database`: a leader writes to any of its databases, and a member stops at one that it lacks.
+    MemberLacksDatabase,
+    /// `forwarded-select-fails`: a leader that lacks the database of a follower's client runs its commands in another.
+    ForwardedSelectFails,
+    /// `pending-setting-forgotten`: a CONFIG SET without a quorum stays on its node.
+    PendingSettingForgotten,
+    /// `pending-setting-unchecked`: a leader logs a pending CONFIG SET that was judged by an older state.
+    PendingSettingUnchecked,
 }
 
 #[cfg(not(any(test, feature = "mutants")))]
@@ -201,6 +209,10 @@ impl Regression {
             "zeros-erase-frame" => Some(Self::ZerosEraseFrame),
             "frames-complete-together" => Some(Self::FramesCompleteTogether),
             "logins-unchecked" => Some(Self::LoginsUnchecked),
+            "member-lacks-database" => Some(Self::MemberLacksDatabase),
+            "forwarded-select-fails" => Some(Self::ForwardedSelectFails),
+            "pending-setting-forgotten" => Some(Self::PendingSettingForgotten),
+            "pending-setting-unchecked" => Some(Self::PendingSettingUnchecked),
             _ => None,
         }
     }

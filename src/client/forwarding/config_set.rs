@@ -41,7 +41,7 @@ impl ConfigSet {
 }
 
 /// Where an element of an array reply lies.
-fn element(reply: &[u8], index: usize) -> Option<Range<usize>> {
+pub(super) fn element(reply: &[u8], index: usize) -> Option<Range<usize>> {
     let mut rest = reply;
     Token::take(&mut rest).ok()?;
     let from = skip(rest, index)?;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use holdfast_engine::CommandError;
+use holdfast_engine::keyspace::DatabaseIndex;
 
 use super::link_state::KnownLeader;
 use super::mirror::ConfigSet;
@@ -29,6 +30,9 @@ pub(crate) trait Host {
         session: &Session,
         config_set: &ConfigSet,
     ) -> Result<(), CommandError>;
+
+    /// Whether the node has a database that the leader has selected, or could add it.
+    fn provide_database(&mut self, database: DatabaseIndex) -> bool;
 
     /// Counts an error reply for INFO.
     fn count_error(&mut self, text: &str);

@@ -6,6 +6,7 @@ use holdfast_engine::command::{ChannelUse, Channels, Flags, Routing, Rules};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_resp::Token;
 
+use super::config_set::element;
 use crate::client::acl::User;
 use crate::client::registry::{Found, Registry};
 use crate::client::subscriptions::Subscriptions;
@@ -15,7 +16,11 @@ use crate::client::types::OwnedCommand;
 /// How a command or a transaction changes its session if it runs at the leader.
 #[derive(Debug, Default)]
 pub(crate) struct SessionChanges {
+    /// The database that is selected afterwards, if the leader has the same ones as this node.
     database: Option<DatabaseIndex>,
+    /// What each SELECT names, with the index of its reply in that of EXEC. They are unknown after a
+    /// subscription command.
+    selects: Vec<(Option<usize>, DatabaseIndex)>,
     /// The commands that change subscriptions, each with its rules.
     subscriptions: Vec<(Rules, OwnedCommand)>,
     /// The CONFIG SET commands, whose node-local options are the follower's to apply.
@@ -93,6 +98,11 @@ impl SessionChanges {
                     .get(1)
                     .and_then(|index| keyspace.database_named(index).ok());
                 session_changes.database = named.or(session_changes.database);
+                let index = (!session_changes.changes_subscriptions()).then_some(index);
+                let named = arguments
+                    .get(1)
+                    .and_then(|it| DatabaseIndex::parse(it).ok());
+                session_changes.selects.extend(named.map(|it| (index, it)));
             } else if subscribes && is_allowed() {
                 let change = (command.rules, owned.clone());
                 session_changes.subscriptions.push(change);
@@ -104,15 +114,23 @@ impl SessionChanges {
                 });
             }
         }
-        (session_changes.database.is_some()
+        (!session_changes.selects.is_empty()
             || session_changes.changes_subscriptions()
             || !session_changes.config_sets.is_empty())
         .then_some(session_changes)
     }
 
-    /// The database that is selected afterwards, if that changes.
-    pub(crate) const fn database(&self) -> Option<DatabaseIndex> {
-        self.database
+    /// The database that is selected after this reply, if that changes. The reply decides, because
+    /// the leader may have other databases than this node.
+    pub(super) fn database(&self, reply: &[u8]) -> Option<DatabaseIndex> {
+        for &(index, database) in self.selects.iter().rev() {
+            match index.and_then(|index| element(reply, index)) {
+                Some(own) if reply.get(own.start) == Some(&b'-') => {}
+                Some(_) => return Some(database),
+                None => return self.database,
+            }
+        }
+        None
     }
 
     /// Whether it subscribes or unsubscribes.
@@ -120,9 +138,8 @@ impl SessionChanges {
         !self.subscriptions.is_empty()
     }
 
-    /// Applies the changes to the follower's session, once the leader has made them.
-    pub(crate) fn mirror(&self, database: &mut DatabaseIndex, subscriptions: &mut Subscriptions) {
-        *database = self.database.unwrap_or(*database);
+    /// Changes the subscriptions of the follower's session, once the leader has done so.
+    pub(crate) fn mirror(&self, subscriptions: &mut Subscriptions) {
         for (rules, owned) in &self.subscriptions {
             let arguments: Vec<&[u8]> = owned.iter().map(AsRef::as_ref).collect();
             apply_subscription(subscriptions, *rules, &arguments);

@@ -58,6 +58,27 @@ pub(crate) enum Message {
     CheckUser(Vec<u8>, Option<String>),
     /// The answer to the oldest `CheckUser`.
     UserChecked(UserAnswer),
+    /// From the follower: a CONFIG change that it accepted without a quorum.
+    Submit(Submission),
+}
+
+/// One user's pending changes of options, with the state by which their node has judged them.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Submission {
+    pub(crate) user: Vec<u8>,
+    /// The user's rules, if the log has any.
+    pub(crate) rules: Option<Vec<u8>>,
+    pub(crate) options: Vec<SubmittedOption>,
+}
+
+/// The pending change of one option.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SubmittedOption {
+    pub(crate) name: String,
+    /// The revision of the setting that it replaces.
+    pub(crate) revision: u64,
+    /// `None` removes the setting.
+    pub(crate) value: Option<Vec<u8>>,
 }
 
 impl Message {

@@ -153,13 +153,7 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
         "raft_uncommitted_bytes",
         core.group.replication().uncommitted_bytes(),
     );
-    let layers = &core.process.settings().layers;
-    text.line("config_replicated", layers.replicated().join(","));
-    text.line("config_local", layers.local().join(","));
-    text.line(
-        "config_differs_from_leader",
-        settings::differing(core).join(","),
-    );
+    options(core, text);
     for peer in &status.peers {
         let silence_ms = peer.silence.map_or(-1, |silence| {
             i128::try_from(silence.as_millis()).unwrap_or(-1)
@@ -176,6 +170,24 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
         );
     }
     wal(core, &status.wal, text);
+}
+
+fn options(core: &Core, text: &mut Text) {
+    let own = core.process.settings();
+    let dropped = own.pending.dropped().map(|(name, _)| name).collect();
+    for (field, names) in [
+        ("config_replicated", own.layers.replicated()),
+        ("config_local", own.layers.local()),
+        ("config_differs_from_leader", settings::differing(core)),
+        (
+            "config_differs_between_nodes",
+            settings::members::differences(core),
+        ),
+        ("config_pending", own.pending.names()),
+        ("config_dropped", dropped),
+    ] {
+        text.line(field, names.join(","));
+    }
 }
 
 fn wal(core: &Core, wal: &holdfast_wal::WalStats, text: &mut Text) {

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
+use super::{INT_MAX, LONG_MAX, Row, choice, integer, memory, text, words, yes_no};
 use crate::ReplicaFormat;
 use crate::nodes::{parse_list, parse_primary};
 use crate::parsers;
 
 const NO_REPLICAS: &str = "Nodes replicate through Raft. A Redis replica always gets a full sync from a snapshot file, then the command stream.";
 
-pub(super) const OPTIONS: &[Definition] = &[
+pub(super) const OPTIONS: &[Row] = &[
     integer("node-id", 0, LONG_MAX, "0").at_start_unlike_redis().sets(
         "This node's id in `cluster`, starting at 1; 0 uses the id stored in the data directory.",
         |config, value| {
@@ -58,14 +58,14 @@ pub(super) const OPTIONS: &[Definition] = &[
          `cluster-secret-previous`.",
         |_, _| Ok(()), // read by `Config::previous_cluster_secret`
     ),
-    integer("holdfast-heartbeat-interval-ms", 10, 15_000, "100").at_start_unlike_redis().sets(
+    integer("holdfast-heartbeat-interval-ms", 10, 15_000, "100").at_start_unlike_redis().must_agree().sets(
         "Milliseconds between the leader's heartbeats. At most a quarter of `holdfast-election-timeout-ms`.",
         |config, value| {
             config.heartbeat_interval = Duration::from_millis(value.unsigned(u64::MAX));
             Ok(())
         },
     ),
-    integer("holdfast-election-timeout-ms", 200, 60_000, "600").at_start_unlike_redis().sets(
+    integer("holdfast-election-timeout-ms", 200, 60_000, "600").at_start_unlike_redis().must_agree().sets(
         "Milliseconds after the last contact with the leader before this node votes for another. At least four times the round \
          trip between nodes.",
         |config, value| {
@@ -129,7 +129,7 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    text("sentinel-master-name", "mymaster").at_start_unlike_redis().sets(
+    text("sentinel-master-name", "mymaster").at_start_unlike_redis().must_agree().sets(
         "Name under which Sentinel clients look up the leader.",
         |_, _| Ok(()), // its users read it from `Config::settings`
     ),
@@ -190,16 +190,17 @@ pub(super) const OPTIONS: &[Definition] = &[
                 Ok(())
             },
         ),
-    text("masteruser", "").alias("primaryuser").sets("User name for the `replicaof` primary; empty means the default user.", |config, value| {
+    text("masteruser", "").alias("primaryuser").replicated().sets("User name for the `replicaof` primary; empty means the default user.", |config, value| {
         config.redis_replication.user = value.text.to_vec();
         Ok(())
     }),
-    text("masterauth", "").alias("primaryauth").sets("Password for the `replicaof` primary.", |config, value| {
+    text("masterauth", "").alias("primaryauth").replicated().sets("Password for the `replicaof` primary.", |config, value| {
         config.redis_replication.password = value.text.to_vec();
         Ok(())
     }),
     integer("min-replicas-to-write", 0, INT_MAX, "0")
         .alias("min-slaves-to-write")
+        .replicated()
         .sets(
             "The leader refuses writes while fewer followers than this are responding. A quorum is always required as well.",
             |config, value| {
@@ -209,6 +210,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         ),
     integer("min-replicas-max-lag", 0, INT_MAX, "10")
         .alias("min-slaves-max-lag")
+        .replicated()
         .sets(
             "Seconds within which a follower must have responded to count for `min-replicas-to-write`. Values above 2 are treated \
          as 2; 0 disables the check.",
@@ -260,7 +262,7 @@ pub(super) const OPTIONS: &[Definition] = &[
                 Ok(())
             },
         ),
-    choice("holdfast-replica-format", ReplicaFormat::NAMES, "7.0").sets(
+    choice("holdfast-replica-format", ReplicaFormat::NAMES, "7.0").must_agree().sets(
         "The server version that Redis replicas are sent data for, from their next full sync. Valkey and Holdfast announce their own.",
         |config, value| {
             config.replica_format = ReplicaFormat::of_name(value.string().as_bytes());

@@ -7,20 +7,20 @@ use holdfast_engine::notify::NotifyClasses;
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::values::json;
 
-use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
+use super::{INT_MAX, LONG_MAX, Row, choice, integer, memory, text, words, yes_no};
 use crate::parsers;
 
 const LAZY: &str = "Large values are always freed in the background.";
 
-pub(super) const OPTIONS: &[Definition] = &[
-    integer("databases", 1, INT_MAX, "16").at_start().sets(
+pub(super) const OPTIONS: &[Row] = &[
+    integer("databases", 1, INT_MAX, "16").at_start().must_agree().sets(
         "Number of databases.",
         |config, value| {
             config.databases_count = value.unsigned(u32::MAX);
             Ok(())
         },
     ),
-    choice("holdfast-compatibility", &["7", "8"], "7").sets(
+    choice("holdfast-compatibility", &["7", "8"], "7").replicated().sets(
         "Whose error texts, encoding names and script rules apply: those of Redis 7.0 or 8.8. It also sets `redis_version`.",
         |config, value| {
             config.engine.compatibility = match value.number {
@@ -30,91 +30,91 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    integer("holdfast-changes-prefixes-max", 1, 1024, "16").sets(
+    integer("holdfast-changes-prefixes-max", 1, 1024, "16").replicated().sets(
         "Maximum number of prefixes of a new change stream. Each write is compared with all prefixes.",
         |config, value| {
             config.engine.changes.prefixes_max = value.size();
             Ok(())
         },
     ),
-    integer("holdfast-changes-rules-max", 0, 1024, "16").sets(
+    integer("holdfast-changes-rules-max", 0, 1024, "16").replicated().sets(
         "Maximum number of change streams in all databases.",
         |config, value| {
             config.engine.changes.rules_max = value.size();
             Ok(())
         },
     ),
-    memory("holdfast-changes-value-bytes-max", 0, 16 << 20, "64kb").sets(
+    memory("holdfast-changes-value-bytes-max", 0, 16 << 20, "64kb").replicated().sets(
         "Largest value that an entry of a change stream carries. A larger one is marked as omitted.",
         |config, value| {
             config.engine.changes.value_bytes_max = value.size();
             Ok(())
         },
     ),
-    memory("holdfast-json-bytes-max", 1 << 10, LONG_MAX, "512mb").sets(
+    memory("holdfast-json-bytes-max", 1 << 10, LONG_MAX, "512mb").replicated().sets(
         "Maximum memory of one JSON document, as `JSON.DEBUG MEMORY` reports it.",
         |config, value| {
             config.engine.json.bytes_max = value.size();
             Ok(())
         },
     ),
-    integer("holdfast-json-depth-max", 1, json::DEPTH_MAX as i64, "127").sets(
+    integer("holdfast-json-depth-max", 1, json::DEPTH_MAX as i64, "127").replicated().sets(
         "Maximum nesting of a JSON document, and of the filters and regular expressions in a path.",
         |config, value| {
             config.engine.json.depth_max = value.size();
             Ok(())
         },
     ),
-    integer("holdfast-json-path-steps-max", 1000, LONG_MAX, "10000000").sets(
+    integer("holdfast-json-path-steps-max", 1000, LONG_MAX, "10000000").replicated().sets(
         "Maximum work of the paths of one JSON command. A step is about one visited value.",
         |config, value| {
             config.engine.json.path_steps_max = value.size();
             Ok(())
         },
     ),
-    integer("holdfast-search-depth-max", 1, 128, "64").sets(
+    integer("holdfast-search-depth-max", 1, 128, "64").replicated().sets(
         "Maximum nesting of a search query.",
         |config, value| {
             config.engine.search.depth_max = value.size();
             Ok(())
         },
     ),
-    integer("holdfast-search-fields-max", 1, 1024, "50").sets(
+    integer("holdfast-search-fields-max", 1, 1024, "50").replicated().sets(
         "Maximum number of fields, and of prefixes, of a new search index.",
         |config, value| {
             config.engine.search.fields_max = value.size();
             Ok(())
         },
     ),
-    integer("holdfast-search-indexes-max", 0, 1024, "32").sets(
+    integer("holdfast-search-indexes-max", 0, 1024, "32").replicated().sets(
         "Maximum number of search indexes. It applies to FT.CREATE.",
         |config, value| {
             config.engine.search.indexes_max = value.size();
             Ok(())
         },
     ),
-    integer("holdfast-search-steps-max", 200_000, LONG_MAX, "10000000").sets(
+    integer("holdfast-search-steps-max", 200_000, LONG_MAX, "10000000").replicated().sets(
         "Maximum work of one search. 200,000 steps take roughly a millisecond.",
         |config, value| {
             config.engine.search.steps_max = value.size();
             Ok(())
         },
     ),
-    memory("maxmemory", 0, LONG_MAX, "0").sets(
+    memory("maxmemory", 0, LONG_MAX, "0").replicated().sets(
         "Memory limit. Above it, keys are evicted or writes are refused, as `maxmemory-policy` says; 0 means no limit.",
         |config, value| {
             config.maxmemory = value.size();
             Ok(())
         },
     ),
-    choice("maxmemory-policy", POLICIES, "noeviction").sets(
+    choice("maxmemory-policy", POLICIES, "noeviction").replicated().sets(
         "Which keys are evicted at `maxmemory`.",
         |config, value| {
             config.maxmemory_policy = policy(value.number);
             Ok(())
         },
     ),
-    integer("maxmemory-samples", 1, INT_MAX, "5").sets(
+    integer("maxmemory-samples", 1, INT_MAX, "5").replicated().sets(
         "Number of keys sampled for each eviction.",
         |config, value| {
             config.maxmemory_samples = value.size();
@@ -123,14 +123,14 @@ pub(super) const OPTIONS: &[Definition] = &[
     ),
     integer("maxmemory-eviction-tenacity", 0, 100, "10")
         .ignored("Eviction runs in short time slices, and writes wait until memory is free."),
-    integer("lfu-log-factor", 0, INT_MAX, "10").sets(
+    integer("lfu-log-factor", 0, INT_MAX, "10").replicated().sets(
         "How slowly a key's LFU counter grows.",
         |config, value| {
             config.lfu_log_factor = value.unsigned(u32::MAX);
             Ok(())
         },
     ),
-    integer("lfu-decay-time", 0, INT_MAX, "1").sets(
+    integer("lfu-decay-time", 0, INT_MAX, "1").replicated().sets(
         "Minutes after which a key's LFU counter is decremented; 0 means never.",
         |config, value| {
             config.lfu_decay_minutes = value.unsigned(u32::MAX);
@@ -139,12 +139,14 @@ pub(super) const OPTIONS: &[Definition] = &[
     ),
     integer("hash-max-listpack-entries", 0, LONG_MAX, "512")
         .alias("hash-max-ziplist-entries")
+        .replicated()
         .sets("Maximum number of fields in a compactly encoded hash.", |config, value| {
             config.encodings.hash_max_listpack_entries = value.size();
             Ok(())
         }),
     memory("hash-max-listpack-value", 0, LONG_MAX, "64")
         .alias("hash-max-ziplist-value")
+        .replicated()
         .sets(
             "Maximum size of a field or value in a compactly encoded hash.",
             |config, value| {
@@ -154,6 +156,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         ),
     integer("list-max-listpack-size", -(1 << 31), INT_MAX, "-2")
         .alias("list-max-ziplist-size")
+        .replicated()
         .sets(
             "Maximum number of elements in a list node, or -1 to -5 for a size of 4 to 64 KiB.",
             |config, value| {
@@ -163,21 +166,21 @@ pub(super) const OPTIONS: &[Definition] = &[
         ),
     integer("list-compress-depth", 0, INT_MAX, "0")
         .only_default("List nodes are never compressed."),
-    integer("set-max-intset-entries", 0, LONG_MAX, "512").sets(
+    integer("set-max-intset-entries", 0, LONG_MAX, "512").replicated().sets(
         "Maximum number of members in a compactly encoded set of integers.",
         |config, value| {
             config.encodings.set_max_intset_entries = value.size();
             Ok(())
         },
     ),
-    integer("set-max-listpack-entries", 0, LONG_MAX, "128").sets(
+    integer("set-max-listpack-entries", 0, LONG_MAX, "128").replicated().sets(
         "Maximum number of members in a set that counts as a `listpack` with `holdfast-compatibility 8`.",
         |config, value| {
             config.engine.set_max_listpack_entries = value.size();
             Ok(())
         },
     ),
-    memory("set-max-listpack-value", 0, LONG_MAX, "64").sets(
+    memory("set-max-listpack-value", 0, LONG_MAX, "64").replicated().sets(
         "Maximum size of a member in a set that counts as a `listpack` with `holdfast-compatibility 8`.",
         |config, value| {
             config.engine.set_max_listpack_value = value.size();
@@ -186,12 +189,14 @@ pub(super) const OPTIONS: &[Definition] = &[
     ),
     integer("zset-max-listpack-entries", 0, LONG_MAX, "128")
         .alias("zset-max-ziplist-entries")
+        .replicated()
         .sets("Maximum number of members in a compactly encoded sorted set.", |config, value| {
             config.encodings.zset_max_listpack_entries = value.size();
             Ok(())
         }),
     memory("zset-max-listpack-value", 0, LONG_MAX, "64")
         .alias("zset-max-ziplist-value")
+        .replicated()
         .sets(
             "Maximum size of a member in a compactly encoded sorted set.",
             |config, value| {
@@ -199,42 +204,42 @@ pub(super) const OPTIONS: &[Definition] = &[
                 Ok(())
             },
         ),
-    memory("hll-sparse-max-bytes", 0, LONG_MAX, "3000").sets(
+    memory("hll-sparse-max-bytes", 0, LONG_MAX, "3000").replicated().sets(
         "Maximum size of a HyperLogLog in the sparse encoding.",
         |config, value| {
             config.encodings.hll_sparse_max_bytes = value.size();
             Ok(())
         },
     ),
-    integer("stream-idmp-duration", 1, 86_400, "100").sets(
+    integer("stream-idmp-duration", 1, 86_400, "100").replicated().sets(
         "For how many seconds a new stream remembers an idempotent id of XADD. XCFGSET changes it for one stream.",
         |config, value| {
             config.engine.idempotence.duration_seconds = value.size() as u64;
             Ok(())
         },
     ),
-    integer("stream-idmp-maxsize", 1, 10_000, "100").sets(
+    integer("stream-idmp-maxsize", 1, 10_000, "100").replicated().sets(
         "How many idempotent ids a new stream remembers for each producer. XCFGSET changes it for one stream.",
         |config, value| {
             config.engine.idempotence.ids_max = value.size() as u64;
             Ok(())
         },
     ),
-    memory("stream-node-max-bytes", 0, LONG_MAX, "4096").sets(
+    memory("stream-node-max-bytes", 0, LONG_MAX, "4096").replicated().sets(
         "Maximum size of a stream node; 0 means no limit.",
         |config, value| {
             config.encodings.stream_node_max_bytes = value.size();
             Ok(())
         },
     ),
-    integer("stream-node-max-entries", 0, LONG_MAX, "100").sets(
+    integer("stream-node-max-entries", 0, LONG_MAX, "100").replicated().sets(
         "Maximum number of entries in a stream node; 0 means no limit.",
         |config, value| {
             config.encodings.stream_node_max_entries = value.size();
             Ok(())
         },
     ),
-    words("notify-keyspace-events", parsers::notify, "").sets(
+    words("notify-keyspace-events", parsers::notify, "").replicated().sets(
         "Classes of keyspace notifications to publish, as Redis's letters; empty disables them.",
         |config, value| {
             config.notify = NotifyClasses::parse(&value.string())

@@ -8,7 +8,7 @@ use holdfast_engine::options::DumpFormat;
 use holdfast_engine::origin::JsonModule;
 use holdfast_wal::Method;
 
-use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
+use super::{INT_MAX, LONG_MAX, Row, choice, integer, memory, text, words, yes_no};
 use crate::SavePoint;
 use crate::groups::SizeLimit;
 use crate::kind::{Kind, Value};
@@ -21,7 +21,7 @@ const LOG: &str =
 const SLOWNESS: &str = "Saving and loading are never delayed for tests.";
 const SNAPSHOT: &str = "Snapshots are always checksummed and fsynced.";
 
-pub(super) const OPTIONS: &[Definition] = &[
+pub(super) const OPTIONS: &[Row] = &[
     text("dir", "data").protected().sets(
         "Data directory, which holds the log, the snapshots and the node's identity. It cannot change while the node runs.",
         |config, value| {
@@ -33,7 +33,7 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    Definition::new("holdfast-file-mode", Kind::Octal, "0").at_start_unlike_redis().sets(
+    Row::new("holdfast-file-mode", Kind::Octal, "0").at_start_unlike_redis().sets(
         "Permissions of data files in octal, such as 600; directories also get the matching search bits. 0 means 640, or less \
          if the umask is stricter.",
         |config, value| {
@@ -191,7 +191,7 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    text("holdfast-import-json-module", "auto").sets(
+    text("holdfast-import-json-module", "auto").replicated().sets(
         "The JSON module whose commands an import or REPLICAOF replays, unless the primary names it: `valkey`, or a version \
          of RedisJSON such as `2.8.3`. `auto` infers it from the source's RDB data.",
         |config, value| {
@@ -199,7 +199,7 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    choice("holdfast-dump-format", &["redis", "valkey"], "redis").sets(
+    choice("holdfast-dump-format", &["redis", "valkey"], "redis").replicated().sets(
         "Whose payload DUMP and MIGRATE write for a hash with field TTLs: that of Redis 7.4 or of Valkey 9. RESTORE reads both.",
         |config, value| {
             config.engine.dump_format = match value.number {
@@ -236,7 +236,7 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    Definition::new("holdfast-history-bytes-max", Kind::MemoryOrPercent, "0").sets(
+    Row::new("holdfast-history-bytes-max", Kind::MemoryOrPercent, "0").sets(
         "Size limit of the history, in bytes or as a percentage of the file system of `dir`. Above it, the oldest base is \
          deleted with its log. With 0, only the free space limits it.",
         |config, value| {
@@ -244,7 +244,7 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    Definition::new("holdfast-history-free-bytes-min", Kind::MemoryOrPercent, "15%").sets(
+    Row::new("holdfast-history-free-bytes-min", Kind::MemoryOrPercent, "15%").sets(
         "Space that the history leaves free, in bytes or as a percentage of the file system of `dir`. On a crowded disk it \
          may still take half of what other files leave.",
         |config, value| {

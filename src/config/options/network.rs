@@ -1,13 +1,11 @@
 //! Options for listeners, clients and their limits.
 
-use super::{
-    Definition, INT_MAX, LONG_MAX, UINT_MAX, choice, integer, memory, text, words, yes_no,
-};
+use super::{INT_MAX, LONG_MAX, Row, UINT_MAX, choice, integer, memory, text, words, yes_no};
 use crate::ClientsBound;
 use crate::kind::Kind;
 use crate::{Permission, parsers};
 
-pub(super) const OPTIONS: &[Definition] = &[
+pub(super) const OPTIONS: &[Row] = &[
     words("bind", parsers::bind, "127.0.0.1 -::1").sets(
         "Addresses to listen on, for clients and peers. `*` means all IPv4 addresses and `::*` all IPv6 addresses. An address \
          with a leading `-` is skipped if it is unavailable.",
@@ -37,7 +35,7 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    Definition::new("unixsocketperm", Kind::Octal, "0")
+    Row::new("unixsocketperm", Kind::Octal, "0")
         .at_start()
         .sets(
             "Permissions of the Unix socket, in octal; 0 leaves them to the umask.",
@@ -91,7 +89,7 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    memory("proto-max-bulk-len", 1 << 20, LONG_MAX, "512mb").sets(
+    memory("proto-max-bulk-len", 1 << 20, LONG_MAX, "512mb").replicated().sets(
         "Maximum size of an argument or a string value. Values above 2 GiB are treated as 2 GiB.",
         |config, value| {
             // Keys, fields and members with their values stand behind lengths of 32 bits.
@@ -119,7 +117,7 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    Definition::new("maxmemory-clients", Kind::MemoryOrPercent, "0").sets(
+    Row::new("maxmemory-clients", Kind::MemoryOrPercent, "0").sets(
         "Memory limit for all client buffers together, in bytes or as a percentage of `maxmemory`. Above it, the largest \
          clients are disconnected; 0 means no limit.",
         |config, value| {
@@ -170,7 +168,7 @@ pub(super) const OPTIONS: &[Definition] = &[
     integer("socket-mark-id", 0, UINT_MAX, "0")
         .at_start()
         .only_default("Sockets are not marked."),
-    integer("tracking-table-max-keys", 0, LONG_MAX, "1000000").sets(
+    integer("tracking-table-max-keys", 0, LONG_MAX, "1000000").replicated().sets(
         "Maximum number of keys tracked for client-side caching; 0 means no limit.",
         |config, value| {
             config.tracking_keys_count_max = value.size();
@@ -184,28 +182,28 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    memory("holdfast-transaction-bytes-max", 1 << 10, LONG_MAX, "256mb").sets(
+    memory("holdfast-transaction-bytes-max", 1 << 10, LONG_MAX, "256mb").replicated().sets(
         "Maximum size of the commands queued in one MULTI.",
         |config, value| {
             config.transactions.queued_bytes_max = value.size();
             Ok(())
         },
     ),
-    memory("holdfast-transaction-effects-max", 1 << 20, LONG_MAX, "1gb").sets(
+    memory("holdfast-transaction-effects-max", 1 << 20, LONG_MAX, "1gb").replicated().sets(
         "Maximum size of what one transaction writes to the Raft log.",
         |config, value| {
             config.transactions.effects_bytes_max = value.size();
             Ok(())
         },
     ),
-    memory("holdfast-once-reply-bytes-max", 0, 256 << 20, "1mb").sets(
+    memory("holdfast-once-reply-bytes-max", 0, 256 << 20, "1mb").replicated().sets(
         "Maximum size of a reply that ONCE keeps. After a larger reply, a retry gets `-ONCEUSED`.",
         |config, value| {
             config.once_reply_bytes_max = value.size();
             Ok(())
         },
     ),
-    integer("holdfast-migrations-max", 1, 10_000, "64").sets(
+    integer("holdfast-migrations-max", 1, 10_000, "64").replicated().sets(
         "Maximum number of concurrent MIGRATE commands. Each uses a thread.",
         |config, value| {
             config.transfers.migrations_count_max = value.size();

@@ -1,7 +1,7 @@
 //! Options that Redis 7.2 to 8.8 and Valkey 8 and 9 added. None has an effect; they are known so that those servers' files
 //! load. All can be set at run time, because tools write back what `CONFIG GET *` returned.
 
-use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
+use super::{INT_MAX, LONG_MAX, Row, choice, integer, memory, text, words, yes_no};
 use crate::kind::Origin;
 use crate::parsers;
 
@@ -13,7 +13,7 @@ const TRANSPORTS: &str = "RDMA and Multipath TCP are not supported.";
 const FULL_SYNC: &str = "A full sync uses one connection.";
 const NO_SLOTS: &str = "There is no cluster bus, and moves have `holdfast-move-*` options.";
 
-pub(super) const OPTIONS: &[Definition] = &[
+pub(super) const OPTIONS: &[Row] = &[
     words("tls-auth-clients-user", certificate_user, "off").only_default(
         "A client certificate never selects an ACL user. Any value but `off` is refused.",
     ),

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use super::{Definition, INT_MAX, LONG_MAX, choice, clamped, integer, memory, text, words, yes_no};
+use super::{INT_MAX, LONG_MAX, Row, choice, clamped, integer, memory, text, words, yes_no};
 use crate::parsers;
 use crate::{ChannelDefault, LastSnapshot, LogFormat, LogLevel};
 
 const THREADS: &str = "Threads are not pinned to CPUs.";
 const CRASHES: &str = "The process always aborts on a failed assertion.";
 
-pub(super) const OPTIONS: &[Definition] = &[
+pub(super) const OPTIONS: &[Row] = &[
     choice(
         "loglevel",
         &["debug", "verbose", "notice", "warning", "nothing"],
@@ -229,6 +229,7 @@ pub(super) const OPTIONS: &[Definition] = &[
     text("ignore-warnings", "").ignored("Warnings cannot be suppressed."),
     integer("busy-reply-threshold", 0, LONG_MAX, "5000")
         .alias("lua-time-limit")
+        .replicated()
         .sets(
             "Milliseconds that a script may run before other clients get BUSY; 0 means never.",
             |config, value| {
@@ -236,28 +237,28 @@ pub(super) const OPTIONS: &[Definition] = &[
                 Ok(())
             },
         ),
-    memory("holdfast-script-memory-max", 1 << 20, LONG_MAX, "256mb").sets(
+    memory("holdfast-script-memory-max", 1 << 20, LONG_MAX, "256mb").replicated().sets(
         "Maximum size of each Lua heap, and of each argument list, reply or encoded value of a script.",
         |config, value| {
             config.scripts.memory_bytes_max = value.size();
             Ok(())
         },
     ),
-    integer("holdfast-script-steps-max", 0, LONG_MAX, "0").sets(
+    integer("holdfast-script-steps-max", 0, LONG_MAX, "0").replicated().sets(
         "Maximum number of Lua instructions per script; 0 means no limit.",
         |config, value| {
             config.scripts.steps_max = value.number.unsigned_abs();
             Ok(())
         },
     ),
-    memory("holdfast-script-effects-max", 1 << 20, LONG_MAX, "1gb").sets(
+    memory("holdfast-script-effects-max", 1 << 20, LONG_MAX, "1gb").replicated().sets(
         "Maximum size of what one script writes to the Raft log.",
         |config, value| {
             config.scripts.effects_bytes_max = value.size();
             Ok(())
         },
     ),
-    memory("holdfast-script-growth-max", 1 << 20, LONG_MAX, "1gb").sets(
+    memory("holdfast-script-growth-max", 1 << 20, LONG_MAX, "1gb").replicated().sets(
         "Maximum memory that the commands of one script or atomic transaction may allocate for keys, log entries and messages.",
         |config, value| {
             config.script_growth_bytes_max = value.size();
@@ -271,14 +272,14 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    integer("holdfast-function-load-timeout", 1, 3_600_000, "500").sets(
+    integer("holdfast-function-load-timeout", 1, 3_600_000, "500").replicated().sets(
         "Milliseconds that a library's code may run during FUNCTION LOAD.",
         |config, value| {
             config.function_load_timeout_ms = value.number.unsigned_abs();
             Ok(())
         },
     ),
-    memory("holdfast-command-output-max", 1 << 20, LONG_MAX, "1gb").sets(
+    memory("holdfast-command-output-max", 1 << 20, LONG_MAX, "1gb").replicated().sets(
         "Maximum size of what SORT fetches or stores, of a reply with repeated random elements (SRANDMEMBER with a negative \
          count, for example), and of what a JSON command returns or logs.",
         |config, value| {
@@ -305,6 +306,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         &["allchannels", "resetchannels"],
         "resetchannels",
     )
+    .replicated()
     .sets(
         "Whether new users may use all Pub/Sub channels or none.",
         |config, value| {

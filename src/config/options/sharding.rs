@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
+use super::{INT_MAX, LONG_MAX, Row, choice, integer, memory, text, words, yes_no};
 use crate::kind::Value;
 use crate::{EndpointType, Metrics, parsers};
 
@@ -14,8 +14,8 @@ const NO_BUS: &str =
 /// The longest host name, as in Redis.
 const HOST_BYTES_MAX: usize = 255;
 
-pub(super) const OPTIONS: &[Definition] = &[
-    yes_no("cluster-enabled", "no").at_start().sets(
+pub(super) const OPTIONS: &[Row] = &[
+    yes_no("cluster-enabled", "no").at_start().must_agree().sets(
         "Turns cluster mode on, as SHARD INIT does: one shard serves both plain and cluster clients. The mode is stored with the data.",
         |config, value| {
             config.sharding.is_enabled = value.is_yes();
@@ -39,7 +39,7 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    yes_no("holdfast-series-queries-per-shard", "no").sets(
+    yes_no("holdfast-series-queries-per-shard", "no").replicated().sets(
         "Whether TS.MGET, TS.MRANGE, TS.MREVRANGE and TS.QUERYINDEX answer for this shard alone while other shards own slots. Otherwise they fail.",
         |config, value| {
             config.sharding.answers_series_per_shard = value.is_yes();

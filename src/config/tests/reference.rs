@@ -5,7 +5,7 @@
 //! ```
 
 use holdfast_config::kind::Kind;
-use holdfast_config::options::{self, Changes, Definition, Meaning};
+use holdfast_config::options::{self, Changes, Definition, Meaning, Scope};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/configuration.md");
 const COMMAND: &str = "UPDATE_DOCS=1 cargo test -p holdfast-config --test reference";
@@ -42,7 +42,7 @@ fn applied_options() -> String {
             continue;
         }
         text += &format!("\n## {title}\n\n");
-        text += "| Option | Default | Values | CONFIG SET | Description |\n|---|---|---|---|---|\n";
+        text += "| Option | Default | Values | CONFIG SET | Scope | Description |\n|---|---|---|---|---|---|\n";
         for option in *definitions {
             if is_applied(option) {
                 let cells = [
@@ -50,6 +50,7 @@ fn applied_options() -> String {
                     &default(option),
                     &values(option.kind),
                     mutability(option),
+                    scope(option),
                     option.summary,
                 ];
                 text += &row(&cells);
@@ -99,10 +100,17 @@ fn default(option: &Definition) -> String {
 
 fn mutability(option: &Definition) -> &'static str {
     match option.changes {
-        Changes::AtRunTime if option.is_replicated() => "replicated",
         Changes::AtRunTime => "yes",
         Changes::AtStart | Changes::AtStartUnlikeRedis => "no",
         Changes::Protected => "protected",
+    }
+}
+
+fn scope(option: &Definition) -> &'static str {
+    match option.scope() {
+        Scope::Replicated => "replicated",
+        Scope::MustAgree => "must agree",
+        _ => "local",
     }
 }
 

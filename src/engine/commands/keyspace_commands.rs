@@ -146,12 +146,9 @@ fn swapdb(
     let read = |text: &[u8]| number::parse_i64(text).and_then(|number| i32::try_from(number).ok());
     let one = read(args.next()?).ok_or(CommandError::InvalidFirstDatabase)?;
     let other = read(args.next()?).ok_or(CommandError::InvalidSecondDatabase)?;
-    let existing = |number: i32| {
-        let number = u32::try_from(number).ok();
-        let number = number.filter(|&number| number < context.keyspace.databases_count());
-        number
-            .map(DatabaseIndex)
-            .ok_or(CommandError::DatabaseOutOfRange)
+    let mut existing = |number: i32| {
+        let number = u32::try_from(number).map_err(|_| CommandError::DatabaseOutOfRange)?;
+        context.keyspace.destination(DatabaseIndex(number))
     };
     let (one, other) = (existing(one)?, existing(other)?);
     if one != other {

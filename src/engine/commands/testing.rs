@@ -12,6 +12,7 @@ use crate::execute::{Engine, Outcome};
 use crate::hashing::HashSeed;
 use crate::keyspace::{DatabaseIndex, Expiry, Keyspace};
 use crate::level::FormatLevel;
+use crate::options::{Compatibility, Options};
 use crate::replay::replay;
 use crate::saved::StreamState;
 use crate::value::{Value, ValueRef};
@@ -40,6 +41,38 @@ pub(crate) struct Harness {
     pub(crate) note: String,
     /// The effects of the last command, as `SET a b; DEL c`.
     pub(crate) logged: String,
+}
+
+/// The options of a keyspace, the longest string and the largest output.
+type Limits = (Options, u64, usize);
+
+/// Replay must not notice them.
+fn strictest_limits() -> Limits {
+    let mut options = Options {
+        compatibility: Compatibility::Eight,
+        ..Options::default()
+    };
+    let Options {
+        json,
+        search,
+        changes,
+        idempotence,
+        ..
+    } = &mut options;
+    (json.bytes_max, json.depth_max, json.path_steps_max) = (1, 1, 1);
+    (search.indexes_max, search.fields_max) = (0, 1);
+    (search.depth_max, search.steps_max) = (1, 1);
+    (changes.rules_max, changes.prefixes_max) = (0, 1);
+    (idempotence.duration_seconds, idempotence.ids_max) = (1, 1);
+    (options, 1, 1)
+}
+
+fn swap_limits(keyspace: &mut Keyspace, (options, string, output): Limits) -> Limits {
+    (
+        std::mem::replace(&mut keyspace.options, options),
+        std::mem::replace(&mut keyspace.string_bytes_max, string),
+        std::mem::replace(&mut keyspace.output_bytes_max, output),
+    )
 }
 
 impl Harness {
@@ -147,6 +180,7 @@ impl Harness {
         crate::changes::append_entries(&mut self.engine());
         let body = self.effects.take();
         self.logged = describe(&body);
+        let limits = swap_limits(&mut self.replica, strictest_limits());
         replay(
             &mut self.replica,
             &self.table,
@@ -154,6 +188,7 @@ impl Harness {
             self.keyspace.now_ms() + REPLICA_AHEAD_MS,
         )
         .expect("the effects replay");
+        swap_limits(&mut self.replica, limits);
         self.commands_count += 1;
         // A digest scans the whole keyspace, so long tests compare only periodically.
         if self.commands_count > 100 && !self.commands_count.is_multiple_of(64) {

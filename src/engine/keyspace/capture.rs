@@ -263,6 +263,14 @@ impl Keyspace {
         self.discarded.push(Discarded::database(Box::new(removed)));
     }
 
+    /// Updates the capture after databases were added. It needs none of their keys.
+    pub(super) fn capture_added_databases(&mut self) {
+        if let Some(capture) = &mut self.capture {
+            let count = self.databases.len();
+            capture.held.resize_with(count, || BySlot::all(None));
+        }
+    }
+
     /// Updates the capture after two databases have exchanged the keys of `slots`.
     pub(super) fn capture_swapped(
         &mut self,

@@ -67,6 +67,11 @@ impl Replacement {
         &self.0
     }
 
+    /// As [`Keyspace::provide_database`].
+    pub fn provide_database(&mut self, database: DatabaseIndex) -> bool {
+        self.0.provide_database(database)
+    }
+
     /// Inserts a key.
     ///
     /// # Errors
@@ -88,6 +93,7 @@ impl Replacement {
     /// slots. Returns `None` on a duplicate key.
     #[must_use]
     pub fn merge(mut self, other: Self) -> Option<Self> {
+        self.0.grow_to(other.0.databases_count);
         for (database, theirs) in self.0.databases.iter_mut().zip(other.0.databases) {
             database.merge(theirs)?;
         }
@@ -188,6 +194,7 @@ impl Keyspace {
     /// An empty replacement, with the same databases, seed, thresholds and clocks.
     pub fn replacement(&self) -> Replacement {
         let mut fresh = Self::new(self.databases_count(), self.encodings, self.random());
+        fresh.may_add_databases = self.may_add_databases;
         fresh.access = self.access.clone();
         fresh.format_level = self.format_level;
         fresh.options = self.options;
@@ -223,6 +230,8 @@ impl Keyspace {
     pub fn install(&mut self, replacement: Replacement) {
         let Replacement(mut fresh) = replacement;
         self.close_undo_log();
+        self.grow_to(fresh.databases_count);
+        fresh.grow_to(self.databases_count);
         let databases = std::mem::take(&mut fresh.databases);
         let old = std::mem::replace(&mut self.databases, databases);
         self.replace_state(fresh);
@@ -249,6 +258,8 @@ impl Keyspace {
             uploads,
             databases: _,
             databases_count: _,
+            databases_limit: _,
+            may_add_databases: _,
             seed: _,
             random: _,
             now_ms: _,

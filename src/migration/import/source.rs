@@ -84,7 +84,7 @@ impl Settings {
             names: files::names(&core.config),
             wall_ms: crate::platform::clock::wall_ms(),
             encodings: core.group.keyspace().encodings,
-            databases_count: core.group.keyspace().databases_count(),
+            databases_count: core.group.keyspace().usable_databases_count(),
             format_level: core.group.keyspace().format_level(),
             now_ms: core.group.keyspace().now_ms(),
             commands: slots.as_ref().map_or(commands, |_| Commands::Refused),

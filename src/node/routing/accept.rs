@@ -45,7 +45,7 @@ impl Introduction {
 
 /// The identity of a forwarded client, sent as JSON when its channel or connection opens. It has no
 /// password, because the follower has authenticated the client.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct ClientIdentity {
     id: u64,
     address: String,
@@ -83,6 +83,15 @@ fn passwords_digest(core: &Core, name: &[u8]) -> Option<String> {
     let words = rules.split(|byte| *byte == b' ');
     let passwords = words.filter(|word| word.starts_with(b"#") || *word == b"nopass");
     Some(digest_of(&Vec::from_iter(passwords).concat()))
+}
+
+/// Introduces this node itself as a client of another, on a dedicated connection.
+pub(crate) fn introduce_node(id: SessionId, user: &[u8]) -> Bytes {
+    to_json(&ClientIdentity {
+        id: id.0,
+        user: user.to_vec(),
+        ..ClientIdentity::default()
+    })
 }
 
 fn to_json(value: &impl Serialize) -> Bytes {

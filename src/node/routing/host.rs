@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use holdfast_engine::CommandError;
+use holdfast_engine::keyspace::DatabaseIndex;
 use smallvec::SmallVec;
 
 use super::settings;
@@ -47,6 +48,10 @@ impl Host for Core {
         config_set: &ConfigSet,
     ) -> Result<(), CommandError> {
         settings::apply_local_part(self, session, config_set)
+    }
+
+    fn provide_database(&mut self, database: DatabaseIndex) -> bool {
+        self.group.keyspace_mut().provide_database(database)
     }
 
     fn count_error(&mut self, text: &str) {

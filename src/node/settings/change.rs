@@ -16,7 +16,7 @@ use holdfast_net::tls::TlsContext;
 use tracing::warn;
 
 use super::password::{self, PasswordChange};
-use super::{announce, are_replicated, log, refresh};
+use super::{announce, are_replicated, log, pending, refresh};
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::listeners;
@@ -39,7 +39,7 @@ pub(crate) const fn pairs<'a>(words: &'a [&'a [u8]]) -> Result<&'a [Pair<'a>], C
 }
 
 /// Whether this is the name of a replicated option.
-fn is_replicated(core: &Core, name: &[u8]) -> bool {
+pub(super) fn is_replicated(core: &Core, name: &[u8]) -> bool {
     options::find(name).is_some_and(|(_, option)| {
         // A password enters the log only while the next leader would need it.
         let is_unused = options::PRIMARY_LOGIN.contains(&option.name) && !core.has_primary();
@@ -68,7 +68,7 @@ fn awaits_first_batch(core: &Core) -> bool {
         && group.format_levels().directory() >= FormatLevel::TWO.0
 }
 
-/// CONFIG SET. If the replicated options cannot be logged, they change on this node only.
+/// CONFIG SET. If the replicated options cannot be logged, they change on this node and are pending.
 ///
 /// # Errors
 /// An option or a value is refused. Nothing has changed.
@@ -100,14 +100,16 @@ pub(crate) fn set(
         install(core, &own, changed)?;
     }
     if is_for_all {
-        log_for_all_nodes(core, names(), Change::Set(values));
-    } else {
-        warn_of_missing_quorum(core, names());
+        log_for_all_nodes(core, Change::Set(values.clone()));
     }
     if let Some(change) = password {
         change.record(core)?;
     }
     users::refresh_users(core, Some(session));
+    if !is_for_all {
+        let values = values.iter().map(|(name, it)| (&**name, Some(&**it)));
+        defer(core, session, values);
+    }
     Ok(())
 }
 
@@ -122,11 +124,14 @@ pub(crate) fn set_local(
 ) -> Result<(), CommandError> {
     let changed = validate_local(core, session, pairs)?;
     install(core, pairs, changed)?;
+    for [name, _] in pairs {
+        pending::replace(core, name);
+    }
     users::refresh_users(core, Some(session));
     Ok(())
 }
 
-/// CONFIG UNSET. If it cannot be logged, only this node returns to its configured values.
+/// CONFIG UNSET. If it cannot be logged, this node returns to its configured values, and it is pending.
 ///
 /// # Errors
 /// An option is not replicated. Nothing has changed.
@@ -144,14 +149,14 @@ pub(crate) fn unset(
     let names = || names.iter().copied();
     check_may_set(core, session, names())?;
     if applies_to_all_nodes(core, session, names())? {
-        log_for_all_nodes(core, names(), Change::Unset(main_names));
+        log_for_all_nodes(core, Change::Unset(main_names));
         return Ok(());
     }
     for name in names() {
         core.process.settings_mut().layers.keep_configured(name);
     }
     refresh(core, core.config.maxmemory);
-    warn_of_missing_quorum(core, names());
+    defer(core, session, names().map(|name| (name, None)));
     Ok(())
 }
 
@@ -194,33 +199,39 @@ fn check_format_level(core: &Core, values: &Values) -> Result<(), CommandError> 
     values.try_for_each(|(name, value)| level.require(options::level_of_value(name, value)))
 }
 
-fn log_for_all_nodes<'a>(core: &mut Core, names: impl Iterator<Item = &'a [u8]>, change: Change) {
-    for name in names {
-        if is_replicated(core, name) || matches!(change, Change::Unset(_)) {
-            core.process.settings_mut().layers.remove_local(name);
-        }
+/// On the leader, logs a change and ends the local values that would hide it.
+pub(super) fn log_for_all_nodes(core: &mut Core, change: Change) {
+    let layers = &mut core.process.settings_mut().layers;
+    match &change {
+        Change::Set(values) => values.keys().for_each(|name| layers.remove_local(name)),
+        Change::Unset(names) => names.iter().for_each(|name| layers.remove_local(name)),
+        Change::Leader(_) => {}
     }
     log(core, change);
     announce(core);
 }
 
-fn warn_of_missing_quorum<'a>(core: &Core, names: impl Iterator<Item = &'a [u8]>) {
-    let names = names.filter(|name| is_replicated(core, name));
-    let names: Vec<_> = names.map(String::from_utf8_lossy).collect();
-    // At format level 1, a follower always changes only itself.
-    let is_usual = core.config.cluster.is_empty()
-        || !are_replicated(core)
-            && core.group.phase() == Phase::Following
-            && core.group.replication().live_leader().is_some();
-    if let Some(reason) = log_obstacle(core)
-        && !names.is_empty()
-        && !is_usual
-    {
+/// Makes the changes of replicated options pending, if they would have been logged but for an obstacle.
+fn defer<'a>(
+    core: &mut Core,
+    session: &Session,
+    values: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+) {
+    // At format level 1, a node always changes only itself. It knows its level only from the log.
+    let is_level_unknown =
+        core.group.phase() == Phase::Loading || !core.group.replication().has_batches();
+    let is_for_all = are_replicated(core) || !core.config.cluster.is_empty() && is_level_unknown;
+    let values = values.filter(|(name, _)| is_for_all && is_replicated(core, name));
+    let named = |(name, value)| Some((options::find(name)?.1.name, value));
+    let values: Vec<_> = values.filter_map(named).collect();
+    if let Some(reason) = log_obstacle(core).filter(|_| !values.is_empty()) {
+        let names: Vec<_> = values.iter().map(|(name, _)| *name).collect();
         warn!(
             options = names.join(" "),
             reason,
-            "CONFIG changed these options on this node only; repeat it when the cluster accepts writes"
+            "CONFIG changed these options on this node only; the change is pending until the cluster accepts writes"
         );
+        pending::add(core, session, &values);
     }
 }
 

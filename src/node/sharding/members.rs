@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::peers::{self, report::NodeReport};
 use super::{ownerless, strangers};
 use crate::node::core::Core;
+use crate::node::settings::members::MemberOptions;
 use crate::node::topology;
 use crate::raft_group::loading;
 use crate::raft_group::replication::Phase;
@@ -51,6 +52,9 @@ pub(crate) struct Description {
     /// Whether its clients must log in. Release 0.2.0 does not say.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) needs_login: Option<bool>,
+    /// Only in the answer to a probe, and not from release 0.4.0 or older.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) options: Option<MemberOptions>,
 }
 
 /// One member, for one client.
@@ -116,6 +120,7 @@ impl Description {
             is_loading: loading::is_incomplete(&core.group),
             leads_alone: strangers::leads_alone(core),
             needs_login: (!users.is_loading).then(|| !users.default_user().is_passwordless()),
+            options: None,
         }
     }
 

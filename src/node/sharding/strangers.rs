@@ -63,11 +63,6 @@ impl Evidence {
         self.expected.is_some() | self.polled_by.is_some() | self.compared_by.is_some()
     }
 
-    /// Whether others expect a shard here that this node has not seen itself to be.
-    pub(crate) const fn may_be_stranger(&self) -> bool {
-        self.expected.is_some()
-    }
-
     pub(super) const fn is_replaced(&self) -> bool {
         self.is_replaced
     }

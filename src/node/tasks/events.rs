@@ -105,7 +105,14 @@ fn apply(core: &mut Core, events: impl IntoIterator<Item = Event>) -> Result<(),
         }
         let names_leader = matches!(event, Event::LeaderKnown { .. });
         let joins = matches!(event, Event::Joined(_));
+        let position = match &event {
+            Event::Committed(entry) => Some((entry.term, entry.index)),
+            _ => None,
+        };
         let change = core.group.apply(event)?;
+        if let Some((term, index)) = position {
+            settings::pending::note_applied(core, settings::pending::Position { term, index });
+        }
         on_change(core, change);
         if joins {
             source::sync(core);

@@ -139,7 +139,12 @@ pub(super) fn fill<R: Read>(
         // Idle times count from the snapshot's time, where the log continues.
         access.set_now_ms(decoder.head().time_ms);
         let (database, record) = decoder.key();
-        super::put(into, super::decode_key(&access, database, record, value)?)?;
+        let arriving = super::decode_key(&access, database, record, value)?;
+        // Staged keys have their database even with `databases 1`. `put` reports a missing one.
+        if !decoder.head().is_staging {
+            into.provide_database(arriving.database());
+        }
+        super::put(into, arriving)?;
         unreported += 1;
         if unreported == KEYS_PER_REPORT {
             let count = std::mem::take(&mut unreported);

@@ -222,7 +222,7 @@ fn a_local_value_is_reported_and_does_not_affect_replay() {
 }
 
 #[test]
-fn without_a_quorum_only_the_node_changes() {
+fn without_a_quorum_a_change_is_pending_until_it_returns() {
     for survivor in [0, 1] {
         let mut hosts = cluster(&[]);
         hosts.swap(0, survivor);
@@ -239,13 +239,52 @@ fn without_a_quorum_only_the_node_changes() {
             ],
         );
         await_log(alone, "on this node only");
+        await_info(alone, "config_pending:maxmemory-samples");
         others[0].spawn(&[]);
         eventually("the quorum is back", || {
             others[0].client().ask("GET k") == "nil"
         });
-        assert_eq!(value(&mut others[0].client(), "maxmemory-samples"), "5");
-        await_info(alone, "config_local:maxmemory-samples");
+        await_value(&others[0], "maxmemory-samples", "7");
+        for line in ["config_pending:", "config_local:", "config_dropped:"] {
+            await_info(alone, line);
+        }
     }
+}
+
+#[test]
+fn a_pending_unset_is_completed_and_a_restart_drops_a_pending_change() {
+    let [mut alone, mut other, mut third] = cluster(&[]);
+    expect(
+        &mut alone.client(),
+        &[("CONFIG SET lfu-log-factor 3", "OK")],
+    );
+    third.kill();
+    other.kill();
+    await_info(&alone, "raft_quorum:0");
+    expect(&mut alone.client(), &[("CONFIG SET maxmemory 1gb", "OK")]);
+    let marker = alone.path("data/config-pending");
+    eventually("it is recorded", || {
+        fs::read(&marker).is_ok_and(|names| names == b"maxmemory")
+    });
+    alone.kill();
+    alone.spawn(&[]);
+    await_info(&alone, "config_dropped:maxmemory");
+    await_log(&alone, "the node was restarted");
+    await_info(&alone, "raft_quorum:0");
+    expect(
+        &mut alone.client(),
+        &[("CONFIG UNSET lfu-log-factor", "OK")],
+    );
+    await_info(&alone, "config_pending:lfu-log-factor");
+    other.spawn(&[]);
+    await_info(&alone, "config_pending:");
+    await_value(&other, "lfu-log-factor", "10");
+    await_info(&alone, "config_replicated:");
+    assert_eq!(value(&mut alone.client(), "maxmemory"), "0");
+    await_info(&alone, "config_dropped:maxmemory");
+    expect(&mut other.client(), &[("CONFIG SET maxmemory 2gb", "OK")]);
+    await_info(&alone, "config_dropped:");
+    eventually("the marker is removed", || !marker.exists());
 }
 
 #[test]

@@ -101,6 +101,8 @@ pub struct Machine {
     pub next_power_loss: Option<Crash>,
     /// The hosts that it is started with.
     pub list: Vec<u64>,
+    /// The further options that it is started with.
+    pub options: Vec<(&'static str, &'static str)>,
     network: Network,
     settings: Settings,
     dir: tempfile::TempDir,
@@ -146,6 +148,7 @@ impl Machine {
             next_power_loss: None,
             network,
             list,
+            options: Vec::new(),
             settings,
             dir: directory(),
             disk: SimulatedDisk::new(Method::Fdatasync),
@@ -275,6 +278,7 @@ impl Machine {
             dir: self.dir.path().to_owned(),
             disk: self.disk.clone(),
             members: self.list.iter().map(member).collect(),
+            options: self.options.clone(),
             accept: Arc::new(SimulatedAccept {
                 network: self.network.clone(),
                 node: self.id,

@@ -2,6 +2,7 @@
 //!
 //! - `log`: the log of one group
 //! - `data`: what the keys must contain
+//! - `options`: replicated settings, and writes to any database
 //! - `ownership`: which shard owns each slot
 //!
 //! The entries of all groups are put in the order in which they are first seen committed. A reply
@@ -9,6 +10,7 @@
 
 mod data;
 mod log;
+pub(crate) mod options;
 mod ownership;
 
 use std::collections::BTreeMap;
@@ -35,6 +37,7 @@ pub struct Oracle {
     data: Data,
     pub(crate) ownership: Ownership,
     pub(crate) user_history: UserHistory,
+    pub(crate) options: options::OptionLog,
     /// How many digests were compared with one that another node had made.
     pub compared_count: u64,
     /// The number of stale batches.
@@ -154,6 +157,7 @@ impl Oracle {
     fn apply(&mut self, group: Group, at: Position, effect: &Effect) -> Result<(), String> {
         let words: Vec<&[u8]> = effect.words.iter().map(Vec::as_slice).collect();
         match words[..] {
+            _ if self.options.takes(effect) => Ok(()),
             [b"HOLDFAST.SLOTS", text] => self.ownership.claim(group, text),
             [b"HOLDFAST.MOVE", step, text] => self.ownership.step(group, step, text, &self.data),
             [b"ACL", ..] => {

@@ -9,6 +9,8 @@ mod logins;
 mod membership;
 mod moves;
 mod observer;
+mod options;
+mod pending;
 mod restarts;
 mod shards;
 mod staged;
@@ -262,6 +264,7 @@ impl World {
             sequels: Vec::new(),
             chance,
         };
+        world.choose_options();
         if run.staged.is_some() {
             world.quieten();
         }

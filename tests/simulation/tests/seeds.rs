@@ -83,9 +83,52 @@ fn a_first_password_closes_a_follower_that_is_behind() {
 }
 
 #[test]
+fn no_member_stops_at_a_database_that_it_lacks() {
+    assert_guarded(
+        Scenario::OptionsDiffer,
+        Regression::MemberLacksDatabase,
+        "cannot go on",
+    );
+}
+
+#[test]
+fn a_forwarded_write_stays_in_its_database_at_a_leader_that_lacks_it() {
+    assert_guarded(
+        Scenario::OptionsDiffer,
+        Regression::ForwardedSelectFails,
+        "a write to database 8",
+    );
+}
+
+#[test]
+fn a_setting_without_a_quorum_is_completed_or_dropped() {
+    assert_guarded(
+        Scenario::SettingsWithoutQuorum,
+        Regression::PendingSettingForgotten,
+        "expected: ",
+    );
+}
+
+#[test]
+fn a_pending_setting_is_logged_once_and_only_over_the_state_that_its_node_saw() {
+    assert_guarded(
+        Scenario::SettingsWithoutQuorum,
+        Regression::PendingSettingUnchecked,
+        "the log has",
+    );
+}
+
+#[test]
 #[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn logins_survive_random_faults() {
     let runs = [60, 61, 62, 63].map(|seed| of_seed(seed, None));
+    assert_eq!(violations(&run_all(&runs)), Vec::<&String>::new());
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+fn nodes_with_different_options_violate_no_invariant() {
+    let runs = [80, 81].map(|seed| of_seed(seed, None));
     assert_eq!(violations(&run_all(&runs)), Vec::<&String>::new());
 }
 
@@ -155,6 +198,7 @@ fn staged(scenario: Scenario, mutant: Option<Mutant>) -> Vec<Run> {
         // These wait for each of their steps.
         Scenario::SnapshotOvertakesLog | Scenario::PromotionInOneLog => 250,
         Scenario::UsersChange | Scenario::FirstPassword => 250,
+        Scenario::OptionsDiffer | Scenario::SettingsWithoutQuorum => 250,
         _ => 20,
     };
     let moments = (0..500).step_by(step_ms);

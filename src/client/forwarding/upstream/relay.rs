@@ -294,11 +294,17 @@ impl Upstream {
                     self.session_changes_count -= 1;
                     if has_run(&reply) {
                         self.is_subscribed |= changes.changes_subscriptions();
-                        changes.mirror(&mut session.database, &mut session.subscriptions);
+                        changes.mirror(&mut session.subscriptions);
                         for config_set in &changes.config_sets {
                             config_set.complete(host, session, &mut reply);
                         }
-                        self.state.database = changes.database().unwrap_or(self.state.database);
+                        match changes.database(&reply) {
+                            Some(database) if host.provide_database(database) => {
+                                (session.database, self.state.database) = (database, database);
+                            }
+                            Some(_) => session.close_after_replies(),
+                            None => {}
+                        }
                     }
                 }
                 if !command.is_silent {

@@ -165,7 +165,9 @@ fn copy(
         if args.accept("REPLACE") {
             replaces = true;
         } else if args.accept("DB") {
-            database = context.keyspace.database_named(args.next()?)?;
+            database = context
+                .keyspace
+                .destination(DatabaseIndex::parse(args.next()?)?)?;
         } else {
             return Err(CommandError::Syntax);
         }
@@ -200,7 +202,9 @@ fn move_key(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let database = context.keyspace.database_named(args.next()?)?;
+    let database = context
+        .keyspace
+        .destination(DatabaseIndex::parse(args.next()?)?)?;
     if database == context.database {
         return Err(CommandError::SameObject);
     }

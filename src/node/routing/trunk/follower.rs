@@ -184,6 +184,7 @@ fn on_message(core: &mut Core, trunk: &Trunk, json: &[u8]) {
             | Message::Resolve(_)
             | Message::ReadRound
             | Message::CheckUser(..)
+            | Message::Submit(_)
             | Message::Transferring
             | Message::NoListeners,
         )

@@ -20,6 +20,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::logins::check;
 use crate::node::routing::accept::{self, ClientIdentity};
 use crate::node::routing::follower_reads;
+use crate::node::settings::pending;
 use crate::raft_group::peer_options::is_responsive;
 use crate::raft_group::replication::Phase;
 
@@ -142,6 +143,7 @@ fn on_message(core: &mut Core, origin: (u64, Multiplexer), json: &[u8]) {
         Some(Message::CheckUser(name, digest)) => {
             Message::UserChecked(check::answer(core, &name, digest.as_deref())).send(&origin.1);
         }
+        Some(Message::Submit(submission)) => pending::log_if_current(core, &submission),
         Some(Message::NoListeners) => core.clients.trunks_mut().note_no_listeners(origin.0),
         Some(
             Message::Accepted

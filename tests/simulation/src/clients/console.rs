@@ -39,7 +39,7 @@ impl Console {
 
     /// Sends further commands on the same connection.
     pub(crate) fn send_more(&self, commands: &[impl AsRef<str>]) {
-        let Some(stream) = &self.stream else {
+        let Some(stream) = self.stream.as_ref().filter(|_| !commands.is_empty()) else {
             return;
         };
         let mut output = BytesMut::new();

@@ -55,6 +55,10 @@ pub enum Scenario {
     UsersChange,
     /// The first password is set while one follower is behind. The other restarts without a quorum.
     FirstPassword,
+    /// Nodes restart, lead and join with different `databases`, limits and encodings.
+    OptionsDiffer,
+    /// CONFIG SET runs without a quorum, which then returns.
+    SettingsWithoutQuorum,
 }
 
 impl Scenario {
@@ -74,6 +78,8 @@ impl Scenario {
         Self::PromotionInOneLog,
         Self::UsersChange,
         Self::FirstPassword,
+        Self::OptionsDiffer,
+        Self::SettingsWithoutQuorum,
         Self::Moves(Hazard::SourceDies),
         Self::Moves(Hazard::TargetDies),
         Self::Moves(Hazard::WritesDuringMove),
@@ -133,6 +139,8 @@ impl World {
             Scenario::PromotionInOneLog => self.promotion_in_one_log(leader, late_ms),
             Scenario::UsersChange => self.users_change(leader, late_ms),
             Scenario::FirstPassword => self.first_password(leader, late_ms),
+            Scenario::OptionsDiffer => self.options_differ(leader),
+            Scenario::SettingsWithoutQuorum => self.settings_without_quorum(),
             Scenario::Moves(_) => {}
         }
         self.pass(REST_MS);

@@ -1,0 +1,70 @@
+//! Compares this node's options with those of the other members, which name theirs in the answers
+//! to probes. Clients are limited to the databases that every member has.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_config::options::{self, Scope};
+use holdfast_wal::mutants::Regression;
+use serde::{Deserialize, Serialize};
+
+use crate::node::core::Core;
+
+/// What a member says about its options.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct MemberOptions {
+    /// The values of the options that must agree.
+    pub(crate) values: BTreeMap<String, String>,
+    /// The databases that it has, which are more than `databases` if it holds keys in further ones.
+    pub(crate) databases_count: Option<u32>,
+    /// The replicated options in which it differs from the leader.
+    pub(crate) differing: Vec<String>,
+}
+
+impl MemberOptions {
+    /// What this node says.
+    pub(crate) fn own(core: &Core) -> Self {
+        let values = values(core).map(|(name, value)| (name.to_owned(), value));
+        let differing = super::replicated_differing(core).iter();
+        Self {
+            values: values.collect(),
+            databases_count: Some(core.group.keyspace().databases_count()),
+            differing: differing.map(|name| (*name).to_owned()).collect(),
+        }
+    }
+
+    /// The options that must agree, and for which it has another value than this node.
+    pub(super) fn disagreements(&self, core: &Core) -> impl Iterator<Item = &'static str> {
+        let differs =
+            |(name, own): (&'static str, String)| (*self.values.get(name)? != own).then_some(name);
+        values(core).filter_map(differs)
+    }
+}
+
+fn values(core: &Core) -> impl Iterator<Item = (&'static str, String)> {
+    options::of_scope(Scope::MustAgree)
+        .map(|(index, option)| (option.name, core.config.settings.at(index).string()))
+}
+
+/// The options that are not the same on all members. One that is down counts with its last answer,
+/// except for the replicated options, which it may get from the log before it serves again.
+pub(crate) fn differences(core: &Core) -> Vec<&'static str> {
+    let probes = &core.process.topology().probes;
+    let mut names = BTreeSet::from_iter(super::replicated_differing(core).iter().copied());
+    for (id, member) in probes.options() {
+        names.extend(member.disagreements(core));
+        if !probes.has_failed(id) {
+            let known = |name: &String| Some(options::find(name.as_bytes())?.1.name);
+            names.extend(member.differing.iter().filter_map(known));
+        }
+    }
+    names.into_iter().collect()
+}
+
+/// Closes the databases that another member lacks, on followers too, so that all nodes answer alike.
+pub(crate) fn limit_databases(core: &mut Core) {
+    let members = core.process.topology().probes.options();
+    let fewest_count = members.filter_map(|(_, it)| it.databases_count).min();
+    let fewest_count = fewest_count.filter(|_| !Regression::MemberLacksDatabase.is_enabled());
+    core.group.keyspace_mut().limit_databases(fewest_count);
+}

@@ -1,0 +1,88 @@
+//! The marker that names the options with a pending change, so that the next start can report their
+//! loss. Another thread writes it: an operator must be able to change a node whose disk hangs.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use holdfast_config::options;
+use tracing::warn;
+
+use crate::platform::thread;
+use crate::storage::marker::Marker;
+
+/// Stands for the names in a marker that a full disk has left empty.
+const UNKNOWN: &str = "unknown";
+
+#[derive(Clone, Debug)]
+pub(super) struct Record {
+    dir: PathBuf,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    unsaved: Option<Vec<&'static str>>,
+    has_writer: bool,
+}
+
+impl Record {
+    /// Returns the names that the previous process has left, and removes them from the directory.
+    pub(super) fn open(dir: &Path) -> (Self, Vec<&'static str>) {
+        let record = Self {
+            dir: dir.to_owned(),
+            state: Arc::default(),
+        };
+        let Ok(text) = std::fs::read(Marker::CONFIG_PENDING.path(dir)) else {
+            return (record, Vec::new());
+        };
+        let found = text
+            .split(u8::is_ascii_whitespace)
+            .filter_map(options::find);
+        let mut names: Vec<_> = found.map(|(_, option)| option.name).collect();
+        if names.is_empty() {
+            names.push(UNKNOWN);
+        }
+        record.save(Vec::new());
+        (record, names)
+    }
+
+    /// Replaces the names, in the background.
+    pub(super) fn save(&self, names: Vec<&'static str>) {
+        let mut state = self.lock();
+        state.unsaved = Some(names);
+        if std::mem::replace(&mut state.has_writer, true) {
+            return;
+        }
+        drop(state);
+        let record = self.clone();
+        if let Err(error) = thread::spawn("config-pending", move || record.write_all()) {
+            self.lock().has_writer = false;
+            report(&error);
+        }
+    }
+
+    fn write_all(&self) {
+        while let Some(names) = self.take_unsaved() {
+            let written = match names.is_empty() {
+                true => Marker::CONFIG_PENDING.remove(&self.dir),
+                false => Marker::CONFIG_PENDING.set_with_note(&self.dir, &names.join("\n")),
+            };
+            written.unwrap_or_else(|error| report(&error));
+        }
+    }
+
+    fn take_unsaved(&self) -> Option<Vec<&'static str>> {
+        let mut state = self.lock();
+        state.has_writer = state.unsaved.is_some();
+        state.unsaved.take()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn report(error: &io::Error) {
+    warn!(%error, "cannot record which CONFIG changes are pending; a restart may misreport them");
+}
