@@ -33,8 +33,9 @@ pub use node::restart_delay::is_election_timeout_record;
 pub use state::lease::Lease;
 pub use state::status::{NodeState, PeerStatus, Status};
 pub use transport::{
-    Accept, ClientLink, Dial, Dialing, Incoming, Listed, PeerClocks, PeerOptions, PeerStream,
-    ProbeAnswer, SentinelPorts, SnapshotFiles, TcpAccept, TcpDial, is_incoming_snapshot,
+    Accept, ClientLink, Dial, Dialing, Incoming, Listed, LogTime, PeerClocks, PeerOptions,
+    PeerStream, ProbeAnswer, SentinelPorts, SnapshotFiles, TcpAccept, TcpDial,
+    is_incoming_snapshot,
 };
 pub use types::cluster_identity::{Belonging, ClusterId};
 pub use types::error::{ProposeError, RaftError};

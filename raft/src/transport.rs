@@ -46,7 +46,7 @@ pub(crate) mod shards;
 mod snapshot;
 pub(crate) mod vote_gate;
 
-pub use clocks::PeerClocks;
+pub use clocks::{LogTime, PeerClocks};
 pub use forwarding::ClientLink;
 pub use holdfast_net::peer::{
     Accept, Dial, Dialing, Incoming, Listed, PeerStream, TcpAccept, TcpDial,

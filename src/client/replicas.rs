@@ -7,6 +7,7 @@
 //! Queued output is bounded by `client-output-buffer-limit`. It does not count against
 //! `maxmemory`, because every eviction would add another DEL to it.
 
+mod deadlines;
 pub(crate) mod delivery;
 mod encode;
 pub(crate) mod options;
@@ -20,6 +21,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use holdfast_engine::Keyspace;
+use holdfast_engine::clock::ClockRecord;
 use holdfast_engine::effects::Effects;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_resp::encode_command;
@@ -45,6 +47,8 @@ pub(crate) struct ReplicaLinks {
     grouping: Grouping,
     pinged: Option<Instant>,
     kept_alive: Option<Instant>,
+    /// The clock by which the replicas have their expiry times.
+    pub(crate) clock: ClockRecord,
 }
 
 /// How the effects of the running command appear in the stream.
@@ -154,6 +158,10 @@ impl ReplicaLinks {
         let mut rewritten =
             uploads::as_whole_values(keyspace, database, effects, buffer_bytes_max)?;
         let (database, effects) = rewritten
+            .as_mut()
+            .map_or((database, effects), Effects::take_unit);
+        let mut shown = deadlines::in_wall_time(keyspace, database, effects);
+        let (database, effects) = shown
             .as_mut()
             .map_or((database, effects), Effects::take_unit);
         let unit = Unit {

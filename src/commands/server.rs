@@ -11,7 +11,7 @@ mod failover;
 pub(crate) mod unsupported;
 mod wait_aof;
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use holdfast_config::LastSnapshot;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
@@ -26,6 +26,8 @@ use crate::node::jobs::primary_link::LinkState;
 use crate::node::tasks::snapshot;
 use crate::node::topology;
 use crate::platform::clock;
+use crate::platform::clock::wall_us;
+use crate::raft_group::clock::correction_ms;
 use crate::raft_group::snapshots::AfterSave;
 use crate::raft_group::sync_waits;
 
@@ -62,7 +64,7 @@ const TIME: Command<ServerHandler> = command("time", time)
     .doc(
         "2.6.0",
         "O(1)",
-        "Returns the time of this node, in seconds and microseconds.",
+        "Returns the leader's time, in seconds and microseconds.",
         &[],
     );
 
@@ -136,15 +138,14 @@ const SHUTDOWN: Command<ServerHandler> = command("shutdown", shutdown)
     );
 
 fn time(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    let now = match core.compatibility().is_eight() {
-        true => core.execution.frozen_time(),
-        false => SystemTime::now(),
-    };
-    let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
+    let mut now_us = wall_us().saturating_add(correction_ms(&core.group).saturating_mul(1000));
+    if core.compatibility().is_eight() {
+        now_us = core.execution.frozen_time(now_us);
+    }
     let reply = &mut session.out.reply;
     reply.array(2);
-    reply.bulk_display(now.as_secs());
-    reply.bulk_display(now.subsec_micros());
+    reply.bulk_display(now_us / 1_000_000);
+    reply.bulk_display(now_us % 1_000_000);
     Ok(())
 }
 

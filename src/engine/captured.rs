@@ -15,6 +15,7 @@ use holdfast_formats::rdb::{Compression, DumpWriter, RdbWriter, ValueWriter};
 pub(crate) use large::LargeKey;
 pub use piece::Piece;
 
+use crate::clock::Now;
 use crate::digest::streamed::{Digests, ItemSums};
 use crate::digest::{self, Digest};
 use crate::keyspace::loans::Loan;
@@ -102,7 +103,8 @@ pub struct CapturedKey<'a> {
 }
 
 impl CapturedKeys {
-    /// Captures the named keys, skipping missing and expired ones.
+    /// Captures the named keys, skipping missing and expired ones. They are for another server, so the
+    /// TTLs of their fields are in wall time.
     #[must_use]
     pub fn of(keyspace: &Keyspace, database: DatabaseIndex, names: &[&[u8]]) -> Self {
         let mut captured = Self {
@@ -114,6 +116,13 @@ impl CapturedKeys {
             let entry = keyspace.stored(database, keyspace.key(name));
             if let Some(entry) = entry.filter(|entry| !entry.is_expired(keyspace.now_ms())) {
                 captured.take(database, entry, keyspace.access.usage(entry));
+                let Now { log_ms, clock } = keyspace.now();
+                if clock.differs_at(log_ms)
+                    && let Some(shown) = entry.value().with_deadlines(|at| clock.shown_deadline(at))
+                    && let Some(last) = captured.keys.last_mut()
+                {
+                    last.value = CapturedValue::Value(shown);
+                }
             }
         }
         captured

@@ -2,13 +2,19 @@
 //!
 //! The leader's time approaches its wall clock at a fixed rate, so one record describes all later
 //! times. The leader logs another only when the last one no longer predicts its wall clock.
-//! Commands never read the records; point-in-time recovery does.
+//! Point-in-time recovery reads all records, and `deadlines` the newest.
+
+mod deadlines;
 
 use std::fmt;
+
+pub(crate) use deadlines::Now;
+pub use deadlines::translate_payload;
 
 use crate::control::CLOCK;
 use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
+use crate::level::FormatLevel;
 
 /// The snapshot field that holds the [`ClockRecords`].
 pub const FIELD: &str = "hf-clock";
@@ -49,12 +55,38 @@ impl ClockRecord {
 
     /// The wall time at a later log time. It never falls as `log_ms` rises.
     #[must_use]
+    #[inline]
     pub fn wall_ms_at(self, log_ms: i64) -> i64 {
+        if !self.differs_at(log_ms) {
+            return log_ms;
+        }
         let offset_ms = self.wall_ms - self.log_ms;
         let rate_percent = 100 + SLEW_PERCENT * offset_ms.signum();
         let elapsed_ms = log_ms.saturating_sub(self.log_ms).max(0);
         let slewed_ms = elapsed_ms.saturating_mul(SLEW_PERCENT) / rate_percent;
         log_ms.saturating_add(offset_ms - offset_ms.clamp(-slewed_ms, slewed_ms))
+    }
+
+    /// The last log time at which the wall clock shows at most `wall_ms`.
+    #[must_use]
+    pub fn log_ms_at(self, wall_ms: i64) -> i64 {
+        let offset_ms = self.wall_ms - self.log_ms;
+        let elapsed_ms = wall_ms.saturating_sub(self.wall_ms).max(0);
+        let slewed_ms = elapsed_ms.saturating_mul(SLEW_PERCENT) / 100;
+        let near_ms = wall_ms.saturating_sub(offset_ms - offset_ms.clamp(-slewed_ms, slewed_ms));
+        // Both directions round, so a neighbor may be the exact inverse.
+        let mut neighbors = (-2..=2).rev().map(|ms| near_ms.saturating_add(ms));
+        let found = neighbors.find(|log_ms| self.wall_ms_at(*log_ms) <= wall_ms);
+        found.unwrap_or(near_ms)
+    }
+
+    /// Whether the two clocks have yet to meet at this log time.
+    #[must_use]
+    #[inline]
+    pub const fn differs_at(self, log_ms: i64) -> bool {
+        let offset_ms = self.wall_ms - self.log_ms;
+        let log_ms_per_slewed = 100 / SLEW_PERCENT + offset_ms.signum();
+        offset_ms != 0 && log_ms.saturating_sub(self.log_ms) < offset_ms.abs() * log_ms_per_slewed
     }
 }
 
@@ -80,6 +112,12 @@ impl ClockRecords {
     #[must_use]
     pub fn as_slice(&self) -> &[ClockRecord] {
         &self.0
+    }
+
+    /// The newest record, or the default.
+    #[must_use]
+    pub fn last(&self) -> ClockRecord {
+        self.0.last().copied().unwrap_or_default()
     }
 
     /// Whether a snapshot with these records has all that apply from `log_ms` on.
@@ -114,6 +152,18 @@ impl fmt::Display for ClockRecords {
         let records: Vec<String> = self.0.iter().map(ClockRecord::to_string).collect();
         f.write_str(&records.join(" "))
     }
+}
+
+/// On the leader, logs [`Keyspace::wall_clock`] unless the log has it. Returns whether it did.
+pub fn log_if_new(keyspace: &mut Keyspace, effects: &mut Effects) -> bool {
+    let (record, last) = (keyspace.wall_clock, keyspace.clock_records.last());
+    let is_new = (record.log_ms, record.wall_ms) != (last.log_ms, last.wall_ms)
+        && keyspace.format_level() >= FormatLevel::FOUR;
+    if is_new {
+        let step_ms = record.wall_ms - last.wall_ms_at(record.log_ms);
+        log(keyspace, effects, ClockRecord { step_ms, ..record });
+    }
+    is_new
 }
 
 /// On the leader, logs a record. The format level must be at least 4.

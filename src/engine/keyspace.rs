@@ -76,7 +76,7 @@ use database::Database;
 use undo::UndoLog;
 
 use crate::changes::{Pending, Rules};
-use crate::clock::ClockRecords;
+use crate::clock::{ClockRecord, ClockRecords, Now};
 use crate::hashing::HashSeed;
 use crate::level::FormatLevel;
 use crate::notify::{Notice, NotifyClasses};
@@ -183,6 +183,9 @@ pub struct Keyspace {
     pub options: Options,
     /// The enabled keyspace notifications.
     pub notify: NotifyClasses,
+    /// Relates the log's time to the wall clock for commands. It is the newest of the clock records,
+    /// or on the leader one that is about to be logged.
+    pub wall_clock: ClockRecord,
     /// The clocks of LRU and LFU.
     pub access: AccessClock,
     /// Which keys have uncommitted effects.
@@ -247,6 +250,7 @@ impl Keyspace {
             seed,
             random: Cell::new(random | 1),
             now_ms: 0,
+            wall_clock: ClockRecord::default(),
             is_expiry_paused: false,
             mode: Mode::Execute,
             format_level: FormatLevel::ONE,
@@ -290,6 +294,17 @@ impl Keyspace {
     /// The leader's time, in milliseconds since 1970, at which commands run now.
     pub const fn now_ms(&self) -> i64 {
         self.now_ms
+    }
+
+    /// The time for a command's expiry times. Effects have them in the log's time already.
+    #[inline]
+    pub(crate) fn now(&self) -> Now {
+        let clock = match self.mode {
+            Mode::Execute => self.wall_clock,
+            Mode::Replay => ClockRecord::default(),
+        };
+        let log_ms = self.now_ms;
+        Now { log_ms, clock }
     }
 
     /// Advances the clock, but never moves it back. Called before each event-loop iteration.
@@ -463,6 +478,12 @@ impl Keyspace {
         let expires =
             |database: &Database| database.volatile_len() + database.expiring_hashes_len();
         self.databases.iter().any(|database| expires(database) > 0)
+    }
+
+    /// How many keys have an expiry time at or before `now_ms`. Takes time in proportion to them.
+    pub fn overdue_count(&self, now_ms: i64) -> usize {
+        let counts = self.databases.iter().map(|it| it.overdue_count(now_ms));
+        counts.sum()
     }
 
     /// Number of keys in a hash slot.

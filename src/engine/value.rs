@@ -190,6 +190,15 @@ impl ValueRef<'_> {
             Self::Json(value) => Value::Json(Box::new(value.clone())),
         }
     }
+
+    /// A copy of a hash with the TTLs of its fields translated. `None` if that changes none.
+    #[must_use]
+    pub fn with_deadlines(self, translate: impl Fn(i64) -> i64) -> Option<Value> {
+        match self {
+            Self::Hash(hash) => hash.with_deadlines(translate).map(Value::Hash),
+            _ => None,
+        }
+    }
 }
 
 /// A value type with elements. Its key is created with the first element and deleted with the last,

@@ -29,6 +29,7 @@ pub(crate) struct Board {
     catalog: Mutex<Arc<Catalog>>,
     fragmentation: Mutex<Fragmentation>,
     option_states: Mutex<OptionStates>,
+    clock_distance_ms: Mutex<i64>,
     data_directory: Mutex<Option<PathBuf>>,
     /// As it was read, with its range in the log's time.
     backup_file: Mutex<Option<BackupStatus>>,
@@ -53,6 +54,7 @@ pub(crate) struct View {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) fragmentation: Fragmentation,
     pub(crate) option_states: OptionStates,
+    pub(crate) clock_distance_ms: i64,
     pub(crate) backup: Option<Backup>,
     pub(crate) started_ms: i64,
     pub(crate) now_ms: i64,
@@ -72,6 +74,7 @@ impl Board {
             catalog: Mutex::default(),
             fragmentation: Mutex::default(),
             option_states: Mutex::default(),
+            clock_distance_ms: Mutex::default(),
             data_directory: Mutex::default(),
             backup_file: Mutex::default(),
             backup: Mutex::default(),
@@ -106,6 +109,10 @@ impl Board {
 
     pub(crate) fn set_option_states(&self, states: OptionStates) {
         *lock(&self.option_states) = states;
+    }
+
+    pub(crate) fn set_clock_distance_ms(&self, distance_ms: i64) {
+        *lock(&self.clock_distance_ms) = distance_ms;
     }
 
     pub(crate) fn set_data_directory(&self, directory: PathBuf) {
@@ -169,6 +176,7 @@ impl Board {
             catalog: Arc::clone(&lock(&self.catalog)),
             fragmentation: *lock(&self.fragmentation),
             option_states: lock(&self.option_states).clone(),
+            clock_distance_ms: *lock(&self.clock_distance_ms),
             backup: backup.map(|status| Backup::new(status, wall_ms())),
             started_ms: self.started_ms,
             now_ms: wall_ms(),

@@ -48,6 +48,11 @@ impl Collector for Scrape {
         let Some(report) = &self.view.report else {
             return Ok(());
         };
+        out.gauge(
+            "holdfast_clock_distance_seconds",
+            "How far the system clock is ahead of the log's time. Negative if it is behind.",
+        )
+        .is(self.view.clock_distance_ms as f64 / 1000.0)?;
         connections(out, &report.clients)?;
         commands(out, &report.clients)?;
         data(out, &report.data)?;

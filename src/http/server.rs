@@ -148,6 +148,11 @@ impl HttpServer {
         self.board.set_fragmentation(fragmentation);
     }
 
+    /// Updates how far the node's wall clock is ahead of the log's time.
+    pub fn set_clock_distance_ms(&self, distance_ms: i64) {
+        self.board.set_clock_distance_ms(distance_ms);
+    }
+
     /// Keeps reading the report that a backup leaves in this data directory.
     pub fn watch_backup(&self, data_directory: PathBuf) {
         self.board.set_data_directory(data_directory);

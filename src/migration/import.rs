@@ -244,10 +244,9 @@ async fn load_and_verify(
     path: &Path,
     present: Present,
 ) -> Result<(Tally, Counts), ImportError> {
-    let settings = source::Settings {
-        now_ms: crate::platform::clock::wall_ms(),
-        ..source::Settings::new(&shared.borrow(), path, Commands::Executed, Route::Recovery)
-    };
+    let mut settings =
+        source::Settings::new(&shared.borrow(), path, Commands::Executed, Route::Recovery);
+    settings.now_ms = settings.clock.log_ms_at(settings.wall_ms);
     let executed = read_and_execute(shared, settings.clone(), present).await;
     if matches!(executed, Err(ImportError::Memory)) {
         log_needed_memory(shared, settings).await;

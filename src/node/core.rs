@@ -68,6 +68,14 @@ impl Core {
         }
     }
 
+    /// Runs engine commands whose expiry times are in the log's time already.
+    pub(crate) fn in_log_time<R>(&mut self, run: impl FnOnce(&mut Self) -> R) -> R {
+        let clock = std::mem::take(&mut self.group.keyspace_mut().wall_clock);
+        let result = run(self);
+        self.group.keyspace_mut().wall_clock = clock;
+        result
+    }
+
     /// Whether this node is a replica of a Redis server (REPLICAOF).
     pub(crate) const fn has_primary(&self) -> bool {
         self.config.redis_replication.primary.is_some()

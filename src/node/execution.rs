@@ -1,7 +1,7 @@
 //! [`Execution`]: the commands that this node can run, and the state of the one that is running.
 
 use std::rc::Rc;
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 
 use holdfast_engine::command::Command;
 use holdfast_engine::{Args, CommandError};
@@ -27,7 +27,7 @@ pub(crate) struct Execution {
     is_inside_command: bool,
     is_atomic_block_open: bool,
     /// The first time that the open transaction or script was told.
-    atomic_block_time: Option<SystemTime>,
+    atomic_block_time: Option<i64>,
     /// What can roll back, the outermost first.
     blocks: Vec<Block>,
     messages_count: u64,
@@ -142,11 +142,11 @@ impl Execution {
         self.messages_count += 1;
     }
 
-    /// The wall-clock time, which stands still during a transaction or script.
-    pub(crate) fn frozen_time(&mut self) -> SystemTime {
+    /// `now_us`, or the first one that was given during this transaction or script.
+    pub(crate) fn frozen_time(&mut self, now_us: i64) -> i64 {
         match self.is_atomic_block_open {
-            true => *self.atomic_block_time.get_or_insert_with(SystemTime::now),
-            false => SystemTime::now(),
+            true => *self.atomic_block_time.get_or_insert(now_us),
+            false => now_us,
         }
     }
 

@@ -26,6 +26,7 @@ use holdfast_net::bind::BindError;
 use crate::client::acl::accounts::AccountList;
 use crate::node::core::{Core, Shared};
 use crate::platform::process_info;
+use crate::raft_group::clock;
 
 /// The time between two reports. It is half of the smallest `http-stall-ms`.
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
@@ -57,6 +58,7 @@ pub(crate) async fn run(shared: Shared) {
         http.set_option_states(settings::build(&shared.borrow()));
         http.set_fragmentation(report::fragmentation(&shared.borrow()));
         http.set_history_forecast(report::history_forecast(&shared.borrow().group));
+        http.set_clock_distance_ms(clock::distance_ms(&shared.borrow().group));
         http.publish_backup(|log_ms| {
             let core = shared.borrow();
             core.group.keyspace().clock_records.wall_ms_at(log_ms)

@@ -18,6 +18,16 @@ pub(crate) fn elapsed(since: Instant) -> Duration {
     now().saturating_duration_since(since)
 }
 
+/// A monotonic clock in microseconds. Unlike [`now`], it keeps counting while the host is suspended.
+pub(crate) fn monotonic_us() -> i64 {
+    #[cfg(feature = "simulation")]
+    if let Some(now_us) = super::simulation::WallClock::running_us() {
+        return now_us;
+    }
+    let now = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
+    now.tv_sec * 1_000_000 + now.tv_nsec / 1000
+}
+
 /// The wall clock, in milliseconds since the Unix epoch.
 pub fn wall_ms() -> i64 {
     wall_us() / 1000

@@ -34,6 +34,10 @@ impl WallClock {
         }
     }
 
+    pub(crate) const fn step(&mut self, ms: i64) {
+        self.anchor_us += ms * 1000;
+    }
+
     /// Makes this the thread's wall clock.
     pub(crate) fn select(self) {
         WALL_CLOCK.set(Some(self));
@@ -41,8 +45,12 @@ impl WallClock {
 
     /// The time of the selected clock, if a simulation runs on this thread.
     pub(super) fn now_us() -> Option<i64> {
+        Some(Self::running_us()? + WALL_CLOCK.get()?.anchor_us)
+    }
+
+    /// The time since the selected clock started, if a simulation runs on this thread.
+    pub(super) fn running_us() -> Option<i64> {
         let clock = WALL_CLOCK.get().filter(|_| is_running())?;
-        let passed_us = i64::try_from(super::clock::elapsed(clock.anchor).as_micros()).ok()?;
-        Some(clock.anchor_us + passed_us)
+        i64::try_from(super::clock::elapsed(clock.anchor).as_micros()).ok()
     }
 }

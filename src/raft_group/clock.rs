@@ -1,119 +1,89 @@
-//! The leader's time, which is the only time that commands see. See "Leader clock" in
-//! `docs/internals/invariants.md`.
+//! The log's time, by which keys expire. See "Leader clock" in `docs/internals/invariants.md`.
 //!
-//! The time is monotonic and is slewed towards the wall clock by at most 5 %, so a step of the wall
-//! clock expires nothing at once. A wall clock that is far ahead of the log at the start of a term
-//! is trusted only if a peer's clock agrees, because a wrong one would expire every key with a TTL.
-//! While the two clocks differ, a clock record in the log says by how much.
+//! It follows the monotonic clock, and each leader continues it from the last. The leader slews it
+//! towards its wall clock by 5 %, so a step of that clock expires nothing. While the two differ, a
+//! clock record says by how much, and commands translate absolute times with it.
+//!
+//! - here: the leader's clock
+//! - `estimate`: how other nodes keep up with it
+//! - `distance`: what a node remembers across a restart
+//! - `term`: where a new leader starts
 
-use std::time::{Duration, Instant};
+mod distance;
+mod estimate;
+pub(crate) mod term;
+
+use std::path::Path;
 
 use holdfast_engine::clock::{self as records, ClockRecord, SLEW_PERCENT};
 use holdfast_engine::level::FormatLevel;
 use holdfast_raft::PeerClocks;
-use tracing::{error, info, warn};
+use holdfast_wal::mutants::Regression;
+use tracing::warn;
 
-use crate::platform::clock::{self, wall_us};
+use self::estimate::{Estimate, Logged};
+use crate::platform::clock::{monotonic_us, wall_us};
 use crate::raft_group::RaftGroup;
+use crate::raft_group::replication::Phase;
 
-/// An offset from the wall clock above this is logged as a step.
-const STEP_ALARM_US: i64 = 1_000_000;
+/// A distance from the wall clock above this is reported as a step.
+const STEP_ALARM_MS: u64 = 1_000;
 const US_PER_MS: i64 = 1_000;
 /// The log's clock records predict the wall clock this closely.
 const RECORD_TOLERANCE_MS: i64 = 20;
 /// A reading of both clocks that takes longer is repeated, because the stall would look like a step.
-const READING_TIME_MAX: Duration = Duration::from_millis(1);
+const READING_US_MAX: i64 = 1_000;
 const READINGS_MAX: usize = 8;
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// In a cluster, a clock that is further ahead of the log than this needs a peer's clock that
-/// agrees within the same tolerance.
-const PEER_TOLERANCE: Duration = Duration::from_secs(600);
+const CHECK_INTERVAL_US: i64 = 1_000_000;
 
 /// The clock of a leader.
 #[derive(Debug)]
 pub struct LeaderClock {
-    anchor: Instant,
-    /// In microseconds. Truncating to milliseconds would leave this clock behind, and an expiry
-    /// time that a client computes from its own clock would look too far away.
+    anchor: Reading,
+    /// The log's time at `anchor`, in microseconds. Truncating to milliseconds would leave this clock
+    /// behind, and an expiry time that a client computes from its own clock would look too far away.
     anchor_us: i64,
-    /// The wall clock at `anchor`.
-    anchor_wall_us: i64,
-    /// The sum of the wall clock's steps that no clock record has yet.
-    unrecorded_step_us: i64,
+    /// Predicts the wall clock. `None` while this node has no term of its own.
+    record: Option<ClockRecord>,
     has_reported_step: bool,
-    /// The clocks of the other nodes, in a cluster.
-    peers: Option<PeerClocks>,
-    /// Time continues from the log's until a peer's clock confirms the wall clock.
-    is_distrusted: bool,
+    estimate: Estimate,
 }
 
 impl LeaderClock {
-    /// Starts at the wall clock's time. A term continues from this clock if the wall clock is
-    /// ahead of it, so one that starts after a step expires nothing early.
+    /// Starts at the wall clock's time.
     pub fn start() -> Self {
-        let (anchor, anchor_us) = read_clocks();
+        let anchor = Reading::now();
         Self {
             anchor,
-            anchor_us,
-            anchor_wall_us: anchor_us,
-            unrecorded_step_us: 0,
+            anchor_us: anchor.wall_us,
+            record: None,
             has_reported_step: false,
-            peers: None,
-            is_distrusted: false,
+            estimate: Estimate::new(anchor),
         }
     }
 
-    /// Sets the peer clocks that can confirm this one.
+    /// Sets the clocks of the other nodes, from which this one learns the log's time.
     pub fn set_peer_clocks(&mut self, peers: PeerClocks) {
-        self.peers = Some(peers);
+        self.estimate.set_peers(peers);
+    }
+
+    /// Reads the wall clock's distance from the log's time in a data directory, and keeps it there.
+    pub(crate) fn keep_distance_in(&mut self, dir: &Path) {
+        self.estimate.keep_distance_in(dir);
+    }
+
+    fn start_term(&mut self, now: Reading, start_ms: i64, logged: ClockRecord) {
+        (self.anchor, self.record) = (now, Some(logged));
+        self.anchor_us = start_ms.saturating_mul(US_PER_MS) + now.wall_us % US_PER_MS;
+        self.set_anchor(now);
+        self.estimate.lead(now, start_ms);
     }
 
     /// Advances the clock to `floor_ms`, the latest time in the log, if it is behind.
     pub fn advance_to(&mut self, floor_ms: i64) {
-        self.set_anchor(read_clocks());
+        self.set_anchor(Reading::now());
         self.anchor_us = self.anchor_us.max(floor_ms.saturating_mul(US_PER_MS));
-    }
-
-    /// Sets the clock back to the wall clock if it is ahead, but not below `floor_ms`. A follower
-    /// does not read its wall clock, so it may have missed a correction.
-    fn restart(&mut self, floor_ms: i64) {
-        self.set_anchor(read_clocks());
-        self.anchor_us = self.anchor_us.min(self.anchor_wall_us);
-        self.advance_to(floor_ms);
-    }
-
-    /// How far the clock is ahead of the log, if that exceeds `ahead_max` and no peer's clock
-    /// agrees.
-    fn unconfirmed_lead(&mut self, log_time_ms: i64, ahead_max: Duration) -> Option<Duration> {
-        let now_ms = self.now_ms();
-        let ahead_ms = u64::try_from(now_ms.saturating_sub(log_time_ms)).unwrap_or(0);
-        let ahead = Duration::from_millis(ahead_ms);
-        let agrees = |peers| agrees(peers, now_ms);
-        let is_confirmed = ahead <= ahead_max || self.peers.as_ref().is_some_and(agrees);
-        (!is_confirmed).then_some(ahead)
-    }
-
-    /// Distrusts the wall clock, and continues from `log_time_ms`.
-    fn continue_from(&mut self, log_time_ms: i64) {
-        self.set_anchor(read_clocks());
-        self.anchor_us = log_time_ms.saturating_mul(US_PER_MS);
-        self.unrecorded_step_us = self.anchor_wall_us - self.anchor_us;
-        self.is_distrusted = true;
-    }
-
-    /// Returns to a distrusted wall clock once a peer's clock agrees with it. Called by the cron
-    /// task.
-    pub(crate) fn resync_if_confirmed(&mut self) {
-        if !self.is_distrusted {
-            return;
-        }
-        let wall_us = wall_us();
-        let agrees = |peers| agrees(peers, wall_us / US_PER_MS);
-        if self.peers.as_ref().is_some_and(agrees) {
-            self.advance_to(wall_us / US_PER_MS);
-            self.is_distrusted = false;
-            info!("another node's clock agrees; the leader's time follows the system clock again");
-        }
+        self.set_anchor(self.anchor);
     }
 
     /// The time in milliseconds since the Unix epoch.
@@ -121,141 +91,163 @@ impl LeaderClock {
         self.now_us() / US_PER_MS
     }
 
+    /// The time, and its relation to the wall clock. `None` while this node has no term of its own.
+    pub(super) fn in_term(&mut self) -> Option<(i64, ClockRecord)> {
+        self.record?;
+        Some((self.now_ms(), self.record?))
+    }
+
     fn now_us(&mut self) -> i64 {
-        let now = clock::now();
-        if now.saturating_duration_since(self.anchor) >= CHECK_INTERVAL {
-            self.set_anchor(read_clocks());
+        let (wall_us, now_us) = (wall_us(), monotonic_us());
+        let elapsed_us = now_us - self.anchor.monotonic_us;
+        // The very next command must see a step, because it may carry a time that TIME has shown.
+        let step_us = wall_us - self.anchor.wall_us - elapsed_us;
+        if elapsed_us >= CHECK_INTERVAL_US || step_us.abs() > RECORD_TOLERANCE_MS * US_PER_MS {
+            self.set_anchor(Reading::now());
         }
-        self.us_at(now)
+        self.us_at(now_us)
     }
 
-    /// The time at `now`. It approaches the wall clock at the steady rate that clock records assume.
-    fn us_at(&self, now: Instant) -> i64 {
-        let elapsed_us = self.elapsed_us(now);
+    /// The time at a reading of the monotonic clock. It approaches the wall clock at the steady rate
+    /// that clock records assume.
+    fn us_at(&self, monotonic_us: i64) -> i64 {
+        let elapsed_us = (monotonic_us - self.anchor.monotonic_us).max(0);
         let allowed_us = elapsed_us.saturating_mul(SLEW_PERCENT) / 100;
-        let offset_us = self.anchor_wall_us - self.anchor_us;
+        let offset_us = self.anchor.wall_us - self.anchor_us;
         self.anchor_us + elapsed_us + offset_us.clamp(-allowed_us, allowed_us)
-    }
-
-    fn elapsed_us(&self, now: Instant) -> i64 {
-        let elapsed = now.saturating_duration_since(self.anchor);
-        i64::try_from(elapsed.as_micros()).unwrap_or(i64::MAX / 2)
     }
 
     /// Continues from a reading of both clocks. This must not read the monotonic clock again: the
     /// time between two readings, which can be minutes if the machine stalls, would be lost.
-    fn set_anchor(&mut self, (now, wall_us): (Instant, i64)) {
-        let step_us = wall_us - self.anchor_wall_us - self.elapsed_us(now);
-        if step_us.abs() > RECORD_TOLERANCE_MS * US_PER_MS {
-            self.unrecorded_step_us += step_us;
+    fn set_anchor(&mut self, now: Reading) {
+        (self.anchor_us, self.anchor) = (self.us_at(now.monotonic_us), now);
+        let (log_ms, wall_ms) = (self.anchor_us / US_PER_MS, now.wall_ms());
+        if let Some(record) = &mut self.record
+            && (record.wall_ms_at(log_ms) - wall_ms).abs() > RECORD_TOLERANCE_MS
+        {
+            (record.log_ms, record.wall_ms) = (log_ms, wall_ms);
         }
-        (self.anchor_us, self.anchor_wall_us, self.anchor) = (self.us_at(now), wall_us, now);
-        let offset_us = wall_us - self.anchor_us;
-        if offset_us.abs() > STEP_ALARM_US && !self.has_reported_step {
+        let is_far = wall_ms.abs_diff(log_ms) > STEP_ALARM_MS;
+        if is_far && !self.has_reported_step {
             warn!(
-                offset_ms = offset_us / US_PER_MS,
+                offset_ms = wall_ms - log_ms,
                 "the system clock stepped; the leader's time is slewed towards it"
             );
         }
-        self.has_reported_step = offset_us.abs() > STEP_ALARM_US;
+        self.has_reported_step = is_far;
     }
 }
 
 /// The monotonic clock and the wall clock at the same instant.
-fn read_clocks() -> (Instant, i64) {
-    let mut reading = (clock::now(), 0);
-    for _ in 0..READINGS_MAX {
-        // The wall clock is read first, so a stall leaves the time behind and expires nothing early.
-        let (before, wall_us) = (reading.0, wall_us());
-        reading = (clock::now(), wall_us);
-        if reading.0.saturating_duration_since(before) <= READING_TIME_MAX {
-            break;
+#[derive(Clone, Copy, Debug)]
+struct Reading {
+    monotonic_us: i64,
+    wall_us: i64,
+}
+
+impl Reading {
+    fn now() -> Self {
+        let mut reading = Self {
+            monotonic_us: monotonic_us(),
+            wall_us: 0,
+        };
+        for _ in 0..READINGS_MAX {
+            // The wall clock is read first, so a stall leaves the time behind and expires nothing early.
+            let before_us = reading.monotonic_us;
+            reading.wall_us = wall_us();
+            reading.monotonic_us = monotonic_us();
+            if reading.monotonic_us - before_us <= READING_US_MAX {
+                break;
+            }
         }
+        reading
     }
-    reading
+
+    const fn wall_ms(self) -> i64 {
+        self.wall_us / US_PER_MS
+    }
+}
+
+fn logged(group: &RaftGroup) -> Logged {
+    Logged {
+        time_ms: group.replication.log_time_ms(),
+        record: group.keyspace.clock_records.last(),
+    }
+}
+
+/// Sets the time that commands see. A follower uses the log's time and never its own clock, so that
+/// it hides exactly the keys that the leader has seen expire. So does a node that loads: this time
+/// never falls, and the clock is not checked before a term starts.
+pub(super) fn update_keyspace(group: &mut RaftGroup) {
+    let own = match group.phase() {
+        Phase::Following | Phase::Loading => None,
+        Phase::Leading | Phase::Frozen => group.clock.in_term(),
+    };
+    let logged = || {
+        (
+            group.replication.log_time_ms(),
+            group.keyspace.clock_records.last(),
+        )
+    };
+    let (now_ms, record) = own.unwrap_or_else(logged);
+    group.keyspace.set_now_ms(now_ms);
+    if !Regression::DeadlinesInLogTime.is_enabled() {
+        group.keyspace.wall_clock = record;
+    }
+}
+
+/// Keeps this node ready to continue the log's time. Called by the cron task.
+pub(crate) fn keep_up(group: &mut RaftGroup) {
+    let (now, logged) = (Reading::now(), logged(group));
+    if group.phase() == Phase::Following {
+        group.clock.record = None;
+    }
+    let clock = &mut group.clock;
+    // Without its lease, a leader may have a successor whose time counts.
+    if group.replication.may_serve() && clock.record.is_some() {
+        clock.set_anchor(now);
+        clock.estimate.lead(now, clock.anchor_us / US_PER_MS);
+    } else {
+        clock.estimate.follow(now, logged);
+    }
+    clock.estimate.share(now, logged);
 }
 
 /// Adds a clock record to the open batch if the last one no longer predicts the wall clock.
 /// Returns whether it did.
 pub(crate) fn log_record_if_due(group: &mut RaftGroup) -> bool {
-    if !group.may_log_control()
-        || group.keyspace.format_level() < FormatLevel::FOUR
-        || group.replication.is_quorum_out_of_space()
-    {
+    if !group.may_log_control() || group.replication.is_quorum_out_of_space() {
         return false;
     }
-    let clock = &mut group.clock;
-    clock.set_anchor(read_clocks());
-    let record = ClockRecord {
-        log_ms: clock.anchor_us / US_PER_MS,
-        wall_ms: clock.anchor_wall_us / US_PER_MS,
-        step_ms: clock.unrecorded_step_us / US_PER_MS,
-    };
-    let predicted_ms = group.keyspace.clock_records.wall_ms_at(record.log_ms);
-    if (predicted_ms - record.wall_ms).abs() <= RECORD_TOLERANCE_MS {
-        return false;
-    }
-    clock.unrecorded_step_us = 0;
     group.update_time();
-    records::log(&mut group.keyspace, &mut group.replication.effects, record);
-    true
+    records::log_if_new(&mut group.keyspace, &mut group.replication.effects)
 }
 
-/// Whether some peer's clock is within the tolerance of `now_ms`.
-fn agrees(peers: &PeerClocks, now_ms: i64) -> bool {
-    let is_near = |other: &i64| u128::from(other.abs_diff(now_ms)) <= PEER_TOLERANCE.as_millis();
-    peers.others_ms().iter().any(is_near)
+/// Whether two records give expiry times that are a step apart at this log time.
+pub(crate) fn is_step(one: ClockRecord, other: ClockRecord, log_ms: i64) -> bool {
+    one.wall_ms_at(log_ms).abs_diff(other.wall_ms_at(log_ms)) > STEP_ALARM_MS
 }
 
-/// The system clock of a single node is so far ahead of its log that the node must not serve.
-#[derive(Debug)]
-pub(crate) struct ClockTooFarAhead;
+/// How far this node's wall clock is ahead of the log's time. Negative if it is behind.
+pub(crate) fn distance_ms(group: &RaftGroup) -> i64 {
+    let now = Reading::now();
+    now.wall_ms() - group.clock.estimate.own(now, logged(group)).ms
+}
 
-/// Starts the time of a new leader: from the system clock if that is plausible, else from the log.
-///
-/// # Errors
-/// The clock of a single node is more than `ahead_max` ahead of the log, and keys would expire.
-pub(crate) fn start_term(
-    group: &mut RaftGroup,
-    ahead_max: Duration,
-) -> Result<(), ClockTooFarAhead> {
-    let log_time_ms = group.replication.log_time_ms();
-    // This leader's clock record must not apply to the last batch of the previous one. If that was
-    // this node, its commands may have seen a later time than the log has.
-    let first_ms = log_time_ms.max(group.keyspace.now_ms()).saturating_add(1);
-    group.clock.restart(first_ms);
-    // A wall clock that is ahead of the previous leader's cannot be told from time without writes.
-    let previous_ms = group.keyspace.clock_records.wall_ms_at(first_ms);
-    let step_us = group.clock.anchor_wall_us - previous_ms.saturating_mul(US_PER_MS);
-    group.clock.unrecorded_step_us = step_us.min(0);
-    let is_single_node = !group.has_other_members();
-    let plausible = if is_single_node || ahead_max == Duration::MAX {
-        ahead_max
-    } else {
-        PEER_TOLERANCE
-    };
-    // In a cluster the next leader's time continues from this one's, so a wrong time would stay.
-    let may_harm = log_time_ms > 0 && (!is_single_node || group.keyspace.has_deadlines());
-    let ahead = group.clock.unconfirmed_lead(log_time_ms, plausible);
-    let Some(ahead) = ahead.filter(|_| may_harm) else {
-        return Ok(());
-    };
-    group.clock.continue_from(first_ms);
-    let ahead_seconds = ahead.as_secs();
-    if is_single_node {
-        error!(
-            ahead_seconds,
-            "the system clock is so far ahead of the log that keys could expire early; correct it, or, if it is \
-             right, start with --holdfast-clock-ahead-max 0"
-        );
-        return Err(ClockTooFarAhead);
+/// What to add to this node's wall clock to get the leader's, which absolute expiry times mean. It
+/// is 0 unless the two certainly differ.
+pub(crate) fn correction_ms(group: &RaftGroup) -> i64 {
+    if group.phase() != Phase::Following || group.keyspace.format_level() < FormatLevel::FOUR {
+        return 0;
     }
-    error!(
-        ahead_seconds,
-        "ALARM: the system clock is far ahead of the log, and no other node's clock agrees; time continues from \
-         the log, so that nothing expires early; correct this machine's clock"
-    );
-    Ok(())
+    let (now, logged) = (Reading::now(), logged(group));
+    let time = group.clock.estimate.own(now, logged);
+    let correction_ms = logged.record.wall_ms_at(time.ms) - now.wall_ms();
+    let error_ms = time.error_ms.unwrap_or(u64::MAX);
+    match correction_ms.unsigned_abs() > error_ms.saturating_add(distance::TOLERANCE_MS) {
+        true => correction_ms,
+        false => 0,
+    }
 }
 
 #[cfg(test)]
@@ -267,14 +259,14 @@ mod tests {
     fn a_stepped_wall_clock_is_followed_slowly_and_never_backwards() {
         let mut clock = LeaderClock::start();
         clock.anchor_us = 1_000_000;
-        let later = clock.anchor + Duration::from_millis(1);
+        let later_us = clock.anchor.monotonic_us + 1000;
         for (wall_us, want) in [
             (9_999_999, 1_001_050),
             (0, 1_000_950),
             (1_000_010, 1_001_010),
         ] {
-            clock.anchor_wall_us = wall_us;
-            assert_eq!(clock.us_at(later), want);
+            clock.anchor.wall_us = wall_us;
+            assert_eq!(clock.us_at(later_us), want);
         }
     }
 
@@ -282,23 +274,24 @@ mod tests {
     fn one_record_predicts_the_wall_clock_throughout_a_slew() {
         for step_ms in [120_000, -120_000] {
             let mut clock = LeaderClock::start();
-            let (began, log_ms) = (clock.anchor, clock.anchor_us / US_PER_MS);
-            let wall_ms = log_ms + step_ms;
+            let began = clock.anchor;
+            clock.start_term(began, began.wall_ms(), ClockRecord::default());
             let record = ClockRecord {
-                log_ms,
-                wall_ms,
-                step_ms,
+                log_ms: began.wall_ms(),
+                wall_ms: began.wall_ms() + step_ms,
+                step_ms: 0,
             };
-            for ms in (0..3_000_000_u32).step_by(103) {
-                let (now, wall_ms) = (
-                    began + Duration::from_millis(ms.into()),
-                    wall_ms + i64::from(ms),
-                );
-                clock.set_anchor((now, wall_ms * US_PER_MS));
-                let error_ms = record.wall_ms_at(clock.anchor_us / US_PER_MS) - wall_ms;
+            for ms in (0..3_000_000).step_by(103) {
+                let now = Reading {
+                    monotonic_us: began.monotonic_us + ms * US_PER_MS,
+                    wall_us: began.wall_us + (step_ms + ms) * US_PER_MS,
+                };
+                clock.set_anchor(now);
+                assert_eq!(clock.record, Some(record));
+                let error_ms = record.wall_ms_at(clock.anchor_us / US_PER_MS) - now.wall_ms();
                 assert!(error_ms.abs() <= 2, "{error_ms} ms after {ms} ms");
             }
-            assert_eq!(clock.anchor_us, clock.anchor_wall_us);
+            assert_eq!(clock.anchor_us, clock.anchor.wall_us);
         }
     }
 
@@ -308,17 +301,21 @@ mod tests {
         let (began, began_us) = (clock.anchor, clock.anchor_us);
         // Each reading is used long after it was taken.
         for seconds in 1..=600 {
-            clock.set_anchor((began + Duration::from_secs(seconds), wall_us()));
+            let monotonic_us = began.monotonic_us + seconds * 1_000_000;
+            clock.set_anchor(Reading {
+                monotonic_us,
+                ..began
+            });
         }
         let passed_us = clock.anchor_us - began_us;
-        // The wall clock has barely moved, so slewing towards it may cost 5 %.
+        // The wall clock has not moved, so slewing towards it may cost 5 %.
         assert!(passed_us >= 570_000_000, "{passed_us} µs of 600 s");
     }
 
     #[test]
     fn the_clock_keeps_up_with_a_steady_wall_clock() {
         let is_behind = |_: &i32| {
-            std::thread::sleep(Duration::from_micros(137));
+            std::thread::sleep(std::time::Duration::from_micros(137));
             let mut clock = LeaderClock::start();
             let wall = wall_us();
             clock.now_us() < wall - 10
@@ -334,62 +331,5 @@ mod tests {
         let mut clock = LeaderClock::start();
         clock.advance_to(far);
         assert!(clock.now_ms() >= far);
-    }
-
-    #[test]
-    fn a_clock_far_ahead_of_the_log_needs_another_that_agrees() {
-        let day = Duration::from_secs(86_400);
-        let log_time_ms = wall_ms() - 3_600_000;
-        let mut clock = LeaderClock::start();
-        assert_eq!(
-            clock.unconfirmed_lead(log_time_ms, day),
-            None,
-            "a single node"
-        );
-        let ahead = clock.unconfirmed_lead(log_time_ms, day / 48);
-        assert_eq!(ahead.map(|ahead| ahead.as_secs() / 60), Some(60));
-
-        let peers = PeerClocks::new(wall_ms);
-        clock.set_peer_clocks(peers.clone());
-        assert!(
-            clock
-                .unconfirmed_lead(log_time_ms, PEER_TOLERANCE)
-                .is_some()
-        );
-        assert_eq!(
-            clock.unconfirmed_lead(wall_ms() - 1000, PEER_TOLERANCE),
-            None
-        );
-        clock.continue_from(log_time_ms);
-        peers.heard(2, log_time_ms);
-        clock.resync_if_confirmed();
-        assert!(clock.now_ms() < log_time_ms + 60_000, "nobody agrees");
-        peers.heard(3, wall_ms() + 1000);
-        clock.resync_if_confirmed();
-        assert!(clock.now_ms() >= wall_ms() - 10);
-        assert_eq!(clock.unconfirmed_lead(log_time_ms, PEER_TOLERANCE), None);
-    }
-
-    #[test]
-    fn a_term_starts_ahead_of_a_corrected_wall_clock_only_if_the_log_is() {
-        for (log_minutes, want_minutes) in [(-3, 0), (2, 2)] {
-            let began_ms = wall_ms();
-            let mut clock = LeaderClock::start();
-            // The wall clock was five minutes ahead.
-            clock.anchor_us += 300_000_000;
-            clock.anchor_wall_us += 300_000_000;
-            clock.restart(began_ms + log_minutes * 60_000);
-            assert_eq!((clock.now_ms() - began_ms) / 60_000, want_minutes);
-        }
-    }
-
-    #[test]
-    fn a_term_does_not_start_at_a_stepped_wall_clock() {
-        let mut clock = LeaderClock::start();
-        clock.anchor_us -= 3_600_000_000; // the wall clock is an hour ahead of where it was
-        let before = clock.now_ms();
-        clock.restart(before - 5);
-        let gained = clock.now_ms() - before;
-        assert!((0..60_000).contains(&gained), "{gained} ms at once");
     }
 }

@@ -11,7 +11,7 @@
 //! | `snapshots`, `loading` | take a snapshot; load one and replay the log |
 //! | `purges` | which purges of the history were requested and done |
 //! | `leadership` | tracks a leadership transfer |
-//! | `clock` | the leader's monotonic time |
+//! | `clock` | the log's time, and its distance from the wall clock |
 //! | `peer_options` | turns the cluster options into Raft's peer options |
 //! | `consistency` | makes the nodes compare their data |
 //! | `format_level` | decides when the leader raises the format level |
@@ -164,15 +164,9 @@ impl RaftGroup {
         self.raft().membership().nodes.len() > 1
     }
 
-    /// Sets the time that commands see. A follower uses the log's time and never its own clock,
-    /// so that it hides exactly the keys that the leader has seen expire. So does a node that loads:
-    /// this time never falls, and the clock is not checked before a term starts.
+    /// Sets the time that commands see.
     pub(crate) fn update_time(&mut self) {
-        let now_ms = match self.phase() {
-            Phase::Following | Phase::Loading => self.replication.log_time_ms(),
-            Phase::Leading | Phase::Frozen => self.clock.now_ms(),
-        };
-        self.keyspace.set_now_ms(now_ms);
+        clock::update_keyspace(self);
     }
 
     /// The engine, which changes the keyspace and records the effects in the open batch.

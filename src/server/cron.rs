@@ -15,7 +15,7 @@ use crate::node::{changes, log_space, settings, sharding, source, uploads};
 use crate::platform::allocator::Trimmer;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
-use crate::raft_group::{consistency, leadership, loading};
+use crate::raft_group::{clock as log_time, consistency, leadership, loading};
 
 /// Runs until the process exits.
 pub(super) async fn run(shared: Shared) {
@@ -41,7 +41,7 @@ pub(super) async fn run(shared: Shared) {
 }
 
 fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
-    core.group.clock_mut().resync_if_confirmed();
+    log_time::keep_up(&mut core.group);
     core.tick();
     core.process.stats_mut().sample_rates();
     core.process.sample_memory_peak();
@@ -60,6 +60,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
         return;
     }
     record_longest_fsync(core);
+    replicas::resync_after_clock_step(core);
     replicas::ping_if_due(core);
     idle::check_sessions(core, last_idle_check);
     tracking::limit_tracking(core);
@@ -91,7 +92,7 @@ fn record_clock(core: &mut Core) {
     if core.group.replication().may_serve()
         && !core.is_quiesced()
         && !core.jobs.is_loading_import()
-        && crate::raft_group::clock::log_record_if_due(&mut core.group)
+        && log_time::log_record_if_due(&mut core.group)
     {
         completion::propagate(core);
     }

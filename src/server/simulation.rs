@@ -206,6 +206,11 @@ impl Node {
         self.with_core(|core| crate::node::logins::check::lacks_quorum(core))
     }
 
+    /// Sets the wall clock forward, or back if `ms` is negative.
+    pub const fn step_wall_clock(&mut self, ms: i64) {
+        self.wall_clock.step(ms);
+    }
+
     /// Requests a snapshot, as BGSAVE does.
     pub fn request_save(&self) {
         self.with_core(|core| snapshots::request(&mut core.group, Purpose::Save));

@@ -128,6 +128,8 @@ pub(super) fn build_core(
             .use_id_range_of(identity.node_id);
         core.group.clock_mut().set_peer_clocks(peers.clocks.clone());
     }
+    core.group.clock_mut().keep_distance_in(&config.dir);
+    crate::raft_group::clock::keep_up(&mut core.group);
     core.group.set_format_levels(claim.format_levels.clone());
     core.group.set_initial_import(claim.initial_import.clone());
     source::start(&mut core);

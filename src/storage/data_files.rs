@@ -11,9 +11,9 @@ use holdfast_config::Config;
 use holdfast_wal::archive::{self, HISTORY_DIRECTORY};
 
 use crate::storage::history::{self, records};
-use crate::storage::identity;
 use crate::storage::marker::Marker;
 use crate::storage::snapshot::files;
+use crate::storage::{clock_file, identity};
 
 /// The Raft log's directory, within the data directory.
 pub(crate) const LOG_DIRECTORY: &str = "wal";
@@ -65,6 +65,7 @@ fn default_history(config: &Config) -> Option<PathBuf> {
 fn is_own_name(name: &str) -> bool {
     identity::is_own_name(name)
         || records::is_own_name(name)
+        || clock_file::is_own_name(name)
         || Marker::is_own_name(name)
         || files::is_own_name(name)
         || holdfast_raft::is_incoming_snapshot(name)

@@ -4,12 +4,14 @@
 //! |---|---|
 //! | `identity` | records which node and cluster the directory belongs to |
 //! | `data_files`, `marker` | list Holdfast's own files; record facts that a restart needs |
+//! | `clock_file` | keeps the distance between the wall clock and the log's time |
 //! | `first_log` | creates the log exactly once |
 //! | `newer` | finds files that a newer version wrote |
 //! | `snapshot` | writes, verifies, names and reads snapshot files |
 //! | `history` | keeps base snapshots and archived segments within their limits |
 //! | `export` | rewrites a snapshot for another server |
 
+pub(crate) mod clock_file;
 pub(crate) mod data_files;
 pub mod export;
 pub(crate) mod first_log;

@@ -436,3 +436,15 @@ tests:
             exp_annotations:
               summary: "All nodes of Raft group gone have vanished"
               description: "Start them, or follow docs/runbooks/lost-cluster.md. Silence this for a day if the group was removed or recovered."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_clock_distance_seconds{job="holdfast", instance="right"}', values: "0.3x10"}
+      - {series: 'holdfast_clock_distance_seconds{job="holdfast", instance="behind"}', values: "-28800+3x10"}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: HoldfastClockDistance
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "behind", severity: "warning"}
+            exp_annotations:
+              summary: "The clock of behind differs from the log's time"
+              description: "Compare the clocks of all nodes, and correct the wrong ones. The distance then shrinks by itself: docs/server.md#clocks."

@@ -44,6 +44,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees frequent leader changes"
           description: "Check fsync latency and the network, or raise holdfast-election-timeout-ms."
+      - alert: HoldfastClockDistance
+        expr: abs(holdfast_clock_distance_seconds) > 2
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} differs from the log's time"
+          description: "Compare the clocks of all nodes, and correct the wrong ones. The distance then shrinks by itself: docs/server.md#clocks."
       - alert: HoldfastWritesRefused
         expr: holdfast_writes_refused == 1
         for: 30s

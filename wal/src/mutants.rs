@@ -163,6 +163,10 @@ pub enum Regression {
     PendingSettingForgotten,
     /// `pending-setting-unchecked`: a leader logs a pending CONFIG SET that was judged by an older state.
     PendingSettingUnchecked,
+    /// `term-starts-at-wall-clock`: a new leader starts at its wall clock instead of continuing the log's time.
+    TermStartsAtWallClock,
+    /// `deadlines-in-log-time`: absolute expiry times are taken to be in the log's time.
+    DeadlinesInLogTime,
 }
 
 #[cfg(not(any(test, feature = "mutants")))]
@@ -213,6 +217,8 @@ impl Regression {
             "forwarded-select-fails" => Some(Self::ForwardedSelectFails),
             "pending-setting-forgotten" => Some(Self::PendingSettingForgotten),
             "pending-setting-unchecked" => Some(Self::PendingSettingUnchecked),
+            "term-starts-at-wall-clock" => Some(Self::TermStartsAtWallClock),
+            "deadlines-in-log-time" => Some(Self::DeadlinesInLogTime),
             _ => None,
         }
     }

@@ -16,8 +16,7 @@ use std::time::Duration;
 use holdfast_wal::mutants::{Mutant, has};
 use tokio::time::Instant;
 
-pub(crate) use clock::Awake;
-use clock::Clock;
+pub(crate) use clock::{Awake, Clock};
 
 /// No lease is held.
 const NONE: u64 = 0;

@@ -1,23 +1,63 @@
-//! The wall clocks of other nodes, as reported in their latest handshakes.
+//! The clocks of other nodes, as reported in their latest handshakes.
 //!
-//! The server distrusts a large clock jump unless a peer agrees. See "Leader clock" in
+//! A new leader continues the log's time from them. See "Leader clock" in
 //! `docs/internals/invariants.md`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::Duration;
 
-/// The wall clocks of this node and its peers. Clones share them.
+use serde::{Deserialize, Serialize};
+
+use crate::state::lease::Clock;
+
+/// The error of a [`LogTime`] grows by the time that passes, divided by this.
+const DRIFT_DIVISOR: u64 = 20;
+
+/// What a node takes the log's time to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogTime {
+    /// In Unix milliseconds.
+    pub ms: i64,
+    /// How far that may be from the time of the leader that it comes from. `None` if it comes from
+    /// no leader, but is a guess by the node's wall clock.
+    pub error_ms: Option<u64>,
+}
+
+impl LogTime {
+    /// The same clock, `elapsed` later.
+    #[must_use]
+    pub fn after(self, elapsed: Duration) -> Self {
+        let ms = millis(elapsed);
+        Self {
+            ms: self.ms.saturating_add_unsigned(ms),
+            error_ms: self
+                .error_ms
+                .map(|it| it.saturating_add(ms / DRIFT_DIVISOR)),
+        }
+    }
+}
+
+/// The clocks of this node and its peers. Clones share them.
 #[derive(Clone, Debug)]
 pub struct PeerClocks {
     own_ms: fn() -> i64,
-    readings: Arc<Mutex<BTreeMap<u64, Reading>>>,
+    /// Measures the age of readings.
+    clock: Clock,
+    readings: Arc<Mutex<Readings>>,
+}
+
+#[derive(Debug, Default)]
+struct Readings {
+    own: Option<(LogTime, Duration)>,
+    peers: BTreeMap<u64, Reading>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Reading {
     wall_ms: i64,
-    at: Instant,
+    log_time: LogTime,
+    at: Duration,
 }
 
 impl PeerClocks {
@@ -26,31 +66,75 @@ impl PeerClocks {
     pub fn new(own_ms: fn() -> i64) -> Self {
         Self {
             own_ms,
+            clock: Clock::start(),
             readings: Arc::default(),
         }
     }
 
-    /// The estimated current time on each peer's clock, in Unix milliseconds.
+    /// The estimated current time on each peer's wall clock, in Unix milliseconds.
     #[must_use]
     pub fn others_ms(&self) -> Vec<i64> {
-        let now_of = |reading: &Reading| {
-            let since = i64::try_from(reading.at.elapsed().as_millis()).unwrap_or(i64::MAX);
-            reading.wall_ms.saturating_add(since)
-        };
-        self.lock().values().map(now_of).collect()
+        let now_of = |it: &Reading| it.wall_ms.saturating_add_unsigned(millis(self.age(it.at)));
+        self.lock().peers.values().map(now_of).collect()
+    }
+
+    /// What each peer takes the log's time to be now.
+    #[must_use]
+    pub fn log_times(&self) -> Vec<LogTime> {
+        let now_of = |it: &Reading| it.log_time.after(self.age(it.at));
+        self.lock().peers.values().map(now_of).collect()
+    }
+
+    /// Sets what this node's handshakes say about the log's time.
+    pub fn announce(&self, now: LogTime) {
+        self.lock().own = Some((now, self.clock.now()));
     }
 
     pub(crate) fn own_ms(&self) -> i64 {
         (self.own_ms)()
     }
 
-    /// Records that the clock of node `id` shows `wall_ms` now.
-    pub fn heard(&self, id: u64, wall_ms: i64) {
-        let at = Instant::now();
-        self.lock().insert(id, Reading { wall_ms, at });
+    pub(crate) fn own_log_time(&self) -> Option<LogTime> {
+        let (time, at) = self.lock().own?;
+        Some(time.after(self.age(at)))
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Reading>> {
+    /// Records that the wall clock of node `id` shows `wall_ms` now.
+    pub fn heard(&self, id: u64, wall_ms: i64) {
+        self.heard_with(id, wall_ms, None);
+    }
+
+    /// Like [`Self::heard`]. An older release tells no log time, and would lead by its wall clock.
+    pub(crate) fn heard_with(&self, id: u64, wall_ms: i64, log_time: Option<LogTime>) {
+        let by_wall_clock = LogTime {
+            ms: wall_ms,
+            error_ms: None,
+        };
+        let reading = Reading {
+            wall_ms,
+            log_time: log_time.unwrap_or(by_wall_clock),
+            at: self.clock.now(),
+        };
+        self.lock().peers.insert(id, reading);
+    }
+
+    fn age(&self, at: Duration) -> Duration {
+        self.clock.now().saturating_sub(at)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Readings> {
         self.readings.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// A time that has travelled for at most `delay`. It stays a lower bound.
+pub(super) fn received(time: LogTime, delay: Duration) -> LogTime {
+    LogTime {
+        error_ms: time.error_ms.map(|it| it.saturating_add(millis(delay))),
+        ..time
+    }
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

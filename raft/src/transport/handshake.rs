@@ -20,9 +20,11 @@ use bytes::BufMut as _;
 use hmac::{Hmac, Mac as _};
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
+use tokio::time::Instant;
 
 use crate::ClusterId;
 use crate::transport::announced::Announced;
+use crate::transport::clocks::{self, LogTime};
 use crate::transport::frame::{Frame, Link, malformed};
 use crate::transport::membership_status::{Confirmed, MembershipAt};
 use crate::transport::message::kind;
@@ -67,6 +69,30 @@ struct Introduction {
     #[serde(rename = "about")]
     info: NodeInfo,
     proof: Proof,
+    /// Outside `info`: an older node checks the proof against the fields that it knows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    log_time: Option<LogTime>,
+}
+
+impl Introduction {
+    fn new(info: NodeInfo, proof: Proof) -> Self {
+        let log_time = info.log_time;
+        Self {
+            info,
+            proof,
+            log_time,
+        }
+    }
+
+    /// `asked` is when the message was sent that this one answers.
+    fn into_info(self, asked: Instant) -> NodeInfo {
+        NodeInfo {
+            log_time: self
+                .log_time
+                .map(|it| clocks::received(it, asked.elapsed())),
+            ..self.info
+        }
+    }
 }
 
 /// What a node tells an authenticated peer about itself.
@@ -97,6 +123,9 @@ pub(crate) struct NodeInfo {
     pub(crate) members_at: Vec<([u8; 16], String)>,
     /// Its wall clock, in Unix milliseconds.
     pub(crate) wall_ms: i64,
+    /// What it takes the log's time to be. Releases before 0.5.0 do not tell.
+    #[serde(skip)]
+    pub(crate) log_time: Option<LogTime>,
 }
 
 /// An authenticated caller.
@@ -212,8 +241,9 @@ pub(crate) async fn call(
     secrets: Secrets<'_>,
     (from, to): (u64, u64),
     purpose: Purpose,
-    (announced, info): (Announced, NodeInfo),
+    (announced, mut info): (Announced, NodeInfo),
 ) -> io::Result<NodeInfo> {
+    let began = Instant::now();
     let announced = announced.for_purpose(purpose);
     let hello = to_json(&Hello {
         version: PROTOCOL_VERSION,
@@ -241,13 +271,15 @@ pub(crate) async fn call(
 
     transcript.add(&to_json(&info));
     let proof = transcript.proof(OF_CALLER);
-    send(link, kind::PROOF, &to_json(&Introduction { info, proof })).await?;
+    info.log_time = info.log_time.map(|it| it.after(began.elapsed()));
+    let asked = Instant::now();
+    send(link, kind::PROOF, &to_json(&Introduction::new(info, proof))).await?;
 
     let (welcome, _) = receive::<Introduction>(link, kind::WELCOME).await?;
     transcript.add(&to_json(&welcome.info));
     transcript.check(OF_WELCOME, &welcome.proof)?;
     link.trust();
-    Ok(welcome.info)
+    Ok(welcome.into_info(asked))
 }
 
 /// Runs the answerer's side up to the caller's proof. [`Answer::welcome`] or [`Answer::refuse`]
@@ -283,6 +315,7 @@ pub(crate) async fn answer(
         new_proof: secrets.previous.map(|_| prove(secrets.current)),
         announced: announced.for_purpose(hello.purpose),
     };
+    let asked = Instant::now();
     send(link, kind::CHALLENGE, &to_json(&challenge)).await?;
 
     let (introduction, _) = receive::<Introduction>(link, kind::PROOF).await?;
@@ -297,7 +330,7 @@ pub(crate) async fn answer(
         id: hello.from,
         to: hello.to,
         purpose: hello.purpose,
-        info: introduction.info,
+        info: introduction.into_info(asked),
     };
     Ok((caller, Answer { transcript }))
 }
@@ -315,7 +348,12 @@ impl Answer {
     pub(crate) async fn welcome(mut self, link: &mut Link, info: NodeInfo) -> io::Result<()> {
         self.transcript.add(&to_json(&info));
         let proof = self.transcript.proof(OF_WELCOME);
-        send(link, kind::WELCOME, &to_json(&Introduction { info, proof })).await?;
+        send(
+            link,
+            kind::WELCOME,
+            &to_json(&Introduction::new(info, proof)),
+        )
+        .await?;
         link.trust();
         Ok(())
     }

@@ -115,6 +115,7 @@ impl LocalNode {
             peer_address: own.map_or_else(String::new, |own| own.peer_address.clone()),
             members_at: self.address_book.advertised(),
             wall_ms: self.options.clocks.own_ms(),
+            log_time: self.options.clocks.own_log_time(),
         }
     }
 
@@ -173,7 +174,9 @@ impl LocalNode {
 
     /// Records the clock and the addresses from a peer's handshake.
     pub(crate) fn note_peer(&self, id: u64, info: &NodeInfo) {
-        self.options.clocks.heard(id, info.wall_ms);
+        self.options
+            .clocks
+            .heard_with(id, info.wall_ms, info.log_time);
         self.address_book.reported(&info.dir_id, &info.peer_address);
         for (dir_id, address) in &info.members_at {
             self.address_book.reported(dir_id, address);

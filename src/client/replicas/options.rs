@@ -20,12 +20,12 @@ const VALKEY_WITH_MINIMAL_LENGTHS: (i64, i64) = (9, 1);
 pub(crate) struct StreamFormat {
     pub(crate) data: ReplicaFormat,
     pub(crate) back_length: BackLength,
-    pub(super) state: SentState,
+    pub(crate) state: SentState,
 }
 
 /// Which changes of state other than keys a replica gets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum SentState {
+pub(crate) enum SentState {
     /// Those of function libraries, as from Redis.
     #[default]
     Libraries,

@@ -242,6 +242,7 @@ impl<'a> Translator<'a> {
         if let ValueRef::Hash(hash) = entry.value() {
             for &field in &correction.fields {
                 if let Some(at_ms) = hash.deadline(field) {
+                    let at_ms = keyspace.wall_clock.shown_deadline(at_ms);
                     self.expire_fields(key, at_ms.to_string().as_bytes(), &[field]);
                 }
             }

@@ -57,7 +57,7 @@ pub(super) fn as_whole_values(
     Ok(Some(effects))
 }
 
-fn effects_of(
+pub(super) fn effects_of(
     mut database: DatabaseIndex,
     mut unit: &[u8],
 ) -> impl Iterator<Item = (DatabaseIndex, Vec<&[u8]>)> + Clone {

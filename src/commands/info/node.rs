@@ -50,6 +50,10 @@ pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
         "server_time_usec",
         crate::platform::clock::wall_ms().saturating_mul(1000),
     );
+    text.line(
+        "clock_distance_ms",
+        crate::raft_group::clock::distance_ms(&core.group),
+    );
     text.line("uptime_in_seconds", uptime);
     text.line("uptime_in_days", uptime / 86_400);
     text.line("hz", config.hz);

@@ -166,8 +166,8 @@ pub(super) const OPTIONS: &[Row] = &[
         },
     ),
     integer("holdfast-clock-ahead-max", 0, INT_MAX, "2592000").at_start_unlike_redis().sets(
-        "A single node with expiring keys refuses to start if its clock is more than this many seconds ahead of the log. In a \
-         cluster, another node's clock must agree within ten minutes instead. 0 trusts any clock.",
+        "A single node with expiring keys refuses to start if its clock is more than this many seconds ahead of the log. \
+         With 0, a start of all nodes sets the log's time forward to the leader's clock, which can expire keys early.",
         |config, value| {
             config.clock_ahead_max = match value.unsigned(u64::MAX) {
                 0 => Duration::MAX,

@@ -61,10 +61,14 @@ fn append_for(engine: &mut Engine<'_>, rule: &Rule, pending: &Pending) {
             ..Change::FLUSH
         });
     }
+    let shown = |at_ms| engine.keyspace.wall_clock.shown_deadline(at_ms);
     for note in &pending.notes {
         if rule.covers(note.database, words.get(note.key)) {
-            for_each_change(engine.keyspace, note, words, |change| {
+            for_each_change(engine.keyspace, note, words, |mut change| {
                 if rule.ops.contains(&change.op) {
+                    for state in change.old.iter_mut().chain(&mut change.new) {
+                        state.expires_at_ms = state.expires_at_ms.map(shown);
+                    }
                     changes.push(change);
                 }
             });

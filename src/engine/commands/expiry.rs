@@ -263,7 +263,7 @@ fn set_deadline(
     let (key, time) = (context.key(args.next()?), args.next()?);
     let conditions = Conditions::read(args)?;
     let time = parse_i64(time).ok_or(CommandError::NotAnInteger)?;
-    let deadline = unit.deadline_ms(time, context.now_ms());
+    let deadline = unit.deadline_ms(time, context.keyspace.now());
     let deadline = deadline.ok_or(CommandError::InvalidExpireTime(command))?;
     let found = context
         .entry(key)
@@ -314,8 +314,8 @@ fn ttl(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let now_ms = context.now_ms();
-    reply_deadline(context, args, reply, |at| to_seconds((at - now_ms).max(0)))
+    let now = context.keyspace.now();
+    reply_deadline(context, args, reply, |at| to_seconds(now.ttl_ms(at)))
 }
 
 fn pttl(
@@ -323,8 +323,8 @@ fn pttl(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let now_ms = context.now_ms();
-    reply_deadline(context, args, reply, |at| (at - now_ms).max(0))
+    let now = context.keyspace.now();
+    reply_deadline(context, args, reply, |at| now.ttl_ms(at))
 }
 
 fn expiretime(
@@ -332,7 +332,10 @@ fn expiretime(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    reply_deadline(context, args, reply, to_seconds)
+    let clock = context.keyspace.now().clock;
+    reply_deadline(context, args, reply, |at| {
+        to_seconds(clock.shown_deadline(at))
+    })
 }
 
 fn pexpiretime(
@@ -340,7 +343,8 @@ fn pexpiretime(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    reply_deadline(context, args, reply, |at| at)
+    let clock = context.keyspace.now().clock;
+    reply_deadline(context, args, reply, |at| clock.shown_deadline(at))
 }
 
 fn to_seconds(ms: i64) -> i64 {

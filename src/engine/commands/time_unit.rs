@@ -1,6 +1,7 @@
 //! Units of time arguments: seconds or milliseconds, relative or since the Unix epoch.
 
 use crate::args::Args;
+use crate::clock::Now;
 use crate::command::{Argument, ArgumentKind};
 
 /// The command table's descriptions of the expiration options.
@@ -45,13 +46,16 @@ impl TimeUnit {
         matches!(self, Self::SecondsSinceEpoch | Self::MillisecondsSinceEpoch)
     }
 
-    /// Converts `time` to an expiry time in Unix milliseconds. `None` on overflow.
-    pub(super) fn deadline_ms(self, time: i64, now_ms: i64) -> Option<i64> {
+    /// Converts `time` to a stored expiry time. `None` on overflow.
+    pub(super) fn deadline_ms(self, time: i64, now: Now) -> Option<i64> {
         let unit_ms = match self {
             Self::Seconds | Self::SecondsSinceEpoch => 1000,
             Self::Milliseconds | Self::MillisecondsSinceEpoch => 1,
         };
-        let base_ms = if self.is_absolute() { 0 } else { now_ms };
-        time.checked_mul(unit_ms)?.checked_add(base_ms)
+        let ms = time.checked_mul(unit_ms)?;
+        match self.is_absolute() {
+            true => Some(now.clock.stored_deadline(ms)),
+            false => now.deadline_in(ms),
+        }
     }
 }

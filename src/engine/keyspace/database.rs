@@ -309,6 +309,14 @@ impl Database {
         first.is_some_and(|first| first.ms() <= now_ms)
     }
 
+    pub(super) fn overdue_count(&self, now_ms: i64) -> usize {
+        let count = |index: &BTreeSet<Deadline>| {
+            let overdue = index.iter().take_while(|it| it.ms() <= now_ms);
+            overdue.count()
+        };
+        count(&self.deadlines) + count(&self.record_deadlines)
+    }
+
     /// How many hashes have fields that expire.
     pub(super) fn expiring_hashes_len(&self) -> usize {
         self.field_deadlines.len()

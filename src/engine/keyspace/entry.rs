@@ -250,6 +250,17 @@ impl Entry {
         Self::roomy(key, contents.into_value(), expires_at_ms, access)
     }
 
+    /// A copy with the expiry times of the key and its fields translated. `None` if that changes none.
+    #[must_use]
+    pub fn with_deadlines(&self, translate: impl Fn(i64) -> i64) -> Option<Self> {
+        let expires_at_ms = self.expires_at_ms().map(&translate);
+        let value = self
+            .value()
+            .with_deadlines(translate)
+            .or_else(|| (expires_at_ms != self.expires_at_ms()).then(|| self.value().to_value()))?;
+        Some(Self::roomy(self.key(), value, expires_at_ms, self.access()))
+    }
+
     fn roomy(key: &[u8], value: Value, expires_at_ms: Option<i64>, access: u32) -> Self {
         let head = RoomyHead {
             access: Cell::new(access),

@@ -263,6 +263,7 @@ impl Keyspace {
             seed: _,
             random: _,
             now_ms: _,
+            wall_clock: _,
             is_expiry_paused: _,
             mode: _,
             hides_only: _,

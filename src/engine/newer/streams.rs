@@ -199,7 +199,10 @@ pub(super) fn xsetid(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     let mut writer = DumpWriter::new(Compression::None);
     saved::write_value(ValueRef::Stream(&stream), writer.value()).ok()?;
     let entry = out.keyspace.stored(out.database, out.keyspace.key(key))?;
-    let ttl = entry.expires_at_ms().unwrap_or(0).to_string();
+    let clock = out.keyspace.now().clock;
+    let ttl = clock
+        .shown_deadline(entry.expires_at_ms().unwrap_or(0))
+        .to_string();
     out.push(&[
         b"RESTORE",
         key,

@@ -5,6 +5,7 @@
 
 use holdfast_resp::Reply;
 
+use crate::clock::Now;
 use crate::commands::CommandTable;
 use crate::keyspace::DatabaseIndex;
 use crate::{Caller, CommandError, Engine};
@@ -20,7 +21,8 @@ impl Engine<'_> {
         reply: &mut Reply,
     ) -> Option<Result<(), CommandError>> {
         let Some((command, skip)) = table.resolve(words) else {
-            return answer_keyless(words, self.keyspace.now_ms(), reply).map(Ok);
+            let Now { log_ms, clock } = self.keyspace.now();
+            return answer_keyless(words, clock.wall_ms_at(log_ms), reply).map(Ok);
         };
         if !command.spec.arity.accepts(words.len()) {
             let error = CommandError::WrongArity(command.spec.name.into());

@@ -76,6 +76,19 @@ impl ArrivingDeadlines {
         self.0.push(piece);
     }
 
+    /// Translates the buffered expiry times. A truncated chunk is left for its reader to refuse.
+    pub(super) fn translate(&mut self, translate: impl Fn(i64) -> i64) {
+        for piece in &mut self.0 {
+            let mut at = 0;
+            while let Some((at_ms, _, behind)) = next(&piece[at..]) {
+                let end = piece.len() - behind.len();
+                let time = translate(at_ms).to_le_bytes();
+                piece[at..at + time.len()].copy_from_slice(&time);
+                at = end;
+            }
+        }
+    }
+
     /// The expiry times and field names, ordered by name. `None` if a chunk is truncated.
     pub(super) fn by_name(&self) -> Option<Vec<(i64, &[u8])>> {
         let mut all = Vec::new();

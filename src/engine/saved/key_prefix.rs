@@ -47,6 +47,11 @@ impl KeyPrefix {
         }
     }
 
+    /// Translates the field TTLs of the next key.
+    pub fn translate_deadlines(&mut self, translate: impl Fn(i64) -> i64) {
+        self.deadlines.translate(translate);
+    }
+
     /// Removes the field TTLs of the next key.
     pub fn split_off_deadlines(&mut self) -> ArrivingDeadlines {
         std::mem::take(&mut self.deadlines)

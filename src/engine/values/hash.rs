@@ -241,6 +241,20 @@ impl<'a> HashRef<'a> {
         })
     }
 
+    /// A copy with the TTLs of its fields translated. `None` if that changes none.
+    pub(crate) fn with_deadlines(self, translate: impl Fn(i64) -> i64) -> Option<HashValue> {
+        let seed = self.beside?.deadlines.seed();
+        let mut copy = None;
+        for (name, at_ms) in self.deadlines() {
+            let translated_ms = translate(at_ms);
+            if translated_ms != at_ms {
+                let copy = copy.get_or_insert_with(|| self.to_value());
+                copy.set_deadline(name, Some(translated_ms), seed);
+            }
+        }
+        copy
+    }
+
     /// A read-only copy. It shares the deadline table and omits the index by time.
     pub fn to_captured(self) -> HashValue {
         let plain = self.plain.to_plain();

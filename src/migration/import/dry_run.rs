@@ -118,7 +118,7 @@ struct DryRun<'a> {
 impl<'a> DryRun<'a> {
     fn new(node: &'a Node, settings: &'a source::Settings, keys: Keys) -> Self {
         let mut keyspace = Keyspace::new(settings.databases_count, settings.encodings, 0);
-        keyspace.set_now_ms(settings.wall_ms);
+        keyspace.set_now_ms(settings.clock.log_ms_at(settings.wall_ms));
         keyspace.scripts = node.scripts.clone();
         keyspace.string_bytes_max = node.string_bytes_max;
         keyspace.options = node.options;

@@ -304,8 +304,10 @@ fn restore_key(
             b"ABSTTL",
         ]);
         command.extend_from_slice(options);
-        let (mut engine, table) = core.group.engine_with_replay_table();
-        commands::execute(&mut engine, table, DatabaseIndex(*database), &command)
+        core.in_log_time(|core| {
+            let (mut engine, table) = core.group.engine_with_replay_table();
+            commands::execute(&mut engine, table, DatabaseIndex(*database), &command)
+        })
     })?;
     let found = digest::of_name(core.group.keyspace(), DatabaseIndex(*database), key);
     if found != Some(*digest) {

@@ -16,6 +16,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
 use holdfast_engine::changes::Rules;
+use holdfast_engine::clock::ClockRecord;
 use holdfast_engine::digest::Digest;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::origin::Origin;
@@ -56,6 +57,8 @@ pub(super) struct Settings {
     pub(super) now_ms: i64,
     /// The current time, whatever `now_ms` is.
     pub(super) wall_ms: i64,
+    /// Turns the expiry times of keys into the log's time.
+    pub(super) clock: ClockRecord,
     pub(super) commands: Commands,
     pub(super) modules: ModulePolicy,
     /// Whether RediSearch's indexes are created.
@@ -83,6 +86,7 @@ impl Settings {
             path: path.to_owned(),
             names: files::names(&core.config),
             wall_ms: crate::platform::clock::wall_ms(),
+            clock: core.group.keyspace().wall_clock,
             encodings: core.group.keyspace().encodings,
             databases_count: core.group.keyspace().usable_databases_count(),
             format_level: core.group.keyspace().format_level(),

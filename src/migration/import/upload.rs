@@ -200,8 +200,10 @@ fn is_change_stream(core: &Core, upload: &Upload) -> bool {
 
 fn execute(core: &mut Core, database: DatabaseIndex, command: &[&[u8]]) -> Result<(), ImportError> {
     core.tick();
-    let (mut engine, table) = core.group.engine_with_replay_table();
-    commands::execute(&mut engine, table, database, command)?;
+    core.in_log_time(|core| {
+        let (mut engine, table) = core.group.engine_with_replay_table();
+        commands::execute(&mut engine, table, database, command)
+    })?;
     blocking::serve_touched_keys(core);
     completion::propagate(core);
     Ok(())

@@ -67,7 +67,7 @@ fn restore(core: &mut Core, database: DatabaseIndex, entry: &Entry) -> Result<()
         b"REPLACE",
         b"ABSTTL",
     ];
-    execute(core, database, command)
+    core.in_log_time(|core| execute(core, database, command))
 }
 
 /// Executes an engine command and logs its effects.

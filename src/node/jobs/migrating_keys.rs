@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_engine::CommandError;
 use holdfast_engine::captured::CapturedKeys;
+use holdfast_engine::clock::ClockRecord;
 use holdfast_engine::keyspace::{DatabaseIndex, Interest};
 use rustls::ClientConfig;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -41,6 +42,7 @@ pub(crate) struct MigrationRequest {
     /// When the keys were captured, by the leader clock and by the monotonic clock.
     pub(crate) captured_ms: i64,
     pub(crate) captured_at: Instant,
+    clock: ClockRecord,
 }
 
 impl MigrationRequest {
@@ -64,6 +66,7 @@ impl MigrationRequest {
             required_seq: session.need,
             captured_ms: core.group.keyspace().now_ms(),
             captured_at: Instant::now(),
+            clock: core.group.keyspace().wall_clock,
         }
     }
 
@@ -75,9 +78,9 @@ impl MigrationRequest {
     /// The remaining TTL of a key with this expiry time.
     pub(crate) fn remaining_ms(&self, expires_at_ms: i64) -> i64 {
         let elapsed_ms = i64::try_from(self.captured_at.elapsed().as_millis()).unwrap_or(i64::MAX);
-        let now_ms = self.captured_ms.saturating_add(elapsed_ms);
+        let remaining_ms = self.clock.remaining_ms(self.captured_ms, expires_at_ms);
         // To RESTORE, 0 means no TTL.
-        expires_at_ms.saturating_sub(now_ms).max(1)
+        remaining_ms.saturating_sub(elapsed_ms).max(1)
     }
 }
 

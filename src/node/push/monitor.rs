@@ -43,7 +43,10 @@ fn line(core: &Core, session: &Session, arguments: &[&[u8]]) -> Vec<u8> {
     let now_ms = match core.group.phase() {
         // A follower's keyspace clock advances only with writes.
         Phase::Following | Phase::Loading => crate::platform::clock::wall_ms(),
-        _ => core.group.keyspace().now_ms(),
+        _ => {
+            let keyspace = core.group.keyspace();
+            keyspace.wall_clock.wall_ms_at(keyspace.now_ms())
+        }
     };
     let address = if session.is_script {
         "lua".to_owned()

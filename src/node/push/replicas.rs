@@ -10,16 +10,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_config::{ExportTarget, ReplicaFormat};
+use holdfast_engine::Keyspace;
 use holdfast_engine::saved::Beyond;
 use holdfast_engine::values::encodings::Encodings;
 use tokio::task::{spawn_blocking, spawn_local};
 use tracing::warn;
 
 use crate::client::replicas::delivery::{self, Chunk};
-use crate::client::replicas::options::StreamFormat;
+use crate::client::replicas::options::{SentState, StreamFormat};
 use crate::client::replicas::uploads::NeedsFullSync;
 use crate::client::session::{Closing, SessionId};
 use crate::node::core::{Core, Shared};
+use crate::raft_group::clock;
 use crate::storage::export::losses::Losses;
 use crate::storage::export::{back_lengths, convert};
 
@@ -89,6 +91,15 @@ fn broadcast(core: &mut Core, chunks: &[(StreamFormat, Bytes)], required_seq: u6
     }
 }
 
+/// Makes the replicas sync again if the wall clock has stepped: their expiry times are by the old one.
+pub(crate) fn resync_after_clock_step(core: &mut Core) {
+    let keyspace = core.group.keyspace();
+    let before = std::mem::replace(&mut core.clients.replicas_mut().clock, keyspace.wall_clock);
+    if clock::is_step(before, keyspace.wall_clock, keyspace.now_ms()) {
+        core.clients.close_replicas();
+    }
+}
+
 /// A saved snapshot.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Snapshot {
@@ -108,7 +119,8 @@ pub(crate) async fn send_snapshot(
         snapshot.path.clone(),
         shared.borrow().group.keyspace().encodings,
     );
-    let opened = spawn_blocking(move || open_as(snapshot, format, &encodings)).await;
+    let times = times_of_snapshot(shared.borrow().group.keyspace());
+    let opened = spawn_blocking(move || open_as(snapshot, times, format, &encodings)).await;
     let opened = opened
         .unwrap_or_else(|error| Err(error.into()))
         .map(Arc::new);
@@ -128,12 +140,36 @@ pub(crate) async fn send_snapshot(
     }
 }
 
-/// Opens a snapshot, or a converted copy if the replica would refuse or miss a part of it.
-fn open_as(snapshot: Snapshot, format: StreamFormat, encodings: &Encodings) -> io::Result<File> {
+/// The clock by which a snapshot's keys expire.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Times {
+    Wall,
+    /// The log's time, which differs.
+    Log,
+}
+
+fn times_of_snapshot(keyspace: &Keyspace) -> Times {
+    match keyspace.clock_records.last().differs_at(keyspace.now_ms()) {
+        true => Times::Log,
+        false => Times::Wall,
+    }
+}
+
+/// Opens a snapshot, or a converted copy if the replica would refuse, miss or misread a part of it.
+fn open_as(
+    snapshot: Snapshot,
+    times: Times,
+    format: StreamFormat,
+    encodings: &Encodings,
+) -> io::Result<File> {
     let Snapshot { path, beyond_stock } = snapshot;
+    // A Holdfast reads the clock records itself.
+    let is_misread = times == Times::Log && format.state != SentState::All;
     let target = match format.data {
         ReplicaFormat::For(target)
-            if beyond_stock.count() > 0 || back_lengths::differ(&path, format.back_length)? =>
+            if is_misread
+                || beyond_stock.count() > 0
+                || back_lengths::differ(&path, format.back_length)? =>
         {
             target
         }
@@ -141,7 +177,7 @@ fn open_as(snapshot: Snapshot, format: StreamFormat, encodings: &Encodings) -> i
     };
     let modules = [Beyond::Bloom, Beyond::TimeSeries, Beyond::Json];
     let has_modules = modules.into_iter().any(|it| beyond_stock.has(it));
-    let (file, losses) = if target == ExportTarget::Redis7_0 && !has_modules {
+    let (file, losses) = if target == ExportTarget::Redis7_0 && !has_modules && !is_misread {
         // Redis 7.0 skips the auxiliary fields that hold the TTLs of hash fields.
         (File::open(path)?, beyond_stock)
     } else {

@@ -181,7 +181,7 @@ fn start_leading(core: &mut Core) {
     sentinel::announce_leader(core);
     sentinel::promotion::begin(core);
     core.clients.wake_parked_and_forwarding();
-    if clock::start_term(&mut core.group, core.config.clock_ahead_max).is_err() {
+    if clock::term::start(&mut core.group, core.config.clock_ahead_max).is_err() {
         core.process
             .request_shutdown(1, "the system clock is too far ahead of the log");
     } else {

@@ -1,7 +1,7 @@
 //! Seals the open batch and proposes it to Raft, again if the proposal is rejected.
 
-use holdfast_engine::Keyspace;
 use holdfast_engine::batch::{BatchHeader, BatchId};
+use holdfast_engine::{Keyspace, clock};
 use holdfast_raft::{ProposeError, Rejection};
 use holdfast_wal::mutants::{Mutant, has};
 use tracing::warn;
@@ -97,6 +97,8 @@ impl Replication {
             !keyspace.has_pending_changes() || has(Mutant::ChangeInNextBatch),
             "batch {seq} lacks the entries of its changes"
         );
+        // A restart right after a step of the wall clock must not take the step for downtime.
+        clock::log_if_new(keyspace, &mut self.effects);
         self.receipts.seal(&mut self.effects);
         let body = self.effects.take();
         let bytes = body.len();

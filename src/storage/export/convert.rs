@@ -239,7 +239,7 @@ impl<'a> Converter<'a> {
     ) -> Result<Written, ExportError> {
         let write = || failed("write", path);
         let mut decoder = Decoder::new(snapshot, size, encodings)?;
-        while let Some(prefix) = decoder.next_key(None)? {
+        while let Some(prefix) = decoder.next_key_in_wall_time()? {
             let (database, record) = decoder.key();
             if decoder.head().is_staging && database == u64::from(STAGING.0) {
                 decoder.read_parts(&mut |_: Part<'_>| Ok(()))?;

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use holdfast_engine::Keyspace;
+use holdfast_engine::clock::ClockRecord;
 use holdfast_engine::keyspace::Replacement;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::pieces::CapturedUploads;
@@ -74,6 +75,13 @@ impl AuxFields {
             store.put_field(Kind::Settings.field().as_bytes(), value);
         }
         store
+    }
+
+    pub(super) fn clock(&self) -> ClockRecord {
+        let mut values = self.values(Kind::ClockRecords);
+        values
+            .find_map(ClockRecord::of_snapshot)
+            .unwrap_or_default()
     }
 
     pub(super) fn slots(&self) -> Option<SlotMap> {

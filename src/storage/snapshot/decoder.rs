@@ -7,6 +7,7 @@
 use std::io::Read;
 
 use holdfast_config::layers::replicated_encodings;
+use holdfast_engine::clock::ClockRecord;
 use holdfast_engine::digest::streamed::StreamedDigest;
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::keyspace::DatabaseIndex;
@@ -38,6 +39,8 @@ pub(crate) struct Head {
     pub(super) time_ms: i64,
     /// Whether the staging database holds the keys of an incoming slot move.
     pub(crate) is_staging: bool,
+    /// Relates the expiry times to the wall clock.
+    clock: ClockRecord,
 }
 
 /// The start of a block, where decoding can begin.
@@ -115,7 +118,7 @@ impl<R: Read> Decoder<R> {
     }
 
     /// Like [`Self::next_value`], but stops before the value, and returns what preceded the key.
-    pub(crate) fn next_key(
+    pub(super) fn next_key(
         &mut self,
         end: Option<Boundary>,
     ) -> Result<Option<KeyPrefix>, InstallError> {
@@ -125,6 +128,17 @@ impl<R: Read> Decoder<R> {
             Ok(())
         })?;
         Ok(has_key.then_some(prefix))
+    }
+
+    /// Like [`Self::next_key`] for a whole file, with the expiry times in wall time.
+    pub(crate) fn next_key_in_wall_time(&mut self) -> Result<Option<KeyPrefix>, InstallError> {
+        let Some(mut prefix) = self.next_key(None)? else {
+            return Ok(None);
+        };
+        let clock = self.head().clock;
+        prefix.translate_deadlines(|at| clock.shown_deadline(at));
+        self.key.expires_at_ms = self.key.expires_at_ms.map(|at| clock.shown_deadline(at));
+        Ok(Some(prefix))
     }
 
     /// The streamed digest of the next key, whose value is not built. `None` at the end of the file.
@@ -193,6 +207,7 @@ impl<R: Read> Decoder<R> {
             self.head = Some(Head {
                 time_ms: fields.log_time_ms()?,
                 is_staging: aux.slots().as_ref().is_some_and(SlotMap::is_staging),
+                clock: aux.clock(),
             });
         }
         self.found.keys_count += 1;

@@ -14,13 +14,13 @@ const SUSPENSION_MIN: Duration = Duration::from_millis(10);
 
 /// Measures time both with and without suspensions.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Clock {
+pub(crate) struct Clock {
     origin: Instant,
     booted_for: Duration,
 }
 
 impl Clock {
-    pub(super) fn start() -> Self {
+    pub(crate) fn start() -> Self {
         Self {
             origin: Instant::now(),
             booted_for: since_boot(),
@@ -28,7 +28,7 @@ impl Clock {
     }
 
     /// The time since the start, including suspensions.
-    pub(super) fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         #[cfg(feature = "simulation")]
         if crate::types::runtime::seeded::is_running() {
             return self.origin.elapsed();

@@ -16,6 +16,7 @@ fn info(dir: u8) -> NodeInfo {
         peer_address: String::new(),
         members_at: Vec::new(),
         wall_ms: 0,
+        log_time: None,
     }
 }
 
@@ -52,10 +53,7 @@ fn an_introduction_keeps_its_wire_format() {
             "cluster":null,"former_cluster":null,"rejoins":false,"named_at":null,"list":0,
             "client_address":"","peer_address":"","members_at":[],"wall_ms":0}},"proof":{proof}}}"#
     );
-    let introduction = Introduction {
-        info: info(0),
-        proof: [7; 32],
-    };
+    let introduction = Introduction::new(info(0), [7; 32]);
     let released = released.replace(char::is_whitespace, "");
     assert_eq!(to_json(&introduction), released.as_bytes());
 }

@@ -7,6 +7,7 @@ use holdfast_formats::rdb::{
 use holdfast_resp::Reply;
 
 use crate::args::Args;
+use crate::clock::{Now, translate_payload};
 use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Categories, Command, Docs, Flags, Group, KeySpec, Spec};
 use crate::commands::json;
@@ -82,6 +83,13 @@ fn dump(
         Some(value) => {
             let trimmed = without_expired_fields(context, value);
             let value = trimmed.as_ref().map_or(value, Value::as_ref);
+            let now = context.keyspace.now();
+            let shown = now
+                .clock
+                .differs_at(now.log_ms)
+                .then(|| value.with_deadlines(|at| now.clock.shown_deadline(at)))
+                .flatten();
+            let value = shown.as_ref().map_or(value, Value::as_ref);
             let mut writer = DumpWriter::new(Compression::Lzf);
             let mode = context.keyspace.options.compatibility;
             let format = context.keyspace.options.dump_format;
@@ -153,6 +161,9 @@ fn restore(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, ttl, payload) = (context.key(args.next()?), args.next()?, args.next()?);
+    let now = context.keyspace.now();
+    let translated = in_log_time(context, payload);
+    let payload = translated.as_deref().unwrap_or(payload);
     let upload = match read_upload(context, args)? {
         Some((upload, Step::End)) => Some(upload),
         Some(step) if args.is_done() => return stage(context, step, payload).map(|()| reply.ok()),
@@ -168,8 +179,8 @@ fn restore(
     let deadline = match u64::try_from(ttl) {
         Err(_) => return Err(CommandError::InvalidTtl),
         Ok(0) => None,
-        Ok(_) if options.is_absolute => Some(ttl),
-        Ok(_) => Some(ttl.saturating_add(context.now_ms())),
+        Ok(_) if options.is_absolute => Some(now.clock.stored_deadline(ttl)),
+        Ok(_) => Some(now.deadline_in(ttl).unwrap_or(i64::MAX)),
     };
     let (value, is_newer) = match &upload {
         Some(upload) => (context.keyspace.end_upload(upload, payload)?, false),
@@ -194,18 +205,17 @@ fn restore(
     } else {
         let older_form = is_newer.then(|| older_payload(&value));
         put(context, key, value, deadline, options.usage);
-        let mut text = DecimalBuffer::new();
-        let deadline = text.format(deadline.unwrap_or(0));
-        if options.is_absolute && older_form.is_none() {
+        let (deadline, other_payload) = (
+            deadline.unwrap_or(0),
+            older_form.as_ref().or(translated.as_ref()),
+        );
+        if options.is_absolute && deadline == ttl && other_payload.is_none() {
             context.log_as_given();
         } else {
+            let mut text = DecimalBuffer::new();
             let mut command = context.given_words().to_vec();
-            if let Some(ttl) = command.get_mut(2) {
-                *ttl = deadline;
-            }
-            if let (Some(given), Some(older)) = (command.get_mut(3), &older_form) {
-                *given = older;
-            }
+            command[2] = text.format(deadline);
+            command[3] = other_payload.map_or(payload, Vec::as_slice);
             if !options.is_absolute {
                 command.push(b"ABSTTL");
             }
@@ -214,6 +224,17 @@ fn restore(
     }
     reply.ok();
     Ok(())
+}
+
+/// The payload with its field TTLs in the log's time, if that differs.
+fn in_log_time(context: &WriteContext<'_>, payload: &[u8]) -> Option<Vec<u8>> {
+    let Now { log_ms, clock } = context.keyspace.now();
+    if !clock.differs_at(log_ms) {
+        return None;
+    }
+    translate_payload(payload, &context.keyspace.encodings, |at| {
+        clock.stored_deadline(at)
+    })
 }
 
 /// Reads `PIECES step id`.
@@ -246,7 +267,9 @@ fn stage(
     if keyspace.mode() == Mode::Execute {
         keyspace.dirty.mark_batch();
     }
-    context.log_as_given();
+    let mut command = context.given_words().to_vec();
+    command[3] = piece;
+    context.log(&command);
     Ok(())
 }
 

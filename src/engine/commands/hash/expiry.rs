@@ -7,6 +7,7 @@ use holdfast_resp::Reply;
 
 use super::field_list::Form;
 use crate::args::Args;
+use crate::clock::Now;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, ArgumentKind, Command, Flags, Group, KeySpec};
 use crate::commands::expiry::CONDITION;
@@ -168,17 +169,17 @@ pub(super) const HPERSIST: Command<Handler> = Command::write("hpersist", Group::
         ONLY_FIELDS,
     );
 
-/// Converts a time argument to an expiry time in Unix milliseconds. `command` is named in errors.
+/// Converts a time argument to a stored expiry time. `command` is named in errors.
 fn deadline_of(
     (unit, time): GivenTime<'_>,
-    now_ms: i64,
+    now: Now,
     command: &'static str,
 ) -> Result<i64, CommandError> {
     let time = parse_i64(time).ok_or(CommandError::NotAnInteger)?;
     if time < 0 {
         return Err(CommandError::ExpireTimeNegative);
     }
-    let deadline = unit.deadline_ms(time, now_ms);
+    let deadline = unit.deadline_ms(time, now);
     let deadline = deadline.filter(|&ms| ms <= DEADLINE_MS_MAX);
     deadline.ok_or(CommandError::InvalidExpireTime(command))
 }
@@ -254,7 +255,7 @@ pub(super) fn read_deadline(
     (unit, time): GivenTime<'_>,
     command: &'static str,
 ) -> Result<i64, CommandError> {
-    let deadline = deadline_of((unit, time), context.now_ms(), command)?;
+    let deadline = deadline_of((unit, time), context.keyspace.now(), command)?;
     Ok(match !unit.is_absolute() && deadline == context.now_ms() {
         true => context.keyspace.expiry_ms(),
         false => deadline,
@@ -456,8 +457,8 @@ fn httl(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let now_ms = context.now_ms();
-    reply_deadlines(context, args, reply, |at| to_seconds((at - now_ms).max(0)))
+    let now = context.keyspace.now();
+    reply_deadlines(context, args, reply, |at| to_seconds(now.ttl_ms(at)))
 }
 
 fn hpttl(
@@ -465,8 +466,8 @@ fn hpttl(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let now_ms = context.now_ms();
-    reply_deadlines(context, args, reply, |at| (at - now_ms).max(0))
+    let now = context.keyspace.now();
+    reply_deadlines(context, args, reply, |at| now.ttl_ms(at))
 }
 
 fn hexpiretime(
@@ -474,7 +475,10 @@ fn hexpiretime(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    reply_deadlines(context, args, reply, to_seconds)
+    let clock = context.keyspace.now().clock;
+    reply_deadlines(context, args, reply, |at| {
+        to_seconds(clock.shown_deadline(at))
+    })
 }
 
 fn hpexpiretime(
@@ -482,7 +486,8 @@ fn hpexpiretime(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    reply_deadlines(context, args, reply, |at| at)
+    let clock = context.keyspace.now().clock;
+    reply_deadlines(context, args, reply, |at| clock.shown_deadline(at))
 }
 
 /// Rounds up to whole seconds.

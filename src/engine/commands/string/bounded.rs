@@ -9,6 +9,7 @@ use super::compare::delete;
 use super::options::{Lifetime, deadline_of};
 use super::set::log_set;
 use crate::args::Args;
+use crate::clock::Now;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Flags, Group, KeySpec};
 use crate::commands::time_unit::{EX, EXAT, PX, PXAT, TimeUnit};
@@ -230,9 +231,9 @@ impl<'a> Options<'a> {
         }
     }
 
-    fn expiry(&self, now_ms: i64) -> Result<Expiry, CommandError> {
+    fn expiry(&self, now: Now) -> Result<Expiry, CommandError> {
         match self.lifetime {
-            Lifetime::Given(time) => Ok(Expiry::At(deadline_of(time, now_ms, "increx")?)),
+            Lifetime::Given(time) => Ok(Expiry::At(deadline_of(time, now, "increx")?)),
             _ if self.keeps_old_ttl => Err(DataError::EnxWithoutTtl.into()),
             Lifetime::Persist => Ok(Expiry::Never),
             Lifetime::Unsaid | Lifetime::Keep => Ok(Expiry::Keep),
@@ -261,7 +262,7 @@ fn add<N: Number>(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (lower, upper) = options.bounds::<N>()?;
-    let expiry = options.expiry(context.now_ms())?;
+    let expiry = options.expiry(context.keyspace.now())?;
     let old = context.string(key)?.map_or(Ok(N::ZERO), N::of_string)?;
     let saturated = |bound: N| options.saturates.then_some(bound);
     let new = match old.sum(increment) {

@@ -112,7 +112,7 @@ fn getex(
             }
         }
         Lifetime::Given(time) => {
-            let deadline = options::deadline_of(time, context.now_ms(), "getex")?;
+            let deadline = options::deadline_of(time, context.keyspace.now(), "getex")?;
             if time.0.is_absolute() && deadline <= context.keyspace.expiry_ms() {
                 remove(context, key);
             } else {

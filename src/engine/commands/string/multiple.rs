@@ -49,7 +49,7 @@ fn msetex(
 ) -> Result<(), CommandError> {
     let pairs = read_pairs(args)?;
     let options = SetOptions::read_msetex(args)?;
-    let expiry = options.lifetime.expiry(context.now_ms(), "msetex")?;
+    let expiry = options.lifetime.expiry(context.keyspace.now(), "msetex")?;
     let is_met = options.condition == Condition::Always
         || pairs
             .iter()

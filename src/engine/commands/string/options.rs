@@ -2,19 +2,20 @@
 
 use super::compare::Comparison;
 use crate::args::Args;
+use crate::clock::Now;
 use crate::commands::time_unit::{GivenTime, TimeUnit};
 use crate::error::CommandError;
 use crate::keyspace::Expiry;
 use crate::number;
 
-/// Converts a time argument to an expiry time in Unix milliseconds. `command` is named in errors.
+/// Converts a time argument to a stored expiry time. `command` is named in errors.
 pub(super) fn deadline_of(
     (unit, time): GivenTime<'_>,
-    now_ms: i64,
+    now: Now,
     command: &'static str,
 ) -> Result<i64, CommandError> {
     let time = number::parse_i64(time).ok_or(CommandError::NotAnInteger)?;
-    let deadline = unit.deadline_ms(time, now_ms).filter(|_| time > 0);
+    let deadline = unit.deadline_ms(time, now).filter(|_| time > 0);
     deadline.ok_or(CommandError::InvalidExpireTime(command))
 }
 
@@ -33,9 +34,9 @@ pub(super) enum Lifetime<'a> {
 
 impl Lifetime<'_> {
     /// The TTL of a string that `command` stores.
-    pub(super) fn expiry(self, now_ms: i64, command: &'static str) -> Result<Expiry, CommandError> {
+    pub(super) fn expiry(self, now: Now, command: &'static str) -> Result<Expiry, CommandError> {
         Ok(match self {
-            Self::Given(time) => Expiry::At(deadline_of(time, now_ms, command)?),
+            Self::Given(time) => Expiry::At(deadline_of(time, now, command)?),
             Self::Keep => Expiry::Keep,
             Self::Unsaid | Self::Persist => Expiry::Never,
         })

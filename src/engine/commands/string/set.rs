@@ -172,7 +172,7 @@ fn set(
         return Ok(());
     }
     let options = SetOptions::read(args)?;
-    let expiry = options.lifetime.expiry(context.now_ms(), "set")?;
+    let expiry = options.lifetime.expiry(context.keyspace.now(), "set")?;
     let is_there = if options.returns_old {
         let old = context.reading(&[key]).string(key)?;
         let mut text = IntegerText::default();
@@ -273,7 +273,7 @@ fn set_with_time(
     command: &'static str,
 ) -> Result<(), CommandError> {
     let (key, time, value) = (context.key(args.next()?), args.next()?, args.next()?);
-    let deadline = deadline_of((unit, time), context.now_ms(), command)?;
+    let deadline = deadline_of((unit, time), context.keyspace.now(), command)?;
     store(context, key, value, Expiry::At(deadline));
     reply.ok();
     Ok(())

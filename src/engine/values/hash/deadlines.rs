@@ -36,6 +36,10 @@ impl Deadlines {
         }
     }
 
+    pub(super) const fn seed(&self) -> HashSeed {
+        self.seed
+    }
+
     pub(super) fn len(&self) -> usize {
         self.by_field.len()
     }

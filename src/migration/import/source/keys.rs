@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
+use holdfast_engine::clock::ClockRecord;
 use holdfast_engine::digest;
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
@@ -24,6 +25,8 @@ use crate::platform::random;
 pub(super) struct OpenKey {
     database: u32,
     record: KeyRecord,
+    /// The clock of the Holdfast that wrote the file.
+    source_clock: ClockRecord,
     /// What has expired by this time is dropped.
     now_ms: i64,
     /// Whether any fragment had something that has not expired.
@@ -47,7 +50,16 @@ pub(in crate::migration::import) struct LargeKey {
 }
 
 impl Reader<'_> {
-    pub(super) fn open_key(&self, database: u32, record: KeyRecord, now_ms: i64) -> OpenKey {
+    pub(super) fn open_key(
+        &self,
+        database: u32,
+        mut record: KeyRecord,
+        source_clock: ClockRecord,
+        now_ms: i64,
+    ) -> OpenKey {
+        record.expires_at_ms = record
+            .expires_at_ms
+            .map(|at| self.deadline(source_clock, at));
         // A captured key that is overdue expires after the import, so that it gets its entry.
         let is_captured = self
             .change_rules
@@ -55,12 +67,19 @@ impl Reader<'_> {
         OpenKey {
             database,
             record,
+            source_clock,
             now_ms: if is_captured { 0 } else { now_ms },
             is_alive: false,
             sent: None,
             member: None,
             late_ttls: Vec::new(),
         }
+    }
+
+    /// An expiry time of the file, in the log's time.
+    fn deadline(&self, source_clock: ClockRecord, at_ms: i64) -> i64 {
+        let wall_ms = source_clock.shown_deadline(at_ms);
+        self.settings.clock.stored_deadline(wall_ms)
     }
 
     /// Sends all fragments of a value but the last, which it returns. `None` if the value is empty
@@ -210,7 +229,8 @@ impl Reader<'_> {
         key.late_ttls.into_iter().try_for_each(|it| self.push(it))
     }
 
-    /// Removes the expired fields of a fragment. Returns whether the rest is to be imported.
+    /// Puts a fragment's field TTLs into the log's time, and removes the expired fields. Returns
+    /// whether the rest is to be imported.
     fn admit(
         &self,
         path: &Path,
@@ -218,6 +238,10 @@ impl Reader<'_> {
         fragment: &mut Value,
     ) -> Result<bool, SourceError> {
         self.database(path, key.database.into())?;
+        let translate = |at| self.deadline(key.source_clock, at);
+        if let Some(translated) = fragment.as_ref().with_deadlines(translate) {
+            *fragment = translated;
+        }
         if let Value::Hash(hash) = fragment {
             hash.take_due(key.now_ms, usize::MAX);
             if hash.as_ref().is_empty() {

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use holdfast_engine::changes::Rules;
+use holdfast_engine::clock::{self, ClockRecord};
 use holdfast_engine::level::{FormatLevel, NewerFormat};
 use holdfast_engine::saved::KeyPrefix;
 use holdfast_engine::search::{self, Definition};
@@ -37,6 +38,7 @@ impl Reader<'_> {
         let mut last: Option<(OpenKey, Value)> = None;
         // In a shard's snapshot, other databases hold only the copies of an unfinished slot move.
         let mut is_of_shard = false;
+        let mut source_clock = ClockRecord::default();
         loop {
             let at = rdb.position();
             let unsupported = |what| SourceError::NotKept {
@@ -70,7 +72,7 @@ impl Reader<'_> {
                 Some(Record::Key(record)) => {
                     let database =
                         u32::try_from(database).or_else(|_| self.database(path, database))?;
-                    let mut key = self.open_key(database, record, now_ms);
+                    let mut key = self.open_key(database, record, source_clock, now_ms);
                     let value =
                         self.read_value(path, rdb, &mut key, std::mem::take(&mut prefix))?;
                     last = value.map(|value| (key, value));
@@ -82,6 +84,11 @@ impl Reader<'_> {
                     slots::FIELD => {
                         is_of_shard = is_strict(&value);
                         self.note_slot_map(&value);
+                    }
+                    name if name == clock::FIELD.as_bytes() => {
+                        let found = ClockRecord::of_snapshot(&value);
+                        source_clock =
+                            found.ok_or_else(|| unsupported("an invalid clock record"))?;
                     }
                     b"slot-info" => self.note_cluster(),
                     name => self.read_field(path, name, value, unsupported)?,

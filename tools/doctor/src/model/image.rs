@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::Path;
 
+use holdfast_engine::clock::{ClockRecord, FIELD as CLOCK_FIELD};
 use holdfast_engine::saved::{FIELD_DEADLINES, STREAM_STATE};
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{Content, KeyRecord, ModuleAux, RdbReader, Record};
@@ -78,6 +79,8 @@ pub(crate) fn read_image_except<R: std::io::Read>(
     let mut database = 0;
     let mut deadlines = PendingFieldTtls::default();
     let mut stream_state = Vec::new();
+    // A snapshot has its expiry times in the log's time.
+    let mut clock = ClockRecord::default();
     loop {
         step(reader.position()).map_err(ImageError::Doctor)?;
         let item = match reader.next_record().map_err(ImageError::Format)? {
@@ -104,7 +107,11 @@ pub(crate) fn read_image_except<R: std::io::Read>(
                         value.as_mut(),
                     ))
                     .map_err(|what| ImageError::Format(FormatError::Corrupt { at, what }))?;
-                item_of(database, record, content, value)
+                let mut item = item_of(database, record, content, value);
+                if let Item::Key(key) = &mut item {
+                    key.translate_deadlines(|at| clock.shown_deadline(at));
+                }
+                item
             }
             Some(Record::Function(source)) => Item::Function(source),
             Some(Record::ModuleAux { id, payload, .. }) => match ModuleAux::of(id, &payload) {
@@ -114,6 +121,12 @@ pub(crate) fn read_image_except<R: std::io::Read>(
             Some(Record::NotKept(what)) => Item::Note(what.to_owned()),
             Some(Record::Aux { name, value }) if name == FIELD_DEADLINES => {
                 deadlines.take(value);
+                continue;
+            }
+            Some(Record::Aux { name, value }) if name == CLOCK_FIELD.as_bytes() => {
+                let (at, what) = (reader.position(), "an invalid clock record");
+                clock =
+                    ClockRecord::of_snapshot(&value).ok_or(FormatError::Corrupt { at, what })?;
                 continue;
             }
             Some(Record::Aux { name, value }) if name == STREAM_STATE => {

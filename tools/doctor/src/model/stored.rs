@@ -33,6 +33,25 @@ impl<'e> Stored<'e> {
         }
     }
 
+    /// Calls `then` with this key, whose expiry times are translated.
+    pub(crate) fn with_deadlines<R>(
+        self,
+        translate: impl Fn(i64) -> i64,
+        then: impl FnOnce(Stored<'_>) -> R,
+    ) -> R {
+        match self {
+            Self::Decoded(mut key) => {
+                key.translate_deadlines(translate);
+                then(Stored::Decoded(key))
+            }
+            Self::Large(LargeKey { database, entry }) => {
+                let copy = entry.with_deadlines(translate);
+                let entry = copy.as_ref().unwrap_or(entry);
+                then(Stored::Large(LargeKey { database, entry }))
+            }
+        }
+    }
+
     pub(crate) const fn database(&self) -> u64 {
         match self {
             Self::Decoded(Key { database, .. }) | Self::Large(LargeKey { database, .. }) => {

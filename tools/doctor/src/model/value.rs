@@ -31,6 +31,16 @@ pub struct Key {
 }
 
 impl Key {
+    /// Translates the expiry times of the key and its fields.
+    pub(crate) fn translate_deadlines(&mut self, translate: impl Fn(i64) -> i64) {
+        self.expires_at_ms = self.expires_at_ms.map(&translate);
+        if let Value::Hash(fields) = &mut self.value {
+            for at_ms in fields.iter_mut().filter_map(|it| it.expires_at_ms.as_mut()) {
+                *at_ms = translate(at_ms.cast_signed()).cast_unsigned();
+            }
+        }
+    }
+
     /// Describes any part of the key that no output format keeps.
     pub(crate) fn lost_in_any_form(&self) -> Option<&'static str> {
         (!self.metadata.is_empty()).then_some("what modules keep beside keys (KEY_META)")

@@ -43,6 +43,7 @@ use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::Interrupt;
 use crate::encode::format::Form;
 use crate::inputs::log::Origin;
+use crate::inputs::timeline::wall_clock::WallClock;
 use crate::model::Item;
 
 pub(crate) use flush::{IfNothingRemoved, before_flush};
@@ -126,7 +127,14 @@ pub(crate) fn for_each_item(
     };
     let mut target = Target::new(&origin, &options, &Selection::default(), interrupt);
     target.tail = Tail::Logged;
-    target
-        .rebuild()?
-        .for_each_part(&mut |part, is_first| hand_over(part, is_first, sink))
+    let mut state = target.rebuild()?;
+    let clock = WallClock::of(&origin, interrupt)?;
+    state.for_each_part(&mut |part, is_first| {
+        hand_over(part, is_first, &mut |mut item| {
+            if let Item::Key(key) = &mut item {
+                key.translate_deadlines(|at| clock.deadline(at));
+            }
+            sink(item)
+        })
+    })
 }

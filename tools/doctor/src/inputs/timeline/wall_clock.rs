@@ -59,6 +59,16 @@ impl WallClock {
         self.0.wall_ms_at(log_ms)
     }
 
+    /// An expiry time of the log, in wall time.
+    pub(crate) fn deadline(&self, stored_ms: i64) -> i64 {
+        self.wall_ms(stored_ms).max(stored_ms.min(1))
+    }
+
+    /// The log time at a wall time that is later than the timeline.
+    pub(crate) fn later_log_ms(&self, wall_ms: i64) -> i64 {
+        self.0.last().log_ms_at(wall_ms)
+    }
+
     /// The first log time that may be at or after a wall time.
     pub(crate) fn first_log_ms(&self, wall_ms: i64) -> i64 {
         let before = self.readings(wall_ms.saturating_sub(1));

@@ -22,6 +22,7 @@ mod undone;
 use super::target::Rebuilt;
 use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
+use crate::inputs::timeline::wall_clock::WallClock;
 use crate::ops::selection::Selection;
 
 pub(crate) use named::{Named, Reason};
@@ -102,18 +103,18 @@ pub(crate) fn put_selected(
     restorer: &mut Restorer<'_>,
 ) -> Result<(), DoctorError> {
     let interrupt = state.interrupt;
+    let clock = WallClock::of(state.timeline, interrupt)?;
     state.for_each_part(&mut |part, _| {
         let (progress, mut seen) = (Progress::of_keys("Restoring", part.len(), interrupt), 0);
         part.for_each_stored(&mut |key| {
             if selection.wants_stored(&key) {
-                let is_stream = part.is_change_stream(key.database(), key.name());
-                restorer.put(
-                    key,
-                    if is_stream {
-                        OnExisting::Skip
-                    } else {
-                        on_existing.clone()
-                    },
+                let on_existing = match part.is_change_stream(key.database(), key.name()) {
+                    true => OnExisting::Skip,
+                    false => on_existing.clone(),
+                };
+                key.with_deadlines(
+                    |at| clock.deadline(at),
+                    |key| restorer.put(key, on_existing),
                 );
             }
             seen += 1;

@@ -167,28 +167,34 @@ impl Encoder<'_> {
         } = self;
         let failed = |error| DoctorError::io("write", path)(error);
         let interrupt = state.interrupt;
+        let clock = WallClock::of(state.timeline, interrupt)?;
         state.for_each_part(&mut |part, _| {
             if !std::mem::replace(has_others, true) {
                 hand_over_others(part, &mut |item| writer.item(&item).map_err(failed))?;
             }
             part.for_each_stored(&mut |key| {
                 interrupt.check()?;
-                match key {
-                    _ if !is_wanted(&key) => Ok(()),
-                    Stored::Large(key) => {
-                        let contents = (key.entry.expires_at_ms(), Checksum::of(&key.shared()));
-                        written
-                            .large
-                            .insert((key.database, key.entry.key().to_vec()), contents);
-                        writer.large_key(key).map_err(failed)
-                    }
-                    Stored::Decoded(key) => {
-                        let mut item = Item::Key(key);
-                        time_series::for_redis(&mut item);
-                        written.add(&item);
-                        writer.item(&item).map_err(failed)
-                    }
+                if !is_wanted(&key) {
+                    return Ok(());
                 }
+                key.with_deadlines(
+                    |at| clock.deadline(at),
+                    |key| match key {
+                        Stored::Large(key) => {
+                            let contents = (key.entry.expires_at_ms(), Checksum::of(&key.shared()));
+                            written
+                                .large
+                                .insert((key.database, key.entry.key().to_vec()), contents);
+                            writer.large_key(key).map_err(failed)
+                        }
+                        Stored::Decoded(key) => {
+                            let mut item = Item::Key(key);
+                            time_series::for_redis(&mut item);
+                            written.add(&item);
+                            writer.item(&item).map_err(failed)
+                        }
+                    },
+                )
             })
         })
     }

@@ -26,6 +26,7 @@ use crate::base::os_memory::used_bytes;
 use crate::base::progress::{Interrupt, Progress};
 use crate::inputs::timeline::Timeline;
 use crate::inputs::timeline::batch_cursor::{Batch, BatchCursor};
+use crate::inputs::timeline::wall_clock::WallClock;
 use crate::model::memory_estimate::memory_of;
 use crate::model::stored::Stored;
 use crate::ops::selection::Selection;
@@ -42,6 +43,7 @@ pub(crate) enum OnDoubt {
 pub(crate) struct Repair<'t> {
     on_doubt: OnDoubt,
     timeline: &'t dyn Timeline,
+    clock: &'t WallClock,
     interrupt: &'t Interrupt,
     bound: MemoryBound,
     batches: BatchCursor<'t>,
@@ -95,6 +97,7 @@ impl<'t> Repair<'t> {
         Ok(Self {
             on_doubt: OnDoubt::LeaveAlone,
             timeline: state.timeline,
+            clock: WallClock::of(state.timeline, state.interrupt)?,
             interrupt: state.interrupt,
             bound,
             batches: state.later_batches()?,
@@ -191,12 +194,10 @@ impl<'t> Repair<'t> {
     }
 
     fn put(&self, key: Stored<'_>, restorer: &mut Restorer<'_>) {
-        let expected = self
-            .merge
-            .actual
-            .key(key.database(), key.name())
-            .map(Stored::decode);
-        restorer.put(key, OnExisting::Expect(expected.map(Box::new)));
+        let shown = |at| self.clock.deadline(at);
+        let expected = self.merge.actual.key(key.database(), key.name());
+        let expected = expected.map(|it| Box::new(it.with_deadlines(shown, |it| it.decode())));
+        key.with_deadlines(shown, |key| restorer.put(key, OnExisting::Expect(expected)));
     }
 }
 

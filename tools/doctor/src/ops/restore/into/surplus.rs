@@ -13,6 +13,7 @@ use super::restorer::{OnSurplus, Restorer};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::name_list::NameList;
+use crate::inputs::timeline::wall_clock::WallClock;
 use crate::ops::live::keys;
 use crate::ops::live::layout::Layout;
 use crate::ops::live::nodes::{ENTRY_NODE, NodeId, Nodes};
@@ -54,7 +55,8 @@ pub(super) fn settle(
     selection: &Selection,
     restorer: &mut Restorer<'_>,
 ) -> Result<(), DoctorError> {
-    let (began_ms, endpoint) = (now_ms(), restorer.plan.endpoint);
+    let began_ms = WallClock::of(state.timeline, state.interrupt)?.later_log_ms(now_ms());
+    let endpoint = restorer.plan.endpoint;
     let mut names = scan(state, selection, restorer)?;
     state.for_each_part(&mut |part, _| {
         names.retain(|database, name| !part.has_at(database, name, began_ms))

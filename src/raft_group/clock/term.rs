@@ -1,0 +1,85 @@
+//! Starts the time of a new leader.
+
+use std::time::Duration;
+
+use holdfast_wal::mutants::Regression;
+use tracing::{error, info, warn};
+
+use super::estimate::Guessers;
+use super::{Reading, logged};
+use crate::raft_group::RaftGroup;
+
+/// A wall clock that is further from the log's time than this, and from those of all peers, is
+/// reported as wrong.
+const PEER_TOLERANCE: Duration = Duration::from_secs(600);
+/// A start that skips more of the log's time than this says what expires.
+const LONG_GAP: Duration = Duration::from_secs(60);
+
+/// The system clock of a single node is so far ahead of its log that the node must not serve.
+#[derive(Debug)]
+pub(crate) struct ClockTooFarAhead;
+
+/// Continues the log's time on this node.
+///
+/// # Errors
+/// The clock of a single node is more than `ahead_max` ahead of the log, and keys would expire.
+pub(crate) fn start(group: &mut RaftGroup, ahead_max: Duration) -> Result<(), ClockTooFarAhead> {
+    let (now, logged) = (Reading::now(), logged(group));
+    // This leader's clock record must not apply to the last batch of the previous one. If that was
+    // this node, its commands may have seen a later time than the log has.
+    let first_ms = logged
+        .time_ms
+        .max(group.keyspace.now_ms())
+        .saturating_add(1);
+    let guessers = match group.has_other_members() {
+        _ if ahead_max == Duration::MAX => Guessers::WallClock,
+        true => Guessers::Cluster,
+        false => Guessers::SingleNode,
+    };
+    let mut time = group.clock.estimate.for_term(now, logged, guessers);
+    if Regression::TermStartsAtWallClock.is_enabled() {
+        time.ms = now.wall_ms();
+    }
+    let mut start_ms = time.ms.max(first_ms);
+    let peers_wall_ms = group.clock.estimate.peers_wall_ms();
+    let gap = Duration::from_millis(start_ms.abs_diff(first_ms));
+    let may_harm = time.error_ms.is_none() && logged.time_ms > 0 && group.keyspace.has_deadlines();
+    if may_harm && gap > ahead_max && guessers == Guessers::SingleNode {
+        error!(
+            ahead_seconds = gap.as_secs(),
+            "the system clock is so far ahead of the log that keys could expire early; correct it, or, if it is \
+             right, start once with --holdfast-clock-ahead-max 0"
+        );
+        return Err(ClockTooFarAhead);
+    } else if may_harm && gap > ahead_max && peers_wall_ms.is_empty() {
+        start_ms = first_ms;
+    } else if may_harm && gap > LONG_GAP {
+        report_gap(gap, group.keyspace.overdue_count(start_ms));
+    }
+    group.clock.start_term(now, start_ms, logged.record);
+    let is_near = |ms: i64| Duration::from_millis(ms.abs_diff(now.wall_ms())) <= PEER_TOLERANCE;
+    if guessers == Guessers::Cluster
+        && !is_near(start_ms)
+        && !peers_wall_ms.into_iter().any(is_near)
+    {
+        error!(
+            distance_seconds = (now.wall_ms() - start_ms) / 1000,
+            "ALARM: the system clock is far from the log's time, and no other node's clock agrees; TTLs keep their \
+             length, but absolute expiry times follow this clock; correct it"
+        );
+    }
+    Ok(())
+}
+
+fn report_gap(gap: Duration, keys: usize) {
+    let gap_seconds = gap.as_secs();
+    if keys == 0 {
+        return info!(gap_seconds, "no key's TTL has ended since the last write");
+    }
+    warn!(
+        gap_seconds,
+        keys,
+        "{keys} keys expire now, because the system clock is long past the last write; if that clock is wrong, \
+         correct it and restore them from the history"
+    );
+}
