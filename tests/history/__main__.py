@@ -4,6 +4,7 @@
     python3 tests/history --part moments    100 random moments equal a live replay, across faults
     python3 tests/history --part flushall   at default settings, one command undoes a FLUSHALL
     python3 tests/history --part clock      times mean wall time after a step of the system clock
+    python3 tests/history --part expiry     so do expiry times, in replicas, files and restores
 
 A failure prints its seed. The seed fixes the writes and the moments, but not the timing of the faults.
 
@@ -20,12 +21,13 @@ TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path.insert(1, str(TESTS))
 
 import clock_steps
+import expiry_times
 import flushall
 import moments
 from doctor import Doctor
 from servers import doctor_program, target_directory
 
-PARTS = {"moments": moments.run, "flushall": flushall.run, "clock": clock_steps.run}
+PARTS = {"moments": moments.run, "flushall": flushall.run, "clock": clock_steps.run, "expiry": expiry_times.run}
 
 
 def main() -> None:

@@ -14,6 +14,7 @@
 //! | `bank` | transfers that must roll back, and their audit |
 //! | `sessions` | keys and fields that expire while all nodes read them |
 //! | `logins` | a user that changes while its clients log in at all nodes |
+//! | `locks` | locks and ONCE records that must last their TTL |
 //! | `members` | membership changes |
 //! | `oracle`, `history` | the correctness checks |
 //! | `trace`, `chance` | the event trace, and the seeded random choices |
@@ -26,6 +27,7 @@ pub mod clients;
 pub mod faults;
 pub mod history;
 mod hosts;
+mod locks;
 mod logins;
 pub mod machine;
 mod members;

@@ -1,5 +1,5 @@
 //! A simulated machine with one node. Its process can be killed, its disk can lose unsynced data,
-//! and its clock can drift.
+//! and its clocks can drift or step.
 //!
 //! The process runs the node's real tasks on its own runtime, whose clock advances only in
 //! [`Machine::run`]. The node runs only inside calls from the world, on the world's thread.
@@ -103,6 +103,8 @@ pub struct Machine {
     pub list: Vec<u64>,
     /// The further options that it is started with.
     pub options: Vec<(&'static str, &'static str)>,
+    /// How far its wall clock is ahead of the true time.
+    wall_offset_ms: i64,
     network: Network,
     settings: Settings,
     dir: tempfile::TempDir,
@@ -146,6 +148,7 @@ impl Machine {
             paused_until_ms: 0,
             sync_ms: (0, 4),
             next_power_loss: None,
+            wall_offset_ms: 0,
             network,
             list,
             options: Vec::new(),
@@ -284,7 +287,7 @@ impl Machine {
                 node: self.id,
             }),
             dial: Arc::new(self.network.dial_of(self.id)),
-            wall_ms: EPOCH_MS + i64::try_from(now_ms)?,
+            wall_ms: EPOCH_MS + i64::try_from(now_ms)? + self.wall_offset_ms,
         };
         let has_failed = Arc::new(AtomicBool::new(false));
         let (node, started) = Node::start(setup, |options| self.adjust(options, &has_failed))?;
@@ -382,6 +385,14 @@ impl Machine {
             process.anchor_ms = (now_ms, process.clock_at(now_ms, self.rate_permille));
         }
         self.rate_permille = rate_permille;
+    }
+
+    /// Steps its wall clock to this offset from the true time.
+    pub fn set_wall_offset(&mut self, offset_ms: i64) {
+        let before_ms = std::mem::replace(&mut self.wall_offset_ms, offset_ms);
+        if let Some(process) = &mut self.process {
+            process.node.step_wall_clock(offset_ms - before_ms);
+        }
     }
 
     /// Makes the next sync fail.

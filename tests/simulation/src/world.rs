@@ -2,6 +2,7 @@
 //! converge, and the final checks.
 
 mod calm;
+mod clocks;
 mod disturbing;
 mod follower_reads;
 mod forwarding;
@@ -36,6 +37,7 @@ use crate::network::{CLIENTS, Link, Network, Parting, address_of};
 use crate::oracle::{MoveCounts, Oracle};
 use crate::sessions::{Moment, Sessions};
 use crate::trace::Trace;
+use clocks::Clocks;
 pub use moves::Hazard;
 use observer::Observer;
 use shards::Resharding;
@@ -56,6 +58,8 @@ const CHANGE_STREAM_SEEDS: std::ops::Range<u64> = 20..60;
 const SESSION_SEEDS: std::ops::Range<u64> = 0..40;
 /// Likewise, a user changes in these runs while its clients log in.
 const LOGIN_SEEDS: std::ops::Range<u64> = 60..100;
+/// These runs have steps of the wall clocks, and locks.
+const CLOCK_SEEDS: std::ops::Range<u64> = 40..60;
 /// The time between two sessions of a random run.
 const SESSION_PERIOD_MS: u64 = 1530;
 
@@ -179,6 +183,7 @@ struct World {
     bank: Bank,
     sessions: Sessions,
     logins: Logins,
+    clocks: Clocks,
     operations: Vec<Operation>,
     followers_reads_count: u64,
     /// One for each group.
@@ -211,10 +216,14 @@ impl World {
     fn new(run: Run, groups_count: usize, spares_count_max: u64) -> Self {
         let mut chance = Chance::new(run.seed);
         let network = Network::new(chance.fork());
-        let kinds = match run.only {
+        let mut kinds = match run.only {
             Some(kind) => vec![kind],
             None => faults::choose_kinds(&mut chance),
         };
+        if groups_count == 1 && CLOCK_SEEDS.contains(&(run.seed % 100)) && run.only.is_none() {
+            // Locks are judged in the world's time, and a lost disk takes its clock's distance along.
+            kinds.retain(|kind| !matches!(kind, Kind::Skew | Kind::LostDisk));
+        }
         let has_skew = run.staged.is_none() && kinds.contains(&Kind::Skew) && chance.percent(60);
         let settings = Settings {
             tail_bytes_max: 1 << chance.between(12, 20),
@@ -250,6 +259,7 @@ impl World {
             bank: Bank::new(Chance::new(!run.seed)),
             sessions: Sessions::new(Chance::new(!run.seed).fork()),
             logins: Logins::new(Chance::new(!run.seed).fork().fork()),
+            clocks: Clocks::new(Chance::new(run.seed.rotate_left(32))),
             operations: Vec::new(),
             followers_reads_count: 0,
             operators: (0..groups_count).map(|_| Operator::default()).collect(),
@@ -325,6 +335,7 @@ impl World {
                 wrong.extend(self.bank.audit(&self.observer.oracle));
             }
             wrong.extend(self.sessions.audit());
+            wrong.extend(self.clocks.locks.audit());
             for what in wrong {
                 self.observer.oracle.violated(what);
             }
@@ -346,6 +357,9 @@ impl World {
             }
             if LOGIN_SEEDS.contains(&(self.run.seed % 100)) {
                 self.use_logins();
+            }
+            if CLOCK_SEEDS.contains(&(self.run.seed % 100)) && self.run.only.is_none() {
+                self.disturb_clocks();
             }
             self.send(|_| true);
             self.tick();

@@ -119,6 +119,15 @@ fn a_pending_setting_is_logged_once_and_only_over_the_state_that_its_node_saw() 
 }
 
 #[test]
+fn locks_outlast_restarts_after_the_clocks_were_corrected() {
+    assert_guarded(
+        Scenario::ClocksCorrected,
+        Regression::TermStartsAtWallClock,
+        "is taken twice",
+    );
+}
+
+#[test]
 #[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn logins_survive_random_faults() {
     let runs = [60, 61, 62, 63].map(|seed| of_seed(seed, None));
@@ -130,6 +139,36 @@ fn logins_survive_random_faults() {
 fn nodes_with_different_options_violate_no_invariant() {
     let runs = [80, 81].map(|seed| of_seed(seed, None));
     assert_eq!(violations(&run_all(&runs)), Vec::<&String>::new());
+}
+
+#[test]
+fn absolute_expiry_times_follow_the_clock_after_a_start_with_one_far_ahead() {
+    assert_guarded(
+        Scenario::StartedAhead,
+        Regression::DeadlinesInLogTime,
+        "after TIME",
+    );
+}
+
+#[test]
+fn no_node_inherits_the_distance_of_a_wrong_clock() {
+    let reports = run_all(&staged(Scenario::OneClockWrong, None));
+    assert_eq!(violations(&reports), Vec::<&String>::new());
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+fn locks_last_under_random_clock_steps_and_a_term_at_the_wall_clock_is_detected() {
+    let mut runs = [40, 41, 42, 43].map(|seed| of_seed(seed, None));
+    assert_eq!(violations(&run_all(&runs)), Vec::<&String>::new());
+    for run in &mut runs {
+        run.regression = Some(Regression::TermStartsAtWallClock);
+    }
+    assert!(any_shows(&runs, |reports| {
+        violations(reports)
+            .iter()
+            .any(|it| it.contains("is taken twice"))
+    }));
 }
 
 /// Asserts that each run of the scenario passes, and fails with this symptom without its fix.
@@ -199,6 +238,7 @@ fn staged(scenario: Scenario, mutant: Option<Mutant>) -> Vec<Run> {
         Scenario::SnapshotOvertakesLog | Scenario::PromotionInOneLog => 250,
         Scenario::UsersChange | Scenario::FirstPassword => 250,
         Scenario::OptionsDiffer | Scenario::SettingsWithoutQuorum => 250,
+        Scenario::ClocksCorrected | Scenario::OneClockWrong | Scenario::StartedAhead => 250,
         _ => 20,
     };
     let moments = (0..500).step_by(step_ms);

@@ -59,6 +59,12 @@ pub enum Scenario {
     OptionsDiffer,
     /// CONFIG SET runs without a quorum, which then returns.
     SettingsWithoutQuorum,
+    /// All wall clocks are corrected forward. Then locks meet restarts and a transfer.
+    ClocksCorrected,
+    /// One wall clock is hours off, on the old leader and then on the new one.
+    OneClockWrong,
+    /// All nodes start once with their wall clocks hours ahead.
+    StartedAhead,
 }
 
 impl Scenario {
@@ -80,6 +86,9 @@ impl Scenario {
         Self::FirstPassword,
         Self::OptionsDiffer,
         Self::SettingsWithoutQuorum,
+        Self::ClocksCorrected,
+        Self::OneClockWrong,
+        Self::StartedAhead,
         Self::Moves(Hazard::SourceDies),
         Self::Moves(Hazard::TargetDies),
         Self::Moves(Hazard::WritesDuringMove),
@@ -141,6 +150,9 @@ impl World {
             Scenario::FirstPassword => self.first_password(leader, late_ms),
             Scenario::OptionsDiffer => self.options_differ(leader),
             Scenario::SettingsWithoutQuorum => self.settings_without_quorum(),
+            Scenario::ClocksCorrected => self.clocks_corrected(leader, late_ms),
+            Scenario::OneClockWrong => self.one_clock_wrong(leader, late_ms),
+            Scenario::StartedAhead => self.started_ahead(late_ms),
             Scenario::Moves(_) => {}
         }
         self.pass(REST_MS);

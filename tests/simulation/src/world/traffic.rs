@@ -101,6 +101,9 @@ impl World {
         if let Err(what) = self.logins.receive(self.now_ms, history, &self.machines) {
             self.observer.oracle.violated(what);
         }
+        if let Err(what) = self.clocks.locks.receive(self.clocks.moment(self.now_ms)) {
+            self.observer.oracle.violated(what);
+        }
         if let Err(what) = self.bank.receive(self.now_ms, &mut self.observer.trace) {
             self.observer.oracle.violated(what);
         }

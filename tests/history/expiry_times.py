@@ -1,0 +1,151 @@
+"""Expiry times mean wall time wherever they go, while the log's time is far from it. It needs Debian's libfaketime."""
+
+import contextlib
+import shutil
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from doctor import Doctor
+from servers.clock import SteppingClock
+from servers.flavour import flavour_of
+from servers.group import Node
+from servers.polling import wait_for
+from servers.process import Server, temporary_directory
+from servers.references import REDIS_8
+from servers.resp3 import Client
+
+STEP_SECONDS = 8 * 3600
+TTL_SECONDS = 1800
+# A wrong translation is off by hours, or by 5 % of the TTL.
+MARGIN_MS = 1000
+# With these, a hash travels in pieces.
+LARGE_FIELDS_COUNT = 3000
+LARGE_VALUE = "x" * 1000
+
+
+def run(binary: str, doctor: Doctor, _seed: int) -> str:
+    """Corrects a slow clock, and then a fast one."""
+    for offset_seconds in (-STEP_SECONDS, STEP_SECONDS):
+        directory = temporary_directory("expiry-times")
+        clock = SteppingClock(directory)
+        clock.set(offset_seconds)
+        options = ("--holdfast-files-dir", str(directory), "--holdfast-replica-format", "8.8")
+        with Node(binary, 0, options, directory=directory / "data", environment=clock.environment()) as node:
+            wait_for(lambda: node.call("SET", "before", 1, "EX", TTL_SECONDS), "the first write")
+            clock.set(0)
+            at_ms = (int(time.time()) + TTL_SECONDS) * 1000
+            write(node, "first", at_ms)
+            # At once, so that only the log can have the step.
+            node.kill()
+            node.start()
+            wait_for(lambda: node.call("EXISTS", "before"), "the key from before the step")
+            expect(node, "first", at_ms)
+            distance_seconds = int(node.info()["clock_distance_ms"]) / 1000
+            assert abs(distance_seconds + offset_seconds) < 60, distance_seconds
+            check_change_stream(node, at_ms)
+            check_redis(node, at_ms)
+            check_files(binary, doctor, node, at_ms)
+            check_undo(doctor, node, at_ms)
+            check_long_gap(node, clock)
+        shutil.rmtree(directory)
+    return "replicas, exports, imports and restores have the true expiry times after steps in both directions"
+
+
+def write(server: Server, prefix: str, at_ms: int) -> None:
+    """Writes a key, a field and a large hash that expire at this time."""
+    with Client(server.port) as client:
+        client("SET", f"{prefix}:key", 1, "PXAT", at_ms)
+        client("SET", f"{prefix}:later", 1)
+        client("PEXPIREAT", f"{prefix}:later", at_ms)
+        client("HSETEX", f"{prefix}:hash", "PXAT", at_ms, "FIELDS", 1, "0", 1)
+        client("RESTORE", f"{prefix}:copy", at_ms, client("DUMP", f"{prefix}:hash"), "ABSTTL")
+        pairs = [word for field in range(LARGE_FIELDS_COUNT) for word in (field, LARGE_VALUE)]
+        client("HSET", f"{prefix}:large", *pairs)
+        client("HPEXPIREAT", f"{prefix}:large", at_ms, "FIELDS", 1, "0")
+        client("PEXPIREAT", f"{prefix}:large", at_ms)
+
+
+def expect(server: Server, prefix: str, at_ms: int) -> None:
+    """Everything that `write` has written expires at this time."""
+    with Client(server.port) as client:
+        found = {name: client("PEXPIRETIME", f"{prefix}:{name}") for name in ("key", "later", "copy", "large")}
+        for name in ("hash", "copy", "large"):
+            found[f"field of {name}"] = client("HPEXPIRETIME", f"{prefix}:{name}", "FIELDS", 1, "0")[0]
+    wrong = {name: ms - at_ms for name, ms in found.items() if abs(ms - at_ms) > MARGIN_MS}
+    assert not wrong, f"{server.flavour.name}: these are off by so many ms: {wrong}"
+
+
+def check_change_stream(node: Node, at_ms: int) -> None:
+    """An entry has its key's expiry time."""
+    node.call("CHANGES", "CREATE", "changes", "PREFIX", "watched:")
+    node.call("SET", "watched:key", 1, "PXAT", at_ms)
+    [(_, entry)] = node.call("XRANGE", "changes", "-", "+")
+    assert abs(int(entry[entry.index("expires-at") + 1]) - at_ms) <= 1, entry
+    node.call("CHANGES", "DROP", "changes")
+    node.call("DEL", "changes", "watched:key")
+
+
+@contextlib.contextmanager
+def redis_with(file: Path | None = None) -> Iterator[Server]:
+    """Redis 8.8, which has loaded this file."""
+    server = Server(flavour_of(REDIS_8.binary()), "volatile")
+    if file:
+        shutil.copy(file, server.directory / "dump.rdb")
+    with server:
+        yield server
+
+
+def check_redis(node: Node, at_ms: int) -> None:
+    """A replica gets them in its snapshot and in its stream, and so does the target of MIGRATE."""
+    with redis_with() as redis, Client(redis.port) as client:
+        client("REPLICAOF", "127.0.0.1", node.port)
+        wait_for(lambda: client.info()["master_link_status"] == "up", "the full sync")
+        write(node, "streamed", at_ms)
+        node.call("SET", "end", 1)
+        wait_for(lambda: client("EXISTS", "end"), "the stream")
+        expect(redis, "first", at_ms)
+        expect(redis, "streamed", at_ms)
+        client("REPLICAOF", "NO", "ONE")
+        client("FLUSHALL")
+        node.call("MIGRATE", "127.0.0.1", redis.port, "", 0, 15_000, "KEYS", *node.call("KEYS", "streamed:*"))
+        expect(redis, "streamed", at_ms)
+
+
+def check_files(binary: str, doctor: Doctor, node: Node, at_ms: int) -> None:
+    """Each kind of file gives them to Redis, and to a Holdfast whose log has another time."""
+    files = node.directory.parent
+    node.call("HOLDFAST", "EXPORT", "exported.rdb", "TARGET", "8.8")
+    wait_for(lambda: (files / "exported.rdb").exists(), "the export")
+    wait_for(lambda: node.call("SAVE"), "a snapshot")
+    shutil.copy(node.directory / "dump.rdb", files / "snapshot.rdb")
+    doctor.output("convert", files / "snapshot.rdb", "--to", "rdb12", "--output", files / "converted.rdb")
+    doctor.output("restore", node.directory, "--output", files / "restored.rdb")
+    for name in ("exported.rdb", "converted.rdb", "restored.rdb"):
+        with redis_with(files / name) as redis:
+            expect(redis, "first", at_ms)
+    with Node(binary, 1, ("--import", str(files / "snapshot.rdb"))) as other:
+        wait_for(lambda: other.call("EXISTS", "before"), "the import")
+        expect(other, "first", at_ms)
+    node.call("DEL", *node.call("KEYS", "first:*"))
+    node.call("HOLDFAST", "IMPORT", "exported.rdb", "REPLACE")
+    wait_for(lambda: node.info()["import_last_status"] == "ok" and len(node.call("KEYS", "first:*")) == 5, "the import")
+    expect(node, "first", at_ms)
+    node.call("DEBUG", "RELOAD")
+    expect(node, "first", at_ms)
+
+
+def check_undo(doctor: Doctor, node: Node, at_ms: int) -> None:
+    """Both ways to undo a flush keep them."""
+    for way in ("--before-flush", "--skip-flush"):
+        node.call("FLUSHALL")
+        doctor.output("restore", node.directory, way, "--pattern", "first:*", "--into", f"redis://{node.address}")
+        expect(node, "first", at_ms)
+
+
+def check_long_gap(node: Node, clock: SteppingClock) -> None:
+    """A start with a clock that is days ahead says how many keys expire. One of the five has no TTL of its own."""
+    node.kill()
+    clock.set(3 * 86_400)
+    node.start()
+    wait_for(lambda: " 4 keys expire now" in node.log_tail(20_000), "the count in the server log")
