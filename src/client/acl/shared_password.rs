@@ -50,8 +50,9 @@ pub(crate) struct SharedPassword {
 }
 
 impl SharedPassword {
-    pub(crate) const fn note_caught_up(&mut self) {
-        self.has_caught_up = true;
+    /// Returns whether that is news.
+    pub(crate) const fn note_caught_up(&mut self) -> bool {
+        !std::mem::replace(&mut self.has_caught_up, true)
     }
 
     /// `requirepass` was set on this node. The log may not show that yet.

@@ -8,7 +8,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::{has_authority, logged_rules};
+use super::{has_authority, logged_rules, restart};
 use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::rule::digest_of;
 use crate::client::forwarding::trunk::{Message, Trunk};
@@ -110,6 +110,9 @@ pub(super) fn advance(core: &mut Core, session: &mut Session, need: Need<'_>) ->
     let mut check = take_check(session, need);
     let outcome = poll(core, session, &mut check, need);
     check.has_passed = outcome == Outcome::Current;
+    if check.has_passed && *check.user == *DEFAULT_USER {
+        restart::note_caught_up(core);
+    }
     session.login.check = Some(check);
     if outcome == Outcome::Pending {
         // Each cron tick wakes it.

@@ -61,15 +61,20 @@ async fn read_ahead(shared: &Shared, mut scan: UserScan) {
     }
 }
 
-/// Notes when the node has the current default user for the first time.
+/// Finds out when the node has the current default user, even if no client logs in.
 async fn await_catch_up(shared: &Shared) {
     let mut ticket = None;
     while !has_caught_up(&shared.borrow(), &mut ticket) {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    let core = &mut *shared.borrow_mut();
-    core.clients.users_mut().shared_password.note_caught_up();
-    users::refresh_users(core, None);
+    note_caught_up(&mut shared.borrow_mut());
+}
+
+/// This node has the current default user, so it keeps the shared password from now on.
+pub(super) fn note_caught_up(core: &mut Core) {
+    if core.clients.users_mut().shared_password.note_caught_up() {
+        users::refresh_users(core, None);
+    }
 }
 
 fn has_caught_up(core: &Core, ticket: &mut Option<Ticket>) -> bool {
