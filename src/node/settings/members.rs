@@ -13,7 +13,7 @@ use crate::node::core::Core;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct MemberOptions {
-    /// The values of the options that must agree.
+    /// The values of the options that must agree, and a digest for `requirepass`.
     pub(crate) values: BTreeMap<String, String>,
     /// The databases that it has, which are more than `databases` if it holds keys in further ones.
     pub(crate) databases_count: Option<u32>,
@@ -44,6 +44,7 @@ impl MemberOptions {
 fn values(core: &Core) -> impl Iterator<Item = (&'static str, String)> {
     options::of_scope(Scope::MustAgree)
         .map(|(index, option)| (option.name, core.config.settings.at(index).string()))
+        .chain(super::password::compared_value(core))
 }
 
 /// The options that are not the same on all members. One that is down counts with its last answer,

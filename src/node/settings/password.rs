@@ -17,10 +17,10 @@ use crate::client::acl::permissions::Permissions;
 use crate::client::acl::{DEFAULT_USER, shared_password};
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::users;
+use crate::node::{sharding, users};
 use crate::raft_group::replication::Phase;
 
-const NAME: &[u8] = b"requirepass";
+const NAME: &str = "requirepass";
 
 /// A change of the default user that the leader has to log.
 #[derive(Debug)]
@@ -32,12 +32,26 @@ pub(super) enum PasswordChange {
 }
 
 pub(crate) fn is_named(name: &[u8]) -> bool {
-    name.eq_ignore_ascii_case(NAME)
+    name.eq_ignore_ascii_case(NAME.as_bytes())
 }
 
 /// Whether ACL rules define the default user, so that `requirepass` is that user's password there.
 pub(crate) fn is_replicated(core: &Core) -> bool {
     shared_password::is_overruled(&core.group.keyspace().users)
+}
+
+/// The option's name, and what the members compare instead of their passwords: a short digest that
+/// is of no use outside this cluster. `None` if the passwords cannot differ, or are unknown yet.
+pub(super) fn compared_value(core: &Core) -> Option<(&'static str, String)> {
+    let cluster_id = core.group.replication().owner().cluster_id?;
+    let table = core.clients.users();
+    if table.is_loading || shared_password::is_overruled(table.logged(&core.group.keyspace().users))
+    {
+        return None;
+    }
+    let hashes = table.default_user().permissions().password_texts().concat();
+    let digest = sharding::digest([&cluster_id[..], hashes.as_bytes()]);
+    Some((NAME, format!("{:08x}", digest >> 32)))
 }
 
 /// Whether setting the password on this node is a write.

@@ -19,6 +19,13 @@ fn logged_in(host: &Host, credentials: &str) -> Client {
     client
 }
 
+fn await_differences(client: &mut Client, options: &str) {
+    let line = format!("config_differs_between_nodes:{options}");
+    eventually(&line, || {
+        client.ask("INFO raft").lines().any(|it| it == line)
+    });
+}
+
 /// Restarts a node so that it gives up waiting for a leader at once.
 fn restart_impatient(host: &mut Host) {
     let at = host.options.iter().position(|it| it == "50000");
@@ -162,6 +169,8 @@ fn a_node_keeps_the_shared_password_until_its_turn_or_its_restart() {
     assert!(accepts(&follower, "one") && accepts(&other, "one"));
     expect(&mut admin, &[("CONFIG SET requirepass two", "OK")]);
     assert!(accepts(&follower, "one") && !accepts(&leader, "one"));
+    await_differences(&mut admin, "requirepass");
+    await_differences(&mut logged_in(&follower, "one"), "requirepass");
     other.spawn(&[]);
     eventually("it has the new one", || {
         other.client().ask("AUTH two") == "OK"
@@ -170,6 +179,7 @@ fn a_node_keeps_the_shared_password_until_its_turn_or_its_restart() {
     let set = [("CONFIG SET requirepass two", "OK")];
     expect(&mut logged_in(&follower, "one"), &set);
     assert!(accepts(&follower, "two") && !accepts(&follower, "one"));
+    await_differences(&mut admin, "");
 }
 
 #[test]
