@@ -25,7 +25,9 @@ impl MemberOptions {
     /// What this node says.
     pub(crate) fn own(core: &Core) -> Self {
         let values = values(core).map(|(name, value)| (name.to_owned(), value));
-        let differing = super::replicated_differing(core).iter();
+        // Until a difference is logged, it may only mean that this node is catching up.
+        let is_lasting = |name: &&&str| core.process.settings().reported.contains(name);
+        let differing = super::replicated_differing(core).iter().filter(is_lasting);
         Self {
             values: values.collect(),
             databases_count: Some(core.group.keyspace().databases_count()),

@@ -73,12 +73,7 @@ impl World {
         self.lose_quorum(node, meanwhile);
 
         let login = format!("AUTH {TUNER} secret");
-        let login = match meanwhile {
-            // The users are not known before the log is replayed.
-            Meanwhile::StartsWithoutQuorum => "PING",
-            _ => &login,
-        };
-        let reply = self.run_at(node, &[login, &both(&new)]);
+        let reply = self.run_at(node, &[&login, &both(&new)]);
         self.verify(reply == ok(), &format!("CONFIG SET succeeds: {reply:?}"));
         let pending = self.info(node, "config_pending");
         let set_other = format!("CONFIG SET {OPTION} {other}");
