@@ -163,6 +163,7 @@ pub(super) fn add(core: &mut Core, session: &Session, values: &[(&'static str, O
         own.dropped.remove(name);
     }
     own.save();
+    own.record.await_saved();
 }
 
 /// Drops the pending change of an option that has been given another local value.

@@ -3,7 +3,8 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use holdfast_config::options;
 use tracing::warn;
@@ -13,11 +14,14 @@ use crate::storage::marker::Marker;
 
 /// Stands for the names in a marker that a full disk has left empty.
 const UNKNOWN: &str = "unknown";
+/// How long a command waits for the marker.
+const WAIT_MAX: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Debug)]
 pub(super) struct Record {
     dir: PathBuf,
     state: Arc<Mutex<State>>,
+    writer_ended: Arc<Condvar>,
 }
 
 #[derive(Debug, Default)]
@@ -32,6 +36,7 @@ impl Record {
         let record = Self {
             dir: dir.to_owned(),
             state: Arc::default(),
+            writer_ended: Arc::default(),
         };
         let Ok(text) = std::fs::read(Marker::CONFIG_PENDING.path(dir)) else {
             return (record, Vec::new());
@@ -62,6 +67,13 @@ impl Record {
         }
     }
 
+    /// Blocks briefly, so that on a healthy disk a crash right after the reply is reported too.
+    pub(super) fn await_saved(&self) {
+        let is_unsaved = |state: &mut State| state.has_writer;
+        let ended = &self.writer_ended;
+        drop(ended.wait_timeout_while(self.lock(), WAIT_MAX, is_unsaved));
+    }
+
     fn write_all(&self) {
         while let Some(names) = self.take_unsaved() {
             let written = match names.is_empty() {
@@ -70,6 +82,7 @@ impl Record {
             };
             written.unwrap_or_else(|error| report(&error));
         }
+        self.writer_ended.notify_all();
     }
 
     fn take_unsaved(&self) -> Option<Vec<&'static str>> {
