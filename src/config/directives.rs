@@ -25,6 +25,9 @@ const SWITCHES: [&str; 6] = [
     "version",
 ];
 
+/// The most errors that are listed. A file with more is probably no configuration, and advice for each would take long.
+pub(super) const ERRORS_MAX: usize = 100;
+
 /// Where lines come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Source {
@@ -34,7 +37,7 @@ pub(super) enum Source {
     External,
 }
 
-/// Applies the valid lines in order, and returns an error for each of the others.
+/// Applies the valid lines in order, and returns an error for each of the others. Stops beyond [`ERRORS_MAX`].
 pub(super) fn apply_all(
     config: &mut Config,
     sources: &[(Source, &[Line])],
@@ -45,6 +48,9 @@ pub(super) fn apply_all(
     for (source, lines) in sources {
         for line in *lines {
             errors.extend(apply(config, line, *source, &mut seen, program).err());
+            if errors.len() > ERRORS_MAX {
+                return errors;
+            }
         }
     }
     errors
@@ -77,6 +83,8 @@ fn apply(
         }
         // Redis 7.0 accepts and ignores these obsolete options.
         "list-max-ziplist-entries" | "list-max-ziplist-value" | "lua-replicate-commands" => Ok(()),
+        // The systemd unit passes an empty value on a node without an uploader. It must not hide the file's.
+        "holdfast-backup-location" if matches!(words, [b""]) => Ok(()),
         "rename-command" => config
             .acl
             .renames
@@ -161,5 +169,8 @@ fn explained(name: &str, words: &[&[u8]], error: SetError) -> (String, SetError)
         other => other,
     };
     // Escapes make invisible characters visible.
-    (name.escape_default().to_string(), error)
+    (
+        spelling::shortened(name).escape_default().to_string(),
+        error,
+    )
 }

@@ -81,15 +81,24 @@ pub(super) struct Reader {
 impl Reader {
     /// Adds the directives of a file that is `depth` includes deep.
     pub(super) fn read(&mut self, path: &Path, depth: usize) {
-        if let Err(source) = self.read_lines(path, depth) {
+        self.read_text(path, text_of(path), depth);
+    }
+
+    /// Like [`Self::read`], for a file that has this text.
+    pub(super) fn read_text(
+        &mut self,
+        path: &Path,
+        text: io::Result<impl AsRef<[u8]>>,
+        depth: usize,
+    ) {
+        if let Err(source) = text.and_then(|text| self.read_lines(path, text.as_ref(), depth)) {
             let path = path.to_owned();
             self.errors.push(FileError::Io { path, source });
         }
     }
 
-    fn read_lines(&mut self, path: &Path, depth: usize) -> io::Result<()> {
-        let text = text_of(path)?;
-        for (number, line) in (1..).zip(lines(&text)?) {
+    fn read_lines(&mut self, path: &Path, text: &[u8], depth: usize) -> io::Result<()> {
+        for (number, line) in (1..).zip(lines(text)?) {
             let place = format!("{}:{number}", path.display());
             match split_line(line) {
                 Some(words) => self.add(Line { words, place }, depth),

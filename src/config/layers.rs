@@ -132,6 +132,13 @@ impl Layers {
         }
     }
 
+    /// Notes that `CONFIG REWRITE` has saved these values in the file. The current ones may be newer.
+    pub fn note_saved(&mut self, saved: &options::Settings) {
+        for option in &mut self.options {
+            option.configured = saved.at(option.index).clone();
+        }
+    }
+
     /// Gives each replicated option in `config` the value that wins.
     pub fn resolve(&self, config: &mut Config) {
         for option in &self.options {

@@ -463,6 +463,9 @@ impl Config {
         self.pending_warnings
             .extend(definition.warning(&value).map(|why| (name.to_owned(), why)));
         self.settings.set(index, value);
+        if self.is_running && !is_fixed {
+            self.settings.note_changed(index);
+        }
         Ok(())
     }
 

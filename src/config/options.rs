@@ -204,6 +204,10 @@ pub struct Settings {
     given: Vec<bool>,
     /// The values that came from the environment or from a secret's file at startup.
     external: Vec<Option<Value>>,
+    /// Which of them `--import-setting` has set.
+    imported: Vec<bool>,
+    /// Which of them were set after startup.
+    changed: Vec<bool>,
 }
 
 impl PartialEq for Settings {
@@ -218,6 +222,8 @@ impl Default for Settings {
             values: all().map(Definition::default_value).collect(),
             given: all().map(|_| false).collect(),
             external: all().map(|_| None).collect(),
+            imported: all().map(|_| false).collect(),
+            changed: all().map(|_| false).collect(),
         }
     }
 }
@@ -251,6 +257,22 @@ impl Settings {
 
     pub(super) fn set_external(&mut self, place: usize, value: Option<Value>) {
         self.external[place] = value;
+    }
+
+    pub(super) fn is_imported(&self, place: usize) -> bool {
+        self.imported[place]
+    }
+
+    pub(super) fn note_imported(&mut self, place: usize) {
+        self.imported[place] = true;
+    }
+
+    pub(super) fn is_changed(&self, place: usize) -> bool {
+        self.changed[place]
+    }
+
+    pub(super) fn note_changed(&mut self, place: usize) {
+        self.changed[place] = true;
     }
 
     /// Replaces the value of the option at this index.

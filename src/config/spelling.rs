@@ -11,6 +11,17 @@ const EDITS_MAX: usize = 2;
 /// A short name is near many others, so each edit needs this many characters.
 const CHARACTERS_PER_EDIT: usize = 3;
 
+/// No known name comes near this length. A longer word gets no advice, and messages show only its start.
+const NAME_CHARACTERS_MAX: usize = 80;
+
+/// A word as a message shows it.
+pub(super) fn shortened(word: &str) -> String {
+    match word.char_indices().nth(NAME_CHARACTERS_MAX) {
+        Some((end, _)) => format!("{}...", word.get(..end).unwrap_or_default()),
+        None => word.to_owned(),
+    }
+}
+
 /// Whether this is the name of an option, a directive or a flag.
 pub(super) fn is_known(name: &str) -> bool {
     all_names().any(|known| known.eq_ignore_ascii_case(name))
@@ -44,17 +55,29 @@ pub(super) fn nearest_option(name: &str) -> Option<String> {
 /// The nearest known name, or else the only one that continues `name`, as with a missing `-ms`. Case, `_` for `-`, and the prefix
 /// `holdfast-` do not count.
 fn nearest(name: &str, known: impl Iterator<Item = String>) -> Option<String> {
+    if name.chars().nth(NAME_CHARACTERS_MAX).is_some() {
+        return None;
+    }
     let name = name
         .trim_start_matches('-')
         .to_ascii_lowercase()
         .replace('_', "-");
     let short = without_prefix(&name);
+    let edits_max = EDITS_MAX.min(short.len() / CHARACTERS_PER_EDIT);
+    let distance = |one: &str, other: &str| {
+        let is_near = one.chars().count().abs_diff(other.len()) <= edits_max;
+        is_near.then(|| strsim::osa_distance(one, other))
+    };
     let edits = |known: &str| {
-        strsim::osa_distance(&name, known).min(strsim::osa_distance(short, without_prefix(known)))
+        let both = [
+            distance(&name, known),
+            distance(short, without_prefix(known)),
+        ];
+        both.into_iter().flatten().min().unwrap_or(usize::MAX)
     };
     let mut known: Vec<String> = known.collect();
     let best = known.iter().min_by_key(|it| edits(it))?;
-    if edits(best) <= EDITS_MAX.min(short.len() / CHARACTERS_PER_EDIT) {
+    if edits(best) <= edits_max {
         return Some(best.clone());
     }
     known.retain(|it| without_prefix(it).starts_with(short));

@@ -12,6 +12,7 @@ use super::directives::Source;
 use super::environment::Environment;
 use super::file::{self, FileError, Line};
 use super::kind::Origin;
+use super::options::Settings;
 use super::{Config, SetError, directives, generate, help, hostname, options, spelling};
 use crate::ExportTarget;
 
@@ -154,6 +155,41 @@ pub fn start_with_environment(
     finish(config).map(Start::Serve)
 }
 
+/// Reads `text` as a start would read the file at `path`. Invalid lines are skipped.
+pub(super) fn read_text(path: &Path, text: &[u8], program: &Program) -> (Config, Vec<StartError>) {
+    let mut reader = file::Reader::default();
+    reader.read_text(path, Ok(text), 0);
+    let mut config = Config::default();
+    let mut errors: Vec<StartError> = reader.errors.into_iter().map(Into::into).collect();
+    let sources = [(Source::Written, reader.lines.as_slice())];
+    errors.extend(directives::apply_all(&mut config, &sources, program));
+    (config, errors)
+}
+
+/// Completes the result of [`read_text`], in the environment of the node that has the `running` settings.
+pub(super) fn finish_like(
+    mut config: Config,
+    mut errors: Vec<StartError>,
+    running: &Settings,
+) -> Result<Box<Config>, StartError> {
+    for (index, definition) in options::all().enumerate() {
+        if let (Some(value), None) = (running.external(index), config.settings.external(index))
+            && let Err(source) =
+                config.set(definition.name.as_bytes(), &[&value.text], Origin::First)
+        {
+            errors.push(StartError::Option {
+                place: "environment".to_owned(),
+                name: definition.name.to_owned(),
+                source,
+            });
+        }
+    }
+    match errors.is_empty() {
+        true => finish(config),
+        false => Err(combined(errors)),
+    }
+}
+
 /// Removes `--check-config`, and moves a file that follows it to the front. The flag is never an option's value:
 /// `--logfile $UNSET --check-config` must not start a node.
 fn take_check_flag(arguments: &mut Vec<Vec<u8>>) -> bool {
@@ -220,7 +256,11 @@ fn combined(errors: Vec<StartError>) -> StartError {
     match <[StartError; 1]>::try_from(errors) {
         Ok([only]) => only,
         Err(errors) => {
-            let lines: Vec<String> = errors.iter().map(ToString::to_string).collect();
+            let listed = errors.iter().take(directives::ERRORS_MAX);
+            let mut lines: Vec<String> = listed.map(ToString::to_string).collect();
+            if errors.len() > lines.len() {
+                lines.push("and more; is this the right file?".to_owned());
+            }
             let list = lines.join("\n").replace('\n', "\n  ");
             StartError::Arguments(format!("the configuration has several errors:\n  {list}"))
         }
@@ -236,7 +276,15 @@ fn set_dir(config: &mut Config, dir: &Path) -> Result<(), StartError> {
             place: "data directory".to_owned(),
             name: dir.display().to_string(),
             source,
-        })
+        })?;
+    // A relative path from the environment has not been changed by this.
+    if let Some((index, _)) = options::find(b"dir")
+        && config.settings.external(index).is_some()
+    {
+        let value = config.settings.at(index).clone();
+        config.settings.set_external(index, Some(value));
+    }
+    Ok(())
 }
 
 /// Converts the options on the command line to configuration lines, and applies the startup flags.
@@ -313,6 +361,7 @@ fn stray(argument: &[u8]) -> StartError {
     let advice = advice
         .as_deref()
         .unwrap_or("options look like --port 7000; see -h");
+    let shown = spelling::shortened(&shown);
     StartError::Arguments(format!("{shown:?} is not an option; {advice}"))
 }
 
@@ -333,7 +382,7 @@ fn import_setting(
     let place = "--import-setting".to_owned();
     let invalid = |why: &str| StartError::Arguments(format!("{place}: {why}"));
     let (name, value) = arguments.ok_or_else(|| invalid("give an option and its value"))?;
-    let (_, option) = options::find(name)
+    let (index, option) = options::find(name)
         .filter(|(_, it)| it.is_replicated() && !options::PRIMARY_LOGIN.contains(&it.name))
         .ok_or_else(|| {
             invalid(&format!(
@@ -348,6 +397,7 @@ fn import_setting(
     config
         .import_settings
         .insert(option.name.as_bytes().into(), text);
+    config.settings.note_imported(index);
     let words = vec![name.clone(), value.clone()];
     Ok(Line { words, place })
 }

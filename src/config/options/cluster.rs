@@ -181,6 +181,7 @@ pub(super) const OPTIONS: &[Row] = &[
         .sets(
             "Host and port of a Redis or Valkey server to replicate from until REPLICAOF NO ONE. Requires an empty node or a new cluster.",
             |config, value| {
+                config.redis_replication.primary = None;
                 if let Some((host, port)) = value.string().split_once(' ') {
                     let address = parse_primary(host.as_bytes(), port.as_bytes());
                     config.redis_replication.primary = address.map_err(|error| error.to_string())?;

@@ -221,10 +221,7 @@ pub(super) const OPTIONS: &[Row] = &[
         "Directory or S3 URL of this group's backup. If a backup is there, new data directories need `--import`, and \
          never become an empty database.",
         |config, value| {
-            // The systemd unit passes an empty value on a node without an uploader.
-            if !value.string().is_empty() {
-                config.backup_location = Some(value.string().into());
-            }
+            config.backup_location = (!value.text.is_empty()).then(|| value.string().into());
             Ok(())
         },
     ),
