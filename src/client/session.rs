@@ -7,6 +7,7 @@ pub(crate) mod login;
 mod origin;
 mod parts;
 mod progress;
+mod unwritten;
 mod usage;
 
 use std::rc::Rc;

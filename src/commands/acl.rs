@@ -8,7 +8,9 @@ mod inspect;
 mod tools;
 
 use std::rc::Rc;
+use std::sync::Arc;
 
+use holdfast_config::rewrite::replace_private_file;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Needs};
 use holdfast_engine::{Args, CommandError};
@@ -20,6 +22,8 @@ use crate::client::acl::rule::is_one_word;
 use crate::client::acl::{DEFAULT_USER, configured};
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::files::inputs::{self, Contents};
+use crate::node::files::outputs;
 use crate::node::users;
 
 /// The commands of this module.
@@ -183,12 +187,11 @@ fn load(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         .file
         .clone()
         .ok_or(CommandError::NoAclFile)?;
-    let (text, definitions) = configured::read_file(
-        &path,
-        core.execution.registry(),
-        core.config.acl.channel_default,
-    )
-    .map_err(|problems| CommandError::AclFile(problems.into()))?;
+    let failed = |problems: String| CommandError::AclFile(problems.into());
+    let text = inputs::value(core, session, &Contents(path.clone()))
+        .map_err(|error| failed(configured::unreadable(&path, &error)))?;
+    let (registry, channels) = (core.execution.registry(), core.config.acl.channel_default);
+    let definitions = configured::parse_file(&path, &text, registry, channels).map_err(failed)?;
     for definition in &definitions {
         users::check_format_level(core, &definition.rules)?;
     }
@@ -205,15 +208,19 @@ fn save(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         .file
         .clone()
         .ok_or(CommandError::NoAclFile)?;
-    let text = configured::write_file(core.clients.users(), &path).map_err(|error| {
-        warn!(path = %path.display(), %error, "cannot save the ACL file; the old file is unchanged");
-        CommandError::AclNotSaved
-    })?;
+    let text: Arc<[u8]> = configured::file_text(core.clients.users()).into();
     // Otherwise the next start would treat the file as edited and undo the changes made since this
-    // save.
+    // save. It is logged first, because this node may no longer lead when the file is written.
     users::record_config_digest(core, &configured::digest_of_file(&text))?;
-    session.out.reply.ok();
-    Ok(())
+    inputs::note_written(core, session, path.clone(), &text);
+    let write = move || {
+        replace_private_file(&path, &text).inspect_err(|error| {
+            warn!(path = %path.display(), %error, "cannot save the ACL file; the old file is unchanged");
+        })
+    };
+    outputs::write(core, session, "acl|save", write, |_, written| {
+        written.map_err(|_| CommandError::AclNotSaved)
+    })
 }
 
 fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {

@@ -1,9 +1,8 @@
 //! The CONFIG command. The options are defined in `holdfast_config`, and `node::settings` changes
 //! them.
 
-use holdfast_config::Config;
 use holdfast_config::options::Definition;
-use holdfast_config::rewrite::{self, Added};
+use holdfast_config::rewrite::Added;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Routing};
 use holdfast_engine::pattern::{Case, matches_with};
@@ -12,7 +11,8 @@ use holdfast_engine::{Args, CommandError};
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::settings::change;
+use crate::node::files::outputs;
+use crate::node::settings::{self, change};
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[CONFIG];
@@ -168,23 +168,29 @@ fn rewrite_file(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    rewrite_with(&core.config, session, Added::Changed)?;
-    core.process.settings_mut().layers.note_rewritten();
-    Ok(())
+    rewrite_with(core, session, Added::Changed)
 }
 
 /// Rewrites the configuration file and replies.
 pub(super) fn rewrite_with(
-    config: &Config,
+    core: &mut Core,
     session: &mut Session,
     added: Added,
 ) -> Result<(), CommandError> {
-    let path = config.file.as_deref();
+    let path = core.config.file.clone();
     let path = path.ok_or(CommandError::ConfigWithoutFile)?;
-    rewrite::rewrite(path, &config.settings, added)
-        .map_err(|error| CommandError::ConfigRewrite(error.to_string().into()))?;
-    session.out.reply.ok();
-    Ok(())
+    let (rewrite, settings) = (core.process.files().rewrite, core.config.settings.clone());
+    let saved = settings.clone();
+    let write = move || rewrite(&path, &settings, added);
+    let name = match added {
+        Added::Changed => "config|rewrite",
+        Added::All => "debug",
+    };
+    outputs::write(core, session, name, write, move |core, written| {
+        written.map_err(|error| CommandError::ConfigRewrite(error.to_string().into()))?;
+        settings::note_saved(core, &saved);
+        Ok(())
+    })
 }
 
 fn reset_statistics(

@@ -88,7 +88,7 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         }
         (b"protocol", [kind]) => protocol::write(reply, kind)?,
         (b"config-rewrite-force-all", []) => {
-            super::config::rewrite_with(&core.config, session, Added::All)?;
+            super::config::rewrite_with(core, session, Added::All)?;
         }
         (b"digest", []) => data::digest(core, session),
         (b"reload", options) => data::reload(core, session, options)?,

@@ -90,7 +90,7 @@ const HELP: Command<ServerHandler> = command("help", help)
     .doc("0.1.0", "O(1)", "Lists the subcommands.", &[]);
 
 fn export(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    let path = resolve_path(&core.config, args.next()?)?;
+    let path = resolve_path(core, session, args.next()?)?.path;
     let target = if args.accept("TARGET") {
         ExportTarget::of_name(args.next()?).ok_or(CommandError::ExportTarget)?
     } else {
@@ -109,7 +109,7 @@ fn export(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
 }
 
 fn import(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    let path = resolve_path(&core.config, args.next()?)?;
+    let path = resolve_path(core, session, args.next()?)?.path;
     let present = Present::accept(args);
     args.finish()?;
     start_here(core, ImportOptions { path, present })?;

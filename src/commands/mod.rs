@@ -10,6 +10,7 @@ pub mod command;
 pub mod config;
 pub mod connection;
 pub mod debug;
+pub(crate) mod file_inputs;
 pub mod functions;
 pub mod holdfast;
 mod hotkeys;

@@ -18,6 +18,7 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::scripts::kept;
 use crate::node::exec::{admission, blocking};
+use crate::node::files;
 use crate::node::probes;
 use crate::raft_group::leadership::{self, TransferRequest};
 use crate::raft_group::replication::Phase;
@@ -304,8 +305,14 @@ fn upgrade(
         return Err(failed(older_nodes(core)));
     }
     if core.config.cluster.is_empty() {
-        let stored = core.group.format_levels().upgrade_alone();
-        stored.map_err(|error| failed(format!("cannot store the format level: {error}")))?;
+        wait(core, session, args);
+        let levels = core.group.format_levels().clone();
+        let report = core.group.leadership().reporter(session.id);
+        let refused = |error| {
+            holdfast_raft::ChangeError::Refused(format!("cannot store the format level: {error}"))
+        };
+        files::thread(core).spawn(move || report(levels.upgrade_alone().map_err(refused)));
+        return Ok(());
     } else if core.group.keyspace().format_level() < FormatLevel::NEWEST {
         begin(core, session, args, Change::Upgrade);
         return Ok(());

@@ -212,7 +212,7 @@ fn replicaof(
 ) -> Result<(), CommandError> {
     let address = parse_primary(args.next()?, args.next()?)?;
     if address != core.config.redis_replication.primary || core.jobs.primary().error.is_some() {
-        primary::set_primary(core, address)?;
+        primary::set_primary(core, session, address)?;
         // After OK the operator may shut the primary down, so everything received from it must be
         // durable first.
         session.need = core.group.keyspace().dirty.need_of_all();

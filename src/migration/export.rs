@@ -14,6 +14,7 @@ use holdfast_config::ExportOptions;
 use tracing::{error, info, warn};
 
 use crate::node::core::Shared;
+use crate::node::files;
 use crate::node::jobs::queue::Jobs;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::snapshots::{self, Purpose};
@@ -56,18 +57,22 @@ fn record_result(jobs: &mut Jobs, result: Result<Exported, ExportError>) {
 }
 
 async fn export(shared: &Shared, options: &ExportOptions) -> Result<Exported, ExportError> {
-    refuse_existing(&options.path)?;
+    let path = options.path.clone();
+    files::run(shared, move || refuse_existing(&path)).await?;
     let ends_at = snapshots::request(&mut shared.borrow_mut().group, Purpose::Save);
     while shared.borrow().group.snapshots().facts.ended_count < ends_at {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    let job = prepare(&shared.borrow().group, options)?;
-    let written = tokio::task::spawn_blocking(move || convert::run(job));
+    let prepare = prepare(&shared.borrow().group, options)?;
+    let written = tokio::task::spawn_blocking(move || convert::run(prepare()?));
     written.await.unwrap_or(Err(ExportError::Died))
 }
 
-/// Prepares the conversion. The snapshot is opened now, because a newer one may replace it.
-fn prepare(group: &RaftGroup, options: &ExportOptions) -> Result<Job, ExportError> {
+/// Returns the function that opens the last snapshot for the conversion.
+fn prepare(
+    group: &RaftGroup,
+    options: &ExportOptions,
+) -> Result<impl FnOnce() -> Result<Job, ExportError> + use<>, ExportError> {
     let facts = &group.snapshots().facts;
     let published = match (&facts.last_error, &facts.last_published) {
         (None, Some(published)) => published,
@@ -82,16 +87,19 @@ fn prepare(group: &RaftGroup, options: &ExportOptions) -> Result<Job, ExportErro
         let size = file.metadata()?.len();
         io::Result::Ok((file, size))
     };
-    let (snapshot, size) = open(&path).map_err(|source| ExportError::Io {
-        action: "open",
-        path,
-        source,
-    })?;
-    Ok(Job {
-        snapshot,
-        size,
-        encodings: group.keyspace().encodings,
-        target: options.target,
-        output: Output::at(&options.path),
+    let (encodings, options) = (group.keyspace().encodings, options.clone());
+    Ok(move || {
+        let (snapshot, size) = open(&path).map_err(|source| ExportError::Io {
+            action: "open",
+            path,
+            source,
+        })?;
+        Ok(Job {
+            snapshot,
+            size,
+            encodings,
+            target: options.target,
+            output: Output::at(&options.path),
+        })
     })
 }

@@ -209,8 +209,7 @@ fn exit_after(shared: &Shared, path: &Path, error: &ImportError) {
 
 async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError> {
     wait_until(shared, |core| core.group.replication().may_serve()).await;
-    let dir = shared.borrow().config.dir.clone();
-    if is_unfinished(&dir) {
+    if in_directory(shared, is_unfinished).await {
         info!("removing the keys of an unfinished import");
         let mut core = shared.borrow_mut();
         changes::replace(&mut core.group.engine(), &Rules::default());
@@ -223,7 +222,9 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
     } else if !shared.borrow().group.keyspace().is_empty() {
         return Err(ImportError::NotEmpty);
     }
-    Marker::UNFINISHED.set(&dir).map_err(ImportError::Mark)?;
+    in_directory(shared, |dir| Marker::UNFINISHED.set(dir))
+        .await
+        .map_err(ImportError::Mark)?;
     let input = Input::fetch(shared, path).await?;
     // A single node becomes no shard, so this only warns or refuses.
     identity::to_adopt(shared, input.path()).await?;
@@ -234,7 +235,9 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
         core.group.replication().uncommitted_bytes() == 0
     })
     .await;
-    Marker::UNFINISHED.remove(&dir).map_err(ImportError::Mark)?;
+    in_directory(shared, |dir| Marker::UNFINISHED.remove(dir))
+        .await
+        .map_err(ImportError::Mark)?;
     Ok(counts)
 }
 
@@ -283,6 +286,15 @@ async fn wait_until(shared: &Shared, condition: impl Fn(&Core) -> bool) {
     while !condition(&shared.borrow()) {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Runs `job` with the data directory, on the file thread.
+async fn in_directory<T: Send + 'static>(
+    shared: &Shared,
+    job: impl FnOnce(&Path) -> T + Send + 'static,
+) -> T {
+    let dir = shared.borrow().config.dir.clone();
+    crate::node::files::run(shared, move || job(&dir)).await
 }
 
 /// Runs `work` on another thread. Its memory does not count against `maxmemory`.

@@ -140,7 +140,12 @@ pub struct Credentials {
 impl Credentials {
     /// Uses `context` for new connections.
     pub fn replace(&self, context: TlsContext) {
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(context));
+        self.replace_shared(Arc::new(context));
+    }
+
+    /// Like [`Self::replace`], for a context that others hold too.
+    pub fn replace_shared(&self, context: Arc<TlsContext>) {
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Some(context);
     }
 
     /// Wraps a client's socket. The first read or write starts the handshake, and a failed handshake is logged.

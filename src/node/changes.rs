@@ -10,6 +10,7 @@ use tracing::warn;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::{blocking, completion};
+use crate::node::files;
 use crate::node::log_space::{self, SMALL_WRITE_BYTES};
 use crate::node::sharding::moves;
 use crate::platform::clock;
@@ -118,7 +119,7 @@ pub(crate) fn trim_if_due(core: &mut Core, last_trim: &mut Instant) {
 /// Tells the consumers if this node's start may have dropped writes. Called when it starts to lead,
 /// which it does first: it is the only voter then.
 pub(crate) fn log_recovery(core: &mut Core) {
-    if Marker::REWOUND.is_set(&core.config.dir) {
+    if core.process.topology().is_rewound {
         changes::mark_recovery(&mut core.group.engine());
         core.process.topology_mut().recovery_seq = Some(core.group.keyspace().dirty.need_of_all());
     }
@@ -129,9 +130,14 @@ pub(crate) fn log_recovery(core: &mut Core) {
 pub(crate) fn finish_recovery(core: &mut Core) {
     let committed = core.group.committed();
     let seq = &mut core.process.topology_mut().recovery_seq;
-    if seq.take_if(|seq| *seq <= committed).is_some()
-        && let Err(error) = Marker::REWOUND.remove(&core.config.dir)
-    {
-        warn!(%error, "cannot remove the file `rewound`; change consumers will be told of the recovery again");
+    if seq.take_if(|seq| *seq <= committed).is_none() {
+        return;
     }
+    core.process.topology_mut().is_rewound = false;
+    let dir = core.config.dir.clone();
+    files::thread(core).spawn(move || {
+        if let Err(error) = Marker::REWOUND.remove(&dir) {
+            warn!(%error, "cannot remove the file `rewound`; change consumers will be told of the recovery again");
+        }
+    });
 }

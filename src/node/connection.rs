@@ -30,6 +30,7 @@ use crate::client::output_limits::{close_for_output, exceeds_output_limit, outpu
 use crate::client::session::{Closing, Origin, Session, SessionId};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::blocking;
+use crate::node::files::inputs;
 use crate::node::push::sentinel::handover;
 use crate::node::push::tracking;
 use crate::node::tasks::expiry;
@@ -461,6 +462,7 @@ fn remove_session(core: &mut Core, id: SessionId) {
         return;
     };
     blocking::forget_blocked(core, &mut session);
+    inputs::forget(core, id);
     watch::clear(&mut core.group, &mut session);
     if session.tracking.is_some() {
         tracking::forget_tracking(core, id);

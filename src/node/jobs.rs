@@ -23,6 +23,7 @@ pub(crate) struct RunningJobs {
     migrations: Migrations,
     source: SourceTracker,
     is_loading_import: bool,
+    promotions_count: u64,
 }
 
 impl RunningJobs {
@@ -33,6 +34,15 @@ impl RunningJobs {
 
     pub(crate) const fn set_loading_import(&mut self, is_loading: bool) {
         self.is_loading_import = is_loading;
+    }
+
+    /// How often this single node has stopped being a replica.
+    pub(crate) const fn promotions_count(&self) -> u64 {
+        self.promotions_count
+    }
+
+    pub(crate) const fn count_promotion(&mut self) {
+        self.promotions_count += 1;
     }
 
     pub(crate) const fn source_mut(&mut self) -> &mut SourceTracker {

@@ -54,6 +54,23 @@ impl ClientPort {
             Self::Balancer => Port::Plain,
         }
     }
+
+    /// The ports whose sockets a change replaces.
+    fn affected(changed: &Config, now: &Config) -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().filter(|port| {
+            port.number(changed) != port.number(now)
+                || port.kind(changed) != port.kind(now)
+                || changed.bind != now.bind
+        })
+    }
+
+    /// The option to blame if its new sockets cannot be opened.
+    fn blamed(self, changed: &Config, now: &Config) -> &'static str {
+        match self.number(changed) == self.number(now) {
+            true => "bind",
+            false => self.option(),
+        }
+    }
 }
 
 /// All sockets of one port.
@@ -99,15 +116,13 @@ impl Listening {
         &mut self,
         changed: &Config,
         now: &Config,
+        addresses: &[String],
     ) -> Result<(), (&'static str, BindError)> {
-        let is_moved = |port: &ClientPort| port.number(changed) != port.number(now);
-        // If the port stays, the old sockets must stop first: their addresses may overlap the new
-        // ones.
-        let is_rebound = |port: &ClientPort| {
-            !is_moved(port) && (changed.bind != now.bind || port.kind(changed) != port.kind(now))
-        };
-        let ports = ClientPort::ALL;
-        let rebound: Vec<_> = ports.into_iter().filter(is_rebound).collect();
+        let affected = || ClientPort::affected(changed, now);
+        // If a number stays in use, even for another port, its old sockets must stop first.
+        let is_rebound =
+            |old: &ClientPort| affected().any(|it| it.number(changed) == old.number(now));
+        let rebound: Vec<_> = affected().filter(is_rebound).collect();
         for socket in self.sockets_of(&rebound) {
             log_failure(
                 "stop listening",
@@ -115,17 +130,9 @@ impl Listening {
             );
         }
         let listen = |port: ClientPort| {
-            let option = if is_moved(&port) {
-                port.option()
-            } else {
-                "bind"
-            };
-            listen(changed, port).map_err(|error| (option, error))
+            listen(changed, addresses, port).map_err(|error| (port.blamed(changed, now), error))
         };
-        let affected = ports
-            .into_iter()
-            .filter(|port| is_moved(port) || is_rebound(port));
-        match affected.map(listen).collect::<Result<Vec<_>, _>>() {
+        match affected().map(listen).collect::<Result<Vec<_>, _>>() {
             Ok(listeners) => {
                 listeners.into_iter().for_each(|it| self.install(it));
                 Ok(())
@@ -170,19 +177,22 @@ impl Listening {
 pub(crate) fn check_rebind(
     changed: &Config,
     now: &Config,
+    addresses: &[String],
 ) -> Result<(), (&'static str, BindError)> {
-    for port in ClientPort::ALL {
-        let number = port.number(changed);
-        if number != port.number(now) {
-            listen_at(changed, port.kind(changed), number)
-                .map_err(|error| (port.option(), error))?;
-        } else if number != 0 && changed.bind != now.bind {
-            // This node holds the port itself, so the addresses are tried on any free one.
-            listen_on_all(&changed.bind, 0, changed.tcp_backlog)
-                .map_err(|error| ("bind", error))?;
-        }
+    let affected = || ClientPort::affected(changed, now);
+    for port in affected().filter(|port| port.number(changed) != 0) {
+        // If this node is about to give the number up, the addresses are tried on any free one.
+        let is_held = affected().any(|old| old.number(now) == port.number(changed));
+        let number = if is_held { 0 } else { port.number(changed) };
+        listen_on_all(addresses, number, changed.tcp_backlog)
+            .map_err(|error| (port.blamed(changed, now), error))?;
     }
     Ok(())
+}
+
+/// Whether a change needs new sockets.
+pub(crate) fn opens_sockets(changed: &Config, now: &Config) -> bool {
+    ClientPort::affected(changed, now).any(|port| port.number(changed) != 0)
 }
 
 fn log_failure(action: &str, result: rustix::io::Result<()>) {
@@ -194,13 +204,15 @@ fn log_failure(action: &str, result: rustix::io::Result<()>) {
 /// Listens on all client ports.
 pub(crate) fn listen_all(config: &Config) -> Result<Vec<Listeners>, BindError> {
     let ports = ClientPort::ALL.into_iter();
-    ports.map(|port| listen(config, port)).collect()
+    ports
+        .map(|port| listen(config, &config.bind, port))
+        .collect()
 }
 
-/// Listens on one port at all addresses of `bind`. Port number 0 disables the port.
-fn listen(config: &Config, port: ClientPort) -> Result<Listeners, BindError> {
+/// Listens on one port at the addresses of `bind`. Port number 0 disables the port.
+fn listen(config: &Config, addresses: &[String], port: ClientPort) -> Result<Listeners, BindError> {
     let (kind, number) = (port.kind(config), port.number(config));
-    let sockets = listen_at(config, kind, number)?;
+    let sockets = listen_at(config, addresses, kind, number)?;
     if port == ClientPort::Own(Port::Plain) || number != 0 {
         let with_tls = kind == Port::Tls;
         info!(port = number, with_tls, dir = %config.dir.display(), "listening");
@@ -211,12 +223,13 @@ fn listen(config: &Config, port: ClientPort) -> Result<Listeners, BindError> {
 /// Opens the sockets for one port number at all addresses of `bind`.
 pub(crate) fn listen_at(
     config: &Config,
+    addresses: &[String],
     port: Port,
     number: u16,
 ) -> Result<Vec<Listener>, BindError> {
     let bound = match number {
         0 => Vec::new(),
-        _ => listen_on_all(&config.bind, number, config.tcp_backlog)?,
+        _ => listen_on_all(addresses, number, config.tcp_backlog)?,
     };
     let mut sockets = Vec::new();
     for socket in bound {

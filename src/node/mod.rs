@@ -6,6 +6,7 @@
 //! | `core`, `execution`, `process`, `jobs` | the state |
 //! | `exec` | the path of a command: start at `exec::dispatch` |
 //! | `connection` | reads and writes a client's socket, and closes it at a limit |
+//! | `files` | lets commands and tasks use files without waiting for the disk |
 //! | `push` | pub/sub, MONITOR, invalidations and the feed of Redis replicas |
 //! | `changes` | when change streams are filled and trimmed |
 //! | `uploads` | drops the pieces of values that nobody will finish |
@@ -28,6 +29,7 @@ pub mod connection;
 pub mod core;
 pub mod exec;
 pub(crate) mod execution;
+pub(crate) mod files;
 pub mod jobs;
 pub(crate) mod journal;
 pub(crate) mod listeners;

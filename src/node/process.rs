@@ -4,6 +4,7 @@ use holdfast_config::{Config, LastSnapshot};
 use holdfast_http::HttpServer;
 
 use crate::client::stats::Stats;
+use crate::node::files::Files;
 use crate::node::listeners::Listening;
 use crate::node::settings::Settings;
 use crate::node::tasks::defrag::Defrag;
@@ -28,6 +29,7 @@ pub(crate) struct Process {
     stats: Stats,
     latency: LatencyMonitor,
     lazy_free: LazyFree,
+    files: Files,
     defrag: Defrag,
     eviction: Eviction,
     expiry: Expiry,
@@ -61,11 +63,12 @@ pub struct DebugSwitches {
 }
 
 impl Process {
-    /// Starts the lazy-free thread and the statistics.
+    /// Starts the lazy-free thread, the file thread and the statistics.
     pub(crate) fn start(config: &Config) -> Self {
         Self {
             run_id: random::random_hex(),
             lazy_free: LazyFree::start(),
+            files: Files::start(),
             stats: Stats::new(config),
             latency: LatencyMonitor::default(),
             defrag: Defrag::default(),
@@ -185,6 +188,14 @@ impl Process {
 
     pub(crate) const fn lazy_free_mut(&mut self) -> &mut LazyFree {
         &mut self.lazy_free
+    }
+
+    pub(crate) const fn files(&self) -> &Files {
+        &self.files
+    }
+
+    pub(crate) const fn files_mut(&mut self) -> &mut Files {
+        &mut self.files
     }
 
     pub(crate) const fn defrag(&self) -> &Defrag {

@@ -8,6 +8,7 @@
 
 pub(crate) mod change;
 mod compatibility;
+pub(crate) mod inputs;
 pub(crate) mod members;
 pub(crate) mod password;
 pub(crate) mod pending;
@@ -133,6 +134,12 @@ fn refresh(core: &mut Core, maxmemory_before: usize) {
         eviction::on_limit_changed(core);
     }
     tracking::limit_tracking(core);
+}
+
+/// Notes that CONFIG REWRITE has saved these values.
+pub(crate) fn note_saved(core: &mut Core, saved: &holdfast_config::options::Settings) {
+    core.process.settings_mut().layers.note_saved(saved);
+    refresh(core, core.config.maxmemory);
 }
 
 /// On the leader, logs a change and applies it.

@@ -59,6 +59,8 @@ pub(crate) struct TopologyCache {
     pub(crate) log_space: LogSpace,
     /// The batch that tells change streams of a recovery, until it has committed.
     pub(crate) recovery_seq: Option<u64>,
+    /// Whether the data directory has the marker `rewound`.
+    pub(crate) is_rewound: bool,
     /// Which members answer.
     pub(crate) probes: Probes,
     /// The recent events.

@@ -1,6 +1,8 @@
 //! Keeps the user table in step with the Raft log, writes changes of users to that log, and records
 //! denials in the ACL LOG. The rules are in `client::acl`.
 
+pub(crate) mod marker;
+
 use std::rc::Rc;
 
 use holdfast_engine::CommandError;
@@ -78,9 +80,7 @@ fn log_out_anonymous(core: &mut Core) {
 /// that is no longer allowed. `running` is the session that is executing a command; it gets its
 /// reply first.
 pub(crate) fn refresh_users(core: &mut Core, running: Option<&mut Session>) {
-    core.clients
-        .users_mut()
-        .write_marker(&core.group.keyspace().users, &core.config.dir);
+    marker::write_if_due(core);
     let changed = core.clients.users_mut().sync(
         &core.group.keyspace().users,
         core.execution.registry(),

@@ -5,6 +5,7 @@
 //! | `allocator`, `lazy_free` | count allocated bytes; free large values in the background |
 //! | `clock`, `random` | the clocks; random identifiers |
 //! | `thread`, `simulation` | helper threads; what the deterministic simulation replaces |
+//! | `file_thread` | the file I/O of the command thread |
 //! | `logging` | the server log |
 //! | `latency`, `rates`, `process_info` | measurements for INFO and LATENCY |
 //! | `mailbox` | a queue to one task |
@@ -13,6 +14,7 @@
 
 pub mod allocator;
 pub(crate) mod clock;
+pub(crate) mod file_thread;
 pub mod latency;
 pub mod lazy_free;
 pub mod logging;

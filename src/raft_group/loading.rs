@@ -182,12 +182,19 @@ pub(crate) const fn forwards_commands(group: &RaftGroup) -> bool {
 }
 
 /// Begins a reload from the leader's snapshot.
-pub(crate) fn begin_install(group: &mut RaftGroup, position: &LogPosition, generation: Generation) {
+pub(crate) fn begin_install(
+    group: &mut RaftGroup,
+    position: &LogPosition,
+    generation: Generation,
+    file_bytes: u64,
+) {
     capture::abort_if_uncommitted(group);
     group
         .replication
         .begin_install(&mut group.keyspace, position);
-    group.snapshots.loaded(generation, position.log_id);
+    group
+        .snapshots
+        .loaded(generation, file_bytes, position.log_id);
 }
 
 /// The work of the reload in progress. INFO and the server log show its progress.
@@ -217,7 +224,10 @@ pub(crate) fn install(
     group.keyspace.install(data);
     group.replication.resume_from(position);
     group.keyspace.set_now_ms(position.log_time_ms);
-    group.snapshots.loaded(generation, position.log_id);
+    let file_bytes = group.loading.snapshot_read().total;
+    group
+        .snapshots
+        .loaded(generation, file_bytes, position.log_id);
     let loading = &mut group.loading;
     info!(keys = loading.keys_count(), took = ?clock::elapsed(loading.started), "snapshot loaded");
     loading.started = clock::now();

@@ -238,13 +238,10 @@ impl Snapshots {
     }
 
     /// Records a snapshot that was loaded, as one of the generations that are kept.
-    pub(crate) fn loaded(&mut self, generation: Generation, log_id: [u8; 16]) {
+    pub(crate) fn loaded(&mut self, generation: Generation, file_bytes: u64, log_id: [u8; 16]) {
         self.loaded_log_id = Some(log_id);
-        let file = std::fs::metadata(&generation.path);
-        self.last_size = file.ok().map(|file| SizeSample {
-            file_bytes: file.len(),
-            data: None,
-        });
+        let data = None;
+        self.last_size = Some(SizeSample { file_bytes, data });
         self.generations.push_back(generation);
     }
 
@@ -469,7 +466,7 @@ mod tests {
         assert_eq!(snapshots.published(generation(35), 2), Some(20));
         assert_eq!(snapshots.published(generation(40), 1), Some(40));
         let mut restarted = Snapshots::default();
-        restarted.loaded(generation(40), [1; 16]);
+        restarted.loaded(generation(40), 0, [1; 16]);
         assert_eq!(restarted.published(generation(50), 2), Some(40));
     }
 
@@ -477,7 +474,7 @@ mod tests {
     fn a_snapshot_older_than_one_from_the_leader_purges_nothing() {
         let mut snapshots = Snapshots::default();
         snapshots.published(generation(10), 2);
-        snapshots.loaded(generation(60), [1; 16]);
+        snapshots.loaded(generation(60), 0, [1; 16]);
         assert_eq!(snapshots.published(generation(50), 2), None);
         assert_eq!(snapshots.published(generation(70), 2), Some(60));
     }

@@ -6,11 +6,15 @@ use std::os::unix::net::SocketAddr;
 use std::path::Path;
 
 use holdfast_config::Config;
+use holdfast_config::options::Settings;
+use holdfast_config::rewrite::{self, Added};
 use holdfast_net::bind;
 use rustix::fs::{Access, access};
 use tracing::warn;
 
-use super::{data_source, validation};
+use super::{command_line, data_source, validation};
+use crate::storage::data_files::LOG_DIRECTORY;
+use crate::storage::links;
 
 /// `holdfast.service` creates these when it starts.
 const SERVICE_FOLDERS: [&str; 2] = ["/run/holdfast", "/var/log/holdfast"];
@@ -32,8 +36,7 @@ pub fn errors(config: &Config) -> Vec<String> {
         errors.push(format!("logfile: {}: {error}", path.display()));
     }
     if let Some(path) = &config.unix_socket
-        && let Err(error) =
-            SocketAddr::from_pathname(path).and_then(|_| check_runtime_file(config, path))
+        && let Err(error) = SocketAddr::from_pathname(path).and_then(|_| check_socket(config, path))
     {
         errors.push(format!("unixsocket: {}: {error}", path.display()));
     }
@@ -44,7 +47,10 @@ pub fn errors(config: &Config) -> Vec<String> {
     }
     let archive = config.log_archive.dir.as_ref();
     let archive = archive.map(|path| ("log-archive-dir", config.dir.join(path)));
-    for (option, path) in [("dir", config.dir.clone())].into_iter().chain(archive) {
+    // The log may be on a volume of its own.
+    let log = Some(config.dir.join(LOG_DIRECTORY)).filter(|it| it.is_symlink());
+    let own = [config.dir.clone()].into_iter().chain(log);
+    for (option, path) in own.map(|path| ("dir", path)).chain(archive) {
         if let Err(error) = check_directory(&path) {
             errors.push(format!("{option}: {}: {error}", path.display()));
         }
@@ -56,13 +62,31 @@ pub fn errors(config: &Config) -> Vec<String> {
     errors
 }
 
+/// CONFIG REWRITE: replaces the file only with one that passes this check.
+pub(super) fn rewrite(path: &Path, settings: &Settings, added: Added) -> io::Result<()> {
+    let program = command_line::program(None);
+    rewrite::rewrite_checked(path, settings, added, &program, |next| match next {
+        Ok(config) => errors(&config),
+        Err(error) => vec![error.to_string()],
+    })
+}
+
 /// Whether this user may write in the directory, or create it with its parents.
 fn check_directory(path: &Path) -> io::Result<()> {
+    links::refuse_dangling(path)?;
     let existing = path.ancestors().find(|it| it.exists()).unwrap_or(path);
     if !existing.is_dir() {
         return Err(io::ErrorKind::NotADirectory.into());
     }
     Ok(access(existing, Access::WRITE_OK | Access::EXEC_OK)?)
+}
+
+/// A start replaces what has the socket's name, so a link there is not followed.
+fn check_socket(config: &Config, path: &Path) -> io::Result<()> {
+    match std::path::absolute(path)?.parent() {
+        Some(folder) if path.is_symlink() => check_directory(folder),
+        _ => check_runtime_file(config, path),
+    }
 }
 
 /// For a file that a start creates after the data directory and its parents.
@@ -75,7 +99,8 @@ fn check_runtime_file(config: &Config, path: &Path) -> io::Result<()> {
 
 /// Whether this user may write the file, or create it.
 fn check_writable(path: &Path) -> io::Result<()> {
-    let path = std::path::absolute(path)?;
+    // Opening a link creates its target, but not the target's folder.
+    let path = links::follow(&std::path::absolute(path)?);
     if path.is_dir() {
         return Err(io::ErrorKind::IsADirectory.into());
     }
@@ -83,6 +108,7 @@ fn check_writable(path: &Path) -> io::Result<()> {
         Some(folder) if !path.try_exists()? => folder,
         _ => &path,
     };
+    links::refuse_dangling(checked)?;
     if SERVICE_FOLDERS.map(Path::new).contains(&checked) && !checked.exists() {
         warn!(
             "{} does not exist; only the systemd service creates it",

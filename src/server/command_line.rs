@@ -26,20 +26,23 @@ pub fn parse_with_commit(
     arguments: impl IntoIterator<Item = OsString>,
     commit: Option<&'static str>,
 ) -> Result<Start, StartError> {
-    let registry = Registry::new();
-    let program = Program {
-        version: version_line(commit),
-        commands: registry.iter().map(|command| command.spec.name).collect(),
-    };
+    let program = program(commit);
     let mut start =
         start::start_with_environment(arguments, std::env::vars_os(), &program, |config| {
-            let error = ConfiguredUsers::read(config, &registry).err();
+            let error = ConfiguredUsers::read(config, &Registry::new()).err();
             error.as_ref().map(ToString::to_string)
         })?;
     if let Start::Serve(config) = &mut start {
         config.commit = commit;
     }
     Ok(start)
+}
+
+pub(super) fn program(commit: Option<&str>) -> Program {
+    Program {
+        version: version_line(commit),
+        commands: Registry::new().iter().map(|it| it.spec.name).collect(),
+    }
 }
 
 /// What `--version` prints. Additions go at the end, because scripts read the start.

@@ -23,10 +23,12 @@ pub(super) async fn run(shared: Shared) {
     let mut last_stream_trim = clock::now();
     let mut warnings = Warnings::default();
     let mut trimmer = Trimmer::default();
+    let mut space_probe = None;
     log_space::measure(&mut shared.borrow_mut());
     loop {
         let hz = shared.borrow().config.hz.clamp(1, 500);
         tokio::time::sleep(Duration::from_millis(u64::from(1000 / hz))).await;
+        log_space::probe(&shared, &mut space_probe).await;
         let mut core = shared.borrow_mut();
         events::check_lease(&mut core);
         if !core.process.debug().cron_is_paused {

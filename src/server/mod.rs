@@ -52,10 +52,10 @@ use crate::client::io_threads::IoThreads;
 use crate::migration::import::primary;
 use crate::node::core::Shared;
 use crate::node::listeners::listen_all;
-use crate::node::monitoring;
 use crate::node::process::Shutdown;
 use crate::node::tasks::load::StartupLoad;
 use crate::node::tasks::timed;
+use crate::node::{log_space, monitoring};
 use crate::platform::systemd::{Stage, Systemd};
 use crate::raft_group::peer_options;
 use crate::storage::marker::Marker;
@@ -166,6 +166,7 @@ fn run_from(
     core.group.snapshots_mut().facts.last_error = start_point.fallback_reason;
     core.clients.set_io_threads(Rc::clone(&io_threads));
     core.process.set_http(http);
+    log_space::probe_at_startup(&mut core);
     monitoring::configure(&core);
     let shared = Rc::new(RefCell::new(core));
     let local = tokio::task::LocalSet::new();
@@ -177,6 +178,9 @@ fn run_from(
         serve(&shared, events, load, systemd, &mut runtime_files),
     );
     raft.shutdown();
+    // The tasks leave their temporary files to the file thread.
+    drop(local);
+    crate::node::files::thread(&shared.borrow()).flush();
     drop(runtime_files);
     result.map(|shutdown| {
         info!(reason = shutdown.reason, "stopped");

@@ -47,7 +47,7 @@ pub(super) fn listen(config: &Config) -> Result<Vec<Listener>, BindError> {
     let mut listeners = Vec::new();
     for (kind, port) in [(Port::Plain, options.port), (Port::Tls, options.tls_port)] {
         if port != 0 {
-            listeners.extend(listen_at(config, kind, port)?);
+            listeners.extend(listen_at(config, &config.bind, kind, port)?);
             info!(
                 port,
                 with_tls = kind == Port::Tls,

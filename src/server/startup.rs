@@ -136,7 +136,10 @@ pub(super) fn build_core(
     core.group
         .snapshots_mut()
         .set_log_start(raft.wal().first_lsn());
-    core.clients.users_mut().is_loading = Marker::USERS.is_set(&config.dir);
+    let has_users = Marker::USERS.is_set(&config.dir);
+    core.clients.users_mut().is_loading = has_users;
+    core.clients.users_mut().has_marker_file = has_users;
+    core.process.topology_mut().is_rewound = Marker::REWOUND.is_set(&config.dir);
     core.clients.users_mut().configured = users;
     reconfigure::apply(&mut core);
     core

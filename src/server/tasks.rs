@@ -7,7 +7,8 @@ use holdfast_raft::{ClientLink, Events};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::{JoinHandle, LocalSet};
 
-use super::cron;
+use super::{check_config, cron};
+use crate::commands::file_inputs;
 use crate::migration::import::{self, primary};
 use crate::migration::{export, migrate, requests};
 use crate::node::connection::survey;
@@ -18,7 +19,7 @@ use crate::node::tasks::{
     admin, candidacy, commit, defrag, events, eviction, expiry, history, indexing, log_check,
     snapshot, timed, wait,
 };
-use crate::node::{routing, sharding};
+use crate::node::{files, routing, sharding};
 
 /// Spawns the tasks that serve other nodes, or wait for them.
 pub(super) fn spawn_cluster_tasks(
@@ -26,6 +27,7 @@ pub(super) fn spawn_cluster_tasks(
     shared: &Shared,
     forwarded: UnboundedReceiver<ClientLink>,
 ) {
+    files::connect(shared, file_inputs::declare, check_config::rewrite);
     local.spawn_local(admin::run_transfers(Rc::clone(shared)));
     local.spawn_local(admin::run_answers(Rc::clone(shared)));
     local.spawn_local(routing::accept::run(Rc::clone(shared), forwarded));

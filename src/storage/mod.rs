@@ -6,6 +6,7 @@
 //! | `data_files`, `marker` | list Holdfast's own files; record facts that a restart needs |
 //! | `clock_file` | keeps the distance between the wall clock and the log's time |
 //! | `first_log` | creates the log exactly once |
+//! | `links` | notices a path that leads to a volume that is not mounted |
 //! | `newer` | finds files that a newer version wrote |
 //! | `snapshot` | writes, verifies, names and reads snapshot files |
 //! | `history` | keeps base snapshots and archived segments within their limits |
@@ -17,6 +18,7 @@ pub mod export;
 pub(crate) mod first_log;
 pub(crate) mod history;
 pub mod identity;
+pub(crate) mod links;
 pub(crate) mod marker;
 pub(crate) mod newer;
 pub mod snapshot;

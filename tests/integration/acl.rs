@@ -1,6 +1,6 @@
 //! ACL rules, and the permissions that they give.
 
-mod command_table;
+pub(crate) mod command_table;
 mod database_permissions;
 mod key_permissions;
 mod prefix_permissions;

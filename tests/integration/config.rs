@@ -6,4 +6,5 @@ mod differing;
 mod environment;
 mod mixed_config_set;
 mod mode_change_warning;
+mod rewrite;
 mod settings;

@@ -3,5 +3,7 @@
 mod banner;
 mod failures;
 mod file_descriptors;
+mod file_io;
 mod installation;
 mod systemd;
+mod waiting_for_files;

@@ -25,7 +25,7 @@ use crate::transport::forwarding;
 use crate::types::error::log_failed;
 use crate::types::proposal::{Proposal, Proposals};
 use crate::types::queue::Events;
-use crate::types::{ElectionTimeout, codec};
+use crate::types::{ElectionTimeout, LogId, codec};
 use crate::{Entry, Options, ProposeError, RaftError, SnapshotPosition, Status};
 
 /// A handle to a running Raft node. Clones refer to the same node, and every method may be called
@@ -245,7 +245,14 @@ impl Raft {
     pub fn snapshot_position(&self, index: u64) -> Option<SnapshotPosition> {
         let stored = self.shared.delivered.members_at(index)?;
         let membership_at = (*stored.log_id())?;
-        let log_id = match self.shared.delivered.end_of_snapshot(index) {
+        // Early appends follow an entry of their own term.
+        let ends = self
+            .log_end()
+            .checked_sub(1)
+            .zip(self.shared.store.ends().0);
+        let last = ends.map(|(index, last)| LogId::new(last.leader_id, index));
+        // The server calls this between commands, so the disk is only the last resort.
+        let log_id = match self.shared.delivered.id_at(index, last) {
             Some(log_id) => log_id,
             None => {
                 let read = self.shared.store.read(index, index.checked_add(1)?, 1);

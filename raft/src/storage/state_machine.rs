@@ -44,6 +44,8 @@ struct Progress {
     applied: Option<LogId>,
     /// The snapshot's membership and every later one. The next snapshot may need any of them.
     members: Vec<StoredMembers>,
+    /// The snapshot's last entry, and the first delivered one of each later term.
+    terms: Vec<LogId>,
     snapshot: Option<SnapshotMeta>,
 }
 
@@ -51,6 +53,7 @@ impl Progress {
     /// Marks everything up to the end of the snapshot as delivered.
     fn begin_at(&mut self, meta: SnapshotMeta) {
         self.applied = meta.last_log_id;
+        self.terms = Vec::from_iter(meta.last_log_id);
         self.members = vec![meta.last_membership.clone()];
         self.snapshot = Some(meta);
     }
@@ -114,6 +117,9 @@ impl Delivered {
                 .members
                 .push(StoredMembers::new(Some(entry.log_id), members.clone()));
         }
+        if progress.terms.last().map(|it| it.leader_id) != Some(entry.log_id.leader_id) {
+            progress.terms.push(entry.log_id);
+        }
         progress.applied.replace(entry.log_id)
     }
 
@@ -132,6 +138,16 @@ impl Delivered {
         progress.members.iter().rev().find(is_before).cloned()
     }
 
+    /// The id of the entry at `index`, if that is known without reading the log. `last` ends the
+    /// log: an entry that is not delivered yet is known if no other term has begun.
+    pub(crate) fn id_at(&self, index: u64, last: Option<LogId>) -> Option<LogId> {
+        let progress = self.lock();
+        let first = progress.terms.iter().rfind(|first| first.index <= index)?;
+        let is_known = progress.applied.is_some_and(|it| index <= it.index)
+            || last.is_some_and(|it| index <= it.index && it.leader_id == first.leader_id);
+        is_known.then(|| LogId::new(first.leader_id, index))
+    }
+
     /// The id of the latest snapshot's last entry, if its index is `index`. The log may have purged
     /// it.
     pub(crate) fn end_of_snapshot(&self, index: u64) -> Option<LogId> {
@@ -148,6 +164,8 @@ impl Delivered {
         progress
             .members
             .retain(|stored| *stored.log_id() >= *last_membership.log_id());
+        progress.terms.retain(|first| first.index > log_id.index);
+        progress.terms.insert(0, log_id);
         progress.snapshot = Some(SnapshotMeta {
             last_log_id: Some(log_id),
             last_membership,

@@ -70,7 +70,9 @@ impl ConfiguredUsers {
         let file = match &config.acl.file {
             None => None,
             Some(path) => {
-                let (text, definitions) = read_file(path, registry, config.acl.channel_default)
+                let text = std::fs::read(path).map_err(|error| unreadable(path, &error));
+                let text = text.map_err(UserConfigError::File)?;
+                let definitions = parse_file(path, &text, registry, config.acl.channel_default)
                     .map_err(UserConfigError::File)?;
                 Some((digest_of(&text), definitions))
             }
@@ -157,21 +159,29 @@ pub(crate) fn digest_of_file(text: &[u8]) -> String {
     digest_of(text)
 }
 
-/// Reads an ACL file. Returns its contents and the users that it defines.
+/// The problem of an ACL file that cannot be read.
+pub(crate) fn unreadable(path: &Path, error: &std::io::Error) -> String {
+    format!(
+        "Error loading ACLs, opening file '{}': {error}",
+        path.display()
+    )
+}
+
+/// The users that the text of an ACL file defines.
 ///
 /// # Errors
 /// A list of all problems in the file, in Redis's wording.
-pub(crate) fn read_file(
+pub(crate) fn parse_file(
     path: &Path,
+    text: &[u8],
     registry: &Registry,
     channels: ChannelDefault,
-) -> Result<(Vec<u8>, Vec<UserDefinition>), String> {
+) -> Result<Vec<UserDefinition>, String> {
     let shown = path.display();
-    let unreadable = |error| format!("Error loading ACLs, opening file '{shown}': {error}");
-    let text = std::fs::read(path).map_err(unreadable)?;
+    let lines = file::lines(text).map_err(|error| unreadable(path, &error))?;
     let mut definitions: Vec<UserDefinition> = Vec::new();
     let mut problems = String::new();
-    for (number, line) in (1..).zip(file::lines(&text).map_err(unreadable)?) {
+    for (number, line) in (1..).zip(lines) {
         let line = line.trim_ascii();
         if line.is_empty() || line.starts_with(b"#") {
             continue;
@@ -192,7 +202,7 @@ pub(crate) fn read_file(
         }
     }
     if problems.is_empty() {
-        return Ok((text, definitions));
+        return Ok(definitions);
     }
     Err(format!(
         "{problems}WARNING: ACL errors detected, no change to the previously active ACL rules was performed"
@@ -309,11 +319,8 @@ fn parse_definition(
     })
 }
 
-/// Writes all users to an ACL file that [`read_file`] can read. Returns the contents.
-///
-/// # Errors
-/// The file cannot be replaced. The old file is unchanged.
-pub(crate) fn write_file(users: &Users, path: &Path) -> std::io::Result<Vec<u8>> {
+/// All users as the text of an ACL file.
+pub(crate) fn file_text(users: &Users) -> Vec<u8> {
     let mut text = Vec::new();
     for user in users.iter() {
         text.extend_from_slice(b"user ");
@@ -322,6 +329,5 @@ pub(crate) fn write_file(users: &Users, path: &Path) -> std::io::Result<Vec<u8>>
         text.extend_from_slice(&user.permissions().text());
         text.push(b'\n');
     }
-    holdfast_config::rewrite::replace_private_file(path, &text)?;
-    Ok(text)
+    text
 }

@@ -3,7 +3,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -21,7 +20,6 @@ use super::shared_password::{self, SharedPassword};
 use super::{DEFAULT_USER, DatabaseScope, claims};
 use crate::client::registry::{Registered, Registry};
 use crate::client::subscriptions::Subscriptions;
-use crate::storage::marker::Marker;
 
 /// An ACL user, shared by its sessions.
 #[derive(Debug)]
@@ -134,7 +132,8 @@ pub struct Users {
     is_read_ahead: bool,
     has_unlogged_definitions: bool,
     pub(crate) shared_password: SharedPassword,
-    has_marker_file: bool,
+    /// Whether the data directory says that users exist, or is about to.
+    pub(crate) has_marker_file: bool,
     /// The users defined in configuration files.
     pub(crate) configured: ConfiguredUsers,
     /// The ACL LOG.
@@ -265,18 +264,6 @@ impl Users {
     /// Whether the table reflects this version of the stored rules.
     pub(crate) fn is_current(&self, stored: &UserStore) -> bool {
         self.version == Some(stored.version())
-    }
-
-    /// Creates the marker file that tells the next start to refuse logins until the Raft log is
-    /// replayed.
-    pub(crate) fn write_marker(&mut self, stored: &UserStore, dir: &Path) {
-        if self.has_marker_file || stored.iter().len() == 0 {
-            return;
-        }
-        self.has_marker_file = true;
-        if let Err(error) = Marker::USERS.set(dir) {
-            error!(%error, "ALARM: cannot write the users marker file; after a restart, ACL users will not be enforced until the Raft log is replayed");
-        }
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use holdfast_engine::keyspace::DatabaseIndex;
 
+use super::unwritten::Unwritten;
 use crate::client::types::OwnedCommand;
 
 /// What the statistics need to record a blocked command when its wait ends.
@@ -22,6 +23,7 @@ pub(crate) struct Progress {
     is_retrying: bool,
     blocked_call: BlockedCall,
     expiring: BTreeSet<Box<[u8]>>,
+    unwritten: Unwritten,
 }
 
 impl Progress {
@@ -63,6 +65,14 @@ impl Progress {
 
     pub(crate) fn end_blocked_call(&mut self) -> BlockedCall {
         std::mem::take(&mut self.blocked_call)
+    }
+
+    pub(crate) const fn unwritten(&self) -> &Unwritten {
+        &self.unwritten
+    }
+
+    pub(crate) const fn unwritten_mut(&mut self) -> &mut Unwritten {
+        &mut self.unwritten
     }
 
     /// The hashes whose expired fields must be removed before the next command runs.

@@ -1,17 +1,23 @@
 //! DEBUG subcommands on the whole keyspace. Those that change data go through the Raft log. A round
 //! trip through an RDB image is not logged, and is checked to leave the data unchanged.
 
+use std::io;
+use std::sync::Arc;
+
 use holdfast_config::Config;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{CommandError, Engine, digest, number};
+use holdfast_formats::FormatError;
 use holdfast_formats::rdb::Compression;
 use tracing::warn;
 
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::internal::{self, Present};
+use crate::node::files::inputs::{self, Contents};
+use crate::node::files::outputs;
 use crate::node::log_space;
-use crate::storage::snapshot::{InstallError, image};
+use crate::storage::snapshot::{InstallError, files, image};
 
 /// The number of expired keys to remove before a reload: all of them.
 const EXPIRED_MAX: usize = usize::MAX;
@@ -54,7 +60,13 @@ pub(super) fn reload(
             .replication()
             .is_all_committed(core.group.keyspace())
     {
-        image::keep(&core.config.dir, &core.config.dump_file, &image).map_err(failed)?;
+        let (dir, name) = (core.config.dir.clone(), core.config.dump_file.clone());
+        let image: Arc<[u8]> = image.into();
+        inputs::note_written(core, session, dir.join(&name), &image);
+        let write = move || files::write_image(&dir, &name, &image);
+        return outputs::write(core, session, "debug", write, |_, written| {
+            written.map_err(io_failed)
+        });
     }
     reply_after_commit(core, session);
     Ok(())
@@ -105,17 +117,22 @@ const fn compression(config: &Config) -> Compression {
 
 fn load_file(core: &mut Core, session: &mut Session, options: Options) -> Result<(), CommandError> {
     let path = core.config.dir.join(&core.config.dump_file);
-    let replacement = image::open(core.group.keyspace(), &path).map_err(failed)?;
+    let image = inputs::value(core, session, &Contents(path));
+    let image = image.map_err(|error| io_failed(io::Error::other(error)))?;
+    let replacement = image::parse(core.group.keyspace(), &image).map_err(failed)?;
     let present = if options.no_flush {
         Present::Merged
     } else {
         Present::Flushed
     };
-    let file_bytes = path.metadata().map_or(0, |it| it.len());
-    log_space::admit(core, usize::try_from(file_bytes).unwrap_or(usize::MAX))?;
+    log_space::admit(core, image.len())?;
     internal::import(core, &replacement, present)?;
     reply_after_commit(core, session);
     Ok(())
+}
+
+fn io_failed(source: io::Error) -> CommandError {
+    failed(FormatError::Io { at: 0, source }.into())
 }
 
 fn failed(error: InstallError) -> CommandError {

@@ -194,7 +194,7 @@ fn back_up(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let name = next_name(core, args)?;
+    let name = next_name(core, session, args)?;
     background::start(core, session, |shared| backup::run(shared, name));
     Ok(())
 }
@@ -204,7 +204,7 @@ fn import_all(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let name = next_name(core, args)?;
+    let name = next_name(core, session, args)?;
     let present = Present::accept(args);
     args.finish()?;
     background::start(core, session, |shared| import::run(shared, name, present));
@@ -212,12 +212,12 @@ fn import_all(
 }
 
 /// The next argument, which must be a path in `holdfast-files-dir`.
-fn next_name(core: &Core, args: &mut Args<'_>) -> Result<Vec<u8>, CommandError> {
+fn next_name(core: &Core, session: &Session, args: &mut Args<'_>) -> Result<Vec<u8>, CommandError> {
     if sharding::is_retired(&observed_map(core)?) {
         return Err(refusal("this shard has been removed; use another one").into());
     }
     let name = args.next()?;
-    resolve_path(&core.config, name)?;
+    resolve_path(core, session, name)?;
     Ok(name.to_vec())
 }
 
@@ -227,7 +227,9 @@ pub(super) fn serve(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let answer = plans::serve(core, args.take_rest()).unwrap_or_else(Answer::Error);
+    let request = args.take_rest();
+    let file = plans::file_name(request).map(|name| resolve_path(core, session, name));
+    let answer = plans::serve(core, request, file).unwrap_or_else(Answer::Error);
     answer.write(&mut session.out.reply);
     Ok(())
 }

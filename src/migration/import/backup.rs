@@ -12,6 +12,9 @@ use tracing::{info, warn};
 
 use super::ImportError;
 use crate::node::core::Shared;
+use crate::node::files;
+use crate::platform::file_thread::Owned;
+use crate::storage::links;
 use crate::storage::snapshot::files::IMPORT_FOLDER;
 
 const DOCTOR: &str = "holdfast-doctor";
@@ -30,32 +33,35 @@ const QUOTED_LINES_MAX: usize = 10;
 /// The files of an import. A restored backup is deleted when this is dropped.
 pub(super) struct Input {
     path: PathBuf,
-    _folder: Option<Folder>,
+    _folder: Option<Owned<Folder>>,
 }
 
 impl Input {
     /// Restores `source` if it is a backup. Anything else is read where it is.
     pub(super) async fn fetch(shared: &Shared, source: &Path) -> Result<Self, ImportError> {
-        if !is_backup(source) {
+        let given = source.to_owned();
+        if !files::run(shared, move || is_backup(&given)).await {
             return Ok(Self {
                 path: source.to_owned(),
                 _folder: None,
             });
         }
-        let folder = shared.borrow().config.dir.join(IMPORT_FOLDER);
-        fs::create_dir(&folder).map_err(ImportError::Mark)?;
+        let config = shared.borrow().config.clone();
+        let (given, thread) = (source.to_owned(), files::thread(&shared.borrow()).clone());
+        let folder = config.dir.join(IMPORT_FOLDER);
         let (path, messages) = (folder.join("backup.rdb"), folder.join("doctor.log"));
-        let folder = Folder(folder);
-        let mut command = restore_command(&shared.borrow().config, source, &path);
-        let log = File::create(&messages).map_err(ImportError::Mark)?;
-        command.stdout(log.try_clone().map_err(ImportError::Mark)?);
+        let (output, log) = (path.clone(), messages.clone());
         info!(source = %source.display(), "restoring the backup with {DOCTOR}");
-        let status = run(command.stderr(log), &messages).await.map_err(|error| {
-            ImportError::Backup(format!(
-                "cannot run {DOCTOR}: {error}; install it beside the server or on the PATH"
-            ))
-        })?;
-        let output = fs::read(&messages).map_err(ImportError::Mark)?;
+        let start = move || {
+            fs::create_dir(&folder).map_err(ImportError::Mark)?;
+            let folder = thread.own(Folder(folder));
+            let running = Running::start(restore_command(&config, &given, &output), &log)?;
+            Ok::<_, ImportError>((folder, thread.own(running)))
+        };
+        let (folder, running) = files::run(shared, start).await?;
+        let status = await_exit(shared, running).await.map_err(cannot_run)?;
+        let output = files::run(shared, || fs::read(messages)).await;
+        let output = output.map_err(ImportError::Mark)?;
         let output = String::from_utf8_lossy(&output);
         let said = last_lines(&output);
         if !status.success() {
@@ -91,7 +97,8 @@ pub(crate) fn is_backup(source: &Path) -> bool {
 /// Whether a backup is at a location, or why that is unknown. For a URL, this waits for the doctor.
 pub(crate) fn exists(location: &Path) -> Result<bool, String> {
     if !is_url(location) {
-        let found = location.join(BACKUP_FILE).try_exists();
+        let file = location.join(BACKUP_FILE);
+        let found = links::refuse_dangling(&file).and_then(|()| file.try_exists());
         return found.map_err(|error| error.to_string());
     }
     match doctor().args(["trial", "--exists"]).arg(location).output() {
@@ -130,26 +137,21 @@ fn restore_command(config: &Config, source: &Path, output: &Path) -> Command {
     command
 }
 
-/// Runs the doctor, and logs what it waits for. `messages` is the file that has its output.
-async fn run(command: &mut Command, messages: &Path) -> io::Result<ExitStatus> {
-    let (mut messages, mut line) = (BufReader::new(File::open(messages)?), Vec::new());
-    let mut running = Running(command.spawn()?);
+async fn await_exit(shared: &Shared, mut running: Owned<Running>) -> io::Result<ExitStatus> {
     loop {
-        while messages.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
-            if line.starts_with(WAITING_PREFIX) {
-                let reason = String::from_utf8_lossy(&line);
-                warn!(
-                    reason = reason.trim(),
-                    "the restore of the backup is delayed"
-                );
-            }
-            line.clear();
-        }
-        if let Some(status) = running.0.try_wait()? {
+        let status;
+        (status, running) = files::run(shared, move || (running.poll(), running)).await;
+        if let Some(status) = status? {
             return Ok(status);
         }
         tokio::time::sleep(EXIT_INTERVAL).await;
     }
+}
+
+fn cannot_run(error: impl std::fmt::Display) -> ImportError {
+    ImportError::Backup(format!(
+        "cannot run {DOCTOR}: {error}; install it beside the server or on the PATH"
+    ))
 }
 
 /// The end of the doctor's output, as one line. Lines that quote clients' data stay out of the log.
@@ -161,13 +163,47 @@ fn last_lines(output: &str) -> String {
     quoted.join("; ").replace(char::is_control, " ")
 }
 
-/// A child process that ends when the node shuts down.
-struct Running(Child);
+/// The doctor's process. It ends when the node shuts down.
+struct Running {
+    child: Child,
+    messages: BufReader<File>,
+    /// The start of an unfinished line of its messages.
+    line: Vec<u8>,
+}
+
+impl Running {
+    /// Starts the doctor, with its output in the file `messages`.
+    fn start(mut command: Command, messages: &Path) -> Result<Self, ImportError> {
+        let log = File::create(messages).map_err(ImportError::Mark)?;
+        command.stdout(log.try_clone().map_err(ImportError::Mark)?);
+        Ok(Self {
+            messages: BufReader::new(File::open(messages).map_err(ImportError::Mark)?),
+            child: command.stderr(log).spawn().map_err(cannot_run)?,
+            line: Vec::new(),
+        })
+    }
+
+    /// Logs what the doctor waits for. Returns its status once it has exited.
+    fn poll(&mut self) -> io::Result<Option<ExitStatus>> {
+        let line = &mut self.line;
+        while self.messages.read_until(b'\n', line)? > 0 && line.ends_with(b"\n") {
+            if line.starts_with(WAITING_PREFIX) {
+                let reason = String::from_utf8_lossy(line);
+                warn!(
+                    reason = reason.trim(),
+                    "the restore of the backup is delayed"
+                );
+            }
+            line.clear();
+        }
+        self.child.try_wait()
+    }
+}
 
 impl Drop for Running {
     fn drop(&mut self) {
         // It has usually exited already.
-        drop(self.0.kill().and_then(|()| self.0.wait()));
+        drop(self.child.kill().and_then(|()| self.child.wait()));
     }
 }
 

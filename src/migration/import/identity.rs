@@ -9,11 +9,11 @@ use holdfast_engine::number::parse_i64;
 use holdfast_engine::slots::members::ShardState;
 use holdfast_engine::slots::recovery::{MOMENT_FIELD, Recovery};
 use holdfast_engine::slots::{self, SlotMap, backup};
-use holdfast_files::{leading_fields, locate};
+use holdfast_files::{Names, leading_fields, locate};
 use tracing::warn;
 
 use super::source::SourceError;
-use super::{files, shards, wait_until};
+use super::{files, in_background, shards, wait_until};
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::link::wire::Destination;
 use crate::node::sharding::peers::maps;
@@ -31,7 +31,9 @@ pub(super) async fn to_adopt(shared: &Shared, path: &Path) -> Result<Option<Slot
     };
     // Data from before the first SHARD ADD names no address, so only a poll can tell.
     wait_until(shared, |core| !strangers::awaits_polls(core)).await;
-    let chosen = choose(&shared.borrow(), path);
+    let (source, names) = (path.to_owned(), files::names(&shared.borrow().config));
+    let found = in_background(move || map_in(&source, &names)).await?;
+    let chosen = choose(&shared.borrow(), found);
     let Some(map) = chosen.map_err(|problem| refused(problem.to_owned()))? else {
         return Ok(None);
     };
@@ -46,9 +48,9 @@ pub(super) async fn to_adopt(shared: &Shared, path: &Path) -> Result<Option<Slot
     Ok(Some(map))
 }
 
-fn choose(core: &Core, path: &Path) -> Result<Option<SlotMap>, &'static str> {
+fn choose(core: &Core, found: Option<SlotMap>) -> Result<Option<SlotMap>, &'static str> {
     let has_peer_port = !core.config.cluster.is_empty();
-    match (core.config.sharding.imports_as_shard, map_in(core, path)) {
+    match (core.config.sharding.imports_as_shard, found) {
         (Some(true), _) if !has_peer_port => {
             Err("`holdfast-import-as-shard yes` needs `cluster`, which may list only this node")
         }
@@ -72,11 +74,11 @@ fn choose(core: &Core, path: &Path) -> Result<Option<SlotMap>, &'static str> {
 }
 
 /// The map in the source, if that is one shard's data. The import itself reports a bad source.
-fn map_in(core: &Core, path: &Path) -> Option<SlotMap> {
+fn map_in(path: &Path, names: &Names) -> Option<SlotMap> {
     if shards::dumps(path, None).ok()?.is_some() {
         return None;
     }
-    let files = locate(path, &files::names(&core.config)).ok()?.data.files();
+    let files = locate(path, names).ok()?.data.files();
     let file = files.first()?;
     let [of_snapshot, restored] = leading_fields(file, [slots::FIELD, slots::RESTORED_FIELD]);
     let map = SlotMap::parse(&of_snapshot.or(restored)?)?;

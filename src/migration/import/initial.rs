@@ -16,7 +16,10 @@ use tracing::{info, warn};
 
 use super::backup::Input;
 use super::execute::{can_execute, failed};
-use super::{ImportError, exit_after, identity, load_and_verify, log_success, state, wait_until};
+use super::{
+    ImportError, exit_after, files, identity, in_background, load_and_verify, log_success, state,
+    wait_until,
+};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{completion, internal};
 use crate::node::jobs::queue::{Counts, Present};
@@ -97,9 +100,11 @@ async fn in_term(shared: &Shared, term: u64, path: &Path) -> Result<Counts, Impo
 
 async fn attempt(shared: &Shared, path: &Path) -> Result<Counts, ImportError> {
     let shard_map = identity::to_adopt(shared, path).await?;
+    let (source, names) = (path.to_owned(), files::names(&shared.borrow().config));
+    let settings = in_background(move || state::leading_settings(&source, &names)).await?;
     wait_until(shared, can_execute).await;
     remove_earlier_attempt(&mut shared.borrow_mut())?;
-    state::restore_settings(&mut shared.borrow_mut(), path)?;
+    state::restore_settings(&mut shared.borrow_mut(), &settings)?;
     let (tally, counts) = load_and_verify(shared, path, Present::Flushed).await?;
     wait_until(shared, can_execute).await;
     let last_seq = {

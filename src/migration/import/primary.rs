@@ -6,6 +6,7 @@
 //! - `stream`: splits the replication stream into atomic blocks.
 //! - `apply`: executes them on the command thread.
 //! - `backoff`: how long to wait before reconnecting.
+//! - `promotion`: the marker files of a single node that stops replicating.
 //!
 //! Clients cannot write meanwhile. Only durable offsets are acknowledged to the primary. A full
 //! synchronization replaces only replicated data, never writes that this node has acknowledged.
@@ -13,9 +14,9 @@
 mod apply;
 mod backoff;
 mod link;
+mod promotion;
 mod stream;
 
-use std::io;
 use std::rc::Rc;
 
 use holdfast_engine::CommandError;
@@ -24,28 +25,12 @@ use holdfast_engine::source::{Contents, Source};
 use holdfast_net::Address;
 use tracing::{error, info, warn};
 
+use crate::client::session::Session;
 use crate::node::core::{Core, Shared};
 use crate::node::jobs::primary_link::LinkState;
 use crate::node::tasks::eviction;
 use crate::node::{settings, source};
-use crate::storage::marker::Marker;
-
-/// A start without `replicaof` promotes the copy that the directory may hold.
-pub(crate) fn promote_at_startup(core: &Core) -> io::Result<()> {
-    if Marker::COPY.is_set(&core.config.dir) || Marker::PROMOTED.is_set(&core.config.dir) {
-        core.process.eviction().protect_copy();
-    }
-    clear_replica_marker(core)
-}
-
-/// Records that the data is no longer a mere copy of a primary's, because clients may now write.
-fn clear_replica_marker(core: &Core) -> io::Result<()> {
-    let dir = &core.config.dir;
-    if core.process.eviction().protects_copy() && !Marker::PROMOTED.is_set(dir) {
-        Marker::PROMOTED.set(dir)?;
-    }
-    Marker::COPY.remove(dir)
-}
+pub(crate) use promotion::{declare as declare_promotion, promote_at_startup};
 
 /// Replicates the configured primary, if any, until the process exits.
 pub(crate) async fn run(shared: Shared) {
@@ -81,7 +66,11 @@ async fn replicate_until_failure(shared: &Shared) {
 /// # Errors
 /// An import is running, the copy would be evicted, the marker cannot be removed, or the cluster
 /// cannot change its primary now. Nothing has changed in that case.
-pub(crate) fn set_primary(core: &mut Core, address: Option<Address>) -> Result<(), CommandError> {
+pub(crate) fn set_primary(
+    core: &mut Core,
+    session: &Session,
+    address: Option<Address>,
+) -> Result<(), CommandError> {
     if address.is_some() && core.jobs.queue().is_importing() {
         return Err(CommandError::TransferUnderway);
     }
@@ -99,7 +88,7 @@ pub(crate) fn set_primary(core: &mut Core, address: Option<Address>) -> Result<(
         source::unblock_clients(core);
     } else {
         check_copy_fits(core)?;
-        clear_replica_marker(core)
+        promotion::record(core, session)
             .map_err(|error| CommandError::StillReplica(error.to_string().into()))?;
         info!(
             offset = core.jobs.primary().offset,

@@ -7,11 +7,11 @@ use std::path::Path;
 use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::settings::{Change, parse_field};
 use holdfast_engine::state::{Entries, Entry, Field, Kind, Route};
-use holdfast_files::{for_each_leading_field, locate};
+use holdfast_files::{Names, for_each_leading_field, locate};
 use tracing::{info, warn};
 
 use super::execute::failed;
-use super::{ImportError, files, shards};
+use super::{ImportError, shards};
 use crate::client::acl::DEFAULT_USER;
 use crate::node::core::Core;
 use crate::node::exec::completion;
@@ -19,8 +19,8 @@ use crate::node::{settings, state, users};
 
 /// Gives a new cluster the settings of its source, and those of `--import-setting`. They precede the
 /// keys, because they decide how those are stored and whether any is evicted.
-pub(super) fn restore_settings(core: &mut Core, path: &Path) -> Result<(), ImportError> {
-    for entry in leading_settings(core, path).iter() {
+pub(super) fn restore_settings(core: &mut Core, source: &Entries) -> Result<(), ImportError> {
+    for entry in source.iter() {
         restore_setting(core, entry);
     }
     for (name, value) in core.config.import_settings.clone() {
@@ -41,8 +41,8 @@ pub(super) fn remove_settings(core: &mut Core) {
 }
 
 /// The settings before the first key. The import itself reports a bad source.
-fn leading_settings(core: &Core, path: &Path) -> Entries {
-    let located = || Some(locate(path, &files::names(&core.config)).ok()?.data.files());
+pub(super) fn leading_settings(path: &Path, names: &Names) -> Entries {
+    let located = || Some(locate(path, names).ok()?.data.files());
     let files = shards::dumps(path, None).ok().flatten().or_else(located);
     let mut fields = Vec::new();
     for file in files.iter().flatten() {

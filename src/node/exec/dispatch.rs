@@ -13,6 +13,7 @@ use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Run};
 use crate::client::session::{Closing, NO_COMMAND, Session};
 use crate::node::core::Core;
+use crate::node::files::{inputs, outputs};
 use crate::node::logins::{self, Stop};
 use crate::node::push;
 use crate::node::routing::{reloading, route, send};
@@ -201,6 +202,21 @@ fn run_admitted(
         return Flow::Park;
     }
 
+    // Fetch what it needs from files.
+    if inputs::are_possible(core, session, command) {
+        return inputs::fetch_then(core, session, command, arguments, route_and_run);
+    }
+
+    route_and_run(core, session, command, arguments)
+}
+
+#[inline(always)] // As for `run_admitted`.
+fn route_and_run(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Flow {
     // 3. On a follower, forward the command to the leader.
     if (session.upstream.is_some()
         || session.is_forwarded()
@@ -330,6 +346,9 @@ pub(crate) fn finish(
     reply_start: usize,
     required_seq: u64,
 ) -> Flow {
+    if !session.progress.unwritten().is_empty() {
+        outputs::await_writes(core, session, reply_start);
+    }
     // A blocked command applies the reply mode when it is answered.
     if session.blocked.is_none() {
         session.apply_reply_mode(reply_start);

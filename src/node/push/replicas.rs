@@ -21,6 +21,8 @@ use crate::client::replicas::options::{SentState, StreamFormat};
 use crate::client::replicas::uploads::NeedsFullSync;
 use crate::client::session::{Closing, SessionId};
 use crate::node::core::{Core, Shared};
+use crate::node::files;
+use crate::platform::file_thread::Owned;
 use crate::raft_group::clock;
 use crate::storage::export::losses::Losses;
 use crate::storage::export::{back_lengths, convert};
@@ -120,17 +122,22 @@ pub(crate) async fn send_snapshot(
         shared.borrow().group.keyspace().encodings,
     );
     let times = times_of_snapshot(shared.borrow().group.keyspace());
-    let opened = spawn_blocking(move || open_as(snapshot, times, format, &encodings)).await;
-    let opened = opened
-        .unwrap_or_else(|error| Err(error.into()))
-        .map(Arc::new);
+    let thread = files::thread(&shared.borrow()).clone();
+    let open = move || {
+        let file = open_as(snapshot, times, format, &encodings)?;
+        let size = file.metadata()?.len();
+        // Closing it may delete it.
+        io::Result::Ok((Arc::new(thread.own(file)), size))
+    };
+    let opened = spawn_blocking(open).await;
+    let opened = opened.unwrap_or_else(|error| Err(error.into()));
     for id in receivers {
         let (shared, path) = (Rc::clone(&shared), path.clone());
         match &opened {
-            Ok(file) => {
-                let file = Arc::clone(file);
+            Ok((file, size)) => {
+                let (file, size) = (Arc::clone(file), *size);
                 spawn_local(async move {
-                    if let Err(error) = send_file(&shared, id, file).await {
+                    if let Err(error) = send_file(&shared, id, file, size).await {
                         disconnect(&shared, id, &path, &error);
                     }
                 });
@@ -201,8 +208,12 @@ fn disconnect(shared: &Shared, id: SessionId, path: &Path, error: &io::Error) {
     }
 }
 
-async fn send_file(shared: &Shared, id: SessionId, file: Arc<File>) -> io::Result<()> {
-    let size = file.metadata()?.len();
+async fn send_file(
+    shared: &Shared,
+    id: SessionId,
+    file: Arc<Owned<File>>,
+    size: u64,
+) -> io::Result<()> {
     delivery::on_transfer_started(&mut shared.borrow_mut().clients, id);
     let mut left = size;
     let mut chunk = format!("${size}\r\n").into_bytes();

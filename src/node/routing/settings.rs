@@ -111,7 +111,7 @@ pub(super) fn route(
 fn check(core: &Core, session: &Session, arguments: &[&[u8]]) -> Result<(), CommandError> {
     let pairs = change::pairs(arguments.get(2..).unwrap_or_default())?;
     let changed = change::validate(core, session, pairs)?;
-    change::check_installable(core, pairs, &changed)
+    change::check_installable(core, session, pairs, &changed)
 }
 
 fn local_part<'a>(core: &Core, pairs: &[Pair<'a>]) -> Vec<Pair<'a>> {
@@ -139,6 +139,6 @@ pub(super) fn apply_local_part(
         .collect();
     let pairs = change::pairs(&words)?;
     let changed = change::validate(core, session, pairs)?;
-    change::install(core, &local_part(core, pairs), changed)
+    change::install(core, session, &local_part(core, pairs), changed)
         .inspect_err(|error| warn!(%error, "cannot apply the node-local options of a CONFIG SET"))
 }

@@ -4,6 +4,7 @@
 //! and the leader logs the replicated ones. All values are validated before either part applies.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
 use holdfast_config::kind::Origin;
 use holdfast_config::options::{self, Changes};
@@ -15,10 +16,12 @@ use holdfast_net::bind::BindError;
 use holdfast_net::tls::TlsContext;
 use tracing::warn;
 
+use super::inputs::{Addresses, Certificates, first_tls_option};
 use super::password::{self, PasswordChange};
 use super::{announce, are_replicated, log, pending, refresh};
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::files::inputs;
 use crate::node::listeners;
 use crate::node::log_space;
 use crate::node::users;
@@ -92,12 +95,12 @@ pub(crate) fn set(
     if !(session.is_forwarded() && are_replicated(core)
         || password::is_only_shared(core, session, pairs))
     {
-        install(core, pairs, changed)?;
+        install(core, session, pairs, changed)?;
     } else if matches!(password, Some(PasswordChange::Rules(_))) {
         let own = pairs.iter().filter(|[name, _]| password::is_named(name));
         let own: Vec<_> = own.copied().collect();
         let changed = validate(core, session, &own)?;
-        install(core, &own, changed)?;
+        install(core, session, &own, changed)?;
     }
     if is_for_all {
         log_for_all_nodes(core, Change::Set(values.clone()));
@@ -123,7 +126,7 @@ pub(crate) fn set_local(
     pairs: &[Pair<'_>],
 ) -> Result<(), CommandError> {
     let changed = validate_local(core, session, pairs)?;
-    install(core, pairs, changed)?;
+    install(core, session, pairs, changed)?;
     for [name, _] in pairs {
         pending::replace(core, name);
     }
@@ -350,11 +353,14 @@ fn set_one(
 /// The certificates cannot be loaded, or an address cannot be bound.
 pub(crate) fn check_installable(
     core: &Core,
+    session: &Session,
     pairs: &[Pair<'_>],
     changed: &Config,
 ) -> Result<(), CommandError> {
-    reload_certificates(pairs, changed)?;
-    listeners::check_rebind(changed, &core.config).map_err(bind_failed)
+    reload_certificates(core, session, pairs, changed)?;
+    let addresses = addresses(core, session, changed)?;
+    listeners::check_rebind(changed, &core.config, &addresses)
+        .map_err(|(option, error)| bind_failed(option, &error))
 }
 
 /// Gives this node the values that `changed` has for the options in `pairs`. Other replicated
@@ -364,13 +370,14 @@ pub(crate) fn check_installable(
 /// The certificates cannot be loaded, or an address cannot be bound. Nothing has changed.
 pub(crate) fn install(
     core: &mut Core,
+    session: &Session,
     pairs: &[Pair<'_>],
     changed: Config,
 ) -> Result<(), CommandError> {
-    let loaded = reload_certificates(pairs, &changed)?;
-    rebind(core, &changed)?;
+    let loaded = reload_certificates(core, session, pairs, &changed)?;
+    rebind(core, session, &changed)?;
     if let Some(loaded) = loaded {
-        changed.tls.credentials.replace(loaded);
+        changed.tls.credentials.replace_shared(loaded);
     }
     for [name, _] in pairs {
         core.process
@@ -385,17 +392,17 @@ pub(crate) fn install(
     Ok(())
 }
 
-/// Reloads the certificates if any TLS option is named, even with an unchanged value, because the
-/// files may have changed. Only new connections use them.
+/// The certificates for new connections, if a TLS option is named.
 fn reload_certificates(
+    core: &Core,
+    session: &Session,
     pairs: &[Pair<'_>],
     changed: &Config,
-) -> Result<Option<TlsContext>, CommandError> {
-    let is_tls_option = |name: &[u8]| name.to_ascii_lowercase().starts_with(b"tls-");
-    let Some([name, _]) = pairs.iter().find(|[name, _]| is_tls_option(name)) else {
+) -> Result<Option<Arc<TlsContext>>, CommandError> {
+    let Some(name) = first_tls_option(pairs) else {
         return Ok(None);
     };
-    changed.tls.load().map_err(|error| {
+    inputs::value(core, session, &Certificates::of(changed)).map_err(|error| {
         warn!(%error, "cannot load the new TLS configuration; keeping the old one");
         refused(
             name,
@@ -405,14 +412,28 @@ fn reload_certificates(
 }
 
 /// Rebinds the client listeners if their addresses or ports have changed.
-fn rebind(core: &mut Core, changed: &Config) -> Result<(), CommandError> {
+fn rebind(core: &mut Core, session: &Session, changed: &Config) -> Result<(), CommandError> {
+    let addresses = addresses(core, session, changed)?;
     let Some(listening) = core.process.listening_mut() else {
         return Ok(());
     };
-    listening.rebind(changed, &core.config).map_err(bind_failed)
+    let result = listening.rebind(changed, &core.config, &addresses);
+    result.map_err(|(option, error)| bind_failed(option, &error))
 }
 
-fn bind_failed((option, BindError { address, source }): (&str, BindError)) -> CommandError {
+/// The addresses for new sockets.
+fn addresses(
+    core: &Core,
+    session: &Session,
+    changed: &Config,
+) -> Result<Vec<String>, CommandError> {
+    match Addresses::of(changed, &core.config) {
+        Some(names) => inputs::value(core, session, &names).map_err(|it| bind_failed("bind", &it)),
+        None => Ok(changed.bind.clone()),
+    }
+}
+
+fn bind_failed(option: &str, BindError { address, source }: &BindError) -> CommandError {
     warn!(address, error = %source, "cannot listen on the new address; keeping the old one");
     let reason = match option {
         "bind" => "Failed to bind to specified addresses.",

@@ -12,6 +12,7 @@ use holdfast_engine::options::Compatibility;
 use tracing::{info, warn};
 
 use crate::node::core::Core;
+use crate::node::files;
 use crate::raft_group::replication::Phase;
 use crate::storage::marker::Marker;
 
@@ -30,17 +31,24 @@ pub(super) fn track(core: &mut Core) {
         return;
     }
     let had_data = core.group.replication().started_with_log() && !core.group.keyspace().is_empty();
-    if own.recorded_mode.is_none() && had_data {
-        compare_with_last_run(core, mode);
-    }
+    let is_compared = own.recorded_mode.is_none() && had_data;
+    let (dir, level) = (
+        core.config.dir.clone(),
+        core.group.keyspace().format_level(),
+    );
     core.process.settings_mut().recorded_mode = Some(mode);
-    if let Err(error) = record(&core.config.dir, mode) {
-        warn!(%error, "cannot record the compatibility mode; the next start may not notice a change");
-    }
+    files::thread(core).spawn(move || {
+        if is_compared {
+            compare_with_last_run(&dir, mode, level);
+        }
+        if let Err(error) = record(&dir, mode) {
+            warn!(%error, "cannot record the compatibility mode; the next start may not notice a change");
+        }
+    });
 }
 
-fn compare_with_last_run(core: &Core, mode: Compatibility) {
-    let is_recorded = |mode| marker(mode).is_set(&core.config.dir);
+fn compare_with_last_run(dir: &Path, mode: Compatibility, level: FormatLevel) {
+    let is_recorded = |mode| marker(mode).is_set(dir);
     let (now, before) = (number(mode), number(other(mode)));
     if is_recorded(other(mode)) {
         warn!(
@@ -49,7 +57,7 @@ fn compare_with_last_run(core: &Core, mode: Compatibility) {
         );
     } else if is_recorded(mode) {
         // Nothing has changed.
-    } else if mode.is_eight() && core.group.keyspace().format_level() == FormatLevel::ONE {
+    } else if mode.is_eight() && level == FormatLevel::ONE {
         warn!(
             "this data is from release 0.1.0, which behaved like holdfast-compatibility 7, and \
              this node has 8; {RISK}; set the option to 7 unless the node has run with 8 since, \

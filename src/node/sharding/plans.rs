@@ -20,6 +20,7 @@ pub(crate) mod report;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use holdfast_engine::CommandError;
 use holdfast_engine::changes::Rules;
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::slots::SlotMap;
@@ -31,6 +32,9 @@ use tracing::{info, warn};
 use super::link::{self, Answer, LinkError};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
+use crate::node::files;
+use crate::node::files::inputs::Input as _;
+use crate::node::jobs::queue::{Location, Resolved};
 use crate::node::sharding;
 use crate::platform::random::random_u64;
 
@@ -170,11 +174,17 @@ pub(crate) fn current_map(shared: &Shared) -> Result<SlotMap, String> {
 }
 
 /// Answers a request of the coordinating shard, on the leader. An error is the text of its reply.
-pub(crate) fn serve(core: &mut Core, request: &[&[u8]]) -> Result<Answer, String> {
+/// `file` is what its [`file_name`] resolves to.
+pub(crate) fn serve(
+    core: &mut Core,
+    request: &[&[u8]],
+    file: Option<Result<Resolved, CommandError>>,
+) -> Result<Answer, String> {
+    let file = file.unwrap_or(Err(CommandError::PathOutside));
     match request {
         [b"REPORT", scope] => report::encode(core, scope),
-        [b"BACKUP", step, cut, rest @ ..] => backup::serve(core, step, cut, rest),
-        [b"IMPORT", id, name, present] => import::begin(core, id, name, present),
+        [b"BACKUP", step, cut, ..] => backup::serve(core, step, cut, file),
+        [b"IMPORT", id, _, present] => import::begin(core, id, file, present),
         [b"IMPORTED", id] => import::outcome(core, id),
         _ if !can_log(core) => Err("TRYAGAIN this shard cannot write now".to_owned()),
         [b"IMPORTFAILED", id] => Ok(import::remove_added_rules(core, id)),
@@ -192,19 +202,37 @@ pub(crate) fn serve(core: &mut Core, request: &[&[u8]]) -> Result<Answer, String
     }
 }
 
+/// The path in `holdfast-files-dir` that a request uses.
+pub(crate) fn file_name<'a>(request: &[&'a [u8]]) -> Option<&'a [u8]> {
+    match request {
+        [b"BACKUP", b"PREPARE", _, name, ..] | [b"IMPORT", _, name, _] => Some(name),
+        _ => None,
+    }
+}
+
+async fn resolve(shared: &Shared, name: &[u8]) -> Result<Resolved, CommandError> {
+    let location = Location::new(&shared.borrow().config, name)?;
+    let resolved = files::run(shared, move || location.fetch()).await;
+    resolved.ok_or(CommandError::PathOutside)
+}
+
 /// Has a shard's leader [`serve`] a request. That may be this node, which needs no peer port then.
 pub(crate) async fn ask(
     shared: &Shared,
     shard: u32,
     request: &[&[u8]],
 ) -> Result<Answer, LinkError> {
+    let file = match file_name(request) {
+        Some(name) => Some(resolve(shared, name).await),
+        None => None,
+    };
     let served = {
         let core = &mut *shared.borrow_mut();
         let is_here = sharding::slot_map(core).is_some_and(|map| map.shard == shard)
             && core.group.replication().may_serve()
             && !core.execution.scripts().is_busy();
         is_here.then(|| {
-            let answer = serve(core, request);
+            let answer = serve(core, request, file);
             completion::propagate(core);
             answer
         })

@@ -18,6 +18,7 @@ use crate::node::exec::completion;
 use crate::node::exec::hiding;
 use crate::node::exec::pause;
 use crate::node::exec::scripts::suspended;
+use crate::node::files::outputs;
 use crate::node::push::{replicas, sentinel, tracking};
 use crate::node::routing::step_down;
 use crate::node::routing::trunk::resolve;
@@ -158,6 +159,7 @@ fn on_change(core: &mut Core, change: Option<Change>) {
             sharding::moves::stop_leading(core);
             step_down::return_forwarded(core);
             suspended::discard(core);
+            outputs::give_up_uncommitted(core);
             step_down::release_sessions(&mut core.clients);
         }
     }
@@ -210,6 +212,7 @@ fn stop_leading(core: &mut Core) {
     }
     sharding::moves::stop_leading(core);
     core.clients.close_replicas();
+    outputs::give_up_uncommitted(core);
     step_down::release_sessions(&mut core.clients);
     step_down::move_blocked(core);
     tracking::invalidate_and_close_all(core);

@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 use super::timed;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion};
+use crate::node::files;
 use crate::node::push::tracking;
 use crate::platform::latency::Event;
 use crate::platform::{allocator, clock};
@@ -157,9 +158,12 @@ fn measure_copy(core: &Core) {
     }
     if !is_leading || !is_imminent(core) {
         copy.set(None);
-        if let Err(error) = Marker::PROMOTED.remove(&core.config.dir) {
-            tracing::warn!(%error, "cannot remove the marker of the promoted copy");
-        }
+        let dir = core.config.dir.clone();
+        files::thread(core).spawn(move || {
+            if let Err(error) = Marker::PROMOTED.remove(&dir) {
+                tracing::warn!(%error, "cannot remove the marker of the promoted copy");
+            }
+        });
     } else if copy.replace(Some(PromotedCopy::TooLarge)) == Some(PromotedCopy::Unmeasured) {
         tracing::error!(
             bytes = counted_bytes(&core.group),

@@ -97,16 +97,21 @@ pub(crate) async fn from_leader(shared: &Shared, index: u64, path: PathBuf, tick
         let received = Generation { index, path };
         let position = files::position_of(&received)?;
         position.check_origin(owner, seed)?;
-        Ok((position, files::adopt(&dir, &received.path, index)?))
+        let file_bytes = received.path.metadata()?.len();
+        Ok((
+            position,
+            files::adopt(&dir, &received.path, index)?,
+            file_bytes,
+        ))
     });
     let adopted = adopted.await.map_err(InstallError::Io).flatten();
     let core = &mut *shared.borrow_mut();
     match adopted {
-        Ok((position, generation)) => {
+        Ok((position, generation, file_bytes)) => {
             for trunk in core.clients.trunks().opened() {
                 trunk.note_skipped_entries();
             }
-            loading::begin_install(&mut core.group, &position, generation);
+            loading::begin_install(&mut core.group, &position, generation, file_bytes);
             ticket.done(Ok(()));
         }
         Err(error) => {

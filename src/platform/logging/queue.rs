@@ -5,9 +5,9 @@
 //! because the process may be about to exit.
 
 use std::io::{self, Write};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tracing::{Level, Metadata};
@@ -29,6 +29,8 @@ enum Message {
 pub(super) struct LogQueue {
     sender: SyncSender<Message>,
     dropped_count: Arc<AtomicU64>,
+    /// The answer to a flush that has timed out. No error line waits again before it arrives.
+    overdue: Arc<Mutex<Option<Receiver<()>>>>,
 }
 
 impl LogQueue {
@@ -46,16 +48,25 @@ impl LogQueue {
         Ok(Self {
             sender,
             dropped_count,
+            overdue: Arc::default(),
         })
     }
 
     /// Waits until all queued lines are written, or the wait times out.
     pub(super) fn flush(&self) {
         let (written, answer) = sync_channel(1);
-        if self.sender.try_send(Message::Flush(written)).is_ok() {
-            // After a timeout the lines are still written if the process lives long enough.
-            let _ = answer.recv_timeout(FLUSH_TIMEOUT);
+        // After a timeout the lines are still written if the process lives long enough.
+        if self.sender.try_send(Message::Flush(written)).is_ok()
+            && answer.recv_timeout(FLUSH_TIMEOUT).is_err()
+        {
+            *self.overdue.lock().unwrap_or_else(PoisonError::into_inner) = Some(answer);
         }
+    }
+
+    fn is_stalled(&self) -> bool {
+        let mut overdue = self.overdue.lock().unwrap_or_else(PoisonError::into_inner);
+        overdue.take_if(|answer| answer.try_recv().is_ok());
+        overdue.is_some()
     }
 }
 
@@ -105,7 +116,7 @@ impl Write for LineWriter<'_> {
     /// `tracing_subscriber` passes a whole line in each call.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         match self.queue.sender.try_send(Message::Line(line.to_vec())) {
-            Ok(()) if self.is_error => self.queue.flush(),
+            Ok(()) if self.is_error && !self.queue.is_stalled() => self.queue.flush(),
             Ok(()) => {}
             Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => {
                 self.queue.dropped_count.fetch_add(1, Ordering::Relaxed);

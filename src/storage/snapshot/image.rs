@@ -62,3 +62,13 @@ pub fn open(keyspace: &Keyspace, path: &Path) -> Result<Replacement, InstallErro
     super::read(stream, size, &keyspace.encodings, &mut replacement)?;
     Ok(replacement)
 }
+
+/// Like [`open`], for the contents of a file.
+///
+/// # Errors
+/// The image is corrupt.
+pub(crate) fn parse(keyspace: &Keyspace, image: &[u8]) -> Result<Replacement, InstallError> {
+    let (mut replacement, size) = (keyspace.replacement(), Some(image.len() as u64));
+    super::read(image, size, &keyspace.encodings, &mut replacement)?;
+    Ok(replacement)
+}

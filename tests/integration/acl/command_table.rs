@@ -26,7 +26,7 @@ fn commands() -> Vec<(String, &'static Spec)> {
 }
 
 /// The required arguments, with `word` for each that is not a number.
-fn sample(arguments: &[Argument], word: &str) -> String {
+pub(crate) fn sample(arguments: &[Argument], word: &str) -> String {
     let required = arguments.iter().filter(|it| !it.optional);
     let parts = required.map(|argument| {
         let value = match argument.kind {

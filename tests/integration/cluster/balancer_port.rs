@@ -1,6 +1,6 @@
 //! The role that a node reports on `balancer-port`.
 
-use crate::harness::{Client, cluster, eventually, hand_over};
+use crate::harness::{Client, cluster, eventually, free_ports, hand_over};
 
 fn has_role(client: &mut Client, role: &str) -> bool {
     client.ask("ROLE").starts_with(&format!("[{role} "))
@@ -35,4 +35,25 @@ fn a_node_that_refuses_writes_is_a_replica_on_the_balancer_port_too() {
     let mut client = Client::connect_tcp(hosts[1].open_port("balancer-port"));
     assert_eq!(client.ask(&format!("REPLICAOF 127.0.0.1 {port}")), "OK");
     eventually("it is a replica", || has_role(&mut client, "slave"));
+}
+
+#[test]
+fn a_number_can_pass_from_one_port_to_another() {
+    let hosts = cluster(&[]);
+    let [one, other] = free_ports();
+    let mut client = hosts[1].client();
+    // With a replicated option, a follower first tries the ports.
+    for extra in ["", "maxmemory 0"] {
+        for (change, port, balancer) in [
+            (format!("port {one} balancer-port {one}"), one, one),
+            (format!("port {other}"), other, one),
+            (format!("port {one} balancer-port {other}"), one, other),
+            (format!("port {other}"), other, other),
+        ] {
+            assert_eq!(client.ask(&format!("CONFIG SET {change} {extra}")), "OK");
+            assert!(has_role(&mut Client::connect_tcp(balancer), "master"));
+            let role = if port == balancer { "master" } else { "slave" };
+            assert!(has_role(&mut Client::connect_tcp(port), role), "{change}");
+        }
+    }
 }

@@ -138,3 +138,60 @@ fn rejoin_does_not_forget_an_id_that_only_the_directory_has() {
     assert_eq!(status, Some(1), "{errors}");
     assert!(errors.contains("--rejoin needs `node-id 2`"), "{errors}");
 }
+
+#[test]
+fn the_check_and_a_start_judge_links_alike() {
+    let mut host = Host::new("true");
+    host.put("own/file", "");
+    for (name, target) in [
+        ("link", "unmounted/folder"),
+        ("chain", "link"),
+        ("loop", "loop"),
+        ("own/wal", "../unmounted/wal"),
+        ("new-log", "own/server.log"),
+    ] {
+        std::os::unix::fs::symlink(target, host.path(name)).expect("linked");
+    }
+    let options = host.options.clone();
+    for line in [
+        "--dir link",
+        "--dir link/",
+        "--dir chain/below",
+        "--dir loop",
+        "--dir own",
+        "--logfile chain",
+        "--logfile loop",
+        "--logfile link/server.log",
+        "--dir . --log-archive-dir link",
+        "--unixsocket link/socket",
+    ] {
+        let own = line.split(' ').map(String::from);
+        host.options = options.iter().cloned().chain(own).collect();
+        assert_eq!(check(&host, &[]).0, Some(1), "{line}");
+        host.refusal(&[]);
+    }
+    // A start creates the missing file of a link, and replaces a link in place of its socket.
+    host.options = options;
+    drop(fs::remove_file(host.path("socket")));
+    std::os::unix::fs::symlink("unmounted/socket", host.path("socket")).expect("linked");
+    let (status, errors) = check(&host, &["--logfile", "new-log"]);
+    assert_eq!(status, Some(0), "{errors}");
+    host.start(&["--logfile", "new-log"]);
+}
+
+#[test]
+fn the_wrong_file_gets_a_short_answer() {
+    let host = Host::new("true");
+    host.put("long", &"x".repeat(1 << 20));
+    host.put("many", &"maxmemroy=1\n".repeat(100_000));
+    for (arguments, bytes_max) in [
+        (&["long"][..], 200),
+        (&["many"], 20_000),
+        (&[&format!("--{}", "x".repeat(100_000)), "1"], 200),
+        (&[&format!("-{}", "x".repeat(100_000))], 200),
+    ] {
+        let (status, errors) = check(&host, arguments);
+        assert_eq!(status, Some(1));
+        assert!(errors.len() < bytes_max, "{errors:.300}");
+    }
+}

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use crate::harness::{Host, cluster, eventually};
+use crate::harness::{Client, Host, cluster, eventually};
 
 const ADD_PRICE: &str = "EVAL \"return redis.call('sadd', KEYS[1], 19.99)\" 1 prices";
 const SEVEN: &[&str] = &[];
@@ -20,12 +20,18 @@ fn restart(host: &mut Host, options: &[&str]) -> Vec<String> {
         client.info("raft_applied_index") == client.info("raft_last_log_index")
     });
     assert_eq!(client.ask("SAVE"), "OK");
+    await_markers(&mut client);
     // Another thread writes the log. Once this warning is there, so is everything before it.
     assert_eq!(client.ask("CONFIG SET appendfsync no"), "OK");
     host.await_log("appendfsync");
     let log = host.log();
     let lines = log.lines().filter(|line| line.contains("member 19.99"));
     lines.map(str::to_owned).collect()
+}
+
+/// The file thread records the mode. This command waits for that thread, to load no certificate.
+fn await_markers(client: &mut Client) {
+    assert_eq!(client.ask("CONFIG SET tls-auth-clients yes"), "OK");
 }
 
 fn assert_silent(lines: &[String]) {
@@ -68,6 +74,7 @@ fn a_restart_that_undoes_config_set_warns() {
     let mut client = host.start(SEVEN);
     assert_eq!(client.ask(ADD_PRICE), "1");
     assert_eq!(client.ask("CONFIG SET holdfast-compatibility 8"), "OK");
+    await_markers(&mut client);
     assert_warns(&restart(&mut host, SEVEN), 8, 7);
 }
 
@@ -75,6 +82,7 @@ fn a_restart_that_undoes_config_set_warns() {
 fn an_export_does_not_count_as_a_run() {
     let mut host = Host::new("true");
     assert_eq!(host.start(EIGHT).ask(ADD_PRICE), "1");
+    await_markers(&mut host.client());
     host.kill();
     let export = host.command(&["--export", "out.rdb"]).output();
     assert!(export.expect("it runs").status.success());
@@ -85,6 +93,7 @@ fn an_export_does_not_count_as_a_run() {
 fn a_mode_that_cannot_be_recorded_does_not_stop_the_node() {
     let mut host = Host::new("true");
     assert_eq!(host.start(SEVEN).ask(ADD_PRICE), "1");
+    await_markers(&mut host.client());
     let marker = host.path("data/compatibility-7");
     fs::remove_file(&marker).expect("it exists");
     fs::create_dir(&marker).expect("created");
@@ -103,6 +112,7 @@ fn a_member_compares_the_mode_that_it_has_after_replay() {
     let mut client = member.client();
     eventually("it serves", || client.ask("DEL absent") == "0");
     assert_eq!(client.ask("CONFIG SET holdfast-compatibility 8"), "OK");
+    await_markers(&mut client);
     // The replicated value overrides the options: first from the log, and then from a snapshot.
     for _ in 0..2 {
         assert_silent(&restart(&mut member, SEVEN));
@@ -110,5 +120,6 @@ fn a_member_compares_the_mode_that_it_has_after_replay() {
     let mut client = member.client();
     let local = client.ask("CONFIG SET-LOCAL holdfast-compatibility 7");
     assert_eq!(local, "OK");
+    await_markers(&mut client);
     assert_warns(&restart(&mut member, SEVEN), 7, 8);
 }

@@ -38,13 +38,15 @@ use crate::migration::import::indexes::mirror::IndexMirror;
 use crate::migration::import::modules::{ModulePolicy, Omissions};
 use crate::migration::import::source::{self, Commands, SourceError};
 use crate::migration::import::{
-    self, BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, scripts, wait_until,
+    self, BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, in_directory, scripts, wait_until,
 };
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, call, completion};
+use crate::node::files;
 use crate::node::jobs::primary_link::LinkState;
 use crate::node::jobs::queue::Present;
 use crate::node::source::{contents, holds_data, log_contents};
+use crate::platform::file_thread::Owned;
 use crate::raft_group::replication::Phase;
 use crate::storage::marker::Marker;
 use crate::storage::snapshot::files::PRIMARY_IMAGE;
@@ -75,11 +77,11 @@ pub(super) async fn replicate(shared: &Shared) -> Result<(), ImportError> {
         uncommitted: VecDeque::new(),
         backoff: Backoff::default(),
     };
-    if Marker::UNFINISHED.is_set(&dir) {
+    if in_directory(shared, import::is_unfinished).await {
         replicator.load_saved_image().await?;
     }
     let is_own = match is_single_node {
-        true => !Marker::COPY.is_set(&dir),
+        true => !in_directory(shared, |dir| Marker::COPY.is_set(dir)).await,
         false => contents(&shared.borrow().group) == Contents::Own,
     };
     if is_own && holds_data(shared.borrow().group.keyspace()) {
@@ -95,7 +97,8 @@ pub(super) async fn replicate(shared: &Shared) -> Result<(), ImportError> {
 
 /// Read for each connection, because CONFIG SET may have corrected the password.
 fn settings(shared: &Shared) -> Option<Settings> {
-    let config = &shared.borrow().config;
+    let core = shared.borrow();
+    let config = &core.config;
     let options = &config.redis_replication;
     let login = match (&options.user[..], &options.password[..]) {
         (_, []) => Vec::new(),
@@ -111,6 +114,7 @@ fn settings(shared: &Shared) -> Option<Settings> {
         own_port: config.client_port(),
         block_bytes_max: config.query_buffer_bytes_max,
         dir: config.dir.clone(),
+        file_thread: files::thread(&core).clone(),
     })
 }
 
@@ -235,23 +239,27 @@ impl Replicator<'_> {
     }
 
     /// Checks a received RDB file, and replaces the data with it.
-    async fn full_sync(&mut self, image: TempPath) -> Result<(), ImportError> {
+    async fn full_sync(&mut self, image: Owned<TempPath>) -> Result<(), ImportError> {
         let validated = validate(self.shared, self.settings_for(&image)).await;
         validated.map_err(without_path)?;
         if !self.shared.borrow().config.cluster.is_empty() {
             return self.load_into_cluster(image).await;
         }
-        let dir = self.dir;
-        // Until it is loaded, this file is the only complete copy. A restart loads it again.
-        let kept = image
-            .persist(dir.join(PRIMARY_IMAGE))
-            .map_err(|error| error.error);
-        kept.and_then(|()| Marker::COPY.set(dir))
-            .map_err(ImportError::Mark)?;
         // REPLICAOF is refused from here on, so this future cannot be cancelled.
         self.shared.borrow_mut().jobs.set_loading_import(true);
+        // Until it is loaded, this file is the only complete copy. A restart loads it again.
+        let keep = move |dir: &Path| {
+            let kept = image.into_inner().persist(dir.join(PRIMARY_IMAGE));
+            kept.map_err(|error| error.error)
+                .and_then(|()| Marker::COPY.set(dir))
+        };
+        if let Err(error) = in_directory(self.shared, keep).await {
+            self.shared.borrow_mut().jobs.set_loading_import(false);
+            return Err(ImportError::Mark(error));
+        }
         self.shared.borrow_mut().clients.close_replicas();
-        Marker::UNFINISHED.set(dir).map_err(ImportError::Mark)?;
+        let marked = in_directory(self.shared, |dir| Marker::UNFINISHED.set(dir)).await;
+        marked.map_err(ImportError::Mark)?;
         self.load_saved_image().await
     }
 
@@ -272,10 +280,9 @@ impl Replicator<'_> {
     async fn load_saved_image(&mut self) -> Result<(), ImportError> {
         let image = self.dir.join(PRIMARY_IMAGE);
         self.load(&image).await?;
-        Marker::UNFINISHED
-            .remove(self.dir)
-            .map_err(ImportError::Mark)?;
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(|| fs::remove_file(image)).await {
+        let unmarked = in_directory(self.shared, |dir| Marker::UNFINISHED.remove(dir)).await;
+        unmarked.map_err(ImportError::Mark)?;
+        if let Err(error) = files::run(self.shared, || fs::remove_file(image)).await {
             warn!(%error, "cannot remove {PRIMARY_IMAGE}, which is no longer needed");
         }
         import::end_import(&mut self.shared.borrow_mut());
@@ -284,15 +291,13 @@ impl Replicator<'_> {
 
     /// Loads an RDB file between two log entries that tell every node not to serve the data. If
     /// this is cancelled, the next full sync ends that state.
-    async fn load_into_cluster(&mut self, image: TempPath) -> Result<(), ImportError> {
+    async fn load_into_cluster(&mut self, image: Owned<TempPath>) -> Result<(), ImportError> {
         wait_until(self.shared, can_execute).await;
         self.shared.borrow_mut().clients.close_replicas();
         log_contents(&mut self.shared.borrow_mut(), Contents::Partial);
         self.load(&image).await?;
         wait_until(self.shared, can_execute).await;
         log_contents(&mut self.shared.borrow_mut(), Contents::Copy);
-        // Deleting a large file takes time.
-        tokio::task::spawn_blocking(|| drop(image));
         Ok(())
     }
 

@@ -23,6 +23,7 @@ use super::stream::{Block, Stream};
 use crate::client::replicas::options::{NATIVE_CAPABILITY, STATE_CAPABILITY};
 use crate::migration::import::coverage::{Coverage, UNKNOWN};
 use crate::migration::import::{POLL_INTERVAL, REPORT_INTERVAL};
+use crate::platform::file_thread::{FileThread, Owned};
 use crate::storage::snapshot::files::PRIMARY_IMAGE_PREFIX;
 
 /// How often the offset is acknowledged. This also serves as a heartbeat.
@@ -49,6 +50,8 @@ pub(super) struct Settings {
     pub(super) block_bytes_max: usize,
     /// The directory for a received RDB file.
     pub(super) dir: PathBuf,
+    /// Deletes the downloaded RDB files.
+    pub(super) file_thread: FileThread,
 }
 
 /// A position in a primary's replication stream.
@@ -69,7 +72,7 @@ pub(super) enum Event {
     /// A full synchronization has started.
     Syncing,
     /// The received RDB file, which is deleted when this is dropped.
-    Rdb(TempPath),
+    Rdb(Owned<TempPath>),
     /// The stream starts at this position.
     Streaming(Position),
     /// Complete blocks, and the offset after them.
@@ -230,7 +233,7 @@ impl<'a> Link<'a> {
                 let offset = offset.parse().map_err(|_| unexpected(&answer))?;
                 self.emit(Event::Syncing)?;
                 let rdb = self.receive_rdb(&self.settings.dir)?;
-                self.emit(Event::Rdb(rdb))?;
+                self.emit(Event::Rdb(self.settings.file_thread.own(rdb)))?;
                 Ok(Position {
                     id: id.to_owned(),
                     offset,

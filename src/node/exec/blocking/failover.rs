@@ -14,6 +14,8 @@ use crate::platform::clock;
 pub(crate) fn waiting_for_data(core: &Core) -> Vec<SessionId> {
     let waits = |id: &SessionId| {
         let session = core.clients.sessions().get(*id);
+        // A command that waits for its file has run already.
+        let session = session.filter(|session| session.progress.unwritten().is_empty());
         let Some(blocked) = session.and_then(|session| session.blocked.as_ref()) else {
             return false;
         };

@@ -13,6 +13,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use holdfast_engine::CommandError;
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::backup::FIELD;
@@ -23,7 +24,7 @@ use tracing::info;
 use super::{all_ok, ask_each, fields, number, report, text};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::pause;
-use crate::node::jobs::queue::resolve_path;
+use crate::node::jobs::queue::Resolved;
 use crate::node::sharding::link::Answer;
 use crate::node::sharding::{self, moves};
 use crate::platform::clock;
@@ -103,11 +104,11 @@ pub(super) fn serve(
     core: &mut Core,
     step: &[u8],
     cut: &[u8],
-    rest: &[&[u8]],
+    dir: Result<Resolved, CommandError>,
 ) -> Result<Answer, String> {
     let shard = sharding::slot_map(core).map_or(0, |map| map.shard);
     if step == b"PREPARE" && part(core, cut).is_none() {
-        prepare(core, shard, cut, rest.first().copied().unwrap_or_default())?;
+        prepare(core, shard, cut, &dir.map_err(|error| error.to_string())?)?;
     }
     let is_idle = !moves::is_busy(core) && !core.group.snapshots().is_busy();
     let now_count = core.group.keyspace().changes_count;
@@ -153,13 +154,12 @@ fn part<'a>(core: &'a Core, cut: &[u8]) -> Option<&'a Part> {
     part.filter(|part| part.cut == cut)
 }
 
-fn prepare(core: &mut Core, shard: u32, cut: &[u8], name: &[u8]) -> Result<(), String> {
-    let dir = resolve_path(&core.config, name).map_err(|error| error.to_string())?;
-    let path = dir.join(shard_file_name(shard));
+fn prepare(core: &mut Core, shard: u32, cut: &[u8], dir: &Resolved) -> Result<(), String> {
+    let path = dir.path.join(shard_file_name(shard));
     let running = core.sharding.plans.backup.as_ref();
     if running.is_some_and(|part| !matches!(part.stage, Stage::Ended(_))) {
         return Err("ERR another backup is running".to_owned());
-    } else if path.symlink_metadata().is_ok() {
+    } else if dir.shard_files.contains(&path) {
         return Err(format!("ERR {} exists already", path.display()));
     } else if core.is_receiving_data() {
         return Err(ClusterError::ImportRunning.to_string());
@@ -239,16 +239,15 @@ async fn save(shared: &Shared, path: PathBuf, cut: Vec<u8>, ends_at: u64) -> io:
     while shared.borrow().group.snapshots().facts.ended_count < ends_at {
         tokio::time::sleep(ASK_INTERVAL).await;
     }
-    // It is opened now, because a newer snapshot may replace it.
     let snapshot = {
         let core = shared.borrow();
         let facts = &core.group.snapshots().facts;
         match (&facts.last_error, &facts.last_published) {
-            (None, Some(published)) => File::open(&published.generation.path)?,
+            (None, Some(published)) => published.generation.path.clone(),
             (error, _) => return Err(io::Error::other(error.clone().unwrap_or_default())),
         }
     };
-    tokio::task::spawn_blocking(move || copy(snapshot, &path, cut)).await?
+    tokio::task::spawn_blocking(move || copy(File::open(snapshot)?, &path, cut)).await?
 }
 
 /// The copy gets its name only once it is synced and has been read back.

@@ -13,7 +13,7 @@ use holdfast_engine::changes::{self, Rule, Rules};
 use super::report::{self, Scope};
 use super::{all_ok, ask_each, number, refusal, text};
 use crate::node::core::{Core, Shared};
-use crate::node::jobs::queue::{ImportOptions, Job, Present, resolve_path};
+use crate::node::jobs::queue::{ImportOptions, Job, Present, Resolved};
 use crate::node::sharding::link::Answer;
 use crate::node::sharding::{self, moves};
 use crate::platform::random::random_hex;
@@ -104,13 +104,13 @@ pub(crate) async fn run(shared: Shared, name: Vec<u8>, present: Present) -> Resu
 pub(super) fn begin(
     core: &mut Core,
     id: &[u8],
-    name: &[u8],
+    file: Result<Resolved, CommandError>,
     mode: &[u8],
 ) -> Result<Answer, String> {
-    let mut start = || {
+    let start = || {
         let found = MODES.iter().find(|(_, word)| *word == mode);
         let present = found.ok_or(CommandError::Syntax)?.0;
-        let path = resolve_path(&core.config, name)?;
+        let path = file?.path;
         start_here(core, ImportOptions { path, present })
     };
     start().map_err(|error| error.to_string())?;

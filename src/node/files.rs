@@ -1,0 +1,77 @@
+//! How commands use files although the command thread never waits for a disk. The I/O runs on the
+//! [`FileThread`], and only the command's own session waits for it.
+//!
+//! - `inputs`: what a command needs from a file is fetched before it starts, for EXEC that of all
+//!   its commands. So it still runs in one step.
+//! - `outputs`: what it writes is queued while it runs, and its reply waits for the result.
+//!
+//! A task uses the thread directly. See "File I/O" in `docs/internals/invariants.md`.
+
+pub(crate) mod inputs;
+pub(crate) mod outputs;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::rc::{Rc, Weak};
+
+use holdfast_config::options::Settings;
+use holdfast_config::rewrite::{self, Added};
+
+use crate::client::session::SessionId;
+use crate::node::core::{Core, Shared};
+use crate::platform::file_thread::FileThread;
+use inputs::{Declare, Fetched};
+
+/// Rewrites the configuration file.
+pub(crate) type Rewrite = fn(&Path, &Settings, Added) -> io::Result<()>;
+
+/// The file thread, and what the sessions have fetched through it.
+#[derive(Debug)]
+pub(crate) struct Files {
+    thread: FileThread,
+    core: Weak<RefCell<Core>>,
+    declare: Declare,
+    pub(crate) rewrite: Rewrite,
+    /// The sessions that have sent an administrator's command.
+    fetched: BTreeMap<SessionId, Fetched>,
+}
+
+impl Files {
+    pub(crate) fn start() -> Self {
+        Self {
+            thread: FileThread::start(),
+            core: Weak::new(),
+            declare: |_, _, _| {},
+            rewrite: rewrite::rewrite,
+            fetched: BTreeMap::new(),
+        }
+    }
+
+    /// The core, unless the I/O has to run at once.
+    fn shared(&self) -> Option<Shared> {
+        self.core.upgrade().filter(|_| self.thread.is_running())
+    }
+}
+
+/// Gives the node what only the modules above it know. Called before it serves.
+pub(crate) fn connect(shared: &Shared, declare: Declare, rewrite: Rewrite) {
+    let mut core = shared.borrow_mut();
+    let files = core.process.files_mut();
+    (files.core, files.declare, files.rewrite) = (Rc::downgrade(shared), declare, rewrite);
+}
+
+/// The node's file thread.
+pub(crate) const fn thread(core: &Core) -> &FileThread {
+    &core.process.files().thread
+}
+
+/// Runs a job of a task on the file thread.
+pub(crate) async fn run<T: Send + 'static>(
+    shared: &Shared,
+    job: impl FnOnce() -> T + Send + 'static,
+) -> T {
+    let result = thread(&shared.borrow()).run(job);
+    result.await
+}
