@@ -243,7 +243,7 @@ pub(crate) fn correction_ms(group: &RaftGroup) -> i64 {
     let (now, logged) = (Reading::now(), logged(group));
     let time = group.clock.estimate.own(now, logged);
     let correction_ms = logged.record.wall_ms_at(time.ms) - now.wall_ms();
-    let error_ms = time.error_ms.unwrap_or(u64::MAX);
+    let error_ms = time.error_ms.map_or(u64::MAX, estimate::tolerance_ms);
     match correction_ms.unsigned_abs() > error_ms.saturating_add(distance::TOLERANCE_MS) {
         true => correction_ms,
         false => 0,

@@ -2,6 +2,7 @@
 
 import contextlib
 import shutil
+import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -48,6 +49,7 @@ def run(binary: str, doctor: Doctor, _seed: int) -> str:
             check_files(binary, doctor, node, at_ms)
             check_undo(doctor, node, at_ms)
             check_long_gap(node, clock)
+        check_copy_of_redis(binary, clock, offset_seconds)
         shutil.rmtree(directory)
     return "replicas, exports, imports and restores have the true expiry times after steps in both directions"
 
@@ -121,7 +123,8 @@ def check_files(binary: str, doctor: Doctor, node: Node, at_ms: int) -> None:
     shutil.copy(node.directory / "dump.rdb", files / "snapshot.rdb")
     doctor.output("convert", files / "snapshot.rdb", "--to", "rdb12", "--output", files / "converted.rdb")
     doctor.output("restore", node.directory, "--output", files / "restored.rdb")
-    for name in ("exported.rdb", "converted.rdb", "restored.rdb"):
+    subprocess.run(["redis-cli", "-p", str(node.port), "--rdb", files / "fetched.rdb"], check=True, capture_output=True)
+    for name in ("exported.rdb", "converted.rdb", "restored.rdb", "fetched.rdb"):
         with redis_with(files / name) as redis:
             expect(redis, "first", at_ms)
     with Node(binary, 1, ("--import", str(files / "snapshot.rdb"))) as other:
@@ -141,6 +144,23 @@ def check_undo(doctor: Doctor, node: Node, at_ms: int) -> None:
         node.call("FLUSHALL")
         doctor.output("restore", node.directory, way, "--pattern", "first:*", "--into", f"redis://{node.address}")
         expect(node, "first", at_ms)
+
+
+def check_copy_of_redis(binary: str, clock: SteppingClock, offset_seconds: int) -> None:
+    """A copy that was made by a wrong clock has the primary's expiry times after the correction."""
+    clock.set(offset_seconds)
+    at_ms = (int(time.time()) + TTL_SECONDS) * 1000
+    with redis_with() as redis, Node(binary, environment=clock.environment()) as node:
+        write(redis, "copied", at_ms)
+        with Client(redis.port) as client:
+            client("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+        wait_for(lambda: node.call("REPLICAOF", "127.0.0.1", redis.port), "REPLICAOF")
+        wait_for(lambda: node.info()["master_link_status"] == "up", "the full sync")
+        clock.set(0)
+        wait_for(lambda: abs(node.call("PEXPIRETIME", "copied:key") - at_ms) < MARGIN_MS, "another full sync")
+        wait_for(lambda: node.info()["master_link_status"] == "up", "its end")
+        node.call("REPLICAOF", "NO", "ONE")
+        expect(node, "copied", at_ms)
 
 
 def check_long_gap(node: Node, clock: SteppingClock) -> None:

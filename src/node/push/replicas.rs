@@ -93,12 +93,21 @@ fn broadcast(core: &mut Core, chunks: &[(StreamFormat, Bytes)], required_seq: u6
     }
 }
 
-/// Makes the replicas sync again if the wall clock has stepped: their expiry times are by the old one.
+/// Repeats the full syncs in both directions if the wall clock has stepped. Their expiry times were
+/// translated by the old one.
 pub(crate) fn resync_after_clock_step(core: &mut Core) {
+    if core.jobs.is_loading_import() {
+        return;
+    }
     let keyspace = core.group.keyspace();
-    let before = std::mem::replace(&mut core.clients.replicas_mut().clock, keyspace.wall_clock);
-    if clock::is_step(before, keyspace.wall_clock, keyspace.now_ms()) {
+    // Only a logged record reaches a snapshot.
+    let (record, now_ms) = (keyspace.clock_records.last(), keyspace.now_ms());
+    let before = std::mem::replace(&mut core.clients.replicas_mut().clock, record);
+    if clock::is_step(before, record, now_ms) {
         core.clients.close_replicas();
+        if core.has_primary() {
+            core.jobs.primary_mut().restart();
+        }
     }
 }
 
@@ -179,6 +188,14 @@ fn open_as(
                 || back_lengths::differ(&path, format.back_length)? =>
         {
             target
+        }
+        // As for `redis-cli --rdb`. The file may go to Redis, and must still hold everything.
+        ReplicaFormat::Native if is_misread => {
+            let target = match beyond_stock.count() {
+                0 => ExportTarget::Redis7_0,
+                _ => ExportTarget::Redis8_8,
+            };
+            return convert::for_backup(&path, encodings, target).map_err(io::Error::other);
         }
         _ => return File::open(path),
     };

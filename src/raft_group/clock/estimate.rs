@@ -15,6 +15,11 @@ use super::{RECORD_TOLERANCE_MS, Reading, US_PER_MS};
 
 /// A peer's time replaces this node's only if it is better by more than rounding.
 const ROUNDING_MS: u64 = 2;
+/// An error bound grows far faster than real clocks drift. A wall clock that is further than this
+/// from a known time counts as different, however old that time is.
+const AGREEMENT_MS_MAX: u64 = 100;
+/// A guess that is further ahead of the log needs another that is as near.
+const CONFIRMATION_MS: u64 = 600_000;
 
 /// What the applied log says about time.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +35,8 @@ pub(super) struct Logged {
 pub(super) enum Guessers {
     /// This node and those that it has heard.
     Cluster,
+    /// The same, but some may run an older release, and have saved no distance.
+    OlderCluster,
     /// This node alone, whose wall clock the log's clock records describe.
     SingleNode,
     /// This node's wall clock as it is, because the operator vouches for it.
@@ -104,7 +111,7 @@ impl Estimate {
                 wall_ms: now.wall_ms(),
                 step_ms: 0,
             };
-            self.saved.save_if_due(reading, error_ms);
+            self.saved.save_if_due(reading, tolerance_ms(error_ms));
         }
     }
 
@@ -145,16 +152,17 @@ impl Estimate {
         let by_record_ms = logged.record.log_ms_at(now.wall_ms());
         let (ms, below_ms, above_ms) = match (own.error_ms, guessers) {
             // A known time is a lower bound.
-            (Some(error_ms), _) => {
-                let error_ms = error_ms.saturating_add(RECORD_TOLERANCE_MS.unsigned_abs());
-                (own.ms, 0, error_ms)
-            }
+            (Some(error_ms), _) => (own.ms, 0, tolerance_ms(error_ms)),
             (None, Guessers::WallClock) => (now.wall_ms(), 0, 0),
             (None, _) => {
                 let ms = match guessers {
                     // The record commits with the first write after a step, and the file may lag.
                     Guessers::SingleNode => own.ms.min(by_record_ms),
-                    _ => lower_median(own.ms, &self.peers_times()),
+                    // Unless that is before the log's end, all clocks may be like the last leader's.
+                    Guessers::OlderCluster if by_record_ms >= logged.time_ms => {
+                        agreed_ms(own.ms, &self.peers_times(), logged.time_ms).min(by_record_ms)
+                    }
+                    _ => agreed_ms(own.ms, &self.peers_times(), logged.time_ms),
                 };
                 // The record's slew has gone on meanwhile, and a saved distance has stood still.
                 let distance_at = |log_ms| logged.record.wall_ms_at(log_ms).saturating_sub(log_ms);
@@ -176,11 +184,35 @@ impl Estimate {
     }
 }
 
-/// The latest time that a majority of the guesses has reached. One wrong clock expires nothing early.
-fn lower_median(own_ms: i64, others: &[LogTime]) -> i64 {
+/// How far a wall clock may be from a known time with this error, and still agree with it.
+pub(super) fn tolerance_ms(error_ms: u64) -> u64 {
+    error_ms.min(AGREEMENT_MS_MAX) + RECORD_TOLERANCE_MS.unsigned_abs()
+}
+
+/// The latest guess that a majority has reached, and that is near the log's time or another guess.
+/// Clocks that are wrong in different ways so expire nothing early.
+fn agreed_ms(own_ms: i64, others: &[LogTime], log_ms: i64) -> i64 {
     let mut all: Vec<i64> = others.iter().map(|it| it.ms).chain([own_ms]).collect();
     all.sort_unstable();
-    all[(all.len() - 1) / 2]
+    let reached = &all[..all.len().div_ceil(2)];
+    let is_confirmed = |ms: &&i64| {
+        let near_count = all.iter().filter(|other| are_near(**other, **ms)).count();
+        near_count > 1
+            || **ms <= log_ms
+            || are_near(**ms, log_ms)
+            || log_ms == 0
+            || others.is_empty()
+    };
+    reached
+        .iter()
+        .rfind(is_confirmed)
+        .copied()
+        .unwrap_or(log_ms)
+}
+
+/// Whether two clocks are close enough to confirm each other.
+pub(super) const fn are_near(one_ms: i64, other_ms: i64) -> bool {
+    one_ms.abs_diff(other_ms) <= CONFIRMATION_MS
 }
 
 #[cfg(test)]
@@ -214,6 +246,24 @@ mod tests {
             let now = at(2000, T + 2000 + step_ms);
             let start = estimate.for_term(now, logged(T, 0), Guessers::WallClock);
             assert_eq!(start.ms, T + 2000, "{step_ms}");
+        }
+    }
+
+    #[test]
+    fn an_old_known_time_does_not_yield_to_a_fast_wall_clock() {
+        let mut estimate = Estimate::new(at(0, T));
+        estimate.lead(at(0, T), T);
+        let now = at(HOUR_MS, T + HOUR_MS + 3000);
+        let start = estimate.for_term(now, logged(T, 0), Guessers::Cluster);
+        assert_eq!(start.ms, T + HOUR_MS);
+    }
+
+    #[test]
+    fn a_slew_that_an_older_release_began_is_continued_by_clocks_like_its_own() {
+        for (wall_ms, want) in [(T + HOUR_MS + 2000, T + 2100), (T + 2000, T + 2000)] {
+            let (now, logged) = (at(0, wall_ms), logged(T, HOUR_MS));
+            let start = Estimate::new(now).for_term(now, logged, Guessers::OlderCluster);
+            assert_eq!(start.ms, want);
         }
     }
 
@@ -253,20 +303,26 @@ mod tests {
     }
 
     #[test]
-    fn one_fast_clock_is_outvoted() {
-        let guesses = |all: &[i64]| {
-            let guess = |&ms| LogTime { ms, error_ms: None };
-            all.iter().map(guess).collect::<Vec<_>>()
+    fn wrong_clocks_are_outvoted_unless_a_majority_has_the_same_error() {
+        let guess = |hours: &i64| LogTime {
+            ms: T + hours * HOUR_MS,
+            error_ms: None,
         };
         for (own, others, want) in [
             (9, &[][..], 9),
-            (9, &[5], 5),
+            (9, &[0], 0),
+            (9, &[5], 0),
+            (9, &[9], 9),
             (9, &[5, 5], 5),
-            (1, &[5, 5], 5),
-            (5, &[1, 9], 5),
+            (-9, &[5, 5], 5),
+            (9, &[9, 0], 9),
+            (5, &[0, 9], 0),
+            (5, &[1, 9], 0),
             (9, &[9, 5, 5], 5),
         ] {
-            assert_eq!(lower_median(own, &guesses(others)), want);
+            let guesses: Vec<_> = others.iter().map(guess).collect();
+            let found_ms = agreed_ms(guess(&own).ms, &guesses, T);
+            assert_eq!(found_ms, guess(&want).ms, "{own} and {others:?}");
         }
     }
 }

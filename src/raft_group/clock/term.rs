@@ -2,16 +2,14 @@
 
 use std::time::Duration;
 
+use holdfast_engine::level::FormatLevel;
 use holdfast_wal::mutants::Regression;
 use tracing::{error, info, warn};
 
-use super::estimate::Guessers;
+use super::estimate::{Guessers, are_near};
 use super::{Reading, logged};
 use crate::raft_group::RaftGroup;
 
-/// A wall clock that is further from the log's time than this, and from those of all peers, is
-/// reported as wrong.
-const PEER_TOLERANCE: Duration = Duration::from_secs(600);
 /// A start that skips more of the log's time than this says what expires.
 const LONG_GAP: Duration = Duration::from_secs(60);
 
@@ -33,6 +31,7 @@ pub(crate) fn start(group: &mut RaftGroup, ahead_max: Duration) -> Result<(), Cl
         .saturating_add(1);
     let guessers = match group.has_other_members() {
         _ if ahead_max == Duration::MAX => Guessers::WallClock,
+        true if group.keyspace.format_level() < FormatLevel::SIX => Guessers::OlderCluster,
         true => Guessers::Cluster,
         false => Guessers::SingleNode,
     };
@@ -57,8 +56,8 @@ pub(crate) fn start(group: &mut RaftGroup, ahead_max: Duration) -> Result<(), Cl
         report_gap(gap, group.keyspace.overdue_count(start_ms));
     }
     group.clock.start_term(now, start_ms, logged.record);
-    let is_near = |ms: i64| Duration::from_millis(ms.abs_diff(now.wall_ms())) <= PEER_TOLERANCE;
-    if guessers == Guessers::Cluster
+    let is_near = |ms: i64| are_near(ms, now.wall_ms());
+    if matches!(guessers, Guessers::Cluster | Guessers::OlderCluster)
         && !is_near(start_ms)
         && !peers_wall_ms.into_iter().any(is_near)
     {

@@ -171,11 +171,34 @@ pub(crate) fn for_replica(
     target: ExportTarget,
     back_length: BackLength,
 ) -> Result<(File, Losses), ExportError> {
+    to_unnamed_file(path, encodings, (target, back_length), Route::Export)
+}
+
+/// Like [`for_replica`], and keeps the users and all other state that a recovery needs.
+///
+/// # Errors
+/// The snapshot cannot be read, or the file cannot be written.
+pub(crate) fn for_backup(
+    path: &Path,
+    encodings: &Encodings,
+    target: ExportTarget,
+) -> Result<File, ExportError> {
+    let form = (target, file_version(target).back_length());
+    Ok(to_unnamed_file(path, encodings, form, Route::Recovery)?.0)
+}
+
+fn to_unnamed_file(
+    path: &Path,
+    encodings: &Encodings,
+    (target, back_length): (ExportTarget, BackLength),
+    route: Route,
+) -> Result<(File, Losses), ExportError> {
     let snapshot = File::open(path).map_err(failed("open", path))?;
     let size = snapshot.metadata().map_err(failed("stat", path))?.len();
     let dir = path.parent().unwrap_or(Path::new("."));
     let file = tempfile::tempfile_in(dir).map_err(failed("create a file in", dir))?;
     let mut converter = Converter::new(&file, target, back_length).map_err(failed("write", dir))?;
+    converter.route = route;
     write_head(&mut converter.writer, false).map_err(failed("write", dir))?;
     let written = allocator::exempt(|| converter.convert(snapshot, size, encodings, dir))?;
     Ok((file, written.losses))
@@ -214,6 +237,8 @@ struct Converter<'a> {
     writer: RdbWriter<&'a File>,
     target: ExportTarget,
     back_length: BackLength,
+    /// Selects the state other than keys.
+    route: Route,
     database: Option<u64>,
     written: Written,
 }
@@ -224,6 +249,7 @@ impl<'a> Converter<'a> {
             writer: RdbWriter::for_version(file, Compression::Lzf, file_version(target))?,
             target,
             back_length,
+            route: Route::Export,
             database: None,
             written: Written::default(),
         })
@@ -253,7 +279,7 @@ impl<'a> Converter<'a> {
         }
         let read = decoder.end_file(size)?;
         for field in &read.aux.state {
-            if field.kind().takes(Route::Export) {
+            if field.kind().takes(self.route) {
                 field.write(&mut self.writer).map_err(write())?;
             }
         }

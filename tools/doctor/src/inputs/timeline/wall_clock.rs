@@ -59,9 +59,17 @@ impl WallClock {
         self.0.wall_ms_at(log_ms)
     }
 
-    /// An expiry time of the log, in wall time.
+    /// An expiry time of the log, in wall time. One that has passed stays in the past, even if the
+    /// clock was set back since.
     pub(crate) fn deadline(&self, stored_ms: i64) -> i64 {
-        self.wall_ms(stored_ms).max(stored_ms.min(1))
+        let last = self.0.last();
+        match stored_ms < last.log_ms {
+            true => self
+                .wall_ms(stored_ms)
+                .min(last.wall_ms)
+                .max(stored_ms.min(1)),
+            false => last.shown_deadline(stored_ms),
+        }
     }
 
     /// The log time at a wall time that is later than the timeline.
@@ -274,6 +282,12 @@ mod tests {
             assert_eq!(found, want, "{records} at {seconds}");
             assert_eq!(clock.doubt(seconds * 1000).is_some(), want.len() > 1);
         }
+    }
+
+    #[test]
+    fn an_expiry_time_from_before_a_step_back_stays_in_the_past() {
+        let found = [800, 950, 1095].map(|seconds| clock(BACKWARD).deadline(seconds * 1000) / 1000);
+        assert_eq!(found, [800, 900, 1000]);
     }
 
     #[test]
