@@ -25,7 +25,7 @@ impl FormatLevel {
     pub const FOUR: Self = Self(4);
     /// Adds values that arrive in pieces, and digests of ranges.
     pub const FIVE: Self = Self(5);
-    /// Adds a log time that is independent of the wall clock.
+    /// Adds the `requirepass` that the nodes of a cluster share.
     pub const SIX: Self = Self(6);
     /// The newest level that this version supports.
     pub const NEWEST: Self = Self::SIX;

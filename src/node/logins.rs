@@ -136,6 +136,8 @@ fn update_rules(core: &mut Core, session: &mut Session, line: &[&[u8]]) -> Resul
     };
     match check::advance(core, session, need) {
         Outcome::Current if !matches!(need, Need::Login(_)) => confirm(core, session),
+        // This node may have learned of a change since the login, and lost its quorum again.
+        Outcome::Unknown if !matches!(need, Need::Login(_)) => judge(core, session),
         Outcome::Current | Outcome::Unknown => Ok(()),
         Outcome::Pending => Err(Stop::Wait),
         Outcome::Outdated => Err(Stop::Refuse(Refusal::Loading)),
@@ -216,6 +218,13 @@ fn is_in_doubt(core: &Core, session: &Session, command: &Registered, line: &[&[u
 
 /// Judges an unconfirmed login by the current rules.
 fn confirm(core: &Core, session: &mut Session) -> Result<(), Stop> {
+    judge(core, session)?;
+    session.login.unconfirmed = None;
+    Ok(())
+}
+
+/// Ends an unconfirmed login that this node's rules no longer accept.
+fn judge(core: &Core, session: &mut Session) -> Result<(), Stop> {
     let Some(rules) = &session.login.unconfirmed else {
         return Ok(());
     };
@@ -228,7 +237,6 @@ fn confirm(core: &Core, session: &mut Session) -> Result<(), Stop> {
         session.close_after_replies();
         return Err(Stop::Refuse(Refusal::NotAuthenticated));
     }
-    session.login.unconfirmed = None;
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! The *shared password*: the `requirepass` of the cluster's nodes that have none of their own.
 //!
-//! The Raft log holds its hash as rules of the default user, so that it needs no format level and
-//! closes older nodes too. These rules have a redundant word that no ACL command stores. Any such
+//! The Raft log holds its hash as rules of the default user, from format level 6 on. These
+//! rules have a redundant word that no ACL command stores. Any such
 //! command on the default user therefore makes it an ordinary replicated user.
 //!
 //! A running node keeps the password that it has taken, as it would keep its own. Passwords can so
@@ -13,6 +13,7 @@ use holdfast_config::Config;
 use holdfast_engine::users::UserStore;
 
 use super::DEFAULT_USER;
+use super::permissions::Permissions;
 use super::rule::PasswordHash;
 
 const PREFIX: &str = "on resetpass #";
@@ -34,6 +35,18 @@ pub(crate) fn stored(store: &UserStore) -> Option<&Arc<[u8]>> {
     rules.filter(|rules| is_shared(DEFAULT_USER, rules))
 }
 
+/// Whether the stored rules of the default user have the password that is in force on this node.
+pub(crate) fn is_logged_as(store: &UserStore, in_force: &Permissions) -> bool {
+    let is_in_force = |rules: &Arc<[u8]>| {
+        let hash = &rules[PREFIX.len()..];
+        in_force
+            .password_texts()
+            .iter()
+            .any(|it| hash.starts_with(it.as_bytes()))
+    };
+    is_overruled(store) || stored(store).is_some_and(is_in_force)
+}
+
 /// Whether ACL rules define the default user, so that it is the same on all nodes.
 pub(crate) fn is_overruled(store: &UserStore) -> bool {
     store.rules(DEFAULT_USER).is_some() && stored(store).is_none()
@@ -45,6 +58,8 @@ pub(crate) struct SharedPassword {
     /// Until the node has caught up once, a password that it replays may be long out of use.
     has_caught_up: bool,
     kept: Option<Arc<[u8]>>,
+    /// This node was open and has got a password, which it may not have been able to share yet.
+    pub(crate) is_owed: bool,
     /// The stored password that this node no longer uses, with the version that created it.
     dropped: Option<(Arc<[u8]>, Option<u64>)>,
 }
@@ -96,7 +111,6 @@ pub(super) fn own_rules(config: &Config) -> Arc<[u8]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::acl::permissions::Permissions;
     use crate::client::registry::Registry;
 
     #[test]

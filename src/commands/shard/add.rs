@@ -23,6 +23,7 @@ use holdfast_engine::{Args, CommandError};
 use holdfast_net::Stream;
 
 use super::{ASKS_OTHERS, check_may_log, command, join};
+use crate::client::acl::shared_password;
 use crate::client::session::Session;
 use crate::commands::ServerHandler;
 use crate::node::core::{Core, Shared};
@@ -204,7 +205,8 @@ async fn check_passwords(shared: &Shared, nodes: &[ShardNode]) -> Result<(), Str
         let core = shared.borrow();
         let user = core.clients.users().default_user();
         // The group gets a default user that is in the log, but no option.
-        !user.is_passwordless() && core.group.keyspace().users.rules(&user.name).is_none()
+        !user.is_passwordless()
+            && !shared_password::is_logged_as(&core.group.keyspace().users, &user.permissions())
     };
     for node in nodes {
         if relies_on_option && link::lacks_password(shared, &node.peer_address).await {

@@ -15,6 +15,7 @@ use crate::client::session::{OwnedCommand, Session};
 use crate::commands::ServerHandler;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{admission, call};
+use crate::node::settings::change;
 use crate::node::sharding::link::{self, Answer};
 use crate::node::sharding::{self, background};
 use crate::node::users;
@@ -50,6 +51,11 @@ fn each(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     // Only this node can judge whether the client may change a protected option.
     if let (Routing::SetsOptions, Answer::Error(text)) = (command.rules.routing, &answer) {
         return Err(ClusterError::Refused(text.as_str().into()).into());
+    }
+    // The options of one node change on each leader, not on the follower that has sent the command.
+    if command.rules.routing == Routing::SetsOptions && session.is_forwarded() {
+        change::set_local_part(core, session, change::pairs(&line[2..])?)?;
+        users::refresh_users(core, Some(session));
     }
     let answers = vec![(own, answer)];
     let line = line.iter().map(|&word| word.into()).collect();

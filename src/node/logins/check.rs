@@ -13,7 +13,7 @@ use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::rule::digest_of;
 use crate::client::forwarding::trunk::{Message, Trunk};
 use crate::client::forwarding::trunks::Route;
-use crate::client::forwarding::upstream::Request;
+use crate::client::forwarding::upstream::{Request, Upstream, disconnect};
 use crate::client::forwarding::user_checks::{self, Ticket, UserAnswer};
 use crate::client::session::login::{Check, LoggedRules};
 use crate::client::session::{Session, SessionId};
@@ -104,7 +104,8 @@ pub(super) fn advance(core: &mut Core, session: &mut Session, need: Need<'_>) ->
         return Outcome::Pending;
     }
     // The earlier commands may change the user. Their replies wake the session.
-    if session.upstream.as_ref().is_some_and(|it| it.has_pending()) {
+    let upstream = session.upstream.as_deref();
+    if upstream.is_some_and(|it| it.has_pending() && !it.awaits_only_user_check()) {
         return Outcome::Pending;
     }
     let mut check = take_check(session, need);
@@ -114,6 +115,11 @@ pub(super) fn advance(core: &mut Core, session: &mut Session, need: Need<'_>) ->
         restart::note_caught_up(core);
     }
     session.login.check = Some(check);
+    // An older leader that is paused does not answer, and the command must not wait for that.
+    let upstream = session.upstream.as_deref();
+    if outcome == Outcome::Unknown && upstream.is_some_and(Upstream::awaits_only_user_check) {
+        disconnect::leave(core, session);
+    }
     if outcome == Outcome::Pending {
         // Each cron tick wakes it.
         core.clients.park(session.id);

@@ -17,8 +17,7 @@ use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
-use crate::node::settings::change::{self, Pair};
-use crate::node::settings::{are_replicated, password};
+use crate::node::settings::{are_replicated, change};
 use crate::raft_group::replication::Phase;
 
 /// How often a command that waits for a leader checks its timeout.
@@ -114,13 +113,6 @@ fn check(core: &Core, session: &Session, arguments: &[&[u8]]) -> Result<(), Comm
     change::check_installable(core, session, pairs, &changed)
 }
 
-fn local_part<'a>(core: &Core, pairs: &[Pair<'a>]) -> Vec<Pair<'a>> {
-    let local = pairs
-        .iter()
-        .filter(|[name, _]| password::is_named(name) || !change::is_logged(core, name));
-    local.copied().collect()
-}
-
 /// Applies the node-local options of a CONFIG SET that the leader has accepted.
 pub(super) fn apply_local_part(
     core: &mut Core,
@@ -138,7 +130,6 @@ pub(super) fn apply_local_part(
         .map(AsRef::as_ref)
         .collect();
     let pairs = change::pairs(&words)?;
-    let changed = change::validate(core, session, pairs)?;
-    change::install(core, session, &local_part(core, pairs), changed)
+    change::set_local_part(core, session, pairs)
         .inspect_err(|error| warn!(%error, "cannot apply the node-local options of a CONFIG SET"))
 }

@@ -92,9 +92,7 @@ pub(crate) fn set(
         check_format_level(core, &values)?;
     }
     // The follower applies the node-local options of a forwarded command.
-    if !(session.is_forwarded() && are_replicated(core)
-        || password::is_only_shared(core, session, pairs))
-    {
+    if !(session.is_forwarded() && are_replicated(core)) {
         install(core, session, pairs, changed)?;
     } else if matches!(password, Some(PasswordChange::Rules(_))) {
         let own = pairs.iter().filter(|[name, _]| password::is_named(name));
@@ -114,6 +112,21 @@ pub(crate) fn set(
         defer(core, session, values);
     }
     Ok(())
+}
+
+/// Applies the node-local options of a CONFIG SET whose other options the leader has accepted.
+///
+/// # Errors
+/// An option or a value is refused.
+pub(crate) fn set_local_part(
+    core: &mut Core,
+    session: &Session,
+    pairs: &[Pair<'_>],
+) -> Result<(), CommandError> {
+    let changed = validate(core, session, pairs)?;
+    let is_local = |[name, _]: &&Pair<'_>| password::is_named(name) || !is_logged(core, name);
+    let local: Vec<_> = pairs.iter().filter(is_local).copied().collect();
+    install(core, session, &local, changed)
 }
 
 /// CONFIG SET-LOCAL.
@@ -300,6 +313,7 @@ pub(crate) fn validate(
     pairs: &[Pair<'_>],
 ) -> Result<Config, CommandError> {
     check_names(&core.config, session, pairs)?;
+    password::check_login(core, session, pairs)?;
     let mut changed = core.config.clone();
     for [name, value] in pairs {
         set_one(&mut changed, core.config.clients_max, name, value)

@@ -10,6 +10,7 @@
 
 use holdfast_config::Config;
 use holdfast_engine::CommandError;
+use holdfast_engine::level::FormatLevel;
 use tracing::warn;
 
 use super::change::{Pair, log_obstacle, refused};
@@ -56,17 +57,42 @@ pub(super) fn compared_value(core: &Core) -> Option<(&'static str, String)> {
 
 /// Whether setting the password on this node is a write.
 pub(super) fn is_logged(core: &Core) -> bool {
-    core.group.keyspace().users.rules(DEFAULT_USER).is_some()
-        || !core.config.cluster.is_empty() && core.clients.users().default_user().is_passwordless()
+    let table = core.clients.users();
+    let is_first = table.default_user().is_passwordless() || table.shared_password.is_owed;
+    core.group.keyspace().users.rules(DEFAULT_USER).is_some() || is_first && may_share(core)
 }
 
-/// Whether a follower has sent its client's password only for it to be shared. Outside a
-/// transaction, it sends nothing that is not logged.
-pub(super) fn is_only_shared(core: &Core, session: &Session, pairs: &[Pair<'_>]) -> bool {
-    session.is_forwarded()
-        && session.may_block
-        && !is_replicated(core)
-        && matches!(pairs, [[name, _]] if is_named(name))
+/// Whether all members know the shared password. An older one would take it for an ordinary user,
+/// and ignore its own `requirepass` from then on.
+fn may_share(core: &Core) -> bool {
+    let group = &core.group;
+    let level = match group.replication().has_batches() {
+        true => group.keyspace().format_level(),
+        false => FormatLevel(group.format_levels().directory()),
+    };
+    !core.config.cluster.is_empty() && level >= FormatLevel::SIX
+}
+
+/// A user who may have been turned off must not get hold of the default user, whose login on this
+/// node would later be confirmed.
+///
+/// # Errors
+/// `pairs` would replace the password, and the login is another user's and unconfirmed.
+pub(super) fn check_login(
+    core: &Core,
+    session: &Session,
+    pairs: &[Pair<'_>],
+) -> Result<(), CommandError> {
+    let is_doubtful = !session.login.is_confirmed()
+        && *session.user.name != *DEFAULT_USER
+        && !core.clients.users().default_user().is_passwordless();
+    match pairs.iter().find(|[name, _]| is_doubtful && is_named(name)) {
+        Some([name, _]) => Err(refused(
+            name,
+            "without a quorum, only the default user can change it",
+        )),
+        None => Ok(()),
+    }
 }
 
 /// What has to be logged for a CONFIG SET that results in `changed`.
@@ -85,7 +111,7 @@ pub(super) fn change_for(
     let password = changed.passwords.first().map(AsRef::as_ref);
     if !is_replicated(core) {
         // A follower may be open although this node is not.
-        let is_shared = is_logged(core) || session.is_forwarded();
+        let is_shared = is_logged(core) || session.is_forwarded() && may_share(core);
         return Ok(is_shared.then(|| shared_change(core, password)).flatten());
     }
     if changed.passwords == core.config.passwords {
@@ -109,7 +135,7 @@ fn shared_change(core: &Core, password: Option<&[u8]>) -> Option<PasswordChange>
     if let Some(reason) = log_obstacle(core) {
         warn!(
             reason,
-            "CONFIG SET changed `requirepass` on one node only; repeat it on the others"
+            "CONFIG SET changed `requirepass` on one node only; repeat it when the cluster accepts writes"
         );
         return None;
     }
@@ -134,7 +160,9 @@ impl PasswordChange {
 /// Makes this node go by its own `requirepass`, even an empty one, if `pairs` set that.
 pub(super) fn on_install(core: &mut Core, pairs: &[Pair<'_>]) {
     if pairs.iter().any(|[name, _]| is_named(name)) {
-        let shared = &mut core.clients.users_mut().shared_password;
-        shared.drop_current(&core.group.keyspace().users);
+        let (table, replayed) = (core.clients.users_mut(), &core.group.keyspace().users);
+        let logged = table.unreplayed.as_ref().unwrap_or(replayed);
+        table.shared_password.drop_current(logged);
+        table.shared_password.is_owed |= table.default_user().is_passwordless();
     }
 }

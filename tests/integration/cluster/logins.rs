@@ -205,6 +205,77 @@ fn a_node_that_restarts_without_a_quorum_knows_the_password_in_its_log() {
     }
 }
 
+/// Leaves `alone` without a quorum, and returns once this user can log in there.
+fn isolate(alone: &mut Host, others: [&Host; 2], credentials: &str) -> Client {
+    for host in others {
+        signal(host, Signal::STOP);
+    }
+    restart_impatient(alone);
+    let login = format!("AUTH {credentials}");
+    eventually("a login", || alone.client().ask(&login) == "OK");
+    logged_in(alone, credentials)
+}
+
+#[test]
+fn a_first_password_without_a_quorum_is_shared_when_it_is_repeated() {
+    let [leader, mut alone, other] = cluster(&OPTIONS);
+    expect(&mut alone.client(), &[("SET k 1", "OK")]);
+    let mut client = isolate(&mut alone, [&leader, &other], "default any");
+    let set = [("CONFIG SET requirepass word", "OK")];
+    expect(&mut client, &set);
+    for host in [&leader, &other] {
+        signal(host, Signal::CONT);
+    }
+    eventually("the quorum", || client.ask("GET k") == "1");
+    expect(&mut client, &set);
+    for host in [&leader, &other] {
+        expect(&mut host.client(), &[("FLUSHALL", NOAUTH)]);
+    }
+}
+
+#[test]
+fn without_a_quorum_only_the_default_user_replaces_or_removes_the_password() {
+    let [leader, mut alone, other] = cluster(&OPTIONS);
+    let set_up = [
+        ("ACL SETUSER operator on >word ~* +@all", "OK"),
+        ("CONFIG SET requirepass shared", "OK"),
+        ("SAVE", "OK"),
+    ];
+    expect(&mut alone.client(), &set_up[..2]);
+    expect(&mut logged_in(&alone, "shared"), &set_up[2..]);
+    let mut operator = isolate(&mut alone, [&leader, &other], "operator word");
+    let refusal = operator.ask("CONFIG SET requirepass mine");
+    assert!(refusal.contains("only the default user"), "{refusal}");
+    assert!(!accepts(&alone, "mine"));
+    let remove = [("CONFIG SET requirepass \"\"", "OK")];
+    expect(&mut logged_in(&alone, "shared"), &remove);
+    expect(&mut alone.client(), &[("ECHO open", "open")]);
+}
+
+#[test]
+fn an_unconfirmed_login_ends_once_its_node_knows_better_even_without_a_quorum() {
+    let [leader, mut alone, other] = cluster(&OPTIONS);
+    let mut admin = leader.client();
+    expect(
+        &mut admin,
+        &[("ACL SETUSER operator on >old ~* +@all", "OK")],
+    );
+    expect(&mut logged_in(&alone, "operator old"), &[("SAVE", "OK")]);
+    alone.kill();
+    expect(&mut admin, &[("ACL SETUSER operator resetpass >new", "OK")]);
+    let mut revoked = isolate(&mut alone, [&leader, &other], "operator old");
+    for host in [&leader, &other] {
+        signal(host, Signal::CONT);
+    }
+    eventually("the change arrives", || {
+        alone.client().ask("AUTH operator new") == "OK"
+    });
+    for host in [&leader, &other] {
+        signal(host, Signal::STOP);
+    }
+    expect(&mut revoked, &[("CONFIG SET maxmemory 123456789", NOAUTH)]);
+}
+
 #[test]
 fn a_single_node_takes_no_config_set_for_a_login() {
     let mut host = Host::new("true");

@@ -211,6 +211,22 @@ fn a_first_password_closes_the_nodes_of_a_shard_and_is_no_difference_between_use
 }
 
 #[test]
+fn shard_each_through_a_follower_sets_a_local_option_on_the_leader() {
+    let one = Group::start(1, 3, &["--holdfast-election-timeout-ms", "2000"]);
+    let two = Group::start(2, 1, &[]);
+    eventually("it joins", || {
+        one.hosts[1].client().ask(&add(&two)) == "[2]"
+    });
+    let is_leader = |host: &&Host| host.client().ask("ROLE").starts_with("[master");
+    let (leaders, followers): (Vec<_>, Vec<_>) = one.hosts.iter().partition(is_leader);
+    let each = [("SHARD EACH CONFIG SET hz 17", "[1 OK 2 OK]")];
+    expect(&mut followers[0].client(), &each);
+    for leader in [leaders[0], &two.hosts[0]] {
+        expect(&mut leader.client(), &[("CONFIG GET hz", "[hz 17]")]);
+    }
+}
+
+#[test]
 fn the_status_names_the_settings_that_differ_between_shards() {
     let [one, two] = deployment(&[]);
     let set = "CONFIG SET maxmemory-policy allkeys-lru";
