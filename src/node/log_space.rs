@@ -2,18 +2,20 @@
 //! space, and hold up every reply that depends on it. See "Disk space reserve" in
 //! `docs/internals/invariants.md`.
 
-use std::time::{Duration, Instant};
+mod gauge;
+
+use std::time::Instant;
 
 use holdfast_config::FIRST_SEGMENT_BYTES;
 use holdfast_engine::CommandError;
 use holdfast_engine::error::ClusterError;
-use holdfast_wal::Wal;
-use tokio::task::{JoinHandle, spawn_blocking};
 
-use crate::node::core::{Core, Shared};
+use crate::node::core::Core;
 use crate::node::exec::atomic::Scope;
-use crate::platform::{clock, simulation};
+use crate::platform::clock;
 use crate::raft_group::replication::{Phase, write_refusal};
+use gauge::Gauge;
+pub(crate) use gauge::probe;
 
 /// The error when one request is larger than the space that is left.
 pub(crate) const NO_ROOM: &str =
@@ -30,36 +32,10 @@ const BACKLOG_BYTES_MAX: usize = 512 << 10;
 /// What a large write must leave for expiry and Raft's own entries.
 const RESERVE_BYTES: u64 = 2 * FIRST_SEGMENT_BYTES;
 
-/// How long the cron task waits for the file system. After that, it uses the previous answer.
-const PROBE_WAIT_MAX: Duration = Duration::from_millis(5);
-
-/// What the file system said about the room, when the log ended at a certain position.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Probe {
-    room_bytes: Option<u64>,
-    log_end: u64,
-}
-
-impl Probe {
-    /// Blocks.
-    fn of(wal: &Wal) -> Self {
-        Self {
-            log_end: wal.stats().durable_through.0,
-            room_bytes: wal.room_bytes(),
-        }
-    }
-
-    /// The room without what the log has taken since.
-    fn room_bytes_left(self, wal: &Wal) -> Option<u64> {
-        let taken_bytes = wal.stats().durable_through.0.saturating_sub(self.log_end);
-        Some(self.room_bytes?.saturating_sub(taken_bytes))
-    }
-}
-
 /// What the last measurement found, and the room that is set aside.
 #[derive(Debug, Default)]
 pub(crate) struct LogSpace {
-    probe: Probe,
+    gauge: Gauge,
     is_tight: bool,
     /// Whether there is less room than one transaction may log.
     is_below_transaction_max: bool,
@@ -73,22 +49,12 @@ pub(crate) struct LogSpace {
 }
 
 /// Asks the file system for the first time, before the node serves.
-pub(crate) fn probe_at_startup(core: &mut Core) {
-    core.process.topology_mut().log_space.probe = Probe::of(core.group.raft().wal());
+pub(crate) fn probe_at_startup(core: &Core) {
+    gauge(core).start(core.group.raft().wal());
 }
 
-/// Asks it again, unless `running` still does. Called by the cron task. This does not queue on the
-/// file thread, whose jobs may wait for another disk.
-pub(crate) async fn probe(shared: &Shared, running: &mut Option<JoinHandle<Probe>>) {
-    if simulation::is_running() {
-        return;
-    }
-    let wal = shared.borrow().group.raft().wal().clone();
-    let task = running.get_or_insert_with(|| spawn_blocking(move || Probe::of(&wal)));
-    if let Ok(result) = tokio::time::timeout(PROBE_WAIT_MAX, task).await {
-        *running = None;
-        shared.borrow_mut().process.topology_mut().log_space.probe = result.unwrap_or_default();
-    }
+const fn gauge(core: &Core) -> &Gauge {
+    &core.process.topology().log_space.gauge
 }
 
 /// Measures and returns the room for the log. Called by the cron task.
@@ -112,11 +78,7 @@ fn room_bytes(core: &Core) -> Option<u64> {
     // The default history gives way to the log.
     let history = core.group.snapshots().history();
     let history = history.filter(|_| core.config.log_archive.dir.is_none());
-    let (raft, probe) = (core.group.raft(), core.process.topology().log_space.probe);
-    let room_bytes = match simulation::is_running() {
-        true => raft.log_room_bytes()?,
-        false => probe.room_bytes_left(raft.wal())?,
-    };
+    let room_bytes = gauge(core).room_bytes(core.group.raft().wal())?;
     Some(room_bytes.saturating_add(history.map_or(0, |it| it.status().bytes)))
 }
 
@@ -254,5 +216,9 @@ fn admitted_bytes(core: &Core) -> usize {
 /// Whether the admitted writes and `bytes` more fit.
 pub(crate) fn has_room(core: &Core, bytes: usize) -> bool {
     let needed_bytes = (admitted_bytes(core) as u64 + RESERVE_BYTES).saturating_add(bytes as u64);
-    core.group.phase() != Phase::Leading || room_bytes(core).is_none_or(|room| room >= needed_bytes)
+    if core.group.phase() != Phase::Leading {
+        return true;
+    }
+    gauge(core).refresh(core.group.raft().wal());
+    room_bytes(core).is_none_or(|room| room >= needed_bytes)
 }

@@ -166,7 +166,7 @@ fn run_from(
     core.group.snapshots_mut().facts.last_error = start_point.fallback_reason;
     core.clients.set_io_threads(Rc::clone(&io_threads));
     core.process.set_http(http);
-    log_space::probe_at_startup(&mut core);
+    log_space::probe_at_startup(&core);
     monitoring::configure(&core);
     let shared = Rc::new(RefCell::new(core));
     let local = tokio::task::LocalSet::new();
