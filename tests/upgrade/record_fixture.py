@@ -144,7 +144,10 @@ def write(cluster, server):
     for command in commands(NEWER_WRITES, "saved"):
         follower(*command)
     # A new leader with this marker records a recovery in the change rules, as after `--force-new-cluster`.
+    cluster.stop(3)
     (cluster.directory(3) / "rewound").touch()
+    cluster.start(3, server)
+    cluster.wait_until_current(3)
     for node in (3, 1):
         cluster.transfer(node)
         cluster.wait_until_current(node)
@@ -162,9 +165,16 @@ def write(cluster, server):
     uploader("RESTORE", "abandoned", 0, pieces[0], "PIECES", "BEGIN", 2)
     follower("SHARD", "INIT")
     follower("SHARD", "MODE", "STRICT")
-    for node in IDS:
-        cluster.wait_until_current(node)
-        cluster.client(node)("SAVE")
+    # The snapshots have a shared password, and the log removes it.
+    admins = [cluster.client(node) for node in IDS]
+    for admin in admins:
+        admin("CONFIG", "SET", "requirepass", "shared")
+    for admin in admins:
+        admin("READONLY", "LINEARIZABLE")
+        admin("EXISTS", "absent")
+        admin("SAVE")
+    for admin in admins:
+        admin("CONFIG", "SET", "requirepass", "")
     follower("SHARD", "MODE", "OPEN")
     cluster.wait_until_current(2)
     follower("CONFIG", "SET", "set-max-intset-entries", "7")
