@@ -8,11 +8,13 @@
 //! - `frame`, `report`: what the leader sends back.
 //! - `receipt`: the copy of those frames in the log, which outlives the leader.
 //! - `mirror`: the follower's copy of the session state at the leader.
+//! - `config_set`, `array_reply`: the follower's part of a forwarded CONFIG SET, also in a transaction.
 //! - `read_rounds`: the requests for a read index that a follower's clients share.
 //! - `user_checks`: the questions whether a follower has a user's committed rules.
 //! - `survey`: CLIENT LIST and CLIENT KILL on their way to the other nodes.
 //! - `dedicated`: the connection per client that nodes of format level 1 use.
 
+mod array_reply;
 mod config_set;
 pub(crate) mod dedicated;
 pub(crate) mod forwarded;

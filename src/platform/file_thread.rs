@@ -44,7 +44,7 @@ impl FileThread {
         match std::thread::Builder::new().name("files".into()).spawn(run) {
             Ok(_) => own.jobs = Some(sender),
             Err(error) => {
-                warn!(%error, "cannot start the file thread; commands will wait for the disk")
+                warn!(%error, "cannot start the file thread; commands will wait for the disk");
             }
         }
         own

@@ -2,10 +2,8 @@
 //! accepted the replicated ones.
 
 use std::borrow::Cow;
-use std::ops::Range;
 
-use holdfast_resp::Token;
-
+use super::array_reply::element;
 use super::host::Host;
 use super::mirror::{ConfigSet, Sent};
 use crate::client::session::Session;
@@ -38,24 +36,4 @@ impl ConfigSet {
             reply.to_mut().splice(own, line.into_bytes());
         }
     }
-}
-
-/// Where an element of an array reply lies.
-pub(super) fn element(reply: &[u8], index: usize) -> Option<Range<usize>> {
-    let mut rest = reply;
-    Token::take(&mut rest).ok()?;
-    let from = skip(rest, index)?;
-    Some(reply.len() - from.len()..reply.len() - skip(from, 1)?.len())
-}
-
-/// The input after `count` values. Push messages do not count as values.
-fn skip(mut input: &[u8], mut count: usize) -> Option<&[u8]> {
-    while count > 0 {
-        let token = Token::take(&mut input).ok()?;
-        if !matches!(token, Token::Push(_)) {
-            count -= 1;
-        }
-        count = count.checked_add(token.children_count())?;
-    }
-    Some(input)
 }

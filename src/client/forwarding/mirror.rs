@@ -6,7 +6,7 @@ use holdfast_engine::command::{ChannelUse, Channels, Flags, Routing, Rules};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_resp::Token;
 
-use super::config_set::element;
+use super::array_reply::element;
 use crate::client::acl::User;
 use crate::client::registry::{Found, Registry};
 use crate::client::subscriptions::Subscriptions;

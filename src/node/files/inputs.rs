@@ -96,10 +96,9 @@ impl<I: Input> AnySlot for Slot<I> {
 
 /// The newest slot of an input.
 fn find<'a, I: Input>(slots: &'a [Box<dyn AnySlot>], input: &I) -> Option<&'a Slot<I>> {
-    let typed = |slot: &'a Box<dyn AnySlot>| (&**slot as &dyn Any).downcast_ref::<Slot<I>>();
     slots
         .iter()
-        .filter_map(typed)
+        .filter_map(|slot| (&**slot as &dyn Any).downcast_ref::<Slot<I>>())
         .rfind(|it| it.input == *input)
 }
 

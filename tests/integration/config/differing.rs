@@ -9,7 +9,7 @@ const OUT_OF_RANGE: &str = "ERR DB index is out of range";
 
 fn restart(host: &mut Host, options: &[&str]) {
     host.kill();
-    host.options.extend(options.iter().map(|it| it.to_string()));
+    host.options.extend(options.iter().map(ToString::to_string));
     host.spawn(&[]);
     eventually("it serves", || host.client().ask("DEL ready") == "0");
 }

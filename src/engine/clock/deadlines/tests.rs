@@ -1,3 +1,5 @@
+//! Tests of commands while the wall clock differs from the log's time.
+
 use super::*;
 use crate::commands::testing::{Harness, START_MS};
 use crate::level::FormatLevel;

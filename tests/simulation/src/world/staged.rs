@@ -162,6 +162,9 @@ impl World {
         let id = FOUNDERS_COUNT + 1;
         let peer_address = address_of(id);
         self.change(leader, Change::Add { id, peer_address });
+        // The login of a later connection would wait for the lease.
+        self.write(1, leader, "connected");
+        self.write(2, leader, "connected too");
         self.pass(REST_MS);
         let others = self.nodes().into_iter().filter(|id| *id != leader);
         let cuts = others.flat_map(|other| faults::cut_between(leader, other));
@@ -173,11 +176,11 @@ impl World {
         self.change(leader, Change::Remove { id });
         self.lag(leader, 100);
         self.pass(heals_ms - self.tick_ms - self.now_ms);
-        self.write(1, leader, "refused");
+        self.ask(1, write_of("refused"));
         self.pass(self.tick_ms);
         self.heal();
         self.pass(late_ms);
-        self.write(2, leader, "behind");
+        self.ask(2, write_of("behind"));
         self.pass(self.tick_ms);
         self.lag(leader, 0);
     }
@@ -301,11 +304,11 @@ impl World {
     }
 
     pub(super) fn write(&mut self, client: usize, node: u64, value: &str) {
-        let (keys, value) = (vec![b"register0".to_vec()], value.as_bytes().to_vec());
-        self.tell(
-            client,
-            node,
-            vec![Request::Plain(Act::Write { keys, value })],
-        );
+        self.tell(client, node, write_of(value));
     }
+}
+
+fn write_of(value: &str) -> Vec<Request> {
+    let (keys, value) = (vec![b"register0".to_vec()], value.as_bytes().to_vec());
+    vec![Request::Plain(Act::Write { keys, value })]
 }

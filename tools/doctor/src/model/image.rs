@@ -107,11 +107,7 @@ pub(crate) fn read_image_except<R: std::io::Read>(
                         value.as_mut(),
                     ))
                     .map_err(|what| ImageError::Format(FormatError::Corrupt { at, what }))?;
-                let mut item = item_of(database, record, content, value);
-                if let Item::Key(key) = &mut item {
-                    key.translate_deadlines(|at| clock.shown_deadline(at));
-                }
-                item
+                in_wall_time(item_of(database, record, content, value), clock)
             }
             Some(Record::Function(source)) => Item::Function(source),
             Some(Record::ModuleAux { id, payload, .. }) => match ModuleAux::of(id, &payload) {
@@ -148,6 +144,13 @@ pub(crate) fn read_image_except<R: std::io::Read>(
         };
         sink(item).map_err(ImageError::Doctor)?;
     }
+}
+
+fn in_wall_time(mut item: Item, clock: ClockRecord) -> Item {
+    if let Item::Key(key) = &mut item {
+        key.translate_deadlines(|at| clock.shown_deadline(at));
+    }
+    item
 }
 
 fn item_of(database: u64, record: KeyRecord, content: Content, value: Option<Value>) -> Item {

@@ -196,7 +196,10 @@ impl<'t> Repair<'t> {
     fn put(&self, key: Stored<'_>, restorer: &mut Restorer<'_>) {
         let shown = |at| self.clock.deadline(at);
         let expected = self.merge.actual.key(key.database(), key.name());
-        let expected = expected.map(|it| Box::new(it.with_deadlines(shown, |it| it.decode())));
+        let mut expected = expected.map(|it| Box::new(it.decode()));
+        if let Some(expected) = &mut expected {
+            expected.translate_deadlines(shown);
+        }
         key.with_deadlines(shown, |key| restorer.put(key, OnExisting::Expect(expected)));
     }
 }
