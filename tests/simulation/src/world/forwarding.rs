@@ -60,7 +60,9 @@ impl World {
         let [follower, interim] = others.collect::<Vec<u64>>()[..] else {
             return self.observer.oracle.violated("not three nodes".to_owned());
         };
-        self.pass(late_ms);
+        // On a new connection, the login's check would be delayed in place of the write.
+        self.tell(1, follower, Vec::new());
+        self.pass(WARM_UP_MS + late_ms);
         // In steps, so that the leader never misses the keep-alives for long enough to hang up.
         for step in 1..=DELAY_STEPS_COUNT {
             self.network
@@ -68,7 +70,7 @@ impl World {
             self.pass(2 * DELAY_STEP_MS);
         }
         let arrives_ms = self.now_ms + DELAY_STEPS_COUNT * DELAY_STEP_MS;
-        self.write(1, follower, "delayed");
+        self.ask(1, staged::write_of("delayed"));
         self.pass(2 * self.tick_ms);
         // A new trunk would replace the old one, so the follower must not reach the first leader.
         let cut = faults::cut_between(leader, follower);

@@ -308,7 +308,7 @@ impl World {
     }
 }
 
-fn write_of(value: &str) -> Vec<Request> {
+pub(super) fn write_of(value: &str) -> Vec<Request> {
     let (keys, value) = (vec![b"register0".to_vec()], value.as_bytes().to_vec());
     vec![Request::Plain(Act::Write { keys, value })]
 }
