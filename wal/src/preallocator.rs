@@ -405,13 +405,22 @@ impl Preallocator {
         let sequence = pool.next_sequence;
         let retired = pool.retired.front().cloned();
         let is_unwanted = pool.clean_from.is_some() && pool.spares.len() >= kept_max;
+        let is_stalled = pool.is_blocked && pool.is_awaited && pool.spares.is_empty();
         drop(pool);
         let segment_bytes = self.next_segment_bytes();
-        let result = match &retired {
+        let mut result = match &retired {
             Some(segment) if is_unwanted => self.storage.remove(&segment.name()).map(|()| None),
             Some(segment) => self.recycle(segment, sequence, segment_bytes),
             None => self.create_making_room(sequence, segment_bytes),
         };
+        // No snapshot can shorten the log while the writer is stalled, so the writer gets the snapshot's space.
+        let borrows = is_stalled
+            && retired.is_none()
+            && result.is_err()
+            && self.check_room(segment_bytes).is_err();
+        if borrows {
+            result = self.create(sequence, segment_bytes).map(Some);
+        }
         if result.is_ok() {
             // The writer must not use a segment before its name is durable.
             self.sync_names()?;
@@ -428,10 +437,10 @@ impl Preallocator {
                 if retired.is_some() {
                     pool.retired.pop_front();
                 }
-                if pool.is_blocked {
+                if pool.is_blocked && !borrows {
                     info!("log segment preallocation has resumed");
+                    pool.is_blocked = false;
                 }
-                pool.is_blocked = false;
                 if let Some(spare) = spare {
                     assert_eq!(spare.sequence, pool.next_sequence, "number of a new spare");
                     pool.next_sequence = spare.sequence + 1;
@@ -510,7 +519,8 @@ impl Preallocator {
     fn create_making_room(&self, sequence: u64, segment_bytes: u64) -> io::Result<Option<Spare>> {
         use io::ErrorKind::{QuotaExceeded, StorageFull};
         loop {
-            match self.create(sequence, segment_bytes) {
+            let room = self.check_room(segment_bytes);
+            match room.and_then(|()| self.create(sequence, segment_bytes)) {
                 Err(error)
                     if matches!(error.kind(), StorageFull | QuotaExceeded)
                         && self.archiver.get().is_some_and(|it| it.give_way()) => {}
@@ -524,7 +534,6 @@ impl Preallocator {
 
     /// Creates a segment: write, sync the file, rename. The caller syncs the directory.
     fn create(&self, sequence: u64, segment_bytes: u64) -> io::Result<Spare> {
-        self.check_room(segment_bytes)?;
         let unfinished = unfinished_name(sequence);
         let made = self.storage.create(&unfinished).and_then(|file| {
             // Allocate first, to detect a full disk before the writer has used up the spares.

@@ -511,7 +511,7 @@ impl Wal {
     }
 
     /// From now on the log grows only if that leaves `bytes` of the disk free. The snapshot that allows the next purge
-    /// needs that space.
+    /// needs that space. Only appends that have used up the reserve take from it, as the purge would wait behind them.
     pub fn leave_free(&self, bytes: u64) {
         self.inner.preallocator.leave_free(bytes);
     }

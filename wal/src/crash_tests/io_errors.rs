@@ -143,6 +143,24 @@ fn the_log_leaves_the_requested_disk_space_free() {
 }
 
 #[test]
+fn appends_that_exceed_the_reserve_take_the_space_that_was_to_stay_free() {
+    let disk = SimulatedDisk::new(Method::Fdatasync);
+    let segment_bytes = options().segment_bytes;
+    disk.limit_bytes(40 * segment_bytes);
+    let (wal, _) = open(&disk).expect("an empty disk");
+    wal.leave_free(40 * segment_bytes);
+    let mut run = Run::new(wal, Model::new(), Arc::default());
+    let segments_count = (options().spares_count + options().reserve_count + 3) as u64;
+    for _ in 0..segments_count * segment_bytes / 1000 {
+        run.step(0, &Step::Append(1000)).expect("it is queued");
+    }
+    run.wait();
+    let used_count = 40 - disk.free_bytes().expect("it is known") / segment_bytes;
+    assert!(used_count >= segments_count, "{used_count}");
+    assert_eq!(run.wal.space(), Space::ReserveOnly);
+}
+
+#[test]
 fn a_log_closes_although_its_writer_waits_for_disk_space() {
     let disk = SimulatedDisk::new(Method::Fdatasync);
     disk.limit_bytes(4 * options().segment_bytes);
