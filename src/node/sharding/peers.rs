@@ -136,13 +136,24 @@ fn others(core: &Core) -> Vec<Destination> {
         .collect()
 }
 
+/// The digest of the map as it is now. With the last period's, an old copy could pass for current.
+fn map_digest(core: &Core) -> u64 {
+    let digests = &core.sharding.peers.digests;
+    match &core.group.keyspace().slots {
+        Some(map) if digests.of_map.as_ref() != Some(map) => {
+            super::digest([map.common_part(0).to_string().as_bytes()])
+        }
+        _ => digests.map,
+    }
+}
+
 fn update_digests(core: &mut Core) {
+    core.sharding.peers.digests.map = map_digest(core);
     let (keyspace, digests) = (core.group.keyspace(), &mut core.sharding.peers.digests);
     let Some(map) = &keyspace.slots else {
         return;
     };
     if digests.of_map.as_ref() != Some(map) {
-        digests.map = super::digest([map.common_part(0).to_string().as_bytes()]);
         digests.of_map = Some(map.clone());
     }
     let versions = (

@@ -91,7 +91,7 @@ async fn pause(shared: &Shared) {
 }
 
 fn take_report(core: &mut Core, to: Destination, report: Report) {
-    if report.leader == Some(report.node) && report.map == core.sharding.peers.digests.map {
+    if report.leader == Some(report.node) && report.map == super::map_digest(core) {
         strangers::note_comparison(core, to.shard);
     }
     let view = core.sharding.peers.views.entry(to.shard).or_default();

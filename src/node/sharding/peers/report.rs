@@ -76,7 +76,7 @@ fn summary(core: &Core) -> Report {
         node: core.group.raft().id(),
         leader: members::leader_id(core),
         term: core.group.replication().term(),
-        map: digests.map,
+        map: super::map_digest(core),
         definitions: digests.definitions,
         nodes: Vec::new(),
         written_ms: Some(watermark::written_ms(core)),
