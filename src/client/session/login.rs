@@ -33,6 +33,8 @@ pub(crate) struct Check {
     pub(crate) asked: Option<(Ticket, LoggedRules)>,
     /// Whether the node had the committed rules when the command was last dispatched.
     pub(crate) has_passed: bool,
+    /// Whether the question had the digest of the rules. The answer counts even if that leader is gone.
+    pub(crate) has_sent_digest: bool,
 }
 
 impl Login {

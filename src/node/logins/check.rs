@@ -83,6 +83,7 @@ pub(super) fn begin_early(core: &Core, session: &mut Session) {
     let mut check = new_check(session, DEFAULT_USER);
     let ticket = ask(core, &trunk, DEFAULT_USER, Some(session.id));
     check.asked = ticket.map(|ticket| (ticket, logged_rules(core, DEFAULT_USER)));
+    check.has_sent_digest = is_comparable(core, DEFAULT_USER);
     session.login.check = Some(check);
 }
 
@@ -152,6 +153,7 @@ fn new_check(session: &Session, name: &[u8]) -> Box<Check> {
         command_end: session.usage.command_end(),
         began: clock::now(),
         asked: None,
+        has_sent_digest: false,
         has_passed: false,
     })
 }
@@ -171,6 +173,8 @@ fn poll(core: &mut Core, session: &mut Session, check: &mut Check, need: Need<'_
         Some((Some(UserAnswer::Same), false)) | None => {
             let ticket = ask_leader(core, session, &check.user);
             check.asked = ticket.map(|ticket| (ticket, rules));
+            check.has_sent_digest =
+                answering_trunk(core).is_some() && is_comparable(core, &check.user);
         }
     }
     let (replication, waited) = (core.group.replication(), clock::elapsed(check.began));
@@ -196,8 +200,7 @@ fn catch_up(core: &mut Core, session: &Session, check: &Check, end: u64) -> Outc
         read_index::wait_for(&mut core.group, end, session.id);
         return Outcome::Pending;
     }
-    let has_compared = answering_trunk(core).is_some() && is_comparable(core, &check.user);
-    match has_compared {
+    match check.has_sent_digest {
         true => Outcome::Outdated,
         false => Outcome::Unknown,
     }
