@@ -140,6 +140,8 @@ fn update_rules(core: &mut Core, session: &mut Session, line: &[&[u8]]) -> Resul
         Outcome::Unknown if !matches!(need, Need::Login(_)) => judge(core, session),
         Outcome::Current | Outcome::Unknown => Ok(()),
         Outcome::Pending => Err(Stop::Wait),
+        // After a refused MULTI, a pipeline's commands would run one by one. They are checked too.
+        Outcome::Outdated if line[0].eq_ignore_ascii_case(b"multi") => Ok(()),
         Outcome::Outdated => Err(Stop::Refuse(Refusal::Loading)),
     }
 }

@@ -130,7 +130,8 @@ fn locks_outlast_restarts_after_the_clocks_were_corrected() {
 #[test]
 #[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
 fn logins_survive_random_faults() {
-    let runs = [60, 61, 62, 63].map(|seed| of_seed(seed, None));
+    // In the last one, a leader dies after it has told a follower that its rules differ.
+    let runs = [60, 61, 62, 63, 705_637_798].map(|seed| of_seed(seed, None));
     assert_eq!(violations(&run_all(&runs)), Vec::<&String>::new());
 }
 
