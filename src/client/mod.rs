@@ -79,6 +79,8 @@ pub(crate) struct Clients {
     commit_waiters: VecDeque<(u64, Vec<SessionId>)>,
     /// Sessions whose next command cannot run yet, and is dispatched again when they are woken.
     parked: Vec<SessionId>,
+    /// The last term whose leader this node has known.
+    led_term: Option<u64>,
     /// Sessions that were given output while another session was running.
     to_wake: Vec<SessionId>,
 }
@@ -98,6 +100,7 @@ impl Clients {
             pending_pushes: PendingPushes::default(),
             commit_waiters: VecDeque::new(),
             parked: Vec::new(),
+            led_term: None,
             to_wake: Vec::new(),
         }
     }
@@ -173,6 +176,13 @@ impl Clients {
         self.parked.push(id);
     }
 
+    /// Records that a term has a leader. Returns whether it follows the leader of an earlier term.
+    pub(crate) fn note_led_term(&mut self, term: u64) -> bool {
+        let is_change = self.led_term.is_some_and(|last| last < term);
+        self.led_term = self.led_term.max(Some(term));
+        is_change
+    }
+
     /// Lets the parked sessions dispatch their commands again, in the order of their arrival.
     pub(crate) fn wake_parked(&mut self) {
         for id in std::mem::take(&mut self.parked) {
@@ -202,14 +212,6 @@ impl Clients {
     /// Lets the sessions that CLIENT PAUSE holds dispatch their commands again.
     pub(crate) fn wake_paused(&mut self) {
         for id in self.pause.take_waiting() {
-            // A paused command ends with its client, also if an I/O thread has yet to report that.
-            if let Some(session) = self.sessions.get_mut(id)
-                && session.io.pipe().is_some()
-                && session.upstream.is_none()
-                && session.has_left()
-            {
-                session.close_after_replies();
-            }
             self.wake(id);
         }
     }

@@ -80,10 +80,6 @@ impl Pause {
         is_held
     }
 
-    pub(crate) fn is_waiting(&self, id: SessionId) -> bool {
-        self.waiting.contains(&id)
-    }
-
     pub(crate) fn waiting_count(&self) -> usize {
         self.waiting.len()
     }

@@ -9,6 +9,7 @@ mod parts;
 mod progress;
 mod unwritten;
 mod usage;
+pub(crate) mod wait;
 
 use std::rc::Rc;
 use std::task::Waker;
@@ -35,6 +36,7 @@ use io_state::IoState;
 use kept_scripts::KeptScripts;
 use login::Login;
 use progress::Progress;
+use wait::Waiting;
 
 pub use crate::client::subscriptions::Subscriptions;
 pub use crate::client::transaction::{Requirements, Transaction, Watched};
@@ -57,6 +59,7 @@ pub struct Session {
     pub(crate) io: IoState,
     pub(crate) login: Login,
     pub(crate) progress: Progress,
+    pub(crate) waiting: Waiting,
     pub(crate) usage: Usage,
     pub(crate) scripts: KeptScripts,
     /// The id that CLIENT ID reports.
@@ -150,6 +153,7 @@ impl Session {
             io: IoState::new(now),
             login: Login::default(),
             progress: Progress::default(),
+            waiting: Waiting::default(),
             usage: Usage::default(),
             scripts: KeptScripts::default(),
             id,
@@ -368,12 +372,26 @@ impl Session {
         !self.out.sendable().is_empty() || self.io.pipe().is_some_and(Pipe::has_output)
     }
 
-    /// Whether a command that has waited must not run any more, because its client is leaving.
+    /// Whether a blocked command must not be served any more, because its client is leaving.
     ///
     /// One thread sees a disconnect before any command that was sent after it. I/O threads can
     /// overtake each other, so the kernel is asked.
     pub(crate) fn has_left(&self) -> bool {
         self.is_ending() || self.io.pipe().is_some_and(Pipe::has_hung_up)
+    }
+
+    /// Like [`Self::has_left`], but it also sees a disconnect behind unread input. This is a system
+    /// call.
+    pub(crate) fn has_gone(&self) -> bool {
+        self.has_left() || self.io.pipe().is_none() && self.stream.has_hung_up()
+    }
+
+    /// The input that has reached this host and has not been executed. This is a system call.
+    pub(crate) fn unexecuted_bytes(&self) -> u64 {
+        // In the order in which input moves, so that none slips between two counts.
+        let in_socket = self.stream.unread_bytes();
+        let in_pipe = self.io.pipe().map_or(0, Pipe::unread_bytes);
+        in_socket + (in_pipe + self.input_bytes) as u64
     }
 
     /// Whether a follower forwards this session's commands on behalf of one of its clients.

@@ -5,6 +5,7 @@
 //! - `mux`       many streams over one connection, with flow control for each
 //! - `address`   where clients reach a node
 //! - `bind`      listening sockets
+//! - `readiness` what the kernel knows about a socket right now
 //! - `blocking`  blocking outgoing connections, for MIGRATE and REPLICAOF
 //! - `peer`      connections between the nodes of a cluster
 //! - `tls`       certificates, verification and encrypted connections
@@ -14,6 +15,7 @@ pub mod bind;
 pub mod blocking;
 pub mod mux;
 pub mod peer;
+pub mod readiness;
 mod shared_stream;
 mod stream;
 pub mod tls;

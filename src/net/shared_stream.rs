@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::os::fd::{AsRawFd as _, RawFd};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::Stream;
+use crate::{Stream, readiness};
 
 /// A socket behind a lock. What never changes is copied to each clone, so that asking for it does not wait
 /// for a system call or a TLS handshake of the other thread.
@@ -40,14 +40,7 @@ impl SharedStream {
 
     /// Whether the other side has closed or half-closed the connection, even if input is unread.
     /// This is one system call, and takes no lock.
-    #[expect(unsafe_code, reason = "tokio cannot poll a socket of another runtime")]
     pub fn has_hung_up(&self) -> bool {
-        let mut request = libc::pollfd {
-            fd: self.descriptor,
-            events: libc::POLLRDHUP,
-            revents: 0,
-        };
-        // SAFETY: `request` is one initialized entry that outlives the call, and the count is 1.
-        unsafe { libc::poll(&raw mut request, 1, 0) > 0 }
+        readiness::has_hung_up(self.descriptor)
     }
 }

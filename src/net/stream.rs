@@ -11,7 +11,7 @@ use tokio::io::Interest;
 use tokio::net::{TcpStream, UnixStream};
 
 use crate::peer::PeerStream;
-use crate::{SharedStream, TlsStream, VirtualPeer, VirtualStream};
+use crate::{SharedStream, TlsStream, VirtualPeer, VirtualStream, readiness};
 
 /// A client's socket.
 #[derive(Debug)]
@@ -191,6 +191,22 @@ impl Stream {
     /// Whether the other end of a virtual stream is gone. A socket shows that only when it is read.
     pub fn is_closed(&self) -> bool {
         matches!(self, Self::Virtual(stream) if stream.is_closed())
+    }
+
+    /// Whether the other side has closed or half-closed the connection, even if input is unread. This is a system call.
+    pub fn has_hung_up(&self) -> bool {
+        match self {
+            Self::Virtual(stream) => stream.has_hung_up(),
+            _ => readiness::has_hung_up(self.as_raw_fd()),
+        }
+    }
+
+    /// How much input has arrived and is unread, including the framing of TLS. This is a system call.
+    pub fn unread_bytes(&self) -> u64 {
+        match self {
+            Self::Virtual(stream) => stream.unread_bytes(),
+            _ => self.with_socket(|socket| rustix::io::ioctl_fionread(socket).unwrap_or(0)),
+        }
     }
 
     /// Calls `act` with the underlying socket.

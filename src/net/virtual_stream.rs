@@ -33,6 +33,16 @@ pub trait VirtualStream: Debug + Send + Sync {
     /// Whether nothing that is written can reach the other end any more.
     fn is_closed(&self) -> bool;
 
+    /// Whether the other end has closed, even if input is unread. By default only a read tells.
+    fn has_hung_up(&self) -> bool {
+        false
+    }
+
+    /// How much input has arrived and is unread. By default only a read tells.
+    fn unread_bytes(&self) -> u64 {
+        0
+    }
+
     /// Closes this end. What has been written is still delivered.
     fn close(&self);
 

@@ -21,7 +21,7 @@ use bytes::{Buf, BytesMut};
 use holdfast_net::Stream;
 use holdfast_resp::CommandParser;
 use tokio::time::Sleep;
-use tracing::{debug, info};
+use tracing::debug;
 
 use crate::client::forwarding::upstream;
 use crate::client::input_buffer::make_room;
@@ -31,9 +31,9 @@ use crate::client::session::{Closing, Origin, Session, SessionId};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::blocking;
 use crate::node::files::inputs;
-use crate::node::push::sentinel::handover;
 use crate::node::push::tracking;
 use crate::node::tasks::expiry;
+use crate::node::waiting;
 use crate::platform::clock;
 use crate::raft_group::watch;
 use commands::check_query_buffer;
@@ -111,6 +111,7 @@ impl Connection {
         let changes_before = core.group.keyspace().changes_count;
         let mut next = self.serve(&mut core, &mut session, context);
         self.publish_input_state(&mut session);
+        waiting::forget_past_change(&mut session);
         memory_limit::count_session(&mut core, &mut session);
         if session.closing == Closing::Now {
             next = Next::End;
@@ -177,7 +178,7 @@ impl Connection {
                 return Next::End;
             }
         };
-        if sent && self.may_end(core, session) && is_flushed(session, context) {
+        if sent && self.may_end(session) && is_flushed(session, context) {
             return Next::End;
         }
         if was_held_back && !is_held_back(session) {
@@ -218,15 +219,14 @@ impl Connection {
     }
 
     /// Whether the session is ending and has nothing left to execute or wait for.
-    fn may_end(&self, core: &Core, session: &Session) -> bool {
+    fn may_end(&self, session: &Session) -> bool {
         let expects_reply = match (&session.blocked, &session.upstream) {
             (Some(blocked), _) => blocked.is_work,
             (None, upstream) => upstream.as_ref().is_some_and(|one| one.expects_reply()),
         };
         // A command that waits for other clients might wait forever, so it ends with its client.
-        let has_work = self.has_backlog
-            && !session.waits_for_keys()
-            && !core.clients.pause().is_waiting(session.id);
+        let has_work =
+            self.has_backlog && !session.waits_for_keys() && !waiting::ends_with_client(session);
         let is_done = session.has_hung_up && !has_work && !expects_reply;
         let should_close = session.closing != Closing::No || is_done;
         should_close && !session.out.is_holding() || session.closing == Closing::Now
@@ -253,14 +253,6 @@ impl Connection {
             Received::Part(count) => (count, Next::Again),
             Received::End => {
                 session.has_hung_up = true;
-                if self.has_backlog && handover::will_resend(core, session) {
-                    info!(
-                        id = session.id.0,
-                        bytes = self.input.len(),
-                        "dropped the held commands of a client that left for the new leader"
-                    );
-                    session.close_after_replies();
-                }
                 return Next::Again;
             }
             Received::Broken(error) => {
@@ -309,15 +301,13 @@ impl Connection {
     fn is_read_paused(&self, core: &Core, session: &Session) -> bool {
         let has_enough = session.blocked.is_some() || self.has_backlog;
         // Keep reading while blocked on keys. EOF shows only after all buffered input, and a
-        // disconnected client must not pop an element. Nor must a write run that a handover holds
-        // and its client has given up.
+        // disconnected client must not pop an element. Nor must a write run that its client has
+        // given up during a leader change.
         let waits = has_enough
             && self.input.len() >= READ_BYTES
             && !session.waits_for_keys()
-            && (self.input.len() >= core.config.held_bytes_max
-                || !handover::reads_ahead(core, session));
+            && (self.input.len() >= core.config.held_bytes_max || !waiting::reads_ahead(session));
         waits
-            || self.has_backlog && handover::is_undecided(core, session)
             || self.input.len() >= core.config.query_buffer_bytes_max && !session.origin.is_shard()
             || session.out.len() >= core.config.held_bytes_max && session.out.is_holding()
     }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use holdfast_config::Config;
-use holdfast_net::Port;
 use holdfast_net::bind::{BindError, listen_on_all};
+use holdfast_net::{Port, readiness};
 use rustix::net::Shutdown;
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::mpsc::UnboundedSender;
@@ -96,6 +96,8 @@ pub(crate) struct Listening {
     /// Sends new sockets to the task that accepts connections.
     changes: UnboundedSender<Listeners>,
     sockets: BTreeMap<ClientPort, Vec<Rc<TcpListener>>>,
+    /// The listen queues have not been empty since [`Self::note_backlog`].
+    has_noted_backlog: bool,
 }
 
 impl Listening {
@@ -104,7 +106,23 @@ impl Listening {
         Self {
             changes,
             sockets: BTreeMap::new(),
+            has_noted_backlog: false,
         }
+    }
+
+    /// Remembers whether connections wait to be accepted.
+    pub(crate) fn note_backlog(&mut self) {
+        let mut sockets = self.sockets.values().flatten();
+        self.has_noted_backlog = sockets.any(|socket| readiness::has_backlog(&**socket));
+    }
+
+    /// Whether the connection that was just accepted may be one of those.
+    pub(crate) fn take_from_backlog(&mut self) -> bool {
+        let was_waiting = self.has_noted_backlog;
+        if was_waiting {
+            self.note_backlog();
+        }
+        was_waiting
     }
 
     /// Moves the sockets whose port or addresses differ between `now` and `changed`. On failure,

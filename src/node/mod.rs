@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `core`, `execution`, `process`, `jobs` | the state |
 //! | `exec` | the path of a command: start at `exec::dispatch` |
+//! | `waiting` | parks the commands that cannot start yet, and drops those whose clients have gone |
 //! | `connection` | reads and writes a client's socket, and closes it at a limit |
 //! | `files` | lets commands and tasks use files without waiting for the disk |
 //! | `push` | pub/sub, MONITOR, invalidations and the feed of Redis replicas |
@@ -49,6 +50,7 @@ pub mod tasks;
 pub(crate) mod topology;
 pub(crate) mod uploads;
 pub(crate) mod users;
+pub(crate) mod waiting;
 
 #[doc(hidden)]
 mod compat;

@@ -22,6 +22,7 @@ use crate::node::connection::Connection;
 use crate::node::core::{Core, Shared};
 use crate::node::listeners::{ClientPort, Listener, Listeners, Listening};
 use crate::node::logins;
+use crate::node::waiting;
 
 pub(super) fn listen_unix(config: &Config, mode: u32) -> Result<Option<Listener>, ServerError> {
     let Some(path) = &config.unix_socket else {
@@ -133,6 +134,7 @@ pub(super) fn open_session(shared: &Shared, stream: Stream) {
     let mut session = Session::new(id, Rc::clone(&stream), user);
     session.io.set_pipe(pipe);
     logins::begin(&core, &mut session);
+    waiting::on_accepted(&mut core, &mut session);
     if let Some(refusal) = refusal {
         // A TLS client can be told only after the handshake, which the connection's task performs.
         session.out.reply.raw(refusal);

@@ -167,6 +167,10 @@ pub enum Regression {
     TermStartsAtWallClock,
     /// `deadlines-in-log-time`: absolute expiry times are taken to be in the log's time.
     DeadlinesInLogTime,
+    /// `abandoned-command-runs`: a command that has waited across a leader change starts although its client has gone.
+    AbandonedCommandRuns,
+    /// `write-without-lease`: a leader executes plain writes after its lease has expired.
+    WriteWithoutLease,
 }
 
 #[cfg(not(any(test, feature = "mutants")))]
@@ -219,6 +223,8 @@ impl Regression {
             "pending-setting-unchecked" => Some(Self::PendingSettingUnchecked),
             "term-starts-at-wall-clock" => Some(Self::TermStartsAtWallClock),
             "deadlines-in-log-time" => Some(Self::DeadlinesInLogTime),
+            "abandoned-command-runs" => Some(Self::AbandonedCommandRuns),
+            "write-without-lease" => Some(Self::WriteWithoutLease),
             _ => None,
         }
     }

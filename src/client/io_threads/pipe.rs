@@ -140,6 +140,14 @@ impl Pipe {
         self.exchange.socket.has_hung_up() || self.lock().has_input_ended
     }
 
+    /// The input that the I/O thread has read and [`Self::receive`] has not taken. A read in
+    /// progress counts as a full one.
+    pub(crate) fn unread_bytes(&self) -> usize {
+        let state = self.lock();
+        let arrived = state.input.as_ref();
+        arrived.map_or(READ_BYTES_MAX, |arrived| arrived.bytes.len())
+    }
+
     // ---- output --------------------------------------------------------------------------------
 
     /// Takes released output until the pipe is full. Returns whether all of it was taken.

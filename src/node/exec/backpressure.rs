@@ -2,11 +2,13 @@
 //! dispatched again when the session is woken. Other sessions are served meanwhile.
 
 use holdfast_engine::command::Flags;
+use holdfast_wal::mutants::Regression;
 
 use super::{dispatch, inspect};
 use crate::client::keys;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
+use crate::client::session::wait::Wait;
 use crate::node::core::Core;
 use crate::node::exec::pause;
 use crate::node::log_space;
@@ -15,46 +17,52 @@ use crate::node::routing::settings;
 use crate::node::tasks::eviction::Headroom;
 use crate::node::tasks::{expiry, indexing};
 
-/// Whether the command must wait before it is forwarded, queued or executed.
+/// What the command must wait for before it is forwarded, queued or executed.
 #[inline]
-pub(super) fn holds_before_routing(
+pub(super) fn before_routing(
     core: &mut Core,
     session: &mut Session,
     command: &Registered,
     arguments: &[&[u8]],
-) -> bool {
-    if pause::holds(core, session, command, arguments)
-        || handover::holds(core, session, command, arguments)
-        || migration_holds(core, session, command, arguments)
-    {
-        return true;
+) -> Option<Wait> {
+    if pause::holds(core, session, command, arguments) {
+        return Some(Wait::Pause);
     }
-    let is_held = lacks_capacity(core, session, command, arguments);
-    if is_held {
-        core.clients.park(session.id);
+    if let Some(wait) = handover::wait_of(core, session, command, arguments) {
+        return Some(wait);
     }
-    is_held
+    if migration_holds(core, session, command, arguments) {
+        return Some(Wait::Migration);
+    }
+    if transfer_holds(core, session, command, arguments) {
+        return Some(Wait::Transfer);
+    }
+    lacks_capacity(core, session, command, arguments).then_some(Wait::Capacity)
 }
 
-/// Whether the command must wait before it is executed on this node.
+/// What the command must wait for before it is executed on this node.
 #[inline]
-pub(super) fn holds_before_execution(
+pub(super) fn before_execution(
     core: &mut Core,
     session: &mut Session,
     command: &Registered,
     arguments: &[&[u8]],
-) -> bool {
-    // A command that cannot run twice must not start without the lease. Nor must a login.
+) -> Option<Wait> {
+    // Without the lease, another node may lead. The outcome of a write would then be unknown,
+    // whereas one that has waited can be forwarded. Even a read may write an expiry.
     let may_log_in = command.has(Flags::NO_AUTH.with(Flags::CHANGES_CONNECTION));
     if (may_log_in || needs_leader(core, session, command, arguments))
-        && !dispatch::is_repeatable(&core.group, command)
         && core.group.replication().awaits_lease()
+        && !(Regression::WriteWithoutLease.is_enabled()
+            && dispatch::is_repeatable(&core.group, command))
     {
-        core.clients.park(session.id);
-        return true;
+        return Some(Wait::Lease);
     }
-    expiry::holds(core, session, command, arguments)
-        || core.group.keyspace().has_indexes() && indexing::holds(core, session, command, arguments)
+    if expiry::holds(core, session, command, arguments) {
+        return Some(Wait::Expiry);
+    }
+    let has_indexes = core.group.keyspace().has_indexes();
+    (has_indexes && indexing::holds(core, session, command, arguments)).then_some(Wait::Index)
 }
 
 #[inline]
@@ -64,7 +72,7 @@ fn needs_leader(core: &Core, session: &Session, command: &Registered, arguments:
 
 /// Whether the command may change a key that MIGRATE is sending.
 fn migration_holds(
-    core: &mut Core,
+    core: &Core,
     session: &Session,
     command: &Registered,
     arguments: &[&[u8]],
@@ -80,31 +88,35 @@ fn migration_holds(
                 .filter_map(|(at, _)| arguments.get(at))
                 .any(|key| migrations.has(key))
     };
-    let is_held = inspect::any_about_to_run(
+    inspect::any_about_to_run(
         core.execution.registry(),
         session,
         command,
         arguments,
         may_change,
-    );
-    if is_held {
-        core.jobs.migrations_mut().add_waiting(session.id);
-    }
-    is_held
+    )
 }
 
-/// Whether a leadership transfer, eviction, a tight disk or the limit on uncommitted effects holds
-/// the command.
-fn lacks_capacity(
+/// Whether a leadership transfer holds the command.
+fn transfer_holds(
     core: &Core,
     session: &Session,
     command: &Registered,
     arguments: &[&[u8]],
 ) -> bool {
     let leadership = core.group.leadership();
-    if leadership.holds_commands() && needs_leader(core, session, command, arguments) {
-        return true;
-    }
+    // As in Redis, writes wait during the whole of a FAILOVER.
+    leadership.holds_commands() && needs_leader(core, session, command, arguments)
+        || leadership.is_transferring() && starts_write(core, session, command, arguments)
+}
+
+/// Whether eviction, a tight disk or the limit on uncommitted effects holds the command.
+fn lacks_capacity(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> bool {
     if core.process.eviction().headroom() == Headroom::Coming
         && inspect::may_use_memory(core, session, command, arguments)
     {
@@ -119,9 +131,10 @@ fn lacks_capacity(
     {
         return true;
     }
-    // As in Redis, writes wait during the whole of a FAILOVER.
-    let holds_writes = core.group.replication().is_full() || leadership.is_transferring();
-    holds_writes
-        && (command.has(Flags::RUNS_TRANSACTION)
-            || session.transaction.is_none() && inspect::may_write(core, command, arguments))
+    core.group.replication().is_full() && starts_write(core, session, command, arguments)
+}
+
+fn starts_write(core: &Core, session: &Session, command: &Registered, arguments: &[&[u8]]) -> bool {
+    command.has(Flags::RUNS_TRANSACTION)
+        || session.transaction.is_none() && inspect::may_write(core, command, arguments)
 }

@@ -11,6 +11,7 @@ use super::scripts::kept;
 use super::{admission, assertion, backpressure, blocking, call, completion, once, transaction};
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Run};
+use crate::client::session::wait::Wait;
 use crate::client::session::{Closing, NO_COMMAND, Session};
 use crate::node::core::Core;
 use crate::node::files::{inputs, outputs};
@@ -19,6 +20,7 @@ use crate::node::push;
 use crate::node::routing::{reloading, route, send};
 use crate::node::sharding::strangers::{self, Objection};
 use crate::node::sharding::{self, moves, strict};
+use crate::node::waiting;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::{RaftGroup, loading, watch};
 
@@ -29,7 +31,8 @@ pub enum Flow {
     Go,
     /// It stops reading commands: the session is blocked or closing.
     Stop,
-    /// It keeps this command, and dispatches it again when the session is woken.
+    /// It keeps this command, and dispatches it again when the session is woken. See
+    /// `node::waiting`.
     Park,
 }
 
@@ -77,17 +80,19 @@ pub(crate) fn inner_command_at(line: &[&[u8]]) -> Option<usize> {
 /// releases the reply when a quorum has synced the entry. A read takes the same path, and is held
 /// only if it has seen an uncommitted write.
 pub(crate) fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) -> Flow {
+    if let Some(flow) = waiting::stop_if_abandoned(core, session, arguments) {
+        return flow;
+    }
     if session.upstream.is_some() && route::awaits_replies(core, session, arguments) {
-        return Flow::Park;
+        return waiting::for_replies(session);
     }
     if loading::forwards_commands(&core.group) && reloading::holds(core, session, arguments) {
-        core.clients.park(session.id);
-        return Flow::Park;
+        return waiting::park(core, session, Wait::Reload);
     }
 
     match logins::prepare(core, session, arguments) {
         Ok(()) => {}
-        Err(Stop::Wait) => return Flow::Park,
+        Err(Stop::Wait) => return waiting::park(core, session, Wait::Login),
         Err(Stop::Refuse(refusal)) => return reject(core, session, arguments, refusal),
     }
 
@@ -130,11 +135,7 @@ fn stop_at_stranger(
 ) -> Option<Flow> {
     Some(
         match strangers::objection(core, session, command, arguments)? {
-            Objection::Wait => {
-                // Each cron tick wakes it.
-                core.clients.park(session.id);
-                Flow::Park
-            }
+            Objection::Wait => waiting::park(core, session, Wait::Slots),
             Objection::Refuse(error) => {
                 session.count_rejected(command);
                 reject(core, session, arguments, Refusal::Cluster(error.into()))
@@ -161,7 +162,7 @@ fn run_in_cluster_mode(
         || core.group.keyspace().is_staging()
             && moves::clients::parks_flush(core, session, (command, arguments), &mut checked)
     {
-        return Flow::Park;
+        return waiting::park(core, session, Wait::Slots);
     }
     match checked {
         Err(error) if sharding::is_strict(core) => {
@@ -198,8 +199,8 @@ fn run_admitted(
     arguments: &[&[u8]],
 ) -> Flow {
     // 2. Wait for a pause, a leadership transfer, free memory, or room in the log.
-    if backpressure::holds_before_routing(core, session, command, arguments) {
-        return Flow::Park;
+    if let Some(wait) = backpressure::before_routing(core, session, command, arguments) {
+        return waiting::park(core, session, wait);
     }
 
     // Fetch what it needs from files.
@@ -246,8 +247,8 @@ pub(crate) fn run_here(
     }
 
     // 5. Wait for the leader lease, a search index, or the removal of many expired hash fields.
-    if backpressure::holds_before_execution(core, session, command, arguments) {
-        return Flow::Park;
+    if let Some(wait) = backpressure::before_execution(core, session, command, arguments) {
+        return waiting::park(core, session, wait);
     }
 
     // 6. Execute it: change the keyspace, record the effects, and write the reply.
@@ -258,8 +259,7 @@ pub(crate) fn run_here(
     if is_stale && is_repeatable(&core.group, command) {
         // A quorum may be about to renew the lease. If not, this node steps down soon.
         session.out.reply.truncate(reply_start);
-        core.clients.park(session.id);
-        return Flow::Park;
+        return waiting::park(core, session, Wait::Lease);
     }
     call::record(core, session, command, arguments, &executed);
     let required_seq = if is_stale {

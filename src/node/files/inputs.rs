@@ -15,10 +15,12 @@ use std::sync::Arc;
 use holdfast_engine::command::Flags;
 
 use crate::client::registry::Registered;
+use crate::client::session::wait::Wait;
 use crate::client::session::{Session, SessionId};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::dispatch::Flow;
 use crate::node::exec::inspect;
+use crate::node::waiting;
 
 /// Something that must be read from a file, or be on the disk, before a command runs.
 pub(crate) trait Input: Debug + PartialEq + Send + 'static {
@@ -156,8 +158,7 @@ pub(crate) fn fetch_then(
     } else {
         start_fetch(core, shared, id, missing);
         // A new leader may take the command over, and the disk may never answer.
-        core.clients.park(id);
-        Flow::Park
+        waiting::park(core, session, Wait::File)
     };
     of(core, id).parked_at = (flow == Flow::Park).then_some(number);
     // A suspended EXEC goes on later, and so does a CONFIG SET that waits for the leader.

@@ -101,7 +101,6 @@ pub(super) fn advance(core: &mut Core, session: &mut Session, need: Need<'_>) ->
     }
     // It soon has its lease again, or steps down.
     if core.group.phase() == Phase::Leading {
-        core.clients.park(session.id);
         return Outcome::Pending;
     }
     // The earlier commands may change the user. Their replies wake the session.
@@ -120,10 +119,6 @@ pub(super) fn advance(core: &mut Core, session: &mut Session, need: Need<'_>) ->
     let upstream = session.upstream.as_deref();
     if outcome == Outcome::Unknown && upstream.is_some_and(Upstream::awaits_only_user_check) {
         disconnect::leave(core, session);
-    }
-    if outcome == Outcome::Pending {
-        // Each cron tick wakes it.
-        core.clients.park(session.id);
     }
     outcome
 }

@@ -7,13 +7,14 @@
 use crate::client::forwarding::upstream::Request;
 use crate::client::session::Session;
 use crate::node::exec::dispatch::Flow;
+use crate::node::waiting;
 
 /// Parks INFO until the leader has answered or the connection has ended. Returns `None` once INFO
 /// can run.
 pub(super) fn fetch(session: &mut Session, arguments: &[&[u8]]) -> Option<Flow> {
     let upstream = session.upstream.as_ref()?;
     if upstream.has_pending() {
-        return Some(Flow::Park);
+        return Some(waiting::for_replies(session));
     }
     let is_wanted = shows_leader_counts(arguments.get(1..)?);
     if !is_wanted || !upstream.is_connected() || upstream.counts_reply.is_some() {
@@ -26,7 +27,7 @@ pub(super) fn fetch(session: &mut Session, arguments: &[&[u8]]) -> Option<Flow> 
         &[&[b"RAFT", b"COUNTS"]],
     );
     session.upstream = Some(upstream);
-    Some(Flow::Park)
+    Some(waiting::for_replies(session))
 }
 
 /// Whether INFO with these arguments includes a section with counters that only the leader keeps.

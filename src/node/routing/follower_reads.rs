@@ -18,10 +18,12 @@ use crate::client::forwarding::trunk::Trunk;
 use crate::client::forwarding::trunks::Route;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
+use crate::client::session::wait::Wait;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::exec::hiding;
 use crate::node::sharding;
+use crate::node::waiting;
 use crate::raft_group::read_index;
 
 /// The leader's answer to a round of reads. It declines whenever it might hold or refuse a read of
@@ -48,7 +50,7 @@ pub(super) fn grant(core: &mut Core) -> ReadGrant {
 /// What a follower does with a read.
 enum Step {
     /// It waits for the leader's answer, or for entries.
-    Wait,
+    Wait(Wait),
     /// It runs the read at this time.
     RunAt(i64),
     /// It asks for a read index alone, after the session's pending replies.
@@ -67,7 +69,7 @@ pub(super) fn route(
     // Behind pending replies a round would stall the pipeline, which forwarding does not.
     let trunk = granting_trunk(core).filter(|_| !has_pending);
     match next_step(core, session, command, arguments, trunk.as_deref()) {
-        Step::Wait => Some(Flow::Park),
+        Step::Wait(wait) => Some(waiting::park(core, session, wait)),
         Step::AskForIndex => read_at_index(core, session, has_pending),
         Step::Forward => Some(forward(core, session, command, arguments)),
         Step::RunAt(time_ms) => {
@@ -91,7 +93,7 @@ fn granting_trunk(core: &Core) -> Option<Rc<Trunk>> {
 }
 
 fn next_step(
-    core: &mut Core,
+    core: &Core,
     session: &mut Session,
     command: &Registered,
     arguments: &[&[u8]],
@@ -112,13 +114,12 @@ fn next_step(
         return Step::AskForIndex;
     };
     let (end, leader_ms) = match await_grant(session, trunk) {
-        None => return Step::Wait,
+        None => return Step::Wait(Wait::Replies),
         Some(ReadGrant::Declined) => return Step::Forward,
         Some(ReadGrant::Granted { end, time_ms }) => (end, time_ms),
     };
     if core.group.replication().applied_end() < end {
-        read_index::wait_for(&mut core.group, end, session.id);
-        return Step::Wait;
+        return Step::Wait(Wait::Applied(end));
     }
     let log_ms = core.group.replication().log_time_ms();
     let time_ms = match has(Mutant::FollowerReadsAtLogTime) {

@@ -9,9 +9,11 @@ use crate::client::forwarding::upstream::Request;
 use crate::client::refusal::Refusal;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
+use crate::client::session::wait::Wait;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::exec::hiding;
+use crate::node::waiting;
 use crate::raft_group::{purges, read_index};
 
 /// Whether a local command must see every acknowledged write: an export, a node-local purge,
@@ -80,11 +82,10 @@ pub(super) fn read_at_index(
             return None;
         }
         Some(Ok(end)) => {
-            read_index::wait_for(&mut core.group, end, session.id);
             if let Some(upstream) = &mut session.upstream {
                 upstream.read_index = Some(Ok(end));
             }
-            return Some(Flow::Park);
+            return Some(waiting::park(core, session, Wait::Applied(end)));
         }
         Some(Err(error)) => {
             session.out.reply.raw(&error);
@@ -98,7 +99,7 @@ pub(super) fn read_at_index(
         None => {}
     }
     if has_pending {
-        return Some(Flow::Park);
+        return Some(waiting::for_replies(session));
     }
     if let Some(flow) = connect(core, session) {
         return Some(flow);
@@ -112,7 +113,7 @@ pub(super) fn read_at_index(
         upstream.awaits_read_index = true;
         session.upstream = Some(upstream);
     }
-    Some(Flow::Park)
+    Some(waiting::for_replies(session))
 }
 
 /// Fails a read whose entries will not arrive: there is no leader, or this node has stopped

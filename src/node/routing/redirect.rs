@@ -9,9 +9,9 @@ use holdfast_engine::command::Routing;
 use super::send::{Connectivity, try_connect};
 use crate::client::forwarding::upstream::Request;
 use crate::client::registry::Registered;
+use crate::client::session::wait::Wait;
 use crate::client::session::{Session, SessionId};
 use crate::node::core::Core;
-use crate::node::exec::dispatch::Flow;
 use crate::node::exec::inspect;
 
 /// How often to check whether the target's session exists at the leader.
@@ -38,19 +38,19 @@ pub(super) fn register_targets(
     session: &Session,
     command: &Registered,
     arguments: &[&[u8]],
-) -> Option<Flow> {
-    let (registry, mut flow) = (Rc::clone(core.execution.registry()), None);
+) -> Option<Wait> {
+    let (registry, mut wait) = (Rc::clone(core.execution.registry()), None);
     inspect::any_about_to_run(&registry, session, command, arguments, |command, line| {
         if command.rules.routing == Routing::Tracks {
-            flow = register(core, session, line);
+            wait = register(core, line);
         }
-        flow.is_some()
+        wait.is_some()
     });
-    flow
+    wait
 }
 
 /// Registers one target, if it is a client of this node.
-fn register(core: &mut Core, session: &Session, arguments: &[&[u8]]) -> Option<Flow> {
+fn register(core: &mut Core, arguments: &[&[u8]]) -> Option<Wait> {
     let mut target = core.clients.sessions_mut().take(target_of(arguments)?)?;
     let mut upstream = target.upstream.take().unwrap_or_default();
     let connectivity = try_connect(core, &target, &mut upstream);
@@ -66,9 +66,7 @@ fn register(core: &mut Core, session: &Session, arguments: &[&[u8]]) -> Option<F
         // Also without a leader: the command itself then fails.
         return None;
     }
-    core.clients.park(session.id);
-    session.wake_in(POLL_INTERVAL);
-    Some(Flow::Park)
+    Some(Wait::Leader(Some(POLL_INTERVAL)))
 }
 
 #[cfg(test)]

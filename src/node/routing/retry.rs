@@ -4,9 +4,11 @@
 use super::send::{Connectivity, keep_in_order, try_connect};
 use crate::client::blocked_timeout;
 use crate::client::forwarding::upstream::{RetriedCommand, Retry, Upstream};
+use crate::client::session::wait::Wait;
 use crate::client::session::{Closing, ReplyMode, Session};
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
+use crate::node::waiting;
 use crate::raft_group::replication::Phase;
 
 /// Brings the session up to date at the leader. Returns whether its next command may run.
@@ -64,7 +66,9 @@ pub(super) fn resubscribe(core: &mut Core, session: &mut Session) {
                 .clients
                 .pubsub_mut()
                 .forget(session.id, &session.subscriptions),
-            Connectivity::Wait(backoff) => super::send::park(core, session, backoff),
+            Connectivity::Wait(backoff) => {
+                waiting::wake_after(core, session, Wait::Leader(backoff));
+            }
             Connectivity::NoLeader => session.close_after_replies(),
         }
     }

@@ -10,16 +10,17 @@ use super::counts;
 use super::read_index::{has_written, needs_read_index, read_at_index, read_own_writes};
 use super::send::forward;
 use super::{follower_reads, retry, settings, step_down};
-use crate::client::blocked_timeout;
 use crate::client::forwarding::upstream::Upstream;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
+use crate::client::session::wait::Wait;
 use crate::client::session::{OwnedCommand, Reads, Session, Transaction};
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::exec::hiding;
 use crate::node::push::sentinel;
 use crate::node::sharding;
+use crate::node::waiting;
 use crate::raft_group::purges;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::watch;
@@ -48,17 +49,6 @@ pub(crate) fn route(
         true => !one.has_no_pending_replies(),
         false => one.has_pending(),
     });
-    // With a leader, this command would have blocked, and ended with its client.
-    if upstream.is_some_and(|one| one.has_left_while_waiting)
-        && session.transaction.is_none()
-        && blocked_timeout::is_present(arguments)
-    {
-        if has_pending {
-            return Some(Flow::Park);
-        }
-        session.close_after_replies();
-        return Some(Flow::Stop);
-    }
     if session.is_stale_forwarded(core.group.leading_term()) {
         step_down::decline(session);
         return Some(Flow::Stop);
@@ -81,7 +71,7 @@ pub(crate) fn route(
         match command.rules.routing {
             // The leader may still refuse a queued command.
             _ if ends_queue && has_pending && is_queueing && !session.progress.is_retrying() => {
-                return Some(Flow::Park);
+                return Some(waiting::for_replies(session));
             }
             Routing::OpensQueue | Routing::DropsQueue => return None,
             _ if is_queued => return queue(core, session, command, arguments),
@@ -98,7 +88,8 @@ pub(crate) fn route(
         return Some(flow);
     }
     if is_local {
-        return (has_pending && !session.progress.is_retrying()).then_some(Flow::Park);
+        return (has_pending && !session.progress.is_retrying())
+            .then(|| waiting::for_replies(session));
     }
     if session.is_forwarded() {
         return Some(decline_dedicated(core, session));
@@ -126,7 +117,7 @@ fn route_own_client(
         }
         // The handler names the leader, which would reject the subcommand or stop at its own level.
         Routing::Upgrades if crate::raft_group::format_level::is_leader_older(&core.group) => {
-            return has_pending.then_some(Flow::Park);
+            return has_pending.then(|| waiting::for_replies(session));
         }
         Routing::Watches if session.transaction.is_some() => return None, // WATCH inside MULTI is an error.
         Routing::FeedsReplicaOrFunctions if session.syncs_functions_only => {
@@ -134,14 +125,15 @@ fn route_own_client(
         }
         // If this WATCH were lost, it would fail an EXEC that precedes it.
         Routing::Watches if has_pending && !session.progress.is_retrying() => {
-            return Some(Flow::Park);
+            return Some(waiting::for_replies(session));
         }
         // UNWATCH runs locally, and tells the leader if keys are watched there.
         Routing::Unwatches => {
-            return (has_pending && !session.progress.is_retrying()).then_some(Flow::Park);
+            return (has_pending && !session.progress.is_retrying())
+                .then(|| waiting::for_replies(session));
         }
         _ if changes_channels && sentinel::is_for_sentinel(session, arguments) => {
-            return has_pending.then_some(Flow::Park);
+            return has_pending.then(|| waiting::for_replies(session));
         }
         _ => {}
     }
@@ -172,13 +164,13 @@ fn route_data_command(
                 None => Refusal::NoLeader,
             };
             return Some(match has_pending {
-                true => Flow::Park,
+                true => waiting::for_replies(session),
                 false => dispatch::refuse(core, session, &refusal),
             });
         }
         Reads::Stale => {
             hiding::update(core);
-            return has_pending.then_some(Flow::Park);
+            return has_pending.then(|| waiting::for_replies(session));
         }
         Reads::Linearizable if session.login.is_confirmed() => {
             return follower_reads::route(core, session, command, arguments, has_pending);
@@ -214,7 +206,7 @@ fn consult_leader(
         Routing::ReportsCounts => counts::fetch(session, arguments),
         Routing::Resets if !has_pending => {
             let is_sent = session.upstream.as_mut()?.reset_at_leader();
-            is_sent.then_some(Flow::Park)
+            is_sent.then(|| waiting::for_replies(session))
         }
         Routing::Probes => ping(core, session, command, arguments),
         _ if command.selects_database() => select(core, session, command, arguments),
@@ -241,7 +233,7 @@ fn route_on_leader(core: &mut Core, session: &mut Session) -> Option<Flow> {
     }
     session.upstream = Some(upstream);
     retry::resubscribe(core, session);
-    must_wait.then_some(Flow::Park)
+    must_wait.then(|| waiting::for_replies(session))
 }
 
 /// Whether a command must be forwarded although it has the `LOCAL` flag.
@@ -332,8 +324,7 @@ fn decline_dedicated(core: &mut Core, session: &mut Session) -> Flow {
     if replication.is_about_to_lead()
         && replication.leaderless_for() < core.group.raft().leader_timeout()
     {
-        core.clients.park(session.id);
-        return Flow::Park;
+        return waiting::park(core, session, Wait::Leader(None));
     }
     step_down::decline(session);
     Flow::Stop

@@ -19,11 +19,13 @@ use crate::client::forwarding::upstream::{Effect, Exec, Forwarded, Link, Request
 use crate::client::refusal::Refusal;
 use crate::client::registry::Registered;
 use crate::client::replicas;
+use crate::client::session::wait::Wait;
 use crate::client::session::{ReplyMode, Session};
 use crate::client::{Clients, blocked_timeout};
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::settings;
+use crate::node::waiting;
 use crate::raft_group::replication::receipts;
 
 /// Forwards a command to the leader. EXEC is sent together with its transaction.
@@ -39,16 +41,16 @@ pub(super) fn forward(
         }
         return flow;
     }
-    if let Some(flow) = redirect::register_targets(core, session, command, arguments) {
-        return flow;
+    if let Some(wait) = redirect::register_targets(core, session, command, arguments) {
+        return waiting::park(core, session, wait);
     }
     let Some(mut upstream) = session.upstream.take() else {
-        return Flow::Park;
+        return waiting::for_replies(session);
     };
     upstream.end_command();
     if !upstream.retries.is_empty() && !session.progress.is_retrying() {
         session.upstream = Some(upstream);
-        return Flow::Park; // The leader's replies wake the session.
+        return waiting::for_replies(session);
     }
     let changes_subscriptions = command.has(Flags::CHANGES_SUBSCRIPTIONS);
     let mut forwarded = Forwarded {
@@ -176,19 +178,8 @@ pub(super) fn connect(core: &mut Core, session: &mut Session) -> Option<Flow> {
     session.upstream = Some(upstream);
     match connectivity {
         Connectivity::Ready => None,
-        Connectivity::Wait(backoff) => {
-            park(core, session, backoff);
-            Some(Flow::Park)
-        }
+        Connectivity::Wait(backoff) => Some(waiting::park(core, session, Wait::Leader(backoff))),
         Connectivity::NoLeader => Some(refuse_without_leader(core, session)),
-    }
-}
-
-/// Parks a session until there is a route to a leader, or for the length of its backoff.
-pub(super) fn park(core: &mut Core, session: &Session, backoff: Option<Duration>) {
-    core.clients.park(session.id);
-    if let Some(backoff) = backoff {
-        session.wake_in(backoff);
     }
 }
 

@@ -11,13 +11,15 @@ use holdfast_engine::command::Routing;
 use tracing::warn;
 
 use super::read_index::read_own_writes;
-use super::send::{forward, park};
+use super::send::forward;
 use crate::client::forwarding::mirror::{ConfigSet, Sent};
 use crate::client::registry::Registered;
 use crate::client::session::Session;
+use crate::client::session::wait::Wait;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::settings::{are_replicated, change};
+use crate::node::waiting;
 use crate::raft_group::replication::Phase;
 
 /// How often a command that waits for a leader checks its timeout.
@@ -71,7 +73,7 @@ pub(super) fn route(
         return None;
     }
     if has_pending && !session.progress.is_retrying() {
-        return Some(Flow::Park);
+        return Some(waiting::for_replies(session));
     }
     let is_write = needs_leader(core, session, command, arguments);
     let Some(&(leader, _)) = core.group.replication().live_leader() else {
@@ -79,10 +81,8 @@ pub(super) fn route(
         let may_be_write = core.group.phase() == Phase::Loading
             && command.rules.routing != Routing::SetsLocalOptions
             && expects_leader(core);
-        return (is_write || may_be_write).then(|| {
-            park(core, session, Some(RECHECK_INTERVAL));
-            Flow::Park
-        });
+        return (is_write || may_be_write)
+            .then(|| waiting::park(core, session, Wait::Leader(Some(RECHECK_INTERVAL))));
     };
     if !is_write {
         // Entries that are already committed may raise the format level or define the default user,

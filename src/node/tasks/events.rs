@@ -23,7 +23,7 @@ use crate::node::push::{replicas, sentinel, tracking};
 use crate::node::routing::step_down;
 use crate::node::routing::trunk::resolve;
 use crate::node::users;
-use crate::node::{changes, logins, settings, sharding, source};
+use crate::node::{changes, logins, settings, sharding, source, waiting};
 use crate::platform::clock::now;
 use crate::raft_group::leadership::TransferStage;
 use crate::raft_group::replication::{Change, ReplicationError};
@@ -110,6 +110,14 @@ fn apply(core: &mut Core, events: impl IntoIterator<Item = Event>) -> Result<(),
             Event::Committed(entry) => Some((entry.term, entry.index)),
             _ => None,
         };
+        if let Event::LeaderStarted { term }
+        | Event::LeaderKnown {
+            term,
+            leader: Some(_),
+        } = &event
+        {
+            waiting::on_leader(core, *term);
+        }
         let change = core.group.apply(event)?;
         if let Some((term, index)) = position {
             settings::pending::note_applied(core, settings::pending::Position { term, index });

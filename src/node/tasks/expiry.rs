@@ -80,7 +80,7 @@ pub(crate) fn expire_for_writer(core: &mut Core, changes_count: u64) {
 }
 
 /// Whether a command must wait because a hash that it names has too many expired fields to remove
-/// at once. If so, one slice of them is removed, and the session is parked until that commits.
+/// at once. If so, one slice of them is removed, and the command waits until that commits.
 #[inline]
 pub(crate) fn holds(
     core: &mut Core,
@@ -140,7 +140,7 @@ fn has_many_due(keyspace: &Keyspace, session: &Session, name: &[u8]) -> bool {
     keyspace.has_more_due_fields_than(session.database, keyspace.key(name), FIELDS_PER_SLICE)
 }
 
-/// Removes one slice of a hash's expired fields, and parks the session.
+/// Removes one slice of a hash's expired fields for a command that waits.
 #[cold]
 fn expire_for_waiter(core: &mut Core, session: &mut Session, name: &[u8]) {
     core.clients.replicas_mut().set_grouping(Grouping::Separate);
@@ -150,7 +150,6 @@ fn expire_for_waiter(core: &mut Core, session: &mut Session, name: &[u8]) {
     completion::propagate(core);
     blocking::serve_touched_keys(core);
     push::deliver_pending(core, session);
-    core.clients.park(session.id);
 }
 
 /// Removes up to `count_max` expired keys and fields, until none remain or `time` has passed. It

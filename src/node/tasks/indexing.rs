@@ -33,7 +33,7 @@ pub(crate) struct Indexing {
     waiting: BTreeMap<SessionId, Instant>,
 }
 
-/// The task that builds indexes, and wakes the commands that [`holds`] has parked.
+/// The task that builds indexes, and wakes the commands that [`holds`] has stopped.
 pub(crate) async fn run(shared: Shared) {
     let has_work = Rc::clone(&shared.borrow().process.indexing().has_work);
     loop {
@@ -68,7 +68,7 @@ fn build_slice(keyspace: &mut Keyspace) -> bool {
     true
 }
 
-/// Whether a command must wait for an index. If so, its session is parked.
+/// Whether a command must wait for an index.
 #[cold]
 pub(crate) fn holds(
     core: &mut Core,
@@ -79,7 +79,6 @@ pub(crate) fn holds(
     let is_held =
         awaits_build(core, session, arguments) || expires_slice(core, session, command, arguments);
     if is_held {
-        core.clients.park(session.id);
         core.process.indexing().has_work.notify_one();
     }
     is_held

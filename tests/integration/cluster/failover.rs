@@ -146,7 +146,7 @@ fn a_node_without_a_quorum_fails_commands_and_closes_subscribers() {
 }
 
 #[test]
-fn a_client_that_leaves_during_an_election_pops_nothing() {
+fn a_client_that_leaves_during_an_election_writes_only_with_replies_off_and_pops_nothing() {
     let [mut leader, one, two] = cluster(&[]);
     // Until the third node goes on, there can be no new leader.
     signal(&two, Signal::STOP);
@@ -157,15 +157,62 @@ fn a_client_that_leaves_during_an_election_pops_nothing() {
             .ask("INFO replication")
             .contains("master_link_status:down")
     });
-    let mut worker = one.client();
+    let [mut worker, mut silent] = [one.client(), one.client()];
     worker.tell("INCR started\r\nBLPOP jobs 0");
     worker.hang_up();
+    silent.tell("CLIENT REPLY OFF\r\nINCR silent\r\nBLPOP jobs 0");
+    silent.hang_up();
     producer.tell("RPUSH jobs job");
     expect(&mut one.client(), &[("ECHO read", "read")]);
     signal(&two, Signal::CONT);
-    assert_eq!(worker.rest(), b":1\r\n");
+    assert_eq!([worker.rest(), silent.rest()], [b""; 2]);
     assert_eq!(producer.next(), "1");
-    expect(&mut producer, &[("LLEN jobs", "1")]);
+    let counts = [("LLEN jobs", "1"), ("MGET started silent", "[nil 1]")];
+    expect(&mut producer, &counts);
+}
+
+/// Pauses the leader until it has a successor, with commands in its sockets and its listen queue.
+fn check_resumed_leader(options: &[&str]) {
+    let [leader, one, two] = cluster(options);
+    let port = leader.open_port("port");
+    let connect = || Client::connect_tcp(port);
+    let [mut staying, mut silent, mut plain, mut script, mut multi] = [(); 5].map(|()| {
+        let mut client = connect();
+        expect(&mut client, &[("GET left", "nil")]);
+        client
+    });
+    signal(&leader, Signal::STOP);
+    let leads = |host: &Host| host.client().ask("ROLE").starts_with("[master");
+    eventually("another node leads", || leads(&one) || leads(&two));
+    let mut queued = connect();
+    staying.tell("INCR stayed");
+    silent.tell("SELECT 0\r\nCLIENT REPLY OFF\r\nINCR silent");
+    plain.tell("INCR left\r\nCLIENT REPLY OFF\r\nINCR left");
+    script.tell("EVAL \"return redis.call('INCR', KEYS[1])\" 1 left");
+    multi.tell("MULTI\r\nINCR left\r\nEXEC");
+    queued.tell("INCR left");
+    let leaving = [silent, plain, script, multi, queued];
+    leaving.iter().for_each(Client::hang_up);
+    signal(&leader, Signal::CONT);
+    assert_eq!(staying.next(), "1");
+    for client in leaving {
+        client.rest();
+    }
+    expect(&mut staying, &[("MGET left silent", "[nil 1]")]);
+
+    staying.tell("INCR stayed");
+    staying.hang_up();
+    assert_eq!(staying.rest(), b":2\r\n");
+}
+
+#[test]
+fn a_resumed_leader_runs_only_the_writes_of_clients_that_stay() {
+    check_resumed_leader(&[]);
+}
+
+#[test]
+fn a_resumed_leader_sees_through_io_threads_that_clients_have_left() {
+    check_resumed_leader(&["--io-threads", "2"]);
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use super::sentinel::{Member, start_cluster};
 use crate::harness::{Client, eventually};
 
-/// Long enough for any step of a test. The quiet period is then 1.5 s.
-const LONG_HOLD: [&str; 2] = ["--sentinel-switch-hold-ms", "30000"];
+/// Long enough for any step of a test. The quiet period is then 0.5 s.
+const LONG_HOLD: [&str; 2] = ["--sentinel-switch-hold-ms", "10000"];
 
 fn subscribed(mut client: Client, command: &str) -> Client {
     assert!(client.ask(command).ends_with(" 1]"));
@@ -46,14 +46,15 @@ fn check_handover(options: &[&str], command: &str, listen: fn(&Member, &Member) 
         mut stays,
         mut early,
         mut late,
-    ] = [(); 7].map(|()| client_of(&leader, "any"));
-    let mut go_redis = client_of(&leader, "go-redis(,go1.24)");
+        mut silent,
+    ] = [(); 8].map(|()| Client::connect_tcp(leader.port));
     assert_eq!(multi.ask("MULTI"), "OK");
     assert_eq!(multi.ask("INCR resent"), "QUEUED");
 
     admin.tell(command);
     eventually("the transfer starts", || {
-        stays.ask("INFO replication").contains("waiting-for-sync")
+        let info = stays.ask("INFO replication");
+        !info.contains("no-failover") || info.contains("role:slave")
     });
     plain.tell("INCR resent");
     multi.tell("EXEC");
@@ -61,16 +62,17 @@ fn check_handover(options: &[&str], command: &str, listen: fn(&Member, &Member) 
         long.tell(&format!("APPEND resent {}", "x".repeat(10_000)));
     }
     stays.tell("INCR stays");
-    early.tell("INCR early");
+    early.tell("INCR resent");
     early.hang_up();
 
     assert!(listener.next().contains(&format!(" {} ", leader.port)));
-    go_redis.tell("INCR resent");
-    late.tell("INCR late");
-    late.hang_up();
-    assert_eq!([plain, multi, long, go_redis].map(leave), [""; 4]);
-    assert_eq!([stays, early, late].map(|mut it| it.next()), ["1"; 3]);
-    assert_eq!(follower.node.client().ask("EXISTS resent"), "0");
+    late.tell("INCR resent");
+    silent.tell("CLIENT REPLY OFF\r\nINCR silent");
+    assert_eq!([plain, multi, long, late, silent].map(leave), [""; 5]);
+    assert_eq!(early.rest(), b"");
+    assert_eq!(stays.next(), "1");
+    let counts = follower.node.client().ask("MGET resent silent");
+    assert_eq!(counts, "[nil 1]");
 }
 
 #[test]
@@ -101,6 +103,8 @@ fn without_a_listener_no_write_is_dropped() {
     let mut application = subscribed(follower.node.client(), "PSUBSCRIBE *");
     let mut writer = client_of(&leader, "go-redis");
     transfer_to(&follower);
+    // The old leader forwards this, so it knows of the new one.
+    assert_eq!(writer.ask("GET n"), "nil");
     writer.tell("INCR n");
     assert_eq!(leave(writer), ":1\r\n");
     assert_eq!(application.ask("PING x"), "[pong x]");

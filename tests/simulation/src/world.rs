@@ -6,6 +6,7 @@ mod clocks;
 mod disturbing;
 mod follower_reads;
 mod forwarding;
+mod leaving;
 mod logins;
 mod membership;
 mod moves;

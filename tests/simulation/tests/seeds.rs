@@ -172,6 +172,27 @@ fn locks_last_under_random_clock_steps_and_a_term_at_the_wall_clock_is_detected(
     }));
 }
 
+#[test]
+fn a_command_that_waited_across_a_leader_change_ends_with_its_client() {
+    for scenario in [
+        Scenario::ClientsLeavePausedLeader,
+        Scenario::ClientsLeaveInTransfer,
+        Scenario::ClientsLeaveFollower,
+    ] {
+        let symptom = "started after its client had gone";
+        assert_guarded(scenario, Regression::AbandonedCommandRuns, symptom);
+    }
+}
+
+#[test]
+fn a_resumed_leader_forwards_the_writes_of_clients_that_stay() {
+    assert_guarded(
+        Scenario::ClientsLeavePausedLeader,
+        Regression::WriteWithoutLease,
+        "is answered with UNKNOWN",
+    );
+}
+
 /// Asserts that each run of the scenario passes, and fails with this symptom without its fix.
 fn assert_guarded(scenario: Scenario, regression: Regression, symptom: &str) {
     let mut runs = staged(scenario, None);
@@ -240,6 +261,8 @@ fn staged(scenario: Scenario, mutant: Option<Mutant>) -> Vec<Run> {
         Scenario::UsersChange | Scenario::FirstPassword => 250,
         Scenario::OptionsDiffer | Scenario::SettingsWithoutQuorum => 250,
         Scenario::ClocksCorrected | Scenario::OneClockWrong | Scenario::StartedAhead => 250,
+        Scenario::ClientsLeavePausedLeader | Scenario::ClientsLeaveInTransfer => 250,
+        Scenario::ClientsLeaveFollower => 250,
         _ => 20,
     };
     let moments = (0..500).step_by(step_ms);

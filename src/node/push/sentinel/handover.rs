@@ -2,41 +2,33 @@
 //!
 //! When go-redis or node-redis hears of a new leader, it closes its connections to the old one and
 //! resends what is unanswered. So while any node has a subscriber to that news, the old leader
-//! *holds* its own clients' writes from before the election until a while after it, and drops those
-//! whose clients leave meanwhile. Nothing is then in flight, whichever node announces first.
+//! *holds* its own clients' writes from before the election until a while after it. To `waiting`,
+//! the hold is a part of the leader change, so it drops the writes of clients that leave meanwhile.
+//! Nothing is then in flight, whichever node announces first.
 //!
-//! A client that sends a write and closes without waiting must still be served. To tell the two
-//! apart, a *quiet period* precedes the election: by its end a client has its earlier replies, and
-//! is visibly waiting for the next one.
+//! A *quiet period* precedes the election, in which clients read the replies to their last writes.
 
 use std::time::{Duration, Instant};
 
 use holdfast_config::Config;
 
 use crate::client::registry::Registered;
+use crate::client::session::wait::Wait;
 use crate::client::session::{ReplyMode, Session};
 use crate::node::core::Core;
 use crate::node::exec::inspect;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
 
-/// The hold for clients that are not known to resend, as a part of `sentinel-switch-hold-ms`. Most
-/// of them stay, and so wait for all of it.
-const SHORT_HOLD_PERCENT: u32 = 25;
-/// The quiet period, likewise.
+/// The quiet period, as a part of `sentinel-switch-hold-ms`.
 const QUIET_PERCENT: u32 = 5;
-/// A client that stays this long after it has sent a write waits for the reply.
-const WAITING_PERCENT: u32 = 1;
-/// Prefixes of `CLIENT SETINFO LIB-NAME`: these libraries resend, and wait for every reply.
-const RESENDING_LIBRARIES: [&[u8]; 2] = [b"go-redis", b"node-redis"];
-/// Valkey GLIDE has no Sentinel mode, and its default timeout is shorter than a hold.
+/// Valkey GLIDE has no Sentinel mode, and its default timeout is shorter than a hold. Its name only
+/// saves it a delay.
 const EXEMPT_LIBRARY: &[u8] = b"Glide";
 
 /// The time in which a former leader holds its clients' writes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Hold {
-    /// When the successor was told to campaign. No node can have announced it earlier.
-    began: Instant,
     /// When the election ended.
     elected: Option<Instant>,
 }
@@ -58,11 +50,7 @@ pub(crate) fn quiet_period(core: &Core) -> Duration {
 /// Starts the hold, just before the election.
 pub(crate) fn begin_if_needed(core: &mut Core) {
     if is_needed(core) {
-        let began = clock::now();
-        core.process.topology_mut().hold = Some(Hold {
-            began,
-            elected: None,
-        });
+        core.process.topology_mut().hold = Some(Hold { elected: None });
     }
 }
 
@@ -81,85 +69,50 @@ pub(crate) fn on_transfer_ended(core: &mut Core) {
     }
 }
 
-/// Whether a connection is read further ahead than usual, so that the end of its input shows.
-pub(crate) fn reads_ahead(core: &Core, session: &Session) -> bool {
-    core.group.leadership().holds_commands() || hold_of(core, session).is_some()
-}
-
-/// Whether the election is still open. What a close means depends on its outcome, so a connection
-/// with a held write is not read until then.
-pub(crate) fn is_undecided(core: &Core, session: &Session) -> bool {
-    hold_of(core, session).is_some_and(|hold| hold.elected.is_none())
-}
-
 /// Whether any client's writes would still be held.
 pub(crate) fn is_holding(core: &Core) -> bool {
     let mut sessions = core.clients.sessions().iter();
     sessions.any(|session| hold_of(core, session).is_some())
 }
 
-/// Whether the command must wait. If so, the session is woken when it can run.
+/// What the command must wait for, if the hold applies to it.
 #[inline]
-pub(crate) fn holds(
+pub(crate) fn wait_of(
     core: &mut Core,
     session: &Session,
     command: &Registered,
     arguments: &[&[u8]],
-) -> bool {
-    core.process.topology().hold.is_some() && holds_unless_over(core, session, command, arguments)
+) -> Option<Wait> {
+    core.process.topology().hold?;
+    wait_unless_over(core, session, command, arguments)
 }
 
 #[cold]
-fn holds_unless_over(
+fn wait_unless_over(
     core: &mut Core,
     session: &Session,
     command: &Registered,
     arguments: &[&[u8]],
-) -> bool {
-    let Some(hold) = hold_of(core, session) else {
-        let is_over = |hold: &mut Hold| hold.remaining(core.config.sentinel.switch_hold).is_zero();
-        core.process.topology_mut().hold.take_if(is_over);
-        return false;
-    };
+) -> Option<Wait> {
+    let length = core.config.sentinel.switch_hold;
+    let is_over = |hold: &mut Hold| hold.remaining(length).is_zero();
+    core.process.topology_mut().hold.take_if(is_over);
+    let hold = hold_of(core, session)?;
     let writes =
         |command: &Registered, line: &[&[u8]]| inspect::writes_or_publishes(core, command, line);
     let registry = core.execution.registry();
     let is_held = inspect::any_about_to_run(registry, session, command, arguments, writes);
-    if is_held {
-        match hold.elected {
-            Some(_) => session.wake_in(hold.remaining(length_for(&core.config, session))),
-            None => core.clients.park(session.id),
-        }
-    }
-    is_held
-}
-
-/// Whether a client that has just closed its connection has left for the new leader, and will send
-/// its unanswered commands there.
-pub(crate) fn will_resend(core: &Core, session: &Session) -> bool {
-    let waiting_min = core.config.sentinel.switch_hold * WAITING_PERCENT / 100;
-    hold_of(core, session).is_some_and(|hold| {
-        is_known_to_resend(session) || session.active + waiting_min <= hold.began
+    is_held.then(|| match hold.elected {
+        Some(_) => Wait::SentinelHold(hold.remaining(length)),
+        None => Wait::Transfer,
     })
 }
 
 /// The hold, if it applies to this session now.
 fn hold_of(core: &Core, session: &Session) -> Option<Hold> {
     let hold = core.process.topology().hold?;
-    let remaining = hold.remaining(length_for(&core.config, session));
+    let remaining = hold.remaining(core.config.sentinel.switch_hold);
     (!remaining.is_zero() && applies_to(&core.config, session)).then_some(hold)
-}
-
-fn length_for(config: &Config, session: &Session) -> Duration {
-    match is_known_to_resend(session) {
-        true => config.sentinel.switch_hold,
-        false => config.sentinel.switch_hold * SHORT_HOLD_PERCENT / 100,
-    }
-}
-
-fn is_known_to_resend(session: &Session) -> bool {
-    let library = &session.library.0;
-    RESENDING_LIBRARIES.iter().any(|it| library.starts_with(it))
 }
 
 /// Whether the session may be that of a Sentinel client that wants its replies.

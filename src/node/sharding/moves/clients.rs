@@ -51,7 +51,7 @@ pub(super) fn resume(core: &mut Core) {
     }
 }
 
-/// Parks a command that must wait for the move. `checked` is the verdict of strict mode. It is
+/// Whether a command must wait for the move. `checked` is the verdict of strict mode. It is
 /// replaced by an error when the command has waited too long.
 #[cold]
 pub(crate) fn parks(
@@ -99,13 +99,11 @@ pub(crate) fn parks(
             return false;
         }
     }
-    // Each commit and each cron tick wakes it.
-    core.clients.park(session.id);
     true
 }
 
-/// On a target, parks a flush until the move has ended. The source may have given the staged keys
-/// away before its own flush, so they would survive both. `checked` is as for [`parks`].
+/// Whether a flush must wait on a target until the move has ended. The source may have given the
+/// staged keys away before its own flush, so they would survive both. `checked` is as for [`parks`].
 #[cold]
 pub(crate) fn parks_flush(
     core: &mut Core,
@@ -129,7 +127,6 @@ pub(crate) fn parks_flush(
         *checked = Err(ClusterError::Move(MoveError::Busy(map.shard)));
         return false;
     }
-    core.clients.park(session.id);
     true
 }
 

@@ -121,6 +121,15 @@ impl VirtualStream for Stream {
         self.with_pipe(self.end, |_| ()).is_err()
     }
 
+    fn has_hung_up(&self) -> bool {
+        !self.is_open()
+    }
+
+    fn unread_bytes(&self) -> u64 {
+        let unread = self.with_pipe(1 - self.end, |pipe| pipe.arrived.len() as u64);
+        unread.unwrap_or(0)
+    }
+
     fn close(&self) {
         let mut state = self.network.lock();
         let Some(connection) = state.connections.get_mut(&self.id) else {

@@ -65,6 +65,12 @@ pub enum Scenario {
     OneClockWrong,
     /// All nodes start once with their wall clocks hours ahead.
     StartedAhead,
+    /// Clients send writes to a paused leader. Some stay, and others resend to the next one.
+    ClientsLeavePausedLeader,
+    /// Sentinel clients close and resend when they hear of a transfer.
+    ClientsLeaveInTransfer,
+    /// A follower's clients close and resend during an election.
+    ClientsLeaveFollower,
 }
 
 impl Scenario {
@@ -89,6 +95,9 @@ impl Scenario {
         Self::ClocksCorrected,
         Self::OneClockWrong,
         Self::StartedAhead,
+        Self::ClientsLeavePausedLeader,
+        Self::ClientsLeaveInTransfer,
+        Self::ClientsLeaveFollower,
         Self::Moves(Hazard::SourceDies),
         Self::Moves(Hazard::TargetDies),
         Self::Moves(Hazard::WritesDuringMove),
@@ -153,12 +162,17 @@ impl World {
             Scenario::ClocksCorrected => self.clocks_corrected(leader, late_ms),
             Scenario::OneClockWrong => self.one_clock_wrong(leader, late_ms),
             Scenario::StartedAhead => self.started_ahead(late_ms),
+            Scenario::ClientsLeavePausedLeader => self.clients_leave_paused_leader(leader, late_ms),
+            Scenario::ClientsLeaveInTransfer => self.clients_leave_in_transfer(leader, late_ms),
+            Scenario::ClientsLeaveFollower => self.clients_leave_follower(leader, late_ms),
             Scenario::Moves(_) => {}
         }
         self.pass(REST_MS);
     }
 
     fn gap_in_an_epoch(&mut self, leader: u64, late_ms: u64) {
+        // This stands for a lease that expires between the check and the proposal.
+        Regression::choose_for_this_thread(Some(Regression::WriteWithoutLease));
         let id = FOUNDERS_COUNT + 1;
         let peer_address = address_of(id);
         self.change(leader, Change::Add { id, peer_address });

@@ -1,0 +1,205 @@
+//! Commands that cannot start yet. See "Waiting commands" in `docs/internals/invariants.md`.
+//!
+//! [`park`] records why a command waits, and arranges that its session is woken. The command stays
+//! in its connection's input or among its retries, and is dispatched again from the first step.
+//! That step is [`stop_if_abandoned`], the only place that decides whether it may still start.
+
+use holdfast_engine::command::Flags;
+use holdfast_wal::mutants::Regression;
+use tracing::info;
+
+use crate::client::blocked_timeout;
+use crate::client::forwarding::upstream::Upstream;
+use crate::client::registry::Found;
+use crate::client::session::wait::Wait;
+use crate::client::session::{ReplyMode, Session};
+use crate::node::core::Core;
+use crate::node::exec::dispatch::Flow;
+use crate::node::listeners::Listening;
+use crate::raft_group::read_index;
+
+/// Makes the session's current command wait.
+#[cold]
+pub(crate) fn park(core: &mut Core, session: &mut Session, wait: Wait) -> Flow {
+    session.waiting.reason = Some(wait);
+    // For a Sentinel client, the leader changes only when it hears of that.
+    if matches!(wait, Wait::SentinelHold(_)) {
+        overtake(session);
+    }
+    wake_after(core, session, wait);
+    Flow::Park
+}
+
+/// Like [`park`] with [`Wait::Replies`], which needs nothing of the core.
+pub(crate) const fn for_replies(session: &mut Session) -> Flow {
+    session.waiting.reason = Some(Wait::Replies);
+    Flow::Park
+}
+
+/// Arranges that the session is woken when the wait may be over.
+pub(crate) fn wake_after(core: &mut Core, session: &Session, wait: Wait) {
+    match wait {
+        // Its link wakes it, or the pause that has counted it.
+        Wait::Replies | Wait::Pause => {}
+        Wait::SentinelHold(remaining) => session.wake_in(remaining),
+        Wait::Migration => core.jobs.migrations_mut().add_waiting(session.id),
+        Wait::Applied(end) => read_index::wait_for(&mut core.group, end, session.id),
+        Wait::Leader(Some(backoff)) => {
+            core.clients.park(session.id);
+            session.wake_in(backoff);
+        }
+        // Each commit, leader change and cron tick wakes it, as does the end of its wait.
+        Wait::Reload
+        | Wait::Login
+        | Wait::Slots
+        | Wait::Transfer
+        | Wait::Capacity
+        | Wait::File
+        | Wait::Lease
+        | Wait::Expiry
+        | Wait::Index
+        | Wait::Leader(None) => core.clients.park(session.id),
+    }
+}
+
+/// Notes that a term has a leader. If it is a new one, every command that has reached this host and
+/// has not started has now waited across a leader change.
+pub(crate) fn on_leader(core: &mut Core, term: u64) {
+    if core.clients.note_led_term(term) {
+        core.clients.sessions_mut().iter_mut().for_each(overtake);
+        if let Some(listening) = core.process.listening_mut() {
+            listening.note_backlog();
+        }
+    }
+}
+
+/// Does the same for a new session whose connection was in the listen queue at that time.
+pub(crate) fn on_accepted(core: &mut Core, session: &mut Session) {
+    let listening = core.process.listening_mut().as_mut();
+    if listening.is_some_and(Listening::take_from_backlog) {
+        overtake(session);
+    }
+}
+
+fn overtake(session: &mut Session) {
+    // Only a client's own node sees it go.
+    if session.is_forwarded() || session.origin.is_internal() {
+        return;
+    }
+    let bytes = session.unexecuted_bytes();
+    if bytes > 0 || may_retry(session) {
+        session.waiting.overtaken_end = Some(session.usage.consumed_bytes() + bytes);
+    }
+}
+
+/// Forgets a leader change once all commands that waited across it have been answered.
+#[inline]
+pub(crate) fn forget_past_change(session: &mut Session) {
+    if session.waiting.overtaken_end.is_none() {
+        return;
+    }
+    // With TLS, less input arrives than the socket had counted.
+    if !has_overtaken_input(session) || session.unexecuted_bytes() == 0 {
+        session.waiting.overtaken_end = may_retry(session).then_some(0);
+    }
+}
+
+fn has_overtaken_input(session: &Session) -> bool {
+    let end = session.waiting.overtaken_end;
+    end.is_some_and(|end| session.usage.consumed_bytes() < end)
+}
+
+/// Whether a command that has left the input may be dispatched again.
+fn may_retry(session: &Session) -> bool {
+    session.blocked.is_some()
+        || session
+            .upstream
+            .as_deref()
+            .is_some_and(Upstream::has_pending)
+}
+
+/// Whether the connection is read further ahead than usual. A close shows only once all input
+/// before it has left the client's host.
+pub(crate) fn reads_ahead(session: &Session) -> bool {
+    matches!(session.waiting.reason, Some(Wait::Transfer | Wait::Lease))
+        || has_overtaken_input(session)
+}
+
+/// Whether the parked command may wait forever, and therefore ends with its client.
+pub(crate) fn ends_with_client(session: &Session) -> bool {
+    session.waiting.reason == Some(Wait::Pause)
+}
+
+/// Ends the session if this command must not start because its client has gone. Nothing behind the
+/// command runs either.
+#[inline]
+pub(crate) fn stop_if_abandoned(
+    core: &Core,
+    session: &mut Session,
+    line: &[&[u8]],
+) -> Option<Flow> {
+    let has_waited = session.waiting.reason.is_some()
+        || session.waiting.overtaken_end.is_some()
+        || has_left_without_leader(session);
+    if !has_waited {
+        return None;
+    }
+    let is_abandoned = needs_client(core, session, line) && session.has_gone();
+    let reason = session.waiting.reason.take();
+    is_abandoned.then(|| abandon(session, reason))
+}
+
+fn has_left_without_leader(session: &Session) -> bool {
+    let upstream = session.upstream.as_deref();
+    upstream.is_some_and(|one| one.has_left_while_waiting)
+}
+
+/// Whether a command may start only if its client is still there.
+#[cold]
+fn needs_client(core: &Core, session: &Session, line: &[&[u8]]) -> bool {
+    // With a leader, this command would have blocked, and ended with its client.
+    let would_have_blocked = has_left_without_leader(session)
+        && session.transaction.is_none()
+        && blocked_timeout::is_present(line);
+    ends_with_client(session) || would_have_blocked || may_be_resent(core, session, line)
+}
+
+/// Whether a client that has gone may have sent this command to the new leader.
+fn may_be_resent(core: &Core, session: &Session, line: &[&[u8]]) -> bool {
+    let is_overtaken = match session.progress.is_retrying() {
+        true => session.waiting.overtaken_end.is_some(),
+        false => has_overtaken_input(session),
+    };
+    // These do no harm, and may lead up to CLIENT REPLY OFF.
+    let only_sets_up = || match core.execution.registry().find(line) {
+        Found::Command(command) => {
+            command.has(Flags::CHANGES_CONNECTION) || command.has(Flags::SETS_UP_SESSION)
+        }
+        Found::UnknownCommand | Found::UnknownSubcommand(_) => false,
+    };
+    is_overtaken
+        && session.reply_mode == ReplyMode::On
+        && !only_sets_up()
+        && !Regression::AbandonedCommandRuns.is_enabled()
+}
+
+#[cold]
+fn abandon(session: &mut Session, reason: Option<Wait>) -> Flow {
+    if let Some(upstream) = &mut session.upstream {
+        // A client that has only half-closed gets the replies to its earlier commands.
+        let is_retrying = session.progress.is_retrying();
+        if !upstream.has_no_pending_replies() || !is_retrying && upstream.has_pending() {
+            return for_replies(session);
+        }
+        upstream.retries.clear();
+    }
+    if session.waiting.overtaken_end.is_some() {
+        info!(
+            id = session.id.0,
+            waited_for = ?reason,
+            "dropped the waiting commands of a client that left during a leader change"
+        );
+    }
+    session.close_after_replies();
+    Flow::Stop
+}
