@@ -7,6 +7,7 @@
 //! - `forwarded`: the leader's session for that client.
 //! - `frame`, `report`: what the leader sends back.
 //! - `receipt`: the copy of those frames in the log, which outlives the leader.
+//! - `busy_script`: a script that must not go to the next leader.
 //! - `mirror`: the follower's copy of the session state at the leader.
 //! - `config_set`, `array_reply`: the follower's part of a forwarded CONFIG SET, also in a transaction.
 //! - `read_rounds`: the requests for a read index that a follower's clients share.
@@ -15,6 +16,7 @@
 //! - `dedicated`: the connection per client that nodes of format level 1 use.
 
 mod array_reply;
+pub(crate) mod busy_script;
 mod config_set;
 pub(crate) mod dedicated;
 pub(crate) mod forwarded;

@@ -14,6 +14,7 @@ use crate::node::core::Core;
 use crate::node::exec::internal;
 use crate::node::exec::scripts::run::{self, ScriptFlags, Start};
 use crate::node::exec::scripts::{kept, sandbox_limits};
+use crate::node::routing::busy;
 
 /// The scripting commands.
 pub const COMMANDS: &[Command<ServerHandler>] = &[EVAL, EVALSHA, EVAL_RO, EVALSHA_RO, SCRIPT];
@@ -487,10 +488,11 @@ pub(super) fn end_running(
         .as_ref()
         .ok_or(CommandError::NotBusy)?;
     if suspended.kind() != kind {
-        return Err(CommandError::Busy(suspended.kind().name()));
+        let error = CommandError::Busy(suspended.kind().name());
+        return Err(busy::name_leader(core, session, error));
     }
     if suspended.running.wrote && !suspended.running.is_atomic(&core.execution) {
-        return Err(CommandError::Unkillable);
+        return Err(busy::name_leader(core, session, CommandError::Unkillable));
     }
     suspended.kill();
     session.out.reply.ok();

@@ -68,6 +68,15 @@ pub(crate) async fn run(shared: Shared) {
     }
 }
 
+/// What `/ready` would explain now, on a node that has been running for a while.
+#[cfg(feature = "simulation")]
+pub(crate) fn why_not_ready(core: &Core) -> Option<String> {
+    let status = core.group.raft().status();
+    let raft = cluster::raft(core, &status);
+    let checked = readiness::check(core, &status, &raft, &mut lag::Lag::default());
+    checked.err().map(|it| it.message)
+}
+
 /// Passes the options and the users on. Called whenever either changes, so that a password stops
 /// working for HTTP when it does for AUTH.
 pub(crate) fn configure(core: &Core) {

@@ -16,6 +16,7 @@
 //! - `read_index`: makes one command wait for the leader's read index.
 //! - `redirect`: registers the target of CLIENT TRACKING REDIRECT with the leader.
 //! - `scripts`: gives the leader the scripts that a connection has sent earlier.
+//! - `busy`: what followers and their clients are told about a script that blocks the leader.
 //! - `settings`: splits CONFIG SET between this node and the leader.
 //! - `counts`: fetches the leader's counters for INFO.
 //! - `host`: what a link to the leader needs from this node.
@@ -30,6 +31,7 @@
 
 pub(crate) mod accept;
 mod admission;
+pub(crate) mod busy;
 mod counts;
 mod follower_reads;
 pub(crate) mod host;

@@ -206,6 +206,11 @@ impl Node {
         self.with_core(|core| crate::node::logins::check::lacks_quorum(core))
     }
 
+    /// Why `/ready` would fail, if it would.
+    pub fn why_not_ready(&self) -> Option<String> {
+        self.with_core(|core| crate::node::monitoring::why_not_ready(core))
+    }
+
     /// Sets the wall clock forward, or back if `ms` is negative.
     pub const fn step_wall_clock(&mut self, ms: i64) {
         self.wall_clock.step(ms);

@@ -155,6 +155,12 @@ pub enum Regression {
     FramesCompleteTogether,
     /// `logins-unchecked`: a node decides logins by its own users, however far it is behind.
     LoginsUnchecked,
+    /// `silent-trunk-kept`: a follower keeps a trunk that carries nothing while Raft hears the leader.
+    SilentTrunkKept,
+    /// `ready-without-route`: a follower that cannot connect to its leader is ready.
+    ReadyWithoutRoute,
+    /// `busy-script-retried`: a follower sends a script that was busy to the next leader.
+    BusyScriptRetried,
     /// `member-lacks-database`: a leader writes to any of its databases, and a member stops at one that it lacks.
     MemberLacksDatabase,
     /// `forwarded-select-fails`: a leader that lacks the database of a follower's client runs its commands in another.
@@ -217,6 +223,9 @@ impl Regression {
             "zeros-erase-frame" => Some(Self::ZerosEraseFrame),
             "frames-complete-together" => Some(Self::FramesCompleteTogether),
             "logins-unchecked" => Some(Self::LoginsUnchecked),
+            "silent-trunk-kept" => Some(Self::SilentTrunkKept),
+            "ready-without-route" => Some(Self::ReadyWithoutRoute),
+            "busy-script-retried" => Some(Self::BusyScriptRetried),
             "member-lacks-database" => Some(Self::MemberLacksDatabase),
             "forwarded-select-fails" => Some(Self::ForwardedSelectFails),
             "pending-setting-forgotten" => Some(Self::PendingSettingForgotten),

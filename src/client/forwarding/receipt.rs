@@ -97,6 +97,10 @@ impl Journal {
         }
     }
 
+    pub(crate) const fn trunk(&self) -> TrunkId {
+        self.trunk
+    }
+
     pub(crate) const fn channel(&self) -> &Channel {
         &self.channel
     }

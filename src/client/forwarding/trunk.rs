@@ -13,10 +13,11 @@ use std::time::Duration;
 
 use holdfast_net::Stream;
 use holdfast_net::mux::{Channel, Multiplexer};
-use holdfast_wal::mutants::{Mutant, has};
+use holdfast_wal::mutants::{Mutant, Regression, has};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::busy_script::BusyScript;
 use super::read_rounds::{ReadGrant, ReadRounds};
 use super::receipt::{Receipt, Undelivered};
 use super::survey::{Found, Survey};
@@ -36,6 +37,10 @@ pub(crate) enum Message {
     Accepted,
     /// From the leader: it has stepped down, and only delivers the remaining replies.
     Retired,
+    /// From the leader, in place of a keep-alive: nothing has arrived for a long time.
+    Unheard,
+    /// From the leader: a script of this trunk has exceeded `busy-reply-threshold`, or has ended.
+    Busy(Option<BusyScript>),
     /// From the follower: end this earlier trunk, and log its end mark.
     Resolve(TrunkId),
     /// A survey, with a number that its answer repeats.
@@ -127,6 +132,7 @@ pub(crate) struct Trunk {
     pub(crate) multiplexer: Multiplexer,
     pub(crate) read_rounds: ReadRounds,
     pub(crate) user_checks: UserChecks,
+    pub(crate) busy_script: RefCell<Option<BusyScript>>,
     is_retired: Cell<bool>,
     resolution: Cell<Resolution>,
     /// By channel.
@@ -144,6 +150,7 @@ impl Trunk {
             multiplexer,
             read_rounds: ReadRounds::default(),
             user_checks: UserChecks::default(),
+            busy_script: RefCell::default(),
             is_retired: Cell::new(false),
             resolution: Cell::new(Resolution::NotNeeded),
             undelivered: RefCell::default(),
@@ -238,6 +245,14 @@ impl TrunkChannel {
 
     pub(super) fn trunk(&self) -> &Trunk {
         &self.trunk
+    }
+
+    /// The script of this channel that was busy when the leader was last heard.
+    pub(super) fn busy_script(&self) -> Option<BusyScript> {
+        let script = self.trunk.busy_script.borrow().clone();
+        script.filter(|it| {
+            it.channel == self.channel.id() && !Regression::BusyScriptRetried.is_enabled()
+        })
     }
 
     /// Passes the client's half-close on to the leader.

@@ -1,9 +1,11 @@
 //! [`Trunks`]: the trunks that this node has opened as a follower, and accepted as a leader.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use holdfast_net::mux::Multiplexer;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::survey::OpenSurveys;
 use super::trunk::{Message, Trunk, TrunkId};
@@ -27,6 +29,16 @@ pub(crate) struct AcceptedTrunk {
     pub(crate) may_have_listeners: bool,
 }
 
+/// This node hears from a leader, but has no route to it.
+#[derive(Debug)]
+pub(crate) struct Outage {
+    pub(crate) since: Instant,
+    /// Why the last attempt to connect has failed.
+    pub(crate) error: Option<String>,
+    /// Whether the server log has it.
+    pub(crate) is_reported: bool,
+}
+
 /// All trunks of this node.
 #[derive(Debug, Default)]
 pub(crate) struct Trunks {
@@ -34,6 +46,7 @@ pub(crate) struct Trunks {
     opened: Vec<Rc<Trunk>>,
     /// The leader that has turned out to be of format level 1.
     dedicated_leader: Option<u64>,
+    pub(crate) outage: Option<Outage>,
     accepted: Vec<AcceptedTrunk>,
     /// The trunks whose end marks this leader has yet to log.
     pub(crate) marks_due: Vec<TrunkId>,
@@ -54,7 +67,13 @@ impl Trunks {
         (newest.leader == leader && newest.is_usable()).then(|| Route::Trunk(Rc::clone(newest)))
     }
 
+    /// The outage, if it has lasted this long.
+    pub(crate) fn outage_of(&self, time: Duration) -> Option<&Outage> {
+        self.outage.as_ref().filter(|it| it.since.elapsed() >= time)
+    }
+
     pub(crate) fn set_route(&mut self, leader: u64, route: Route) {
+        self.outage = None;
         self.opened.iter().for_each(|earlier| earlier.retire());
         match route {
             Route::Trunk(trunk) => self.opened.push(trunk),

@@ -11,6 +11,7 @@ use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{NO_COMMAND, Reads, Requirements, Session};
 use crate::node::changes;
 use crate::node::core::Core;
+use crate::node::routing::busy;
 use crate::node::tasks::eviction::{self, Headroom};
 use crate::node::users;
 use crate::node::{log_space, logins, probes, source, topology};
@@ -179,7 +180,8 @@ fn check_availability(
         && !command.has(Flags::ALLOW_BUSY)
         && !(session.is_forwarded() && command.has(Flags::SETS_UP_SESSION))
     {
-        return Err(Refusal::Busy(CommandError::Busy(kind.name())));
+        let error = CommandError::Busy(kind.name());
+        return Err(Refusal::Busy(busy::name_leader(core, session, error)));
     }
     Ok(())
 }
@@ -271,13 +273,19 @@ fn check_phase(core: &Core, command: &Registered) -> Result<(), Refusal> {
 }
 
 /// With `replica-serve-stale-data no`, a node without a quorum refuses PING, so that readiness
-/// probes fail, and the reads that it would answer from its own data.
+/// probes fail, and the reads that it would answer from its own data. A follower that cannot connect
+/// to its leader refuses PING too.
 fn check_staleness(core: &Core, session: &Session, command: &Registered) -> Result<(), Refusal> {
     if core.config.redis_replication.serves_stale_data {
         return Ok(());
     }
     let is_local_read = session.reads == Reads::Stale && command.has(Flags::READONLY);
-    if (is_local_read || command.rules.routing == Routing::Probes) && probes::lacks_quorum(core) {
+    let is_probe = command.rules.routing == Routing::Probes;
+    let outage = core
+        .clients
+        .trunks()
+        .outage_of(core.config.forwarding.leader_wait);
+    if (is_local_read || is_probe) && probes::lacks_quorum(core) || is_probe && outage.is_some() {
         return Err(Refusal::PrimaryDown);
     }
     Ok(())

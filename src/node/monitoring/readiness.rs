@@ -6,6 +6,7 @@
 
 use holdfast_http::report::{NotReady, RaftState, Role};
 use holdfast_raft::Status;
+use holdfast_wal::mutants::Regression;
 
 use super::lag::{Lag, Positions};
 use crate::node::core::Core;
@@ -42,6 +43,7 @@ pub(super) fn check(
     }
     check_replication(core, status, raft)?;
     check_caught_up(core, status, lag)?;
+    check_route(core)?;
     if core.jobs.is_loading_import() {
         fail(
             "loading",
@@ -131,6 +133,21 @@ fn check_replication(core: &Core, status: &Status, raft: &RaftState) -> Result<(
             )
         }
     }
+}
+
+/// The leader opens Raft's connections, and a follower its trunk, so one may work without the other.
+/// Every leader change is a short outage, which only delays commands.
+fn check_route(core: &Core) -> Result<(), NotReady> {
+    let outage = core
+        .clients
+        .trunks()
+        .outage_of(core.group.raft().leader_timeout());
+    let Some(outage) = outage.filter(|_| !Regression::ReadyWithoutRoute.is_enabled()) else {
+        return Ok(());
+    };
+    let error = outage.error.as_deref().unwrap_or("it has not answered");
+    let message = format!("the node hears from the leader, but cannot connect to it: {error}");
+    Err(NotReady::new("no-leader", message))
 }
 
 fn check_caught_up(core: &Core, status: &Status, lag: &Lag) -> Result<(), NotReady> {

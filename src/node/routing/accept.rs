@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::warn;
 
-use super::trunk::{leader, resolve};
+use super::trunk::{leader, resolve, silence};
 use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::rule::digest_of;
 use crate::client::forwarding::dedicated;
@@ -33,7 +33,13 @@ const LABEL_BYTES_MAX: usize = 1 << 10;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged)]
 pub(super) enum Introduction {
-    Trunk { trunk: TrunkId },
+    Trunk {
+        trunk: TrunkId,
+    },
+    /// Asks whether the command thread runs, because this trunk is silent.
+    Probe {
+        probe: TrunkId,
+    },
     Dedicated(ClientIdentity),
 }
 
@@ -119,6 +125,7 @@ fn accept(shared: &Shared, link: ClientLink) -> io::Result<()> {
             let driver = Driver::new(stream, link.early);
             tokio::task::spawn_local(leader::serve(Rc::clone(shared), link.from, trunk, driver));
         }
+        Introduction::Probe { .. } => drop(tokio::task::spawn_local(silence::answer_probe(stream))),
         Introduction::Dedicated(identity) => {
             let stream = stream.allow_backpressure()?;
             close_earlier_session(&mut shared.borrow_mut(), &identity);

@@ -88,6 +88,53 @@ fn subscriber_mode_follows_what_the_leader_has_accepted() {
 }
 
 #[test]
+fn a_busy_script_names_its_leader_and_ends_with_it() {
+    const ENDLESS: &str = "EVAL \"redis.call('INCR', 'n') while true do end\" 0";
+    for (request, queued) in [
+        (ENDLESS.to_owned(), &[][..]),
+        (format!("ONCE op 60000 {ENDLESS}"), &[]),
+        (format!("MULTI\r\n{ENDLESS}\r\nEXEC"), &["OK", "QUEUED"]),
+    ] {
+        let [mut leader, follower, other] = cluster(&["--busy-reply-threshold", "1"]);
+        let [mut caller, mut operator] = [follower.client(), other.client()];
+        let advice = format!("only to node {} at ", leader.client().info("raft_node_id"));
+        caller.tell(&format!("{request}\r\nEXISTS n"));
+        eventually("it is busy", || operator.ask("GET n").starts_with("BUSY"));
+        for (command, code) in [
+            ("GET n", "BUSY"),
+            ("FUNCTION KILL", "BUSY"),
+            ("SCRIPT KILL", "UNKILLABLE"),
+        ] {
+            let reply = operator.ask(command);
+            assert!(
+                reply.starts_with(code) && reply.contains(&advice),
+                "{reply}"
+            );
+        }
+        leader.client().tell("SHUTDOWN NOSAVE");
+        leader.await_exit();
+        for reply in queued {
+            assert_eq!(caller.next(), *reply);
+        }
+        let reply = caller.next();
+        assert!(reply.starts_with("ERR Script stopped"), "{reply}");
+        assert_eq!(caller.next(), "0");
+        expect(&mut operator, &[("INCR n", "1")]);
+    }
+}
+
+#[test]
+fn a_long_command_does_not_cost_a_follower_its_connection_to_the_leader() {
+    let [leader, follower, _other] = cluster(&["--enable-debug-command", "yes"]);
+    // A monitor is closed with that connection.
+    let mut monitor = follower.client();
+    expect(&mut monitor, &[("MONITOR", "OK")]);
+    expect(&mut leader.client(), &[("DEBUG SLEEP 4.5", "OK")]);
+    expect(&mut follower.client(), &[("INCR n", "1")]);
+    assert!(monitor.next().contains("INCR"));
+}
+
+#[test]
 fn client_list_and_kill_reach_the_clients_of_all_nodes() {
     let hosts = cluster(&[]);
     let names_at = |at: usize, command: &str| {

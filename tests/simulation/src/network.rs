@@ -65,6 +65,8 @@ struct Pipe {
     flying_bytes: usize,
     /// Latency in addition to that of the link.
     extra_ms: u64,
+    /// Whatever is sent is swallowed, also the end of the stream.
+    is_muted: bool,
     arrived: VecDeque<u8>,
     has_ended: bool,
     reader: Option<Waker>,
@@ -115,6 +117,8 @@ struct State {
     sent: BTreeMap<u64, Sent>,
     /// The writes to other groups, while they are recorded.
     recorded: Option<Vec<Vec<u8>>>,
+    /// The node whose name look-ups fail.
+    unresolvable: Option<u64>,
 }
 
 /// An amount of traffic.
@@ -137,6 +141,14 @@ pub enum Parting {
     Process,
     /// The machine loses power, and its peers are not notified.
     Machine,
+}
+
+/// The directions in which a connection carries nothing, as its caller sees them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Muted {
+    Requests,
+    Replies,
+    Both,
 }
 
 /// The address of a node.
@@ -163,6 +175,7 @@ impl Network {
             listeners: BTreeMap::new(),
             sent: BTreeMap::new(),
             recorded: None,
+            unresolvable: None,
         })))
     }
 
@@ -233,6 +246,21 @@ impl Network {
         for connection in connections.filter(|it| it.nodes == [caller, callee]) {
             connection.pipes[0].extra_ms = extra_ms;
         }
+    }
+
+    /// Makes the connections that `caller` has opened to `callee` swallow their data. New ones work.
+    pub(crate) fn mute(&self, caller: u64, callee: u64, muted: Muted) {
+        let mut state = self.lock();
+        let connections = state.connections.values_mut();
+        for connection in connections.filter(|it| it.nodes == [caller, callee]) {
+            connection.pipes[0].is_muted |= muted != Muted::Replies;
+            connection.pipes[1].is_muted |= muted != Muted::Requests;
+        }
+    }
+
+    /// Keeps one node from opening connections. It still accepts them.
+    pub(crate) fn set_unresolvable(&self, node: Option<u64>) {
+        self.lock().unresolvable = node;
     }
 
     /// Disconnects a crashed node. Call this before dropping its tasks.
@@ -420,6 +448,9 @@ impl State {
             return;
         };
         let pipe = &mut connection.pipes[end];
+        if pipe.is_muted {
+            return;
+        }
         let due = due.saturating_add(pipe.extra_ms);
         let before = pipe.flying.back().map_or(0, |(due, _)| *due);
         if let Piece::Bytes(bytes) = &piece {

@@ -14,6 +14,7 @@ mod observer;
 mod options;
 mod pending;
 mod restarts;
+mod serving;
 mod shards;
 mod staged;
 mod topology;

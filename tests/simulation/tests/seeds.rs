@@ -83,6 +83,33 @@ fn a_first_password_closes_a_follower_that_is_behind() {
 }
 
 #[test]
+fn a_trunk_that_carries_nothing_is_replaced_and_its_writes_run_once() {
+    assert_guarded(
+        Scenario::LinksFallSilent,
+        Regression::SilentTrunkKept,
+        "UNKNOWN no reply",
+    );
+}
+
+#[test]
+fn a_follower_that_cannot_connect_to_its_leader_is_not_ready() {
+    assert_guarded(
+        Scenario::FollowerCannotDial,
+        Regression::ReadyWithoutRoute,
+        "is None, and not",
+    );
+}
+
+#[test]
+fn an_endless_script_ends_with_its_leader() {
+    assert_guarded(
+        Scenario::EndlessScript,
+        Regression::BusyScriptRetried,
+        "UNKNOWN no reply",
+    );
+}
+
+#[test]
 fn no_member_stops_at_a_database_that_it_lacks() {
     assert_guarded(
         Scenario::OptionsDiffer,
@@ -258,6 +285,7 @@ fn staged(scenario: Scenario, mutant: Option<Mutant>) -> Vec<Run> {
         Scenario::SessionsExpire | Scenario::FollowerAppliesFirst => 250,
         // These wait for each of their steps.
         Scenario::SnapshotOvertakesLog | Scenario::PromotionInOneLog => 250,
+        Scenario::LinksFallSilent | Scenario::FollowerCannotDial | Scenario::EndlessScript => 250,
         Scenario::UsersChange | Scenario::FirstPassword => 250,
         Scenario::OptionsDiffer | Scenario::SettingsWithoutQuorum => 250,
         Scenario::ClocksCorrected | Scenario::OneClockWrong | Scenario::StartedAhead => 250,

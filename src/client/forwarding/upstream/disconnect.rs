@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::request::{Pending, RetriedCommand};
 use super::{Effect, Link, Request, Retry, Upstream};
+use crate::client::forwarding::busy_script::ABANDONED;
 use crate::client::forwarding::host::Host;
 use crate::client::forwarding::link_state::Disconnect;
 use crate::client::forwarding::trunk::Recovery;
@@ -88,6 +89,7 @@ impl Upstream {
     pub(super) fn requeue(&mut self, host: &mut impl Host, session: &mut Session) {
         let mut at = 0;
         let mut retries = VecDeque::new();
+        let busy = self.link.busy_script();
         for pending in std::mem::take(&mut self.pending) {
             let from = at + pending.state_bytes;
             at += pending.bytes;
@@ -95,6 +97,15 @@ impl Upstream {
                 Request::Command(forwarded) => {
                     let encoded = self.commands.get(from..at).unwrap_or_default();
                     let mut commands = read_commands(encoded);
+                    if let Some(busy) = &busy
+                        && commands.iter().any(|line| busy.is_called_by(line))
+                    {
+                        host.count_error(ABANDONED);
+                        (self.blocked_since, self.rewritten) = (None, None);
+                        let reply = Retry::Local(format!("-{ABANDONED}\r\n").into());
+                        retries.extend((!forwarded.is_silent).then_some(reply));
+                        continue;
+                    }
                     let whole = forwarded.session_changes.and_then(|it| it.whole_command());
                     let Some(command) = self.rewritten.take().or(whole).or_else(|| commands.pop())
                     else {

@@ -2,6 +2,7 @@
 
 use holdfast_net::Stream;
 
+use crate::client::forwarding::busy_script::BusyScript;
 use crate::client::forwarding::dedicated::Dedicated;
 use crate::client::forwarding::trunk::TrunkChannel;
 
@@ -15,6 +16,14 @@ pub(crate) enum Link {
 }
 
 impl Link {
+    /// The client's script that the leader has reported as busy.
+    pub(super) fn busy_script(&self) -> Option<BusyScript> {
+        match self {
+            Self::Channel(channel) => channel.busy_script(),
+            Self::None | Self::Dedicated(_) => None,
+        }
+    }
+
     /// The stream, once it can be used.
     pub(super) const fn stream(&self) -> Option<&Stream> {
         match self {

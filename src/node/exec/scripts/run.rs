@@ -24,6 +24,7 @@ use crate::node::exec::{admission, blocking, call, once};
 use crate::node::execution::Execution;
 use crate::node::log_space::{self, NO_ROOM, SMALL_WRITE_BYTES};
 use crate::node::push::tracking;
+use crate::node::routing::busy;
 use crate::node::sharding;
 use crate::node::sharding::strict::{self, Placement};
 use crate::node::tasks::eviction;
@@ -231,6 +232,7 @@ pub(crate) fn start(
         }
         Step::Suspended => {
             blocking::block_for_work(core, session, start.command);
+            busy::announce_start(core, session, start.command);
             let suspended = Suspended::new(vm, running, session, start.name, start.command);
             suspended::suspend(core, suspended);
             Ok(())

@@ -18,6 +18,8 @@ use crate::client::session::{OwnedCommand, Session};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::transaction::{self, Ending, Progress};
 use crate::node::exec::{blocking, completion, dispatch, once};
+use crate::node::routing::busy;
+use crate::platform::simulation;
 
 /// How long a suspended script runs before the sockets are served again.
 const SLICE: Duration = Duration::from_millis(5);
@@ -129,6 +131,7 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
         session
     });
     blocking::forget_blocked(core, &mut session);
+    busy::announce_end(core, &session);
     let reply_start = session.out.reply.len();
     if let Some(progress) = &progress {
         session.out.reply.raw(&progress.partial);
@@ -184,8 +187,12 @@ pub(crate) async fn run(shared: Shared) {
     loop {
         wait_for_suspension(&shared).await;
         while needs_another_slice(&shared) {
-            // Tokio's `yield_now` also polls the sockets before this task runs again.
-            tokio::task::yield_now().await;
+            match simulation::is_running() {
+                // The simulated clock advances only while all tasks wait.
+                true => tokio::time::sleep(SLICE * 10).await,
+                // Tokio's `yield_now` also polls the sockets before this task runs again.
+                false => tokio::task::yield_now().await,
+            }
         }
     }
 }

@@ -7,12 +7,15 @@ use std::time::Duration;
 use bytes::BytesMut;
 use holdfast_net::Stream;
 use holdfast_net::mux::{Driver, Event};
+use holdfast_wal::mutants::Regression;
 use tokio::sync::oneshot;
-use tracing::debug;
+use tokio::time::Instant;
+use tracing::{debug, warn};
 
+use super::silence::{SILENCE_MAX, Watchdog};
 use super::{keep_alive_timer, resolve};
 use crate::client::forwarding::trunk::{KEEP_ALIVE_INTERVAL, Message, Trunk, TrunkId};
-use crate::client::forwarding::trunks::Route;
+use crate::client::forwarding::trunks::{Outage, Route};
 use crate::node::connection::survey;
 use crate::node::core::{Core, Shared};
 use crate::node::push::sentinel;
@@ -32,11 +35,14 @@ pub(crate) async fn run(shared: Shared) {
     loop {
         let unconnected = unconnected_leader(&shared.borrow());
         let mut pause = KEEP_ALIVE_INTERVAL;
+        track_outage(&mut shared.borrow_mut(), unconnected);
         if let Some(leader) = unconnected {
+            let wait = shared.borrow().group.raft().scale_timeout(SILENCE_MAX);
             let opened = tokio::select! {
                 biased;
                 opened = open(&shared, leader) => opened,
                 () = until_replaced(&shared, leader) => continue,
+                () = tokio::time::sleep(wait) => Err(io::ErrorKind::TimedOut.into()),
             };
             match opened {
                 Ok(route) => {
@@ -44,7 +50,7 @@ pub(crate) async fn run(shared: Shared) {
                     backoff = BACKOFF_MIN;
                     continue;
                 }
-                Err(error) => debug!(leader, %error, "cannot connect to the leader"),
+                Err(error) => note_failure(&mut shared.borrow_mut(), leader, &error),
             }
             (pause, backoff) = (backoff, (backoff * 2).min(KEEP_ALIVE_INTERVAL));
         }
@@ -65,6 +71,34 @@ fn live_leader(core: &Core) -> Option<u64> {
 /// The leader, if it is another node and clients have no route to it.
 fn unconnected_leader(core: &Core) -> Option<u64> {
     live_leader(core).filter(|leader| core.clients.trunks().route_to(*leader).is_none())
+}
+
+/// Begins, continues or ends the time in which this node has a leader and no route to it.
+fn track_outage(core: &mut Core, unconnected: Option<u64>) {
+    let outage = &mut core.clients.trunks_mut().outage;
+    *outage = unconnected.map(|_| {
+        outage.take().unwrap_or_else(|| Outage {
+            since: Instant::now(),
+            error: None,
+            is_reported: false,
+        })
+    });
+}
+
+fn note_failure(core: &mut Core, leader: u64, error: &io::Error) {
+    debug!(leader, %error, "cannot connect to the leader");
+    let wait = core.config.forwarding.leader_wait;
+    let Some(outage) = &mut core.clients.trunks_mut().outage else {
+        return;
+    };
+    outage.error = Some(error.to_string());
+    if outage.since.elapsed() >= wait && !std::mem::replace(&mut outage.is_reported, true) {
+        warn!(
+            leader, %error,
+            "this node hears from the leader but cannot connect to it, and refuses commands; \
+             check that it can resolve and reach the leader's peer address"
+        );
+    }
 }
 
 /// Returns when `leader` no longer leads.
@@ -107,22 +141,33 @@ async fn drive(shared: Shared, trunk: Rc<Trunk>, mut driver: Driver) {
     let changed = shared.borrow().clients.trunks().changed();
     let mut keep_alive = keep_alive_timer();
     let requests = tokio::task::spawn_local(request_read_rounds(Rc::clone(&trunk)));
+    let mut watchdog = Watchdog::default();
     let reason = loop {
         tokio::select! {
             biased;
             event = driver.next() => match event {
-                Ok(Event::Message(json)) => on_message(&mut shared.borrow_mut(), &trunk, &json),
+                Ok(Event::Message(json)) => {
+                    on_message(&mut shared.borrow_mut(), &trunk, &mut watchdog, &json);
+                }
                 Ok(Event::Opened(..)) => break "the leader has opened a channel".to_owned(),
                 Err(error) => break error.to_string(),
             },
-            _ = keep_alive.tick() => trunk.multiplexer.send(&[]),
+            _ = keep_alive.tick() => {
+                trunk.multiplexer.send(&[]);
+                if watchdog.is_dead(&shared, &trunk, driver.silence())
+                    && !Regression::SilentTrunkKept.is_enabled()
+                {
+                    warn!(leader = trunk.leader, "replacing a silent connection to the leader");
+                    break "it carries nothing".to_owned();
+                }
+            }
             () = changed.notified() => {}
         }
         let leads = live_leader(&shared.borrow()) == Some(trunk.leader);
         if !trunk.is_usable() && !trunk.multiplexer.has_channels() {
             break "its last client has moved".to_owned();
         }
-        // While Raft hears the leader, silence here only means that a command is slow.
+        // While Raft hears the leader, silence may only mean that a command is slow.
         let is_superseded = !leads || !trunk.is_usable();
         let silence_max = shared
             .borrow()
@@ -152,8 +197,10 @@ async fn request_read_rounds(trunk: Rc<Trunk>) {
     }
 }
 
-fn on_message(core: &mut Core, trunk: &Trunk, json: &[u8]) {
+fn on_message(core: &mut Core, trunk: &Trunk, watchdog: &mut Watchdog, json: &[u8]) {
     match Message::parse(json) {
+        Some(Message::Unheard) => watchdog.note_complaint(),
+        Some(Message::Busy(script)) => *trunk.busy_script.borrow_mut() = script,
         Some(Message::Retired) => {
             trunk.retire();
             core.clients.trunks().changed().notify_waiters();

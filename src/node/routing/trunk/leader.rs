@@ -10,6 +10,7 @@ use holdfast_raft::PeerStatus;
 use tokio::time::Instant;
 use tracing::{debug, info};
 
+use super::silence::KeepAlives;
 use super::{keep_alive_timer, resolve};
 use crate::client::forwarding::forwarded::OnTrunk;
 use crate::client::forwarding::receipt::Journal;
@@ -48,7 +49,7 @@ pub(in crate::node::routing) async fn serve(
         may_have_listeners: true,
     };
     shared.borrow_mut().clients.trunks_mut().accept(trunk);
-    let mut keep_alive = keep_alive_timer();
+    let (mut keep_alive, mut keep_alives) = (keep_alive_timer(), KeepAlives::default());
     let error = loop {
         let event = tokio::select! {
             biased;
@@ -58,7 +59,7 @@ pub(in crate::node::routing) async fn serve(
                     info!(node = follower, "a follower is silent: closing its clients' sessions");
                     return;
                 }
-                driver.multiplexer().send(&[]);
+                keep_alives.send(&driver);
                 continue;
             }
         };
@@ -149,6 +150,8 @@ fn on_message(core: &mut Core, origin: (u64, Multiplexer), json: &[u8]) {
             Message::Accepted
             | Message::Transferring
             | Message::Retired
+            | Message::Unheard
+            | Message::Busy(_)
             | Message::GrantsReads
             | Message::ChecksUsers
             | Message::UserChecked(_)

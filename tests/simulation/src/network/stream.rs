@@ -198,7 +198,10 @@ pub struct SimulatedDial {
 
 impl Dial for SimulatedDial {
     fn dial(&self, address: &str) -> Dialing {
-        let stream = node_of(address).map(|to| self.call(to));
+        let resolves = self.network.lock().unresolvable != Some(self.from);
+        let stream = node_of(address)
+            .filter(|_| resolves)
+            .map(|to| self.call(to));
         Box::pin(async move {
             let stream = stream.ok_or(io::ErrorKind::AddrNotAvailable)?;
             std::future::poll_fn(|context| stream.poll_answered(context)).await?;

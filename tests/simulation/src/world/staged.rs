@@ -40,6 +40,12 @@ pub enum Scenario {
     ConnectionsBreak,
     /// A forwarded write reaches a leader in its next term, after another leader has executed it.
     LeaderReturns,
+    /// A follower's connections to the leader stay open, but carry nothing.
+    LinksFallSilent,
+    /// A follower hears the leader, but cannot open a connection.
+    FollowerCannotDial,
+    /// The leader goes while it runs an endless script of a follower's client.
+    EndlessScript,
     /// Slots move between two shards.
     Moves(Hazard),
     /// Sessions expire while all nodes read them, on drifting clocks and across a failover.
@@ -84,6 +90,9 @@ impl Scenario {
         Self::LeaderLosesPower,
         Self::ConnectionsBreak,
         Self::LeaderReturns,
+        Self::LinksFallSilent,
+        Self::FollowerCannotDial,
+        Self::EndlessScript,
         Self::SessionsExpire,
         Self::FollowerAppliesFirst,
         Self::SnapshotOvertakesLog,
@@ -151,6 +160,9 @@ impl World {
             Scenario::LeaderLosesPower => self.leader_dies(leader, Parting::Machine, late_ms),
             Scenario::ConnectionsBreak => self.connections_break(leader, late_ms),
             Scenario::LeaderReturns => self.leader_returns(leader, late_ms),
+            Scenario::LinksFallSilent => self.links_fall_silent(leader, late_ms),
+            Scenario::FollowerCannotDial => self.follower_cannot_dial(leader, late_ms),
+            Scenario::EndlessScript => self.endless_script(leader, late_ms),
             Scenario::SessionsExpire => self.sessions_expire(leader, late_ms),
             Scenario::FollowerAppliesFirst => self.follower_applies_first(leader, late_ms),
             Scenario::SnapshotOvertakesLog => self.snapshot_overtakes_log(leader, late_ms),
