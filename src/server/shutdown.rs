@@ -3,6 +3,7 @@
 
 mod follow_up;
 mod grace;
+mod pauses;
 
 use std::io;
 use std::rc::Rc;

@@ -61,11 +61,16 @@ impl FollowUp {
     }
 
     /// Whether a command will follow the reply to the last one.
-    pub(super) fn predict(&mut self, session: &Session) -> bool {
+    pub(super) fn is_expected(&self, session: &Session) -> bool {
         let container = session.last_command.split('|').next().unwrap_or_default();
         let may_unwatch = self.watch == Watch::Ended && matches!(container, "exec" | "discard");
-        let is_expected = self.predictions_count < PREDICTIONS_MAX
-            && (may_unwatch || PREAMBLE_COMMANDS.contains(&container));
+        self.predictions_count < PREDICTIONS_MAX
+            && (may_unwatch || PREAMBLE_COMMANDS.contains(&container))
+    }
+
+    /// Like [`Self::is_expected`], and counts the prediction.
+    pub(super) fn predict(&mut self, session: &Session) -> bool {
+        let is_expected = self.is_expected(session);
         self.predictions_count += usize::from(is_expected);
         is_expected
     }

@@ -1,9 +1,12 @@
 //! The grace period of a cluster node that is about to exit: it keeps serving as a follower, and
 //! closes each client connection at a point where no request can be in flight.
 //!
-//! A pooling client checks a connection for EOF before it sends, and reconnects without an error.
-//! That works only if EOF arrives no later than the last reply. So every socket is corked
-//! (`TCP_CORK`), and the last reply leaves in the same segment as the FIN.
+//! That point is a pause between two requests (`pauses`), in which every kind of client notices EOF
+//! and reconnects without an error.
+//!
+//! A client that does not pause is closed towards the end, together with a reply. If it checks for
+//! EOF before it sends, as pools do, it sees no error either, provided that EOF arrives no later than
+//! the reply. So every socket is corked (`TCP_CORK`), and that reply leaves in the FIN's segment.
 //!
 //! A connection is ended as if its client had half-closed it: what has been read is answered, a
 //! blocked command takes no element, and nothing further is executed. Resending is therefore safe.
@@ -21,15 +24,15 @@ use rustix::net::{Shutdown, shutdown, sockopt};
 use tracing::info;
 
 use super::follow_up::FollowUp;
+use super::pauses::{IDLE_MIN, MOMENT, Pauses};
 use super::{STALL_MAX, has_unread_input};
 use crate::client::io_threads::Pipe;
 use crate::client::session::{Session, SessionId};
 use crate::node::core::{Core, Shared};
 use crate::raft_group::replication::Phase;
 
-/// A client that has been silent this long is idle. It is no round number, so that a client on a
-/// timer does not send at the moment of the close.
-const IDLE_MIN: Duration = Duration::from_millis(350);
+/// How long a client has to make a pause, and at most two thirds of the grace period.
+const PAUSE_WAIT_MAX: Duration = Duration::from_secs(1);
 /// How long a last reply is withheld, in case its command was only the start of a pipeline.
 const PIPELINE_GAP_MAX: Duration = Duration::from_millis(10);
 /// A younger connection may have been opened for one web request, whose client would not reconnect.
@@ -42,11 +45,14 @@ struct Departure {
     /// Whether the cork may be withholding output.
     is_withholding: bool,
     follow_up: FollowUp,
+    pauses: Pauses,
 }
 
 /// The connections of a node in its grace period.
 struct Grace {
     began: Instant,
+    /// Whether clients that make no pause are now closed with a reply.
+    is_urgent: bool,
     open: BTreeMap<SessionId, Departure>,
     half_closed: Vec<Rc<Stream>>,
 }
@@ -61,6 +67,7 @@ pub(super) async fn run(
 ) -> Vec<Rc<Stream>> {
     let mut grace = Grace {
         began: Instant::now(),
+        is_urgent: false,
         open: BTreeMap::new(),
         half_closed: Vec::new(),
     };
@@ -84,6 +91,9 @@ pub(super) async fn run(
                 break;
             }
         }
+        // The sessions end now. A command that is sent before their FIN arrives would fail.
+        tokio::task::yield_now().await;
+        grace.half_close_ended(&shared.borrow());
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     grace.end_remaining(shared).await
@@ -113,30 +123,43 @@ impl Grace {
         let has_leader = core.group.replication().live_leader().is_some();
         let may_leave = turn_to_leave(core);
         let age_min = AGE_MIN.min(period(core) / 2);
+        let elapsed = now.saturating_duration_since(self.began);
+        if !self.is_urgent && elapsed >= PAUSE_WAIT_MAX.min(period(core) / 3 * 2) {
+            self.is_urgent = true;
+            info!("shutting down: closing the connections that make no pause, each with a reply");
+        }
         for session in core.clients.sessions_mut().iter_mut() {
             if session.is_forwarded() {
                 continue;
             }
             let has_sent = session.io.sample_output(now, false).is_zero();
             let Some(departure) = self.open.get_mut(&session.id) else {
-                let mut departure = Departure::cork(session);
+                let mut departure = Departure::cork(session, now);
                 departure.follow_up.observe(session, core.group.watches());
                 self.open.insert(session.id, departure);
                 continue;
             };
             departure.is_withholding |= has_sent;
             departure.follow_up.observe(session, core.group.watches());
-            let silence = now.saturating_duration_since(session.active.max(self.began));
+            let is_at_rest = is_at_rest(session);
+            match is_at_rest {
+                true => departure.pauses.note_rest(session.active, now),
+                false => departure.pauses.note_work(session.active),
+            }
             let is_watch_broken = core.group.watches().has_failed(session.id);
             let is_young = now.saturating_duration_since(session.since) < age_min;
-            let is_busy = is_young
-                || !has_leader
-                || is_watch_broken
-                || !may_leave(session)
-                || !is_at_rest(session);
-            if is_busy || departure.is_withholding && departure.follow_up.predict(session) {
+            let is_busy =
+                is_young || !has_leader || is_watch_broken || !may_leave(session) || !is_at_rest;
+            let awaits_pause = !self.is_urgent || departure.pauses.are_regular();
+            if is_busy
+                || departure.is_withholding
+                    && (awaits_pause || departure.follow_up.predict(session))
+            {
                 departure.flush();
-            } else if silence >= departure.silence_min() && !has_unread_input(&session.stream) {
+            }
+            let is_idle =
+                departure.pauses.silence(now).min(elapsed) >= departure.silence_min(session);
+            if !is_busy && is_idle && !has_unread_input(&session.stream) {
                 stop_reading(session);
             }
         }
@@ -186,12 +209,13 @@ impl Grace {
 }
 
 impl Departure {
-    fn cork(session: &Session) -> Self {
+    fn cork(session: &Session, now: Instant) -> Self {
         set_cork(&session.stream, true);
         Self {
             stream: Rc::clone(&session.stream),
             is_withholding: false,
             follow_up: FollowUp::default(),
+            pauses: Pauses::new(session.active, now),
         }
     }
 
@@ -204,10 +228,15 @@ impl Departure {
     }
 
     /// How long the client must have sent nothing before its connection is closed.
-    const fn silence_min(&self) -> Duration {
-        match self.is_withholding {
-            true => PIPELINE_GAP_MAX,
-            false => IDLE_MIN,
+    fn silence_min(&self, session: &Session) -> Duration {
+        if self.is_withholding {
+            PIPELINE_GAP_MAX
+        } else if !self.follow_up.is_expected(session) {
+            self.pauses.idle_min()
+        } else if self.pauses.are_regular() {
+            MOMENT
+        } else {
+            IDLE_MIN
         }
     }
 }

@@ -1,9 +1,16 @@
 //! How a cluster node drains its clients after SIGTERM.
 
+use std::time::{Duration, Instant};
+
 use crate::harness::{Client, Host, eventually, expect};
 
 /// So long that no test reaches its end, however slow the machine is.
-const LONG_GRACE: [&str; 2] = ["--holdfast-shutdown-grace-ms", "600000"];
+const LONG_GRACE: [&str; 4] = [
+    "--holdfast-shutdown-grace-ms",
+    "600000",
+    "--logfile",
+    "server.log",
+];
 
 impl Host {
     fn await_grace(&self) {
@@ -52,6 +59,30 @@ fn a_client_that_checks_for_eof_before_it_sends_gets_every_reply() {
 }
 
 #[test]
+fn a_client_that_pauses_is_closed_between_its_requests() {
+    const PAUSE: Duration = Duration::from_millis(150);
+    for exiting in [0, 1] {
+        let mut hosts = ready_cluster(&LONG_GRACE);
+        let mut client = Client::connect_tcp(hosts[exiting].open_port("port"));
+        assert_eq!(client.ask("SET session cart"), "OK");
+        hosts[exiting].terminate();
+        std::thread::sleep(PAUSE);
+        while client.is_open() {
+            let began = Instant::now();
+            assert_eq!(client.ask("GET session"), "cart");
+            if !client.is_open() {
+                // If this thread was held up for so long, that was a pause.
+                assert!(began.elapsed() >= PAUSE / 3, "closed with the reply");
+                break;
+            }
+            assert_eq!(client.ask("SET session cart"), "OK");
+            std::thread::sleep(PAUSE);
+        }
+        hosts[exiting].await_exit();
+    }
+}
+
+#[test]
 fn an_open_transaction_may_finish() {
     for exiting in [0, 1] {
         let mut hosts = ready_cluster(&LONG_GRACE);
@@ -67,14 +98,12 @@ fn an_open_transaction_may_finish() {
     }
 }
 
-/// A client of a follower that is old enough to be closed, and watches a key in the grace period.
+/// A client of a follower that watches a key, and will be closed with the reply that ends its work.
 fn watcher_in_grace(host: &Host) -> Client {
     let mut client = Client::connect_tcp(host.open_port("port"));
     assert_eq!(client.ask("WATCH count"), "OK");
-    let mut younger = host.client();
-    assert_eq!(younger.ask("PING"), "PONG");
     host.terminate();
-    assert_eq!(younger.rest(), b"");
+    host.await_log("each with a reply");
     client
 }
 
