@@ -24,13 +24,14 @@ use crate::node::push::sentinel::events::Event;
 use crate::node::push::sentinel::{self};
 
 /// The commands of a Sentinel port, apart from the subcommands of SENTINEL.
-const SERVED: [&str; 16] = [
+const SERVED: [&str; 17] = [
     "auth",
     "client",
     "client|getname",
     "client|id",
     "client|setinfo",
     "client|setname",
+    "client|tracking",
     "hello",
     "info",
     "ping",
@@ -192,6 +193,9 @@ impl SentinelClient {
                 reply.ok();
             }
             "client|setinfo" => reply.ok(),
+            // rueidis asks for it on every connection. There are no keys to invalidate here.
+            "client|tracking" if args.accept("ON") || args.accept("OFF") => reply.ok(),
+            "client|tracking" => return Err(CommandError::Syntax),
             "quit" => {
                 reply.ok();
                 return Ok(Next::Close);

@@ -117,6 +117,10 @@ fn a_promoted_node_makes_stackexchange_redis_ask_for_its_role() {
         follower.node.client(),
         "SUBSCRIBE __Booksleeve_MasterChanged",
     );
+    let mut prefixed = subscribed(
+        follower.node.client(),
+        "SUBSCRIBE app:__Booksleeve_MasterChanged",
+    );
     let [misinformed, mut other] = ["SE.Redis", "ioredis"].map(|library| {
         let mut client = client_of(&follower, library);
         assert!(client.ask("INFO replication").contains("role:slave"));
@@ -124,6 +128,19 @@ fn a_promoted_node_makes_stackexchange_redis_ask_for_its_role() {
     });
     transfer_to(&follower);
     assert_eq!(listener.next(), "[message __Booksleeve_MasterChanged *]");
+    assert_eq!(
+        prefixed.next(),
+        "[message app:__Booksleeve_MasterChanged *]"
+    );
     assert_eq!(misinformed.rest(), b"");
     assert_eq!(other.ask("PING"), "PONG");
+}
+
+#[test]
+fn the_sentinel_port_accepts_client_tracking() {
+    let [member, _other, _leader] = start_cluster(&[]);
+    let mut client = member.sentinel();
+    assert_eq!(client.ask("CLIENT TRACKING ON OPTIN"), "OK");
+    assert_eq!(client.ask("CLIENT TRACKING OFF"), "OK");
+    assert_eq!(client.ask("CLIENT TRACKING MAYBE"), "ERR syntax error");
 }

@@ -15,6 +15,7 @@ use crate::node::core::Core;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
 
+/// The library puts its `ChannelPrefix` before this.
 const CHANNEL: &[u8] = b"__Booksleeve_MasterChanged";
 /// Part of its library name, and of its default client name.
 const LIBRARY: &[u8] = b"SE.Redis";
@@ -41,12 +42,12 @@ pub(crate) fn finish_if_due(core: &mut Core) {
     if due.is_none() || core.group.phase() != Phase::Leading {
         return;
     }
-    let message = Message::Channel {
-        channel: Bytes::from_static(CHANNEL),
-        payload: Bytes::from_static(b"*"),
-    };
     for session in own_subscribers(&mut core.clients) {
-        if session.subscriptions.channels.contains(CHANNEL) {
+        let channels = session.subscriptions.channels.iter();
+        let own = channels.filter(|name| name.ends_with(CHANNEL));
+        for channel in Vec::from_iter(own.map(|name| Bytes::copy_from_slice(name))) {
+            let payload = Bytes::from_static(b"*");
+            let message = Message::Channel { channel, payload };
             push(session, &message, core.group.committed());
         }
     }
