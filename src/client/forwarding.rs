@@ -10,6 +10,7 @@
 //! - `busy_script`: a script that must not go to the next leader.
 //! - `mirror`: the follower's copy of the session state at the leader.
 //! - `config_set`, `array_reply`: the follower's part of a forwarded CONFIG SET, also in a transaction.
+//! - `handback`: what a session takes from one leader to the next.
 //! - `read_rounds`: the requests for a read index that a follower's clients share.
 //! - `user_checks`: the questions whether a follower has a user's committed rules.
 //! - `survey`: CLIENT LIST and CLIENT KILL on their way to the other nodes.
@@ -21,6 +22,7 @@ mod config_set;
 pub(crate) mod dedicated;
 pub(crate) mod forwarded;
 pub(crate) mod frame;
+pub(crate) mod handback;
 pub(crate) mod host;
 pub(crate) mod link_state;
 pub(crate) mod mirror;

@@ -20,6 +20,7 @@
 //! | `forwarding` | the state of a client whose commands a follower forwards to the leader |
 
 pub mod acl;
+pub(crate) mod backlog;
 pub(crate) mod blocked_timeout;
 pub(crate) mod describe;
 pub(crate) mod filter;
@@ -51,6 +52,7 @@ use std::rc::Rc;
 
 use crate::platform::rates::Traffic;
 use acl::users::Users;
+use backlog::Backlog;
 use forwarding::trunks::Trunks;
 use io_threads::IoThreads;
 use pause::Pause;
@@ -68,6 +70,7 @@ pub(crate) struct Clients {
     io_threads: Rc<IoThreads>,
     users: Users,
     pubsub: PubSub,
+    backlog: Backlog,
     tracking: Tracking,
     replicas: ReplicaLinks,
     trunks: Trunks,
@@ -92,6 +95,7 @@ impl Clients {
             io_threads: Rc::default(),
             users,
             pubsub: PubSub::default(),
+            backlog: Backlog::default(),
             tracking: Tracking::default(),
             replicas: ReplicaLinks::default(),
             trunks: Trunks::default(),
@@ -196,12 +200,12 @@ impl Clients {
     }
 
     /// Wakes every session that may be affected by a change of leader. Subscribers go first, so that
-    /// they do not miss what this node's waiting publishers send.
+    /// the replies to this node's waiting publishers count them.
     pub(crate) fn wake_parked_and_forwarding(&mut self) {
         for is_subscriber in [true, false] {
             let is_next = |session: &&Session| {
                 let upstream = session.upstream.as_ref();
-                upstream.is_some_and(|upstream| upstream.must_resubscribe == is_subscriber)
+                upstream.is_some_and(|upstream| upstream.must_resume == is_subscriber)
             };
             self.sessions.iter().filter(is_next).for_each(Session::wake);
         }
@@ -289,6 +293,14 @@ impl Clients {
 
     pub(crate) const fn users_mut(&mut self) -> &mut Users {
         &mut self.users
+    }
+
+    pub(crate) const fn backlog(&self) -> &Backlog {
+        &self.backlog
+    }
+
+    pub(crate) const fn backlog_mut(&mut self) -> &mut Backlog {
+        &mut self.backlog
     }
 
     pub(crate) const fn pubsub(&self) -> &PubSub {

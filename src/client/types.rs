@@ -1,7 +1,9 @@
 //! The types that all client modules share.
 
+use serde::{Deserialize, Serialize};
+
 /// Identifies a session. A process never reuses an id.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SessionId(pub u64);
 
 /// A command line that owns its arguments.

@@ -20,6 +20,7 @@ use crate::node::exec::scripts::kept;
 use crate::node::exec::{admission, blocking};
 use crate::node::files;
 use crate::node::probes;
+use crate::node::routing::resume;
 use crate::raft_group::leadership::{self, TransferRequest};
 use crate::raft_group::replication::Phase;
 use crate::raft_group::{format_level, peer_options};
@@ -32,7 +33,7 @@ const RAFT: Command<ServerHandler> =
         .arity(AtLeast(2))
         .subcommands(&[
             STATUS, INIT, ADD, PROMOTE, REMOVE, REPLACE, TRANSFER, UPGRADE, INDEX, ADMITS, COUNTS,
-            SCRIPT, HELP,
+            SCRIPT, SESSION, HELP,
         ])
         .databases(Databases::None)
         .doc(
@@ -196,6 +197,19 @@ const SCRIPT: Command<ServerHandler> = command("script", script)
         "O(N) in the length of the script",
         "Keeps a script for a forwarded client, and returns the count of SCRIPT FLUSH. Used by followers.",
         &[Argument::string("script").optional(), Argument::integer("flushes").optional()],
+    );
+
+/// Like `SCRIPT`, it is never forwarded for a client.
+const SESSION: Command<ServerHandler> = command("session", update_session)
+    .arity(Exactly(3))
+    .flags(INTERNAL.with(Flags::ALLOW_BUSY).with(Flags::ADMIN))
+    .flags(ANYTIME.with(Flags::NO_MULTI))
+    .flags(Flags::KEEPS_CACHING_CHOICE.with(Flags::REPORTS_STATUS))
+    .doc(
+        "0.5.0",
+        "O(N) in the watched keys, the subscriptions and the missed messages",
+        "Continues a forwarded client's session, or changes its user. Used by followers.",
+        &[Argument::string("state")],
     );
 
 const HELP: Command<ServerHandler> = command("help", help)
@@ -457,6 +471,16 @@ fn script(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     Ok(())
 }
 
+fn update_session(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    resume::update(core, session, args.next()?)?;
+    session.out.reply.ok();
+    Ok(())
+}
+
 fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
     let lines = [
         "STATUS",
@@ -481,6 +505,8 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         "    Returns the INFO counters that only the leader has. Used by followers.",
         "SCRIPT [<script> <flushes>]",
         "    Keeps a script for a forwarded client, and returns the count of SCRIPT FLUSH. Used by followers.",
+        "SESSION <state>",
+        "    Continues a forwarded client's session, or changes its user. Used by followers.",
         "INDEX",
         "    Returns the read index: the number of log entries that cover all acknowledged writes.",
     ];

@@ -122,7 +122,13 @@ fn watch(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     for key in args.take_rest() {
         watch::add(&mut core.group, session, key);
     }
-    session.out.reply.ok();
+    if session.on_trunk().is_some_and(|it| it.resumes) {
+        // The follower keeps this for the next leader, and answers OK.
+        let since = core.group.replication().last_logged_seq();
+        session.out.reply.integer(i64::try_from(since).unwrap_or(0));
+    } else {
+        session.out.reply.ok();
+    }
     Ok(())
 }
 

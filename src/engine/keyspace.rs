@@ -742,11 +742,10 @@ impl Keyspace {
 
     /// Marks a key as changed. Reads wait for this batch to commit, and watching, blocked and
     /// tracking clients are signalled. Replayed changes are already committed, so they are only
-    /// counted.
+    /// recorded.
     pub(crate) fn mark_changed(&mut self, index: DatabaseIndex, key: Key<'_>) {
-        self.count_change(index, key);
+        self.mark_changed_beside(index, key);
         if self.mode == Mode::Execute {
-            self.dirty.mark(index, key.place.hash);
             let expiry_ms = self.expiry_ms();
             let touch = || Touch::of_change(self.databases[index.0 as usize].find(key), expiry_ms);
             self.interest.touch(index, key.bytes, touch);
@@ -756,10 +755,12 @@ impl Keyspace {
     }
 
     /// Marks a key as dirty without signalling watching, blocked or tracking clients.
+    #[inline]
     pub(crate) fn mark_changed_beside(&mut self, index: DatabaseIndex, key: Key<'_>) {
         self.count_change(index, key);
-        if self.mode == Mode::Execute {
-            self.dirty.mark(index, key.place.hash);
+        match self.mode {
+            Mode::Execute => self.dirty.mark(index, key.place.hash),
+            Mode::Replay => self.dirty.mark_replayed(index, key.place.hash),
         }
     }
 

@@ -18,13 +18,13 @@ use holdfast_wal::mutants::Regression;
 
 use crate::client::acl::rule::PasswordHash;
 use crate::client::acl::{DEFAULT_USER, User};
-use crate::client::forwarding::upstream;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered};
 use crate::client::session::login::{LoggedRules, Login};
 use crate::client::session::{Reads, Session};
 use crate::node::core::Core;
 use crate::node::exec::dispatch;
+use crate::node::routing::resume;
 use crate::node::settings::password;
 use crate::node::users;
 use crate::raft_group::replication::Phase;
@@ -66,9 +66,7 @@ pub(crate) fn log_in(
         return false;
     };
     let user = Rc::clone(user);
-    if !Rc::ptr_eq(&user, &session.user) {
-        upstream::disconnect::leave(core, session);
-    }
+    let is_other_user = !Rc::ptr_eq(&user, &session.user);
     let is_current = has_authority(core) || check::has_passed(session, name);
     session.login = Login {
         password: Some(PasswordHash::of(password)),
@@ -77,6 +75,9 @@ pub(crate) fn log_in(
     };
     session.user = user;
     session.is_authenticated = true;
+    if is_other_user {
+        resume::change_user(core, session);
+    }
     true
 }
 

@@ -10,6 +10,7 @@
 //! - `route`: decides whether a command runs locally, is forwarded, or waits.
 //! - `reloading`: which commands wait while this node reloads its data.
 //! - `send`: connects to the leader and sends a command.
+//! - `resume`: moves watches, subscriptions and tracking to the next leader.
 //! - `retry`: dispatches commands again that no leader has executed.
 //! - `admission`: local replies that the leader may replace with an error.
 //! - `follower_reads`: linearizable reads on a follower.
@@ -39,6 +40,7 @@ mod read_index;
 mod redirect;
 pub(crate) mod reloading;
 pub(crate) mod reply;
+pub(crate) mod resume;
 pub(crate) mod retry;
 pub(crate) mod route;
 mod scripts;

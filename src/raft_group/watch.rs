@@ -4,7 +4,9 @@ use std::collections::{HashMap, HashSet};
 
 use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::{DatabaseIndex, Touch};
+use holdfast_wal::mutants::Regression;
 
+use crate::client::forwarding::handback::WatchedKeys;
 use crate::client::session::{Session, SessionId, Watched};
 use crate::raft_group::RaftGroup;
 
@@ -21,6 +23,8 @@ pub struct Watches {
 struct Watcher {
     /// The key held an unexpired value when the session began to watch it.
     was_alive: bool,
+    /// The last batch that was logged before the WATCH.
+    since: u64,
 }
 
 impl Watches {
@@ -55,14 +59,58 @@ impl Watches {
 
 /// Starts to watch a key of the session's database.
 pub(crate) fn add(group: &mut RaftGroup, session: &mut Session, key: &[u8]) {
+    let since = group.replication.last_logged_seq();
     let database = session.database;
+    add_since(group, session, (database, key), since);
+}
+
+/// Continues a watch that began at another leader, or on another link, after batch `since`. It
+/// fails unless the key has certainly not changed.
+pub(crate) fn resume(group: &mut RaftGroup, session: &mut Session, key: QualifiedKey, since: u64) {
+    let (database, keyspace) = (key.0, &mut group.keyspace);
+    if !keyspace.provide_database(database) || Regression::WatchEndsWithTerm.is_enabled() {
+        return group.watches.fail(session.id);
+    }
+    let hashed = keyspace.key(&key.1);
+    let stored = keyspace.stored(database, hashed);
+    // An expiry that is not logged yet may have come after the WATCH.
+    let is_unchanged = keyspace.dirty.is_unchanged_since(since, database, hashed)
+        && !stored.is_some_and(|entry| entry.is_expired(keyspace.now_ms()));
+    if !is_unchanged && !Regression::WatchSkipsGap.is_enabled() {
+        group.watches.fail(session.id);
+    }
+    add_since(group, session, (database, &*key.1), since);
+}
+
+/// Takes a session's watches from this node, for the next leader. Failed ones stay.
+pub(crate) fn take(group: &mut RaftGroup, session: &mut Session) -> WatchedKeys {
+    let mut keys = WatchedKeys::default();
+    if session.watched.is_empty() || group.watches.has_failed(session.id) {
+        return keys;
+    }
+    for watched in &session.watched {
+        let key = (watched.database, watched.key.clone());
+        let watchers = group.watches.watchers.get(&key);
+        let watcher = watchers.and_then(|watchers| watchers.get(&session.id));
+        keys.add(key, watcher.map_or(0, |watcher| watcher.since));
+    }
+    clear(group, session);
+    keys
+}
+
+fn add_since(
+    group: &mut RaftGroup,
+    session: &mut Session,
+    (database, key): (DatabaseIndex, &[u8]),
+    since: u64,
+) {
     let was_alive = is_alive(&group.keyspace, database, key);
     let watchers = group.watches.watchers.entry((database, key.into()));
     let watchers = watchers.or_default();
     if watchers.contains_key(&session.id) {
         return;
     }
-    watchers.insert(session.id, Watcher { was_alive });
+    watchers.insert(session.id, Watcher { was_alive, since });
     group.keyspace.interest.register(database, key);
     session.watched.push(Watched {
         database,
@@ -112,7 +160,9 @@ pub(crate) fn is_violated(group: &RaftGroup, session: &Session) -> bool {
         let stored = keyspace.stored(watched.database, keyspace.key(&watched.key));
         watched.was_alive && stored.is_some_and(|entry| entry.is_expired(keyspace.now_ms()))
     };
-    group.watches.has_failed(session.id) || session.watched.iter().any(has_expired)
+    // This node cannot judge keys that are watched at another.
+    let is_elsewhere = session.upstream.as_ref().is_some_and(|it| it.watches());
+    is_elsewhere || group.watches.has_failed(session.id) || session.watched.iter().any(has_expired)
 }
 
 fn is_alive(keyspace: &Keyspace, database: DatabaseIndex, key: &[u8]) -> bool {

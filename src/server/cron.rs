@@ -8,8 +8,8 @@ use crate::node::exec::pause;
 use crate::node::exec::{blocking, completion};
 use crate::node::monitoring::catalog::Warnings;
 use crate::node::push::{replicas, tracking};
-use crate::node::routing::retry;
 use crate::node::routing::trunk::resolve;
+use crate::node::routing::{retry, step_down};
 use crate::node::tasks::{defrag, events, eviction, expiry, history, indexing, snapshot, timed};
 use crate::node::{changes, log_space, settings, sharding, source, uploads};
 use crate::platform::allocator::Trimmer;
@@ -53,6 +53,11 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     if core.group.phase() != Phase::Leading {
         retry::wake_waiting(core);
     }
+    if core.group.phase() != Phase::Leading || core.clients.backlog().is_open() {
+        step_down::return_unblocked(core);
+    }
+    let leader_wait = core.config.forwarding.leader_wait;
+    core.clients.backlog_mut().close_after(leader_wait);
     loading::report(&mut core.group, &core.config);
     snapshot::plan(core);
     history::plan(core);

@@ -114,29 +114,32 @@ def idle_clients_notice_nothing(cluster):
     assert [client.incr("idle") for client in clients] == [before + 1, before + 2, before + 3]
 
 
-def a_watched_key_fails_the_transaction(cluster):
-    """WATCH before a hand-over, EXEC after it: the new leader cannot know, so it does not run."""
-    leader = cluster.leader()
-    for node in list(cluster.processes):
+def only_a_change_of_a_watched_key_fails_the_transaction(cluster):
+    """WATCH before a hand-over, EXEC after it: the new leader knows from its log whether the key has changed."""
+    for node, is_changed in itertools.product(cluster.processes, (False, True)):
         with cluster.client(node) as client:
             pipe = client.pipeline()
             pipe.watch("watched")
-            with cluster.client(cluster.leader()) as asking:
-                asking.execute_command("RAFT", "TRANSFER", next(n for n in cluster.processes if n != cluster.leader()))
+            leader = cluster.leader()
+            with cluster.client(leader) as asking:
+                if is_changed:
+                    asking.set("watched", "changed")
+                asking.execute_command("RAFT", "TRANSFER", next(n for n in cluster.processes if n != leader))
             pipe.multi()
             pipe.set("watched", node)
             try:
-                pipe.execute()
-                raise AssertionError(f"node {node}, leader {leader}: the transaction ran")
+                has_run = pipe.execute() == [True]
             except redis.WatchError:
-                pass
+                has_run = False
+            assert has_run != is_changed, f"node {node}, leader {leader}, changed: {is_changed}"
 
 
-def a_watch_that_was_lost_is_forgotten_by_unwatch(cluster):
+def a_watch_that_failed_at_the_old_leader_is_forgotten_by_unwatch(cluster):
     leader = cluster.leader()
     node, target = (node for node in cluster.processes if node != leader)
     with cluster.client(node, single_connection_client=True) as client, cluster.client(leader) as asking:
         client.execute_command("WATCH", "watched")
+        asking.set("watched", "changed")
         asking.execute_command("RAFT", "TRANSFER", target)
         eventually(lambda: client.role()[2] == cluster.ports[target])
         for words in (["UNWATCH"], ["MULTI"], ["INCR", "unwatched"]):
@@ -144,7 +147,7 @@ def a_watch_that_was_lost_is_forgotten_by_unwatch(cluster):
         assert client.execute_command("EXEC") == [1]
 
 
-def who_caches_or_listens_is_told_or_closed(cluster):
+def who_caches_or_listens_goes_on_hearing(cluster):
     """At each node, however it has come to: no client goes on without hearing what it was promised."""
     beginnings = [
         b"CLIENT TRACKING ON\r\n",
@@ -167,13 +170,15 @@ def who_caches_or_listens_is_told_or_closed(cluster):
         for name, link in links.items():
             assert b"cached" in _read_until(link, b"cached"), name
         asking.execute_command("RAFT", "TRANSFER", next(node for node in cluster.processes if node != leader))
-        eventually(lambda: asking.pubsub_numsub("cached") == [("cached", len(cluster.processes))])
         asking.publish("cached", "moved")
     for (node, beginning), link in links.items():
         if b"SUBSCRIBE" in beginning:
             assert b"moved" in _read_until(link, b"moved"), node
         else:
-            _read_until(link, b"the end of the connection")
+            everything = b"invalidate\r\n_\r\n"
+            assert everything in _read_until(link, everything), (node, beginning)
+            link.sendall(b"CLIENT TRACKINGINFO\r\n")
+            assert b"\r\non\r\n" in _read_until(link, b"prefixes"), (node, beginning)
         link.close()
 
 
@@ -314,9 +319,9 @@ def run(cluster, rounds):
 CHECKS = [
     waiting_clients_are_served_by_the_next_leader,
     idle_clients_notice_nothing,
-    a_watched_key_fails_the_transaction,
-    a_watch_that_was_lost_is_forgotten_by_unwatch,
-    who_caches_or_listens_is_told_or_closed,
+    only_a_change_of_a_watched_key_fails_the_transaction,
+    a_watch_that_failed_at_the_old_leader_is_forgotten_by_unwatch,
+    who_caches_or_listens_goes_on_hearing,
     a_transaction_that_lost_a_command_never_runs,
     failover_refuses_what_redis_refuses,
     a_leader_that_is_ended_hands_over,

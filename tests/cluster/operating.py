@@ -107,7 +107,7 @@ def a_forgotten_option_empties_no_member(binary):
 
 
 def idle_clients_of_a_node_that_comes_to_lead_miss_nothing(binary):
-    """The old leader hangs, so its connections stay open: watches there fail, and subscriptions move."""
+    """The old leader hangs, so its connections stay open: watches move, and subscribers are closed."""
     with Cluster(binary) as cluster:
         old = cluster.leader()
         others = [node for node in cluster.ports if node != old]
@@ -121,10 +121,8 @@ def idle_clients_of_a_node_that_comes_to_lead_miss_nothing(binary):
         cluster.pause(old)
         new = cluster.leader(among=others)
         cluster.client(new).set("balance", 100)
-        eventually(lambda: cluster.client(new).pubsub_numsub("news") == [("news", len(others))])
-        cluster.client(new).publish("news", "moved")
         for node in others:
-            assert b"moved" in listeners[node].recv(100), f"node {node} lets a subscriber wait in vain"
+            assert listeners[node].recv(100) == b"", f"node {node} lets a subscriber wait in vain"
             for words in (["MULTI"], ["SET", "balance", 1]):
                 watchers[node].execute_command(*words)
             assert watchers[node].execute_command("EXEC") is None, f"node {node} lost an update; node {new} leads"

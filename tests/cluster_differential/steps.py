@@ -1,7 +1,7 @@
 """One round: clients take seeded steps, one at a time, so that both servers see the same order of commands.
 
-Three differences are by design, and the round avoids or mirrors them. After a change of leader a watch fails, clients
-that block on the same key may be served in another order, and a message is missed until its subscriber has moved.
+Three differences are by design, and the round avoids or mirrors them. A new leader may fail a watch after a flush,
+clients that block on the same key may be served in another order, and a kill of the leader closes all subscribers.
 """
 
 import collections
@@ -229,7 +229,7 @@ class ClusterRound(Round):
         victim = self.leader
         survivors = [node for node in self.cluster.nodes if node != victim]
         for client in list(self.clients):
-            if client.node == victim.id:
+            if client.node == victim.id or client.subscriptions:
                 self._close(client, survivors)
         # The election is not seeded, so the next leader is chosen here.
         successor = self.random.choice(survivors)

@@ -4,7 +4,7 @@ A client program prints `ready` once each of its clients has had a reply. When i
 JSON list with one report for each client, and exits. A report has a `client` and its `errors`, and also:
 
 - a counter: its `key`, the increments `acknowledged`, and how many of them were `retried`;
-- a subscriber: how many messages were `published`, and the numbers of those `heard`;
+- a subscriber: how many messages were `published`, the numbers of those `heard`, and its `reconnects`;
 - a producer: its `queue` and the numbers of the jobs `enqueued`. A job appends its number to the file of its queue.
 """
 
@@ -155,7 +155,7 @@ class Application:
         tally.counts[client].update({**counts, "errors": len(report["errors"])})
         for error in report["errors"]:
             tally.fail(client, error)
-        for fault in ("lost", "doubled", "deaf"):
+        for fault in ("lost", "doubled", "deaf", "missed silently"):
             if counts.get(fault):
                 tally.fail(client, f"{counts[fault]} {fault} in {self.name}")
 
@@ -202,9 +202,11 @@ class Application:
 
 
 def _count_messages(report):
-    """Messages may be missed during a failover, but the last one is published on a complete cluster."""
+    """Messages may be missed only around a reconnect. The last one is published on a complete cluster."""
     heard, published = report["heard"], report["published"]
     counts = {"heard": len(heard), "missed": published - len(set(heard))}
+    counts["reconnects"] = report["reconnects"]
+    counts["missed silently"] = 0 if report["reconnects"] else counts["missed"]
     return {**counts, "doubled": len(heard) - len(set(heard)), "deaf": int(published not in heard)}
 
 

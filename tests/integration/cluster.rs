@@ -10,6 +10,7 @@ mod graceful_shutdown;
 mod info;
 mod kept_scripts;
 mod logins;
+mod moving_sessions;
 mod reload;
 mod secret_rotation;
 mod sentinel;

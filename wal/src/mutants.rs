@@ -161,6 +161,14 @@ pub enum Regression {
     ReadyWithoutRoute,
     /// `busy-script-retried`: a follower sends a script that was busy to the next leader.
     BusyScriptRetried,
+    /// `watch-ends-with-term`: a leader fails every WATCH that began at another one.
+    WatchEndsWithTerm,
+    /// `watch-skips-gap`: a leader continues a WATCH without asking whether its key has changed.
+    WatchSkipsGap,
+    /// `subscriber-skips-gap`: a subscriber moves to a new link without the messages in between.
+    SubscriberSkipsGap,
+    /// `cache-skips-gap`: tracking moves to the next leader without an invalidation.
+    CacheSkipsGap,
     /// `member-lacks-database`: a leader writes to any of its databases, and a member stops at one that it lacks.
     MemberLacksDatabase,
     /// `forwarded-select-fails`: a leader that lacks the database of a follower's client runs its commands in another.
@@ -226,6 +234,10 @@ impl Regression {
             "silent-trunk-kept" => Some(Self::SilentTrunkKept),
             "ready-without-route" => Some(Self::ReadyWithoutRoute),
             "busy-script-retried" => Some(Self::BusyScriptRetried),
+            "watch-ends-with-term" => Some(Self::WatchEndsWithTerm),
+            "watch-skips-gap" => Some(Self::WatchSkipsGap),
+            "subscriber-skips-gap" => Some(Self::SubscriberSkipsGap),
+            "cache-skips-gap" => Some(Self::CacheSkipsGap),
             "member-lacks-database" => Some(Self::MemberLacksDatabase),
             "forwarded-select-fails" => Some(Self::ForwardedSelectFails),
             "pending-setting-forgotten" => Some(Self::PendingSettingForgotten),

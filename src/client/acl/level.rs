@@ -9,7 +9,8 @@ use crate::client::registry::Registry;
 
 /// The commands and categories that each level added, newest first. A container stands for its
 /// subcommands too, and a name that ends in a dot for every command with that prefix.
-const ADDED: [(FormatLevel, &[&str]); 4] = [
+const ADDED: [(FormatLevel, &[&str]); 5] = [
+    (FormatLevel::SIX, SIX),
     (FormatLevel::FIVE, FIVE),
     (FormatLevel::FOUR, FOUR),
     (FormatLevel::THREE, THREE),
@@ -72,6 +73,8 @@ const FIVE: &[&str] = &[
     "incrbydecimal",
     "raft|script",
 ];
+
+const SIX: &[&str] = &["raft|session"];
 
 /// A user's rules as they are stored at `level`: unchanged if every member can parse them, and
 /// otherwise with the same meaning in older words, as far as there are any.

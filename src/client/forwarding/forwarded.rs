@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use super::receipt::Journal;
 use super::report::{CallFlags, HITS, MISSES, ReportedCall};
+use crate::client::backlog::Position;
 use crate::client::registry::Registered;
 
 /// Above this report size, a script's calls are no longer reported, since it may run forever.
@@ -32,6 +33,12 @@ pub(crate) struct OnTrunk {
     /// have concluded that they never will.
     pub(crate) term: u64,
     pub(crate) journal: Rc<Journal>,
+    /// Whether the follower can move the session's state to the next leader, as since release 0.5.0.
+    pub(crate) resumes: bool,
+    /// Where the session's messages ended when this node stepped down.
+    pub(crate) end: Cell<Position>,
+    /// Whether the session then received the invalidations of another.
+    pub(crate) is_redirect_target: Cell<bool>,
 }
 
 impl ForwardedClient {

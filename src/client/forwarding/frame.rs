@@ -28,6 +28,8 @@ pub(crate) enum FrameKind {
     Killed,
     /// From here on the leader logs a receipt for each write. Only on a trunk.
     Receipts,
+    /// A `Handback` as JSON, just before `Moved`. Only for a follower that has asked for it.
+    Handback,
 }
 
 /// Encodes the header of a frame with a payload of `length` bytes.
@@ -41,6 +43,7 @@ pub(crate) fn head(frame: FrameKind, length: usize) -> [u8; HEAD_BYTES] {
         FrameKind::Changed => 6,
         FrameKind::Killed => 7,
         FrameKind::Receipts => 8,
+        FrameKind::Handback => 9,
     };
     let mut head = [kind; HEAD_BYTES];
     if let Some(field) = head.last_chunk_mut() {
@@ -69,6 +72,7 @@ pub(crate) fn read_head(bytes: &[u8]) -> Result<Option<(FrameKind, u64)>, Malfor
         6 => FrameKind::Changed,
         7 => FrameKind::Killed,
         8 => FrameKind::Receipts,
+        9 => FrameKind::Handback,
         _ => return Err(Malformed),
     };
     Ok(Some((frame, length)))
@@ -93,6 +97,7 @@ mod tests {
             FrameKind::Report,
             FrameKind::Killed,
             FrameKind::Receipts,
+            FrameKind::Handback,
         ];
         for frame in frames {
             for length in [0, 1, 300, 1 << 40] {
@@ -101,6 +106,6 @@ mod tests {
                 assert_eq!(read_head(&written[..8]), Ok(None));
             }
         }
-        assert_eq!(read_head(&[9; HEAD_BYTES]), Err(Malformed));
+        assert_eq!(read_head(&[10; HEAD_BYTES]), Err(Malformed));
     }
 }

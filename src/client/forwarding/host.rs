@@ -40,6 +40,9 @@ pub(crate) trait Host {
     /// Makes the session's next transaction fail.
     fn fail_watches(&mut self, id: SessionId);
 
+    /// Whether a session is subscribed to anything that this node does not publish itself.
+    fn needs_leaders_messages(&self, session: &Session) -> bool;
+
     /// Whether a command log takes a request or a reply of this size.
     fn is_large(&self, request_bytes: usize, reply_bytes: usize) -> bool;
 

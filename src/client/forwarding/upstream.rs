@@ -4,14 +4,16 @@
 //! - `link`, `request`: the stream, and what is sent on it.
 //! - `relay`: writes commands, and relays the leader's frames to the client.
 //! - `disconnect`: resolves, retries or fails the pending commands when the link ends.
+//! - `resume`: carries watches, subscriptions and tracking over to the next link.
 
 pub(crate) mod disconnect;
 mod link;
 pub(crate) mod relay;
 mod request;
+mod resume;
 mod sizes;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -19,6 +21,7 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_resp::encode_command;
 use tokio::time::Instant;
 
+use super::handback::{Handback, WatchedKeys};
 use super::read_rounds::ReadTicket;
 use crate::client::subscriptions::Subscriptions;
 use crate::client::types::OwnedCommand;
@@ -56,13 +59,21 @@ pub struct Upstream {
     /// How many unanswered commands may change the session's database or subscriptions.
     session_changes_count: usize,
     /// The keys that the session watches at the leader.
-    watched: BTreeSet<(DatabaseIndex, Box<[u8]>)>,
-    /// The session has subscriptions at the leader.
+    pub(crate) watched: WatchedKeys,
+    /// Those of an unanswered EXEC, in case it has to be sent again.
+    watched_by_exec: WatchedKeys,
+    /// The session has subscriptions at the leader, or will have at the next one.
     is_subscribed: bool,
-    /// The session has subscriptions that no leader knows of.
-    pub(crate) must_resubscribe: bool,
+    /// The session has watches, subscriptions or tracking that no leader knows of.
+    pub(crate) must_resume: bool,
+    /// What the last leader handed back, until the next one has accepted it.
+    handback: Option<Box<Handback>>,
+    /// How many RAFT SESSION commands are unanswered.
+    updates_count: usize,
     /// Client tracking may be on, so the leader may send invalidations.
     pub(crate) is_tracking: bool,
+    /// Another session may have redirected its invalidations to this one.
+    pub(crate) is_redirect_target: bool,
     /// The last command that the leader received was CLIENT CACHING.
     pub(crate) has_caching_choice: bool,
     /// The session receives another feed from the leader, such as MONITOR or a replication stream.
@@ -218,7 +229,7 @@ impl Upstream {
         (self.waiting_since, self.backoff) = (None, None);
     }
 
-    /// Starts to use a link to `leader`, and moves the session's subscriptions there.
+    /// Starts to use a link to `leader`, and moves the session's state there.
     pub(crate) fn open(
         &mut self,
         settings: SessionSettings,
@@ -230,21 +241,7 @@ impl Upstream {
         self.leader = leader;
         self.is_known = false;
         self.state = SessionSettings::default();
-        if !std::mem::take(&mut self.must_resubscribe) {
-            return;
-        }
-        self.is_subscribed = true;
-        for (name, topics) in [
-            (&b"SUBSCRIBE"[..], &subscriptions.channels),
-            (b"PSUBSCRIBE", &subscriptions.patterns),
-            (b"SSUBSCRIBE", &subscriptions.shard_channels),
-        ] {
-            if !topics.is_empty() {
-                let topics = topics.iter().map(AsRef::as_ref);
-                let command: Vec<&[u8]> = std::iter::once(name).chain(topics).collect();
-                self.push(settings, Request::Resubscribe, &[&command]);
-            }
-        }
+        self.send_resumption(settings, subscriptions);
     }
 
     /// Queues a request, preceded by any commands that bring the leader's session up to date.
@@ -311,12 +308,6 @@ impl Upstream {
         self.watched.len()
     }
 
-    /// Records that keys are watched at the leader.
-    pub(crate) fn watch(&mut self, database: DatabaseIndex, keys: &[&[u8]]) {
-        self.watched
-            .extend(keys.iter().map(|&key| (database, key.into())));
-    }
-
     /// Sends UNWATCH if keys are watched at the leader.
     pub(crate) fn unwatch(&mut self, settings: SessionSettings) {
         if self.take_watch() && self.is_connected() {
@@ -332,8 +323,14 @@ impl Upstream {
         }
     }
 
-    /// Ends the watch at the leader, as EXEC does there. Returns whether keys were watched.
-    pub(crate) fn take_watch(&mut self) -> bool {
+    /// Ends the watch as an EXEC is sent. Returns whether keys were watched.
+    pub(crate) fn pass_watch_to_exec(&mut self) -> bool {
+        self.watched_by_exec = std::mem::take(&mut self.watched);
+        !self.watched_by_exec.is_empty()
+    }
+
+    /// Forgets the watched keys. Returns whether there were any.
+    fn take_watch(&mut self) -> bool {
         !std::mem::take(&mut self.watched).is_empty()
     }
 
@@ -344,7 +341,6 @@ impl Upstream {
             command,
             transaction: None,
             is_silent,
-            is_watched: false,
             blocked_since: Some(Instant::now()),
         }));
     }

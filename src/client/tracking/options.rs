@@ -1,11 +1,14 @@
-//! The options of CLIENT TRACKING. The session and the tracking table share them.
+//! The options of CLIENT TRACKING. The session and the tracking table share them. They are a
+//! part of a `Handback`, so their names are a peer format.
 
 use std::cell::{Cell, RefCell};
+
+use serde::{Deserialize, Serialize};
 
 use crate::client::types::SessionId;
 
 /// Which changes a session is notified of.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Mode {
     /// Changes to keys that the session has read.
     Keys(Choice),
@@ -14,7 +17,7 @@ pub(crate) enum Mode {
 }
 
 /// Which reads are tracked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Choice {
     /// Every read.
     All,
@@ -25,7 +28,7 @@ pub(crate) enum Choice {
 }
 
 /// The tracking options and state of one session.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct TrackingOptions {
     pub(crate) mode: Mode,
     /// NOLOOP: the session is not notified of its own writes.
@@ -35,9 +38,13 @@ pub(crate) struct TrackingOptions {
     /// Whether CLIENT CACHING applies to the next command or transaction.
     pub(crate) has_chosen: Cell<bool>,
     /// The keys declared by the script that the session is running.
+    #[serde(skip)]
     pub(crate) declared: RefCell<Vec<Box<[u8]>>>,
     /// Whether the redirect target has disconnected.
     pub(crate) is_broken: Cell<bool>,
+    /// Whether the redirect target may still be on its way from the previous leader.
+    #[serde(skip)]
+    pub(crate) awaits_target: Cell<bool>,
 }
 
 impl TrackingOptions {

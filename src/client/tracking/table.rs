@@ -208,13 +208,6 @@ impl Tracking {
         }
         due
     }
-
-    /// Drops the unsent invalidations of BCAST mode.
-    pub(crate) fn drop_broadcast(&mut self) {
-        for prefix in self.prefixes.values_mut() {
-            prefix.changed.clear();
-        }
-    }
 }
 
 /// A session and the keys to invalidate for it. `None` means all keys.

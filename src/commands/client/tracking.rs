@@ -202,6 +202,7 @@ fn tracking(
             has_chosen: Cell::new(false),
             declared: Default::default(),
             is_broken: Cell::new(false),
+            awaits_target: Cell::new(false),
         };
         tracking::begin_tracking(core, session, options);
     } else {

@@ -3,13 +3,16 @@
 //! The reply to a read must wait until the last batch that changed the key has committed. A
 //! fixed-size table, indexed by a hash of database and key, stores that batch's number. A collision
 //! only makes a read wait a little longer.
+//!
+//! Replay marks the same cells, and a new epoch keeps them. A leader can therefore tell that a key
+//! has not changed since a batch of an earlier leader, which lets a WATCH continue.
 
-use super::DatabaseIndex;
+use super::{DatabaseIndex, Key};
 
 const CELLS: usize = 1 << 20;
 const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// For each key, the last uncommitted batch that changed it.
+/// For each key, the last batch that changed it.
 #[derive(Debug)]
 pub struct DirtyTable {
     /// Batch numbers relative to `base`; 0 is "clean".
@@ -32,6 +35,10 @@ pub struct DirtyTable {
     /// The newest batch that holds a change.
     newest: u64,
     committed: u64,
+    /// The last batch whose replay has begun.
+    replayed: u64,
+    /// The cells show every change of the batches after this one.
+    complete_after: Option<u64>,
 }
 
 impl Default for DirtyTable {
@@ -48,6 +55,8 @@ impl Default for DirtyTable {
             filling: 1,
             newest: 0,
             committed: 0,
+            replayed: 0,
+            complete_after: None,
         }
     }
 }
@@ -67,6 +76,7 @@ impl DirtyTable {
             self.all = self.newest;
             self.cells.fill(0);
             self.base = batch - 1;
+            self.note_unnamed_changes();
         }
     }
 
@@ -75,10 +85,21 @@ impl DirtyTable {
         self.committed = self.committed.max(batch);
     }
 
-    /// Clears all marks, for a new epoch or after the keyspace was replaced.
+    /// Clears all marks, after the keyspace was replaced.
     pub fn clear(&mut self) {
         self.cells.fill(0);
         self.base = self.filling - 1;
+        self.forget_history();
+        self.commit_all();
+    }
+
+    /// Starts an epoch after batch `last`, with everything before the open batch committed.
+    pub fn begin_epoch(&mut self, last: u64) {
+        self.complete_after.get_or_insert(last);
+        self.commit_all();
+    }
+
+    const fn commit_all(&mut self) {
         self.all = 0;
         self.scripts = 0;
         self.libraries = 0;
@@ -87,6 +108,45 @@ impl DirtyTable {
         self.indexes = 0;
         self.newest = 0;
         self.committed = self.filling - 1;
+    }
+
+    /// Announces the replay of a committed batch.
+    pub fn begin_replay(&mut self, batch: u64) {
+        self.complete_after.get_or_insert(batch.saturating_sub(1));
+        self.replayed = batch;
+        if batch.saturating_sub(self.base) > u64::from(u32::MAX) {
+            self.fill(batch);
+        }
+    }
+
+    /// Marks a key as changed by the batch that is being replayed. No read waits for that.
+    pub(super) fn mark_replayed(&mut self, database: DatabaseIndex, hash: u64) {
+        if self.complete_after.is_some()
+            && let Some(cell) = self.cells.get_mut(index(database, hash))
+        {
+            // After a rollback, the base can be ahead of the log.
+            let relative = self.replayed.saturating_sub(self.base).max(1);
+            *cell = u32::try_from(relative).unwrap_or(u32::MAX).max(*cell);
+        }
+    }
+
+    /// Notes that the current batch, open or replayed, changes keys without marking them.
+    pub(super) fn note_unnamed_changes(&mut self) {
+        if let Some(after) = &mut self.complete_after {
+            *after = self.filling.max(self.replayed).max(*after);
+        }
+    }
+
+    /// Notes that the keys come from a snapshot, which does not say when they changed.
+    pub(super) const fn forget_history(&mut self) {
+        self.complete_after = None;
+    }
+
+    /// Whether it is certain that no batch after `batch` has changed a key.
+    #[must_use]
+    pub fn is_unchanged_since(&self, batch: u64, database: DatabaseIndex, key: Key<'_>) -> bool {
+        self.complete_after.is_some_and(|after| after <= batch)
+            && self.last_change(database, key.place.hash) <= batch
     }
 
     /// Marks a key as changed by the batch that is being filled.
@@ -175,16 +235,16 @@ impl DirtyTable {
         if self.committed >= self.newest {
             return 0;
         }
-        let cell = self
-            .cells
-            .get(index(database, hash))
-            .map_or(0, |&cell| cell);
-        let own = if cell == 0 {
-            0
-        } else {
-            self.base + u64::from(cell)
-        };
-        own.max(self.all)
+        self.last_change(database, hash).max(self.all)
+    }
+
+    /// The batch in a key's cell, or 0.
+    #[inline]
+    fn last_change(&self, database: DatabaseIndex, hash: u64) -> u64 {
+        match self.cells.get(index(database, hash)) {
+            None | Some(0) => 0,
+            Some(&cell) => self.base + u64::from(cell),
+        }
     }
 
     /// Prefetches a key's cell.

@@ -235,6 +235,7 @@ impl Keyspace {
         let databases = std::mem::take(&mut fresh.databases);
         let old = std::mem::replace(&mut self.databases, databases);
         self.replace_state(fresh);
+        self.dirty.forget_history();
         self.end_slot_copy();
         for (index, database) in (0..).map(DatabaseIndex).zip(old) {
             self.let_go(index, database);

@@ -10,6 +10,7 @@ impl Keyspace {
     fn mark_databases_changed(&mut self, indexes: &[DatabaseIndex]) {
         self.changes_count += 1;
         self.end_slot_copy();
+        self.dirty.note_unnamed_changes();
         if self.mode != Mode::Execute {
             return;
         }

@@ -44,6 +44,7 @@ pub(crate) fn send(core: &mut Core, publication: Publication) {
         Publication::Notifications(notices) => {
             let classes = core.group.keyspace().notify;
             notify::publish(&notices, classes, |channel, payload| {
+                keep(core, ChannelKind::Plain, (channel, payload));
                 for (id, message) in core.clients.pubsub().deliveries(channel, payload) {
                     push::deliver(core, id, message);
                 }
@@ -69,7 +70,8 @@ pub(crate) fn message(
 ) -> usize {
     let deliveries = receivers(core, kind, channel, payload);
     let count = deliveries.len();
-    if count > 0 || is_relayed(core, kind) {
+    // A subscriber that is still on its way here gets the message later.
+    if count > 0 || is_relayed(core, kind) || core.clients.backlog().is_open() {
         reply::before_publishing(&mut core.group, session);
     }
     core.execution.count_message();
@@ -103,6 +105,12 @@ fn is_relayed(core: &Core, kind: ChannelKind) -> bool {
     kind == ChannelKind::Plain && relay::is_needed(core)
 }
 
+/// Adds a message to the backlog, which holds no more than one subscriber may be behind.
+fn keep(core: &mut Core, kind: ChannelKind, message: (&[u8], &[u8])) {
+    let bytes_max = core.config.output_limits.pubsub.bytes_max();
+    core.clients.backlog_mut().add(kind, message, bytes_max);
+}
+
 /// Passes a message to its receivers, the other shards and the Redis replicas.
 fn send_message(
     core: &mut Core,
@@ -113,6 +121,7 @@ fn send_message(
     if is_relayed(core, kind) {
         relay::publish(core, channel, payload);
     }
+    keep(core, kind, (channel, payload));
     for (id, message) in deliveries {
         push::deliver(core, id, message);
     }

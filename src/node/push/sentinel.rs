@@ -58,6 +58,21 @@ pub(crate) fn is_subscribed_elsewhere(session: &Session) -> bool {
     others || !subscriptions.patterns.is_empty() || !subscriptions.shard_channels.is_empty()
 }
 
+/// Whether a session could miss a message between two leaders. A Sentinel client cannot, because
+/// its own node publishes the events. It must stay connected to hear of the next leader.
+pub(crate) fn needs_leaders_messages(session: &Session) -> bool {
+    let is_for_events = |name: &[u8]| {
+        let mut channels = OTHER_CHANNELS.into_iter().chain([SWITCH_MASTER.as_bytes()]);
+        let has_sign = matches!(name, [b'+' | b'-', ..] | [b'[', b'+' | b'-', ..]);
+        // node-redis leaves out the sign of `+switch-master`.
+        name == b"switch-master" || has_sign && channels.any(|it| pattern::matches(name, it))
+    };
+    let subscriptions = &session.subscriptions;
+    !subscriptions.channels.iter().all(|it| is_channel(it))
+        || !subscriptions.patterns.iter().all(|it| is_for_events(it))
+        || !subscriptions.shard_channels.is_empty()
+}
+
 /// Whether a client of this node would hear of a new leader.
 pub(crate) fn has_listeners(core: &Core) -> bool {
     // node-redis misspells `+switch-master`, and acts on the `+slave` that follows it.

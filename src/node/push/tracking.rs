@@ -2,19 +2,21 @@
 //! state is in `client::tracking`.
 //!
 //! An invalidation goes through its receiver's reply queue, so it follows earlier replies and is
-//! held until the change commits. When this node steps down, all keys are invalidated: uncommitted
-//! changes may be rolled back, and the next leader makes changes that this node does not track.
+//! held until the change commits. A new leader does not know which keys its clients have read, so it
+//! invalidates all of them as it takes a session over.
 
 use std::rc::Rc;
 
 use bytes::Bytes;
 use holdfast_engine::command::Flags;
+use holdfast_wal::mutants::Regression;
 
+use crate::client::forwarding::handback::Handback;
 use crate::client::keys;
 use crate::client::pubsub::Message;
 use crate::client::registry::{Found, Registered};
-use crate::client::session::{Closing, Session, SessionId};
-use crate::client::tracking::options::TrackingOptions;
+use crate::client::session::{Session, SessionId};
+use crate::client::tracking::options::{Choice, Mode, TrackingOptions};
 use crate::node::core::Core;
 use crate::node::push;
 
@@ -124,10 +126,14 @@ fn send_invalidation(core: &mut Core, id: SessionId, keys: Option<Vec<Bytes>>) {
     let redirect = options.redirect;
     let receiver = redirect.unwrap_or(id);
     let message = if core.clients.sessions().contains(receiver) {
+        options.awaits_target.set(false);
         Message::Invalidate {
             keys,
             is_redirected: redirect.is_some(),
         }
+    } else if options.awaits_target.get() && core.clients.backlog().is_open() {
+        // The target drops its whole cache when it arrives.
+        return;
     } else {
         options.is_broken.set(true);
         Message::RedirectionBroken(receiver)
@@ -139,39 +145,31 @@ fn send_invalidation(core: &mut Core, id: SessionId, keys: Option<Vec<Bytes>>) {
     push::deliver(core, to, message);
 }
 
-/// Invalidates all keys after this node has stepped down, and closes the tracking clients, which
-/// the next leader does not know. The receivers of their invalidations are closed too, because a
-/// library that only listens would never turn tracking on again. Followers close their own.
-pub(crate) fn invalidate_and_close_all(core: &mut Core) {
-    core.clients.tracking_mut().invalidate_all();
-    core.clients.tracking_mut().drop_broadcast();
-    for (id, keys) in core.clients.tracking_mut().take_due() {
-        let redirect = core
-            .clients
-            .tracking()
-            .options_of(id)
-            .and_then(|options| options.redirect);
-        let receiver = redirect.unwrap_or(id);
-        let Some(session) = core.clients.sessions_mut().get_mut(receiver) else {
-            continue;
-        };
-        // A session that is being closed, here or by its follower, invalidates its cache anyway.
-        if session.closing == Closing::No && !session.is_forwarded() {
-            let message = Message::Invalidate {
-                keys,
-                is_redirected: redirect.is_some(),
-            };
-            message.write_to(session);
-            session.out.release_all();
-            session.closing = Closing::AfterReplies;
-            session.wake();
-        }
+/// Continues the tracking of a session that comes from another leader, and invalidates everything.
+pub(crate) fn resume(core: &mut Core, session: &mut Session, handback: Handback) {
+    let invalidates = !Regression::CacheSkipsGap.is_enabled();
+    if handback.is_redirect_target && invalidates {
+        push::deliver(core, session.id, invalidation_of_all(&handback));
     }
-    for session in core.clients.sessions_mut().iter_mut() {
-        let caches = session.tracking.is_some() || session.subscriptions.has_invalidations();
-        if caches && !session.is_forwarded() && session.closing == Closing::No {
-            session.closing = Closing::AfterReplies;
-            session.wake();
-        }
+    let Some(options) = handback.tracking else {
+        return;
+    };
+    // CLIENT CACHING may have lost its effect on the way. Tracking one read too many is harmless.
+    if options.mode != Mode::Keys(Choice::OptIn) {
+        options.has_chosen.set(false);
+    }
+    options.awaits_target.set(true);
+    let is_broken = options.is_broken.get();
+    begin_tracking(core, session, options);
+    if !is_broken && invalidates {
+        send_invalidation(core, session.id, None);
+    }
+}
+
+/// The message that makes the client of a handback drop its cache.
+pub(crate) const fn invalidation_of_all(handback: &Handback) -> Message {
+    Message::Invalidate {
+        keys: None,
+        is_redirected: handback.is_redirect_target,
     }
 }

@@ -64,6 +64,9 @@ pub(super) struct ClientIdentity {
     /// The digest of the user's logged passwords on the follower, since release 0.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     passwords: Option<String>,
+    /// The follower takes a `Handback`, and a batch as the reply to WATCH. Since release 0.5.0.
+    #[serde(default)]
+    pub(super) resumes: bool,
 }
 
 impl ClientIdentity {
@@ -78,12 +81,13 @@ impl ClientIdentity {
             library: (label(&session.library.0), label(&session.library.1)),
             no_evict: session.no_evict,
             passwords: passwords_digest(core, &session.user.name),
+            resumes: true,
         })
     }
 }
 
 /// `None` for the default user, which cannot be deleted, and for one that is not in the log.
-fn passwords_digest(core: &Core, name: &[u8]) -> Option<String> {
+pub(super) fn passwords_digest(core: &Core, name: &[u8]) -> Option<String> {
     let store = core.clients.users().logged(&core.group.keyspace().users);
     let rules = store.rules(name).filter(|_| name != DEFAULT_USER)?;
     let words = rules.split(|byte| *byte == b' ');

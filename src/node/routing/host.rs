@@ -18,6 +18,7 @@ use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{OwnedCommand, Session, SessionId};
 use crate::node::core::Core;
 use crate::node::exec::call;
+use crate::node::push::sentinel;
 use crate::raft_group::replication::Phase;
 
 impl Host for Core {
@@ -60,6 +61,10 @@ impl Host for Core {
 
     fn fail_watches(&mut self, id: SessionId) {
         self.group.watches_mut().fail(id);
+    }
+
+    fn needs_leaders_messages(&self, session: &Session) -> bool {
+        sentinel::needs_leaders_messages(session)
     }
 
     fn is_large(&self, request_bytes: usize, reply_bytes: usize) -> bool {

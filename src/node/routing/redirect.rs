@@ -55,7 +55,7 @@ fn register(core: &mut Core, arguments: &[&[u8]]) -> Option<Wait> {
     let mut upstream = target.upstream.take().unwrap_or_default();
     let connectivity = try_connect(core, &target, &mut upstream);
     let is_known = matches!(connectivity, Connectivity::NoLeader) || upstream.is_known();
-    upstream.has_feed |= upstream.is_connected();
+    upstream.is_redirect_target |= upstream.is_connected();
     if !is_known && upstream.is_connected() && upstream.has_no_pending_replies() {
         upstream.push(target.settings(), Request::Internal, &[&[b"PING"]]);
     }

@@ -1,19 +1,19 @@
-//! Moves a session to the next leader: renews its subscriptions, and dispatches the commands again
-//! that no leader has executed.
+//! Dispatches the commands again that no leader has executed, once `resume` has moved their session.
 
-use super::send::{Connectivity, keep_in_order, try_connect};
+use super::resume;
+use super::send::keep_in_order;
 use crate::client::blocked_timeout;
 use crate::client::forwarding::upstream::{RetriedCommand, Retry, Upstream};
-use crate::client::session::wait::Wait;
 use crate::client::session::{Closing, ReplyMode, Session};
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
-use crate::node::waiting;
-use crate::raft_group::replication::Phase;
 
 /// Brings the session up to date at the leader. Returns whether its next command may run.
 pub(crate) fn run_pending(core: &mut Core, session: &mut Session) -> bool {
-    resubscribe(core, session);
+    resume::move_to_leader(core, session);
+    if session.closing != Closing::No {
+        return false;
+    }
     // A client that has gone while it was blocked must not take an element.
     if session.has_hung_up && session.waits_for_keys() {
         return false;
@@ -48,33 +48,6 @@ pub(crate) fn run_pending(core: &mut Core, session: &mut Session) -> bool {
     session.closing == Closing::No
 }
 
-/// Registers the session's subscriptions with the leader, if no leader knows of them. A subscriber
-/// of a node that finds no leader in time is closed, so that it can try another node.
-pub(super) fn resubscribe(core: &mut Core, session: &mut Session) {
-    let Some(mut upstream) = session.upstream.take_if(|one| one.must_resubscribe) else {
-        return;
-    };
-    if core.group.phase() == Phase::Leading {
-        (upstream.must_resubscribe, upstream.waiting_since) = (false, None);
-        let pubsub = core.clients.pubsub_mut();
-        pubsub.register(session.id, &session.subscriptions);
-        crate::node::sharding::moves::clients::end_foreign_subscriptions(core, session);
-    } else {
-        match try_connect(core, session, &mut upstream) {
-            // Sentinel's channels were served here, and are now served with the others.
-            Connectivity::Ready => core
-                .clients
-                .pubsub_mut()
-                .forget(session.id, &session.subscriptions),
-            Connectivity::Wait(backoff) => {
-                waiting::wake_after(core, session, Wait::Leader(backoff));
-            }
-            Connectivity::NoLeader => session.close_after_replies(),
-        }
-    }
-    session.upstream = Some(upstream);
-}
-
 fn send_local(session: &mut Session, reply: &[u8]) {
     let before = session.out.reply.len();
     session.out.reply.raw(reply);
@@ -89,9 +62,6 @@ fn retry(
     mut retried: RetriedCommand,
 ) -> Option<RetriedCommand> {
     let open = std::mem::replace(&mut session.transaction, retried.transaction.take());
-    if retried.is_watched {
-        core.group.watches_mut().fail(session.id);
-    }
     let mode = session.reply_mode;
     session.reply_mode = if retried.is_silent {
         ReplyMode::Off

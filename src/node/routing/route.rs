@@ -9,7 +9,7 @@ use super::admission::{ping, queue, select};
 use super::counts;
 use super::read_index::{has_written, needs_read_index, read_at_index, read_own_writes};
 use super::send::forward;
-use super::{follower_reads, retry, settings, step_down};
+use super::{follower_reads, resume, settings, step_down};
 use crate::client::forwarding::upstream::Upstream;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
@@ -219,12 +219,13 @@ fn consult_leader(
 fn route_on_leader(core: &mut Core, session: &mut Session) -> Option<Flow> {
     let mut upstream = session.upstream.take()?;
     upstream.read_ticket = None;
-    let must_wait = match session.progress.is_retrying() {
+    let has_pending = match session.progress.is_retrying() {
         true => !upstream.has_no_pending_replies(),
         false => upstream.has_pending(),
     };
+    // The previous leader ends the link, after its last message.
+    let must_wait = has_pending || upstream.is_connected() && upstream.gets_messages();
     if !must_wait && upstream.is_connected() {
-        // Keys watched at the previous leader are not watched here.
         upstream.reset_link(core, session);
     }
     if !must_wait {
@@ -232,7 +233,7 @@ fn route_on_leader(core: &mut Core, session: &mut Session) -> Option<Flow> {
         upstream.waiting_since = None;
     }
     session.upstream = Some(upstream);
-    retry::resubscribe(core, session);
+    resume::move_to_leader(core, session);
     must_wait.then(|| waiting::for_replies(session))
 }
 

@@ -27,6 +27,7 @@ use crate::node::exec::dispatch::{self, Flow};
 use crate::node::settings;
 use crate::node::waiting;
 use crate::raft_group::replication::receipts;
+use crate::raft_group::watch;
 
 /// Forwards a command to the leader. EXEC is sent together with its transaction.
 pub(super) fn forward(
@@ -38,6 +39,9 @@ pub(super) fn forward(
     if let Some(flow) = connect(core, session) {
         if flow != Flow::Park {
             session.transaction = None; // A refused EXEC ends the transaction.
+            if command.has(Flags::RUNS_TRANSACTION) {
+                watch::clear(&mut core.group, session);
+            }
         }
         return flow;
     }
@@ -58,6 +62,7 @@ pub(super) fn forward(
         may_block: may_block(command, arguments),
         // Subscriptions are confirmed by push messages.
         is_silent: take_silence(session) && !changes_subscriptions,
+        is_watch: command.rules.routing == Routing::Watches,
         session_changes: changes_subscriptions
             .then(|| SessionChanges::of_subscription(command.rules, arguments).into()),
         exec: None,
@@ -118,6 +123,7 @@ fn push_primary_login(core: &Core, session: &Session, upstream: &mut Upstream) {
         effect: Effect::Logged,
         may_block: false,
         is_silent: true,
+        is_watch: false,
         session_changes: None,
         exec: None,
     };
@@ -143,7 +149,7 @@ fn push_transaction(
     )
     .map(Box::new);
     forwarded.exec = Some(Exec {
-        is_watched: upstream.take_watch(),
+        is_watched: upstream.pass_watch_to_exec(),
         is_broken: transaction.is_broken,
     });
     for queued in queued_in(registry, &transaction) {
@@ -202,7 +208,10 @@ pub(super) fn try_connect(core: &Core, session: &Session, upstream: &mut Upstrea
         false => Err(None),
     };
     let Err(backoff) = opened else {
-        return Connectivity::Ready;
+        return match upstream.awaits_update() {
+            true => Connectivity::Wait(None),
+            false => Connectivity::Ready,
+        };
     };
     let wait = core.config.forwarding.leader_wait;
     let since = upstream.waiting_since.get_or_insert_with(Instant::now);
@@ -255,7 +264,7 @@ fn record_leader_state(
 ) {
     upstream.has_caching_choice &= command.has(Flags::KEEPS_CACHING_CHOICE);
     match command.rules.routing {
-        Routing::Watches => upstream.watch(session.database, &arguments[1..]),
+        Routing::Watches => upstream.watched.on_sent(session.database, &arguments[1..]),
         // Also for OFF, because the leader may refuse it.
         Routing::Tracks => upstream.is_tracking = true,
         Routing::ChoosesCaching => upstream.has_caching_choice = true,

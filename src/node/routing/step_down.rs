@@ -4,6 +4,7 @@
 use bytes::BytesMut;
 use holdfast_resp::encode_command;
 
+use super::resume;
 use super::send::take_silence;
 use crate::client::Clients;
 use crate::client::forwarding::frame::FrameKind;
@@ -18,6 +19,7 @@ const UNBLOCKED: &str = "UNBLOCKED this node is no longer the leader; the comman
 /// Sends the clients on trunks back to their followers. It must precede anything that answers or
 /// fails a command, since the log, and not this node, has the last word on theirs.
 pub(crate) fn return_forwarded(core: &mut Core) {
+    resume::note_end_of_forwarded(core);
     for trunk in core.clients.trunks().accepted() {
         Message::Retired.send(&trunk.multiplexer);
     }
@@ -39,8 +41,22 @@ pub(crate) fn return_forwarded(core: &mut Core) {
     }
 }
 
+/// Sends back the clients on trunks that were blocked when this node stepped down, and have been
+/// answered since. Until then they get no messages.
+pub(crate) fn return_unblocked(core: &mut Core) {
+    let leading_term = core.group.leading_term();
+    for session in core.clients.sessions_mut().iter_mut() {
+        let is_idle = session.blocked.is_none() && !session.out.is_holding();
+        if session.is_stale_forwarded(leading_term) && is_idle && session.closing == Closing::No {
+            decline(session);
+            session.wake();
+        }
+    }
+}
+
 /// Tells a follower that this node executes nothing more for a client, and closes the link.
 pub(super) fn decline(session: &mut Session) {
+    resume::send_handback(session);
     session.out.finish_as(FrameKind::Moved, 0, 0);
     session.closing = Closing::AfterReplies;
 }
@@ -84,31 +100,25 @@ pub(crate) fn move_blocked_command(core: &mut Core, id: SessionId) {
     core.clients.sessions_mut().put_back(session);
 }
 
-/// Closes every session that holds a reply whose outcome this node will never learn, and every
-/// monitor. Subscribers move to the next leader.
+/// Closes every session that holds a reply whose outcome this node will never learn, every subscriber
+/// that loses a held message, and every monitor.
 pub(crate) fn release_sessions(clients: &mut Clients) {
     clients.forget_waiters();
     for id in clients.sessions().ids() {
         let Some(mut session) = clients.sessions_mut().take(id) else {
             continue;
         };
-        // Messages are dropped without harm, but a follower counts on every frame.
-        if session.out.holds_replies() || session.out.is_holding() && session.is_forwarded() {
+        // Held invalidations are dropped without harm, but a follower counts on every frame.
+        let needs_all = session.is_forwarded() || sentinel::needs_leaders_messages(&session);
+        if session.out.holds_replies() || session.out.is_holding() && needs_all {
             session.io.set_refuses_input(session.closing == Closing::No);
             session.close_after_replies();
         }
         session.out.fail_held();
         let listens = sentinel::is_subscribed_elsewhere(&session);
-        let is_at_leader = session
-            .upstream
-            .as_ref()
-            .is_some_and(|one| one.is_connected());
         let is_dedicated = session.is_forwarded() && session.on_trunk().is_none();
         if session.is_monitor || listens && is_dedicated {
             session.close_after_replies();
-        } else if listens && !is_at_leader && !session.is_forwarded() {
-            clients.pubsub_mut().forget(id, &session.subscriptions);
-            session.upstream.get_or_insert_default().must_resubscribe = true;
         }
         session.wake();
         clients.sessions_mut().put_back(session);

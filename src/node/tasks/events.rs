@@ -19,9 +19,9 @@ use crate::node::exec::hiding;
 use crate::node::exec::pause;
 use crate::node::exec::scripts::suspended;
 use crate::node::files::outputs;
-use crate::node::push::{replicas, sentinel, tracking};
-use crate::node::routing::step_down;
+use crate::node::push::{replicas, sentinel};
 use crate::node::routing::trunk::resolve;
+use crate::node::routing::{resume, step_down};
 use crate::node::users;
 use crate::node::{changes, logins, settings, sharding, source, waiting};
 use crate::platform::clock::now;
@@ -120,6 +120,7 @@ fn apply(core: &mut Core, events: impl IntoIterator<Item = Event>) -> Result<(),
         }
         let change = core.group.apply(event)?;
         if let Some((term, index)) = position {
+            core.clients.backlog_mut().note_entry(term, index);
             settings::pending::note_applied(core, settings::pending::Position { term, index });
         }
         on_change(core, change);
@@ -169,6 +170,7 @@ fn on_change(core: &mut Core, change: Option<Change>) {
             suspended::discard(core);
             outputs::give_up_uncommitted(core);
             step_down::release_sessions(&mut core.clients);
+            resume::detach_own(core);
         }
     }
 }
@@ -184,6 +186,11 @@ fn on_leader_known(core: &mut Core) {
 }
 
 fn start_leading(core: &mut Core) {
+    let term = core.group.replication().term();
+    core.clients.backlog_mut().begin(term);
+    if !core.group.has_other_members() {
+        core.clients.backlog_mut().close();
+    }
     settings::sync(core);
     source::sync(core);
     sharding::start_leading(core);
@@ -223,10 +230,8 @@ fn stop_leading(core: &mut Core) {
     outputs::give_up_uncommitted(core);
     step_down::release_sessions(&mut core.clients);
     step_down::move_blocked(core);
-    tracking::invalidate_and_close_all(core);
+    resume::detach_own(core);
     core.clients.wake_paused();
-    // Watches belong to this term. EXEC must fail even if this node leads again by then.
-    core.group.watches_mut().fail_all();
     core.jobs.migrations_mut().abort_all();
     source::sync(core);
 }

@@ -162,6 +162,7 @@ impl Replication {
             batch.id,
             self.uncommitted_bytes()
         );
+        keyspace.dirty.begin_replay(batch.id.seq);
         let replayed = replay(keyspace, table, &batch.body.joined(), batch.time_ms);
         replayed
             .map(drop)

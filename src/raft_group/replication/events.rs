@@ -81,7 +81,7 @@ impl Replication {
             let first = self.tip.seq.max(keyspace.dirty.filling() - 1) + 1;
             self.committed_seq = first - 1;
             keyspace.dirty.fill(first);
-            keyspace.dirty.clear();
+            keyspace.dirty.begin_epoch(self.tip.seq);
         } else {
             // Re-elected with no batch of another leader in between, so the batches keep their ids.
             self.schedule_retry();

@@ -16,6 +16,12 @@ impl Replication {
         self.committed_seq.max(self.local_commit_seq)
     }
 
+    /// The sequence number of the last valid batch in the log. Unlike [`Self::committed`], it is
+    /// below that of every later batch, whichever node logs it.
+    pub(crate) const fn last_logged_seq(&self) -> u64 {
+        self.lineage.last().seq
+    }
+
     /// The sequence number of the last sealed batch that the keyspace contains.
     pub fn executed_seq(&self, keyspace: &Keyspace) -> u64 {
         if self.in_flight.is_empty() {

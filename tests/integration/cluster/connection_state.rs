@@ -74,17 +74,37 @@ fn caching_pair(tracks_at: &Host, listens_at: &Host) -> [Client; 2] {
 }
 
 #[test]
-fn the_receiver_of_invalidations_is_closed_with_its_tracking_client() {
+fn redirected_invalidations_continue_after_a_transfer() {
     let hosts = cluster(&[]);
-    let mut clients = Vec::new();
+    let mut pairs = Vec::new();
     for tracks_at in &hosts {
-        clients.extend(hosts.iter().flat_map(|it| caching_pair(tracks_at, it)));
+        pairs.extend(hosts.iter().map(|it| caching_pair(tracks_at, it)));
     }
     hand_over(&hosts[1]);
-    for client in clients {
-        let rest = client.rest();
-        assert!(rest.is_empty() || rest.ends_with(b"-1\r\n"), "{rest:?}");
+    let all = "[message __redis__:invalidate nil]";
+    for [tracker, listener] in &mut pairs {
+        assert_eq!(listener.next(), all);
+        let info = tracker.ask("CLIENT TRACKINGINFO");
+        assert!(info.starts_with("[flags [on bcast] "), "{info}");
     }
+    assert_eq!(hosts[1].client().ask("SET k v"), "OK");
+    for [_, listener] in &mut pairs {
+        // Whichever of the two connections arrives last invalidates everything again.
+        let mut messages = std::iter::repeat_with(|| listener.next()).take(2);
+        let change = messages.find(|it| it != all);
+        assert_eq!(
+            change.as_deref(),
+            Some("[message __redis__:invalidate [k]]")
+        );
+    }
+}
+
+#[test]
+fn a_crash_of_the_leader_closes_a_tracking_client_and_its_receiver() {
+    let [mut leader, one, two] = cluster(&[]);
+    let pair = caching_pair(&one, &two);
+    leader.kill();
+    assert_eq!(pair.map(Client::rest), [b"", b""]);
 }
 
 #[test]

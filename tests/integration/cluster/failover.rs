@@ -64,7 +64,7 @@ fn writes_in_flight_apply_once_when_the_leader_falls_silent() {
 }
 
 #[test]
-fn blocked_commands_and_subscriptions_outlive_the_leader() {
+fn blocked_commands_outlive_the_leader_and_subscribers_learn_of_the_gap() {
     let [mut leader, one, two] = cluster(&[]);
     expect(&mut leader.client(), &[("XADD s 1-1 f v", "1-1")]);
     let clients = [&one, &two].map(|host| {
@@ -84,16 +84,10 @@ fn blocked_commands_and_subscriptions_outlive_the_leader() {
     let mut admin = one.client();
     let writes = [("XADD s 2-1 f v", "2-1"), ("RPUSH jobs job job", "2")];
     expect(&mut admin, &writes);
-    eventually("the subscriptions have moved", || {
-        admin.ask("PUBSUB SHARDNUMSUB s") == "[s 2]"
-    });
-    let messages = [("PUBLISH news a", "2"), ("PUBLISH pp b", "2")];
-    expect(&mut admin, &messages);
-    for (mut worker, mut reader, mut subscriber) in clients {
+    for (mut worker, mut reader, subscriber) in clients {
         assert_eq!(worker.next(), "[jobs job]");
         assert_eq!(reader.next(), "[[s [[2-1 [f v]]]]]");
-        assert_eq!(subscriber.next(), "[message news a]");
-        assert_eq!(subscriber.next(), "[pmessage p* pp b]");
+        assert_eq!(subscriber.rest(), b"");
     }
 }
 

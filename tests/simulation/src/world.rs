@@ -3,6 +3,7 @@
 
 mod calm;
 mod clocks;
+mod connections;
 mod disturbing;
 mod follower_reads;
 mod forwarding;

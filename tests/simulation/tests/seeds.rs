@@ -73,6 +73,30 @@ fn logins_see_every_acknowledged_change_of_their_user() {
 }
 
 #[test]
+fn a_subscriber_gets_every_message_or_is_closed() {
+    let regression = Regression::SubscriberSkipsGap;
+    assert_guarded(Scenario::SubscribersMove, regression, "misses message");
+}
+
+#[test]
+fn a_watch_on_an_untouched_key_outlasts_its_leader() {
+    let regression = Regression::WatchEndsWithTerm;
+    assert_guarded(Scenario::WatchesMove, regression, "for a kept key");
+}
+
+#[test]
+fn the_next_leader_fails_a_watch_on_a_changed_key() {
+    let regression = Regression::WatchSkipsGap;
+    assert_guarded(Scenario::WatchesMove, regression, "for a changed key");
+}
+
+#[test]
+fn a_tracking_client_keeps_no_stale_value() {
+    let regression = Regression::CacheSkipsGap;
+    assert_guarded(Scenario::CachesMove, regression, "keeps a stale value");
+}
+
+#[test]
 fn a_first_password_closes_a_follower_that_is_behind() {
     let symptom = "and not NOAUTH";
     assert_guarded(
@@ -287,6 +311,7 @@ fn staged(scenario: Scenario, mutant: Option<Mutant>) -> Vec<Run> {
         Scenario::SnapshotOvertakesLog | Scenario::PromotionInOneLog => 250,
         Scenario::LinksFallSilent | Scenario::FollowerCannotDial | Scenario::EndlessScript => 250,
         Scenario::UsersChange | Scenario::FirstPassword => 250,
+        Scenario::SubscribersMove | Scenario::WatchesMove | Scenario::CachesMove => 250,
         Scenario::OptionsDiffer | Scenario::SettingsWithoutQuorum => 250,
         Scenario::ClocksCorrected | Scenario::OneClockWrong | Scenario::StartedAhead => 250,
         Scenario::ClientsLeavePausedLeader | Scenario::ClientsLeaveInTransfer => 250,

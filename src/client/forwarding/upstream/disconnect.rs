@@ -22,6 +22,7 @@ pub(crate) fn leave(host: &mut impl Host, session: &mut Session) {
     if let Some(mut upstream) = session.upstream.take() {
         upstream.reset_link(host, session);
         session.upstream = Some(upstream);
+        session.wake();
     }
 }
 
@@ -30,12 +31,13 @@ impl Upstream {
     /// the link would end them too, but other clients could see the subscriber or monitor for a
     /// moment after its reply.
     pub(crate) fn reset_at_leader(&mut self) -> bool {
-        let gets_messages = self.is_subscribed || self.is_tracking || self.has_feed;
+        let gets_messages = self.gets_messages() || self.has_feed;
         if !gets_messages || !self.is_connected() || self.replica.is_some() {
             return false;
         }
-        // From now on, the end of the link neither closes the client nor renews its subscriptions.
-        (self.is_subscribed, self.is_tracking, self.has_feed) = (false, false, false);
+        self.forget_messages();
+        self.take_watch();
+        self.has_feed = false;
         self.push(self.state, Request::Reset, &[&[b"RESET"]]);
         true
     }
@@ -90,6 +92,11 @@ impl Upstream {
         let mut at = 0;
         let mut retries = VecDeque::new();
         let busy = self.link.busy_script();
+        self.watched.on_not_executed();
+        // Routing sends a WATCH or an EXEC only when nothing is pending, so none follows this one.
+        if self.awaits_watched_exec() {
+            self.watched = std::mem::take(&mut self.watched_by_exec);
+        }
         for pending in std::mem::take(&mut self.pending) {
             let from = at + pending.state_bytes;
             at += pending.bytes;
@@ -119,7 +126,6 @@ impl Upstream {
                         command,
                         transaction,
                         is_silent: forwarded.is_silent,
-                        is_watched: forwarded.exec.is_some_and(|exec| exec.is_watched),
                         blocked_since: self.blocked_since.take().filter(|_| forwarded.may_block),
                     }));
                 }
@@ -180,17 +186,11 @@ impl Upstream {
         self.rewritten = None;
         self.session_changes_count = 0;
         session.scripts.forget_leader();
-        if self.take_watch() {
-            // Nothing watches the keys any longer, so the transaction must not run.
-            host.fail_watches(session.id);
-        }
-        if std::mem::take(&mut self.is_subscribed) {
-            self.must_resubscribe = !session.subscriptions.is_empty();
-            self.has_feed |= session.subscriptions.has_invalidations();
-        }
-        // The next leader cannot continue a feed, and does not know what the client caches.
+        self.updates_count = 0;
+        self.prepare_resumption(host, session);
+        // The next leader cannot continue a feed.
         self.replica = None;
-        if std::mem::take(&mut self.has_feed) | std::mem::take(&mut self.is_tracking) {
+        if std::mem::take(&mut self.has_feed) {
             session.close_after_replies();
         }
     }
@@ -209,7 +209,8 @@ fn own_reply(request: Request) -> Option<bytes::Bytes> {
         Request::Admission { reply, is_silent } => (!is_silent).then_some(reply),
         Request::Command(_)
         | Request::Internal
-        | Request::Resubscribe
+        | Request::Resume
+        | Request::Login
         | Request::Reset
         | Request::ReadIndex
         | Request::UserCheck(_)

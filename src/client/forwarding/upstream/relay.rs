@@ -10,8 +10,9 @@ use tokio::time::Instant;
 
 use super::disconnect::{read_commands, send_to_client};
 use super::request::Pending;
-use super::{Link, Request, Upstream, sizes};
+use super::{Forwarded, Link, Request, Upstream, sizes};
 use crate::client::forwarding::frame::{FrameKind, HEAD_BYTES, read_head};
+use crate::client::forwarding::handback::WatchedKeys;
 use crate::client::forwarding::host::Host;
 use crate::client::forwarding::link_state::Disconnect;
 use crate::client::forwarding::user_checks::UserAnswer;
@@ -192,6 +193,9 @@ impl Upstream {
                 }
                 self.note_progress();
             }
+            FrameKind::Handback => {
+                self.on_handback(serde_json::from_slice(payload).map_err(|_| Disconnect::Closed)?);
+            }
             FrameKind::Moved => return Err(Disconnect::NotExecuted),
             FrameKind::Killed if payload.is_empty() => {
                 session.closing = Closing::Now;
@@ -247,6 +251,9 @@ impl Upstream {
             pending.queued_replies -= 1;
             return Ok(());
         }
+        if matches!(pending.request, Request::Login) && is_error(reply) {
+            return Err(Disconnect::NotExecuted);
+        }
         if let Some(answered) = self.pending.pop_front() {
             if answered.command().is_some()
                 && let Some(request) = self.commands.get(answered.state_bytes..answered.bytes)
@@ -288,29 +295,7 @@ impl Upstream {
         session: &mut Session,
     ) {
         match request {
-            Request::Command(command) => {
-                let mut reply = Cow::Borrowed(reply);
-                if let Some(changes) = &command.session_changes {
-                    self.session_changes_count -= 1;
-                    if has_run(&reply) {
-                        self.is_subscribed |= changes.changes_subscriptions();
-                        changes.mirror(&mut session.subscriptions);
-                        for config_set in &changes.config_sets {
-                            config_set.complete(host, session, &mut reply);
-                        }
-                        match changes.database(&reply) {
-                            Some(database) if host.provide_database(database) => {
-                                (session.database, self.state.database) = (database, database);
-                            }
-                            Some(_) => session.close_after_replies(),
-                            None => {}
-                        }
-                    }
-                }
-                if !command.is_silent {
-                    send_to_client(session, &reply);
-                }
-            }
+            Request::Command(command) => self.complete_command(&command, reply, host, session),
             Request::Admission {
                 reply: own,
                 is_silent,
@@ -322,10 +307,16 @@ impl Upstream {
                     send_to_client(session, if is_error(reply) { reply } else { &own });
                 }
             }
-            Request::Resubscribe if is_error(reply) => session.closing = Closing::Now,
+            Request::Resume => {
+                (self.updates_count, self.handback) = (self.updates_count - 1, None);
+                if is_error(reply) {
+                    self.on_resumption_refused(host, session);
+                }
+            }
+            Request::Login => self.updates_count -= 1,
             Request::Reset => {
                 // Another client may have redirected its invalidations here in the meantime.
-                self.has_feed = false;
+                self.forget_messages();
                 self.reset_link(host, session);
             }
             Request::ReadIndex => self.read_index = Some(read_integer(reply)),
@@ -341,8 +332,54 @@ impl Upstream {
                 }
             }
             Request::Counts => self.counts_reply = Some(reply.to_vec()),
-            Request::Resubscribe | Request::Internal | Request::Local(_) => {}
+            Request::Internal | Request::Local(_) => {}
         }
+    }
+
+    fn complete_command(
+        &mut self,
+        command: &Forwarded,
+        reply: &[u8],
+        host: &mut impl Host,
+        session: &mut Session,
+    ) {
+        let mut reply = Cow::Borrowed(match command.is_watch {
+            true => self.on_watch_reply(reply),
+            false => reply,
+        });
+        if command.exec.is_some() {
+            self.watched_by_exec = WatchedKeys::default();
+        }
+        if let Some(changes) = &command.session_changes {
+            self.session_changes_count -= 1;
+            if has_run(&reply) {
+                self.is_subscribed |= changes.changes_subscriptions();
+                changes.mirror(&mut session.subscriptions);
+                for config_set in &changes.config_sets {
+                    config_set.complete(host, session, &mut reply);
+                }
+                match changes.database(&reply) {
+                    Some(database) if host.provide_database(database) => {
+                        (session.database, self.state.database) = (database, database);
+                    }
+                    Some(_) => session.close_after_replies(),
+                    None => {}
+                }
+            }
+        }
+        if !command.is_silent {
+            send_to_client(session, &reply);
+        }
+    }
+
+    /// Notes since which batch the keys are watched. Returns the client's reply.
+    fn on_watch_reply<'r>(&mut self, reply: &'r [u8]) -> &'r [u8] {
+        if is_error(reply) {
+            self.watched.on_not_executed();
+            return reply;
+        }
+        self.watched.on_accepted(read_integer(reply).ok());
+        b"+OK\r\n"
     }
 }
 

@@ -18,8 +18,10 @@ pub(crate) enum Request {
     Admission { reply: Bytes, is_silent: bool },
     /// A command of the follower itself, whose reply is discarded.
     Internal,
-    /// Renews subscriptions at a new leader. If that fails, the client is closed.
-    Resubscribe,
+    /// RAFT SESSION, with the state that the session had on its last link.
+    Resume,
+    /// RAFT SESSION, with the session's new user. An error ends the link.
+    Login,
     /// RESET. Its reply ends the link, because the session at the leader has lost its user.
     Reset,
     /// RAFT INDEX.
@@ -42,6 +44,8 @@ pub(crate) struct Forwarded {
     pub(crate) may_block: bool,
     /// Whether CLIENT REPLY suppresses its reply.
     pub(crate) is_silent: bool,
+    /// Whether it is WATCH, to which the leader replies with a batch.
+    pub(crate) is_watch: bool,
     /// How it changes the session if the leader accepts it.
     pub(crate) session_changes: Option<Box<SessionChanges>>,
     /// Set for EXEC, which is sent together with its transaction.
@@ -103,8 +107,6 @@ pub(crate) struct RetriedCommand {
     pub(crate) command: OwnedCommand,
     pub(crate) transaction: Option<Transaction>,
     pub(crate) is_silent: bool,
-    /// Keys were watched at a former leader, so the transaction must not run.
-    pub(crate) is_watched: bool,
     /// If the command was blocked: since when its timeout argument has been running.
     pub(crate) blocked_since: Option<Instant>,
 }

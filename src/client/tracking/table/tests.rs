@@ -16,6 +16,7 @@ fn options(mode: Mode, no_loop: bool) -> Rc<TrackingOptions> {
         has_chosen: Cell::new(false),
         declared: RefCell::default(),
         is_broken: Cell::new(false),
+        awaits_target: Cell::new(false),
     })
 }
 

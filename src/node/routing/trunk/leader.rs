@@ -1,6 +1,7 @@
 //! Serves the trunk of one follower: makes a session for each channel, and ends them all when the
 //! follower is gone.
 
+use std::cell::Cell;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
@@ -126,7 +127,13 @@ async fn open(
     let stream = channel.stream();
     let bytes_max = shared.borrow().config.forwarding.receipt_bytes_max;
     let journal = Rc::new(Journal::new(trunk, channel, bytes_max));
-    let on_trunk = Some(OnTrunk { term, journal });
+    let on_trunk = Some(OnTrunk {
+        term,
+        journal,
+        resumes: identity.resumes,
+        end: Cell::default(),
+        is_redirect_target: Cell::new(false),
+    });
     accept::start_session(shared, identity, stream, on_trunk, Default::default());
     Ok(())
 }

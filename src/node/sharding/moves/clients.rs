@@ -174,7 +174,8 @@ pub(crate) fn end_foreign_subscriptions(core: &mut Core, session: &mut Session) 
     }
 }
 
-fn foreign_slot(core: &Core, name: &[u8]) -> Option<u16> {
+/// The slot of a key or a shard channel, if it belongs to another shard.
+pub(crate) fn foreign_slot(core: &Core, name: &[u8]) -> Option<u16> {
     let slot = hash_slot(name);
     (!slot_map(core)?.owns(slot)).then_some(slot)
 }

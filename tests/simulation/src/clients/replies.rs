@@ -1,4 +1,4 @@
-//! Parses RESP2 replies, and says what they mean for the history.
+//! Parses replies, and says what they mean for the history.
 
 use std::fmt;
 
@@ -44,9 +44,9 @@ impl Reply {
             Token::Simple(text) => Self::Status(String::from_utf8_lossy(text).into_owned()),
             Token::Error(text) => Self::Error(String::from_utf8_lossy(text).into_owned()),
             Token::Integer(number) => Self::Number(number),
-            Token::NullBulk | Token::NullArray => Self::Value(None),
+            Token::NullBulk | Token::NullArray | Token::Null => Self::Value(None),
             Token::Bulk(value) => Self::Value(Some(value.to_vec())),
-            Token::Array(_) => Self::Array(elements),
+            Token::Array(_) | Token::Push(_) | Token::Map(_) => Self::Array(elements),
             _ => return None,
         })
     }

@@ -61,6 +61,12 @@ pub enum Scenario {
     UsersChange,
     /// The first password is set while one follower is behind. The other restarts without a quorum.
     FirstPassword,
+    /// Subscribers of all nodes meet a transfer, a follower's pause, a partition and a crash.
+    SubscribersMove,
+    /// So do clients that watch keys.
+    WatchesMove,
+    /// So do tracking clients.
+    CachesMove,
     /// Nodes restart, lead and join with different `databases`, limits and encodings.
     OptionsDiffer,
     /// CONFIG SET runs without a quorum, which then returns.
@@ -99,6 +105,9 @@ impl Scenario {
         Self::PromotionInOneLog,
         Self::UsersChange,
         Self::FirstPassword,
+        Self::SubscribersMove,
+        Self::WatchesMove,
+        Self::CachesMove,
         Self::OptionsDiffer,
         Self::SettingsWithoutQuorum,
         Self::ClocksCorrected,
@@ -169,6 +178,9 @@ impl World {
             Scenario::PromotionInOneLog => self.promotion_in_one_log(leader, late_ms),
             Scenario::UsersChange => self.users_change(leader, late_ms),
             Scenario::FirstPassword => self.first_password(leader, late_ms),
+            Scenario::SubscribersMove => self.subscribers_move(late_ms),
+            Scenario::WatchesMove => self.watches_move(late_ms),
+            Scenario::CachesMove => self.caches_move(late_ms),
             Scenario::OptionsDiffer => self.options_differ(leader),
             Scenario::SettingsWithoutQuorum => self.settings_without_quorum(),
             Scenario::ClocksCorrected => self.clocks_corrected(leader, late_ms),

@@ -1,0 +1,100 @@
+//! What a session takes from one leader to the next: its watches, subscriptions and tracking.
+//! `node::routing::resume` moves them. These types travel between nodes as JSON, so their fields keep
+//! their names.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_engine::keyspace::DatabaseIndex;
+use serde::{Deserialize, Serialize};
+
+use crate::client::backlog::Position;
+use crate::client::tracking::options::TrackingOptions;
+
+/// A leader's last word on a session, after every message that it had for it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Handback {
+    pub(crate) position: Position,
+    pub(crate) tracking: Option<TrackingOptions>,
+    /// Whether the session receives the invalidations of another.
+    pub(crate) is_redirect_target: bool,
+}
+
+/// The argument of RAFT SESSION.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum SessionUpdate {
+    /// The session continues one at an earlier leader, or on an earlier link.
+    Resume(Box<Resumption>),
+    /// The client has logged in as this user, whose logged passwords have this digest.
+    Login(Vec<u8>, Option<String>),
+}
+
+/// The state with which a session continues.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Resumption {
+    /// Each watched key with its database, and the last batch that was logged before its WATCH.
+    pub(crate) watched: Vec<(u32, Box<[u8]>, u64)>,
+    pub(crate) channels: Vec<Box<[u8]>>,
+    pub(crate) patterns: Vec<Box<[u8]>>,
+    pub(crate) shard_channels: Vec<Box<[u8]>>,
+    /// Absent if the session needs no message from the time between the two links.
+    pub(crate) handback: Option<Handback>,
+}
+
+type QualifiedKey = (DatabaseIndex, Box<[u8]>);
+
+/// The keys that a session watches at a leader.
+#[derive(Debug, Default)]
+pub(crate) struct WatchedKeys {
+    /// Each with the last batch that was logged before its WATCH. Release 0.4.0 does not name it.
+    answered: BTreeMap<QualifiedKey, Option<u64>>,
+    /// The further keys of a WATCH that is on its way. There is at most one such command.
+    unanswered: BTreeSet<QualifiedKey>,
+}
+
+impl WatchedKeys {
+    pub(crate) fn len(&self) -> usize {
+        self.answered.len() + self.unanswered.len()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Adds a key that has been watched since batch `since`.
+    pub(crate) fn add(&mut self, key: QualifiedKey, since: u64) {
+        self.answered.entry(key).or_insert(Some(since));
+    }
+
+    /// Adds the keys of a WATCH that is being sent.
+    pub(crate) fn on_sent(&mut self, database: DatabaseIndex, keys: &[&[u8]]) {
+        for &key in keys {
+            let key = (database, Box::from(key));
+            if !self.answered.contains_key(&key) {
+                self.unanswered.insert(key);
+            }
+        }
+    }
+
+    /// The leader has accepted that WATCH.
+    pub(super) fn on_accepted(&mut self, since: Option<u64>) {
+        let keys = std::mem::take(&mut self.unanswered);
+        self.answered.extend(keys.into_iter().map(|it| (it, since)));
+    }
+
+    /// That WATCH was refused, or will be sent again.
+    pub(super) fn on_not_executed(&mut self) {
+        self.unanswered.clear();
+    }
+
+    /// Whether another leader can judge all keys.
+    pub(super) fn may_move(&self) -> bool {
+        self.unanswered.is_empty() && self.answered.values().all(Option::is_some)
+    }
+
+    /// The keys for a [`Resumption`]. Without its batch, a key counts as watched from the start.
+    pub(super) fn listed(&self) -> Vec<(u32, Box<[u8]>, u64)> {
+        let keys = self.answered.iter();
+        keys.map(|((database, key), since)| (database.0, key.clone(), since.unwrap_or(0)))
+            .collect()
+    }
+}

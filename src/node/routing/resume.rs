@@ -1,0 +1,262 @@
+//! Moves a session's watches, subscriptions and tracking from one leader to the next. See "Moving a
+//! session" in `docs/internals/invariants.md`.
+//!
+//! A node that steps down hands this state back to the client's node, which may be itself. That node
+//! gives it to the next leader, which may be itself too, before any further command.
+
+use std::collections::HashSet;
+use std::rc::Rc;
+
+use holdfast_engine::CommandError;
+use holdfast_engine::keyspace::DatabaseIndex;
+
+use super::accept::passwords_digest;
+use super::send::{self, Connectivity};
+use crate::client::acl::users::must_close;
+use crate::client::backlog::Position;
+use crate::client::forwarding::frame::FrameKind;
+use crate::client::forwarding::handback::{Handback, Resumption, SessionUpdate};
+use crate::client::forwarding::upstream::disconnect;
+use crate::client::session::wait::Wait;
+use crate::client::session::{Closing, Session, SessionId, Subscriptions};
+use crate::node::core::Core;
+use crate::node::push::{self, sentinel, tracking};
+use crate::node::sharding::moves::clients::{end_foreign_subscriptions, foreign_slot};
+use crate::node::waiting;
+use crate::raft_group::replication::Phase;
+use crate::raft_group::watch;
+
+// ---- the former leader -------------------------------------------------------------------------
+
+/// Notes where the messages of the clients on trunks end. Called as this node steps down.
+pub(super) fn note_end_of_forwarded(core: &Core) {
+    let (end, targets) = (end_of_messages(core), redirect_targets(core));
+    for session in core.clients.sessions().iter() {
+        if let Some(on_trunk) = session.on_trunk()
+            && on_trunk.term == core.group.replication().term()
+        {
+            on_trunk.end.set(end);
+            let is_target = targets.contains(&session.id);
+            on_trunk.is_redirect_target.set(is_target);
+        }
+    }
+}
+
+/// Sends a forwarded session's state to its follower, if that can use it.
+pub(super) fn send_handback(session: &mut Session) {
+    let Some(on_trunk) = session.on_trunk().filter(|it| it.resumes) else {
+        return;
+    };
+    let handback = Handback {
+        position: on_trunk.end.get(),
+        tracking: session.tracking.as_deref().cloned(),
+        is_redirect_target: on_trunk.is_redirect_target.get(),
+    };
+    let json = serde_json::to_vec(&handback).expect("numbers and strings always serialize");
+    session.out.reply.raw(&json);
+    session.out.finish_as(FrameKind::Handback, 0, 0);
+}
+
+/// Makes this node's own clients ready for the next leader, after their held output has failed.
+pub(crate) fn detach_own(core: &mut Core) {
+    let (position, targets) = (end_of_messages(core), redirect_targets(core));
+    core.clients.backlog_mut().close();
+    for id in core.clients.sessions().ids() {
+        let Some(mut session) = core.clients.sessions_mut().take(id) else {
+            continue;
+        };
+        // Some have not arrived from the previous leader yet.
+        let upstream = session.upstream.as_ref();
+        let is_elsewhere =
+            upstream.is_some_and(|it| it.is_connected() || it.must_resume || it.watches());
+        if !is_elsewhere && !session.is_forwarded() {
+            let handback = Handback {
+                position,
+                tracking: session.tracking.as_deref().cloned(),
+                is_redirect_target: targets.contains(&id),
+            };
+            detach(core, &mut session, handback);
+        }
+        core.clients.sessions_mut().put_back(session);
+    }
+    // What is left belongs to this term. EXEC must fail even if this node leads again by then.
+    core.group.watches_mut().fail_all();
+}
+
+fn detach(core: &mut Core, session: &mut Session, handback: Handback) {
+    let watched = watch::take(&mut core.group, session);
+    let listens = sentinel::is_subscribed_elsewhere(session);
+    let caches = handback.tracking.is_some() || handback.is_redirect_target;
+    if watched.is_empty() && !listens && !caches {
+        return;
+    }
+    let invalidation = tracking::invalidation_of_all(&handback);
+    tracking::end_tracking(core, session);
+    let mut upstream = session.upstream.take().unwrap_or_default();
+    upstream.watched = watched;
+    if listens {
+        let pubsub = core.clients.pubsub_mut();
+        pubsub.forget(session.id, &session.subscriptions);
+        upstream.note_subscribed();
+    }
+    upstream.on_handback(handback);
+    let was_open = session.closing == Closing::No;
+    upstream.prepare_resumption(core, session);
+    session.upstream = Some(upstream);
+    if caches && was_open && session.closing != Closing::No {
+        invalidation.write_to(session);
+        session.out.release_all();
+    }
+    session.wake();
+}
+
+fn end_of_messages(core: &Core) -> Position {
+    let mut position = core.clients.backlog().end();
+    position.is_final = !core.group.raft().leads_in(core.group.replication().term());
+    position
+}
+
+fn redirect_targets(core: &Core) -> HashSet<SessionId> {
+    let sessions = core.clients.sessions().iter();
+    sessions
+        .filter_map(|session| session.tracking.as_ref()?.redirect)
+        .collect()
+}
+
+// ---- the client's node -------------------------------------------------------------------------
+
+/// Gives the leader the session's state, if no leader has it. A client that expects messages is
+/// closed if its node finds no leader in time, so that it can try another node.
+pub(super) fn move_to_leader(core: &mut Core, session: &mut Session) {
+    let is_leading = core.group.phase() == Phase::Leading;
+    let Some(mut upstream) = session
+        .upstream
+        .take_if(|it| !it.is_connected() && (it.must_resume || is_leading && it.watches()))
+    else {
+        return;
+    };
+    if is_leading {
+        upstream.waiting_since = None;
+        let resumption = upstream.take_resumption(&session.subscriptions);
+        if resume(core, session, resumption).is_err() {
+            session.close_after_replies();
+        }
+        push::deliver_pending(core, session);
+        end_foreign_subscriptions(core, session);
+        core.clients.wake_pending();
+    } else {
+        if upstream.is_subscribed() {
+            // Sentinel's channels may have been served here, and now move with the others.
+            let pubsub = core.clients.pubsub_mut();
+            pubsub.forget(session.id, &session.subscriptions);
+        }
+        match send::try_connect(core, session, &mut upstream) {
+            Connectivity::Ready => {}
+            Connectivity::Wait(backoff) => {
+                waiting::wake_after(core, session, Wait::Leader(backoff));
+            }
+            Connectivity::NoLeader if upstream.gets_messages() => session.close_after_replies(),
+            // The watch moves with the next command, which gets a wait of its own.
+            Connectivity::NoLeader => {
+                upstream.must_resume = false;
+                if !upstream.has_pending() {
+                    upstream.waiting_since = None;
+                }
+            }
+        }
+    }
+    session.upstream = Some(upstream);
+}
+
+/// Tells the leader that a session has logged in as another user. A link with state stays open, so
+/// that no message falls between two links.
+pub(crate) fn change_user(core: &mut Core, session: &mut Session) {
+    let (settings, is_confirmed) = (session.settings(), session.login.is_confirmed());
+    let Some(upstream) = session.upstream.as_mut().filter(|it| it.is_connected()) else {
+        return;
+    };
+    let has_state = upstream.gets_messages() || upstream.watches();
+    if !has_state || !is_confirmed || upstream.has_feed {
+        return disconnect::leave(core, session);
+    }
+    let name = &session.user.name;
+    let login = SessionUpdate::Login(name.to_vec(), passwords_digest(core, name));
+    upstream.send_update(settings, &login);
+}
+
+// ---- the next leader ---------------------------------------------------------------------------
+
+/// Runs RAFT SESSION.
+///
+/// # Errors
+/// The sender is not a follower, or the session cannot continue as it asks.
+pub(crate) fn update(
+    core: &mut Core,
+    session: &mut Session,
+    json: &[u8],
+) -> Result<(), CommandError> {
+    if session.on_trunk().is_none() {
+        return Err(refused("only followers send RAFT SESSION"));
+    }
+    match serde_json::from_slice(json).map_err(|_| CommandError::Syntax)? {
+        SessionUpdate::Resume(resumption) => {
+            // Their end would have to be announced before this command's reply.
+            let mut channels = resumption.shard_channels.iter();
+            if channels.any(|it| foreign_slot(core, it).is_some()) {
+                return Err(refused("a shard channel of the session has moved"));
+            }
+            resume(core, session, *resumption)
+        }
+        SessionUpdate::Login(name, passwords) => {
+            let user = core.clients.users().named(&name);
+            let user = user.filter(|_| passwords == passwords_digest(core, &name));
+            session.user = Rc::clone(user.ok_or_else(|| refused("the user has changed"))?);
+            Ok(())
+        }
+    }
+}
+
+/// Continues a running session on this leader. Its missed messages follow the current reply.
+fn resume(core: &mut Core, session: &mut Session, state: Resumption) -> Result<(), CommandError> {
+    for (database, key, since) in state.watched {
+        if foreign_slot(core, &key).is_some() {
+            core.group.watches_mut().fail(session.id);
+        }
+        watch::resume(
+            &mut core.group,
+            session,
+            (DatabaseIndex(database), key),
+            since,
+        );
+    }
+    let wanted = Subscriptions {
+        channels: state.channels.into_iter().collect(),
+        patterns: state.patterns.into_iter().collect(),
+        shard_channels: state.shard_channels.into_iter().collect(),
+    };
+    if !wanted.is_empty() {
+        if must_close(&session.user, &wanted, std::slice::from_ref(&session.user)) {
+            return Err(refused(
+                "the user may no longer use a channel of the session",
+            ));
+        }
+        let missed = match &state.handback {
+            Some(handback) => core.clients.backlog().since(handback.position, &wanted),
+            None => Some(Vec::new()),
+        };
+        let missed = missed.ok_or_else(|| refused("the session may have missed a message"))?;
+        core.clients.pubsub_mut().register(session.id, &wanted);
+        session.subscriptions = wanted;
+        for message in missed {
+            push::deliver(core, session.id, message);
+        }
+    }
+    if let Some(handback) = state.handback {
+        tracking::resume(core, session, handback);
+    }
+    Ok(())
+}
+
+fn refused(reason: &str) -> CommandError {
+    CommandError::Raft(reason.into())
+}
