@@ -380,10 +380,13 @@ impl Session {
         self.is_ending() || self.io.pipe().is_some_and(Pipe::has_hung_up)
     }
 
-    /// Like [`Self::has_left`], but it also sees a disconnect behind unread input. This is a system
-    /// call.
+    /// Whether the client has closed, even behind unread input. Unlike `has_hung_up`, this does not
+    /// include a close that this node has begun. It is a system call.
     pub(crate) fn has_gone(&self) -> bool {
-        self.has_left() || self.io.pipe().is_none() && self.stream.has_hung_up()
+        match self.io.pipe() {
+            Some(pipe) => pipe.has_hung_up(),
+            None => self.stream.has_hung_up(),
+        }
     }
 
     /// The input that has reached this host and has not been executed. This is a system call.

@@ -2,7 +2,7 @@
 //! `server::listeners` accepts connections from them.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 use holdfast_config::Config;
 use holdfast_net::bind::{BindError, listen_on_all};
@@ -16,7 +16,7 @@ use tracing::{info, warn};
 #[derive(Debug)]
 pub(crate) enum Listener {
     Tcp(Rc<TcpListener>),
-    Unix(UnixListener),
+    Unix(Rc<UnixListener>),
     /// A TCP socket for TLS clients.
     Tls(Rc<TcpListener>),
 }
@@ -96,16 +96,18 @@ pub(crate) struct Listening {
     /// Sends new sockets to the task that accepts connections.
     changes: UnboundedSender<Listeners>,
     sockets: BTreeMap<ClientPort, Vec<Rc<TcpListener>>>,
+    unix: Weak<UnixListener>,
     /// The listen queues have not been empty since [`Self::note_backlog`].
     has_noted_backlog: bool,
 }
 
 impl Listening {
-    /// No sockets yet. Each set that is added is sent to `changes`, for the task that accepts.
-    pub(crate) const fn new(changes: UnboundedSender<Listeners>) -> Self {
+    /// No TCP sockets yet. Each set that is added is sent to `changes`, for the task that accepts.
+    pub(crate) const fn new(changes: UnboundedSender<Listeners>, unix: Weak<UnixListener>) -> Self {
         Self {
             changes,
             sockets: BTreeMap::new(),
+            unix,
             has_noted_backlog: false,
         }
     }
@@ -113,7 +115,8 @@ impl Listening {
     /// Remembers whether connections wait to be accepted.
     pub(crate) fn note_backlog(&mut self) {
         let mut sockets = self.sockets.values().flatten();
-        self.has_noted_backlog = sockets.any(|socket| readiness::has_backlog(&**socket));
+        self.has_noted_backlog = sockets.any(|socket| readiness::has_backlog(&**socket))
+            || (self.unix.upgrade()).is_some_and(|socket| readiness::has_backlog(&*socket));
     }
 
     /// Whether the connection that was just accepted may be one of those.

@@ -142,9 +142,14 @@ fn update_rules(core: &mut Core, session: &mut Session, line: &[&[u8]]) -> Resul
         Outcome::Current | Outcome::Unknown => Ok(()),
         Outcome::Pending => Err(Stop::Wait),
         // After a refused MULTI, a pipeline's commands would run one by one. They are checked too.
-        Outcome::Outdated if line[0].eq_ignore_ascii_case(b"multi") => Ok(()),
+        Outcome::Outdated if opens_transaction(core, line) => Ok(()),
         Outcome::Outdated => Err(Stop::Refuse(Refusal::Loading)),
     }
+}
+
+fn opens_transaction(core: &Core, line: &[&[u8]]) -> bool {
+    let found = core.execution.registry().find(line);
+    matches!(found, Found::Command(command) if command.rules.routing == Routing::OpensQueue)
 }
 
 /// Whether this node's users include every acknowledged change, without anyone having to say so.

@@ -73,15 +73,14 @@ pub(crate) fn on_leader(core: &mut Core, term: u64) {
     }
 }
 
-/// Does the same for a new session whose connection was in the listen queue at that time.
-pub(crate) fn on_accepted(core: &mut Core, session: &mut Session) {
+/// Whether the connection that was just accepted has been in a listen queue since a leader change.
+pub(crate) fn take_from_backlog(core: &mut Core) -> bool {
     let listening = core.process.listening_mut().as_mut();
-    if listening.is_some_and(Listening::take_from_backlog) {
-        overtake(session);
-    }
+    listening.is_some_and(Listening::take_from_backlog)
 }
 
-fn overtake(session: &mut Session) {
+/// Marks the session's commands that have arrived as having waited across a leader change.
+pub(crate) fn overtake(session: &mut Session) {
     // Only a client's own node sees it go.
     if session.is_forwarded() || session.origin.is_internal() {
         return;
@@ -144,7 +143,7 @@ pub(crate) fn stop_if_abandoned(
     if !has_waited {
         return None;
     }
-    let is_abandoned = needs_client(core, session, line) && session.has_gone();
+    let is_abandoned = is_abandoned(core, session, line);
     let reason = session.waiting.reason.take();
     is_abandoned.then(|| abandon(session, reason))
 }
@@ -154,14 +153,15 @@ fn has_left_without_leader(session: &Session) -> bool {
     upstream.is_some_and(|one| one.has_left_while_waiting)
 }
 
-/// Whether a command may start only if its client is still there.
 #[cold]
-fn needs_client(core: &Core, session: &Session, line: &[&[u8]]) -> bool {
+fn is_abandoned(core: &Core, session: &Session, line: &[&[u8]]) -> bool {
     // With a leader, this command would have blocked, and ended with its client.
     let would_have_blocked = has_left_without_leader(session)
         && session.transaction.is_none()
         && blocked_timeout::is_present(line);
-    ends_with_client(session) || would_have_blocked || may_be_resent(core, session, line)
+    would_have_blocked
+        || ends_with_client(session) && session.has_left()
+        || may_be_resent(core, session, line) && session.has_gone()
 }
 
 /// Whether a client that has gone may have sent this command to the new leader.

@@ -53,9 +53,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     if core.group.phase() != Phase::Leading {
         retry::wake_waiting(core);
     }
-    if core.group.phase() != Phase::Leading || core.clients.backlog().is_open() {
-        step_down::return_unblocked(core);
-    }
+    step_down::return_unblocked(core);
     let leader_wait = core.config.forwarding.leader_wait;
     core.clients.backlog_mut().close_after(leader_wait);
     loading::report(&mut core.group, &core.config);

@@ -5,7 +5,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use holdfast_config::Config;
@@ -24,7 +24,10 @@ use crate::node::listeners::{ClientPort, Listener, Listeners, Listening};
 use crate::node::logins;
 use crate::node::waiting;
 
-pub(super) fn listen_unix(config: &Config, mode: u32) -> Result<Option<Listener>, ServerError> {
+pub(super) fn listen_unix(
+    config: &Config,
+    mode: u32,
+) -> Result<Option<Rc<UnixListener>>, ServerError> {
     let Some(path) = &config.unix_socket else {
         return Ok(None);
     };
@@ -33,7 +36,7 @@ pub(super) fn listen_unix(config: &Config, mode: u32) -> Result<Option<Listener>
         address: path.display().to_string(),
         source,
     })?;
-    Ok(Some(Listener::Unix(listener)))
+    Ok(Some(Rc::new(listener)))
 }
 
 fn listen_at_path(path: &std::path::Path, mode: u32) -> io::Result<UnixListener> {
@@ -47,10 +50,21 @@ fn listen_at_path(path: &std::path::Path, mode: u32) -> io::Result<UnixListener>
     Ok(listener)
 }
 
+/// Starts to accept connections. Returns the task of the Unix socket.
+pub(super) fn spawn(
+    shared: &Shared,
+    tcp: Vec<Listeners>,
+    unix: Option<Rc<UnixListener>>,
+) -> Option<JoinHandle<()>> {
+    let weak = unix.as_ref().map(Rc::downgrade).unwrap_or_default();
+    tokio::task::spawn_local(accept_tcp(Rc::clone(shared), tcp, weak));
+    unix.map(|it| tokio::task::spawn_local(accept(Rc::clone(shared), Listener::Unix(it))))
+}
+
 /// Accepts on the TCP ports, and switches to the listeners that CONFIG SET opens.
-pub(super) async fn accept_tcp(shared: Shared, initial: Vec<Listeners>) {
+async fn accept_tcp(shared: Shared, initial: Vec<Listeners>, unix: Weak<UnixListener>) {
     let (sender, mut changes) = tokio::sync::mpsc::unbounded_channel();
-    let mut listening = Listening::new(sender);
+    let mut listening = Listening::new(sender, unix);
     initial.into_iter().for_each(|it| listening.install(it));
     *shared.borrow_mut().process.listening_mut() = Some(listening);
     let mut tasks: BTreeMap<ClientPort, Vec<JoinHandle<()>>> = BTreeMap::new();
@@ -65,7 +79,7 @@ pub(super) async fn accept_tcp(shared: Shared, initial: Vec<Listeners>) {
     }
 }
 
-pub(super) async fn accept(shared: Shared, listener: Listener) {
+async fn accept(shared: Shared, listener: Listener) {
     accept_with(shared, listener, open_session).await;
 }
 
@@ -113,6 +127,7 @@ fn with_tls(shared: &Shared, socket: TcpStream) -> io::Result<Stream> {
 pub(super) fn open_session(shared: &Shared, stream: Stream) {
     let mut core = shared.borrow_mut();
     core.process.stats_mut().connections += 1;
+    let has_waited = waiting::take_from_backlog(&mut core);
     let refusal = refusal(&core, &stream);
     if let Some(refusal) = refusal {
         core.process.stats_mut().connections_rejected += 1;
@@ -134,7 +149,9 @@ pub(super) fn open_session(shared: &Shared, stream: Stream) {
     let mut session = Session::new(id, Rc::clone(&stream), user);
     session.io.set_pipe(pipe);
     logins::begin(&core, &mut session);
-    waiting::on_accepted(&mut core, &mut session);
+    if has_waited {
+        waiting::overtake(&mut session);
+    }
     if let Some(refusal) = refusal {
         // A TLS client can be told only after the handshake, which the connection's task performs.
         session.out.reply.raw(refusal);

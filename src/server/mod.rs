@@ -61,7 +61,7 @@ use crate::raft_group::peer_options;
 use crate::storage::marker::Marker;
 use crate::storage::snapshot::files;
 use directory::Claim;
-use listeners::{accept, accept_tcp, listen_unix};
+use listeners::listen_unix;
 use permissions::Umasks;
 use runtime_files::RuntimeFiles;
 use startup::StartPoint;
@@ -211,9 +211,7 @@ async fn serve(
     }
     let path = load.as_ref().map(|load| load.generation.path.clone());
     let event_task = tasks::spawn_node_tasks(shared, &config, events, load);
-    let unix_acceptor =
-        unix_listener.map(|listener| tokio::task::spawn_local(accept(Rc::clone(shared), listener)));
-    tokio::task::spawn_local(accept_tcp(Rc::clone(shared), tcp_listeners));
+    let unix_acceptor = listeners::spawn(shared, tcp_listeners, unix_listener);
     sentinel::spawn(shared, sentinel_listeners);
     timed::spawn(shared, "monitoring", monitoring::run);
     if !config.cluster.is_empty() {

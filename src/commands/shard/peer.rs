@@ -103,12 +103,7 @@ fn publish(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     while !args.is_done() {
-        let (channel, payload) = (args.next()?, args.next()?);
-        for (id, message) in core.clients.pubsub().deliveries(channel, payload) {
-            push::deliver(core, id, message);
-        }
-        let replicas = core.clients.replicas_mut();
-        replicas.publish(&[b"PUBLISH", channel, payload]);
+        push::publish::relayed_message(core, (args.next()?, args.next()?));
     }
     session.out.reply.ok();
     Ok(())

@@ -121,6 +121,21 @@ fn send_message(
     if is_relayed(core, kind) {
         relay::publish(core, channel, payload);
     }
+    send_in_shard(core, kind, (channel, payload), deliveries);
+}
+
+/// Passes on a message that a client of another shard has published.
+pub(crate) fn relayed_message(core: &mut Core, (channel, payload): (&[u8], &[u8])) {
+    let deliveries = receivers(core, ChannelKind::Plain, channel, payload);
+    send_in_shard(core, ChannelKind::Plain, (channel, payload), deliveries);
+}
+
+fn send_in_shard(
+    core: &mut Core,
+    kind: ChannelKind,
+    (channel, payload): (&[u8], &[u8]),
+    deliveries: Vec<(SessionId, Message)>,
+) {
     keep(core, kind, (channel, payload));
     for (id, message) in deliveries {
         push::deliver(core, id, message);

@@ -37,6 +37,9 @@ pub(crate) fn return_forwarded(core: &mut Core) {
         } else if session.blocked.is_none() && session.closing == Closing::No {
             decline(session);
             session.wake();
+        } else {
+            let subscriptions = std::mem::take(&mut session.subscriptions);
+            core.clients.pubsub_mut().forget(id, &subscriptions);
         }
     }
 }

@@ -27,9 +27,18 @@ pub(crate) struct Relay {
     fresh: Queue,
     term: Option<u64>,
     published: Rc<Notify>,
+    /// Whether earlier ones wait for their commit.
+    awaits_commit: bool,
     /// A shard has an entry while a task sends to it.
     outgoing: BTreeMap<u32, Queue>,
     pub(crate) dropped_count: u64,
+}
+
+impl Relay {
+    /// Whether a message would be lost if this node stopped leading now.
+    pub(crate) const fn needs_leadership(&self) -> bool {
+        self.awaits_commit || !self.fresh.messages.is_empty()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -86,9 +95,12 @@ pub(crate) async fn run(shared: Shared) {
             let core = &mut *shared.borrow_mut();
             let relay = &mut core.sharding.relay;
             let is_of_this_term = relay.term == core.group.leading_term();
+            relay.awaits_commit = true;
             (std::mem::take(&mut relay.fresh), is_of_this_term)
         };
-        if is_of_this_term && link::committed(&shared).await {
+        let is_committed = is_of_this_term && link::committed(&shared).await;
+        shared.borrow_mut().sharding.relay.awaits_commit = false;
+        if is_committed {
             distribute(&shared, &fresh.messages);
         } else {
             shared.borrow_mut().sharding.relay.dropped_count += fresh.messages.len() as u64;

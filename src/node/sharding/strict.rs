@@ -10,9 +10,10 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::number;
 
 use super::members::Member;
+use crate::client::forwarding::upstream::Upstream;
 use crate::client::keys;
 use crate::client::registry::{Found, Registered, Registry, Run};
-use crate::client::session::{Reads, Session};
+use crate::client::session::{OwnedCommand, Reads, Session};
 use crate::node::core::Core;
 use crate::node::exec::{blocking, inspect, once};
 use crate::raft_group::replication::Phase;
@@ -178,19 +179,17 @@ fn check_node(
     if core.group.phase() == Phase::Leading
         || session.is_forwarded()
         || session.progress.is_retrying()
+        || command.has(Flags::RUNS_TRANSACTION)
+        || session.reads == Reads::Leader && has_begun_transaction(core, session)
     {
         return Ok(());
     }
     let Some((id, node)) = core.group.replication().live_leader() else {
         return Ok(());
     };
-    let writes = || {
-        inspect::may_write(core, command, line)
-            || command.has(Flags::RUNS_TRANSACTION) && inspect::transaction_writes(core, session)
-    };
     if session.reads != Reads::Leader
         && !command.has(Flags::WRAPS_COMMAND)
-        && !writes()
+        && !inspect::may_write(core, command, line)
         && !super::claims::are_unverified(core)
     {
         return Ok(());
@@ -198,6 +197,23 @@ fn check_node(
     // Without an address to send the client to, the command is forwarded.
     let moved = Member::new(core, &session.stream, *id, node).moved(core, slot);
     moved.map_or(Ok(()), Err)
+}
+
+/// Whether this node has accepted a WATCH, or queued a command with keys. The rest of that
+/// transaction follows the leader too, since libraries cannot move a part of one to another node.
+fn has_begun_transaction(core: &Core, session: &Session) -> bool {
+    let has_keys = |line: &OwnedCommand| {
+        let line: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
+        let mut placement = Placement::default();
+        placement
+            .add_line(core.execution.registry(), &line)
+            .is_err()
+            || placement.has_keys
+    };
+    let transaction = session.transaction.as_ref();
+    !session.watched.is_empty()
+        || session.upstream.as_deref().is_some_and(Upstream::watches)
+        || transaction.is_some_and(|it| it.commands.iter().any(has_keys))
 }
 
 /// Checks a command that a script calls. `script` is the placement of the script's keys so far, or

@@ -173,6 +173,7 @@ fn drain(core: &mut Core) -> bool {
     let mut sessions = core.clients.sessions().iter();
     core.group.replication().uncommitted_bytes() == 0
         && !core.execution.scripts().is_busy()
+        && !core.sharding.relay.needs_leadership()
         && !sessions.any(|session| session.out.is_holding())
 }
 

@@ -165,6 +165,23 @@ fn a_client_that_leaves_during_an_election_writes_only_with_replies_off_and_pops
     expect(&mut producer, &counts);
 }
 
+#[test]
+fn a_client_that_its_node_closes_after_an_election_gets_its_replies() {
+    let [mut leader, one, two] = cluster(&[]);
+    let mut clients = [&one, &two].map(|host| {
+        let mut client = host.client();
+        // The winner closes the connections of this library that know it as a replica.
+        expect(&mut client, &[("CLIENT SETINFO LIB-NAME SE.Redis", "OK")]);
+        assert!(client.ask("INFO replication").contains("role:slave"));
+        client
+    });
+    signal(&leader, Signal::STOP);
+    clients[0].tell("INCR one");
+    clients[1].tell("INCR two");
+    leader.kill();
+    assert_eq!(clients.each_mut().map(Client::next), ["1"; 2]);
+}
+
 /// Pauses the leader until it has a successor, with commands in its sockets and its listen queue.
 fn check_resumed_leader(options: &[&str]) {
     let [leader, one, two] = cluster(options);

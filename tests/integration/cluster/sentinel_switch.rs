@@ -18,10 +18,14 @@ fn client_of(member: &Member, library: &str) -> Client {
     client
 }
 
+fn transfer_command(to: &Member) -> String {
+    let id = to.node.client().ask("SENTINEL MYID");
+    format!("RAFT TRANSFER {}", id.trim_start_matches('0'))
+}
+
 fn transfer_to(member: &Member) {
     let mut client = member.node.client();
-    let id = client.ask("SENTINEL MYID");
-    let transfer = format!("RAFT TRANSFER {}", id.trim_start_matches('0'));
+    let transfer = transfer_command(member);
     eventually("it leads", || {
         client.ask(&transfer);
         member.leads()
@@ -94,6 +98,20 @@ fn a_pattern_on_a_data_port_hears_of_a_transfer_with_io_threads() {
     check_handover(&["--io-threads", "2"], "FAILOVER", |_, follower| {
         subscribed(follower.node.client(), "PSUBSCRIBE [+]switch-master")
     });
+}
+
+#[test]
+fn a_client_that_connects_after_the_election_may_send_and_close() {
+    let [follower, _other, leader] = start_cluster(&LONG_HOLD);
+    let _listener = subscribed(follower.sentinel(), "SUBSCRIBE +switch-master");
+    let mut admin = leader.node.client();
+    let transfer = transfer_command(&follower);
+    eventually("it hands over", || admin.ask(&transfer) == "OK");
+    let mut newcomer = Client::connect_tcp(leader.port);
+    // It forwards this, so it knows of the new leader.
+    assert_eq!(newcomer.ask("GET n"), "nil");
+    newcomer.tell("INCR n");
+    assert_eq!(leave(newcomer), ":1\r\n");
 }
 
 #[test]

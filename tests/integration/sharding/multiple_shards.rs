@@ -320,6 +320,39 @@ fn publish_and_shard_each_reach_all_shards() {
 }
 
 #[test]
+fn transfers_in_either_shard_lose_no_relayed_message() {
+    let patient = ["--holdfast-election-timeout-ms", "2000"];
+    let groups = [1, 2].map(|number| Group::start(number, 3, &patient));
+    eventually("it joins", || {
+        groups[0].client().ask(&add(&groups[1])) == "[2]"
+    });
+    let subscribe = |host: &Host| {
+        let mut client = host.client();
+        expect(&mut client, &[("SUBSCRIBE news", "[subscribe news 1]")]);
+        client
+    };
+    let mut subscribers: Vec<_> = groups[1].hosts.iter().map(subscribe).collect();
+    let mut publisher = groups[0].client();
+    for (at, group) in [1, 2, 0].into_iter().flat_map(|at| [(at, 0), (at, 1)]) {
+        let count = std::thread::scope(|scope| {
+            let transfer = scope.spawn(|| hand_over(&groups[group].hosts[at]));
+            let mut count = 0;
+            while count == 0 || !transfer.is_finished() {
+                let reply = publisher.ask(&format!("PUBLISH news {count}"));
+                assert_eq!(reply, "0");
+                count += 1;
+            }
+            count
+        });
+        for subscriber in &mut subscribers {
+            for number in 0..count {
+                assert_eq!(subscriber.next(), format!("[message news {number}]"));
+            }
+        }
+    }
+}
+
+#[test]
 fn a_recovered_shard_serves_only_after_the_others_have_answered() {
     let [mut one, mut two] = deployment(&[]);
     expect(&mut one.client(), &[("SET a 1", "OK")]);

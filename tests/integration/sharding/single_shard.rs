@@ -1,6 +1,6 @@
 //! Cluster mode in a group of three: what the nodes say about each other, and where keys are served.
 
-use crate::harness::{Host, await_blocked, cluster, eventually, expect};
+use crate::harness::{Host, await_blocked, cluster, eventually, expect, hand_over};
 
 /// The port that a node is listed with, which is also its id.
 fn port(host: &Host) -> usize {
@@ -148,6 +148,28 @@ fn cluster_failover_makes_a_follower_the_master_and_blocked_clients_follow() {
         old.ask("GET a"),
         format!("MOVED 15495 127.0.0.1:{}", port(&follower))
     );
+}
+
+#[test]
+fn a_transaction_that_has_begun_follows_the_leader() {
+    let [leader, follower, _other] = strict_cluster();
+    let [mut watching, mut queued, mut empty] = [(); 3].map(|()| leader.client());
+    expect(&mut watching, &[("WATCH a", "OK")]);
+    expect(&mut queued, &[("MULTI", "OK"), ("INCR b", "QUEUED")]);
+    expect(&mut empty, &[("MULTI", "OK"), ("PING", "QUEUED")]);
+    hand_over(&follower);
+    let moved = format!("MOVED 15495 127.0.0.1:{}", port(&follower));
+    eventually("it redirects", || leader.client().ask("GET a") == moved);
+    let rest = [
+        ("GET a", "nil"),
+        ("MULTI", "OK"),
+        ("INCR a", "QUEUED"),
+        ("EXEC", "[1]"),
+        ("GET a", &moved),
+    ];
+    expect(&mut watching, &rest);
+    expect(&mut queued, &[("INCR b", "QUEUED"), ("EXEC", "[1 2]")]);
+    expect(&mut empty, &[("INCR a", &moved)]);
 }
 
 #[test]

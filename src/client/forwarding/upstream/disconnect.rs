@@ -109,6 +109,9 @@ impl Upstream {
                     {
                         host.count_error(ABANDONED);
                         (self.blocked_since, self.rewritten) = (None, None);
+                        if forwarded.exec.is_some_and(|exec| exec.is_watched) {
+                            self.take_watch();
+                        }
                         let reply = Retry::Local(format!("-{ABANDONED}\r\n").into());
                         retries.extend((!forwarded.is_silent).then_some(reply));
                         continue;
@@ -170,6 +173,9 @@ impl Upstream {
         }
         if must_close {
             session.close_after_replies();
+        }
+        if self.awaits_update() {
+            self.on_resumption_refused(host, session);
         }
         self.waiting_since = None;
         self.reset_link(host, session);

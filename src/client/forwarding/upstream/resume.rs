@@ -117,7 +117,7 @@ impl Upstream {
         if self.take_watch() {
             host.fail_watches(session.id);
         }
-        if self.gets_messages() {
+        if self.caches() || self.is_subscribed && host.needs_leaders_messages(session) {
             session.close_after_replies();
         }
     }

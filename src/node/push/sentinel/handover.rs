@@ -112,7 +112,9 @@ fn wait_unless_over(
 fn hold_of(core: &Core, session: &Session) -> Option<Hold> {
     let hold = core.process.topology().hold?;
     let remaining = hold.remaining(core.config.sentinel.switch_hold);
-    (!remaining.is_zero() && applies_to(&core.config, session)).then_some(hold)
+    // Sentinel no longer names this node, so a client that connects now has no reason to leave.
+    let is_older = hold.elected.is_none_or(|elected| session.since <= elected);
+    (!remaining.is_zero() && is_older && applies_to(&core.config, session)).then_some(hold)
 }
 
 /// Whether the session may be that of a Sentinel client that wants its replies.
