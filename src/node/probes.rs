@@ -80,7 +80,7 @@ impl Probes {
     }
 
     /// Whether a member has been up since this node started.
-    fn has_answered(&self, id: u64) -> bool {
+    pub(crate) fn has_answered(&self, id: u64) -> bool {
         self.members.get(&id).is_some_and(|it| it.has_answered)
     }
 
@@ -244,7 +244,7 @@ fn describe(core: &Core) {
     }
 }
 
-fn announced_ports(config: &Config) -> SentinelPorts {
+pub(crate) fn announced_ports(config: &Config) -> SentinelPorts {
     let options = &config.sentinel;
     let (plain, tls) = match (options.announced_port, options.port) {
         (0, plain) => (plain, options.tls_port),

@@ -39,6 +39,8 @@ pub(crate) struct OnTrunk {
     pub(crate) end: Cell<Position>,
     /// Whether the session then received the invalidations of another.
     pub(crate) is_redirect_target: Cell<bool>,
+    /// Whether the running command has set the tracking options.
+    pub(crate) has_set_tracking: Cell<bool>,
 }
 
 impl ForwardedClient {

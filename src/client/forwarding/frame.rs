@@ -30,6 +30,9 @@ pub(crate) enum FrameKind {
     Receipts,
     /// A `Handback` as JSON, just before `Moved`. Only for a follower that has asked for it.
     Handback,
+    /// The session's tracking options as JSON, after the reply to a command that has set them. For the
+    /// same followers.
+    Tracking,
 }
 
 /// Encodes the header of a frame with a payload of `length` bytes.
@@ -44,6 +47,7 @@ pub(crate) fn head(frame: FrameKind, length: usize) -> [u8; HEAD_BYTES] {
         FrameKind::Killed => 7,
         FrameKind::Receipts => 8,
         FrameKind::Handback => 9,
+        FrameKind::Tracking => 10,
     };
     let mut head = [kind; HEAD_BYTES];
     if let Some(field) = head.last_chunk_mut() {
@@ -73,6 +77,7 @@ pub(crate) fn read_head(bytes: &[u8]) -> Result<Option<(FrameKind, u64)>, Malfor
         7 => FrameKind::Killed,
         8 => FrameKind::Receipts,
         9 => FrameKind::Handback,
+        10 => FrameKind::Tracking,
         _ => return Err(Malformed),
     };
     Ok(Some((frame, length)))
@@ -98,6 +103,7 @@ mod tests {
             FrameKind::Killed,
             FrameKind::Receipts,
             FrameKind::Handback,
+            FrameKind::Tracking,
         ];
         for frame in frames {
             for length in [0, 1, 300, 1 << 40] {
@@ -106,6 +112,6 @@ mod tests {
                 assert_eq!(read_head(&written[..8]), Ok(None));
             }
         }
-        assert_eq!(read_head(&[10; HEAD_BYTES]), Err(Malformed));
+        assert_eq!(read_head(&[11; HEAD_BYTES]), Err(Malformed));
     }
 }

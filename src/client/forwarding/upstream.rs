@@ -24,6 +24,7 @@ use tokio::time::Instant;
 use super::handback::{Handback, WatchedKeys};
 use super::read_rounds::ReadTicket;
 use crate::client::subscriptions::Subscriptions;
+use crate::client::tracking::options::TrackingOptions;
 use crate::client::types::OwnedCommand;
 
 pub(crate) use link::Link;
@@ -72,6 +73,8 @@ pub struct Upstream {
     updates_count: usize,
     /// Client tracking may be on, so the leader may send invalidations.
     pub(crate) is_tracking: bool,
+    /// Its options as of the last reply, if the leader has named them.
+    tracking: Option<Box<TrackingOptions>>,
     /// Another session may have redirected its invalidations to this one.
     pub(crate) is_redirect_target: bool,
     /// The last command that the leader received was CLIENT CACHING.

@@ -208,6 +208,9 @@ fn tracking(
     } else {
         return Err(CommandError::Syntax);
     }
+    if let Some(on_trunk) = session.on_trunk() {
+        on_trunk.has_set_tracking.set(on_trunk.resumes);
+    }
     session.out.reply.ok();
     Ok(())
 }

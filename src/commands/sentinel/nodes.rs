@@ -91,7 +91,10 @@ pub(super) fn replicas(core: &Core, asker: Asker, reply: &mut Reply) {
 
 pub(super) fn sentinels(core: &Core, asker: Asker, reply: &mut Reply) {
     let status = core.group.raft().status();
-    let others = other_sentinels(core, asker);
+    let mut others = other_sentinels(core, asker);
+    if asker.is_at_sentinel_port {
+        others.extend(sentinel::unheard_sentinels(core, asker.port_kind));
+    }
     reply.array(others.len());
     for (id, address) in others {
         let flags = if core.process.topology().probes.is_down(core, &status, id) {

@@ -10,10 +10,11 @@ pub(crate) mod promotion;
 use holdfast_config::Config;
 use holdfast_engine::pattern;
 use holdfast_net::{Address, Port};
+use holdfast_raft::SentinelPorts;
 
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::topology;
+use crate::node::{probes, topology};
 pub(crate) use events::announce_leader;
 
 /// The channel that announces a new leader.
@@ -114,11 +115,28 @@ pub(crate) fn other_sentinels(core: &Core, port_kind: Port) -> Vec<(u64, Address
     let members = topology::other_members(core, port_kind).into_iter();
     let sentinels = members.filter_map(|(id, Address { host, .. })| {
         let ports = core.process.topology().probes.sentinel_ports(id);
-        let port = match port_kind {
-            Port::Tls if ports.tls != 0 => ports.tls,
-            _ => ports.plain,
-        };
+        let port = port_of_kind(ports, port_kind);
         (port != 0).then_some((id, Address { host, port }))
     });
     sentinels.collect()
+}
+
+/// The likely Sentinel addresses of the members that have not answered since this node started: as
+/// far from their client ports as its own. Predis forgets each Sentinel that a reply leaves out.
+pub(crate) fn unheard_sentinels(core: &Core, port_kind: Port) -> Vec<(u64, Address)> {
+    let own = port_of_kind(probes::announced_ports(&core.config), port_kind);
+    let distance = own.wrapping_sub(topology::own_address(core, port_kind).port);
+    let mut members = topology::other_members(core, port_kind);
+    members.retain(|(id, _)| !core.process.topology().probes.has_answered(*id));
+    for (_, address) in &mut members {
+        address.port = address.port.wrapping_add(distance);
+    }
+    members
+}
+
+const fn port_of_kind(ports: SentinelPorts, port_kind: Port) -> u16 {
+    match port_kind {
+        Port::Tls if ports.tls != 0 => ports.tls,
+        _ => ports.plain,
+    }
 }

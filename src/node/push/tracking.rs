@@ -149,7 +149,11 @@ fn send_invalidation(core: &mut Core, id: SessionId, keys: Option<Vec<Bytes>>) {
 pub(crate) fn resume(core: &mut Core, session: &mut Session, handback: Handback) {
     let invalidates = !Regression::CacheSkipsGap.is_enabled();
     if handback.is_redirect_target && invalidates {
-        push::deliver(core, session.id, invalidation_of_all(&handback));
+        let message = Message::Invalidate {
+            keys: None,
+            is_redirected: true,
+        };
+        push::deliver(core, session.id, message);
     }
     let Some(options) = handback.tracking else {
         return;
@@ -163,13 +167,5 @@ pub(crate) fn resume(core: &mut Core, session: &mut Session, handback: Handback)
     begin_tracking(core, session, options);
     if !is_broken && invalidates {
         send_invalidation(core, session.id, None);
-    }
-}
-
-/// The message that makes the client of a handback drop its cache.
-pub(crate) const fn invalidation_of_all(handback: &Handback) -> Message {
-    Message::Invalidate {
-        keys: None,
-        is_redirected: handback.is_redirect_target,
     }
 }

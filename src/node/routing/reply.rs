@@ -35,6 +35,12 @@ pub(crate) fn hold(group: &mut RaftGroup, session: &mut Session, required_seq: u
         out.reply.raw(&encoded);
         out.finish_as(FrameKind::Changed, 0, committed);
     }
+    if session.blocked.is_none() && on_trunk.has_set_tracking.take() {
+        let json = serde_json::to_vec(&session.tracking.as_deref());
+        out.reply
+            .raw(&json.expect("numbers and strings always serialize"));
+        out.finish_as(FrameKind::Tracking, 0, committed);
+    }
     if may_have_effects && receipts::are_logged(group.keyspace()) {
         group.replication_mut().receipts.require(&on_trunk.journal);
     }

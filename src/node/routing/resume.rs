@@ -18,7 +18,7 @@ use crate::client::forwarding::frame::FrameKind;
 use crate::client::forwarding::handback::{Handback, Resumption, SessionUpdate};
 use crate::client::forwarding::upstream::disconnect;
 use crate::client::session::wait::Wait;
-use crate::client::session::{Closing, Session, SessionId, Subscriptions};
+use crate::client::session::{Session, SessionId, Subscriptions};
 use crate::node::core::Core;
 use crate::node::push::{self, sentinel, tracking};
 use crate::node::sharding::moves::clients::{end_foreign_subscriptions, foreign_slot};
@@ -90,7 +90,6 @@ fn detach(core: &mut Core, session: &mut Session, handback: Handback) {
     if watched.is_empty() && !listens && !caches {
         return;
     }
-    let invalidation = tracking::invalidation_of_all(&handback);
     tracking::end_tracking(core, session);
     let mut upstream = session.upstream.take().unwrap_or_default();
     upstream.watched = watched;
@@ -100,13 +99,8 @@ fn detach(core: &mut Core, session: &mut Session, handback: Handback) {
         upstream.note_subscribed();
     }
     upstream.on_handback(handback);
-    let was_open = session.closing == Closing::No;
     upstream.prepare_resumption(core, session);
     session.upstream = Some(upstream);
-    if caches && was_open && session.closing != Closing::No {
-        invalidation.write_to(session);
-        session.out.release_all();
-    }
     session.wake();
 }
 

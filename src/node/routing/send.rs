@@ -63,6 +63,7 @@ pub(super) fn forward(
         // Subscriptions are confirmed by push messages.
         is_silent: take_silence(session) && !changes_subscriptions,
         is_watch: command.rules.routing == Routing::Watches,
+        sets_tracking: command.rules.routing == Routing::Tracks,
         session_changes: changes_subscriptions
             .then(|| SessionChanges::of_subscription(command.rules, arguments).into()),
         exec: None,
@@ -124,6 +125,7 @@ fn push_primary_login(core: &Core, session: &Session, upstream: &mut Upstream) {
         may_block: false,
         is_silent: true,
         is_watch: false,
+        sets_tracking: false,
         session_changes: None,
         exec: None,
     };
@@ -154,10 +156,10 @@ fn push_transaction(
     });
     for queued in queued_in(registry, &transaction) {
         forwarded.effect = forwarded.effect.max(effect_of(queued));
-        // The transaction may or may not run, so assume that it can enable tracking but not
-        // disable it.
-        upstream.is_tracking |= queued.rules.routing == Routing::Tracks;
+        forwarded.sets_tracking |= queued.rules.routing == Routing::Tracks;
     }
+    // The transaction may or may not run, so assume that it can enable tracking but not disable it.
+    upstream.is_tracking |= forwarded.sets_tracking;
     let mut queued: Vec<Vec<&[u8]>> = transaction
         .commands
         .iter()

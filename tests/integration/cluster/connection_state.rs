@@ -100,11 +100,44 @@ fn redirected_invalidations_continue_after_a_transfer() {
 }
 
 #[test]
-fn a_crash_of_the_leader_closes_a_tracking_client_and_its_receiver() {
+fn a_crash_of_the_leader_closes_a_subscriber_of_invalidations() {
     let [mut leader, one, two] = cluster(&[]);
-    let pair = caching_pair(&one, &two);
+    let [_tracker, mut listener] = caching_pair(&one, &two);
     leader.kill();
-    assert_eq!(pair.map(Client::rest), [b"", b""]);
+    assert_eq!(listener.next(), "[message __redis__:invalidate nil]");
+    assert_eq!(listener.rest(), b"");
+}
+
+#[test]
+fn a_crash_of_the_leader_invalidates_a_cache_and_keeps_its_tracking() {
+    let [mut leader, one, two] = cluster(&[]);
+    let mut clients = Vec::new();
+    for mode in ["", "OPTIN", "OPTOUT", "BCAST PREFIX k"] {
+        for host in [&one, &two] {
+            let mut client = host.client();
+            assert!(client.ask("HELLO 3").contains("proto 3"));
+            assert_eq!(client.ask(&format!("CLIENT TRACKING ON {mode}")), "OK");
+            assert_eq!(client.ask("EXISTS other"), "0");
+            if mode == "OPTIN" {
+                assert_eq!(client.ask("CLIENT CACHING YES"), "OK");
+            }
+            clients.push(client);
+        }
+    }
+    leader.kill();
+    let skip_flushes = |client: &mut Client| {
+        let mut replies = std::iter::repeat_with(|| client.next());
+        replies.find(|reply| reply != "[invalidate nil]")
+    };
+    for client in &mut clients {
+        assert_eq!(client.next(), "[invalidate nil]");
+        client.tell("GET k");
+        assert_eq!(skip_flushes(client).unwrap(), "nil");
+    }
+    assert_eq!(one.client().ask("SET k v"), "OK");
+    for client in &mut clients {
+        assert_eq!(client.next(), "[invalidate [k]]");
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The Sentinel port, what every node reports of dead members, and PING without a quorum.
 
-use crate::harness::{Client, Node, eventually, expect, free_ports};
+use crate::harness::{Client, Host, Node, eventually, expect, free_ports};
 
 /// A node with its client port and its Sentinel port.
 pub(super) struct Member {
@@ -209,6 +209,26 @@ fn sentinel_clients_count_against_maxclients() {
         member.sentinel().next(),
         "ERR max number of clients reached"
     );
+}
+
+#[test]
+fn a_member_that_has_not_answered_since_the_start_is_still_a_sentinel() {
+    // Each node's client port is listed as its id.
+    let mut hosts = Host::cluster("true", &[]);
+    hosts.sort_by_cached_key(|host| host.client().info("raft_node_id"));
+    eventually("it is a member", || {
+        hosts[0].client().ask("SET k v") == "OK"
+    });
+    eventually("it has synced", || hosts[0].client().ask("WAIT 2 0") == "2");
+    hosts.iter_mut().for_each(Host::kill);
+    let [port] = free_ports();
+    hosts[0].spawn(&["--sentinel-port", &port.to_string()]);
+    eventually("it knows that the others are down", || {
+        hosts[0].client().ask("PING");
+        let sentinels = Client::connect_tcp(port).ask("SENTINEL SENTINELS mymaster");
+        let flags = [1, 2].map(|distance| flags_of(&sentinels, port + distance));
+        flags == [Some("sentinel,s_down,disconnected"); 2]
+    });
 }
 
 #[test]

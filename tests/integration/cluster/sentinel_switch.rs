@@ -1,5 +1,7 @@
 //! What the clients that act on Sentinel's events see of a leader change.
 
+use std::time::Duration;
+
 use super::sentinel::{Member, start_cluster};
 use crate::harness::{Client, eventually};
 
@@ -107,6 +109,8 @@ fn a_client_that_connects_after_the_election_may_send_and_close() {
     let mut admin = leader.node.client();
     let transfer = transfer_command(&follower);
     eventually("it hands over", || admin.ask(&transfer) == "OK");
+    // That is the quiet period.
+    std::thread::sleep(Duration::from_millis(500));
     let mut newcomer = Client::connect_tcp(leader.port);
     // It forwards this, so it knows of the new leader.
     assert_eq!(newcomer.ask("GET n"), "nil");

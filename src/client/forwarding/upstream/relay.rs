@@ -196,6 +196,9 @@ impl Upstream {
             FrameKind::Handback => {
                 self.on_handback(serde_json::from_slice(payload).map_err(|_| Disconnect::Closed)?);
             }
+            FrameKind::Tracking => {
+                self.on_tracking(serde_json::from_slice(payload).map_err(|_| Disconnect::Closed)?);
+            }
             FrameKind::Moved => return Err(Disconnect::NotExecuted),
             FrameKind::Killed if payload.is_empty() => {
                 session.closing = Closing::Now;
@@ -347,6 +350,9 @@ impl Upstream {
             true => self.on_watch_reply(reply),
             false => reply,
         });
+        if command.sets_tracking && has_run(&reply) {
+            self.tracking = None;
+        }
         if command.exec.is_some() {
             self.watched_by_exec = WatchedKeys::default();
         }

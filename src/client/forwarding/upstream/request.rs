@@ -46,6 +46,8 @@ pub(crate) struct Forwarded {
     pub(crate) is_silent: bool,
     /// Whether it is WATCH, to which the leader replies with a batch.
     pub(crate) is_watch: bool,
+    /// Whether it is or contains CLIENT TRACKING.
+    pub(crate) sets_tracking: bool,
     /// How it changes the session if the leader accepts it.
     pub(crate) session_changes: Option<Box<SessionChanges>>,
     /// Set for EXEC, which is sent together with its transaction.

@@ -1,13 +1,18 @@
-//! Carries a session's watches, subscriptions and tracking from one link to the next. A watch
-//! always can. The others can only after a `Handback`: without one, a message may be missing.
+//! Carries a session's watches, subscriptions and tracking from one link to the next. Subscriptions
+//! need a `Handback`: without one, a message may be missing. A missing invalidation is made up for by
+//! invalidating all keys.
 
 use holdfast_wal::mutants::Regression;
 
+use super::request::Pending;
 use super::{Request, SessionSettings, Upstream};
+use crate::client::forwarding::frame::FrameKind;
 use crate::client::forwarding::handback::{Handback, Resumption, SessionUpdate};
 use crate::client::forwarding::host::Host;
-use crate::client::session::Session;
+use crate::client::pubsub::Message;
+use crate::client::session::{Closing, Session};
 use crate::client::subscriptions::Subscriptions;
+use crate::client::tracking::options::TrackingOptions;
 
 impl Upstream {
     /// Whether the session expects messages or invalidations from the leader.
@@ -34,9 +39,17 @@ impl Upstream {
     pub(crate) fn on_handback(&mut self, handback: Handback) {
         if self.handback.is_none() {
             self.is_tracking = handback.tracking.is_some();
+            self.tracking = handback.tracking.clone().map(Box::new);
             self.is_redirect_target |= handback.is_redirect_target;
             self.handback = Some(Box::new(handback));
         }
+    }
+
+    /// Notes the options that CLIENT TRACKING has left at the leader.
+    pub(super) fn on_tracking(&mut self, options: Option<Box<TrackingOptions>>) {
+        let mut commands = self.pending.iter().filter_map(Pending::command);
+        self.is_tracking = options.is_some() || commands.any(|it| it.sets_tracking);
+        self.tracking = options;
     }
 
     /// Notes that the session's subscriptions belong at the leader.
@@ -53,18 +66,53 @@ impl Upstream {
         self.is_subscribed &= !session.subscriptions.is_empty();
         self.is_redirect_target |= self.is_subscribed && session.subscriptions.has_invalidations();
         let listens = self.is_subscribed && host.needs_leaders_messages(session);
-        let may_continue = match &self.handback {
-            // A fenced leader may be cut off, while another one changes the cached keys.
-            Some(handback) => handback.position.is_final || !self.caches(),
-            None => !self.caches() && (!listens || Regression::SubscriberSkipsGap.is_enabled()),
-        };
-        if !may_continue {
+        let is_planned = self
+            .handback
+            .as_ref()
+            .is_some_and(|it| it.position.is_final);
+        if self.handback.is_none() && !listens {
+            self.handback = self.own_handback();
+        }
+        if self.caches() && !is_planned {
+            // This node may be cut off, while another leader changes the cached keys.
+            self.invalidate_cache(session);
+        }
+        let needs_handback =
+            self.caches() || listens && !Regression::SubscriberSkipsGap.is_enabled();
+        if needs_handback && self.handback.is_none() {
             session.close_after_replies();
         }
         if !listens && !self.caches() {
             self.handback = None;
         }
         self.must_resume = self.gets_messages() || self.watches();
+    }
+
+    /// Stands in for the handback of a lost link, if the tracking options are known.
+    fn own_handback(&self) -> Option<Box<Handback>> {
+        let tracking = self.tracking.as_deref().cloned();
+        // CLIENT CACHING may have been answered. Tracking one read too many is harmless.
+        tracking.iter().for_each(|it| it.has_chosen.set(true));
+        let handback = Handback {
+            tracking,
+            ..Handback::default()
+        };
+        (handback.tracking.is_some() == self.is_tracking).then(|| Box::new(handback))
+    }
+
+    fn invalidate_cache(&self, session: &mut Session) {
+        let is_redirecting = self
+            .tracking
+            .as_ref()
+            .is_some_and(|it| it.redirect.is_some());
+        if session.closing == Closing::No && (self.is_redirect_target || !is_redirecting) {
+            let message = Message::Invalidate {
+                keys: None,
+                is_redirected: self.is_redirect_target,
+            };
+            message.write_to(session);
+            session.out.finish_as(FrameKind::Push, 0, 0);
+        }
     }
 
     /// Sends the session's state on a new link.
@@ -125,6 +173,6 @@ impl Upstream {
     /// From now on, the end of the link neither closes the client nor moves its subscriptions.
     pub(super) fn forget_messages(&mut self) {
         (self.is_subscribed, self.is_tracking) = (false, false);
-        (self.is_redirect_target, self.handback) = (false, None);
+        (self.is_redirect_target, self.handback, self.tracking) = (false, None, None);
     }
 }

@@ -112,8 +112,11 @@ fn wait_unless_over(
 fn hold_of(core: &Core, session: &Session) -> Option<Hold> {
     let hold = core.process.topology().hold?;
     let remaining = hold.remaining(core.config.sentinel.switch_hold);
-    // Sentinel no longer names this node, so a client that connects now has no reason to leave.
-    let is_older = hold.elected.is_none_or(|elected| session.since <= elected);
+    // Once no Sentinel names this node, a client that connects has no reason to leave.
+    let named_for = core.config.sentinel.switch_hold * QUIET_PERCENT / 100;
+    let is_older = hold
+        .elected
+        .is_none_or(|at| session.since <= at + named_for);
     (!remaining.is_zero() && is_older && applies_to(&core.config, session)).then_some(hold)
 }
 

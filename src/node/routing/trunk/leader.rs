@@ -133,6 +133,7 @@ async fn open(
         resumes: identity.resumes,
         end: Cell::default(),
         is_redirect_target: Cell::new(false),
+        has_set_tracking: Cell::new(false),
     });
     accept::start_session(shared, identity, stream, on_trunk, Default::default());
     Ok(())

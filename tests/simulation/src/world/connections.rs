@@ -104,22 +104,24 @@ impl World {
     /// EXEC runs exactly if its watched key has neither changed nor expired.
     pub(super) fn watches_move(&mut self, late_ms: u64) {
         for upset in UPSETS {
-            let mut create = |name: &str, ttl_ms: u64| {
-                self.connect_everywhere(|node| vec![format!("SET {name}{node} old PX {ttl_ms}")])
+            // The oracle expects each value, and each key with a TTL, to be written once.
+            let key = |name: &str, node: u64| format!("{name}{upset:?}{node}");
+            let mut create = |name: &str, ttl: &str| {
+                self.connect_everywhere(|node| vec![format!("SET {0} {0}{ttl}", key(name, node))])
             };
             let mut groups = [
-                ("kept", create("kept", 100 * UPSET_MS)),
-                ("changed", create("changed", 100 * UPSET_MS)),
-                ("expired", create("expired", SHORT_TTL_MS)),
+                ("kept", create("kept", "")),
+                ("changed", create("changed", "")),
+                ("expired", create("expired", &format!(" PX {SHORT_TTL_MS}"))),
             ];
             for (name, watchers) in &groups {
                 for watcher in watchers {
-                    let command = format!("WATCH {name}{}", watcher.node);
+                    let command = format!("WATCH {}", key(name, watcher.node));
                     watcher.console.send_more(&[command]);
                 }
             }
             self.pass(REPLY_MS);
-            self.connect_everywhere(|node| vec![format!("SET changed{node} new")]);
+            self.connect_everywhere(|node| vec![format!("SET {0} new{0}", key("changed", node))]);
             self.upset(upset, late_ms, &mut |_| {});
             for (name, watchers) in &mut groups {
                 for watcher in watchers.iter() {

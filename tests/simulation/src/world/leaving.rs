@@ -68,8 +68,15 @@ impl World {
         self.next_reply(&mut listener);
         let _operator = self.console_at(leader, &[&format!("RAFT TRANSFER {successor}")]);
         let (mut writes, mut leaves_ms) = (Vec::new(), u64::MAX);
+        // A client that has heard the news opens no further connection to the old leader.
+        let pool = (0..late_ms.div_ceil(WRITE_INTERVAL_MS)).map(|_| self.console_at(leader, &[]));
+        let mut pool = Vec::from_iter(pool);
         while self.now_ms < leaves_ms && self.is_well() {
-            writes.push(send_write((self.console_at(leader, &[]), writes.len())));
+            let console = match leaves_ms {
+                u64::MAX => self.console_at(leader, &[]),
+                _ => pool.pop().expect("one for each write after the news"),
+            };
+            writes.push(send_write((console, writes.len())));
             self.pass(WRITE_INTERVAL_MS);
             if leaves_ms == u64::MAX && listener.receive(self.now_ms) != Ok(None) {
                 leaves_ms = self.now_ms + late_ms;
