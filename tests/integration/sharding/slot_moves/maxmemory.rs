@@ -68,6 +68,8 @@ fn a_slot_of_many_keys_moves_once_the_target_has_freed_enough() {
     expect(&mut source, &[(&first, "OK")]);
     eventually("it has moved", || target.ask("EXISTS {b}1") == "1");
     await_status(&hosts[0], "state stable");
+    // The move may have started a snapshot.
+    eventually("no snapshot is due", || target.ask("SAVE") == "OK");
     expect(&mut target, &[(&slow, "OK")]);
     assert!(target.ask("BGSAVE").ends_with("started"));
     expect(&mut source, &[(&second, "OK")]);
