@@ -6,8 +6,9 @@
 
 Each node has its own redis-py, ioredis and node-redis clients, and Celery, RQ and BullMQ workers. They leave just
 before their node is stopped, so they are always clients of a survivor: they must see no error, no worker may exit,
-every job runs once, and subscribers hear every message or reconnect. Other clients find the leader through Sentinel and stay on it
-while it is stopped. With ONCE they must see no double in a kill, and without it no error and no double in a restart.
+and every job runs once. A subscriber is closed once by each kill, and may miss messages only then. Other clients find
+the leader through Sentinel and stay on it while it is stopped. With ONCE they must see no double in a kill, and
+without it no error and no double in a restart.
 
 Exit status: 0 all is well, 1 a check failed, 2 a tool is missing.
 """
@@ -123,6 +124,8 @@ class Trial:
             await_write()
             began = time.monotonic()
             leader.kill()
+            for application in self.pinned.values():
+                application.crashes += 1
             await_write()
             return time.monotonic() - began
 

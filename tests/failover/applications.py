@@ -4,7 +4,7 @@ A client program prints `ready` once each of its clients has had a reply. When i
 JSON list with one report for each client, and exits. A report has a `client` and its `errors`, and also:
 
 - a counter: its `key`, the increments `acknowledged`, and how many of them were `retried`;
-- a subscriber: how many messages were `published`, the numbers of those `heard`, and its `reconnects`;
+- a subscriber: how many messages were `published`, and the numbers of those `heard`, with a null at each reconnect;
 - a producer: its `queue` and the numbers of the jobs `enqueued`. A job appends its number to the file of its queue.
 """
 
@@ -26,7 +26,9 @@ _WAIT_SECONDS_MAX = 90
 _JOBS_SECONDS_MAX = 30
 _FAILURES_SHOWN_MAX = 5
 # Celery and RQ recover from some errors by themselves, and only log them.
-_LOGGED_ERROR = re.compile(r".*(?:Error\b|: (?:ERROR|CRITICAL)/|onnection to broker lost|Could not connect).*")
+_LOGGED_ERROR = re.compile(r".*(?:Error\b|: (?:ERROR|CRITICAL)/|onnection to broker lost|[Cc]ould not connect).*")
+# Each has a subscription for its control messages, which a kill of the leader closes.
+_LOGGED_CLOSE = re.compile(r"Connection to broker lost|Connection closed by server")
 
 
 class Tally:
@@ -103,6 +105,8 @@ class Application:
         self.directory.mkdir()
         self.programs, self.workers = {}, {}
         self.queues = []
+        # How many leaders were killed while it ran.
+        self.crashes = 0
 
     def start_clients(self, label, command, **environment):
         """Starts a client program."""
@@ -140,7 +144,10 @@ class Application:
             tally.counts[f"{label} worker"].update(started=1, exited=int(_has_exited(process)))
             if _has_exited(process):
                 tally.fail(f"{label} worker", "it exited")
-            for line in _LOGGED_ERROR.findall(self._log(label)):
+            errors = _LOGGED_ERROR.findall(self._log(label))
+            for line in list(filter(_LOGGED_CLOSE.search, errors))[: self.crashes]:
+                errors.remove(line)
+            for line in errors:
                 tally.fail(f"{label} worker", line.strip())
         self.kill()
 
@@ -152,10 +159,12 @@ class Application:
             counts = self._count_jobs(report)
         else:
             counts = _count_messages(report)
+            if counts["reconnects"] != self.crashes:
+                tally.fail(client, f"{counts['reconnects']} reconnects in {self.crashes} kills, in {self.name}")
         tally.counts[client].update({**counts, "errors": len(report["errors"])})
         for error in report["errors"]:
             tally.fail(client, error)
-        for fault in ("lost", "doubled", "deaf", "missed silently"):
+        for fault in ("lost", "doubled", "deaf", "missed silently", "out of order"):
             if counts.get(fault):
                 tally.fail(client, f"{counts[fault]} {fault} in {self.name}")
 
@@ -202,12 +211,18 @@ class Application:
 
 
 def _count_messages(report):
-    """Messages may be missed only around a reconnect. The last one is published on a complete cluster."""
-    heard, published = report["heard"], report["published"]
-    counts = {"heard": len(heard), "missed": published - len(set(heard))}
-    counts["reconnects"] = report["reconnects"]
-    counts["missed silently"] = 0 if report["reconnects"] else counts["missed"]
-    return {**counts, "doubled": len(heard) - len(set(heard)), "deaf": int(published not in heard)}
+    """Messages may be missed only at a reconnect. The last one is published on a complete cluster."""
+    heard, published = [number for number in report["heard"] if number], report["published"]
+    steps = [b - a for a, b in itertools.pairwise([0, *report["heard"]]) if None not in (a, b)]
+    return {
+        "heard": len(heard),
+        "reconnects": report["heard"].count(None),
+        "missed": published - len(set(heard)),
+        "missed silently": sum(step - 1 for step in steps if step > 1),
+        "out of order": sum(b < a for a, b in itertools.pairwise(heard)),
+        "doubled": len(heard) - len(set(heard)),
+        "deaf": int(published not in heard),
+    }
 
 
 def _has_exited(process):

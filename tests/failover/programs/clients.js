@@ -113,14 +113,13 @@ async function subscriber(name, library) {
   const channel = `${trial.name}:${name}`;
   const report = { client: `${name}, subscriber`, errors: [], published: 0, heard: [] };
   // A crash of the leader closes the listener, and its library subscribes again.
-  const closings = { errors: [] };
-  const [publisher, listener] = [await library.connect(report), await library.connect(closings)];
+  const [publisher, listener] = [await library.connect(report), await library.connect({ errors: [] })];
+  listener.on("reconnecting", () => report.heard.push(null));
   await library.subscribe(listener, channel, (message) => report.heard.push(Number(message)));
   const publish = () => library.send(publisher, ["PUBLISH", channel, String(++report.published)]);
   return repeat(report, MESSAGE_PAUSE_MS, publish, async () => {
     await publish();
     await catchUp(() => report.heard.includes(report.published));
-    report.reconnects = closings.errors.length;
   });
 }
 

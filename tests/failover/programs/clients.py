@@ -102,7 +102,7 @@ class Subscriber(Client):
     """Publishes numbered messages, and listens to them on another connection."""
 
     def __init__(self, client):
-        super().__init__(f"{LIBRARY}, subscriber", MESSAGE_PAUSE_SECONDS, published=0, heard=[], reconnects=0)
+        super().__init__(f"{LIBRARY}, subscriber", MESSAGE_PAUSE_SECONDS, published=0, heard=[])
         self.client, self.channel = client, f"{TRIAL['name']}:redis-py"
         self.subscription = client.pubsub()
         self.subscription.subscribe(self.channel)
@@ -114,7 +114,7 @@ class Subscriber(Client):
             if message["type"] == "message":
                 self.report["heard"].append(int(message["data"]))
             elif message["type"] == "subscribe":
-                self.report["reconnects"] += 1
+                self.report["heard"].append(None)
             else:
                 self.report["errors"].append(f"unexpected {message['type']}")
 
