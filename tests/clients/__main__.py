@@ -1,11 +1,12 @@
 """Real client libraries through a follower, with Sentinel and behind HAProxy, across changes of the leader.
 
-    python3 tests/clients                  10 rounds, each of three transfers, a rolling restart and a kill
+    python3 tests/clients                  10 rounds, each of three transfers, a rolling restart, a pause and a kill
     python3 tests/clients --rounds 1       the short run of CI
     python3 tests/clients --library ioredis --event restart --pause-ms 0
 
-All libraries run side by side. No booking may be lost or half done. Only a client whose node is killed may double
-one or see an error; `libraries.py` has the exceptions. The run ends with a table. Its gaps are not checked.
+All libraries run side by side. No booking may be lost, half done or late, and no worker may exit. Only a client whose
+node is killed or paused may double one or see an error; `events.py` has the rules, and `libraries.py` the exceptions.
+The run ends with a table. Its gaps are not checked.
 """
 
 import argparse
@@ -21,24 +22,24 @@ from deployment import Deployment
 from events import EVENTS, Event, await_calm
 from libraries import LIBRARIES, prepare
 from servers import target_directory
-from workload import Counts, Workload
+from workload import Counts, Workload, start_all
 
 
 def main() -> int:
     options = arguments()
-    environment = prepare()
+    environments = prepare()
     libraries = [it for it in LIBRARIES if not options.library or it.name in options.library]
     events = [it for it in EVENTS if not options.event or it.name in options.event]
     with Deployment(options.server) as deployment, contextlib.ExitStack() as stack:
         stack.enter_context(deployment.haproxy())
         workloads = [
-            Workload(deployment, library, route, environment, options.pause_ms / 1000)
+            Workload(deployment, library, route, environments[library], options.pause_ms / 1000)
             for library in libraries
             for route in library.routes
         ]
         for workload in workloads:
             stack.callback(workload.kill)
-            workload.start()
+        start_all(workloads)
         has_passed = run(deployment, workloads, events, options.rounds)
         deployment.is_kept = options.keep or not has_passed
     print("passed" if has_passed else "FAILED")
@@ -48,7 +49,7 @@ def main() -> int:
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"), help="binary to test")
-    parser.add_argument("--library", nargs="+", choices=[it.name for it in LIBRARIES])
+    parser.add_argument("--library", nargs="+", choices=sorted({it.name for it in LIBRARIES}))
     parser.add_argument("--event", nargs="+", choices=[it.name for it in EVENTS])
     parser.add_argument("--rounds", type=int, default=10)
     parser.add_argument("--pause-ms", type=int, default=50, help="the pause between two bookings of a client")
@@ -82,7 +83,13 @@ def print_row(*cells: str) -> None:
 
 
 def describe(counts: Counts) -> str:
-    faults = {"failed": counts.errors.total(), "doubled": counts.doubled, "half done": counts.half_done, "lost": counts.lost}
+    faults = {
+        "failed": counts.errors.total(),
+        "doubled": counts.doubled,
+        "half done": counts.half_done,
+        "late": counts.late,
+        "lost": counts.lost,
+    }
     return ", ".join([f"{counts.gap_seconds:.1f} s", *(f"{count} {name}" for name, count in faults.items() if count)])
 
 

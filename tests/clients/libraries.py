@@ -11,6 +11,7 @@ import ledgers
 from deployment import Deployment, Route
 from failover.packages import install
 from servers import target_directory
+from servers.pinned import install_pinned
 
 PROGRAMS = Path(__file__).resolve().parent / "programs"
 _GO_PROGRAM = target_directory().resolve() / "proof" / "go_redis"
@@ -28,10 +29,26 @@ class Library:
     processes: int = 1
     # It sends no write to a node that calls itself a replica.
     needs_balancer_port: bool = False
-    # How many bookings it may have popped, but not received, when its node is killed.
-    pops_in_flight_max: int = 0
+    # It has finished each booking before it begins the next, so its ledger is in order.
+    is_sequential: bool = True
+    # How many acknowledged bookings it may lose when its node is killed, as it would with Redis.
+    losses_max: int = 0
+    # It may exit or hang when its node is killed, as it would with Redis.
+    needs_its_node: bool = False
+    # It needs the packages of `programs/requirements.txt`, with an older redis-py.
+    has_own_packages: bool = False
     # It fails the command that finds its connection closed, instead of sending it on a new one.
     fails_at_close: bool = False
+    # Its worker queues a task again if its connection is closed before it has acknowledged that.
+    repeats_at_close: bool = False
+    # It subscribes, and reports `missed a message` if one was published while that connection was closed.
+    subscribes: bool = False
+
+
+def _arq(variant: str, routes: tuple[Route, ...]) -> Library:
+    command = (sys.executable, PROGRAMS / "arq_jobs.py", variant)
+    traits = {"is_sequential": False, "needs_its_node": True, "has_own_packages": True}
+    return Library("arq", command, routes, ledgers.from_jobs, **traits)
 
 
 LIBRARIES = [
@@ -46,15 +63,44 @@ LIBRARIES = [
     ),
     # Debian has version 5, which neither checks a pooled connection nor resends a transaction.
     Library("go-redis", (_GO_PROGRAM,), fails_at_close=True),
-    Library("phpredis", ("php", PROGRAMS / "sessions.php"), read_ledger=ledgers.from_session, processes=2),
+    Library(
+        "phpredis",
+        ("php", PROGRAMS / "sessions.php"),
+        read_ledger=ledgers.from_php_session,
+        processes=2,
+        is_sequential=False,
+    ),
+    # It answers HTTP 200 although the save fails.
+    Library(
+        "express-session",
+        ("node", PROGRAMS / "node.js", "express-session"),
+        routes=(Route.FOLLOWER, Route.HAPROXY),
+        read_ledger=ledgers.from_express_session,
+        losses_max=1,
+    ),
     # Each of its ten threads waits in BRPOP.
-    Library("Sidekiq", ("ruby", PROGRAMS / "jobs.rb"), read_ledger=ledgers.from_jobs, pops_in_flight_max=10),
+    Library("Sidekiq", ("ruby", PROGRAMS / "jobs.rb"), read_ledger=ledgers.from_jobs, is_sequential=False, losses_max=10),
+    Library(
+        "Celery",
+        (sys.executable, PROGRAMS / "celery_results.py"),
+        routes=(Route.FOLLOWER, Route.SENTINEL),
+        read_ledger=ledgers.from_jobs,
+        needs_its_node=True,
+        fails_at_close=True,
+        repeats_at_close=True,
+        subscribes=True,
+    ),
+    _arq("default", (Route.FOLLOWER,)),
+    # By default its worker exits if it takes a pooled connection at the moment when a stopping node closes it.
+    _arq("retrying", (Route.HAPROXY,)),
 ]
 
 
-def prepare() -> dict[str, str]:
-    """Installs and compiles what Debian's packages do not provide. Returns the environment of the programs."""
-    packages = install()
+def prepare() -> dict[Library, dict[str, str]]:
+    """Installs and compiles what Debian's packages do not provide. Returns the environment of each program."""
+    packages, own_packages = install(), install_pinned("clients", PROGRAMS)
     go = {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode", "GOCACHE": str(_GO_PROGRAM.with_name("go-cache"))}
     subprocess.run(["go", "build", "-o", _GO_PROGRAM, PROGRAMS / "go_redis.go"], env=os.environ | go, check=True)
-    return os.environ | {"PYTHONPATH": str(packages / "python"), "NODE_PATH": str(packages / "node_modules")}
+    shared = os.environ | {"PYTHONPATH": str(packages / "python"), "NODE_PATH": str(packages / "node_modules")}
+    own = shared | {"PYTHONPATH": str(own_packages / "python")}
+    return {library: own if library.has_own_packages else shared for library in LIBRARIES}

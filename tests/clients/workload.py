@@ -7,10 +7,13 @@ ledger is a list, an odd number is one command and an even number a transaction.
 
 import contextlib
 import itertools
+import os
+import signal
 import subprocess
 import threading
 import time
 from collections import Counter
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from deployment import Deployment, Route
@@ -18,7 +21,7 @@ from libraries import Library
 from servers.polling import TimedOut, wait_for
 
 _WAIT_SECONDS_MAX = 90
-# Jobs run after they were acknowledged.
+# Jobs run after they were acknowledged. Those that are missing count as lost if none of them runs for this long.
 _CATCH_UP_SECONDS_MAX = 10
 # So many bookings in a row show that a client works.
 _STREAK = 4
@@ -37,6 +40,8 @@ class Counts:
     lost: int = 0
     half_done: int = 0
     doubled: int = 0
+    # How many ran after a later one.
+    late: int = 0
     errors: Counter[str] = field(default_factory=Counter)
     # The longest time without an acknowledgement.
     gap_seconds: float = 0
@@ -46,6 +51,7 @@ class Counts:
         self.lost += other.lost
         self.half_done += other.half_done
         self.doubled += other.doubled
+        self.late += other.late
         self.errors += other.errors
         self.gap_seconds = max(self.gap_seconds, other.gap_seconds)
 
@@ -61,36 +67,58 @@ class Workload:
         self._processes: list[subprocess.Popen[str]] = []
         self._threads: list[threading.Thread] = []
         self._is_stopping = threading.Event()
+        # Each process books under a lock of its own.
+        self._locks = [threading.Lock() for _ in range(library.processes)]
         self._bookings: list[Booking] = []
         self._counted = 0
         # How often the ledger had each counted booking. No later event may change that.
         self._settled: Counter[int] = Counter()
+        self._late = 0
         self._counts = Counts()
 
     def start(self) -> None:
-        """Returns once it works. If all programs started at once, their connection timeouts might expire."""
+        """Returns once it works."""
         library, directory = self.library, self._deployment.directory
         arguments = self._deployment.arguments(self.route, needs_balancer_port=library.needs_balancer_port)
         command = [*library.command, self.key, *arguments]
         self._is_stopping.clear()
         with (directory / f"{self.key}.log").open("ab") as log:
-            streams = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": log}
+            streams = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": log, "text": True}
             for _ in range(library.processes):
-                process = subprocess.Popen(command, cwd=directory, env=self._environment, text=True, **streams)
+                process = subprocess.Popen(command, cwd=directory, env=self._environment, process_group=0, **streams)
                 self._processes.append(process)
-        self._threads = [threading.Thread(target=self._drive, args=(it,), daemon=True) for it in self._processes]
+        pairs = zip(self._processes, self._locks, strict=True)
+        self._threads = [threading.Thread(target=self._drive, args=pair, daemon=True) for pair in pairs]
         for thread in self._threads:
             thread.start()
         self.await_streak(time.monotonic())
 
-    def _drive(self, process: subprocess.Popen[str]) -> None:
+    def _drive(self, process: subprocess.Popen[str], lock: threading.Lock) -> None:
         while not self._is_stopping.wait(self._pause_seconds):
-            number = next(self._numbers)
-            print(number, file=process.stdin, flush=True)
-            if not (line := process.stdout.readline().strip()):
-                return
-            error = None if line == "ok" else line.removeprefix("error ")
-            self._bookings.append(Booking(number, error, time.monotonic()))
+            with lock:
+                number = next(self._numbers)
+                print(number, file=process.stdin, flush=True)
+                if not (line := process.stdout.readline().strip()):
+                    return
+                error = None if line == "ok" else line.removeprefix("error ")
+                self._bookings.append(Booking(number, error, time.monotonic()))
+
+    @contextlib.contextmanager
+    def resting(self) -> Iterator[None]:
+        """No booking is in progress during the body, and the jobs of the earlier ones have run."""
+        with contextlib.ExitStack() as stack:
+            for lock in self._locks:
+                assert lock.acquire(timeout=_WAIT_SECONDS_MAX), f"{self.key} hangs"
+                stack.callback(lock.release)
+            self._await_ledger({it.number for it in self._bookings[self._counted :] if it.error is None})
+            yield
+
+    @contextlib.contextmanager
+    def slowed(self, factor: int) -> Iterator[None]:
+        """The pauses between its bookings are longer during the body."""
+        usual, self._pause_seconds = self._pause_seconds, self._pause_seconds * factor
+        yield
+        self._pause_seconds = usual
 
     def await_streak(self, since: float) -> None:
         """Waits until bookings succeed again."""
@@ -107,34 +135,43 @@ class Workload:
 
     def take_counts(self) -> Counts:
         """The counts since the last call."""
-        self._count()
+        self.count()
         counts, self._counts = self._counts, Counts()
         return counts
 
-    def _count(self) -> None:
+    def count(self) -> None:
+        """Checks the new bookings against the ledger. The time until the next one is no gap."""
         bookings = self._bookings[self._counted :]
         self._counted += len(bookings)
         acknowledged = [it for it in bookings if it.error is None]
-        entries = self._await_entries({it.number for it in acknowledged})
+        ledger = self._await_ledger({it.number for it in acknowledged})
+        entries = Counter(ledger)
+        late = _count_late(ledger) if self.library.is_sequential else 0
         numbers = [it.number for it in self._bookings[: self._counted]]
         counts = Counts(
             acknowledged=len(acknowledged),
             lost=sum(it.number not in entries for it in acknowledged) + len(self._settled - entries),
             half_done=sum(entries[it.number] != entries[-it.number] for it in bookings),
             doubled=sum(entries[it] > max(1, self._settled[it]) for it in numbers),
+            late=late - self._late,
             errors=Counter(it.error for it in bookings if it.error is not None),
             gap_seconds=max((b.ended - a.ended for a, b in itertools.pairwise(acknowledged)), default=0),
         )
         self._counts.add(counts)
         self._settled = Counter({it: entries[it] for it in numbers})
+        self._late = late
 
-    def _await_entries(self, numbers: set[int]) -> Counter[int]:
-        def read() -> Counter[int]:
-            return Counter(self.library.read_ledger(self._deployment, self.key))
+    def _await_ledger(self, numbers: set[int]) -> list[int]:
+        def read() -> list[int]:
+            return self.library.read_ledger(self._deployment, self.key)
+
+        def have_some_run() -> bool:
+            return not missing.isdisjoint(read())
 
         # The caller counts what is missing.
         with contextlib.suppress(TimedOut):
-            wait_for(lambda: numbers <= read().keys(), "the entries", _CATCH_UP_SECONDS_MAX)
+            while missing := numbers.difference(read()):
+                wait_for(have_some_run, "the entries", _CATCH_UP_SECONDS_MAX)
         return read()
 
     def stop(self) -> None:
@@ -143,12 +180,27 @@ class Workload:
         for thread in self._threads:
             thread.join(_WAIT_SECONDS_MAX)
             assert not thread.is_alive(), f"{self.key} hangs"
-        self._count()
+        self.count()
         self.kill()
 
     def kill(self) -> None:
         self._is_stopping.set()
         while self._processes:
             process = self._processes.pop()
-            process.kill()
+            # The group includes a worker and its children.
+            os.killpg(process.pid, signal.SIGKILL)
             process.wait()
+
+
+def start_all(workloads: list[Workload]) -> None:
+    """Starts one at a time while the others rest. If they competed for the cores, their connection timeouts might expire."""
+    with contextlib.ExitStack() as stack:
+        for workload in workloads:
+            workload.start()
+            stack.enter_context(workload.resting())
+            workload.count()
+
+
+def _count_late(ledger: list[int]) -> int:
+    numbers = [entry for entry in ledger if entry > 0]
+    return sum(number < highest for number, highest in zip(numbers, itertools.accumulate(numbers, max), strict=True))

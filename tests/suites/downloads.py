@@ -23,7 +23,8 @@ def fetch_all() -> None:
     locks = (repository_root() / "tests").rglob("package-lock.json")
     jobs = [tcl.fetch, redis_py.fetch, client_libraries.install, search_libraries.install]
     jobs += [partial(_cache_npm, lock) for lock in locks]
-    jobs += [partial(install_pinned, name, repository_root() / "tests" / name) for name in ("changes", "docs")]
+    folders = {"changes": "changes", "docs": "docs", "clients": "clients/programs"}
+    jobs += [partial(install_pinned, name, repository_root() / "tests" / folder) for name, folder in folders.items()]
     with ThreadPoolExecutor() as pool:
         for job in [pool.submit(job) for job in jobs]:
             job.result()

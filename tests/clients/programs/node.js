@@ -1,5 +1,8 @@
-// ioredis or node-redis, as the first argument says. `../workload.py` has the protocol.
+// ioredis, node-redis or express-session, as the first argument says. `../workload.py` has the protocol.
 
+const { createHmac } = require("node:crypto");
+const { once } = require("node:events");
+const http = require("node:http");
 const readline = require("node:readline");
 
 const [library, key, mode, ...ports] = process.argv.slice(2);
@@ -22,18 +25,51 @@ const libraries = {
     };
   },
   async "node-redis"() {
-    const { createClient, createSentinel } = require("redis");
-    const client =
-      mode === "sentinel"
-        ? createSentinel({ name: "mymaster", sentinelRootNodes: addresses })
-        : createClient({ socket: addresses[0] });
-    await client.on("error", console.error).connect();
+    const client = await connectNodeRedis();
     return {
       command: (debit, credit) => client.rPush(key, [debit, credit]),
       transaction: (debit, credit) => client.multi().rPush(key, debit).rPush(key, credit).exec(),
     };
   },
+  // Each booking is an HTTP request on the same session. The status is sent before the session is saved.
+  async "express-session"() {
+    const session = require("express-session");
+    const { RedisStore } = require("connect-redis");
+    const secret = "made up for this test";
+    const store = new RedisStore({ client: await connectNodeRedis() });
+    const withSession = session({ store, secret, genid: () => key, resave: false, saveUninitialized: false });
+    const server = http.createServer((request, response) =>
+      withSession(request, response, (error) => {
+        if (error) console.error(error);
+        if (response.headersSent) return;
+        if (error) response.statusCode = 500;
+        else request.session.ledger = `${request.session.ledger ?? ""} ${request.headers.entries}`;
+        response.end(String(error ?? ""));
+      }),
+    );
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    // A browser keeps its cookie when the application restarts.
+    const signature = createHmac("sha256", secret).update(key).digest("base64").replace(/=+$/, "");
+    const cookie = `connect.sid=${encodeURIComponent(`s:${key}.${signature}`)}`;
+    const book = async (debit, credit) => {
+      const options = { host: "127.0.0.1", port: server.address().port, headers: { cookie, entries: `${debit} ${credit}` } };
+      const [response] = await once(http.get(options), "response");
+      const text = (await response.toArray()).join("");
+      if (response.statusCode !== 200) throw new Error(`HTTP ${response.statusCode}: ${text}`);
+    };
+    return { command: book, transaction: book };
+  },
 };
+
+async function connectNodeRedis() {
+  const { createClient, createSentinel } = require("redis");
+  const client =
+    mode === "sentinel"
+      ? createSentinel({ name: "mymaster", sentinelRootNodes: addresses })
+      : createClient({ socket: addresses[0] });
+  await client.on("error", console.error).connect();
+  return client;
+}
 
 async function main() {
   const { command, transaction } = await libraries[library]();
