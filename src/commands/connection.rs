@@ -313,7 +313,11 @@ fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         authenticate(core, session, credentials, args.name())?;
     }
     if !session.may_run_commands() {
-        return Err(CommandError::HelloNotAuthenticated);
+        // While the users are still being loaded, it is unknown whether a password is needed.
+        return Err(match core.clients.users().is_loading {
+            true => CommandError::Loading,
+            false => CommandError::HelloNotAuthenticated,
+        });
     }
     if let Some(name) = name {
         session.name = name.into();
