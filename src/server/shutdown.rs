@@ -21,6 +21,7 @@ use crate::client::session::{Closing, Session};
 use crate::node::core::{Core, Shared};
 use crate::node::process::Shutdown;
 use crate::node::tasks::{admin, commit, snapshot};
+use crate::platform::clock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::{self, AfterSave, Purpose};
 
@@ -109,7 +110,7 @@ pub(super) async fn run(shared: &Shared, unix_acceptor: Option<JoinHandle<()>>) 
     // new leader.
     shared.borrow_mut().process.begin_exit();
     save_at_exit(shared).await;
-    let deadline = Instant::now() + DELIVERY_TIMEOUT;
+    let deadline = clock::now() + DELIVERY_TIMEOUT;
     deliver_replies(shared, deadline).await;
     linger(shared, half_closed, deadline).await;
 }
@@ -126,8 +127,10 @@ async fn drain(shared: &Shared, is_interrupted: fn(&Core) -> bool) {
     if !drain_period(&shared.borrow()).is_zero() {
         info!("shutting down: serving until load balancers have taken this node out");
     }
-    let began = Instant::now();
-    while began.elapsed() < drain_period(&shared.borrow()) && !is_interrupted(&shared.borrow()) {
+    let began = clock::now();
+    while clock::elapsed(began) < drain_period(&shared.borrow())
+        && !is_interrupted(&shared.borrow())
+    {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
@@ -175,16 +178,16 @@ fn has_pending_replies(session: &Session) -> bool {
 /// Waits until the executed writes have committed and their replies have been sent.
 async fn deliver_replies(shared: &Shared, deadline: Instant) {
     info!("shutting down: waiting for the last writes to be committed");
-    let (mut progress, mut sent_at) = ((0, 0), Instant::now());
+    let (mut progress, mut sent_at) = ((0, 0), clock::now());
     loop {
         {
             let mut core = shared.borrow_mut();
             let sent_bytes = core.process.stats().traffic.sent_bytes;
             let sent = (sent_bytes, core.clients.io_threads().total().writes_count);
             if sent != progress {
-                (progress, sent_at) = (sent, Instant::now());
+                (progress, sent_at) = (sent, clock::now());
             }
-            let is_sending = sent_at.elapsed() < STALL_MAX;
+            let is_sending = clock::elapsed(sent_at) < STALL_MAX;
             let is_waiting = |session: &Session| match session.is_sending() {
                 true => is_sending,
                 false => has_pending_replies(session),
@@ -201,7 +204,7 @@ async fn deliver_replies(shared: &Shared, deadline: Instant) {
                 || !core.execution.scripts().is_busy()
                     && core.clients.sessions().iter().any(is_waiting)
                 || is_sending && core.clients.trunks().has_output();
-            if !is_busy || Instant::now() >= deadline {
+            if !is_busy || clock::now() >= deadline {
                 return;
             }
         }
@@ -226,13 +229,13 @@ async fn linger(shared: &Shared, half_closed: Vec<Rc<Stream>>, deadline: Instant
             sending.push(Rc::clone(stream));
         }
     }
-    let (mut discarded, mut read_at) = (vec![0; DISCARD_BUFFER_BYTES], Instant::now());
-    while !sending.is_empty() && Instant::now() < deadline.min(read_at + STALL_MAX) {
+    let (mut discarded, mut read_at) = (vec![0; DISCARD_BUFFER_BYTES], clock::now());
+    while !sending.is_empty() && clock::now() < deadline.min(read_at + STALL_MAX) {
         sending.retain(|stream| {
             match stream.with_socket(|socket| rustix::io::read(socket, &mut discarded)) {
                 Ok(0) => false,
                 Ok(_) => {
-                    read_at = Instant::now();
+                    read_at = clock::now();
                     true
                 }
                 Err(error) => error == Errno::AGAIN,

@@ -29,6 +29,7 @@ use super::{STALL_MAX, has_unread_input};
 use crate::client::io_threads::Pipe;
 use crate::client::session::{Session, SessionId};
 use crate::node::core::{Core, Shared};
+use crate::platform::clock;
 use crate::raft_group::replication::Phase;
 
 /// How long a client has to make a pause, and at most two thirds of the grace period.
@@ -66,7 +67,7 @@ pub(super) async fn run(
     stop_accepting: impl FnOnce(&mut Core),
 ) -> Vec<Rc<Stream>> {
     let mut grace = Grace {
-        began: Instant::now(),
+        began: clock::now(),
         is_urgent: false,
         open: BTreeMap::new(),
         half_closed: Vec::new(),
@@ -79,7 +80,7 @@ pub(super) async fn run(
     loop {
         {
             let core = &mut *shared.borrow_mut();
-            let elapsed = grace.began.elapsed();
+            let elapsed = clock::elapsed(grace.began);
             let is_over = elapsed >= period(core);
             if let Some(stop) =
                 stop_accepting.take_if(|_| !was_leader || elapsed >= IDLE_MIN || is_over)
@@ -118,7 +119,7 @@ fn period(core: &Core) -> Duration {
 
 impl Grace {
     fn step(&mut self, core: &mut Core) {
-        let now = Instant::now();
+        let now = clock::now();
         // Until the next leader is known, a client that reconnects could be told of none.
         let has_leader = core.group.replication().live_leader().is_some();
         let may_leave = turn_to_leave(core);
@@ -173,8 +174,10 @@ impl Grace {
             if !is_open {
                 let stream = &departure.stream;
                 stream.end(); // An I/O thread may not have done that yet.
-                // This fails only if the client has already gone.
-                let _ = stream.with_socket(|socket| shutdown(socket, Shutdown::Write));
+                if stream.has_socket() {
+                    // This fails only if the client has already gone.
+                    let _ = stream.with_socket(|socket| shutdown(socket, Shutdown::Write));
+                }
                 self.half_closed.push(Rc::clone(stream));
             }
             is_open
@@ -184,8 +187,8 @@ impl Grace {
     /// Ends the connections that found no good moment, and waits until their last commands have
     /// been answered or cancelled at the leader.
     async fn end_remaining(mut self, shared: &Shared) -> Vec<Rc<Stream>> {
-        let deadline = Instant::now() + STALL_MAX;
-        while !self.open.is_empty() && Instant::now() < deadline {
+        let deadline = clock::now() + STALL_MAX;
+        while !self.open.is_empty() && clock::now() < deadline {
             let may_leave = turn_to_leave(&shared.borrow());
             self.stop_reading_if(&mut shared.borrow_mut(), may_leave);
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -273,5 +276,7 @@ fn stop_reading(session: &mut Session) {
 
 /// Has no effect on a Unix socket, where the reply and EOF arrive one after the other.
 fn set_cork(stream: &Stream, is_corked: bool) {
-    let _ = stream.with_socket(|socket| sockopt::set_tcp_cork(socket, is_corked));
+    if stream.has_socket() {
+        let _ = stream.with_socket(|socket| sockopt::set_tcp_cork(socket, is_corked));
+    }
 }

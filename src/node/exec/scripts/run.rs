@@ -30,7 +30,7 @@ use crate::node::sharding::strict::{self, Placement};
 use crate::node::tasks::eviction;
 use crate::node::topology;
 use crate::node::users;
-use crate::platform::allocator;
+use crate::platform::{allocator, clock, simulation};
 use crate::raft_group::replication::Phase;
 
 const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
@@ -215,7 +215,7 @@ pub(crate) fn start(
         name: start.name,
         arguments: start.arguments,
         protocol: session.out.reply.protocol(),
-        slice_ends: core.execution.command_began() + busy_threshold(&core.config),
+        slice_ends: real_start(core) + busy_threshold(&core.config),
     };
     if core.jobs.queue().runs_script_in(running.caller) {
         vm.reset_random();
@@ -258,6 +258,14 @@ fn may_run(core: &mut Core, start: &Start<'_>, is_out_of_memory: bool) -> Result
         return Err(OUT_OF_MEMORY);
     }
     Ok(())
+}
+
+/// When the running command began, by the real clock, which is the one that Lua reads.
+fn real_start(core: &Core) -> Instant {
+    match simulation::is_running() {
+        true => Instant::now(),
+        false => core.execution.command_began(),
+    }
 }
 
 /// How long a script runs before other clients get BUSY. The setting 0 means never.
@@ -362,7 +370,7 @@ impl Running {
                 // Otherwise the previous command's end time is close enough, which saves a clock
                 // read.
                 if vm.take_has_computed() {
-                    core.execution.start_timing(Instant::now());
+                    core.execution.start_timing(clock::now());
                 }
                 let bytes_before = allocator::thread_bytes_besides(&reply);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
