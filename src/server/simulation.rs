@@ -4,7 +4,7 @@
 //! thread with Raft, on a runtime whose clock advances only inside [`Node::run`]. The simulation
 //! supplies the disk of the log and all streams; `platform::simulation` has the rest.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_config::Config;
 use holdfast_config::kind::Origin;
+use holdfast_config::{Config, LastSnapshot};
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
@@ -26,11 +26,11 @@ use holdfast_raft::{Accept, Dial, Event, Loss, Options};
 use holdfast_wal::storage::SimulatedDisk;
 use tokio::runtime::{EnterGuard, Runtime};
 use tokio::sync::mpsc::unbounded_channel;
-use tokio::task::LocalSet;
+use tokio::task::{AbortHandle, LocalSet};
 
 use super::directory::Claim;
 use super::startup::{self, StartPoint};
-use super::{listeners, tasks};
+use super::{listeners, shutdown, tasks};
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::{link, moves};
@@ -123,7 +123,16 @@ pub struct Node {
     shared: Shared,
     relay: Relay,
     wall_clock: WallClock,
+    stopping: Option<Stopping>,
     runtime: Runtime,
+}
+
+/// A graceful shutdown in progress.
+struct Stopping {
+    /// A panic ends the task too, but does not set this.
+    is_complete: Rc<Cell<bool>>,
+    /// Stands for the task that accepts clients, which the shutdown ends.
+    acceptor: AbortHandle,
 }
 
 impl Node {
@@ -168,6 +177,7 @@ impl Node {
             shared,
             relay,
             wall_clock,
+            stopping: None,
             runtime,
         };
         Ok((node, started))
@@ -199,6 +209,50 @@ impl Node {
     pub fn accept(&self, stream: Stream) {
         let _entered = (self.enter(), self.tasks.enter());
         listeners::open_session(&self.shared, stream);
+    }
+
+    /// Begins a graceful shutdown without a snapshot, unless one has begun.
+    pub fn shut_down(&mut self) {
+        if self.is_stopping() {
+            return;
+        }
+        self.with_core(|core| {
+            core.process
+                .request_clean_shutdown(LastSnapshot::None, "SIGTERM")
+        });
+        let _entered = self.runtime.enter();
+        let (shared, accepting) = (Rc::clone(&self.shared), std::future::pending());
+        let accepting = self.tasks.spawn_local(accepting);
+        let acceptor = accepting.abort_handle();
+        let is_complete = Rc::new(Cell::new(false));
+        self.stopping = Some(Stopping {
+            is_complete: Rc::clone(&is_complete),
+            acceptor,
+        });
+        self.tasks.spawn_local(async move {
+            shutdown::run(&shared, Some(accepting)).await;
+            is_complete.set(true);
+        });
+    }
+
+    /// Whether a graceful shutdown has begun.
+    #[must_use]
+    pub const fn is_stopping(&self) -> bool {
+        self.stopping.is_some()
+    }
+
+    /// Whether clients can still connect.
+    #[must_use]
+    pub fn is_listening(&self) -> bool {
+        let stopping = self.stopping.as_ref();
+        stopping.is_none_or(|it| !it.acceptor.is_finished())
+    }
+
+    /// Whether the graceful shutdown is complete.
+    #[must_use]
+    pub fn has_exited(&self) -> bool {
+        let stopping = self.stopping.as_ref();
+        stopping.is_some_and(|it| it.is_complete.get())
     }
 
     /// Whether it has given up waiting for a leader, so that its own users decide logins.
@@ -285,11 +339,12 @@ impl Node {
         published.map(|published| published.generation.index)
     }
 
-    /// Why the process wants to exit, if it does.
+    /// Why the process wants to exit, unless it was asked to.
     #[must_use]
     pub fn exit_reason(&self) -> Option<String> {
         let core = self.shared.borrow();
-        core.process.shutdown().map(|it| it.reason.clone())
+        let shutdown = core.process.shutdown().filter(|_| !self.is_stopping());
+        shutdown.map(|it| it.reason.clone())
     }
 
     /// The digest of all keys in all databases.

@@ -44,7 +44,14 @@ pub enum Kind {
     Transfer,
     /// A node loses its disk and restarts with an empty one.
     LostDisk,
+    /// A node shuts down gracefully, and restarts.
+    Shutdown,
+    /// Connections stay open, but carry nothing. New ones work.
+    Silence,
 }
+
+/// The kinds that only runs with the connection workload choose.
+pub(crate) const FOR_CONNECTIONS: [Kind; 2] = [Kind::Shutdown, Kind::Silence];
 
 /// All kinds.
 pub const ALL: &[Kind] = &[
@@ -66,6 +73,8 @@ pub const ALL: &[Kind] = &[
     Kind::Membership,
     Kind::Transfer,
     Kind::LostDisk,
+    Kind::Shutdown,
+    Kind::Silence,
 ];
 
 /// A fault in progress.
@@ -118,6 +127,7 @@ impl Counts {
 /// then overlap more often.
 pub fn choose_kinds(chance: &mut Chance) -> Vec<Kind> {
     let mut kinds = ALL.to_vec();
+    kinds.retain(|kind| !FOR_CONNECTIONS.contains(kind));
     if chance.percent(50) {
         return kinds;
     }

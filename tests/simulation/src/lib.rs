@@ -15,6 +15,7 @@
 //! | `sessions` | keys and fields that expire while all nodes read them |
 //! | `logins` | a user that changes while its clients log in at all nodes |
 //! | `locks` | locks and ONCE records that must last their TTL |
+//! | `connections` | scripts, watches, subscriptions and caches, which must see one server |
 //! | `members` | membership changes |
 //! | `oracle`, `history` | the correctness checks |
 //! | `trace`, `chance` | the event trace, and the seeded random choices |
@@ -24,6 +25,7 @@
 mod bank;
 pub mod chance;
 pub mod clients;
+mod connections;
 pub mod faults;
 pub mod history;
 mod hosts;

@@ -334,6 +334,27 @@ impl Machine {
         options.lagging_log_bytes_max = self.settings.lagging_log_bytes_max;
     }
 
+    /// Whether `/ready` would succeed.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.core().is_some_and(|it| it.why_not_ready().is_none())
+    }
+
+    /// Asks the process to shut down gracefully.
+    pub(crate) fn shut_down(&mut self) {
+        if let Some(process) = &mut self.process {
+            process.node.shut_down();
+        }
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.core().is_some_and(Node::is_stopping)
+    }
+
+    /// Whether its shutdown is complete, in which case the process must be stopped.
+    pub(crate) fn has_exited(&self) -> bool {
+        self.core().is_some_and(Node::has_exited)
+    }
+
     /// Kills the process. A power loss also drops all unsynced data, or a random part of it.
     pub fn crash(&mut self, parting: Parting) {
         let Some(process) = self.process.take() else {
@@ -347,7 +368,7 @@ impl Machine {
         self.disk = process.log.stepper.with_writes_in_flight(&self.disk);
         drop(process);
         let crash = match parting {
-            Parting::Process => Crash::KeepsAll,
+            Parting::Exit | Parting::Process => Crash::KeepsAll,
             Parting::Machine if let Some(crash) = self.next_power_loss.take() => crash,
             Parting::Machine if self.chance.percent(40) => Crash::LosesAll,
             Parting::Machine => Crash::Random(self.chance.number()),
@@ -476,9 +497,9 @@ impl Machine {
         log.sync_due(now_ms, &mut self.durable);
     }
 
-    /// Opens a client connection, if the node is up.
+    /// Opens a client connection, if the node listens.
     pub fn connect(&mut self) -> Option<Stream> {
-        let process = self.process.as_mut()?;
+        let process = self.process.as_mut().filter(|it| it.node.is_listening())?;
         let (client, server) = self.network.connect_client(self.id);
         process.backlog.push(server);
         Some(client)

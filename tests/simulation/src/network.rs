@@ -134,9 +134,11 @@ pub struct Sent {
 #[derive(Clone, Debug)]
 pub struct Network(Arc<Mutex<State>>);
 
-/// How a node crashes.
+/// How a node ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Parting {
+    /// The process exits, and its peers read its last bytes and then the end of the stream.
+    Exit,
     /// The process is killed, and its peers get a connection reset.
     Process,
     /// The machine loses power, and its peers are not notified.
@@ -279,11 +281,18 @@ impl Network {
                 if !state.connections.get(&id).is_some_and(is_its) {
                     continue;
                 }
-                if parting == Parting::Process {
-                    state.send(id, end, Piece::Reset);
+                let (piece, left) = match parting {
+                    Parting::Exit if state.connections[&id].ends[end] == End::Open => {
+                        (Some(Piece::End), End::Dropped)
+                    }
+                    Parting::Exit | Parting::Process => (Some(Piece::Reset), End::Vanished),
+                    Parting::Machine => (None, End::Vanished),
+                };
+                if let Some(piece) = piece {
+                    state.send(id, end, piece);
                 }
                 if let Some(connection) = state.connections.get_mut(&id) {
-                    connection.ends[end] = End::Vanished;
+                    connection.ends[end] = left;
                 }
             }
         }

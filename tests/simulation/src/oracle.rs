@@ -166,6 +166,7 @@ impl Oracle {
             }
             // Logins are judged by their replies.
             [b"SET", key, _] if key == logins::PREFIX.as_bytes() => Ok(()),
+            [b"SCRIPT", b"LOAD", _] => Ok(()),
             [b"HOLDFAST.RESOLVED", ..] => {
                 self.end_marks_count += 1;
                 Ok(())

@@ -14,6 +14,7 @@ mod moves;
 mod observer;
 mod options;
 mod pending;
+mod periods;
 mod restarts;
 mod serving;
 mod shards;
@@ -30,6 +31,7 @@ use holdfast_wal::mutants::{self, Mutant, Regression};
 use crate::bank::Bank;
 use crate::chance::Chance;
 use crate::clients::{self, Client, Habit, Request};
+use crate::connections::{Connections, Period, Succession};
 use crate::faults::{self, Active, Counts, Kind};
 use crate::history::{self, Act, Answer, Operation};
 use crate::hosts::{Group, group_of, host_of, member_of};
@@ -52,7 +54,7 @@ const FAULTS_MS: u64 = 60_000;
 /// The time allowed for convergence after the faults end.
 const CALM_MS: u64 = 40_000;
 /// The number of nodes that bootstrap a group.
-const FOUNDERS_COUNT: u64 = 3;
+pub(crate) const FOUNDERS_COUNT: u64 = 3;
 /// No random fault starts while this many are active.
 const ACTIVE_COUNT_MAX: usize = 4;
 /// A random run of one group has a change stream if its seed ends in these two digits.
@@ -187,6 +189,8 @@ struct World {
     sessions: Sessions,
     logins: Logins,
     clocks: Clocks,
+    connections: Connections,
+    period: Period,
     operations: Vec<Operation>,
     followers_reads_count: u64,
     /// One for each group.
@@ -263,6 +267,8 @@ impl World {
             sessions: Sessions::new(Chance::new(!run.seed).fork()),
             logins: Logins::new(Chance::new(!run.seed).fork().fork()),
             clocks: Clocks::new(Chance::new(run.seed.rotate_left(32))),
+            connections: Connections::default(),
+            period: Period::Faults,
             operations: Vec::new(),
             followers_reads_count: 0,
             operators: (0..groups_count).map(|_| Operator::default()).collect(),
@@ -286,6 +292,10 @@ impl World {
 
     fn nodes(&self) -> Vec<u64> {
         self.machines.keys().copied().collect()
+    }
+
+    fn machine(&mut self, node: u64) -> &mut Machine {
+        self.machines.get_mut(&node).expect("a node of this run")
     }
 
     fn groups(&self) -> std::ops::Range<Group> {
@@ -329,12 +339,15 @@ impl World {
         match self.run.staged {
             Some((scenario, late_ms)) => self.stage(scenario, late_ms),
             None if self.is_sharded() => self.disturb_shards(),
+            None if self.has_connections() => self.disturb_connections(),
             None => self.disturb(),
         }
         self.calm_down();
         if self.is_well() {
             let mut wrong = history::check(&self.operations, &self.observer.oracle);
-            if self.run.staged.is_none() {
+            if self.has_connections() {
+                self.settle_connections();
+            } else if self.run.staged.is_none() {
                 wrong.extend(self.bank.audit(&self.observer.oracle));
             }
             wrong.extend(self.sessions.audit());
@@ -391,8 +404,8 @@ impl World {
         self.receive();
     }
 
-    /// Stops nodes whose disk has failed, and schedules their restart. Any other exit is a
-    /// violation.
+    /// Stops nodes whose disk has failed or whose shutdown is complete, and schedules their restart.
+    /// Any other exit is a violation.
     fn bury(&mut self) {
         for (node, why) in std::mem::take(&mut self.observer.endings) {
             let Some(machine) = self.machines.get_mut(&node) else {
@@ -404,18 +417,19 @@ impl World {
                     .violated(format!("node {node} cannot go on: {why}"));
             }
         }
-        let failed: Vec<u64> = self
-            .machines
-            .values()
-            .filter(|machine| machine.disk_has_failed())
-            .map(|machine| machine.id)
-            .collect();
-        for node in failed {
-            self.note(format_args!("n{node} ends: its disk has failed"));
-            self.stop(node, Parting::Process);
+        for node in self.nodes() {
+            let (kind, parting, why) = match &self.machines[&node] {
+                it if it.disk_has_failed() => {
+                    (Kind::DiskError, Parting::Process, "its disk has failed")
+                }
+                it if it.has_exited() => (Kind::Shutdown, Parting::Exit, "it has shut down"),
+                _ => continue,
+            };
+            self.note(format_args!("n{node} ends: {why}"));
+            self.stop(node, parting);
             let until_ms = self.now_ms + self.chance.between(1, 2000);
             self.active.push(Active {
-                kind: Kind::DiskError,
+                kind,
                 until_ms,
                 node: Some(node),
                 links: Vec::new(),

@@ -244,6 +244,30 @@ fn a_resumed_leader_forwards_the_writes_of_clients_that_stay() {
     );
 }
 
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+fn connections_see_one_server_under_random_faults_and_the_old_faults_are_detected() {
+    let seeds = || (305..400).step_by(6).map(|seed| of_seed(seed, None));
+    let sound = run_all(&Vec::from_iter(seeds().take(1)));
+    assert_eq!(violations(&sound), Vec::<&String>::new());
+    for (regression, symptom) in [
+        (Regression::AbandonedCommandRuns, "was abandoned"),
+        (Regression::WriteWithoutLease, "is answered with UNKNOWN"),
+        (Regression::SubscriberSkipsGap, "misses message"),
+        (Regression::WatchSkipsGap, "after its watched key"),
+        (Regression::WatchEndsWithTerm, "for the untouched key"),
+        (Regression::CacheSkipsGap, "keeps a stale value"),
+        (Regression::SilentTrunkKept, "gets no reply"),
+    ] {
+        let shows = |mut run: Run| {
+            run.regression = Some(regression);
+            let reports = run_all(&[run]);
+            violations(&reports).iter().any(|it| it.contains(symptom))
+        };
+        assert!(seeds().any(shows), "{regression:?} passes");
+    }
+}
+
 /// Asserts that each run of the scenario passes, and fails with this symptom without its fix.
 fn assert_guarded(scenario: Scenario, regression: Regression, symptom: &str) {
     let mut runs = staged(scenario, None);

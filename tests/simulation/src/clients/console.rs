@@ -61,7 +61,7 @@ impl Console {
             None => true,
         };
         let is_lost = has_ended || now_ms > self.gives_up_ms;
-        let lost = || is_lost.then(|| Reply::Error("UNKNOWN no reply".to_owned()));
+        let lost = || is_lost.then(Reply::lost);
         Ok(Reply::take(&mut self.input)?.or_else(lost))
     }
 }

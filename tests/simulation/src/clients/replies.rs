@@ -11,6 +11,8 @@ use crate::network::node_of;
 
 /// The error codes which promise that a command was not executed.
 const DEFINITE_ERRORS: &[&str] = &["CLUSTERDOWN", "LOADING", "UNBLOCKED", "EXECABORT", "MOVED"];
+/// Stands for the reply on a connection that has ended or timed out.
+const LOST: &str = "UNKNOWN no reply";
 /// The deepest nesting of a reply.
 const DEPTH_MAX: usize = 16;
 
@@ -26,6 +28,15 @@ pub(crate) enum Reply {
 }
 
 impl Reply {
+    /// What a client takes for the reply when none can come.
+    pub(crate) fn lost() -> Self {
+        Self::Error(LOST.to_owned())
+    }
+
+    pub(crate) fn is_lost(&self) -> bool {
+        matches!(self, Self::Error(text) if text == LOST)
+    }
+
     /// Removes the first reply from the input, if it is complete.
     pub(super) fn take(input: &mut BytesMut) -> Result<Option<Self>, String> {
         let mut rest = &input[..];

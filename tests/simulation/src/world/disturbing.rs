@@ -90,7 +90,9 @@ impl World {
         }
         faults::apply_links(&self.network, &self.nodes(), &self.active);
         let waits = |active: &Active| match active.kind {
-            Kind::Kill | Kind::PowerLoss | Kind::LostDisk | Kind::DiskError => active.node,
+            Kind::Kill | Kind::PowerLoss | Kind::LostDisk | Kind::DiskError | Kind::Shutdown => {
+                active.node
+            }
             _ => None,
         };
         let down: BTreeSet<u64> = self.active.iter().filter_map(waits).collect();
@@ -251,6 +253,19 @@ impl World {
                         self.network.reset(node, other);
                     }
                 }
+                fault.until_ms = self.now_ms + 1;
+            }
+            Kind::Silence => {
+                for other in self.nodes().into_iter().filter(|other| *other != node) {
+                    match self.chance.below(3) {
+                        0 => self.mute(other, node),
+                        1 => self.mute(node, other),
+                        _ => {}
+                    }
+                }
+            }
+            Kind::Shutdown => {
+                self.machine(node).shut_down();
                 fault.until_ms = self.now_ms + 1;
             }
             Kind::Kill => self.stop(node, Parting::Process),

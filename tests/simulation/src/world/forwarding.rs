@@ -27,7 +27,7 @@ impl World {
         self.pass_busy(WARM_UP_MS + late_ms);
         self.stop(leader, parting);
         let kind = match parting {
-            Parting::Process => Kind::Kill,
+            Parting::Exit | Parting::Process => Kind::Kill,
             Parting::Machine => Kind::PowerLoss,
         };
         self.add(kind, u64::MAX, Some(leader), Vec::new());

@@ -16,6 +16,7 @@ pub(super) struct Observer {
     /// Each node's applied index at its last digest.
     pub(super) rested: BTreeMap<u64, u64>,
     pub(super) leaders: BTreeSet<(Group, u64)>,
+    pub(super) succession: Succession,
     pub(super) installs_count: u64,
 }
 
@@ -33,6 +34,7 @@ impl Observer {
             },
             rested: BTreeMap::new(),
             leaders: BTreeSet::new(),
+            succession: Succession::default(),
             installs_count: 0,
         }
     }
@@ -71,7 +73,12 @@ impl Witness for Observer {
                     self.members[group_of(node)] = (members.clone(), entry.index);
                 }
             }
+            Event::LeaderKnown {
+                term,
+                leader: Some((leader, _)),
+            } => self.succession.note_known(node, (*term, *leader)),
             Event::LeaderStarted { term } => {
+                self.succession.note_leader(node, *term);
                 self.leaders.insert((group_of(node), *term));
                 self.trace
                     .add(now_ms, format_args!("n{node} leads in term {term}"));

@@ -135,10 +135,6 @@ impl World {
         self.machine(node).next_power_loss = Some(Crash::LosesAll);
         self.stop(node, Parting::Machine);
     }
-
-    fn machine(&mut self, node: u64) -> &mut Machine {
-        self.machines.get_mut(&node).expect("a node of this run")
-    }
 }
 
 fn other_founders(node: u64) -> Vec<u64> {

@@ -94,6 +94,7 @@ impl World {
     }
 
     pub(super) fn receive(&mut self) {
+        self.read_connections();
         if let Err(what) = self.sessions.receive(self.moment()) {
             self.observer.oracle.violated(what);
         }
@@ -128,6 +129,7 @@ impl World {
 
     /// Disconnects the clients of a crashed node at once.
     pub(super) fn disconnect_clients(&mut self, node: u64) {
+        self.connections.disconnect(node);
         let clients = self.clients.iter_mut();
         for client in clients.filter(|client| client.node() == node) {
             client.hang_up();
