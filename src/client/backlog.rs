@@ -6,22 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_engine::pattern;
 use holdfast_wal::mutants::Regression;
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use crate::client::forwarding::handback::Position;
 use crate::client::pubsub::{ChannelKind, Message};
 use crate::client::subscriptions::Subscriptions;
 use crate::platform::allocator::Exemption;
-
-/// The place in a group's messages at which a leader stopped serving.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Position {
-    term: u64,
-    /// How often that process had begun to serve. A fenced leader can resume in the same term.
-    starts_count: u64,
-    /// Whether the node can never serve in that term again.
-    pub(crate) is_final: bool,
-}
 
 #[derive(Debug)]
 struct Published {

@@ -3,9 +3,9 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+use super::handback::Position;
 use super::receipt::Journal;
 use super::report::{CallFlags, HITS, MISSES, ReportedCall};
-use crate::client::backlog::Position;
 use crate::client::registry::Registered;
 
 /// Above this report size, a script's calls are no longer reported, since it may run forever.

@@ -7,8 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_engine::keyspace::DatabaseIndex;
 use serde::{Deserialize, Serialize};
 
-use crate::client::backlog::Position;
 use crate::client::tracking::options::TrackingOptions;
+
+/// The place in a group's messages at which a leader stopped serving.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Position {
+    pub(crate) term: u64,
+    /// How often that process had begun to serve. A fenced leader can resume in the same term.
+    pub(crate) starts_count: u64,
+    /// Whether the node can never serve in that term again.
+    pub(crate) is_final: bool,
+}
 
 /// A leader's last word on a session, after every message that it had for it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
