@@ -3,13 +3,15 @@
 import asyncio
 import sys
 
-from glide import Batch, GlideClient, GlideClientConfiguration, GlideError, NodeAddress
+from glide import Batch, GlideClient, GlideClientConfiguration, GlideError, Logger, LogLevel, NodeAddress
 
 # The default of 250 ms is shorter than an election.
 REQUEST_TIMEOUT_MS = 5000
 
 
 async def main(key: str, _mode: str, port: str) -> None:
+    # Its warnings go to standard output, where each would be taken for the outcome of a booking.
+    Logger.init(LogLevel.OFF)
     addresses = [NodeAddress("127.0.0.1", int(port))]
     client = await GlideClient.create(GlideClientConfiguration(addresses, request_timeout=REQUEST_TIMEOUT_MS))
     for number in map(int, sys.stdin):
