@@ -208,7 +208,7 @@ fn reset(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         .forget(session.id, &session.subscriptions);
     session.subscriptions = Default::default();
     // Closing the upstream connection also discards the forwarded session on the leader.
-    session.upstream = None;
+    session.upstream = session.upstream.take().and_then(|it| it.after_reset());
     watch::clear(&mut core.group, session);
     core.clients.remove_monitor(session.id);
     tracking::end_tracking(core, session);
@@ -222,6 +222,9 @@ fn reset(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         session.out.note_reset();
     }
     logins::begin(core, session);
+    if session.upstream.is_some() {
+        session.wake();
+    }
     session.out.reply.set_protocol(Protocol::Resp2);
     session.out.reply.simple("RESET");
     Ok(())

@@ -141,6 +141,26 @@ fn a_crash_of_the_leader_invalidates_a_cache_and_keeps_its_tracking() {
 }
 
 #[test]
+fn a_redirect_target_stays_one_after_reset() {
+    let hosts = cluster(&[]);
+    let [mut tracker, mut target] = [hosts[1].client(), hosts[1].client()];
+    let tracking = format!("CLIENT TRACKING ON REDIRECT {}", target.ask("CLIENT ID"));
+    assert_eq!(tracker.ask(&tracking), "OK");
+    assert_eq!(target.ask("RESET"), "RESET");
+    assert!(target.ask("HELLO 3").contains("proto 3"));
+    let invalidation = std::thread::spawn(move || {
+        let mut messages = std::iter::repeat_with(|| target.next());
+        messages.find(|it| it != "[invalidate nil]")
+    });
+    eventually("it hears of a change", || {
+        tracker.ask("GET k");
+        hosts[0].client().ask("INCR k");
+        invalidation.is_finished()
+    });
+    assert_eq!(invalidation.join().unwrap().unwrap(), "[invalidate [k]]");
+}
+
+#[test]
 fn reset_at_a_follower_has_ended_the_messages_at_the_leader_when_it_replies() {
     let hosts = cluster(&[]);
     let [mut observer, mut client] = [hosts[0].client(), hosts[1].client()];

@@ -31,7 +31,7 @@ impl Upstream {
     /// the link would end them too, but other clients could see the subscriber or monitor for a
     /// moment after its reply.
     pub(crate) fn reset_at_leader(&mut self) -> bool {
-        let gets_messages = self.gets_messages() || self.has_feed;
+        let gets_messages = self.is_subscribed || self.is_tracking || self.has_feed;
         if !gets_messages || !self.is_connected() || self.replica.is_some() {
             return false;
         }
@@ -40,6 +40,18 @@ impl Upstream {
         self.has_feed = false;
         self.push(self.state, Request::Reset, &[&[b"RESET"]]);
         true
+    }
+
+    /// What is left after RESET: as in Redis, other clients' invalidations are still redirected here.
+    pub(crate) fn after_reset(&self) -> Option<Box<Self>> {
+        self.is_redirect_target.then(|| {
+            Box::new(Self {
+                is_redirect_target: true,
+                must_resume: true,
+                handback: Some(Box::default()),
+                ..Self::default()
+            })
+        })
     }
 
     /// Finds out what became of the commands on a broken link. Returns `Ok` while it waits for the

@@ -317,11 +317,7 @@ impl Upstream {
                 }
             }
             Request::Login => self.updates_count -= 1,
-            Request::Reset => {
-                // Another client may have redirected its invalidations here in the meantime.
-                self.forget_messages();
-                self.reset_link(host, session);
-            }
+            Request::Reset => self.reset_link(host, session),
             Request::ReadIndex => self.read_index = Some(read_integer(reply)),
             Request::UserCheck(promise) => promise.keep(match read_integer(reply) {
                 Ok(end) => UserAnswer::At(end),

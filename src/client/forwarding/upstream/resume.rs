@@ -128,7 +128,7 @@ impl Upstream {
         let resumption = self.resumption(all);
         self.forget_messages();
         self.take_watch();
-        self.must_resume = false;
+        (self.must_resume, self.is_redirect_target) = (false, false);
         resumption
     }
 
@@ -173,6 +173,6 @@ impl Upstream {
     /// From now on, the end of the link neither closes the client nor moves its subscriptions.
     pub(super) fn forget_messages(&mut self) {
         (self.is_subscribed, self.is_tracking) = (false, false);
-        (self.is_redirect_target, self.handback, self.tracking) = (false, None, None);
+        (self.handback, self.tracking) = (None, None);
     }
 }
