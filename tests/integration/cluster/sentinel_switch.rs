@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use rustix::process::Signal;
+
 use super::sentinel::{Member, start_cluster};
 use crate::harness::{Client, eventually};
 
@@ -116,6 +118,22 @@ fn a_client_that_connects_after_the_election_may_send_and_close() {
     assert_eq!(newcomer.ask("GET n"), "nil");
     newcomer.tell("INCR n");
     assert_eq!(leave(newcomer), ":1\r\n");
+}
+
+#[test]
+fn a_resumed_leader_holds_the_writes_of_clients_that_hear_the_news_from_it() {
+    let [one, two, leader] = start_cluster(&LONG_HOLD);
+    let mut listener = subscribed(leader.sentinel(), "SUBSCRIBE +switch-master");
+    let mut writer = client_of(&leader, "any");
+    leader.node.signal(Signal::STOP);
+    eventually("another node leads", || one.leads() || two.leads());
+    writer.tell("INCR resent");
+    leader.node.signal(Signal::CONT);
+    assert!(listener.next().contains(&format!(" {} ", leader.port)));
+    // It forwards again, so it would have forwarded the write.
+    assert_eq!(leader.node.client().ask("GET resent"), "nil");
+    assert_eq!(leave(writer), "");
+    assert_eq!(one.node.client().ask("GET resent"), "nil");
 }
 
 #[test]

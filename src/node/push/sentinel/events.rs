@@ -90,6 +90,9 @@ pub(crate) fn announce_leader(core: &mut Core) {
             continue;
         };
         cache.events.is_master_down = false;
+        if previous == topology::own_address(core, port_kind) {
+            super::handover::on_successor_announced(core);
+        }
         let term = core.group.raft().status().term;
         publish(core, port_kind, "+new-epoch", term.to_string());
         let name = master_name(&core.config);

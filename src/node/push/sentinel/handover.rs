@@ -1,4 +1,4 @@
-//! Keeps a planned transfer from doubling the writes of Sentinel clients.
+//! Keeps a leader change from doubling the writes of Sentinel clients.
 //!
 //! When go-redis or node-redis hears of a new leader, it closes its connections to the old one and
 //! resends what is unanswered. So while any node has a subscriber to that news, the old leader
@@ -57,6 +57,15 @@ pub(crate) fn begin_if_needed(core: &mut Core) {
 fn is_needed(core: &Core) -> bool {
     !core.config.sentinel.switch_hold.is_zero()
         && (core.clients.trunks().may_have_listeners() || super::has_listeners(core))
+}
+
+/// Starts the hold after an unplanned change, such as a pause of this node. Its own subscribers hear
+/// of the new leader only now, and may still leave.
+pub(super) fn on_successor_announced(core: &mut Core) {
+    if !core.group.leadership().is_transferring() && super::has_listeners(core) {
+        let elected = Some(clock::now());
+        core.process.topology_mut().hold = Some(Hold { elected });
+    }
 }
 
 /// Starts the clock of the hold. If this node still leads, nobody has a reason to leave.
