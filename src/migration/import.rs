@@ -40,6 +40,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use holdfast_config::Config;
 use holdfast_engine::CommandError;
 use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::digest::{self, Digest};
@@ -54,6 +55,7 @@ use crate::node::exec::{completion, internal};
 use crate::node::jobs::queue::{Counts, Present};
 use crate::platform::allocator;
 use crate::raft_group::snapshots::{self, Purpose};
+use crate::storage::identity::Identity;
 use crate::storage::marker::Marker;
 use backup::Input;
 use execute::{Tally, read_and_execute};
@@ -173,6 +175,25 @@ pub fn is_unfinished(dir: &Path) -> bool {
     Marker::UNFINISHED.is_set(dir)
 }
 
+/// Whether a single node has already done the import that its flags ask for.
+pub(crate) fn is_repeated(config: &Config) -> bool {
+    let dir = &config.dir;
+    let (Some(asked), Ok(done)) = (note_of(config), std::fs::read(Marker::IMPORTED.path(dir)))
+    else {
+        return false;
+    };
+    // The note is empty if the disk was full. `--import-time` alone may have been removed since.
+    let is_same = done.is_empty() || done.starts_with(asked.as_bytes());
+    is_same && config.cluster.is_empty() && Identity::exists(dir) && !is_unfinished(dir)
+}
+
+/// The source of `--import` and any `--import-time`, a line each.
+fn note_of(config: &Config) -> Option<String> {
+    let source = backup::normalized(config.once.import.as_ref()?);
+    let time = config.import_time.iter().map(|it| format!("{it}\n"));
+    Some(format!("{}\n{}", source.display(), String::from_iter(time)))
+}
+
 /// Starts to serve the imported data.
 fn end_import(core: &mut Core) {
     core.jobs.set_loading_import(false);
@@ -235,9 +256,13 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
         core.group.replication().uncommitted_bytes() == 0
     })
     .await;
-    in_directory(shared, |dir| Marker::UNFINISHED.remove(dir))
-        .await
-        .map_err(ImportError::Mark)?;
+    let note = note_of(&shared.borrow().config).unwrap_or_default();
+    let finish = move |dir: &Path| {
+        Marker::IMPORTED.set_with_note(dir, &note)?;
+        Marker::UNFINISHED.remove(dir)
+    };
+    let finished = in_directory(shared, finish).await;
+    finished.map_err(ImportError::Mark)?;
     Ok(counts)
 }
 

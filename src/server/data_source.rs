@@ -76,9 +76,12 @@ pub(super) fn check_member(config: &Config) -> Result<(), ServerError> {
     check_import_path(config)
 }
 
-/// Refuses an `--import` of a missing file. A member may no longer have the one that it began with.
+/// Refuses an `--import` of a missing file. A node may no longer have the one that it began with.
 pub(super) fn check_import_path(config: &Config) -> Result<(), ServerError> {
-    let is_needed = || config.cluster.is_empty() || !Identity::exists(&config.dir);
+    let is_needed = || match config.cluster.is_empty() {
+        true => !import::is_repeated(config),
+        false => !Identity::exists(&config.dir),
+    };
     let source = config.once.import.as_deref();
     match source.filter(|path| !backup::is_url(path) && is_needed()) {
         Some(path) if let Err(error) = path.metadata() => Err(ServerError::Cluster(format!(

@@ -1,7 +1,7 @@
 //! Claims the data directory before the log is opened: takes the lock, and carries out `--rejoin`
 //! and `--force-new-cluster`.
 //!
-//! Nothing in the directory changes without the lock. `--force-new-cluster` is recorded only after
+//! Nothing in the directory changes without the lock. `--force-new-cluster` acts only after
 //! the options have been validated and the peer port is open.
 
 use std::fs::{File, TryLockError};
@@ -10,8 +10,8 @@ use std::path::Path;
 use holdfast_config::Config;
 use holdfast_engine::level::FormatLevel;
 use holdfast_raft::{FormatLevels, InitialImport, PeerOptions};
-use tracing::warn;
 
+use super::start_flags::{self, GivenFlags};
 use super::{ServerError, backup_guard, data_source, rejoin};
 use crate::raft_group::peer_options::{self, Transport};
 use crate::storage::data_files::LOG_DIRECTORY;
@@ -27,6 +27,7 @@ pub(super) struct Claim {
     pub(super) peers: Option<PeerOptions>,
     pub(super) format_levels: FormatLevels,
     pub(super) initial_import: InitialImport,
+    pub(super) flags: GivenFlags,
     _lock: File,
 }
 
@@ -46,6 +47,7 @@ impl Claim {
         if let Some((path, source)) = newer::find(&config.dir, &config.dump_file) {
             return Err(IdentityError::Newer { path, source }.into());
         }
+        let flags = GivenFlags::disarm(config);
         data_source::check_member(config)?;
         if config.once.rejoin {
             rejoin::run(config)?;
@@ -64,11 +66,7 @@ impl Claim {
         };
         let mut identity = Identity::load_or_create_at(&config.dir, config.node_id, level)?;
         let format_levels = format_levels(&config.dir)?;
-        if !config.once.rejoin && Marker::REJOINED.is_set(&config.dir) {
-            let removed = Marker::REJOINED.remove(&config.dir);
-            removed.map_err(ServerError::Directory)?;
-        }
-        ignore_repeated_force(config, &identity);
+        start_flags::ignore_repeated_force(config, &identity);
         if config.once.force_new_cluster {
             identity.leave_cluster();
         }
@@ -91,14 +89,13 @@ impl Claim {
                 .set(&config.dir)
                 .map_err(ServerError::Directory)?;
             identity.store(&config.dir)?;
-            let marked = Marker::FORCED.set(&config.dir);
-            marked.map_err(ServerError::Directory)?;
         }
         Ok(Self {
             identity,
             peers,
             format_levels,
             initial_import,
+            flags,
             _lock: lock,
         })
     }
@@ -110,19 +107,6 @@ fn format_levels(dir: &Path) -> Result<FormatLevels, IdentityError> {
         identity::raise_format_level(&dir, FormatLevel(level)).map_err(std::io::Error::other)
     };
     Ok(FormatLevels::new(level.0, Box::new(persist)))
-}
-
-/// Records a successful start. After one without `--force-new-cluster`, that option takes effect
-/// again.
-pub(super) fn record_start(config: &Config) -> Result<(), ServerError> {
-    if config.once.names_force
-        || config.once.export.is_some()
-        || !Marker::FORCED.is_set(&config.dir)
-    {
-        return Ok(());
-    }
-    let removed = Marker::FORCED.remove(&config.dir);
-    removed.map_err(ServerError::Directory)
 }
 
 /// Locks the directory itself. The log has its own lock, but may not exist yet or be about to be
@@ -142,18 +126,4 @@ fn lock(dir: &Path) -> Result<File, IdentityError> {
         return Err(IdentityError::InUse(dir.to_owned()));
     }
     Ok(file)
-}
-
-/// Ignores a `--force-new-cluster` left over from the previous start. The cluster that it created
-/// may have gained members, and would be split.
-fn ignore_repeated_force(config: &mut Config, identity: &Identity) {
-    config.once.names_force = config.once.force_new_cluster;
-    let is_in_forced_cluster = Marker::FORCED.is_set(&config.dir) && identity.cluster_id.is_some();
-    if config.once.force_new_cluster && is_in_forced_cluster {
-        warn!(
-            "--force-new-cluster is ignored because the previous start also had it; to force \
-             another cluster, start once without it"
-        );
-        config.once.force_new_cluster = false;
-    }
 }

@@ -5,6 +5,7 @@
 //! | `command_line`, `banner` | parse the options; write the first log line |
 //! | `validation`, `check_config` | check the options together, for a start and for `--check-config` |
 //! | `directory`, `rejoin`, `permissions` | claim and prepare the data directory |
+//! | `start_flags` | ignores a flag that is left over from the previous start |
 //! | `data_source`, `backup_guard` | check `--import` and `replicaof`; look for a backup of a new directory |
 //! | `recovery` | falls back to older data if a snapshot or the log is damaged |
 //! | `startup` | opens the log and builds the node's state |
@@ -33,6 +34,7 @@ mod sentinel;
 mod shutdown;
 #[cfg(feature = "simulation")]
 pub mod simulation;
+mod start_flags;
 mod startup;
 mod supervision;
 mod tasks;
@@ -64,6 +66,7 @@ use directory::Claim;
 use listeners::listen_unix;
 use permissions::Umasks;
 use runtime_files::RuntimeFiles;
+use start_flags::GivenFlags;
 use startup::StartPoint;
 
 pub use errors::ServerError;
@@ -116,13 +119,14 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
         Err(ServerError::Snapshot { .. }) => recovery::try_older(result, &generations, &start),
         result => result,
     };
-    match result {
+    let result = match result {
         Err(error) if config.once.accept_data_loss && error.is_damage() => {
             let is_single_node = peers.is_none() && identity.cluster_id.is_none();
             recovery::accept_loss(error, &config, is_single_node, &generations, &start)
         }
         result => result,
-    }
+    };
+    result.map_err(|error| claim.flags.record_failure(&config, error))
 }
 
 /// Runs a node from one start point, until it exits or finds that data damaged.
@@ -175,7 +179,14 @@ fn run_from(
     let result = io_threads.block_on(
         &runtime,
         &local,
-        serve(&shared, events, load, systemd, &mut runtime_files),
+        serve(
+            &shared,
+            events,
+            load,
+            claim.flags,
+            systemd,
+            &mut runtime_files,
+        ),
     );
     raft.shutdown();
     // The tasks leave their temporary files to the file thread.
@@ -193,6 +204,7 @@ async fn serve(
     shared: &Shared,
     events: Events,
     load: Option<StartupLoad>,
+    flags: GivenFlags,
     systemd: Option<&Rc<Systemd>>,
     runtime_files: &mut RuntimeFiles,
 ) -> Result<Shutdown, ServerError> {
@@ -205,7 +217,9 @@ async fn serve(
         return Err(ServerError::Nowhere);
     }
     runtime_files.claim(&config);
-    directory::record_start(&config)?;
+    flags
+        .record_start(&config)
+        .map_err(ServerError::Directory)?;
     if config.redis_replication.primary.is_none() && config.once.export.is_none() {
         primary::promote_at_startup(&shared.borrow()).map_err(ServerError::Directory)?;
     }

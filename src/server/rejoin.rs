@@ -39,6 +39,10 @@ pub(super) fn run(config: &Config) -> Result<(), ServerError> {
         // An unreadable identity is damage like any other.
         Ok(_) | Err(_) => {}
     }
+    if config.once.force_new_cluster {
+        let reason = "--force-new-cluster needs the data that --rejoin would set aside; start with only one of them";
+        return Err(ServerError::Cluster(reason.to_owned()));
+    }
     let mut paths = data_files::list(config).map_err(failed("list", dir))?;
     paths.retain(|path| *path != Marker::REJOINED.path(dir));
     if paths.is_empty() && !is_resumed {

@@ -32,6 +32,10 @@ impl Marker {
     pub(crate) const REWOUND: Self = Self("rewound");
     /// The last start had `--rejoin`.
     pub(crate) const REJOINED: Self = Self("rejoined");
+    /// The last start had `--accept-data-loss`.
+    pub(crate) const LOSS_ACCEPTED: Self = Self("loss-accepted");
+    /// A single node has imported, and every start since had `--import`. Its note names the source.
+    pub(crate) const IMPORTED: Self = Self("imported");
     /// The log was created. If it is missing from now on, it was lost.
     pub(crate) const LOG_BEGUN: Self = Self("log-begun");
     /// The node last ran with `holdfast-compatibility 7`.
@@ -42,7 +46,7 @@ impl Marker {
     pub(crate) const CONFIG_PENDING: Self = Self("config-pending");
 
     /// Every marker. `--rejoin` leaves behind a file that is not listed here.
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 15] = [
         Self::CONFIG_PENDING,
         Self::HAD_BACKUP,
         Self::UNFINISHED,
@@ -53,6 +57,8 @@ impl Marker {
         Self::FORCED,
         Self::REWOUND,
         Self::REJOINED,
+        Self::LOSS_ACCEPTED,
+        Self::IMPORTED,
         Self::LOG_BEGUN,
         Self::COMPATIBILITY_7,
         Self::COMPATIBILITY_8,

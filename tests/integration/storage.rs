@@ -7,3 +7,4 @@ mod history;
 mod log_growth;
 mod shared_directory;
 mod skipped_log;
+mod start_flags;

@@ -218,10 +218,12 @@ def arrives(flavour, path, wanted):
         server.start()
         contents.compare(contents.read(client(server)), wanted)
         server.kill()
-        refuses(server, "holds data already")
-        server.extra = ("--save", "")
+        server.extra, with_flag = ("--save", ""), server.extra
         server.start()
         contents.compare(contents.read(client(server)), wanted)
+        server.kill()
+        server.extra = with_flag
+        refuses(server, "holds data already")
     finally:
         server.kill()
         server.remove()

@@ -89,6 +89,12 @@ pub(crate) fn is_url(source: &Path) -> bool {
     text.starts_with(URL_PREFIX)
 }
 
+/// One spelling for a path or a URL, whether or not anything is there.
+pub(super) fn normalized(source: &Path) -> PathBuf {
+    let absolute = std::path::absolute(source).ok().filter(|_| !is_url(source));
+    absolute.as_deref().unwrap_or(source).components().collect()
+}
+
 /// Whether a source is a backup of `holdfast-doctor backup`.
 pub(crate) fn is_backup(source: &Path) -> bool {
     is_url(source) || source.join(BACKUP_FILE).is_file()

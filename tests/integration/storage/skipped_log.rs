@@ -23,7 +23,7 @@ fn fill_and_save(host: &Host) {
 }
 
 /// Changes a byte of each `text` in the files of `folder` with this extension.
-fn damage(host: &Host, folder: &str, extension: &str, text: &[u8]) {
+pub(super) fn damage(host: &Host, folder: &str, extension: &str, text: &[u8]) {
     let names = names_in(&host.path(folder)).into_iter();
     let mut count = 0;
     for name in names.filter(|name| name.ends_with(extension)) {
