@@ -259,6 +259,7 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
     let note = note_of(&shared.borrow().config).unwrap_or_default();
     let finish = move |dir: &Path| {
         Marker::IMPORTED.set_with_note(dir, &note)?;
+        Marker::UNUSED.remove(dir)?;
         Marker::UNFINISHED.remove(dir)
     };
     let finished = in_directory(shared, finish).await;

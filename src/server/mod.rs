@@ -220,6 +220,7 @@ async fn serve(
     flags
         .record_start(&config)
         .map_err(ServerError::Directory)?;
+    backup_guard::record_start(&config).map_err(ServerError::Directory)?;
     if config.redis_replication.primary.is_none() && config.once.export.is_none() {
         primary::promote_at_startup(&shared.borrow()).map_err(ServerError::Directory)?;
     }

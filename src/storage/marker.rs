@@ -21,8 +21,8 @@ impl Marker {
     pub(crate) const PROMOTED: Self = Self("promoted-copy");
     /// The cluster was bootstrapped for an import, so its empty log is not an empty data set.
     pub(crate) const INITIAL_IMPORT: Self = Self("initial-import");
-    /// The group had a backup when this directory was created, so it must not bootstrap empty.
-    pub(crate) const HAD_BACKUP: Self = Self("had-backup");
+    /// The directory has neither joined a cluster nor served alone, so a backup may have its data.
+    pub(crate) const UNUSED: Self = Self("had-backup");
     /// ACL users exist. Their permissions are unknown until the log has been replayed, so no client
     /// is authenticated before then.
     pub(crate) const USERS: Self = Self("users-defined");
@@ -48,7 +48,7 @@ impl Marker {
     /// Every marker. `--rejoin` leaves behind a file that is not listed here.
     const ALL: [Self; 15] = [
         Self::CONFIG_PENDING,
-        Self::HAD_BACKUP,
+        Self::UNUSED,
         Self::UNFINISHED,
         Self::COPY,
         Self::PROMOTED,

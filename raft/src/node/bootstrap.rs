@@ -29,7 +29,9 @@ use crate::storage::state_machine::OpenRaft;
 use crate::transport::{Listed, LocalNode, Purpose};
 use crate::types::Members;
 use crate::types::error::fatal;
-use crate::{ChangeError, ClusterId, FORMAT_LEVEL_MAX, Node, RaftError, SourceKind};
+use crate::{
+    ChangeError, ClusterId, FORMAT_LEVEL_MAX, ImportExpectation, Node, RaftError, SourceKind,
+};
 
 /// The smallest node list that bootstraps automatically.
 const LISTED_COUNT_MIN: usize = 3;
@@ -57,7 +59,7 @@ enum Wait {
     Rejoins,
     /// This node would bootstrap, but its list is too short to do so without `RAFT INIT`.
     NeedsInit,
-    /// This node would bootstrap, but does not know whether the cluster may start empty.
+    /// It does not know whether the cluster may start empty.
     Undecided,
     /// This node belongs to a cluster, but its log is empty.
     NoLogYet(ClusterId),
@@ -229,9 +231,6 @@ async fn probe_all(local: &LocalNode) -> Result<BTreeMap<u64, Node>, Vec<(u64, W
     if let Some(lowest) = members.keys().next().filter(|lowest| **lowest < local.id) {
         return Err(vec![(*lowest, Wait::Bootstraps)]);
     }
-    if local.initial_import().is_undecided(members.keys().copied()) {
-        return Err(vec![(local.id, Wait::Undecided)]);
-    }
     if let Some(own) = local.listed(local.id) {
         let itself = Node {
             address: own.peer_address.clone(),
@@ -240,7 +239,29 @@ async fn probe_all(local: &LocalNode) -> Result<BTreeMap<u64, Node>, Vec<(u64, W
         };
         members.insert(local.id, itself);
     }
+    let is_undecided = |id: &&u64| expectation_of(local, **id) == ImportExpectation::Unknown;
+    let undecided = members.keys().filter(is_undecided);
+    let waits: Vec<_> = undecided.map(|id| (*id, Wait::Undecided)).collect();
+    if !waits.is_empty() && !requires_import(local, &members) {
+        return Err(waits);
+    }
     Ok(members)
+}
+
+/// Whether any founder has a source, or knows of data to restore.
+fn requires_import(local: &LocalNode, members: &BTreeMap<u64, Node>) -> bool {
+    let import = local.initial_import();
+    let objects = |id: &u64| {
+        import.peer_has_source(*id) || expectation_of(local, *id) == ImportExpectation::Expected
+    };
+    import.has_source() || members.keys().any(objects)
+}
+
+fn expectation_of(local: &LocalNode, id: u64) -> ImportExpectation {
+    match id == local.id {
+        true => local.initial_import().expectation(),
+        false => local.initial_import().expectation_of_peer(id),
+    }
 }
 
 /// The nodes with a primary, if any node has an import. Whichever led first would decide what the
@@ -302,10 +323,8 @@ async fn initialize(
     let raised = levels.raise(supported.fold(FORMAT_LEVEL_MAX, u32::min));
     raised.map_err(|error| RaftError::Directory(error.into()))?;
     if local.options.belonging.cluster().is_none() {
-        let import = local.initial_import();
-        let has_source =
-            import.has_source() || members.keys().any(|id| import.peer_has_source(*id));
-        let noted = import.set_required(has_source || import.is_expected());
+        let is_required = requires_import(local, &members);
+        let noted = local.initial_import().set_required(is_required);
         noted.map_err(|error| RaftError::Directory(error.into()))?;
     }
     let cluster = local.own_or_new_cluster()?;

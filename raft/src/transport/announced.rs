@@ -5,10 +5,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::SourceKind;
 use crate::transport::Purpose;
 use crate::transport::probe::SentinelPorts;
 use crate::types::ElectionTimeout;
+use crate::{ImportExpectation, SourceKind};
 
 /// The format level that has connections between shards.
 const SHARDS_LEVEL: u32 = 2;
@@ -32,6 +32,9 @@ pub(crate) struct Announced {
     /// Whether its cluster was bootstrapped for an import.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) initial_import: bool,
+    /// Why a node that is in no cluster objects to an empty one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) expectation: Option<ImportExpectation>,
 }
 
 impl Announced {
@@ -76,6 +79,7 @@ impl Default for Announced {
             required_level: 1,
             source: None,
             initial_import: false,
+            expectation: None,
         }
     }
 }

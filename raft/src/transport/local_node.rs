@@ -18,8 +18,8 @@ use crate::transport::{CONNECT_MAX, Listed, MembershipStatus, PeerOptions, Purpo
 use crate::types::ElectionTimeout;
 use crate::types::queue::EventQueue;
 use crate::{
-    ClusterId, Event, FORMAT_LEVEL_MAX, FormatLevels, InitialImport, Node, RaftError,
-    SnapshotPosition,
+    ClusterId, Event, FORMAT_LEVEL_MAX, FormatLevels, ImportExpectation, InitialImport, Node,
+    RaftError, SnapshotPosition,
 };
 
 /// The pause after an authentication failure. Each retry costs both nodes a handshake, and possibly
@@ -79,19 +79,23 @@ impl LocalNode {
     /// Records what a peer has announced in a handshake.
     pub(super) fn note_announced(&self, id: u64, announced: &Announced) {
         self.format_levels().note_peer(id, announced.level);
-        self.initial_import().note_peer(id, announced.source);
+        let expectation = announced.expectation.unwrap_or(ImportExpectation::None);
+        self.initial_import()
+            .note_peer(id, announced.source, expectation);
     }
 
     /// What this node announces in every handshake.
     pub(super) fn announced(&self) -> Announced {
         let import = self.initial_import();
         // An older node would bootstrap or lead the cluster without waiting for the import.
-        let is_founder = (import.has_source() || import.is_expected())
-            && self.options.belonging.cluster().is_none();
+        let is_uninitialized = self.options.belonging.cluster().is_none();
+        let is_founder = (import.has_source() || import.is_expected()) && is_uninitialized;
         let level_min = if is_founder { INITIAL_IMPORT_LEVEL } else { 1 };
         Announced {
             source: import.source(),
             initial_import: import.is_required(),
+            expectation: Some(import.expectation())
+                .filter(|it| is_uninitialized && *it != ImportExpectation::None),
             level: FORMAT_LEVEL_MAX,
             required_level: self.format_levels().directory().max(level_min),
             election_timeout_ms: Some(self.election_timeout.as_millis()),

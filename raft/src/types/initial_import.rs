@@ -20,8 +20,9 @@ pub enum SourceKind {
     Primary,
 }
 
-/// Whether a cluster that this node bootstraps requires an import even if no node has a source yet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Whether a cluster that this node helps to bootstrap requires an import even if no node has a source yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum ImportExpectation {
     /// It may start empty.
@@ -49,6 +50,8 @@ struct State {
     expectation: ImportExpectation,
     /// The nodes that announced a source in their latest handshake.
     peers: BTreeMap<u64, SourceKind>,
+    /// What the nodes expected in their latest handshake.
+    peer_expectations: BTreeMap<u64, ImportExpectation>,
 }
 
 impl std::fmt::Debug for InitialImport {
@@ -74,6 +77,7 @@ impl InitialImport {
                 is_required,
                 expectation: ImportExpectation::None,
                 peers,
+                peer_expectations: BTreeMap::new(),
             })),
             source: None,
             persist: Arc::new(persist),
@@ -90,7 +94,7 @@ impl InitialImport {
         }
     }
 
-    /// Sets what holds for a cluster that this node bootstraps from now on.
+    /// Sets what holds for a cluster that this node helps to bootstrap from now on.
     pub fn set_expectation(&self, expectation: ImportExpectation) {
         self.lock().expectation = expectation;
     }
@@ -105,10 +109,10 @@ impl InitialImport {
         self.expectation() == ImportExpectation::Expected
     }
 
-    /// Whether it is unknown if a cluster of this node and `peers` would require an import.
-    pub(crate) fn is_undecided(&self, mut peers: impl Iterator<Item = u64>) -> bool {
-        self.expectation() == ImportExpectation::Unknown
-            && !peers.any(|id| self.peer_has_source(id))
+    /// What node `id` expected in its latest handshake. Releases up to 0.4.0 do not tell.
+    pub(crate) fn expectation_of_peer(&self, id: u64) -> ImportExpectation {
+        let expectation = self.lock().peer_expectations.get(&id).copied();
+        expectation.unwrap_or(ImportExpectation::None)
     }
 
     /// Whether the cluster was bootstrapped for an import. This stays true after the import.
@@ -146,8 +150,15 @@ impl InitialImport {
         Ok(())
     }
 
-    pub(crate) fn note_peer(&self, id: u64, source: Option<SourceKind>) {
-        let peers = &mut self.lock().peers;
+    pub(crate) fn note_peer(
+        &self,
+        id: u64,
+        source: Option<SourceKind>,
+        expectation: ImportExpectation,
+    ) {
+        let mut state = self.lock();
+        state.peer_expectations.insert(id, expectation);
+        let peers = &mut state.peers;
         match source {
             Some(kind) => peers.insert(id, kind),
             None => peers.remove(&id),

@@ -48,6 +48,10 @@ impl Input for Promotion {
     type Value = Result<bool, Arc<io::Error>>;
 
     fn fetch(&self) -> Self::Value {
+        // Clients may write from now on, even if no copy has arrived.
+        if Marker::UNUSED.is_set(&self.dir) {
+            Marker::UNUSED.remove(&self.dir).map_err(Arc::new)?;
+        }
         self.store().map_err(Arc::new)
     }
 
