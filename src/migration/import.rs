@@ -3,6 +3,7 @@
 //!
 //! - `initial`: `--import` on a new cluster.
 //! - `backup`: restores a backup as the source of `--import`.
+//! - `outdated`: refuses a source that the group's backup has succeeded.
 //! - `online`: HOLDFAST IMPORT, while the node serves.
 //! - `primary`: REPLICAOF, from a running server.
 //! - `source`, `files`, `modules`: find and read the input on a separate thread.
@@ -29,6 +30,7 @@ pub(crate) mod initial;
 mod libraries;
 pub(crate) mod modules;
 pub(crate) mod online;
+pub(crate) mod outdated;
 pub(crate) mod primary;
 mod scripts;
 mod shards;
@@ -243,6 +245,7 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
     } else if !shared.borrow().group.keyspace().is_empty() {
         return Err(ImportError::NotEmpty);
     }
+    outdated::check(shared, path).await?;
     in_directory(shared, |dir| Marker::UNFINISHED.set(dir))
         .await
         .map_err(ImportError::Mark)?;

@@ -49,6 +49,10 @@ impl RunningJobs {
         &mut self.source
     }
 
+    pub(crate) const fn source(&self) -> &SourceTracker {
+        &self.source
+    }
+
     /// Whether HOLDFAST IMPORT is running, beside the clients' commands.
     pub(crate) const fn is_import_running(&self) -> bool {
         self.queue.is_importing()

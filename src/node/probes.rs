@@ -19,6 +19,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::push::sentinel::{events, promotion};
 use crate::node::settings::members::{MemberOptions, limit_databases};
 use crate::node::sharding::members::{self, Description};
+use crate::node::source::finding;
 use crate::platform::clock;
 use crate::raft_group::loading;
 use crate::raft_group::peer_options::is_responsive;
@@ -238,6 +239,7 @@ fn describe(core: &Core) {
         let mut description = Description::own(core);
         description.lags = peers.iter().map(|it| (it.id, it.lag_entries)).collect();
         description.options = Some(MemberOptions::own(core));
+        description.backup = finding::announced(core);
         let json = serde_json::to_vec(&description);
         let json = json.expect("texts and integers always serialize");
         raft.describe(json.into());

@@ -4,6 +4,8 @@
 //! A single node logs none of this. It uses marker files and its own configuration. See "Initial
 //! import" in `docs/internals/invariants.md`.
 
+pub(crate) mod finding;
+
 use std::time::{Duration, Instant};
 
 use holdfast_engine::Keyspace;
@@ -37,6 +39,7 @@ pub(crate) struct SourceTracker {
     leading_term: Option<u64>,
     logged_at: Option<Instant>,
     searched_at: Option<Instant>,
+    pub(crate) finding: finding::Finding,
 }
 
 /// Sets the `replicaof` option of a member aside: from now on the log names the primary.

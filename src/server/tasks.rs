@@ -65,6 +65,9 @@ pub(super) fn spawn_node_tasks(
             false => tokio::task::spawn_local(import::initial::run(Rc::clone(shared), path)),
         };
     }
+    if !is_single_node && config.backup_location.is_some() {
+        tokio::task::spawn_local(import::outdated::look_for_peers(Rc::clone(shared)));
+    }
     if let Some(options) = config.once.export.clone() {
         tokio::task::spawn_local(export::run_and_exit(Rc::clone(shared), options));
     }

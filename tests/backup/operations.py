@@ -258,7 +258,64 @@ def an_empty_disk_does_not_replace_a_database_that_has_a_backup(scene: Scene) ->
     scene.wait_for_line("unsure.log", "cannot be checked for a backup")
 
 
+def _refused_import(scene: Scene, node: Node, pattern: str) -> None:
+    expect(node.process.wait(WAIT_SECONDS_MAX) == 1, f"{node.name} has imported")
+    scene.wait_for_line(f"{node.name}.log", pattern)
+
+
+def _two_generations(scene: Scene) -> list[str]:
+    """`first` and the files have a balance of 100. The database at the location began with them, and has 250."""
+    first = scene.node()
+    first.client.set("balance", 100)
+    first.client.save()
+    scene.run("backup", first.name, "--to", "first")
+    scene.run("restore", "first", "--output", "restored.rdb")
+    shutil.copy(first.directory / "dump.rdb", scene.directory / "snapshot.rdb")
+    first.kill()
+    location = ["--holdfast-backup-location", scene.url]
+    second = Node(scene, "second", [*location, "--import", "first"]).launch().wait_until_serving()
+    second.client.set("balance", 250)
+    scene.backup(second)
+    second.kill()
+    return location
+
+
+def a_leftover_import_does_not_beat_a_newer_backup(scene: Scene) -> None:
+    location = _two_generations(scene)
+    for number, source in enumerate(["first", "snapshot.rdb", "restored.rdb"]):
+        _refused_import(scene, Node(scene, f"old{number}", [*location, "--import", source]).launch(), f"is newer than {source}")
+    _refused_import(scene, Node(scene, "old0", location).launch(), "has a backup")
+    scene.run("restore", "first", "--output", "fresh.rdb")
+    end = re.findall(r"latest restorable moment: (\S+)", scene.run("check", "first"))[0]
+    for name, flags, balance in [
+        ("old0", [f"{scene.url}/"], b"250"),
+        ("timed", ["first", "--import-time", end], b"100"),
+        ("fresh", ["fresh.rdb"], b"100"),
+    ]:
+        node = Node(scene, name, [*location, "--import", *flags]).launch().wait_until_serving()
+        expect(node.client.get("balance") == balance, f"{name} has another balance")
+        node.kill()
+    scene.gateway.fault = lambda _: (403, "AccessDenied")
+    scene.environment.update(scene.gateway.variables)
+    _refused_import(scene, Node(scene, "unsure", [*location, "--import", "first"]).launch(), "cannot be checked")
+
+
+def a_leftover_import_does_not_beat_the_backup_of_another_member(scene: Scene) -> None:
+    location = _two_generations(scene)
+    nodes = [Node(scene, f"new{number}", options) for number, options in enumerate([["--import", "first"], [], location], 1)]
+    for node in nodes:
+        node.join(nodes)
+        node.launch()
+    _refused_import(scene, nodes[0], "of node 3 is newer than first")
+    nodes[1].kill()
+    nodes[1].extra += ("--import", scene.url)
+    nodes[1].launch()
+    expect(nodes[2].wait_until_serving().client.get("balance") == b"250", "the newer backup was not imported")
+
+
 CHECKS = [
+    a_leftover_import_does_not_beat_a_newer_backup,
+    a_leftover_import_does_not_beat_the_backup_of_another_member,
     an_empty_disk_does_not_replace_a_database_that_has_a_backup,
     reads_outlast_throttling_and_stalls,
     large_objects_have_checksums_and_an_outage_is_no_damage,

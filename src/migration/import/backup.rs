@@ -13,6 +13,7 @@ use tracing::{info, warn};
 use super::ImportError;
 use crate::node::core::Shared;
 use crate::node::files;
+use crate::node::source::finding::{Finding, Span};
 use crate::platform::file_thread::Owned;
 use crate::storage::links;
 use crate::storage::snapshot::files::IMPORT_FOLDER;
@@ -111,6 +112,30 @@ pub(crate) fn exists(location: &Path) -> Result<bool, String> {
         Ok(output) if matches!(output.status.code(), Some(0 | 1)) => Ok(output.status.success()),
         Ok(output) => Err(last_lines(&String::from_utf8_lossy(&output.stderr))),
         Err(error) => Err(format!("cannot run {DOCTOR}: {error}")),
+    }
+}
+
+/// What the backup at a location holds. This waits for the doctor.
+pub(super) fn look_at(location: &Path) -> Finding {
+    let read = || {
+        if !is_url(location) && !exists(location)? {
+            return Ok(None);
+        }
+        let output = doctor()
+            .args(["trial", "--span", "--"])
+            .arg(location)
+            .output();
+        let output = output.map_err(|error| format!("cannot run {DOCTOR}: {error}"))?;
+        match output.status.success() {
+            true => serde_json::from_slice(&output.stdout).map_err(|error| error.to_string()),
+            false => Err(last_lines(&String::from_utf8_lossy(&output.stderr))),
+        }
+    };
+    let location = location.display().to_string();
+    match read() {
+        Ok(Some(span)) => Finding::Backup(Span { location, ..span }),
+        Ok(None) => Finding::Nothing,
+        Err(why) => Finding::Unavailable(why),
     }
 }
 

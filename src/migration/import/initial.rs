@@ -17,8 +17,8 @@ use tracing::{info, warn};
 use super::backup::Input;
 use super::execute::{can_execute, failed};
 use super::{
-    ImportError, exit_after, files, identity, in_background, load_and_verify, log_success, state,
-    wait_until,
+    ImportError, exit_after, files, identity, in_background, load_and_verify, log_success,
+    outdated, state, wait_until,
 };
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{completion, internal};
@@ -47,11 +47,19 @@ pub(crate) async fn run(shared: Shared, path: PathBuf) {
 
 /// Returns `None` if the cluster has its data from elsewhere.
 async fn import_when_leading(shared: &Shared, path: &Path) -> Result<Option<Counts>, ImportError> {
-    let mut input = None;
+    let (mut input, mut is_checked) = (None, false);
     while !is_settled(&shared.borrow()) {
         let turn = turn(&shared.borrow());
         match (turn, &input) {
             (None, _) => tokio::time::sleep(TURN_INTERVAL).await,
+            (Some(_), None) if !is_checked => {
+                let checked = outdated::check(shared, path).await;
+                // Another leader may have imported meanwhile.
+                if !is_settled(&shared.borrow()) {
+                    checked?;
+                }
+                is_checked = true;
+            }
             (Some(_), None) => {
                 // The doctor may need the memory of what another leader has imported.
                 if !shared.borrow().group.keyspace().is_empty() {
@@ -69,7 +77,7 @@ async fn import_when_leading(shared: &Shared, path: &Path) -> Result<Option<Coun
 }
 
 /// Whether the cluster needs no import, and no rollback can change that.
-fn is_settled(core: &Core) -> bool {
+pub(super) fn is_settled(core: &Core) -> bool {
     let group = &core.group;
     let is_committed = match group.phase() {
         Phase::Loading | Phase::Frozen => false,

@@ -253,7 +253,7 @@ pub enum SourceError {
     /// A cluster member wrote this snapshot in the middle of an import or a full sync.
     #[error("{} was saved during an import or a full sync, and has only a part of the data", .0.display())]
     Partial(PathBuf),
-    /// The input does not suit a shard, or is an incomplete backup of shards.
+    /// The input does not suit this group, or is an incomplete backup of shards.
     #[error("{}: {problem}", path.display())]
     Shards {
         /// The file or directory.

@@ -19,6 +19,7 @@ use super::peers::{self, report::NodeReport};
 use super::{ownerless, strangers};
 use crate::node::core::Core;
 use crate::node::settings::members::MemberOptions;
+use crate::node::source::finding::Finding;
 use crate::node::topology;
 use crate::raft_group::loading;
 use crate::raft_group::replication::Phase;
@@ -55,6 +56,9 @@ pub(crate) struct Description {
     /// Only in the answer to a probe, and not from release 0.4.0 or older.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) options: Option<MemberOptions>,
+    /// Only in the answer to a probe, while the cluster waits for its import.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) backup: Option<Finding>,
 }
 
 /// One member, for one client.
@@ -121,6 +125,7 @@ impl Description {
             leads_alone: strangers::leads_alone(core),
             needs_login: (!users.is_loading).then(|| !users.default_user().is_passwordless()),
             options: None,
+            backup: None,
         }
     }
 

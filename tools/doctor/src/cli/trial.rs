@@ -17,6 +17,7 @@ use crate::encode::format::Form;
 use crate::inputs::backup::catalog::Catalog;
 use crate::inputs::backup::manifest::ROOT_NAME;
 use crate::inputs::backup::reader::Backup;
+use crate::inputs::backup::span::Span;
 use crate::inputs::backup::{store, trial};
 use crate::ops::restore::{OnDamage, RestoreOptions, Target, Until, output};
 use crate::ops::selection::Selection;
@@ -40,6 +41,9 @@ pub(super) struct TrialArguments {
     /// Only look for the backup, and exit with 1 if there is none
     #[arg(long)]
     exists: bool,
+    /// For the server: only print the backup's log id and its first and last time, as JSON
+    #[arg(long, hide = true, conflicts_with = "exists")]
+    span: bool,
     #[command(flatten)]
     key_file: KeyFile,
     #[command(flatten)]
@@ -51,7 +55,7 @@ pub(super) fn run(
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
     let (location, mut access) = (&arguments.backup, arguments.key_file.access(interrupt));
-    access.outlasts_outages = !arguments.exists;
+    access.outlasts_outages = !arguments.exists && !arguments.span;
     let store = store::open(location, &access)?;
     if arguments.exists {
         let exists = store.get(ROOT_NAME)?.is_some() || !Catalog::load(&*store)?.is_empty();
@@ -60,6 +64,11 @@ pub(super) fn run(
         } else {
             Outcome::Damaged
         });
+    }
+    if arguments.span {
+        let json = serde_json::to_string(&Span::of(&*store)?);
+        print(&(json.expect("a span has no odd keys") + "\n"))?;
+        return Ok(Outcome::Good);
     }
     let backup = Backup::open_alone(location, None, &[], &access)?;
     let folder = private_folder().tempdir();

@@ -9,6 +9,7 @@
 //! | `catalog` | lists a backup, and finds what it can restore and what it lacks |
 //! | `reader` | a backup as a `Timeline` |
 //! | `check` | verifies every object |
+//! | `span` | the log and the time that a backup covers |
 //! | `trial` | the time of the last trial restore |
 //! | `error` | why an operation failed |
 
@@ -20,6 +21,7 @@ pub(crate) mod error;
 pub(crate) mod keys;
 pub(crate) mod manifest;
 pub(crate) mod reader;
+pub(crate) mod span;
 pub(crate) mod store;
 mod trailer;
 pub(crate) mod trial;

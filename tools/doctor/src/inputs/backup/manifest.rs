@@ -58,6 +58,14 @@ pub(crate) fn read_root(store: &dyn Store) -> Result<Option<String>, BackupError
     Err(BackupError::Refused { path, what })
 }
 
+/// The log id in an intact root object, whether or not the store has the right keys.
+pub(super) fn log_id(store: &dyn Store) -> Result<Option<String>, BackupError> {
+    match fetch_root(store) {
+        Err(BackupError::Damaged { .. }) => Ok(None),
+        root => Ok(root?.map(|root| root.log_id)),
+    }
+}
+
 /// Whether any base or chunk is encrypted. `None` if there are none at all.
 fn has_encrypted_objects(store: &dyn Store) -> Result<Option<bool>, BackupError> {
     let mut found = None;

@@ -1,0 +1,50 @@
+//! What a member has found at its `holdfast-backup-location` while its cluster waits for an import.
+//! It travels in the answers to probes, because the importing node may not know that location.
+
+use serde::{Deserialize, Serialize};
+
+use crate::node::core::Core;
+
+/// The result of a look at a backup location.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Finding {
+    #[default]
+    Pending,
+    Nothing,
+    /// With the reason.
+    Unavailable(String),
+    Backup(Span),
+}
+
+/// What a backup holds, as the doctor prints it. The times are in Unix milliseconds.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Span {
+    /// As the node that has looked names it.
+    #[serde(default)]
+    pub(crate) location: String,
+    /// In hexadecimal.
+    pub(crate) log_id: Option<String>,
+    pub(crate) first_ms: i64,
+    pub(crate) last_ms: i64,
+}
+
+/// What this node tells the other members.
+pub(crate) fn announced(core: &Core) -> Option<Finding> {
+    let is_wanted = core.config.backup_location.is_some() && super::awaits_import(&core.group);
+    is_wanted.then(|| core.jobs.source().finding.clone())
+}
+
+/// The findings of the other members that run. `None` while one of them has yet to tell.
+pub(crate) fn of_peers(core: &Core) -> Option<Vec<(u64, Finding)>> {
+    let (raft, probes) = (core.group.raft(), &core.process.topology().probes);
+    let mut findings = Vec::new();
+    for id in raft.membership().nodes.into_keys() {
+        match probes.description(id).map(|it| &it.backup) {
+            None | Some(Some(Finding::Pending)) if id == raft.id() || probes.has_failed(id) => {}
+            None | Some(Some(Finding::Pending)) => return None,
+            Some(finding) => findings.extend(finding.clone().map(|it| (id, it))),
+        }
+    }
+    Some(findings)
+}
