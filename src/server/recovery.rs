@@ -41,8 +41,8 @@ pub(super) fn try_older(
     result
 }
 
-/// Starts a single node with the data that is intact. First truncates the log at the corruption. If
-/// that fails, abandons the log and starts from the newest intact snapshot.
+/// Starts a single node from its newest intact snapshot, and the entries that continue it. First
+/// truncates the log at the corruption. If that fails, abandons the log.
 pub(super) fn accept_loss(
     error: ServerError,
     config: &Config,
@@ -60,18 +60,25 @@ pub(super) fn accept_loss(
     let is_log_damage = matches!(error, ServerError::Log { .. });
     error!(%error, "ALARM: data loss is accepted");
     let mut last = error;
-    if is_log_damage {
-        match start(StartPoint::with(generations.first(), Loss::Tail)) {
+    if is_log_damage && generations.is_empty() {
+        match start(StartPoint::with(None, Loss::Tail)) {
             Err(error) if error.is_damage() => last = error,
             ended => return ended,
         }
     }
     for generation in generations {
+        // Before the log changes, because an older snapshot needs more of it.
         if let Err(source) = reader::check(&generation.path, reader::ReadMode::Start) {
             let path = generation.path.clone();
             last = ServerError::Snapshot { path, source };
             error!(error = %last, "cannot start from this snapshot");
             continue;
+        }
+        if is_log_damage && Some(generation) == generations.first() {
+            match start(StartPoint::with(Some(generation), Loss::Tail)) {
+                Err(error) if error.is_damage() => error!(%error, "cannot truncate the log"),
+                ended => return ended,
+            }
         }
         files::set_aside_newer(&config.dir, generation, &config.dump_file)
             .map_err(ServerError::Directory)?;

@@ -1,5 +1,6 @@
 //! The data directory: the log, snapshots and the history.
 
+mod accepted_loss;
 mod bgsave_cancel;
 mod file_modes;
 mod format_level;

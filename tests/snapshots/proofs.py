@@ -76,7 +76,7 @@ def lossy(flavour, dice):
             # What is there is what was written up to some moment, or what the newest snapshot holds.
             expect(left, set(range(len(left))), "keys without a gap")
             expect(500 < len(left) <= 3000 if image != "behind" else len(left) == 3000, True, f"{len(left)} keys")
-            expect(bool(list(server.directory.glob("wal/*.lost"))), True, "copies of what was given up")
+            expect(bool(list(server.directory.glob("wal/*.lost")) + list(server.directory.glob("wal.lost-*"))), True, "copies of what was given up")
             client(server).set("key:0", "new")
             client(server).save()
             server.kill()
@@ -161,6 +161,8 @@ def _goes_on_from_an_older_snapshot(flavour, dice):
             client(server).save()
         server.kill()
         _spoil_log(server, dice, whole=True)
+        for path in server.directory.glob("wal/*.seg"):
+            path.write_bytes(path.read_bytes().replace(b"key:15", b"KEY:15"))
         with open(max(server.directory.glob("snapshot-*.rdb")), "r+b") as newest:
             newest.seek(1 << 19)
             newest.write(bytes(64))

@@ -12,6 +12,7 @@
 //! | `reader`, `disk_log` | reads of entries that left memory, and their sparse index |
 //! | `recovery`, `replay` | opens a log, replays its records and truncates a torn tail |
 //! | `skipped` | skips the segments that a snapshot covers, and checks them later |
+//! | `salvage` | copies the entries after a snapshot out of a damaged log |
 //! | `scan`, `segments` | the read-only scan, and the segments as one byte stream |
 //! | `frame`, `record`, `segment`, `fields` | the on-disk format |
 //! | `newer` | recognizes segment files of a newer format |
@@ -42,6 +43,7 @@ mod reader;
 mod record;
 mod recovery;
 mod replay;
+mod salvage;
 pub mod scan;
 mod scrub;
 mod segment;
@@ -65,6 +67,7 @@ pub use frame::{Chain, Fault, FrameHeader};
 pub use newer::newer_segment_version;
 pub use options::{Create, Failure, OnDamage, WalOptions};
 pub use record::{Checkpoint, PAYLOAD_BYTES_MAX, Record};
+pub use salvage::Salvage;
 pub use scrub::{Scrub, ScrubStage};
 pub use segment::{SegmentHeader, is_unfinished_name};
 pub use segments::Frame;

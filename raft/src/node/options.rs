@@ -53,9 +53,9 @@ pub enum Loss {
     /// Nothing: a damaged log fails the start.
     #[default]
     Nothing,
-    /// The damaged record and everything after it.
+    /// The damaged record and everything after it, except the entries that continue the snapshot.
     Tail,
-    /// The whole log. Its directory is renamed, and a new log starts after the snapshot.
+    /// The whole log, with the same exception. Its directory is renamed, and a new log starts after the snapshot.
     All,
 }
 

@@ -3,18 +3,17 @@
 //! The log is recovered on the caller's thread, so that damage is returned to the caller as an
 //! error. Then openraft is built and run on the raft thread.
 
+mod loss;
 mod snapshot_boundary;
 
-use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use holdfast_wal::durable;
 use holdfast_wal::mutants::{Mutant, has};
-use holdfast_wal::{Create, Cut, Failure, OnDamage, Recovery, Wal, WalError, WalOptions};
+use holdfast_wal::{Cut, Failure, Recovery, Wal, WalError, WalOptions};
 use tokio::sync::mpsc;
 
 use crate::node::config::config;
@@ -155,7 +154,7 @@ pub(crate) fn prepare(
         election_timeout,
         queue.clone(),
     );
-    prepare_loss(&mut options)?;
+    loss::prepare(&mut options, &leadership)?;
     options.wal.failure = report_failure(options.wal.failure, &leadership);
     let (wal, recovery) =
         open(options.wal.clone()).map_err(|error| log_failed("opening the log", error))?;
@@ -214,44 +213,6 @@ pub(crate) fn prepare(
         parts,
     };
     Ok((prepared, handle_parts))
-}
-
-/// Applies [`Options::loss`] before the log is opened: moves it aside, or allows truncating it.
-fn prepare_loss(options: &mut Options) -> Result<(), RaftError> {
-    match options.loss {
-        Loss::Nothing => return Ok(()),
-        Loss::Tail => options.wal.on_damage = OnDamage::Cut,
-        Loss::All => {
-            if options.snapshot.is_none() {
-                let reason = "cannot discard the log: there is no snapshot to start from";
-                return Err(RaftError::Options(reason.to_owned()));
-            }
-            set_aside(&options.wal.directory)
-                .map_err(|error| log_failed("moving the damaged log aside", error))?;
-            options.wal.create = Create::IfMissing;
-        }
-    }
-    Ok(())
-}
-
-/// Renames a directory to the first free `<name>.lost-<n>`.
-fn set_aside(directory: &Path) -> std::io::Result<()> {
-    if !directory.exists() {
-        return Ok(());
-    }
-    if holdfast_wal::is_in_use(directory)? {
-        return Err(std::io::Error::other("it is in use by another process"));
-    }
-    let name = |number: u32| {
-        let mut name = directory.as_os_str().to_owned();
-        name.push(format!(".lost-{number}"));
-        PathBuf::from(name)
-    };
-    let free = (1..).map(name).find(|name| !name.exists());
-    let aside = free.ok_or(std::io::ErrorKind::AlreadyExists)?;
-    std::fs::rename(directory, &aside)?;
-    tracing::warn!(aside = %aside.display(), "moved the damaged log aside");
-    durable::sync_directory(durable::directory_of(directory))
 }
 
 /// Applies [`Options::loss`] and [`Options::force_alone`] to the opened log.

@@ -52,7 +52,12 @@ impl Keeper {
         let last_base = catalog.bases.last().map(|(it, _)| it.index);
         // A follower's snapshot may be ahead of its log, which then gets the same entries again.
         let is_base_ahead = self.starts_alone && last_base > live.last_index.max(start_index);
-        if last_segment >= Some(live.last_sequence) || is_base_ahead {
+        // A log that was written in place of a damaged one numbers its segments from 1 again.
+        let is_renumbered = self.starts_alone
+            && live.resumed_after.is_some()
+            && live.first_sequence == 1
+            && last_segment.is_some();
+        if last_segment >= Some(live.last_sequence) || is_base_ahead || is_renumbered {
             let aside = self.folder.set_aside()?;
             warn!(aside = %aside.display(), "the log no longer continues its history, which was set aside");
             self.forget(&catalog);
