@@ -109,6 +109,28 @@ def shards_return_at_one_moment_although_one_is_idle_and_one_backup_lags(scene: 
     expect(shards.status()["warnings"] == [], "there are warnings")
 
 
+def shards_are_not_stable_while_one_is_left_out_of_their_recovery(scene: Scene) -> None:
+    shards = Shards(scene)
+    shards.nodes[0].call("SET", "b", 100)
+    shards.await_coverage(shards.times(1, "b", "SET")[0])
+    report = shards.recover(*shards.backups)
+    first, second, third = report["shards"]
+    shards.restart_from({"shards": [first, third]})
+    shards.expect_values(1, b="100")
+    shards.expect_values(3, c=None)
+    warnings = shards.status("degraded")["warnings"]
+    expect([it.split(" of ")[0] for it in warnings] == ["shard 2 was left out"], warnings)
+    shards.restart_from({"shards": [second]})
+    expect(shards.status()["warnings"] == [], "there are warnings")
+
+    added = Node(scene, "shard4", [])
+    added.join([added])
+    _bootstrap(added)
+    wait_for(lambda: shards.nodes[0].call("SHARD", "ADD", added.member_address, "NOREBALANCE"), "SHARD ADD")
+    status = shards.status()
+    expect((len(status["shards"]), status["warnings"]) == (4, []), status)
+
+
 def shards_have_each_key_once_at_every_step_of_a_move(scene: Scene) -> None:
     shards = Shards(scene)
     shards.nodes[0].call("SET", "b", 100)
@@ -166,6 +188,7 @@ def shards_give_a_lost_one_the_last_state_of_each_slot(scene: Scene) -> None:
 
 
 CHECKS = [
+    shards_are_not_stable_while_one_is_left_out_of_their_recovery,
     shards_return_at_one_moment_although_one_is_idle_and_one_backup_lags,
     shards_have_each_key_once_at_every_step_of_a_move,
     shards_give_a_lost_one_the_last_state_of_each_slot,

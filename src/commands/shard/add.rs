@@ -278,7 +278,11 @@ async fn admit(shared: &Shared, peer_address: &str, record: &str) -> Result<i64,
 
     let definitions = join::definitions(shared.borrow().group.keyspace());
     let map = maps::committed_map(shared).await?;
-    let map = map.common_part(shard).to_string();
+    // A shard that is added after a recovery was not left out of it.
+    let map = map
+        .common_part(shard)
+        .with_recovery(map.recovery())
+        .to_string();
     let mut arguments: Vec<&[u8]> = vec![b"JOIN", map.as_bytes()];
     arguments.extend(definitions.iter().map(Vec::as_slice));
     let joined = ask_group(shared, peer_address, &arguments).await?;

@@ -83,7 +83,7 @@ fn state(map: &SlotMap, reports: &Reports) -> &'static str {
         "moving"
     } else if reports.values().any(Result::is_err) {
         "unknown"
-    } else if !warnings::unserved(reports).is_empty() {
+    } else if !warnings::unserved(reports).is_empty() || !warnings::left_out(reports).is_empty() {
         "degraded"
     } else {
         "stable"

@@ -1,7 +1,9 @@
 //! The warnings of SHARD STATUS. Each says what is wrong, and what repairs it.
 
-use crate::node::sharding::ownerless;
+use holdfast_engine::slots::recovery::Recovery;
+
 use crate::node::sharding::plans::report::{Report, Reports};
+use crate::node::sharding::{self, ownerless, strangers};
 
 const USERS_REMEDY: &str = "compare them with SHARD EACH ACL LIST, and set each with SHARD EACH ACL SETUSER name reset ...";
 const FUNCTIONS_REMEDY: &str = "compare them with SHARD EACH FUNCTION LIST, and load each library with SHARD EACH FUNCTION LOAD REPLACE";
@@ -13,6 +15,7 @@ pub(super) fn all(reports: &Reports) -> Vec<String> {
     let errors = reports.values().filter_map(|it| it.as_ref().err());
     let mut warnings: Vec<_> = errors.cloned().collect();
     warnings.extend(unserved(reports));
+    warnings.extend(left_out(reports));
     warnings.extend(different_moments(reports));
     warnings.extend(unprotected(reports));
     let mut answered = answered(reports);
@@ -28,6 +31,36 @@ pub(super) fn unserved(reports: &Reports) -> Vec<String> {
     let lost: Vec<_> = reports.values().flatten().flat_map(Report::lost).collect();
     let runs = ownerless::runs(&lost).into_iter();
     fences.chain(runs.map(ownerless::describe)).collect()
+}
+
+/// The shards that lack the state of the newest recovery of all shards, although another has it.
+pub(super) fn left_out(reports: &Reports) -> Vec<String> {
+    let recoveries = answered(reports).filter_map(|(shard, it)| Some((shard, it.recovery()?)));
+    let of_all = recoveries.filter(|(_, it)| is_of_all_shards(*it));
+    let Some((first, recovery)) = of_all.max_by_key(|(_, it)| it.imported_ms) else {
+        return Vec::new();
+    };
+    let belongs = |report: &Report| match report.recovery() {
+        Some(own) if own.cut == recovery.cut => true,
+        Some(own) if own.conflicts_with(recovery) => false,
+        _ => report.is_recovered_since(recovery.moment_ms),
+    };
+    let strays = answered(reports).filter(|(_, it)| it.state != "retired" && !belongs(it));
+    let describe = |(shard, _)| {
+        format!(
+            "shard {shard} was left out of the recovery of all shards to {} (Unix ms), which shard {first} has imported, so work that \
+             spans them may be there in part; empty its data directories and import its file of that recovery; see {}",
+            recovery.moment_ms,
+            strangers::RUNBOOK
+        )
+    };
+    strays.map(describe).collect()
+}
+
+/// `holdfast-doctor recover` names the cut of all shards by its moment. SHARD BACKUP gives it a random
+/// id, and one of its files may well be restored alone.
+fn is_of_all_shards(recovery: Recovery) -> bool {
+    recovery.cut == sharding::digest([recovery.moment_ms.to_string().as_bytes()])
 }
 
 /// The shards that were lost together, and recovered to different moments.

@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use holdfast_engine::number::parse_i64;
-use holdfast_engine::slots::members::ShardState;
+use holdfast_engine::slots::members::{ShardNode, ShardState};
 use holdfast_engine::slots::recovery::{MOMENT_FIELD, Recovery};
 use holdfast_engine::slots::{self, SlotMap, backup};
 use holdfast_files::{Names, leading_fields, locate};
@@ -23,7 +23,7 @@ use crate::platform::clock;
 /// The map of the shard that this group becomes by importing `path`, if any.
 ///
 /// # Errors
-/// `holdfast-import-as-shard yes` cannot be honored, or the shard still runs.
+/// `holdfast-import-as-shard yes` cannot be honored, the shard still runs, or this group is another shard.
 pub(super) async fn to_adopt(shared: &Shared, path: &Path) -> Result<Option<SlotMap>, SourceError> {
     let refused = |problem: String| SourceError::Shards {
         path: path.to_owned(),
@@ -34,7 +34,7 @@ pub(super) async fn to_adopt(shared: &Shared, path: &Path) -> Result<Option<Slot
     let (source, names) = (path.to_owned(), files::names(&shared.borrow().config));
     let found = in_background(move || map_in(&source, &names)).await?;
     let chosen = choose(&shared.borrow(), found);
-    let Some(map) = chosen.map_err(|problem| refused(problem.to_owned()))? else {
+    let Some(map) = chosen.map_err(refused)? else {
         return Ok(None);
     };
     for address in addresses(&map) {
@@ -48,18 +48,27 @@ pub(super) async fn to_adopt(shared: &Shared, path: &Path) -> Result<Option<Slot
     Ok(Some(map))
 }
 
-fn choose(core: &Core, found: Option<SlotMap>) -> Result<Option<SlotMap>, &'static str> {
+fn choose(core: &Core, found: Option<SlotMap>) -> Result<Option<SlotMap>, String> {
     let has_peer_port = !core.config.cluster.is_empty();
     match (core.config.sharding.imports_as_shard, found) {
-        (Some(true), _) if !has_peer_port => {
-            Err("`holdfast-import-as-shard yes` needs `cluster`, which may list only this node")
-        }
+        (Some(true), _) if !has_peer_port => Err(
+            "`holdfast-import-as-shard yes` needs `cluster`, which may list only this node"
+                .to_owned(),
+        ),
         (Some(true), None) => Err(
-            "`holdfast-import-as-shard yes` needs the backup or the snapshot of one whole shard",
+            "`holdfast-import-as-shard yes` needs the backup or the snapshot of one whole shard"
+                .to_owned(),
         ),
         (Some(true), map) => Ok(map),
         (Some(false), _) | (None, None) => Ok(None),
         (None, Some(map)) if has_peer_port && is_in_place_of(core, &map) => Ok(Some(map)),
+        (None, Some(map)) if has_peer_port && let Some(other) = listed_as(core, &map) => {
+            Err(format!(
+                "this is the data of shard {}, and lists this group's address as shard {other}; import the file of shard {other}, \
+             or add `--holdfast-import-as-shard no` for a separate database",
+                map.shard
+            ))
+        }
         (None, Some(map)) => {
             if !sharding::is_alone(&map) {
                 warn!(
@@ -99,6 +108,17 @@ fn is_in_place_of(core: &Core, map: &SlotMap) -> bool {
     let own = maps::own_record(core, ShardState::Active).nodes;
     let is_own = |address: &str| own.iter().any(|node| node.peer_address == address);
     addresses(map).any(is_own) || strangers::mistaken_for(core) == Some(Destination::of(map))
+}
+
+/// The shard that had one of this group's addresses.
+fn listed_as(core: &Core, map: &SlotMap) -> Option<u32> {
+    let own = maps::own_record(core, ShardState::Active).nodes;
+    let is_own = |node: &ShardNode| own.iter().any(|it| it.peer_address == node.peer_address);
+    let found = map
+        .shards
+        .live()
+        .find(|(_, record)| record.nodes.iter().any(is_own));
+    found.map(|(shard, _)| shard)
 }
 
 /// The peer addresses that the shard had.

@@ -151,6 +151,22 @@ fn a_restore_elsewhere_replaces_only_a_stopped_shard_and_only_on_request() {
 }
 
 #[test]
+fn a_group_at_the_address_of_one_shard_refuses_the_data_of_another() {
+    let [mut one, mut two] = two_shards();
+    save(&one, &two.hosts[0]);
+    save(&two, &one.hosts[0]);
+    two.hosts[0].kill();
+    start_anew(&mut one, &[IMPORT, ["--logfile", "server.log"]].concat());
+    one.hosts[0].await_log("the data of shard 2, and lists this group's address as shard 1");
+
+    let right = fs::read(two.hosts[0].path("saved.rdb")).expect("a snapshot");
+    fs::write(one.hosts[0].path("saved.rdb"), right).expect("written");
+    one.hosts[0].spawn(&IMPORT);
+    two.hosts[0].start(&[]);
+    await_value(&one, "b", "100");
+}
+
+#[test]
 fn a_copy_from_before_the_first_add_takes_no_write_for_a_slot_that_has_moved() {
     let [mut one, two] = [1, 2].map(|number| Group::start(number, 1, &[]));
     expect(

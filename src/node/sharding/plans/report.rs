@@ -53,6 +53,8 @@ pub(crate) struct Report {
     lost: Vec<String>,
     /// Its last recovery in text form, if that is recent.
     recovery: Option<String>,
+    /// When that recovery was imported, however long ago. Releases up to 0.4.0 do not say.
+    imported_ms: Option<i64>,
     /// The slots that a rebalance leaves in place. Only with [`Scope::Sizes`].
     pub(super) huge_slots: Vec<u16>,
 }
@@ -91,6 +93,7 @@ impl Report {
             |it: &Recovery| clock::wall_ms().saturating_sub(it.imported_ms) < RECOVERY_SHOWN_MS;
         Self {
             recovery: map.recovery().filter(is_recent).map(|it| it.to_string()),
+            imported_ms: map.recovery().map(|it| it.imported_ms),
             ranges: map.own_ranges().map(SlotRange::to_string).collect(),
             plan: map.plan.as_ref().map(Plan::to_string),
             note: plans.note.clone(),
@@ -117,6 +120,14 @@ impl Report {
 
     pub(crate) fn recovery(&self) -> Option<Recovery> {
         Recovery::parse(self.recovery.as_ref()?)
+    }
+
+    /// Whether it has come back from a backup since `time_ms`.
+    pub(crate) fn is_recovered_since(&self, time_ms: i64) -> bool {
+        let imported_ms = self
+            .imported_ms
+            .or(self.recovery().map(|it| it.imported_ms));
+        imported_ms.is_some_and(|it| it >= time_ms)
     }
 
     /// Whether slots are moving, or are planned to.

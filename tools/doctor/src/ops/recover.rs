@@ -157,7 +157,8 @@ impl ShardPlan<'_> {
         let (keys, losses) = output::write_with(path, Form::Rdb14, interrupt, &mut |file| {
             file.add_field(MOMENT_FIELD, &self.moment_ms)?;
             match goal {
-                // These files are then the same as those of a SHARD BACKUP.
+                // These files are then like those of a SHARD BACKUP. A cut that is named by its moment
+                // tells the server that every shard must import its file.
                 Goal::Deployment(_) => {
                     file.add_field(slots::FIELD, &self.map)?;
                     file.add_field(slots::backup::FIELD, &self.moment_ms)?;
