@@ -34,7 +34,7 @@ pub use state::lease::Lease;
 pub use state::status::{NodeState, PeerStatus, Status};
 pub use transport::{
     Accept, ClientLink, Dial, Dialing, Incoming, Listed, LogTime, PeerClocks, PeerOptions,
-    PeerStream, ProbeAnswer, SentinelPorts, SnapshotFiles, TcpAccept, TcpDial,
+    PeerStream, ProbeAnswer, ProbeFailure, SentinelPorts, SnapshotFiles, TcpAccept, TcpDial,
     is_incoming_snapshot,
 };
 pub use types::cluster_identity::{Belonging, ClusterId};

@@ -54,7 +54,7 @@ pub use holdfast_net::peer::{
 pub(crate) use local_node::LocalNode;
 pub(crate) use membership_status::MembershipStatus;
 pub use options::{PeerOptions, SnapshotFiles};
-pub use probe::{ProbeAnswer, SentinelPorts};
+pub use probe::{ProbeAnswer, ProbeFailure, SentinelPorts};
 pub use snapshot::is_incoming_snapshot;
 
 /// Nodes with different versions refuse each other, and the error names both versions.

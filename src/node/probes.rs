@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_config::Config;
 use holdfast_engine::level::FormatLevel;
-use holdfast_raft::{ProbeAnswer, SentinelPorts, Status};
+use holdfast_raft::{ProbeAnswer, ProbeFailure, SentinelPorts, Status};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use crate::node::core::{Core, Shared};
@@ -28,6 +28,9 @@ use reports::Reports;
 
 /// How often results are collected, and how often a member that is down is probed.
 const TICK: Duration = Duration::from_millis(200);
+
+/// How much of a peer's reason is quoted.
+const REJECTION_CHARS_MAX: usize = 300;
 
 /// The results of probing the other members.
 #[derive(Debug, Default)]
@@ -54,6 +57,8 @@ pub(crate) struct MemberHealth {
 #[derive(Debug, Default)]
 struct Member {
     has_failed: bool,
+    /// Why the node at its address has rejected the last probe.
+    rejection: Option<String>,
     has_answered: bool,
     down_since: Option<Instant>,
     /// As of its last answer.
@@ -65,7 +70,7 @@ struct Member {
     /// When it was asked for them instead, and the answer to that.
     asked: Option<(Instant, oneshot::Receiver<MemberOptions>)>,
     probed_at: Option<Instant>,
-    pending: Option<oneshot::Receiver<Option<ProbeAnswer>>>,
+    pending: Option<oneshot::Receiver<Result<ProbeAnswer, ProbeFailure>>>,
 }
 
 impl Probes {
@@ -78,6 +83,11 @@ impl Probes {
                 .get(&id)
                 .is_some_and(|member| member.has_failed),
         }
+    }
+
+    /// Why the node at a member's address rejects this one, if it runs.
+    fn rejection(&self, id: u64) -> Option<&str> {
+        self.members.get(&id)?.rejection.as_deref()
     }
 
     /// Whether a member has been up since this node started.
@@ -115,11 +125,18 @@ impl Member {
         }
         let answer = match self.pending.as_mut().map(oneshot::Receiver::try_recv) {
             None | Some(Err(TryRecvError::Empty)) => return,
-            Some(answer) => answer.ok().flatten(),
+            Some(answer) => answer.unwrap_or(Err(ProbeFailure::Down)),
         };
         self.pending = None;
-        self.has_failed = answer.is_none();
-        let Some(answer) = answer else {
+        self.has_failed = answer.is_err();
+        self.rejection = match &answer {
+            Err(ProbeFailure::Rejected(reason)) => {
+                let shown = reason.chars().filter(|it| !it.is_control());
+                Some(shown.take(REJECTION_CHARS_MAX).collect())
+            }
+            _ => None,
+        };
+        let Ok(answer) = answer else {
             (self.is_older, self.asked) = (false, None);
             return;
         };
@@ -271,7 +288,7 @@ fn probe_members(core: &mut Core) {
         if member.is_due(options.probe_period) {
             let (done, pending) = oneshot::channel();
             // The member may have been removed meanwhile.
-            raft.probe(id, |answer| done.send(answer).unwrap_or_default());
+            raft.try_probe(id, |answer| done.send(answer).unwrap_or_default());
             member.pending = Some(pending);
             member.probed_at = Some(clock::now());
         }

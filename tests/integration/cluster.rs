@@ -15,3 +15,4 @@ mod reload;
 mod secret_rotation;
 mod sentinel;
 mod sentinel_switch;
+mod stale_disk;

@@ -424,6 +424,15 @@ impl Raft {
     /// Checks whether member `to` is running. `done` is called on the raft thread, with what the
     /// member says about itself, or with `None` if it does not answer.
     pub fn probe(&self, to: u64, done: impl FnOnce(Option<crate::ProbeAnswer>) + Send + 'static) {
+        self.try_probe(to, |answer| done(answer.ok()));
+    }
+
+    /// Like [`Self::probe`], and tells why there is no answer.
+    pub fn try_probe(
+        &self,
+        to: u64,
+        done: impl FnOnce(Result<crate::ProbeAnswer, crate::ProbeFailure>) + Send + 'static,
+    ) {
         // A stopped node drops `done`.
         drop(self.shared.control.send(Control::Probe(to, Box::new(done))));
     }

@@ -416,6 +416,6 @@ async fn register_snapshot(
 async fn probe_member(raft: OpenRaft, local: Option<LocalNode>, to: u64, done: Probed) {
     done(match (local, membership::member(&raft, to)) {
         (Some(local), Ok(node)) => probe::call(&local, to, &node).await,
-        _ => None,
+        _ => Err(probe::ProbeFailure::Down),
     });
 }

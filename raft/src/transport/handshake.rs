@@ -186,9 +186,20 @@ impl Transcript {
 fn another_secret() -> io::Error {
     io::Error::new(
         io::ErrorKind::PermissionDenied,
-        "the other node has another cluster secret",
+        Refusal("the other node has another cluster secret".to_owned()),
     )
 }
+
+/// Whether a running node has refused the handshake, or has another secret. A closed port or a
+/// firewall gives the same kinds of error.
+pub(super) fn is_refusal(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|it| it.is::<Refusal>())
+}
+
+/// Why a peer does not accept this node.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Refusal(String);
 
 const OF_ANSWERER: &[u8] = b"answerer";
 const OF_CALLER: &[u8] = b"caller";
@@ -216,7 +227,10 @@ async fn receive<T: for<'de> Deserialize<'de>>(
     let frame = link.next().await?;
     if frame.kind == kind::REFUSED {
         let reason = String::from_utf8_lossy(&frame.body).into_owned();
-        return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));
+        return Err(io::Error::new(
+            io::ErrorKind::ConnectionRefused,
+            Refusal(reason),
+        ));
     }
     if frame.kind != expected {
         return Err(malformed(format!(

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Node;
 use crate::transport::frame::Link;
+use crate::transport::handshake::is_refusal;
 use crate::transport::message::kind;
 use crate::transport::{CONNECT_MAX, LocalNode, Purpose};
 
@@ -49,26 +50,48 @@ impl Description {
     }
 }
 
-/// Receives what a member has announced, or `None` if it did not answer.
-pub(crate) type Probed = Box<dyn FnOnce(Option<ProbeAnswer>) + Send>;
+/// Why a probe got no answer from a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ProbeFailure {
+    /// Nothing runs there that has a cluster's data.
+    Down,
+    /// A node runs there, but not as that member of this node's cluster. With the reason.
+    Rejected(String),
+}
+
+/// Receives what a member has announced.
+pub(crate) type Probed = Box<dyn FnOnce(Result<ProbeAnswer, ProbeFailure>) + Send>;
 
 /// Probes member `id` at each of its known addresses.
-pub(crate) async fn call(local: &LocalNode, id: u64, node: &Node) -> Option<ProbeAnswer> {
+pub(crate) async fn call(
+    local: &LocalNode,
+    id: u64,
+    node: &Node,
+) -> Result<ProbeAnswer, ProbeFailure> {
     let listed = local.listed(id).map(|listed| listed.peer_address.as_str());
+    let mut failure = ProbeFailure::Down;
     for address in local.address_book.of(node, listed) {
         // The directory is compared here. A node that is told to have another one concludes that
         // it was wiped, but this node's membership may be out of date.
-        if let Ok((mut link, info)) = local.connect(id, &address, None, Purpose::Probe).await
-            && info.dir_id == node.dir_id
-        {
-            local.address_book.reached(&node.dir_id, &address);
-            return Some(ProbeAnswer {
-                sentinel_ports: link.announced().sentinel_ports.unwrap_or_default(),
-                description: read_description(local, &mut link).await.unwrap_or_default(),
-            });
+        match local.connect(id, &address, None, Purpose::Probe).await {
+            Ok((mut link, info)) if info.dir_id == node.dir_id => {
+                local.address_book.reached(&node.dir_id, &address);
+                return Ok(ProbeAnswer {
+                    sentinel_ports: link.announced().sentinel_ports.unwrap_or_default(),
+                    description: read_description(local, &mut link).await.unwrap_or_default(),
+                });
+            }
+            Ok((_, info)) if info.cluster.is_some() => {
+                let reason =
+                    format!("node {id} has been replaced since this node last heard of it");
+                failure = ProbeFailure::Rejected(reason);
+            }
+            Err(error) if is_refusal(&error) => failure = ProbeFailure::Rejected(error.to_string()),
+            Ok(_) | Err(_) => {}
         }
     }
-    None
+    Err(failure)
 }
 
 async fn read_description(local: &LocalNode, link: &mut Link) -> Option<Bytes> {

@@ -25,6 +25,8 @@ const START_GRACE: Duration = Duration::from_secs(5);
 pub(super) struct Reports {
     members: BTreeMap<u64, MemberAlarms>,
     no_quorum: Alarm,
+    /// Without a quorum, running nodes reject this one.
+    rejected: Alarm,
     had_quorum: bool,
     sole_voter: Alarm,
     /// The voters and the learners, from the first update on.
@@ -122,9 +124,13 @@ impl Reports {
             true => DOWN_AFTER,
             false => START_GRACE,
         };
+        let rejection = view.core.process.topology().probes.rejection(id);
         let alarm = &mut self.members.entry(id).or_default().down;
         match alarm.update(member.is_down, view.scaled(delay), view.now) {
             None => {}
+            Some(Edge::Raised) if let Some(reason) = rejection => journal.warn(format!(
+                "node {id} runs, but not in one cluster with this node: {reason}"
+            )),
             Some(Edge::Raised) => {
                 let nodes = view.core.group.raft().membership().nodes;
                 let address = nodes.get(&id).map_or("", |node| node.address.as_str());
@@ -170,9 +176,11 @@ impl Reports {
         } else {
             START_GRACE
         };
+        let is_rejected =
+            self.report_rejection(view, &down, (!has_quorum).then_some(delay), journal);
         match self
             .no_quorum
-            .update(!has_quorum, view.scaled(delay), view.now)
+            .update(!has_quorum && !is_rejected, view.scaled(delay), view.now)
         {
             None => {}
             Some(Edge::Raised) if is_minority => journal.warn(format!(
@@ -184,10 +192,39 @@ impl Reports {
                 "no quorum: this node reaches {up_count} of {voters_count} voters but no leader, \
                  and refuses commands; check the other nodes' logs, disks and network"
             )),
+            Some(Edge::Cleared) if is_rejected => {}
             Some(Edge::Cleared) => {
                 journal.info("the quorum is back; commands are served again".to_owned());
             }
         }
+    }
+
+    /// Voters that run and reject this node are not lost, and a new cluster would serve beside theirs.
+    /// `delay` is set while there is no quorum. Returns whether that is the reason.
+    fn report_rejection(
+        &mut self,
+        view: &View<'_>,
+        down: &[u64],
+        delay: Option<Duration>,
+        journal: &mut Journal,
+    ) -> bool {
+        let probes = &view.core.process.topology().probes;
+        let rejections = down
+            .iter()
+            .filter_map(|id| Some((*id, probes.rejection(*id)?)));
+        let (ids, reasons): (Vec<_>, Vec<_>) = rejections.unzip();
+        let holds = delay.is_some() && !ids.is_empty();
+        let delay = view.scaled(delay.unwrap_or_default());
+        if self.rejected.update(holds, delay, view.now) == Some(Edge::Raised) {
+            journal.warn(format!(
+                "no quorum: nodes {} run but reject this node ({}); do not force a new cluster while they \
+                 serve; unless an address or a secret is wrong, either their data directories are outdated or this \
+                 one is: if they serve, start this node with --rejoin as in the runbook \"Dead node\"",
+                listed(&ids),
+                reasons.join("; ")
+            ));
+        }
+        holds
     }
 
     fn report_leader(&mut self, view: &View<'_>, journal: &mut Journal) {
