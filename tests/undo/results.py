@@ -1,7 +1,10 @@
 """What a restore finds besides its own keys: newer keys, ONCE records, doubtful transactions, indexes and shards."""
 
+import json
+
 from case import Case, reasons, run_lines
 from flushes import SKIP
+from interceptor import intercepting
 from servers.shards import Deployment, slot_of_tag
 
 # Ways to record that a transfer has been received.
@@ -33,6 +36,20 @@ class Results(Case):
         self.assertEqual((sorted(client.keys()), other.keys()), ([b"acct:a", b"feed"], []))
         self.pipe(*transfer)
         self.assertEqual(client.mget("acct:a", "acct:b"), [b"70", b"30"])
+
+    def test_exact_fails_if_a_restored_key_changes_before_the_end(self) -> None:
+        client = self.start()
+        run_lines(client, "MSET changed 100 deleted 100 same 100", "SET ttl 100 EX 5000", "SETRANGE large 3000000 x")
+        moment = self.moment()
+        client.set("surplus", 1)
+        writes = ("INCR changed", "DEL deleted", "PERSIST ttl", "SETRANGE large 0 y")
+        # The doctor deletes keys once it has written all others.
+        with intercepting(self.server.port, b"UNLINK", lambda: run_lines(client, *writes)) as url:
+            report = json.loads(self.doctor(moment, "--exact", "--json", url=url, status=1).stdout)
+        written = dict.fromkeys(["changed", "deleted", "ttl", "large"], "written-meanwhile")
+        self.assertEqual(reasons(report), written | {"surplus": "deleted"})
+        self.doctor(moment, "--exact")
+        self.assertEqual(client.mget("changed", "deleted"), [b"100", b"100"])
 
     def test_exact_keeps_to_its_database_and_needs_scan(self) -> None:
         client, other = self.start(), self.connect(db=5)
@@ -106,7 +123,7 @@ class Results(Case):
         run_lines(client, "FT.CREATE logins PREFIX 1 login: SCHEMA user TAG", "CHANGES CREATE audit PREFIX login:", "HSET login:a user ann")
         for options in (["--before-flush"], SKIP):
             run_lines(client, "XGROUP CREATE audit warehouse 0", "XGROUP CREATE audit done $", "FLUSHALL")
-            report = self.predicted(*options)
+            report = self.predicted(*options, status=1)
             self.assertEqual(report["into"]["indexes"], ["logins"])
             self.assertRegex(report["warnings"][-1], "change stream audit .*: warehouse$")
             self.assertEqual(client.ft("logins").search("@user:{ann}").total, 1)

@@ -61,7 +61,8 @@ pub(crate) fn restore(
     let mut restorer = Restorer::new(plan, named);
     let result = surplus::check_can_delete(state, selection, &mut restorer)
         .and_then(|()| keys(state, &mut restorer))
-        .and_then(|()| check_result(state, selection, &mut restorer));
+        .and_then(|()| check_result(state, selection, &mut restorer))
+        .and_then(|()| verify(state, selection, &mut restorer));
     restorer.finish(result)
 }
 
@@ -95,6 +96,34 @@ fn check_result(
     Ok(())
 }
 
+/// Reads the keys of `--exact` back. They return one by one, so a transaction that has run meanwhile
+/// may have lost one half. Its other half then shows as a change.
+fn verify(
+    state: &mut Rebuilt<'_>,
+    selection: &Selection,
+    restorer: &mut Restorer<'_>,
+) -> Result<(), DoctorError> {
+    let Restorer { plan, tally, .. } = restorer;
+    let is_exact = plan.on_surplus == Some(OnSurplus::Delete) && !plan.is_dry_run;
+    if !is_exact || tally.stopped.is_some() || tally.refused > 0 {
+        return Ok(());
+    }
+    // The keys that this pass skips have been counted already.
+    let counted = (tally.expired, tally.other_databases);
+    let result = put_selected(state, selection, &OnExisting::Verify, restorer);
+    restorer.flush();
+    let tally = &mut restorer.tally;
+    (tally.expired, tally.other_databases) = counted;
+    if tally.unverified > 0 {
+        let count = tally.unverified;
+        let warning = format!(
+            "{count} keys cannot be read back, so a write to them during the restore would not show"
+        );
+        tally.warnings.push(warning);
+    }
+    result
+}
+
 /// Gives the selected keys of a state to a restorer.
 pub(crate) fn put_selected(
     state: &mut Rebuilt<'_>,
@@ -109,6 +138,7 @@ pub(crate) fn put_selected(
         part.for_each_stored(&mut |key| {
             if selection.wants_stored(&key) {
                 let on_existing = match part.is_change_stream(key.database(), key.name()) {
+                    true if matches!(on_existing, OnExisting::Verify) => return progress.at(seen),
                     true => OnExisting::Skip,
                     false => on_existing.clone(),
                 };

@@ -29,6 +29,8 @@ pub(crate) enum Reason {
     /// With the server's error.
     Refused(String),
     ChangedMeanwhile,
+    /// It no longer had its restored value at the end of `--exact`.
+    WrittenMeanwhile,
     Outlived,
     CreatedSince,
     Deleted,
@@ -58,6 +60,7 @@ impl fmt::Display for Reason {
                 f,
                 "left alone: it has changes that are not in this log yet; pause its writers and run the command again"
             ),
+            Self::WrittenMeanwhile => write!(f, "changed again before the restore had ended"),
             Self::Outlived => write!(f, "left alone: without the flush it would have expired"),
             Self::CreatedSince => write!(f, "kept, but the restored state does not have it"),
             Self::Deleted => write!(f, "deleted, because the restored state does not have it"),

@@ -103,6 +103,7 @@ fn name_stream(restorer: &mut Restorer<'_>, database: u64, name: &[u8], groups: 
         "the old entries and groups of the change stream {} (db {database}) are still gone, and only --output restores them",
         printable(name)
     );
+    restorer.tally.lost_groups += groups.len() as u64;
     restorer.tally.warnings.push(match groups {
         [] => gone,
         _ => format!(

@@ -10,6 +10,7 @@ use holdfast_formats::rdb::{Compression, DumpWriter, FileVersion};
 use super::memory::{Memory, PIPELINE_BYTES};
 use super::named::{Named, Reason};
 use super::tally::Tally;
+use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::report::printable;
@@ -24,6 +25,8 @@ use crate::ops::live::server::{CLOSED, Endpoint, Reply};
 
 /// A pipeline is sent when it has this many keys.
 const PIPELINE_KEYS: usize = 1000;
+/// A key that expires within this time is not verified.
+const CLOCK_SKEW_MS_MAX: i64 = 2000;
 /// The start of the reply to a dry run's RESTORE that has passed all other checks.
 const INVALID_PAYLOAD: &str = "ERR DUMP payload version";
 
@@ -62,6 +65,8 @@ pub(crate) enum OnExisting {
     /// Keep it without a comparison: it is a change stream, which the server fills.
     Skip,
     Replace,
+    /// Write nothing, and name the key unless the server has it as restored.
+    Verify,
     /// Write only if the server has exactly this: a key, or none.
     Expect(Option<Box<Key>>),
 }
@@ -79,6 +84,26 @@ impl Job {
             on_existing: &self.on_existing,
         }
     }
+
+    fn is_excused_by_expiry(&self, found: &Found) -> bool {
+        let differs = matches!(found, Found::Absent | Found::Compared { is_same: false });
+        if !differs || !matches!(self.on_existing, OnExisting::Verify) {
+            return false;
+        }
+        let fields = match &self.key.value {
+            Value::Hash(fields) => &fields[..],
+            _ => &[],
+        };
+        let of_fields = fields
+            .iter()
+            .filter_map(|it| it.expires_at_ms?.try_into().ok());
+        expires_soon(of_fields.chain(self.key.expires_at_ms).min())
+    }
+}
+
+/// Whether the server may have expired a key or a field already, by a clock that is ahead of ours.
+fn expires_soon(at_ms: Option<i64>) -> bool {
+    at_ms.is_some_and(|at_ms| at_ms <= now_ms() + CLOCK_SKEW_MS_MAX)
 }
 
 /// A key to restore, without its value.
@@ -132,7 +157,9 @@ impl Found {
             (Live::Unknown(error), _) => return Self::Unknown(error.clone()),
             (Live::Absent, _) if expected.is_none() => return Self::Absent,
             (Live::Absent, _) => false,
-            (Live::Present(live), OnExisting::Keep | OnExisting::Replace) => is_restored(&live.key),
+            (Live::Present(live), OnExisting::Keep | OnExisting::Replace | OnExisting::Verify) => {
+                is_restored(&live.key)
+            }
             (Live::Present(live), _) => expected.is_some_and(|key| is_same(&key, &live.key)),
         };
         Self::Compared { is_same }
@@ -251,7 +278,7 @@ impl<'p> Restorer<'p> {
         let (mut writes, mut fits) = (Vec::new(), Ok(()));
         for (job, live) in jobs.iter().zip(&found) {
             let found = Found::of(&job.on_existing, live, |live| is_same(&job.key, live));
-            if !self.needs_write(job.subject(), &found) {
+            if job.is_excused_by_expiry(&found) || !self.needs_write(job.subject(), &found) {
                 continue;
             }
             let old_bytes = match live {
@@ -290,6 +317,11 @@ impl<'p> Restorer<'p> {
     /// If not, the key is counted here.
     fn needs_write(&mut self, key: Subject<'_>, found: &Found) -> bool {
         match (key.on_existing, found) {
+            (OnExisting::Verify, Found::Compared { is_same: true }) => {}
+            (OnExisting::Verify, Found::Unreadable(_) | Found::Unknown(_)) => {
+                self.tally.unverified += 1
+            }
+            (OnExisting::Verify, _) => self.note(key, Reason::WrittenMeanwhile),
             (OnExisting::Replace, _)
             | (_, Found::Absent)
             | (OnExisting::Keep, Found::Unknown(_))

@@ -9,6 +9,8 @@ use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
 use crate::base::report::printable;
 
+const WRITERS_REMEDY: &str = "keys were CHANGED during the restore, so the result is not exact; pause all writers and run the command again";
+
 /// A key that the server refused.
 #[derive(Debug, Serialize)]
 pub(crate) struct Refusal {
@@ -48,6 +50,14 @@ pub(crate) struct Tally {
     pub(crate) refusals: Vec<Refusal>,
     /// Keys that `--skip-flush` could not repair.
     pub(crate) unrepaired: u64,
+    /// Keys that had changed again when `--exact` verified them.
+    pub(crate) written_meanwhile: u64,
+    /// Keys that `--exact` could not read back.
+    #[serde(skip)]
+    pub(crate) unverified: u64,
+    /// Consumer groups whose unread or pending changes stay gone.
+    #[serde(skip)]
+    pub(crate) lost_groups: u64,
     /// Any keys that the server evicted meanwhile.
     pub(crate) evicted: u64,
     pub(crate) surplus: Surplus,
@@ -81,6 +91,7 @@ impl Tally {
             Reason::WrittenUnread(_) => self.restored += 1,
             Reason::Replaced => self.replaced += 1,
             Reason::CreatedSince => self.surplus.kept += 1,
+            Reason::WrittenMeanwhile => self.written_meanwhile += 1,
             Reason::Deleted => self.surplus.deleted += 1,
             Reason::UndoneOnce => self.surplus.once_records += 1,
             Reason::Refused(error) => {
@@ -111,7 +122,8 @@ impl Tally {
 
     pub(crate) const fn outcome(&self) -> Outcome {
         let lost = if self.undoes_flush { self.differing } else { 0 };
-        match (&self.stopped, self.refused + self.unrepaired + lost) {
+        let wrong = self.refused + self.unrepaired + self.written_meanwhile + self.lost_groups;
+        match (&self.stopped, wrong + lost) {
             (Some(_), _) => Outcome::NothingDone,
             (None, 0) => Outcome::Good,
             (None, _) => Outcome::Damaged,
@@ -153,6 +165,7 @@ impl Tally {
                 format!("search indexes {were} created: {}", self.indexes.join(", ")),
             ),
             (self.unrepaired, "keys CANNOT BE REPAIRED".to_owned()),
+            (self.written_meanwhile, WRITERS_REMEDY.to_owned()),
             (
                 self.expired,
                 format!("keys {were} skipped because their TTL has run out"),

@@ -8,7 +8,7 @@ use holdfast_engine::pieces::{Step, Upload};
 use holdfast_engine::value::ValueRef;
 use holdfast_formats::parse_i64;
 
-use super::{Found, INVALID_PAYLOAD, OnExisting, Restorer, Subject, cause_of};
+use super::{Found, INVALID_PAYLOAD, OnExisting, Restorer, Subject, cause_of, expires_soon};
 use crate::base::clock::now_ms;
 use crate::model::stored::LargeKey;
 use crate::ops::live::keys::{self, Live};
@@ -34,6 +34,18 @@ impl Restorer<'_> {
             .any(|at| at <= now_ms())
         {
             return self.note_expired(on_existing);
+        }
+        let first_field_ms = match entry.value() {
+            ValueRef::Hash(hash) => hash.first_deadline(),
+            _ => None,
+        };
+        let first_ms = entry
+            .expires_at_ms()
+            .into_iter()
+            .chain(first_field_ms)
+            .min();
+        if matches!(on_existing, OnExisting::Verify) && expires_soon(first_ms) {
+            return;
         }
         self.flush();
         if self.tally.stopped.is_some() {
@@ -103,7 +115,7 @@ impl Restorer<'_> {
         let exists = keys::exists(&self.send(subject.name, &[b"EXISTS", subject.name]));
         let is_same = match subject.on_existing {
             OnExisting::Skip if exists => Some(false),
-            OnExisting::Keep | OnExisting::Replace if exists => {
+            OnExisting::Keep | OnExisting::Replace | OnExisting::Verify if exists => {
                 ranges::is_same(&mut self.nodes, self.database, key)
             }
             _ => None,
