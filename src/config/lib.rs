@@ -243,6 +243,10 @@ pub struct Config {
     pub snapshot_rate_bytes_max: u64,
     /// `holdfast-snapshot-generations`.
     pub snapshot_generations: usize,
+    /// `holdfast-disk-check-seconds`; zero for never.
+    pub disk_check_period: Duration,
+    /// `holdfast-disk-check-rate-limit`, in bytes per second; 0 means no limit.
+    pub disk_check_rate_bytes_max: u64,
     /// `dbfilename`.
     pub dump_file: String,
     /// Thresholds of the compact encodings. The hash seed in it is unused: the node's identity has the real one.
@@ -398,6 +402,8 @@ impl Config {
             snapshot_log_seconds: 0,
             snapshot_rate_bytes_max: 0,
             snapshot_generations: 1,
+            disk_check_period: Duration::ZERO,
+            disk_check_rate_bytes_max: 0,
             dump_file: String::new(),
             rdb_compression: false,
             encodings: Encodings::default(),

@@ -6,7 +6,7 @@
 //! | `events` | applies Raft's events and releases held replies |
 //! | `load`, `snapshot` | load snapshots; take them |
 //! | `reload`, `candidacy` | replace the keyspace of a running node; let another node lead meanwhile |
-//! | `log_check` | checks the log segments that startup has skipped |
+//! | `disk_check` | finds and repairs damage in the snapshots, the log and the history |
 //! | `history` | starts the history's thread; purges the history |
 //! | `expiry`, `eviction` | remove keys by TTL; by `maxmemory` |
 //! | `defrag` | defragments memory |
@@ -18,13 +18,13 @@ pub(crate) mod admin;
 pub(crate) mod candidacy;
 pub(crate) mod commit;
 pub(crate) mod defrag;
+pub(crate) mod disk_check;
 pub(crate) mod events;
 pub mod eviction;
 pub(crate) mod expiry;
 pub(crate) mod history;
 pub(crate) mod indexing;
 pub(crate) mod load;
-pub(crate) mod log_check;
 mod reload;
 pub(crate) mod snapshot;
 pub(crate) mod timed;

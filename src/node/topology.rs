@@ -57,6 +57,8 @@ pub(crate) struct TopologyCache {
     pub(crate) promoted_at: Option<Instant>,
     /// The room for the log on this disk.
     pub(crate) log_space: LogSpace,
+    /// What the checks of this disk have found.
+    pub(crate) disk_checks: DiskChecks,
     /// The batch that tells change streams of a recovery, until it has committed.
     pub(crate) recovery_seq: Option<u64>,
     /// Whether the data directory has the marker `rewound`.
@@ -67,6 +69,18 @@ pub(crate) struct TopologyCache {
     pub(crate) journal: Journal,
     /// The last leader that this node has known.
     pub(crate) last_leader: Option<u64>,
+}
+
+/// The results of `tasks::disk_check` since the process started.
+#[derive(Debug, Default)]
+pub(crate) struct DiskChecks {
+    /// The checks of all files that have ended.
+    pub(crate) ended_count: u64,
+    /// When the last one did, in Unix milliseconds.
+    pub(crate) last_ended_ms: Option<i64>,
+    /// How often a file was found damaged.
+    pub(crate) damaged_count: u64,
+    pub(crate) last_damage: Option<String>,
 }
 
 /// Which port of a node is reported to a client. It is the TLS port if the client uses TLS, as in

@@ -107,6 +107,8 @@ pub struct Snapshots {
     waiting: Vec<(u64, AfterSave)>,
     /// The snapshots that this process has verified or loaded, oldest first.
     generations: VecDeque<Generation>,
+    /// Those that have been found damaged since the last one was published.
+    damaged: Vec<u64>,
     /// The log that the last loaded snapshot belongs to.
     loaded_log_id: Option<[u8; 16]>,
     /// The size of the newest snapshot.
@@ -145,6 +147,7 @@ impl Default for Snapshots {
             backup: None,
             waiting: Vec::new(),
             generations: VecDeque::new(),
+            damaged: Vec::new(),
             loaded_log_id: None,
             last_size: None,
             log_start: Lsn(0),
@@ -218,6 +221,11 @@ impl Snapshots {
         self.generations.back().map(|newest| newest.index)
     }
 
+    /// Records that a snapshot is damaged, so that it does not displace an intact one.
+    pub(crate) fn note_damage(&mut self, index: u64) {
+        self.damaged.push(index);
+    }
+
     /// Whether the process exits once a snapshot has succeeded.
     pub(crate) fn delays_shutdown(&self) -> bool {
         let mut waiting = self.waiting.iter();
@@ -254,8 +262,9 @@ impl Snapshots {
             return None;
         }
         // If nothing was logged since the previous snapshot, this one has replaced its file.
+        let damaged = std::mem::take(&mut self.damaged);
         self.generations
-            .retain(|known| known.index < generation.index);
+            .retain(|known| known.index < generation.index && !damaged.contains(&known.index));
         self.generations.push_back(generation);
         while self.generations.len() > kept.max(1) {
             self.generations.pop_front();

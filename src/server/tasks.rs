@@ -16,7 +16,7 @@ use crate::node::core::Shared;
 use crate::node::exec::scripts::suspended;
 use crate::node::tasks::load::StartupLoad;
 use crate::node::tasks::{
-    admin, candidacy, commit, defrag, events, eviction, expiry, history, indexing, log_check,
+    admin, candidacy, commit, defrag, disk_check, events, eviction, expiry, history, indexing,
     snapshot, timed, wait,
 };
 use crate::node::{files, routing, sharding};
@@ -78,6 +78,6 @@ pub(super) fn spawn_node_tasks(
     timed::spawn(shared, "snapshot", snapshot::run_results);
     timed::spawn(shared, "busy-script", suspended::run);
     timed::spawn(shared, "history", history::run_purges);
-    timed::spawn(shared, "log-check", log_check::run);
+    timed::spawn(shared, "log-check", disk_check::run);
     event_task
 }

@@ -10,7 +10,7 @@
 //! | `space` | the share of the disk, and how much of it goes to bases |
 //! | `forecast` | the write rate, and the space that the window needs |
 //! | `folder` | lists, adds and removes the files |
-//! | `keeper` | one round of that work; giving way on a full disk; purging |
+//! | `keeper` | one round of that work; giving way on a full disk; purging; damage |
 //! | `origin` | the time at which the log began |
 //! | `records` | the files that name the archive and record the last purge |
 
@@ -39,9 +39,10 @@ use forecast::{Forecast, Outlook};
 use keeper::Keeper;
 
 pub(crate) use folder::{LOST_PREFIX, is_own_name};
+pub(crate) use keeper::damage::Part;
 
 /// Raft's group in the log.
-const GROUP: GroupId = GroupId(0);
+pub(crate) const GROUP: GroupId = GroupId(0);
 /// The pause between two rounds of the background thread.
 const INTERVAL: Duration = Duration::from_millis(500);
 
@@ -227,6 +228,21 @@ impl History {
     /// Removes the oldest part, because a snapshot has run out of space. Returns whether there was one. Blocks.
     pub(crate) fn give_way(&self) -> bool {
         lock(&self.0.keeper).give_way()
+    }
+
+    /// The bases and archived segments that are not known to be damaged. Blocks.
+    pub(crate) fn files(&self) -> Vec<(Part, PathBuf)> {
+        lock(&self.0.keeper).files()
+    }
+
+    /// Records that no state can be restored from this part. Blocks.
+    pub(crate) fn note_damage(&self, part: Part, text: &str) {
+        allocator::exempt(|| lock(&self.0.keeper).note_damage(part, text));
+    }
+
+    /// Records that the damaged snapshot at `index` was written again or removed. Blocks.
+    pub(crate) fn note_replaced(&self, index: u64) {
+        allocator::exempt(|| lock(&self.0.keeper).note_replaced(index));
     }
 
     /// Removes the whole history, and the snapshots before `index`. Blocks.

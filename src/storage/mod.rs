@@ -11,6 +11,7 @@
 //! | `snapshot` | writes, verifies, names and reads snapshot files |
 //! | `history` | keeps base snapshots and archived segments within their limits |
 //! | `export` | rewrites a snapshot for another server |
+//! | `reread` | finds damage in the stored files of a running node |
 
 pub(crate) mod clock_file;
 pub(crate) mod data_files;
@@ -21,4 +22,5 @@ pub mod identity;
 pub(crate) mod links;
 pub(crate) mod marker;
 pub(crate) mod newer;
+pub(crate) mod reread;
 pub mod snapshot;

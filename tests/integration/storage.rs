@@ -2,6 +2,7 @@
 
 mod accepted_loss;
 mod bgsave_cancel;
+mod disk_check;
 mod file_modes;
 mod format_level;
 mod history;

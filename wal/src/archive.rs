@@ -6,7 +6,7 @@
 //! Without such entries the name is `<sequence>.seg.zst`. The file is one checksummed zstd frame, so `zstd -d` restores
 //! the segment exactly.
 //!
-//! `archiver` and `copy` write archives, and `control` lets the log's owner prune one. `base` names the snapshots that
+//! `archiver`, `copy` and `bad_sectors` write archives, and `control` lets the log's owner prune one. `base` names the snapshots that
 //! lie beside the segments, and `location` finds a data directory's archive. `history` reads an archive and the live
 //! log as one log. `hold` names the files that keep a state from being pruned.
 //! `cursor` follows a log that is being written, through the files that `segment_files` opens.
@@ -15,6 +15,7 @@
 //! in a required archive. Sequence numbers have no gaps, except for periods in which archiving was off.
 
 mod archiver;
+mod bad_sectors;
 mod base;
 mod control;
 mod copy;
@@ -36,6 +37,7 @@ pub use cursor::{FrameCursor, Step};
 pub use history::{History, HistoryEnd};
 pub use hold::Hold;
 pub use location::{HISTORY_DIRECTORY, PATH_FILE, of_data_directory};
+pub use segment_files::verify_archived;
 
 use crate::WalError;
 

@@ -119,6 +119,19 @@ pub enum WalError {
     OutsideLog(Lsn),
 }
 
+/// Whether a read has failed because the disk or the file system has lost the data, and not for lack of a resource.
+pub fn is_media_error(error: &io::Error) -> bool {
+    use rustix::io::Errno;
+    let codes = [
+        Errno::IO,
+        Errno::BADMSG,
+        Errno::ILSEQ,
+        Errno::NODATA,
+        Errno::UCLEAN,
+    ];
+    Errno::from_io_error(error).is_some_and(|code| codes.contains(&code))
+}
+
 impl WalError {
     /// Wraps an I/O error with the action and the file.
     pub(crate) fn io(action: &'static str, file: impl Into<String>, source: io::Error) -> Self {

@@ -18,6 +18,7 @@
 //! | `newer` | recognizes segment files of a newer format |
 //! | `archive` | compressed copies of purged segments |
 //! | `scrub` | erases old frames from live and spare segments |
+//! | `reread`, `rotation` | find damage in a running log; leave a damaged segment |
 //! | `storage` | the disk as a trait, with real and simulated implementations |
 //! | `durable` | durable writes of other files, for the crates above |
 //! | `busy_poll`, `kernel`, `uncached` | latency tuning: adaptive spinning, scheduling, the page cache |
@@ -43,6 +44,8 @@ mod reader;
 mod record;
 mod recovery;
 mod replay;
+mod reread;
+mod rotation;
 mod salvage;
 pub mod scan;
 mod scrub;
@@ -62,11 +65,13 @@ pub use busy_poll::BusyPoll;
 #[doc(hidden)]
 pub use busy_poll::BusyPoll as Lookout;
 pub use durations::Durations;
-pub use error::WalError;
+pub use error::{WalError, is_media_error};
 pub use frame::{Chain, Fault, FrameHeader};
 pub use newer::newer_segment_version;
 pub use options::{Create, Failure, OnDamage, WalOptions};
 pub use record::{Checkpoint, PAYLOAD_BYTES_MAX, Record};
+pub use reread::Damage;
+pub use rotation::Rotation;
 pub use salvage::Salvage;
 pub use scrub::{Scrub, ScrubStage};
 pub use segment::{SegmentHeader, is_unfinished_name};

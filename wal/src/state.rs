@@ -73,8 +73,10 @@ pub(crate) struct State {
     pub(crate) queue: Vec<Queued>,
     pub(crate) next_ticket: u64,
     pub(crate) hints: BTreeSet<GroupId>,
-    /// A scrub wants the log to begin with this segment or a later one; 0 if there is none.
+    /// A scrub or a rotation wants the log to begin with this segment or a later one; 0 if there is none.
     pub(crate) scrub_before: u64,
+    /// What the scrub and the rotation each want. The later segment counts.
+    wanted_before: (u64, u64),
     pub(crate) phase: Phase,
     pub(crate) writer_waits: bool,
     /// See [`crate::Wal::allow_busy_poll`].
@@ -104,6 +106,7 @@ impl Shared {
             next_ticket: 1,
             hints: BTreeSet::new(),
             scrub_before: 0,
+            wanted_before: (0, 0),
             phase: Phase::Open,
             writer_waits: false,
             may_busy_poll: false,
@@ -150,10 +153,19 @@ impl Shared {
         }
     }
 
-    /// Sets `scrub_before`, and wakes the writer.
+    /// Sets the scrub's part of `scrub_before`, and wakes the writer.
     pub(crate) fn set_scrub_before(&self, sequence: u64) {
         let mut state = self.lock();
-        state.scrub_before = sequence;
+        state.wanted_before.0 = sequence;
+        state.scrub_before = sequence.max(state.wanted_before.1);
+        self.wake(state);
+    }
+
+    /// The same for a rotation.
+    pub(crate) fn set_rotate_before(&self, sequence: u64) {
+        let mut state = self.lock();
+        state.wanted_before.1 = sequence;
+        state.scrub_before = sequence.max(state.wanted_before.0);
         self.wake(state);
     }
 

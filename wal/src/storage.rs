@@ -80,4 +80,6 @@ pub trait SegmentFile: Send + Sync {
     }
     /// A hint that this range will be read soon; may do nothing.
     fn will_read(&self, _offset: u64, _bytes: u64) {}
+    /// A hint that the next read of this range should come from the disk; may do nothing.
+    fn uncache(&self, _offset: u64, _bytes: u64) {}
 }

@@ -23,8 +23,8 @@ use crate::state::{Op, Phase, Shared};
 use crate::storage::{FileStorage, Storage};
 use crate::writer::Writer;
 use crate::{
-    Bounds, Entry, Failure, GroupId, LogPosition, Lsn, Method, Recovery, Scrub, Shortage, Space,
-    Synced, WalError, WalOptions, WalStats, reader, writer,
+    Bounds, Damage, Entry, Failure, GroupId, LogPosition, Lsn, Method, Recovery, Rotation, Scrub,
+    Shortage, Space, Synced, WalError, WalOptions, WalStats, reader, reread, writer,
 };
 
 /// The maximum size of a state or hint. Every segment repeats them.
@@ -452,6 +452,16 @@ impl Wal {
     /// the log keeps working.
     pub fn check_skipped(&self) -> Result<bool, WalError> {
         self.inner.skipped.step(&self.inner.shared)
+    }
+
+    /// Verifies the durable frames on the disk, and returns the last damage. `pace` gets the bytes read, and may sleep.
+    pub fn reread(&self, group: GroupId, pace: &mut dyn FnMut(u64)) -> Option<Damage> {
+        reread::live(&self.inner.shared, &self.inner.log_id, group, pace)
+    }
+
+    /// Makes the log continue in a segment after this one, unless it does already. Only one rotation may run at a time.
+    pub fn leave_segment(&self, sequence: u64) -> Rotation {
+        Rotation::start(Arc::clone(&self.inner.shared), sequence)
     }
 
     /// Keeps the entries from `index` on in memory, beyond [`WalOptions::tail_bytes_max`], and releases the earlier ones.

@@ -48,6 +48,7 @@ pub(crate) struct Shared {
     pub(crate) quorum_followers: QuorumFollowers,
     pub(crate) announced_commit: AnnouncedCommit,
     pub(crate) peer_disks: PeerDisks,
+    pub(crate) snapshot_suspected: Arc<tokio::sync::Notify>,
     pub(crate) proposals_count_max: usize,
     pub(crate) lease: Lease,
     pub(crate) leader_contact: LeaderContact,
@@ -306,6 +307,12 @@ impl Raft {
     pub fn purge_despite_laggards(&self, index: u64) {
         self.snapshot_taken(index, None);
         drop(self.shared.control.send(Control::Purge(index)));
+    }
+
+    /// Waits until a transfer has failed in a way that a damaged snapshot would explain. Only one
+    /// task may wait.
+    pub async fn snapshot_suspected(&self) {
+        self.shared.snapshot_suspected.notified().await;
     }
 
     /// The log, for work on its files: archiving and scrubbing. Entries go through this handle only.

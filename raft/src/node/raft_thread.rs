@@ -25,7 +25,7 @@ use crate::node::timers::Timers;
 use crate::node::watcher::watch;
 use crate::state::leader_contact::LeaderContact;
 use crate::state::leadership::{self, Leadership};
-use crate::storage::log_store::LogStore;
+use crate::storage::log_store::{GROUP, LogStore};
 use crate::storage::state_machine::{Delivered, OpenRaft, StateMachine};
 use crate::transport::LocalNode;
 use crate::transport::admission::Admission;
@@ -35,7 +35,7 @@ use crate::transport::pending_handshakes::PendingHandshakes;
 use crate::transport::probe::{self, Probed, SentinelPorts};
 use crate::transport::server::Service;
 use crate::transport::shards;
-use crate::types::error::{fatal, log_failed};
+use crate::types::error::fatal;
 use crate::types::{ElectionTimeout, LogId, TypeConfig};
 use crate::{Node, Options, RaftError};
 
@@ -77,6 +77,13 @@ pub(crate) struct Parts {
     pub(crate) outbox: Arc<Outbox>,
     pub(crate) change_lock: ChangeLock,
     pub(crate) control: mpsc::UnboundedReceiver<Control>,
+}
+
+impl Parts {
+    /// A clone of some state of the transport, or else its default.
+    pub(crate) fn shared<T: Clone + Default>(&self, of: impl Fn(&LocalNode) -> &T) -> T {
+        self.local.as_ref().map(of).cloned().unwrap_or_default()
+    }
 }
 
 /// How often a member checks the log's free space.
@@ -368,19 +375,10 @@ async fn note_snapshot(raft: &OpenRaft, parts: &Parts, index: u64, purge_through
         tracing::debug!(index, "ignoring a superseded snapshot");
         return;
     }
-    let log_id = match parts.delivered.end_of_snapshot(index) {
-        Some(log_id) => log_id,
-        None => match parts.store.read(index, index.saturating_add(1), 1) {
-            Ok(entries) => match entries.first() {
-                Some(entry) => entry.log_id,
-                None => return,
-            },
-            Err(error) => {
-                return parts
-                    .leadership
-                    .failed(log_failed("reading the last entry of a snapshot", error));
-            }
-        },
+    // The entry is not read: the snapshot may be replacing a damaged part of the log.
+    let logged = || Some(LogId::new(parts.wal.term_at(GROUP, index)?.into(), index));
+    let Some(log_id) = parts.delivered.end_of_snapshot(index).or_else(logged) else {
+        return;
     };
     parts.delivered.set_snapshot(log_id);
     if let Err(error) = register_snapshot(raft, log_id, purge_through).await {

@@ -78,6 +78,7 @@ pub(crate) struct HandleParts {
     quorum_followers: QuorumFollowers,
     announced_commit: AnnouncedCommit,
     peer_disks: PeerDisks,
+    snapshot_suspected: Arc<tokio::sync::Notify>,
     proposals_count_max: usize,
     lease: Lease,
     leader_contact: LeaderContact,
@@ -103,6 +104,7 @@ impl HandleParts {
             quorum_followers: self.quorum_followers,
             announced_commit: self.announced_commit,
             peer_disks: self.peer_disks,
+            snapshot_suspected: self.snapshot_suspected,
             proposals_count_max: self.proposals_count_max,
             lease: self.lease,
             leader_contact: self.leader_contact,
@@ -200,6 +202,7 @@ pub(crate) fn prepare(
         quorum_followers,
         announced_commit,
         peer_disks,
+        snapshot_suspected: parts.shared(|local| &local.snapshot_suspected),
         proposals_count_max: options.proposals_count_max,
         lease,
         leader_contact,
@@ -301,6 +304,7 @@ fn local_node_of(
         election_timeout,
         vote_gate: VoteGate::new(delay),
         link_pool: LinkPool::default(),
+        snapshot_suspected: Arc::default(),
     }))
 }
 

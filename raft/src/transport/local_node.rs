@@ -44,6 +44,8 @@ pub(crate) struct LocalNode {
     pub(crate) election_timeout: ElectionTimeout,
     pub(crate) vote_gate: VoteGate,
     pub(crate) link_pool: LinkPool,
+    /// Notified when this node's snapshot could not be read, or was rejected by its receiver.
+    pub(crate) snapshot_suspected: Arc<tokio::sync::Notify>,
 }
 
 impl std::fmt::Debug for LocalNode {

@@ -107,9 +107,9 @@ pub(crate) async fn send(
     let position = state_machine::position_of(&snapshot.meta)
         .ok_or_else(|| malformed("a snapshot without a position"))?;
     let path = (local.options.snapshots.path)(&local.options.dir, position.index);
-    local
-        .check_snapshot_position(path.clone(), position.clone())
-        .await?;
+    let suspect = |_: &io::Error| local.snapshot_suspected.notify_one();
+    let checked = local.check_snapshot_position(path.clone(), position.clone());
+    checked.await.inspect_err(suspect)?;
     let (mut file, size, written_ns) = run_blocking(move || open(&path)).await?;
     let offer = Offer {
         term: vote.leader_id.term,
@@ -141,7 +141,8 @@ pub(crate) async fn send(
         rate.min(PART_BYTES)
     };
     while at < size {
-        let (part, back) = run_blocking(move || read_part(file, at, part_bytes)).await?;
+        let read = run_blocking(move || read_part(file, at, part_bytes)).await;
+        let (part, back) = read.inspect_err(suspect)?;
         file = back;
         if part.is_empty() {
             return Err(io::Error::new(
@@ -155,8 +156,8 @@ pub(crate) async fn send(
         pace(began, at - first, rate).await;
     }
     link.push(kind::SNAPSHOT_END, at, |_| {})?;
-    let installed = answer(link, kind::SNAPSHOT_INSTALLED, silence_max).await?;
-    message::take_vote_alone(installed, &vote)
+    let installed = answer(link, kind::SNAPSHOT_INSTALLED, silence_max).await;
+    message::take_vote_alone(installed.inspect_err(suspect)?, &vote)
 }
 
 fn open(path: &Path) -> io::Result<(File, u64, u64)> {

@@ -85,6 +85,7 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     text.line("module_fork_last_cow_size", 0);
     log_as_aof(&core.group, text);
     snapshots(&core.group, text);
+    disk_checks(core, text);
     transfers(core.jobs.queue(), text);
     if is_loading {
         loading(core, text);
@@ -116,6 +117,18 @@ fn log_as_aof(group: &RaftGroup, text: &mut Text) {
 fn log_bytes_since_snapshot(group: &RaftGroup) -> u64 {
     let saved = group.snapshots().facts.log_bytes_saved;
     snapshots::log_written_bytes(group).saturating_sub(saved)
+}
+
+fn disk_checks(core: &Core, text: &mut Text) {
+    let checks = &core.process.topology().disk_checks;
+    let damage = checks.last_damage.as_deref().unwrap_or_default();
+    text.line("disk_checks", checks.ended_count);
+    text.line(
+        "disk_check_last_time_ms",
+        checks.last_ended_ms.unwrap_or(-1),
+    );
+    text.line("disk_check_damaged_files", checks.damaged_count);
+    text.line("disk_check_last_damage", damage);
 }
 
 /// Holdfast's own fields on snapshots and the Raft log.

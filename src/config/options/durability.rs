@@ -107,6 +107,20 @@ pub(super) const OPTIONS: &[Row] = &[
             Ok(())
         },
     ),
+    integer("holdfast-disk-check-seconds", 0, INT_MAX, "86400").sets(
+        "Seconds between the starts of two background checks of the snapshots, the log and the history; 0 disables them.",
+        |config, value| {
+            config.disk_check_period = Duration::from_secs(value.unsigned(u64::MAX));
+            Ok(())
+        },
+    ),
+    memory("holdfast-disk-check-rate-limit", 0, LONG_MAX, "8mb").sets(
+        "Maximum bytes per second that the background check reads; 0 means no limit.",
+        |config, value| {
+            config.disk_check_rate_bytes_max = value.unsigned(u64::MAX);
+            Ok(())
+        },
+    ),
     yes_no("stop-writes-on-bgsave-error", "yes")
         .only("no", "Writes continue after a failed snapshot, because the log keeps them."),
     yes_no("rdbcompression", "yes").sets(

@@ -75,8 +75,12 @@ pub(crate) fn reserve(group: &mut RaftGroup, dir: &Path, now: DataSize) {
 /// Deletes everything but the newest snapshot and the log after it, which are all that a restart
 /// needs.
 pub(super) fn keep_newest_only(group: &mut RaftGroup, dir: &Path) {
-    let generations = &mut group.snapshots.generations;
-    if generations.len() < 2 {
+    let (generations, damaged) = (&mut group.snapshots.generations, &group.snapshots.damaged);
+    if generations.len() < 2
+        || generations
+            .back()
+            .is_some_and(|it| damaged.contains(&it.index))
+    {
         return;
     }
     generations.drain(..generations.len() - 1);

@@ -3,7 +3,7 @@
 //! | name | meaning |
 //! |---|---|
 //! | `bases-since-<sequence>` | earlier segments were archived by a release that wrote no bases |
-//! | `gap-<index>` | the log continued from a snapshot at this index |
+//! | `gap-<index>` | the log continued from a snapshot at this index, or is damaged before it |
 //! | `hold-<index>`, `hold-<index>-<time>` | a restore asks to keep this state; the node has agreed |
 //!
 //! A base has its final name only once it is complete. It is removed before its segments, so a crash leaves no base
@@ -126,7 +126,7 @@ impl Folder {
         Ok(())
     }
 
-    /// Records that the log continued from a snapshot. Only the last such gap is kept.
+    /// Records that the log continued from a snapshot, or is damaged. Only the last such gap is kept.
     pub(super) fn note_gap(&mut self, index: u64) -> io::Result<()> {
         if self.catalog.gaps.last() < Some(&index) {
             self.mark(GAP, index)?;

@@ -3,6 +3,7 @@
 //! Each round works from what is on disk, so it also completes whatever a crash interrupted. A failure here never
 //! stops the node: it is logged, shown in INFO, and tried again.
 
+pub(super) mod damage;
 mod holds;
 mod reconcile;
 mod status;
@@ -50,8 +51,9 @@ pub(super) struct Keeper {
     live: Extent,
     /// The usable snapshots at the start of the round, oldest first.
     snapshots: Vec<Candidate>,
-    /// Snapshots that the node could not start from.
+    /// Snapshots that the node could not start from, or has found damaged since.
     damaged: Vec<u64>,
+    findings: damage::Findings,
     origin: Origin,
     /// When the node started, by the monotonic and by the wall clock.
     started: (Instant, i64),
@@ -112,6 +114,7 @@ impl Keeper {
             live: Extent::default(),
             snapshots: Vec::new(),
             damaged: Vec::new(),
+            findings: damage::Findings::default(),
             origin: Origin::Unknown(None),
             started: (Instant::now(), wall_ms()),
             state: State::Off,
@@ -135,6 +138,7 @@ impl Keeper {
     fn try_update(&mut self) -> io::Result<()> {
         let limits = lock(&self.board).limits;
         self.observe()?;
+        self.note_archived_damage();
         let disk = Disk::of(&self.dir)?;
         let retention = self.retention(limits, &disk);
         self.bytes_max = retention.bytes_max;
@@ -171,7 +175,7 @@ impl Keeper {
         }
         prepared.transpose()?;
         self.control.resume();
-        if let Some(index) = self.live.resumed_after {
+        if let Some(index) = self.live.resumed_after.max(self.findings.gap_index()) {
             self.folder.note_gap(index)?;
         }
         // Prune even if no base can be added: the archive's disk may be full.

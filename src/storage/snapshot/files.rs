@@ -301,6 +301,19 @@ pub(crate) fn remove_before(dir: &Path, index: u64) -> io::Result<()> {
     removed.into_iter().try_for_each(RemovedFile::give_back)
 }
 
+/// Removes a damaged snapshot that a later one has replaced.
+///
+/// # Errors
+/// An I/O error.
+pub(crate) fn remove(dir: &Path, index: u64) -> io::Result<()> {
+    let removed = match RemovedFile::new(&path_of(dir, index)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        removed => removed?,
+    };
+    sync_directory(dir)?;
+    removed.give_back()
+}
+
 /// Removes the `dbfilename` links that release 0.1.0 set aside when this node joined or forced a cluster.
 ///
 /// # Errors

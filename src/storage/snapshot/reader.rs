@@ -228,6 +228,14 @@ pub(crate) fn check(path: &Path, mode: ReadMode) -> Result<(), InstallError> {
     read.map_err(|error| locate_damage(path, error))
 }
 
+/// Like [`check`], for `size` bytes of a stream, on the calling thread.
+///
+/// # Errors
+/// The snapshot is corrupt or incomplete.
+pub(crate) fn check_stream(stream: impl Read, size: u64) -> Result<(), InstallError> {
+    read_all(stream, size, &Encodings::default()).map(drop)
+}
+
 /// Reads a whole snapshot, and computes its streamed digest. The buffers do not count against
 /// `maxmemory`.
 fn read_all(

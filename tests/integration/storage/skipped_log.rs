@@ -65,6 +65,9 @@ fn check_damage_is_replaced(text: &[u8]) {
     eventually("there is a fallback again", || {
         client.info("rdb_saves") == 1
     });
+    eventually("the history has a gap", || {
+        client.info("history_gapless_from_index") > WRITES_COUNT
+    });
     expect(&mut client, &[("SET other 1", "OK")]);
     host.kill();
     fs::write(host.path("data/dump.rdb"), "not a snapshot").expect("written");

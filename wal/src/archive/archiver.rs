@@ -13,7 +13,7 @@ use std::time::Duration;
 use tracing::{debug, info, warn};
 
 use super::copy::{ArchivedFile, Copier};
-use super::{ArchiveStats, ArchivedSegment};
+use super::{ArchiveStats, ArchivedSegment, bad_sectors};
 use crate::segment::is_unfinished_name;
 use crate::segments::{LiveSegment, Segments};
 use crate::storage::{FileStorage, Storage};
@@ -21,7 +21,8 @@ use crate::{Method, Shortage, WalError};
 
 /// Pause after a failed attempt.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// How often an optional archive tries a segment before it leaves a gap.
+/// How often an optional archive tries a segment before it leaves a gap. From that attempt on, every archive takes zeros
+/// for bad sectors.
 const ATTEMPTS_MAX: u32 = 3;
 /// An optional archive drops its backlog if a purge finds this much still waiting.
 const BACKLOG_BYTES_MAX: u64 = 4 << 30;
@@ -51,6 +52,8 @@ struct Queue {
     /// The files of a required archive.
     kept: VecDeque<ArchivedFile>,
     error: Option<String>,
+    /// The last segment that was archived with damage, and what was wrong.
+    damage: Option<(u64, WalError)>,
     /// Failed attempts at the oldest waiting segment.
     failures_count: u32,
     /// An optional archive is switched off.
@@ -238,6 +241,10 @@ impl Archiver {
         self.lock().error.clone()
     }
 
+    pub(crate) fn damage(&self) -> Option<(u64, WalError)> {
+        self.lock().damage.clone()
+    }
+
     /// Stops the thread. Queued segments stay in the log's directory, where the next process finds them.
     pub(crate) fn close(&self) {
         self.change(|queue| queue.is_closing = true);
@@ -272,7 +279,7 @@ impl Archiver {
             let sequence = segment.header.sequence;
             if !self.lock().drops(sequence) {
                 match self.archive(&segment, &stream) {
-                    Ok(kept) => self.note(kept),
+                    Ok((kept, damage)) => self.note(kept, damage),
                     Err(error) => {
                         self.on_failure(sequence, &error);
                         continue;
@@ -303,7 +310,11 @@ impl Archiver {
         }
     }
 
-    fn archive(&self, segment: &LiveSegment, stream: &Segments) -> Result<ArchivedFile, WalError> {
+    fn archive(
+        &self,
+        segment: &Arc<LiveSegment>,
+        stream: &Segments,
+    ) -> Result<(ArchivedFile, Option<WalError>), WalError> {
         let storage = match &self.target {
             Target::Required(storage) => Arc::clone(storage),
             Target::Optional(directory) => {
@@ -320,11 +331,20 @@ impl Archiver {
             log_id: self.log_id,
             is_cancelled: &is_cancelled,
         };
-        copier.archive(segment, stream)
+        if self.lock().failures_count < ATTEMPTS_MAX - 1 {
+            return copier.archive(segment, stream);
+        }
+        copier.archive(
+            &bad_sectors::zeroed(segment),
+            &bad_sectors::all_zeroed(stream),
+        )
     }
 
-    fn note(&self, kept: ArchivedFile) {
+    fn note(&self, kept: ArchivedFile, damage: Option<WalError>) {
         let mut queue = self.lock();
+        if let Some(damage) = damage {
+            queue.damage = Some((kept.segment.sequence, damage));
+        }
         if !self.is_optional() {
             // After a crash between archiving and reuse, the segment is listed already.
             let sequence = kept.segment.sequence;

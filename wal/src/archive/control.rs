@@ -67,6 +67,11 @@ impl Control {
         self.archiver.error()
     }
 
+    /// The last segment that was archived with damage since the log was opened, and what was wrong.
+    pub fn damage(&self) -> Option<(u64, WalError)> {
+        self.archiver.damage()
+    }
+
     /// The free disk space that the log's next segment and the next snapshot need.
     pub fn needed_bytes(&self) -> u64 {
         self.preallocator.needed_bytes()

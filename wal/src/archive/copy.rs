@@ -39,14 +39,14 @@ pub(super) struct Copier<'a> {
 }
 
 impl Copier<'_> {
-    /// Archives a segment: write, sync, verify, rename, sync the directory.
+    /// Archives a segment: write, sync, verify, rename, sync the directory. Also returns its damage, if it has any.
     pub(super) fn archive(
         &self,
         segment: &LiveSegment,
         stream: &Segments,
-    ) -> Result<ArchivedFile, WalError> {
+    ) -> Result<(ArchivedFile, Option<WalError>), WalError> {
         let sequence = segment.header.sequence;
-        let indexes = self.indexes(segment, stream)?;
+        let (indexes, damage) = self.indexes(segment, stream)?;
         let kept = ArchivedSegment { sequence, indexes };
         let unfinished = unfinished_name(sequence);
         let made = self.pack(segment, &unfinished);
@@ -65,10 +65,11 @@ impl Copier<'_> {
         self.storage
             .sync_names()
             .map_err(|e| WalError::io("sync", "the archive's directory", e))?;
-        Ok(ArchivedFile {
+        let file = ArchivedFile {
             segment: kept,
             bytes,
-        })
+        };
+        Ok((file, damage))
     }
 
     fn pack(&self, segment: &LiveSegment, name: &str) -> io::Result<u64> {
@@ -106,10 +107,10 @@ impl Copier<'_> {
         &self,
         segment: &LiveSegment,
         stream: &Segments,
-    ) -> Result<Option<RangeInclusive<u64>>, WalError> {
+    ) -> Result<(Option<RangeInclusive<u64>>, Option<WalError>), WalError> {
         let mut found: Option<(GroupId, RangeInclusive<u64>)> = None;
         let Some(mut lsn) = segment.header.first_frame else {
-            return Ok(None);
+            return Ok((None, None));
         };
         while lsn < segment.end() {
             let nonce = segment.header.nonce;
@@ -122,7 +123,7 @@ impl Copier<'_> {
                 Err(fault) => {
                     let error = corrupt(segment.name(), segment.offset_of(lsn), fault);
                     warn!(%error, "ALARM: archiving a damaged log segment");
-                    break;
+                    return Ok((found.map(|(_, range)| range), Some(error)));
                 }
             };
             for raw in frame.raw_records() {
@@ -140,7 +141,7 @@ impl Copier<'_> {
             }
             lsn = Lsn(lsn.0.saturating_add(frame.header().extent()));
         }
-        Ok(found.map(|(_, range)| range))
+        Ok((found.map(|(_, range)| range), None))
     }
 }
 

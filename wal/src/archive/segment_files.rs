@@ -10,10 +10,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use super::history::Unpacking;
 use super::{ArchivedSegment, directory_of, files_in};
-use crate::WalError;
 use crate::segment::{BLOCK, SegmentHeader, file_name, newer_version, sequence_of};
-use crate::segments::LiveSegment;
+use crate::segments::{LiveSegment, Segments};
 use crate::storage::{PlainSegment, ReadableFile, SegmentFile};
+use crate::{WalError, reread};
 
 /// The places where a log's segments may be.
 pub(super) struct SegmentFiles {
@@ -150,6 +150,25 @@ impl SegmentFiles {
             form,
         }))
     }
+}
+
+/// Verifies an archived segment: its checksum, and the frames that lie within it. `pace` gets the uncompressed bytes
+/// read, and may sleep.
+///
+/// # Errors
+/// `Corrupt` or `Io`.
+pub fn verify_archived(path: &Path, pace: &mut dyn FnMut(u64)) -> Result<(), WalError> {
+    let name = || path.display().to_string();
+    let failed = |source| WalError::io("read", name(), source);
+    let packed = Arc::new(Packed::open(path).map_err(failed)?);
+    let mut block = [0; BLOCK];
+    packed.fill_from(&mut block, 0).map_err(failed)?;
+    let header = SegmentHeader::decode(&block).ok_or_else(|| reread::bad_header(name()))?;
+    let (log_id, file) = (header.log_id, Arc::clone(&packed));
+    let segment = Arc::new(LiveSegment { header, file });
+    let list = vec![Arc::clone(&segment)];
+    reread::check_segment(&Segments { list }, &segment, segment.end(), &log_id, pace)?;
+    packed.finish().map_err(failed)
 }
 
 /// No log gets as far as the highest number, and a cursor could not move past it.

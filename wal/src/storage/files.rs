@@ -271,6 +271,14 @@ impl SegmentFile for DiskFile {
         }
     }
 
+    fn uncache(&self, offset: u64, bytes: u64) {
+        if let Ok(descriptors) = self.descriptors() {
+            let end = offset.saturating_add(bytes);
+            // Only a hint: a file system may ignore it.
+            let _ = crate::uncached::forget(&descriptors.buffered, offset, end);
+        }
+    }
+
     fn will_read(&self, offset: u64, bytes: u64) {
         let Ok(descriptors) = self.descriptors() else {
             return; // the read reports the error

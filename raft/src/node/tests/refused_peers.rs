@@ -105,6 +105,7 @@ impl FakePeer {
             election_timeout: ElectionTimeout::DEFAULT,
             vote_gate: VoteGate::new(Duration::ZERO),
             link_pool: LinkPool::default(),
+            snapshot_suspected: Arc::default(),
         }
     }
 }

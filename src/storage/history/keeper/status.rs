@@ -7,7 +7,7 @@ use holdfast_config::HistoryLimits;
 use super::super::forecast::{Forecast, Outlook};
 use super::super::origin::Origin;
 use super::super::space::{Disk, Layout};
-use super::super::{Moment, State, Status, lock};
+use super::super::{Moment, Part, State, Status, lock};
 use super::{Keeper, Kind};
 
 impl Keeper {
@@ -45,6 +45,7 @@ impl Keeper {
     pub(super) fn publish(&self) {
         let catalog = &self.folder.catalog;
         let gapless_index = catalog.gapless_from(&self.live);
+        let gapless_index = gapless_index.max(self.findings.gap_index().unwrap_or(0));
         let gapless_from = self.starts().filter(|it| it.index >= gapless_index).min();
         let window_seconds = gapless_from.map_or(0, |it| self.seconds_since(it.time_ms));
         let status = Status {
@@ -60,7 +61,9 @@ impl Keeper {
             bytes: catalog.bytes(),
             base_bytes: catalog.base_bytes(),
             bytes_max: self.bytes_max,
-            error: self.error.clone().or_else(|| self.control.error()),
+            error: (self.error.clone())
+                .or_else(|| self.control.error())
+                .or_else(|| self.damage_text()),
         };
         lock(&self.board).status = status;
     }
@@ -93,6 +96,7 @@ impl Keeper {
             _ => None,
         };
         let bases = self.folder.catalog.bases.iter().map(|&(base, _)| base);
+        let bases = bases.filter(|base| !self.findings.has(Part::Base(*base)));
         let bases = bases.chain(self.snapshots.iter().map(|it| it.base));
         origin.into_iter().chain(bases.map(|base| Moment {
             index: base.index,

@@ -1,0 +1,194 @@
+//! Looks for damage on this node's disk while it serves.
+//!
+//! | When | What is read |
+//! |---|---|
+//! | Once the snapshot has loaded | The log segments that startup has skipped |
+//! | Every `holdfast-disk-check-seconds` | The snapshots, the log and the history |
+//! | After a snapshot transfer was rejected | The newest snapshot without a rate limit, and then all of that |
+//!
+//! The keyspace is in memory, so `repair` can replace whatever the next start would need.
+
+mod repair;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use holdfast_wal::{Wal, WalError};
+use tokio::sync::Notify;
+use tracing::{error, info};
+
+use crate::node::core::Shared;
+use crate::platform::{allocator, clock, simulation, thread};
+use crate::storage::history::Part;
+use crate::storage::reread::Rereader;
+use crate::storage::snapshot::{files, lower_priority};
+
+/// How long the disk is left to the clients and followers that return after a restart.
+const START_DELAY: Duration = Duration::from_secs(2);
+/// The pause after each megabyte of skipped segments, in which the log's syncs have the disk to themselves.
+const STEP_PAUSE: Duration = Duration::from_millis(10);
+/// How often the options are read, and at most how often a rejected snapshot is.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The first check comes after this fraction of the period, so that a node that restarts daily has one too.
+const FIRST_DIVISOR: u32 = 24;
+
+/// Runs until the process exits.
+pub(crate) async fn run(shared: Shared) {
+    let has_loaded = || {
+        shared
+            .borrow()
+            .group
+            .replication()
+            .applied_index()
+            .is_some()
+    };
+    loop {
+        tokio::time::sleep(START_DELAY).await;
+        if has_loaded() {
+            break;
+        }
+    }
+    let wal = shared.borrow().group.raft().wal().clone();
+    match thread::run("log-check", move || {
+        allocator::exempt(|| check_skipped(&wal))
+    })
+    .await
+    {
+        Ok(Ok(())) => {}
+        Ok(Err(damage)) => repair::skipped_log(&shared, &damage).await,
+        Err(error) => error!(%error, "cannot check the log before the snapshot"),
+    }
+    // Its files do not change while a node runs.
+    if simulation::is_running() {
+        return;
+    }
+    let (rate, is_wanted) = (Arc::default(), Notify::new());
+    tokio::join!(
+        follow_rate_limit(&shared, &rate),
+        check_periodically(&shared, &rate, &is_wanted),
+        check_rejected(&shared, &is_wanted),
+    );
+}
+
+fn check_skipped(wal: &Wal) -> Result<(), WalError> {
+    while wal.check_skipped()? {
+        if !simulation::is_running() {
+            std::thread::sleep(STEP_PAUSE);
+        }
+    }
+    Ok(())
+}
+
+/// Lets CONFIG SET reach a check that is under way.
+async fn follow_rate_limit(shared: &Shared, rate: &Arc<AtomicU64>) {
+    loop {
+        let limit = shared.borrow().config.disk_check_rate_bytes_max;
+        rate.store(limit, Ordering::Relaxed);
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn check_periodically(shared: &Shared, rate: &Arc<AtomicU64>, is_wanted: &Notify) {
+    let (mut began, mut divisor) = (Instant::now(), FIRST_DIVISOR);
+    loop {
+        let wanted = tokio::time::timeout(POLL_INTERVAL, is_wanted.notified()).await;
+        let period = shared.borrow().config.disk_check_period;
+        if period.is_zero() || wanted.is_err() && began.elapsed() < period / divisor {
+            continue;
+        }
+        (began, divisor) = (Instant::now(), 1);
+        let damaged_before = shared.borrow().process.topology().disk_checks.damaged_count;
+        check_snapshots(shared, rate).await;
+        check_log(shared, rate).await;
+        check_history(shared, rate).await;
+        let mut core = shared.borrow_mut();
+        let checks = &mut core.process.topology_mut().disk_checks;
+        checks.ended_count += 1;
+        checks.last_ended_ms = Some(clock::wall_ms());
+        let damaged_files = checks.damaged_count - damaged_before;
+        info!(damaged_files, took = ?began.elapsed(), "checked the snapshots, the log and the history");
+    }
+}
+
+/// A follower waits for the newest snapshot, so that one does not queue behind a slow check.
+async fn check_rejected(shared: &Shared, is_wanted: &Notify) {
+    let raft = shared.borrow().group.raft().clone();
+    loop {
+        raft.snapshot_suspected().await;
+        let newest = shared.borrow().group.snapshots().newest_index();
+        if let Some(index) = newest {
+            check_snapshot(shared, &Arc::default(), index).await;
+        }
+        is_wanted.notify_one();
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn check_snapshots(shared: &Shared, rate: &Arc<AtomicU64>) {
+    let dir = shared.borrow().config.dir.clone();
+    let listed = read(rate, move |_| files::list(&dir).ok()).await;
+    let mut indexes: Vec<u64> = listed.iter().flatten().map(|it| it.index).collect();
+    // Its file may be missing.
+    let newest = shared.borrow().group.snapshots().newest_index();
+    indexes.extend(newest.filter(|it| !indexes.contains(it)));
+    for index in indexes {
+        check_snapshot(shared, rate, index).await;
+    }
+}
+
+async fn check_snapshot(shared: &Shared, rate: &Arc<AtomicU64>, index: u64) {
+    let path = files::path_of(&shared.borrow().config.dir, index);
+    let found = read(rate, move |rereader| match path.try_exists() {
+        Ok(false) => Some(None),
+        _ => rereader.snapshot(&path).map(Some),
+    });
+    let is_newest = || shared.borrow().group.snapshots().newest_index() == Some(index);
+    match found.await {
+        Some(Some(fault)) => repair::snapshot(shared, index, &fault).await,
+        Some(None) if is_newest() => repair::snapshot(shared, index, "the file is missing").await,
+        Some(None) | None => {}
+    }
+}
+
+async fn check_log(shared: &Shared, rate: &Arc<AtomicU64>) {
+    let wal = shared.borrow().group.raft().wal().clone();
+    if let Some(damage) = read(rate, move |rereader| rereader.log(&wal)).await {
+        repair::log(shared, &damage).await;
+    }
+}
+
+async fn check_history(shared: &Shared, rate: &Arc<AtomicU64>) {
+    let history = shared.borrow().group.snapshots().history().cloned();
+    let files: Option<Vec<(Part, PathBuf)>> = read(rate, move |_| Some(history?.files())).await;
+    for (part, path) in files.into_iter().flatten() {
+        let found = read(rate, move |rereader| {
+            let fault = match part {
+                Part::Segment(_) => rereader.archived_segment(&path),
+                _ => rereader.snapshot(&path),
+            };
+            Some(format!("{} is damaged: {}", path.display(), fault?))
+        });
+        if let Some(damage) = found.await {
+            repair::history(shared, part, &damage).await;
+        }
+    }
+}
+
+/// Runs `work` on a thread with a low priority.
+async fn read<T: Send + 'static>(
+    rate: &Arc<AtomicU64>,
+    work: impl FnOnce(&mut Rereader) -> Option<T> + Send + 'static,
+) -> Option<T> {
+    let mut rereader = Rereader::new(Arc::clone(rate));
+    let running = thread::run("disk-check", move || {
+        lower_priority();
+        work(&mut rereader)
+    });
+    let result = running.await;
+    result.unwrap_or_else(|error| {
+        error!(%error, "cannot start the thread that checks the disk");
+        None
+    })
+}

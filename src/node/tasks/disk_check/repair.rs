@@ -1,0 +1,140 @@
+//! Reports the damage that `disk_check` has found, and replaces what the next start would need.
+//!
+//! Nothing is purged or removed before an intact snapshot covers it.
+
+use std::time::Duration;
+
+use holdfast_wal::{Damage, WalError};
+use tracing::{error, info};
+
+use crate::node::core::{Core, Shared};
+use crate::platform::thread;
+use crate::raft_group::snapshots::{self, Purpose};
+use crate::storage::history::{History, Part};
+use crate::storage::snapshot::files;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The pause before a failed snapshot is tried again.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The snapshot that has just loaded covers the skipped segments. Only the fallback to an older one is broken.
+pub(super) async fn skipped_log(shared: &Shared, damage: &WalError) {
+    let text = format!(
+        "the log before the newest snapshot is damaged: {damage}; no current data is lost, but \
+         this node cannot restore the states in that part; it is purged and another snapshot is \
+         taken; check the disk"
+    );
+    report(&mut shared.borrow_mut(), &text);
+    let newest = shared.borrow().group.snapshots().newest_index();
+    purge_log(&mut shared.borrow_mut());
+    note_in_history(shared, Part::Log(newest.unwrap_or(0)), damage.to_string()).await;
+}
+
+pub(super) async fn log(shared: &Shared, damage: &Damage) {
+    let error = &damage.error;
+    let text = format!(
+        "the log is damaged: {error}; the data in memory is intact, and a snapshot is taken to \
+         replace that part; do not restart this node before it is saved; check the disk"
+    );
+    report(&mut shared.borrow_mut(), &text);
+    let end = shared.borrow().group.raft().log_end();
+    let last_index = damage.last_index.unwrap_or(end.saturating_sub(1));
+    note_in_history(shared, Part::Log(last_index), error.to_string()).await;
+    until(shared, |core| !core.group.replication().is_log_full()).await;
+    let wal = shared.borrow().group.raft().wal().clone();
+    let rotation = wal.leave_segment(damage.sequence);
+    until(shared, |_| rotation.is_done()).await;
+    let end = shared.borrow().group.raft().log_end();
+    until(shared, |core| {
+        // A new leader may truncate the log.
+        core.group.replication().applied_end() >= end.min(core.group.raft().log_end())
+    })
+    .await;
+    save(shared).await;
+    purge_log(&mut shared.borrow_mut());
+    info!("a snapshot has replaced the damaged part of the log");
+}
+
+pub(super) async fn snapshot(shared: &Shared, index: u64, fault: &str) {
+    let dir = shared.borrow().config.dir.clone();
+    let damage = format!(
+        "{} is damaged: {fault}",
+        files::path_of(&dir, index).display()
+    );
+    let text = format!("{damage}; no data is lost, and another snapshot is taken; check the disk");
+    report(&mut shared.borrow_mut(), &text);
+    shared.borrow_mut().group.snapshots_mut().note_damage(index);
+    note_in_history(shared, Part::Snapshot(index), damage).await;
+    let newest = save(shared).await;
+    let history = shared.borrow().group.snapshots().history().cloned();
+    let removing = thread::run("disk-check", move || -> std::io::Result<()> {
+        // If nothing was logged in between, the new snapshot has taken its name.
+        if newest != Some(index) {
+            files::remove(&dir, index)?;
+        }
+        history.iter().for_each(|it| it.note_replaced(index));
+        Ok(())
+    });
+    match removing.await.flatten() {
+        Ok(()) => info!(index, "the damaged snapshot was replaced"),
+        Err(error) => error!(index, %error, "cannot remove the damaged snapshot"),
+    }
+}
+
+pub(super) async fn history(shared: &Shared, part: Part, damage: &str) {
+    let text = format!(
+        "in the history, {damage}; no current data is lost, but earlier states may have to be \
+         restored from another node or a backup; check the disk"
+    );
+    report(&mut shared.borrow_mut(), &text);
+    note_in_history(shared, part, damage.to_owned()).await;
+}
+
+fn report(core: &mut Core, text: &str) {
+    // An error may quote a key, and INFO has one line for each field.
+    let text = text.replace(char::is_control, " ");
+    error!("ALARM: {text}");
+    let topology = core.process.topology_mut();
+    topology.journal.keep_warning(&text);
+    topology.disk_checks.damaged_count += 1;
+    topology.disk_checks.last_damage = Some(text);
+}
+
+async fn note_in_history(shared: &Shared, part: Part, damage: String) {
+    let history: Option<History> = shared.borrow().group.snapshots().history().cloned();
+    let Some(history) = history else {
+        return;
+    };
+    let damage = damage.replace(char::is_control, " ");
+    let noting = thread::run("disk-check", move || history.note_damage(part, &damage));
+    if let Err(error) = noting.await {
+        error!(%error, "cannot record the damage in the history");
+    }
+}
+
+/// Purges the log through the newest snapshot, and requests another, so that there is a fallback again.
+fn purge_log(core: &mut Core) {
+    snapshots::purge_through_newest(&mut core.group);
+    snapshots::request(&mut core.group, Purpose::Save);
+}
+
+/// Takes snapshots until one has succeeded. Returns the index of the newest.
+async fn save(shared: &Shared) -> Option<u64> {
+    loop {
+        let ended_count = snapshots::request(&mut shared.borrow_mut().group, Purpose::Save);
+        until(shared, |core| {
+            core.group.snapshots().facts.ended_count >= ended_count
+        })
+        .await;
+        if shared.borrow().group.snapshots().facts.last_succeeded {
+            return shared.borrow().group.snapshots().newest_index();
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+async fn until(shared: &Shared, is_met: impl Fn(&Core) -> bool) {
+    while !is_met(&shared.borrow()) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}

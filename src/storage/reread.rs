@@ -1,0 +1,120 @@
+//! Reads stored files again from the disk, to find damage before they are needed. `node::tasks::disk_check` calls it
+//! on a thread of its own.
+//!
+//! Files are removed and replaced meanwhile. One counts as damaged only if two reads have failed and it still has its name.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use holdfast_wal::archive::verify_archived;
+use holdfast_wal::uncached::{self, ReadOnce};
+use holdfast_wal::{Damage, Wal, is_media_error};
+use tracing::warn;
+
+use crate::platform::allocator;
+use crate::storage::history::GROUP;
+use crate::storage::snapshot::reader;
+
+/// The rate is kept, and the page cache is emptied, in steps of this size.
+const STEP_BYTES: u64 = 256 << 10;
+/// The longest sleep before the limit is read again.
+const SLEEP_MAX: Duration = Duration::from_secs(1);
+
+/// Reads files within a rate limit.
+pub(crate) struct Rereader {
+    /// Bytes per second; 0 for no limit. It may change at any time.
+    rate_bytes_max: Arc<AtomicU64>,
+    step_began: Instant,
+    step_bytes: u64,
+}
+
+impl Rereader {
+    pub(crate) fn new(rate_bytes_max: Arc<AtomicU64>) -> Self {
+        Self {
+            rate_bytes_max,
+            step_began: Instant::now(),
+            step_bytes: 0,
+        }
+    }
+
+    /// What is wrong with a snapshot or a base, if anything is.
+    pub(crate) fn snapshot(&mut self, path: &Path) -> Option<String> {
+        examine(path, |file, size| {
+            let stream = Paced(ReadOnce::new(file), self);
+            reader::check_stream(stream, size).map_err(|error| error.to_string())
+        })
+    }
+
+    /// What is wrong with an archived segment, if anything is.
+    pub(crate) fn archived_segment(&mut self, path: &Path) -> Option<String> {
+        examine(path, |file, size| {
+            let mut pace = |bytes| self.pace(bytes);
+            let verified = allocator::exempt(|| verify_archived(path, &mut pace));
+            uncache(&file, size);
+            verified.map_err(|error| error.to_string())
+        })
+    }
+
+    /// The last damage in the log.
+    pub(crate) fn log(&mut self, wal: &Wal) -> Option<Damage> {
+        allocator::exempt(|| wal.reread(GROUP, &mut |bytes| self.pace(bytes)))
+    }
+
+    fn pace(&mut self, bytes: u64) {
+        self.step_bytes += bytes;
+        if self.step_bytes < STEP_BYTES {
+            return;
+        }
+        while let rate @ 1.. = self.rate_bytes_max.load(Ordering::Relaxed) {
+            let due = Duration::from_secs_f64(self.step_bytes as f64 / rate as f64);
+            let Some(left) = due.checked_sub(self.step_began.elapsed()) else {
+                break;
+            };
+            std::thread::sleep(left.min(SLEEP_MAX));
+        }
+        (self.step_began, self.step_bytes) = (Instant::now(), 0);
+    }
+}
+
+struct Paced<'a>(ReadOnce, &'a mut Rereader);
+
+impl Read for Paced<'_> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let count = self.0.read(into)?;
+        self.1.pace(count as u64);
+        Ok(count)
+    }
+}
+
+/// `verify` gets the open file and its size.
+fn examine(path: &Path, mut verify: impl FnMut(File, u64) -> Result<(), String>) -> Option<String> {
+    let mut attempt = || {
+        let opened = File::open(path).and_then(|file| Ok((file.metadata()?, file)));
+        let (metadata, file) = match opened {
+            Ok(opened) => opened,
+            Err(error) if is_media_error(&error) => return Some(error.to_string()),
+            Err(error) if error.kind() == ErrorKind::NotFound => return None,
+            Err(error) => {
+                warn!(path = %path.display(), %error, "cannot check a file for damage");
+                return None;
+            }
+        };
+        uncache(&file, metadata.len());
+        let fault = verify(file, metadata.len()).err()?;
+        let is_same = fs::metadata(path).is_ok_and(|it| it.ino() == metadata.ino());
+        is_same.then_some(fault)
+    };
+    attempt().and_then(|_| attempt())
+}
+
+fn uncache(file: &File, size: u64) {
+    for step in 0..size.div_ceil(STEP_BYTES) {
+        // Without the advice, the cached copy is checked.
+        let _ = uncached::forget(file, step * STEP_BYTES, (step + 1) * STEP_BYTES);
+    }
+}

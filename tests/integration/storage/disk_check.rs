@@ -1,0 +1,222 @@
+//! The background check of the snapshots, the log and the history.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::harness::{
+    Client, Host, cluster, eventually, expect, files_with, flip, host_with_shim, position_in,
+};
+
+const LOGGED: [&str; 2] = ["--logfile", "server.log"];
+const REPLACED: &str = "the damaged snapshot was replaced";
+
+/// Once the file `bad` exists, one sector of the log's first segment cannot be read.
+const BAD_SECTOR: &str = r#"
+#define _GNU_SOURCE
+#include <errno.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+ssize_t pread64(int fd, void *bytes, size_t count, off_t at) {
+    struct stat file, first;
+    if (at <= 50000 && 50000 < at + count && !access("bad", F_OK) && !fstat(fd, &file)
+        && !stat("data/wal/0000000000000001.seg", &first) && file.st_ino == first.st_ino)
+        return errno = EIO, -1;
+    return syscall(SYS_pread64, fd, bytes, count, at);
+}"#;
+
+/// Logs more than a segment, and saves. Returns the snapshot's index.
+fn fill_and_save(host: &Host) -> usize {
+    let client = &mut host.client();
+    for _ in 0..300 {
+        assert_ne!(client.ask("INCR count"), "0");
+    }
+    expect(client, &[("SAVE", "OK")]);
+    newest_index(host)
+}
+
+fn newest_index(host: &Host) -> usize {
+    let path = newest_snapshot(host);
+    let stem = path.file_stem().and_then(|it| it.to_str());
+    let digits = stem.and_then(|it| it.strip_prefix("snapshot-"));
+    digits
+        .expect("a snapshot's name")
+        .parse()
+        .expect("a number")
+}
+
+fn await_text(client: &mut Client, text: &str) {
+    eventually(text, || client.ask("INFO persistence").contains(text));
+}
+
+/// Waits for a check that has begun after this call, and for its repairs.
+fn check(client: &mut Client) {
+    let before = client.info("disk_checks");
+    expect(
+        client,
+        &[("CONFIG SET holdfast-disk-check-seconds 1", "OK")],
+    );
+    eventually("it has checked", || client.info("disk_checks") > before + 1);
+}
+
+fn gapless_from(client: &mut Client) -> i64 {
+    let info = client.ask("INFO persistence");
+    let mut lines = info.lines();
+    let index = lines.find_map(|it| it.strip_prefix("history_gapless_from_index:"));
+    index.expect("the field").parse().expect("a number")
+}
+
+fn await_gapless_from(client: &mut Client, index: usize) {
+    await_text(client, &format!("history_gapless_from_index:{index}\r"));
+}
+
+fn flip_middle(path: &Path) {
+    flip(path, |bytes| bytes.len() / 2);
+}
+
+fn newest_snapshot(host: &Host) -> PathBuf {
+    let newest = files_with(&host.path("data"), "snapshot-0").pop();
+    newest.expect("a snapshot")
+}
+
+/// The files of the default history with `part` in their names, once there is one.
+fn history_files(host: &Host, part: &str) -> Vec<PathBuf> {
+    let list = || files_with(&files_with(&host.path("data/history"), "")[0], part);
+    eventually(part, || !list().is_empty());
+    list()
+}
+
+#[test]
+fn files_that_come_and_go_are_not_taken_for_damage() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&[LOGGED, ["--holdfast-disk-check-seconds", "1"]].concat());
+    eventually("it has checked", || {
+        fill_and_save(&host);
+        client.info("disk_checks") > 1
+    });
+    assert_eq!(client.info("disk_check_damaged_files"), 0);
+    assert!(!host.log().contains("ALARM"), "{}", host.log());
+}
+
+#[test]
+fn a_damaged_snapshot_is_written_again_on_an_idle_node() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&LOGGED);
+    fill_and_save(&host);
+    history_files(&host, "base-");
+    flip_middle(&newest_snapshot(&host));
+    check(&mut client);
+    assert_eq!(client.info("disk_check_damaged_files"), 1);
+    assert_eq!(gapless_from(&mut client), 1);
+    let intact = fs::read(newest_snapshot(&host)).expect("a snapshot");
+    assert!(fs::read(&history_files(&host, "base-")[0]).expect("a base") == intact);
+    expect(&mut host.start(&LOGGED), &[("GET count", "300")]);
+    assert!(!host.log().contains("falling back"), "{}", host.log());
+}
+
+#[test]
+fn a_damaged_or_missing_snapshot_does_not_displace_the_intact_one() {
+    let remove = |path: &Path| fs::remove_file(path).expect("removed");
+    for damage in [flip_middle as fn(&Path), remove] {
+        let mut host = Host::new("true");
+        let mut client = host.start(&LOGGED);
+        fill_and_save(&host);
+        let intact = newest_snapshot(&host);
+        fill_and_save(&host);
+        let damaged = newest_snapshot(&host);
+        damage(&damaged);
+        expect(&mut client, &[("INCR count", "601")]);
+        expect(
+            &mut client,
+            &[("CONFIG SET holdfast-disk-check-seconds 1", "OK")],
+        );
+        host.await_log(REPLACED);
+        let newest = newest_snapshot(&host);
+        assert_ne!(newest, damaged);
+        assert_eq!(
+            files_with(&host.path("data"), "snapshot-0"),
+            [intact, newest]
+        );
+    }
+}
+
+#[test]
+fn a_start_does_not_need_the_damaged_segment_that_was_being_written() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&LOGGED);
+    expect(
+        &mut client,
+        &[("SET a to-be-damaged", "OK"), ("SET b 1", "OK")],
+    );
+    let first = host.path("data/wal/0000000000000001.seg");
+    flip(&first, |bytes| {
+        position_in(bytes, "to-be-damaged").expect("logged")
+    });
+    check(&mut client);
+    assert_eq!(client.info("disk_check_damaged_files"), 1);
+    let index = newest_index(&host);
+    await_gapless_from(&mut client, index);
+    eventually("the segment is gone", || !first.exists());
+    expect(
+        &mut host.start(&LOGGED),
+        &[("MGET a b", "[to-be-damaged 1]")],
+    );
+}
+
+#[test]
+fn damage_in_the_history_is_a_gap_that_outlasts_a_restart() {
+    for part in [".seg.zst", "base-"] {
+        let mut host = Host::new("true");
+        let mut client = host.start(&LOGGED);
+        let indexes = [(); 3].map(|()| fill_and_save(&host));
+        await_gapless_from(&mut client, 1);
+        let oldest = format!("data/snapshot-{:020}.rdb", indexes[0]);
+        eventually("it is only a base", || !host.path(&oldest).exists());
+        let damaged = history_files(&host, part).remove(0);
+        flip_middle(&damaged);
+        check(&mut client);
+        assert_eq!(client.info("disk_check_damaged_files"), 1);
+        let from = indexes[usize::from(part == "base-")];
+        await_gapless_from(&mut client, from);
+        await_text(&mut client, "history_last_error:the history has a gap");
+        assert!(damaged.exists());
+        await_gapless_from(&mut host.start(&LOGGED), from);
+    }
+}
+
+#[test]
+fn a_bad_sector_does_not_keep_the_log_from_shrinking() {
+    let mut host = host_with_shim(BAD_SECTOR);
+    let mut client = host.start(&[LOGGED, ["--log-archive-dir", "archive"]].concat());
+    let first = fill_and_save(&host);
+    host.put("bad", "");
+    fill_and_save(&host);
+    let segment = host.path("data/wal/0000000000000001.seg");
+    eventually("the segment is gone", || !segment.exists());
+    await_gapless_from(&mut client, first);
+    await_text(&mut client, "log_archive_last_error:\r");
+    host.await_log("ALARM: archiving a damaged log segment");
+}
+
+#[test]
+fn a_leader_replaces_the_snapshot_that_a_follower_rejects() {
+    let options = "--logfile server.log --holdfast-election-timeout-ms 2000 \
+                   --holdfast-snapshot-generations 1 --holdfast-lagging-log-bytes-max 1mb";
+    let options: Vec<&str> = options.split(' ').collect();
+    let [leader, _second, mut lagging] = cluster(&options);
+    lagging.kill();
+    let mut client = leader.client();
+    let index = fill_and_save(&leader);
+    await_text(&mut client, &format!("log_purged_index:{index}\r"));
+    flip(&newest_snapshot(&leader), |bytes| {
+        position_in(bytes, "count").expect("saved")
+    });
+    lagging.spawn(&[]);
+    lagging.await_log("is damaged and was rejected");
+    leader.await_log(REPLACED);
+    let mut reader = lagging.client();
+    eventually("it has the data", || {
+        reader.ask("READONLY");
+        reader.ask("GET count") == "300"
+    });
+}
