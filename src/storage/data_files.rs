@@ -42,6 +42,31 @@ pub(crate) fn list(config: &Config) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
+/// Removes the copies that starts have made of torn tails.
+///
+/// # Errors
+/// An I/O error.
+pub(crate) fn remove_torn_copies(dir: &Path) -> io::Result<()> {
+    let log = dir.join(LOG_DIRECTORY);
+    let entries = match log.read_dir() {
+        // A simulated log has no directory.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        entries => entries?,
+    };
+    for entry in entries {
+        let entry = entry?;
+        if entry
+            .file_name()
+            .to_str()
+            .is_some_and(holdfast_wal::is_torn_copy)
+        {
+            std::fs::remove_file(entry.path())?;
+            holdfast_wal::durable::sync_directory(&log)?;
+        }
+    }
+    Ok(())
+}
+
 /// The folder `history`, if it holds nothing but histories and is not a part of `log-archive-dir`.
 fn default_history(config: &Config) -> Option<PathBuf> {
     let path = config.dir.join(HISTORY_DIRECTORY);

@@ -10,3 +10,4 @@ mod log_growth;
 mod shared_directory;
 mod skipped_log;
 mod start_flags;
+mod torn_tail;

@@ -11,6 +11,7 @@
 //! | `preallocator` | the thread that creates and recycles segments |
 //! | `reader`, `disk_log` | reads of entries that left memory, and their sparse index |
 //! | `recovery`, `replay` | opens a log, replays its records and truncates a torn tail |
+//! | `torn` | reports a torn tail, and copies the frames behind it |
 //! | `skipped` | skips the segments that a snapshot covers, and checks them later |
 //! | `salvage` | copies the entries after a snapshot out of a damaged log |
 //! | `scan`, `segments` | the read-only scan, and the segments as one byte stream |
@@ -56,6 +57,7 @@ mod state;
 #[cfg(any(test, feature = "simulated-disk"))]
 mod stepped;
 pub mod storage;
+mod torn;
 mod types;
 pub mod uncached;
 mod wal;
@@ -80,6 +82,7 @@ pub use skipped::Covered;
 #[cfg(any(test, feature = "simulated-disk"))]
 pub use stepped::{Seal, Stepper};
 pub use storage::{DESCRIPTORS_MAX, RemovedFile, create_directory, is_in_use, is_log_file};
+pub use torn::is_torn_copy;
 pub use types::{
     Bounds, Cut, Entry, EntryKind, GroupId, LogPosition, Lsn, Method, Recovery, Shortage, Space,
     Synced, WalStats,

@@ -55,7 +55,7 @@ pub(crate) enum Found {
 pub(crate) enum Verdict {
     /// The log ends cleanly.
     End,
-    /// A torn tail that was never reported durable. Truncate it.
+    /// A torn tail: nothing certifies it as durable. Truncate it.
     Cut,
     /// It was durable. Refuse to start.
     Refuse,
@@ -131,6 +131,8 @@ pub(crate) fn recover(
     let cut = (verdict == Verdict::Cut).then(|| describe_cut(&scan, &end));
     if is_refused {
         copy_aside(storage, &scan, &end)?;
+    } else if verdict == Verdict::Cut {
+        crate::torn::report(storage, &scan, &end);
     }
     make_end_durable(&scan, &end, verdict)?;
     let skipped = boundary.map_or_else(Skipped::default, |it| Skipped::before(it, &scan));

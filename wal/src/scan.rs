@@ -23,7 +23,7 @@ pub(crate) struct FoundFile {
 }
 
 impl FoundFile {
-    fn end(&self) -> Lsn {
+    pub(crate) fn end(&self) -> Lsn {
         Lsn(self
             .base
             .0

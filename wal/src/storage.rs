@@ -4,6 +4,7 @@
 //! or removal is durable only after the next `sync_names`.
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use crate::Method;
@@ -55,6 +56,10 @@ pub trait Storage: Send + Sync + 'static {
     /// Free disk space, or `u64::MAX` if it is unknown.
     fn free_bytes(&self) -> io::Result<u64> {
         Ok(u64::MAX)
+    }
+    /// The real directory, if there is one, for files that only an operator reads.
+    fn directory(&self) -> Option<&Path> {
+        None
     }
 }
 

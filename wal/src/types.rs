@@ -190,7 +190,7 @@ pub struct Recovery {
     pub took: Duration,
 }
 
-/// A torn tail: bytes past everything that was ever reported durable.
+/// A torn tail: bytes past everything that the log certifies as durable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cut {
     /// Segment file in which the cut begins.

@@ -25,6 +25,7 @@ use crate::platform::{clock, thread};
 use crate::raft_group::purges;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::{self, Purpose};
+use crate::storage::data_files;
 use crate::storage::history::{History, records};
 use crate::storage::snapshot::files;
 
@@ -179,6 +180,7 @@ async fn remove_files(shared: &Shared, index: u64, time_ms: i64) -> io::Result<(
     thread::spawn("purge", move || {
         let removed = history.map_or(Ok(()), |history| history.purge(index));
         let removed = removed.and_then(|()| files::remove_kept_dumps(&dir, &dump_file, owner));
+        let removed = removed.and_then(|()| data_files::remove_torn_copies(&dir));
         let noted = removed.and_then(|()| match time_ms {
             0 => Ok(()),
             _ => records::note_purge(&dir, time_ms),

@@ -35,7 +35,10 @@ pub const DESCRIPTORS_MAX: usize = 2 * OPEN_FILES_MAX + 5;
 
 /// Whether a file in a log's directory or in its archive is the log's own, judged by its name.
 pub fn is_log_file(name: &str) -> bool {
-    name == LOCK_NAME || sequence_of(name).is_some() || ArchivedSegment::of_name(name).is_some()
+    name == LOCK_NAME
+        || sequence_of(name).is_some()
+        || ArchivedSegment::of_name(name).is_some()
+        || crate::is_torn_copy(name)
 }
 
 /// Whether a process has the log in `directory` open.
@@ -147,6 +150,10 @@ impl Storage for FileStorage {
     fn free_bytes(&self) -> io::Result<u64> {
         let disk = rustix::fs::statvfs(&self.directory)?;
         Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
+    }
+
+    fn directory(&self) -> Option<&Path> {
+        Some(&self.directory)
     }
 
     fn list(&self) -> io::Result<Vec<String>> {

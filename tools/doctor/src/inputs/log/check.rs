@@ -115,7 +115,7 @@ fn check_node(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError>
         End::Clean => return Ok(report),
         End::Torn => (
             Severity::Note,
-            "a complete frame (this write was never acknowledged, and the node truncates it at startup)"
+            "a complete frame (the node truncates the log here at startup; if the disk and not a crash has torn it, acknowledged writes may be lost)"
                 .to_owned(),
         ),
         End::Damaged => (

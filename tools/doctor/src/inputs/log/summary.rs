@@ -56,7 +56,7 @@ pub enum End {
     /// After a whole frame.
     #[default]
     Clean,
-    /// Within a frame that was never acknowledged. A node truncates it.
+    /// At a bad frame that no later one certifies as synced. A node truncates it.
     Torn,
     /// At damage to synced data. A node refuses to start.
     Damaged,
@@ -369,7 +369,7 @@ impl LogSummary {
         let end = match self.end {
             End::Clean => "the log ends cleanly",
             End::Torn => {
-                "the log ends in a torn frame that was never acknowledged: a node truncates it"
+                "the log ends in a torn frame that no later one certifies as synced: a node truncates it"
             }
             End::Damaged => "the log is DAMAGED in its fsynced part: a node refuses to start",
         };

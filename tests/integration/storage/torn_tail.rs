@@ -1,0 +1,56 @@
+//! A start that truncates the end of the log.
+
+use std::fs;
+
+use holdfast_wal::SegmentHeader;
+
+use crate::harness::{Host, expect, files_with, position_in};
+
+const LOGGED: [&str; 2] = ["--logfile", "server.log"];
+const SEGMENT: &str = "data/wal/0000000000000001.seg";
+const WARNING: &str = "the log ends in a torn frame, and is truncated at byte";
+const BLOCK: usize = 4096;
+
+/// Ends the log with the frame that holds `last`, and damages the one that holds `torn`. The frames behind that one
+/// certify nothing, as if all had been in flight together. Returns where the torn one begins.
+fn tear(host: &Host, torn: &str, last: &str) -> usize {
+    let mut bytes = fs::read(host.path(SEGMENT)).expect("a segment");
+    let log_id = SegmentHeader::decode(&bytes).expect("a header").log_id;
+    let [torn, last] = [torn, last].map(|text| position_in(&bytes, text).expect("logged"));
+    let (start, end) = (torn / BLOCK * BLOCK, last.next_multiple_of(BLOCK));
+    bytes[torn] ^= 1;
+    bytes[end..].fill(0);
+    for header in bytes[start + BLOCK..end].chunks_mut(BLOCK) {
+        header[40..48].fill(0);
+        let checksum = crc32fast::hash(&[&log_id[..], &header[..56]].concat());
+        header[56..60].copy_from_slice(&checksum.to_le_bytes());
+    }
+    fs::write(host.path(SEGMENT), bytes).expect("written");
+    start
+}
+
+#[test]
+fn a_torn_tail_is_reported_and_the_frames_behind_it_are_kept_until_a_purge() {
+    let mut host = Host::new("true");
+    let copies = |host: &Host| files_with(&host.path("data/wal"), "torn-");
+    expect(&mut host.start(&LOGGED), &[("SET kept 1", "OK")]);
+    for (round, last, copies_count) in [(1, "torn", 0), (2, "behind", 1), (3, "behind", 2)] {
+        let mut client = host.start(&LOGGED);
+        assert_eq!(client.ask(&format!("SET a torn-{round}")), "OK");
+        assert_eq!(client.ask(&format!("SET b behind-{round}")), "OK");
+        host.kill();
+        let offset = tear(&host, &format!("torn-{round}"), &format!("{last}-{round}"));
+        expect(
+            &mut host.start(&LOGGED),
+            &[("MGET kept a b", "[1 nil nil]")],
+        );
+        host.await_log(&format!("{WARNING} {offset} of 0000000000000001.seg"));
+        assert_eq!(host.log().matches(WARNING).count(), round);
+        assert_eq!(copies(&host).len(), copies_count);
+    }
+    for (copy, text) in copies(&host).iter().zip(["behind-2", "behind-3"]) {
+        assert!(position_in(&fs::read(copy).expect("a copy"), text).is_some());
+    }
+    expect(&mut host.client(), &[("HOLDFAST HISTORY PURGE", "OK")]);
+    assert_eq!(copies(&host).len(), 0);
+}
