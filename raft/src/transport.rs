@@ -9,6 +9,7 @@
 //! | `handshake`, `secrets`, `pending_handshakes` | mutual authentication, and its connection limit |
 //! | `local_node` | this node's identity; connecting to peers |
 //! | `announced`, `address_book`, `clocks`, `membership_status` | what handshakes exchange |
+//! | `starting` | answers handshakes while the log is read |
 //! | `link_pool` | spare links for elections |
 //! | `client` | outgoing Raft requests |
 //! | `server` | incoming Raft requests |
@@ -44,6 +45,7 @@ pub(crate) mod secrets;
 pub(crate) mod server;
 pub(crate) mod shards;
 mod snapshot;
+pub(crate) mod starting;
 pub(crate) mod vote_gate;
 
 pub use clocks::{LogTime, PeerClocks};

@@ -334,6 +334,7 @@ pub(crate) fn finish(
     match result {
         Ok(published) => on_published(group, config, published, capture),
         Err(_) if is_cancelled => group.snapshots.cancellation.count += 1,
+        Err(error @ SaveError::GivenUp) => on_abort(group, &error),
         Err(error) => on_failure(group, &config.dir, &error),
     }
     let waiting = &mut group.snapshots.waiting;
@@ -390,6 +391,14 @@ fn warn_of_new_losses(previous: Option<&Published>, published: &Published) {
             "the snapshot holds data that stock Redis 7.0 lacks: it rejects JSON documents, Bloom filters and time series, and drops hash field TTLs and the idempotent ids of streams"
         );
     }
+}
+
+/// A leader change says nothing about the disk, so it is no failure. Whoever has asked for the
+/// snapshot still learns that there is none.
+fn on_abort(group: &mut RaftGroup, error: &SaveError) {
+    group.snapshots.facts.last_error = Some(error.to_string());
+    group.snapshots.cancellation.count += 1;
+    info!("the snapshot was abandoned for a leader change or a shutdown; no data is lost");
 }
 
 fn on_failure(group: &mut RaftGroup, dir: &Path, error: &SaveError) {

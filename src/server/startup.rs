@@ -4,7 +4,7 @@
 use holdfast_config::Config;
 use holdfast_engine::Keyspace;
 use holdfast_engine::values::encodings::Encodings;
-use holdfast_raft::{ArchiveOptions, Events, Loss, Options, PeerOptions, Raft};
+use holdfast_raft::{ArchiveOptions, Events, Loss, Options, PeerOptions, Raft, StartNotice};
 use holdfast_wal::mutants::Regression;
 use tracing::warn;
 
@@ -48,6 +48,7 @@ impl StartPoint {
 /// Opens the log and starts Raft. A missing log is recreated only if its loss was accepted.
 pub(super) fn start_raft(config: &Config, options: Options) -> Result<(Raft, Events), ServerError> {
     let covered = options.covered();
+    let _notice = options.peers.as_ref().and_then(StartNotice::post);
     let open = |wal| history::open_log(config, wal, covered);
     let started = match options.loss {
         Loss::Nothing => Raft::start_with(options, |wal| first_log::open(&config.dir, wal, open)),

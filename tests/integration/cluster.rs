@@ -1,5 +1,6 @@
 //! One Raft group of several nodes.
 
+mod alarms;
 mod balancer_port;
 mod connection_state;
 mod degraded_status;

@@ -22,6 +22,7 @@ use crate::state::status;
 use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::{self, Delivered, OpenRaft};
 use crate::transport::forwarding;
+use crate::transport::starting::StartingPeers;
 use crate::types::error::log_failed;
 use crate::types::proposal::{Proposal, Proposals};
 use crate::types::queue::Events;
@@ -48,6 +49,7 @@ pub(crate) struct Shared {
     pub(crate) quorum_followers: QuorumFollowers,
     pub(crate) announced_commit: AnnouncedCommit,
     pub(crate) peer_disks: PeerDisks,
+    pub(crate) starting_peers: StartingPeers,
     pub(crate) snapshot_suspected: Arc<tokio::sync::Notify>,
     pub(crate) proposals_count_max: usize,
     pub(crate) lease: Lease,
@@ -307,6 +309,11 @@ impl Raft {
     pub fn purge_despite_laggards(&self, index: u64) {
         self.snapshot_taken(index, None);
         drop(self.shared.control.send(Control::Purge(index)));
+    }
+
+    /// Whether node `id` said that it still reads its log when this node last tried to connect to it.
+    pub fn is_peer_starting(&self, id: u64) -> bool {
+        self.shared.starting_peers.contains(id)
     }
 
     /// Waits until a transfer has failed in a way that a damaged snapshot would explain. Only one

@@ -32,6 +32,7 @@ use crate::storage::state_machine::{Delivered, OpenRaft, StateMachine};
 use crate::transport::address_book::AddressBook;
 use crate::transport::link_pool::LinkPool;
 use crate::transport::refusal_log::RefusalLog;
+use crate::transport::starting::StartingPeers;
 use crate::transport::vote_gate::VoteGate;
 use crate::transport::{LocalNode, MembershipStatus};
 use crate::types::error::log_failed;
@@ -78,6 +79,7 @@ pub(crate) struct HandleParts {
     quorum_followers: QuorumFollowers,
     announced_commit: AnnouncedCommit,
     peer_disks: PeerDisks,
+    starting_peers: StartingPeers,
     snapshot_suspected: Arc<tokio::sync::Notify>,
     proposals_count_max: usize,
     lease: Lease,
@@ -104,6 +106,7 @@ impl HandleParts {
             quorum_followers: self.quorum_followers,
             announced_commit: self.announced_commit,
             peer_disks: self.peer_disks,
+            starting_peers: self.starting_peers,
             snapshot_suspected: self.snapshot_suspected,
             proposals_count_max: self.proposals_count_max,
             lease: self.lease,
@@ -178,8 +181,6 @@ pub(crate) fn prepare(
     let outbox = Outbox::new(store.clone(), Arc::clone(&proposals));
     let (control, receiver) = mpsc::unbounded_channel();
     let quorum_followers = leadership.quorum_followers.clone();
-    let announced_commit = leadership.announced_commit.clone();
-    let peer_disks = leadership.peer_disks.clone();
     let parts = Parts {
         change_lock: Arc::default(),
         local: local_node_of(&options, election_timeout, &store, &queue)?,
@@ -200,8 +201,9 @@ pub(crate) fn prepare(
         proposals,
         outbox,
         quorum_followers,
-        announced_commit,
-        peer_disks,
+        announced_commit: parts.leadership.announced_commit.clone(),
+        peer_disks: parts.leadership.peer_disks.clone(),
+        starting_peers: parts.shared(|local| &local.starting_peers),
         snapshot_suspected: parts.shared(|local| &local.snapshot_suspected),
         proposals_count_max: options.proposals_count_max,
         lease,
@@ -304,6 +306,7 @@ fn local_node_of(
         election_timeout,
         vote_gate: VoteGate::new(delay),
         link_pool: LinkPool::default(),
+        starting_peers: StartingPeers::default(),
         snapshot_suspected: Arc::default(),
     }))
 }

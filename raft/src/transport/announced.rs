@@ -23,6 +23,9 @@ pub(crate) struct Announced {
     pub(crate) required_level: u32,
     /// The node's election timeout. A node that announces none ignores those of its peers.
     pub(crate) election_timeout_ms: Option<u32>,
+    /// The node still reads its log, and accepts no connection.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) starting: bool,
     /// Where the node serves Sentinel clients, once the server has said so.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sentinel_ports: Option<SentinelPorts>,
@@ -75,6 +78,7 @@ impl Default for Announced {
         Self {
             level: 1,
             election_timeout_ms: None,
+            starting: false,
             sentinel_ports: None,
             required_level: 1,
             source: None,

@@ -29,7 +29,7 @@ use crate::transport::frame::{Frame, Link, malformed};
 use crate::transport::membership_status::{Confirmed, MembershipAt};
 use crate::transport::message::kind;
 use crate::transport::secrets::Secrets;
-use crate::transport::{PROTOCOL_VERSION, Purpose};
+use crate::transport::{PROTOCOL_VERSION, Purpose, starting};
 
 type Proof = [u8; 32];
 type Nonce = [u8; 16];
@@ -276,6 +276,9 @@ pub(crate) async fn call(
     ];
     let parts: [&[u8]; 2] = [&hello, &challenge.nonce];
     let mut transcript = Transcript::proven(secrets, &parts, OF_ANSWERER, &proofs)?;
+    if challenge.announced.starting {
+        return Err(io::Error::new(starting::ERROR_KIND, starting::REASON));
+    }
     if let Err(reason) = announced.check_peer(from, to, &challenge.announced) {
         // An older node does not check levels, and would join this cluster if it got the proof.
         send(link, kind::REFUSED, reason.as_bytes()).await?;

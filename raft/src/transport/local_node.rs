@@ -13,6 +13,7 @@ use crate::transport::link_pool::LinkPool;
 use crate::transport::probe::{Description, SentinelPorts};
 use crate::transport::refusal_log::{RefusalLog, Side};
 use crate::transport::secrets::Secrets;
+use crate::transport::starting::StartingPeers;
 use crate::transport::vote_gate::VoteGate;
 use crate::transport::{CONNECT_MAX, Listed, MembershipStatus, PeerOptions, Purpose};
 use crate::types::ElectionTimeout;
@@ -44,6 +45,7 @@ pub(crate) struct LocalNode {
     pub(crate) election_timeout: ElectionTimeout,
     pub(crate) vote_gate: VoteGate,
     pub(crate) link_pool: LinkPool,
+    pub(crate) starting_peers: StartingPeers,
     /// Notified when this node's snapshot could not be read, or was rejected by its receiver.
     pub(crate) snapshot_suspected: Arc<tokio::sync::Notify>,
 }
@@ -102,6 +104,7 @@ impl LocalNode {
             required_level: self.format_levels().directory().max(level_min),
             election_timeout_ms: Some(self.election_timeout.as_millis()),
             sentinel_ports: self.sentinel_ports.get().copied(),
+            starting: false,
         }
     }
 
@@ -241,6 +244,8 @@ impl LocalNode {
         let connected = tokio::time::timeout(self.election_timeout.scale(CONNECT_MAX), connecting)
             .await
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+        self.starting_peers
+            .note(to, address, connected.as_ref().err());
         if let Err(error) = &connected {
             let is_refused =
                 error.kind() == io::ErrorKind::ConnectionRefused && error.raw_os_error().is_none();

@@ -27,6 +27,11 @@ pub(super) enum Edge {
 }
 
 impl Alarm {
+    /// Takes the place of an update while the condition has a harmless cause. Its delay begins again.
+    pub(super) const fn postpone(&mut self) {
+        self.differs_since = None;
+    }
+
     /// Records whether the condition holds. The alarm is raised once it has held for `raise_after`.
     pub(super) fn update(
         &mut self,

@@ -29,6 +29,8 @@ pub(super) struct Reports {
     rejected: Alarm,
     had_quorum: bool,
     sole_voter: Alarm,
+    /// The quorum lacks only voters that are starting.
+    awaited_quorum: Alarm,
     /// The voters and the learners, from the first update on.
     membership: Option<(Vec<u64>, Vec<u64>)>,
     /// The time of the first update as a member.
@@ -43,6 +45,8 @@ pub(super) struct Reports {
 #[derive(Debug, Default)]
 struct MemberAlarms {
     down: Alarm,
+    /// It answers, but still reads its log.
+    starting: Alarm,
     /// It is a learner that has caught up.
     promotable: Alarm,
 }
@@ -56,6 +60,10 @@ struct View<'a> {
 }
 
 impl View<'_> {
+    fn is_starting(&self, id: u64) -> bool {
+        self.core.group.raft().is_peer_starting(id)
+    }
+
     fn scaled(&self, time: Duration) -> Duration {
         self.core.group.raft().scale_timeout(time)
     }
@@ -78,7 +86,9 @@ impl Reports {
         self.members
             .retain(|id, _| view.members.iter().any(|member| member.id == *id));
         for member in view.members.iter().filter(|it| it.id != status.id) {
-            self.report_reachability(&view, member, journal);
+            if !self.report_start(&view, member.id, journal) {
+                self.report_reachability(&view, member, journal);
+            }
             self.report_promotable(&view, member, journal);
         }
         self.report_quorum(&view, journal);
@@ -111,6 +121,50 @@ impl Reports {
         journal.info(format!(
             "the membership has changed: voters {voters}, learners {learners}{advice}"
         ));
+    }
+
+    /// Returns whether the member is starting. Restarting it would only make it read its log again.
+    fn report_start(&mut self, view: &View<'_>, id: u64, journal: &mut Journal) -> bool {
+        let (alarms, is_starting) = (self.members.entry(id).or_default(), view.is_starting(id));
+        let delay = view.scaled(DOWN_AFTER);
+        if alarms.starting.update(is_starting, delay, view.now) == Some(Edge::Raised) {
+            journal.info(format!(
+                "node {id} is starting, and still reads its log; wait for it"
+            ));
+        }
+        if is_starting {
+            alarms.down.postpone();
+        }
+        is_starting
+    }
+
+    /// Returns whether the quorum lacks only voters that are starting. `lost_count` voters are down and not starting.
+    fn report_awaited_quorum(
+        &mut self,
+        view: &View<'_>,
+        lost_count: usize,
+        journal: &mut Journal,
+    ) -> bool {
+        let voters = &view.status.voters;
+        let starting: Vec<u64> = voters
+            .iter()
+            .copied()
+            .filter(|id| view.is_starting(*id))
+            .collect();
+        let is_quorum =
+            |absent_count: usize| voters.len().saturating_sub(absent_count) > voters.len() / 2;
+        let holds = is_quorum(lost_count) && !is_quorum(lost_count + starting.len());
+        let delay = view.scaled(LASTING_AFTER);
+        if self.awaited_quorum.update(holds, delay, view.now) == Some(Edge::Raised) {
+            journal.warn(format!(
+                "no quorum yet: nodes {} are starting; commands are served once they have read their logs",
+                listed(&starting)
+            ));
+        }
+        if holds {
+            self.no_quorum.postpone();
+        }
+        holds
     }
 
     fn report_reachability(
@@ -171,6 +225,13 @@ impl Reports {
         let has_leader = status.leader.is_some_and(|id| id == status.id || is_heard);
         let has_quorum = group.phase() == Phase::Leading || has_leader && !is_minority;
         self.had_quorum |= has_quorum && group.phase() != Phase::Loading;
+        let down: Vec<u64> = down
+            .into_iter()
+            .filter(|id| !view.is_starting(*id))
+            .collect();
+        if self.report_awaited_quorum(view, down.len(), journal) {
+            return;
+        }
         let delay = if self.had_quorum {
             LASTING_AFTER
         } else {

@@ -198,6 +198,10 @@ fn finish(core: &mut Core, clients: Vec<SessionId>, result: &Result<(), PurgeErr
     (purges.is_running, purges.error) = (false, error.filter(|_| is_pending));
     match result {
         Ok(()) => warn!("the history was purged"),
+        // A logged purge is repeated, and a failed snapshot has its own alarm.
+        Err(error @ (PurgeError::NoQuorum | PurgeError::Snapshot)) => {
+            warn!(%error, "the purge of the history is incomplete");
+        }
         Err(error) => error!(%error, "ALARM: the purge of the history is incomplete"),
     }
     for id in clients {

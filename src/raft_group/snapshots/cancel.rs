@@ -16,7 +16,7 @@ pub(super) struct Cancellation {
     pub(super) allows_scheduled: bool,
     /// The snapshot in progress has been cancelled, and its writer has not ended yet.
     pub(super) is_pending: bool,
-    /// The snapshots that have ended by cancellation.
+    /// The snapshots that have ended by cancellation, or by a leader change.
     pub(super) count: u64,
 }
 

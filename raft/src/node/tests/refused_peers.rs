@@ -105,6 +105,7 @@ impl FakePeer {
             election_timeout: ElectionTimeout::DEFAULT,
             vote_gate: VoteGate::new(Duration::ZERO),
             link_pool: LinkPool::default(),
+            starting_peers: crate::transport::starting::StartingPeers::default(),
             snapshot_suspected: Arc::default(),
         }
     }
