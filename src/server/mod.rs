@@ -9,6 +9,7 @@
 //! | `data_source`, `backup_guard` | check `--import` and `replicaof`; look for a backup of a new directory |
 //! | `recovery` | falls back to older data if a snapshot or the log is damaged |
 //! | `startup` | opens the log and builds the node's state |
+//! | `file_system` | warns if the log is on a copy-on-write file system |
 //! | `tasks`, `timed`, `cron` | spawn and time the background tasks; periodic work |
 //! | `listeners`, `admission`, `runtime_files` | accept clients; the pidfile and the Unix socket |
 //! | `shutdown` | handles signals and drains the clients |
@@ -25,6 +26,7 @@ mod cron;
 mod data_source;
 mod directory;
 mod errors;
+mod file_system;
 mod listeners;
 mod permissions;
 mod recovery;
@@ -155,6 +157,7 @@ fn run_from(
             .set(&config.dir)
             .map_err(ServerError::Directory)?;
     }
+    file_system::warn_if_copy_on_write(config);
     umasks.restrict_existing(config, &identity.log_id);
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let io_threads = IoThreads::start(config.io_threads_count() - 1, &mut runtime);

@@ -4,6 +4,7 @@ mod accepted_loss;
 mod bgsave_cancel;
 mod disk_check;
 mod file_modes;
+mod file_system;
 mod format_level;
 mod history;
 mod log_growth;
