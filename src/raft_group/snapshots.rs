@@ -226,6 +226,11 @@ impl Snapshots {
         self.damaged.push(index);
     }
 
+    /// Whether the snapshot that ends at `index` is kept, and not known to be damaged.
+    pub(crate) fn has_intact(&self, index: u64) -> bool {
+        self.generations.iter().any(|it| it.index == index) && !self.damaged.contains(&index)
+    }
+
     /// Whether the process exits once a snapshot has succeeded.
     pub(crate) fn delays_shutdown(&self) -> bool {
         let mut waiting = self.waiting.iter();
@@ -349,6 +354,7 @@ fn on_published(
     capture: Option<Capture>,
 ) {
     let snapshots = &mut group.snapshots;
+    let replaces_damaged = !snapshots.damaged.is_empty();
     let purge_through =
         snapshots.published(published.generation.clone(), config.snapshot_generations);
     info!(
@@ -376,7 +382,12 @@ fn on_published(
     }
     let index = published.generation.index;
     stats.last_published = Some(published);
-    purge(group, &config.dir, index, purge_through);
+    if replaces_damaged && purge_through.is_none() {
+        // A snapshot from before the start is no generation, but may be the only fallback now.
+        group.raft().snapshot_taken(index, None);
+    } else {
+        purge(group, &config.dir, index, purge_through);
+    }
 }
 
 fn warn_of_new_losses(previous: Option<&Published>, published: &Published) {

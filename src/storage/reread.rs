@@ -2,7 +2,9 @@
 //! on a thread of its own.
 //!
 //! Files are removed and replaced meanwhile. One counts as damaged only if two reads have failed and it still has its name.
+//! One that has lost its name is closed soon, because its space may be needed.
 
+use std::error::Error;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::MetadataExt as _;
@@ -13,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_wal::archive::verify_archived;
 use holdfast_wal::uncached::{self, ReadOnce};
-use holdfast_wal::{Damage, Wal, is_media_error};
+use holdfast_wal::{Damage, Wal, is_damage, is_media_error};
 use tracing::warn;
 
 use crate::platform::allocator;
@@ -44,33 +46,38 @@ impl Rereader {
 
     /// What is wrong with a snapshot or a base, if anything is.
     pub(crate) fn snapshot(&mut self, path: &Path) -> Option<String> {
-        examine(path, |file, size| {
-            let stream = Paced(ReadOnce::new(file), self);
-            reader::check_stream(stream, size).map_err(|error| error.to_string())
+        examine(path, |file, size, is_named| {
+            reader::check_stream(Paced(ReadOnce::new(file), self, is_named), size)
         })
     }
 
     /// What is wrong with an archived segment, if anything is.
     pub(crate) fn archived_segment(&mut self, path: &Path) -> Option<String> {
-        examine(path, |file, size| {
-            let mut pace = |bytes| self.pace(bytes);
+        examine(path, |file, size, is_named| {
+            // The rest of a removed segment is read at full speed.
+            let mut pace = |bytes| drop(self.pace(bytes, is_named));
             let verified = allocator::exempt(|| verify_archived(path, &mut pace));
             uncache(&file, size);
-            verified.map_err(|error| error.to_string())
+            verified
         })
     }
 
     /// The last damage in the log.
     pub(crate) fn log(&mut self, wal: &Wal) -> Option<Damage> {
-        allocator::exempt(|| wal.reread(GROUP, &mut |bytes| self.pace(bytes)))
+        let mut pace = |bytes| drop(self.pace(bytes, &|| true));
+        allocator::exempt(|| wal.reread(GROUP, &mut pace))
     }
 
-    fn pace(&mut self, bytes: u64) {
+    /// Fails instead of sleeping if the file has lost its name.
+    fn pace(&mut self, bytes: u64, is_named: &dyn Fn() -> bool) -> io::Result<()> {
         self.step_bytes += bytes;
         if self.step_bytes < STEP_BYTES {
-            return;
+            return Ok(());
         }
         while let rate @ 1.. = self.rate_bytes_max.load(Ordering::Relaxed) {
+            if !is_named() {
+                return Err(ErrorKind::NotFound.into());
+            }
             let due = Duration::from_secs_f64(self.step_bytes as f64 / rate as f64);
             let Some(left) = due.checked_sub(self.step_began.elapsed()) else {
                 break;
@@ -78,36 +85,45 @@ impl Rereader {
             std::thread::sleep(left.min(SLEEP_MAX));
         }
         (self.step_began, self.step_bytes) = (Instant::now(), 0);
+        Ok(())
     }
 }
 
-struct Paced<'a>(ReadOnce, &'a mut Rereader);
+struct Paced<'a>(ReadOnce, &'a mut Rereader, &'a dyn Fn() -> bool);
 
 impl Read for Paced<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let count = self.0.read(into)?;
-        self.1.pace(count as u64);
+        self.1.pace(count as u64, self.2)?;
         Ok(count)
     }
 }
 
-/// `verify` gets the open file and its size.
-fn examine(path: &Path, mut verify: impl FnMut(File, u64) -> Result<(), String>) -> Option<String> {
+/// `verify` gets the open file, its size, and a test of whether it still has its name.
+fn examine<E: Error + 'static>(
+    path: &Path,
+    mut verify: impl FnMut(File, u64, &dyn Fn() -> bool) -> Result<(), E>,
+) -> Option<String> {
+    let cannot_check = |error: &dyn Error| {
+        warn!(path = %path.display(), %error, "cannot check a file for damage");
+        None
+    };
     let mut attempt = || {
         let opened = File::open(path).and_then(|file| Ok((file.metadata()?, file)));
         let (metadata, file) = match opened {
             Ok(opened) => opened,
             Err(error) if is_media_error(&error) => return Some(error.to_string()),
             Err(error) if error.kind() == ErrorKind::NotFound => return None,
-            Err(error) => {
-                warn!(path = %path.display(), %error, "cannot check a file for damage");
-                return None;
-            }
+            Err(error) => return cannot_check(&error),
         };
         uncache(&file, metadata.len());
-        let fault = verify(file, metadata.len()).err()?;
-        let is_same = fs::metadata(path).is_ok_and(|it| it.ino() == metadata.ino());
-        is_same.then_some(fault)
+        let is_named = || fs::metadata(path).is_ok_and(|it| it.ino() == metadata.ino());
+        let verified = verify(file, metadata.len(), &is_named);
+        let fault = verified.err().filter(|_| is_named())?;
+        if !is_damage(&fault) {
+            return cannot_check(&fault);
+        }
+        Some(fault.to_string())
     };
     attempt().and_then(|_| attempt())
 }

@@ -132,6 +132,16 @@ pub fn is_media_error(error: &io::Error) -> bool {
     Errno::from_io_error(error).is_some_and(|code| codes.contains(&code))
 }
 
+/// Whether a failed check says something about the file. An error of the operating system does only if it is a
+/// [media error](is_media_error).
+pub fn is_damage(error: &(dyn std::error::Error + 'static)) -> bool {
+    let shared = error.downcast_ref::<Arc<io::Error>>().map(|it| &**it);
+    match shared.or_else(|| error.downcast_ref::<io::Error>()) {
+        Some(cause) => cause.raw_os_error().is_none() || is_media_error(cause),
+        None => error.source().is_none_or(is_damage),
+    }
+}
+
 impl WalError {
     /// Wraps an I/O error with the action and the file.
     pub(crate) fn io(action: &'static str, file: impl Into<String>, source: io::Error) -> Self {

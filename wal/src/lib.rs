@@ -67,7 +67,7 @@ pub use busy_poll::BusyPoll;
 #[doc(hidden)]
 pub use busy_poll::BusyPoll as Lookout;
 pub use durations::Durations;
-pub use error::{WalError, is_media_error};
+pub use error::{WalError, is_damage, is_media_error};
 pub use frame::{Chain, Fault, FrameHeader};
 pub use newer::newer_segment_version;
 pub use options::{Create, Failure, OnDamage, WalOptions};
@@ -82,7 +82,7 @@ pub use skipped::Covered;
 #[cfg(any(test, feature = "simulated-disk"))]
 pub use stepped::{Seal, Stepper};
 pub use storage::{DESCRIPTORS_MAX, RemovedFile, create_directory, is_in_use, is_log_file};
-pub use torn::is_torn_copy;
+pub use torn::{TORN_TAIL_TARGET, is_torn_copy};
 pub use types::{
     Bounds, Cut, Entry, EntryKind, GroupId, LogPosition, Lsn, Method, Recovery, Shortage, Space,
     Synced, WalStats,

@@ -594,7 +594,7 @@ impl Preallocator {
     }
 
     /// Recycles a segment by renaming it. Its header then has the wrong sequence number, which invalidates its content.
-    /// A segment of another size is removed instead.
+    /// A segment of another size is removed instead, and so is one with a bad sector, which would fail a start.
     fn recycle(
         &self,
         segment: &LiveSegment,
@@ -602,7 +602,7 @@ impl Preallocator {
         segment_bytes: u64,
     ) -> io::Result<Option<Spare>> {
         let size_bytes = segment.header.segment_bytes;
-        if size_bytes != segment_bytes {
+        if size_bytes != segment_bytes || segment.file.has_bad_sector() {
             self.storage.remove(&segment.name())?;
             return Ok(None);
         }

@@ -131,6 +131,7 @@ pub(crate) fn recover(
     let cut = (verdict == Verdict::Cut).then(|| describe_cut(&scan, &end));
     if is_refused {
         copy_aside(storage, &scan, &end)?;
+        crate::torn::report_accepted(&end);
     } else if verdict == Verdict::Cut {
         crate::torn::report(storage, &scan, &end);
     }

@@ -5,12 +5,14 @@
 
 use std::sync::Arc;
 
+use tracing::warn;
+
 use crate::frame::Fault;
 use crate::record::Record;
 use crate::segment::{BLOCK, SegmentHeader};
 use crate::segments::{LiveSegment, Segments, corrupt};
 use crate::state::Shared;
-use crate::{GroupId, Lsn, WalError};
+use crate::{GroupId, Lsn, WalError, is_damage};
 
 /// Pages leave the page cache in pieces of this size; see [`crate::uncached`].
 const UNCACHED_BYTES: usize = 1 << 20;
@@ -42,7 +44,12 @@ pub(crate) fn live(
         uncache(segment);
         let checked = check_segment(&stream, segment, end, log_id, pace);
         uncache(segment);
-        checked.err()
+        let error = checked.err()?;
+        if !is_damage(&error) {
+            warn!(%error, "cannot check a log segment for damage");
+            return None;
+        }
+        Some(error)
     };
     // Newest first: the repair gives up everything before the last damage.
     let (sequence, error) = sequences.into_iter().rev().find_map(|sequence| {

@@ -87,4 +87,8 @@ pub trait SegmentFile: Send + Sync {
     fn will_read(&self, _offset: u64, _bytes: u64) {}
     /// A hint that the next read of this range should come from the disk; may do nothing.
     fn uncache(&self, _offset: u64, _bytes: u64) {}
+    /// Whether a read through this handle has met a bad sector.
+    fn has_bad_sector(&self) -> bool {
+        false
+    }
 }

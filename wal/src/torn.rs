@@ -15,6 +15,10 @@ use crate::scan::{Scan, ScanEnd};
 use crate::segment::{BLOCK, HEADER_BYTES};
 use crate::storage::Storage;
 
+/// The `tracing` target of the report. A subscriber should write it before it returns: the tail is erased next, and no
+/// later start can repeat the report.
+pub const TORN_TAIL_TARGET: &str = module_path!();
+
 const PREFIX: &str = "torn-";
 const SUFFIX: &str = ".frames";
 
@@ -39,8 +43,18 @@ pub(crate) fn report(storage: &dyn Storage, scan: &Scan, end: &ScanEnd) {
     };
     let (file, offset) = &end.place;
     warn!(
+        target: TORN_TAIL_TARGET,
         "the log ends in a torn frame, and is truncated at byte {offset} of {file}{behind}; writes that a crash \
          interrupted were not acknowledged, but writes that the disk has damaged since may have been"
+    );
+}
+
+/// The same for durable frames whose loss the operator has accepted.
+pub(crate) fn report_accepted(end: &ScanEnd) {
+    let (file, offset) = &end.place;
+    warn!(
+        target: TORN_TAIL_TARGET,
+        "the damaged log is truncated at byte {offset} of {file}; its files are kept as *.lost"
     );
 }
 

@@ -143,7 +143,7 @@ fn storage(group: &RaftGroup, status: &Status) -> Storage {
         fsync_running_seconds: status.wal.sync_running.as_secs_f64(),
         snapshots_count: saves.saves_count,
         snapshot_failures_count: group.snapshots().failures_count(),
-        has_snapshot_failed: !saves.last_succeeded,
+        has_snapshot_failed: saves.failed_in_a_row_count > 0,
         is_snapshot_running: group.snapshots().underway_for().is_some(),
         last_snapshot: saves.last_published.as_ref().map(|last| Snapshot {
             at_seconds: saves.last_save_seconds,

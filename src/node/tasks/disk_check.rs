@@ -29,8 +29,11 @@ use crate::storage::snapshot::{files, lower_priority};
 const START_DELAY: Duration = Duration::from_secs(2);
 /// The pause after each megabyte of skipped segments, in which the log's syncs have the disk to themselves.
 const STEP_PAUSE: Duration = Duration::from_millis(10);
-/// How often the options are read, and at most how often a rejected snapshot is.
+/// How often the options are read.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The first and the longest pause between two checks of the same rejected snapshot. It doubles each time.
+const RECHECK_PAUSE_MIN: Duration = Duration::from_secs(60);
+const RECHECK_PAUSE_MAX: Duration = Duration::from_secs(3600);
 /// The first check comes after this fraction of the period, so that a node that restarts daily has one too.
 const FIRST_DIVISOR: u32 = 24;
 
@@ -112,17 +115,33 @@ async fn check_periodically(shared: &Shared, rate: &Arc<AtomicU64>, is_wanted: &
     }
 }
 
-/// A follower waits for the newest snapshot, so that one does not queue behind a slow check.
+/// A follower waits for the newest snapshot, so that one does not queue behind a slow check. A transfer also fails if
+/// the follower does, so an intact snapshot may be suspected again and again.
 async fn check_rejected(shared: &Shared, is_wanted: &Notify) {
     let raft = shared.borrow().group.raft().clone();
+    let newest = || shared.borrow().group.snapshots().newest_index();
+    let damaged_count = || shared.borrow().process.topology().disk_checks.damaged_count;
+    let (mut checked, mut pause) = (None, RECHECK_PAUSE_MIN);
     loop {
         raft.snapshot_suspected().await;
-        let newest = shared.borrow().group.snapshots().newest_index();
-        if let Some(index) = newest {
-            check_snapshot(shared, &Arc::default(), index).await;
+        let Some(index) = newest() else {
+            continue;
+        };
+        let damaged_before = damaged_count();
+        check_snapshot(shared, &Arc::default(), index).await;
+        if checked.replace(index) != Some(index) {
+            is_wanted.notify_one();
+            pause = RECHECK_PAUSE_MIN;
         }
-        is_wanted.notify_one();
+        let ended = Instant::now();
         tokio::time::sleep(POLL_INTERVAL).await;
+        while damaged_count() == damaged_before
+            && newest() == Some(index)
+            && ended.elapsed() < pause
+        {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        pause = RECHECK_PAUSE_MAX.min(pause * 2);
     }
 }
 

@@ -2,7 +2,7 @@
 //! terminal.
 //!
 //! Lines are written in order. A thread that logs an error waits briefly until the line is written,
-//! because the process may be about to exit.
+//! because the process may be about to exit. The report of a torn tail waits longer.
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,6 +17,8 @@ use tracing_subscriber::fmt::MakeWriter;
 const QUEUED_LINES_MAX: usize = 8192;
 /// The longest wait for a flush, so that a stalled output cannot stall the node.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
+/// The same for the report of a torn tail, whose evidence is erased next. It only delays a start.
+const TORN_TAIL_TIMEOUT: Duration = Duration::from_secs(30);
 
 enum Message {
     Line(Vec<u8>),
@@ -54,10 +56,14 @@ impl LogQueue {
 
     /// Waits until all queued lines are written, or the wait times out.
     pub(super) fn flush(&self) {
+        self.flush_within(FLUSH_TIMEOUT);
+    }
+
+    fn flush_within(&self, timeout: Duration) {
         let (written, answer) = sync_channel(1);
         // After a timeout the lines are still written if the process lives long enough.
         if self.sender.try_send(Message::Flush(written)).is_ok()
-            && answer.recv_timeout(FLUSH_TIMEOUT).is_err()
+            && answer.recv_timeout(timeout).is_err()
         {
             *self.overdue.lock().unwrap_or_else(PoisonError::into_inner) = Some(answer);
         }
@@ -92,6 +98,7 @@ fn write_all(mut output: impl Write, receiver: &Receiver<Message>, dropped_count
 pub(super) struct LineWriter<'a> {
     queue: &'a LogQueue,
     is_error: bool,
+    is_torn_tail: bool,
 }
 
 impl<'a> MakeWriter<'a> for LogQueue {
@@ -101,6 +108,7 @@ impl<'a> MakeWriter<'a> for LogQueue {
         LineWriter {
             queue: self,
             is_error: false,
+            is_torn_tail: false,
         }
     }
 
@@ -108,6 +116,7 @@ impl<'a> MakeWriter<'a> for LogQueue {
         LineWriter {
             queue: self,
             is_error: *metadata.level() == Level::ERROR,
+            is_torn_tail: metadata.target() == holdfast_wal::TORN_TAIL_TARGET,
         }
     }
 }
@@ -116,6 +125,7 @@ impl Write for LineWriter<'_> {
     /// `tracing_subscriber` passes a whole line in each call.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         match self.queue.sender.try_send(Message::Line(line.to_vec())) {
+            Ok(()) if self.is_torn_tail => self.queue.flush_within(TORN_TAIL_TIMEOUT),
             Ok(()) if self.is_error && !self.queue.is_stalled() => self.queue.flush(),
             Ok(()) => {}
             Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) => {

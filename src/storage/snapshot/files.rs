@@ -301,17 +301,29 @@ pub(crate) fn remove_before(dir: &Path, index: u64) -> io::Result<()> {
     removed.into_iter().try_for_each(RemovedFile::give_back)
 }
 
-/// Removes a damaged snapshot that a later one has replaced.
+/// Unlinks a damaged snapshot, and `dump` if that is a link to it. Returns the slow rest of the removal.
 ///
 /// # Errors
 /// An I/O error.
-pub(crate) fn remove(dir: &Path, index: u64) -> io::Result<()> {
-    let removed = match RemovedFile::new(&path_of(dir, index)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        removed => removed?,
+pub(crate) fn unlink_damaged(
+    dir: &Path,
+    index: u64,
+    dump: &str,
+) -> io::Result<impl FnOnce() -> io::Result<()> + Send + use<>> {
+    let (path, dump) = (path_of(dir, index), dir.join(dump));
+    let inode = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+    if inode(&path).is_some_and(|it| Some(it) == inode(&dump)) {
+        remove_if_exists(&dump)?;
+    }
+    let removed = match RemovedFile::new(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        removed => Some(removed?),
     };
-    sync_directory(dir)?;
-    removed.give_back()
+    let dir = dir.to_owned();
+    Ok(move || {
+        sync_directory(&dir)?;
+        removed.map_or(Ok(()), RemovedFile::give_back)
+    })
 }
 
 /// Removes the `dbfilename` links that release 0.1.0 set aside when this node joined or forced a cluster.

@@ -1,6 +1,7 @@
 //! The background check of the snapshots, the log and the history.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::harness::{
@@ -10,17 +11,25 @@ use crate::harness::{
 const LOGGED: [&str; 2] = ["--logfile", "server.log"];
 const REPLACED: &str = "the damaged snapshot was replaced";
 
-/// Once the file `bad` exists, one sector of the log's first segment cannot be read.
+/// Once the file `bad` exists, one sector of the log's first segment cannot be read. With `ONLY_IN_COPY`, that is so only
+/// while the archive has an unfinished copy, which is after the segment's frames were read.
 const BAD_SECTOR: &str = r#"
 #define _GNU_SOURCE
 #include <errno.h>
+#include <glob.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+static int is_copying(void) {
+    glob_t found;
+    if (glob("data/archive/*/0*.tmp", 0, 0, &found)) return 0;
+    return globfree(&found), 1;
+}
 ssize_t pread64(int fd, void *bytes, size_t count, off_t at) {
     struct stat file, first;
     if (at <= 50000 && 50000 < at + count && !access("bad", F_OK) && !fstat(fd, &file)
-        && !stat("data/wal/0000000000000001.seg", &first) && file.st_ino == first.st_ino)
+        && !stat("data/wal/0000000000000001.seg", &first) && file.st_ino == first.st_ino
+        && (!ONLY_IN_COPY || is_copying()))
         return errno = EIO, -1;
     return syscall(SYS_pread64, fd, bytes, count, at);
 }"#;
@@ -116,14 +125,18 @@ fn a_damaged_snapshot_is_written_again_on_an_idle_node() {
 
 #[test]
 fn a_damaged_or_missing_snapshot_does_not_displace_the_intact_one() {
-    let remove = |path: &Path| fs::remove_file(path).expect("removed");
-    for damage in [flip_middle as fn(&Path), remove] {
+    let remove: fn(&Path) = |path| fs::remove_file(path).expect("removed");
+    let change: fn(&Path) = flip_middle;
+    for (damage, restarts) in [(change, false), (remove, false), (change, true)] {
         let mut host = Host::new("true");
         let mut client = host.start(&LOGGED);
         fill_and_save(&host);
         let intact = newest_snapshot(&host);
         fill_and_save(&host);
         let damaged = newest_snapshot(&host);
+        if restarts {
+            client = host.start(&LOGGED);
+        }
         damage(&damaged);
         expect(&mut client, &[("INCR count", "601")]);
         expect(
@@ -137,6 +150,38 @@ fn a_damaged_or_missing_snapshot_does_not_displace_the_intact_one() {
             files_with(&host.path("data"), "snapshot-0"),
             [intact, newest]
         );
+    }
+}
+
+#[test]
+fn a_damaged_snapshot_makes_room_if_no_other_can_be_saved_and_a_start_can_do_without_it() {
+    for generations in ["1", "2"] {
+        let mut host = Host::new("true");
+        let options = [LOGGED, ["--holdfast-snapshot-generations", generations]].concat();
+        let mut client = host.start(&options);
+        let indexes = [(); 2].map(|()| fill_and_save(&host));
+        let purged = indexes[usize::from(generations == "1")];
+        await_text(&mut client, &format!("log_purged_index:{purged}\r"));
+        let damaged = newest_snapshot(&host);
+        flip_middle(&damaged);
+        let obstacle = host.path("data/snapshot.tmp");
+        fs::create_dir(&obstacle).expect("created");
+        expect(
+            &mut client,
+            &[("CONFIG SET holdfast-disk-check-seconds 1", "OK")],
+        );
+        if generations == "1" {
+            eventually("it has tried again", || {
+                client.info("snapshot_failures") > 1
+            });
+            assert!(damaged.exists());
+            continue;
+        }
+        eventually("it is gone", || !damaged.exists());
+        assert!(!host.path("data/dump.rdb").exists());
+        host.kill();
+        fs::remove_dir(obstacle).expect("removed");
+        expect(&mut host.start(&options), &[("GET count", "600")]);
     }
 }
 
@@ -186,13 +231,24 @@ fn damage_in_the_history_is_a_gap_that_outlasts_a_restart() {
 
 #[test]
 fn a_bad_sector_does_not_keep_the_log_from_shrinking() {
-    let mut host = host_with_shim(BAD_SECTOR);
+    check_bad_sector("#define ONLY_IN_COPY 0");
+}
+
+#[test]
+fn a_bad_sector_that_only_the_copy_meets_is_reported_too() {
+    check_bad_sector("#define ONLY_IN_COPY 1");
+}
+
+fn check_bad_sector(definition: &str) {
+    let mut host = host_with_shim(&format!("{definition}{BAD_SECTOR}"));
     let mut client = host.start(&[LOGGED, ["--log-archive-dir", "archive"]].concat());
     let first = fill_and_save(&host);
+    let segment = host.path("data/wal/0000000000000001.seg");
+    let file = fs::File::open(&segment).expect("a segment");
     host.put("bad", "");
     fill_and_save(&host);
-    let segment = host.path("data/wal/0000000000000001.seg");
     eventually("the segment is gone", || !segment.exists());
+    assert_eq!(file.metadata().expect("open").nlink(), 0, "not recycled");
     await_gapless_from(&mut client, first);
     await_text(&mut client, "log_archive_last_error:\r");
     host.await_log("ALARM: archiving a damaged log segment");

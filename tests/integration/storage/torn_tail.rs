@@ -4,12 +4,23 @@ use std::fs;
 
 use holdfast_wal::SegmentHeader;
 
-use crate::harness::{Host, expect, files_with, position_in};
+use crate::harness::{Host, expect, files_with, host_with_shim, position_in};
 
 const LOGGED: [&str; 2] = ["--logfile", "server.log"];
 const SEGMENT: &str = "data/wal/0000000000000001.seg";
 const WARNING: &str = "the log ends in a torn frame, and is truncated at byte";
 const BLOCK: usize = 4096;
+
+/// The warning takes longer to write than the rest of a start.
+const SLOW_WARNING: &str = r#"
+#define _GNU_SOURCE
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+ssize_t write(int fd, const void *bytes, size_t count) {
+    if (memmem(bytes, count, "in a torn frame", 15)) usleep(500000);
+    return syscall(SYS_write, fd, bytes, count);
+}"#;
 
 /// Ends the log with the frame that holds `last`, and damages the one that holds `torn`. The frames behind that one
 /// certify nothing, as if all had been in flight together. Returns where the torn one begins.
@@ -31,7 +42,7 @@ fn tear(host: &Host, torn: &str, last: &str) -> usize {
 
 #[test]
 fn a_torn_tail_is_reported_and_the_frames_behind_it_are_kept_until_a_purge() {
-    let mut host = Host::new("true");
+    let mut host = host_with_shim(SLOW_WARNING);
     let copies = |host: &Host| files_with(&host.path("data/wal"), "torn-");
     expect(&mut host.start(&LOGGED), &[("SET kept 1", "OK")]);
     for (round, last, copies_count) in [(1, "torn", 0), (2, "behind", 1), (3, "behind", 2)] {
@@ -44,7 +55,8 @@ fn a_torn_tail_is_reported_and_the_frames_behind_it_are_kept_until_a_purge() {
             &mut host.start(&LOGGED),
             &[("MGET kept a b", "[1 nil nil]")],
         );
-        host.await_log(&format!("{WARNING} {offset} of 0000000000000001.seg"));
+        let line = format!("{WARNING} {offset} of 0000000000000001.seg");
+        assert!(host.log().contains(&line), "{}", host.log());
         assert_eq!(host.log().matches(WARNING).count(), round);
         assert_eq!(copies(&host).len(), copies_count);
     }

@@ -12,8 +12,9 @@ use std::time::Duration;
 
 use tracing::{debug, info, warn};
 
+use super::bad_sectors::{BadSectors, OnBadSector};
 use super::copy::{ArchivedFile, Copier};
-use super::{ArchiveStats, ArchivedSegment, bad_sectors};
+use super::{ArchiveStats, ArchivedSegment};
 use crate::segment::is_unfinished_name;
 use crate::segments::{LiveSegment, Segments};
 use crate::storage::{FileStorage, Storage};
@@ -21,9 +22,10 @@ use crate::{Method, Shortage, WalError};
 
 /// Pause after a failed attempt.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// How often an optional archive tries a segment before it leaves a gap. From that attempt on, every archive takes zeros
-/// for bad sectors.
+/// How often an optional archive tries a segment before it leaves a gap. The last attempt takes zeros for bad sectors.
 const ATTEMPTS_MAX: u32 = 3;
+/// A required archive takes zeros once bad sectors have failed this many attempts, because an outage may pass.
+const UNREADABLE_ATTEMPTS_MAX: u32 = 10;
 /// An optional archive drops its backlog if a purge finds this much still waiting.
 const BACKLOG_BYTES_MAX: u64 = 4 << 30;
 
@@ -56,6 +58,8 @@ struct Queue {
     damage: Option<(u64, WalError)>,
     /// Failed attempts at the oldest waiting segment.
     failures_count: u32,
+    /// Those of them that a bad sector of the log has caused.
+    unreadable_count: u32,
     /// An optional archive is switched off.
     is_paused: bool,
     /// An optional archive has given up on the segments before this one.
@@ -331,13 +335,31 @@ impl Archiver {
             log_id: self.log_id,
             is_cancelled: &is_cancelled,
         };
-        if self.lock().failures_count < ATTEMPTS_MAX - 1 {
-            return copier.archive(segment, stream);
+        let sectors = BadSectors::new(self.on_bad_sector());
+        let copied = copier.archive(&sectors.watch(segment), &sectors.watch_all(stream));
+        match (copied, sectors.first()) {
+            // The sector holds no frame that begins in this segment, or has failed only while it was copied.
+            (Ok((kept, None)), Some(error)) => {
+                warn!(%error, "ALARM: archiving a damaged log segment");
+                Ok((kept, Some(error)))
+            }
+            (Err(error), Some(_)) => {
+                let mut queue = self.lock();
+                queue.unreadable_count = queue.unreadable_count.saturating_add(1);
+                Err(error)
+            }
+            (copied, _) => copied,
         }
-        copier.archive(
-            &bad_sectors::zeroed(segment),
-            &bad_sectors::all_zeroed(stream),
-        )
+    }
+
+    fn on_bad_sector(&self) -> OnBadSector {
+        let queue = self.lock();
+        let is_last = self.is_optional() && queue.failures_count >= ATTEMPTS_MAX - 1;
+        if is_last || queue.unreadable_count >= UNREADABLE_ATTEMPTS_MAX {
+            OnBadSector::Zero
+        } else {
+            OnBadSector::Fail
+        }
     }
 
     fn note(&self, kept: ArchivedFile, damage: Option<WalError>) {
@@ -368,7 +390,7 @@ impl Archiver {
             );
             let bytes = released.map_or(0, |it| it.header.segment_bytes);
             self.waiting_bytes.fetch_sub(bytes, Ordering::Relaxed);
-            queue.failures_count = 0;
+            (queue.failures_count, queue.unreadable_count) = (0, 0);
         });
     }
 

@@ -1,39 +1,75 @@
-//! Reads the bad sectors of a purged segment as zeros, so that the rest of it can be archived.
+//! Notices the bad sectors of a purged segment, and reads them as zeros so that the rest of it can be archived.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use crate::fields::{in_memory, on_disk};
-use crate::is_media_error;
 use crate::segment::{BLOCK, HEADER_BYTES};
 use crate::segments::{LiveSegment, Segments};
 use crate::storage::ReadableFile;
+use crate::{WalError, is_media_error};
 
-/// The same segment, with zeros for the blocks that cannot be read.
-pub(super) fn zeroed(segment: &Arc<LiveSegment>) -> Arc<LiveSegment> {
-    Arc::new(LiveSegment {
-        header: segment.header.clone(),
-        file: Arc::new(Zeroed(Arc::clone(segment))),
-    })
+/// What a read of a bad sector gives.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum OnBadSector {
+    Fail,
+    Zero,
 }
 
-/// The same for every segment of a stream.
-pub(super) fn all_zeroed(stream: &Segments) -> Segments {
-    let list = stream.list.iter().map(zeroed).collect();
-    Segments { list }
+/// Watches the reads of one attempt to archive a segment.
+#[derive(Clone)]
+pub(super) struct BadSectors {
+    policy: OnBadSector,
+    first: Arc<OnceLock<WalError>>,
 }
 
-struct Zeroed(Arc<LiveSegment>);
+impl BadSectors {
+    pub(super) fn new(policy: OnBadSector) -> Self {
+        let first = Arc::default();
+        Self { policy, first }
+    }
 
-impl ReadableFile for Zeroed {
+    /// The first bad sector that has failed a read or was replaced by zeros.
+    pub(super) fn first(&self) -> Option<WalError> {
+        self.first.get().cloned()
+    }
+
+    /// The same segment, with its reads watched.
+    pub(super) fn watch(&self, segment: &Arc<LiveSegment>) -> Arc<LiveSegment> {
+        Arc::new(LiveSegment {
+            header: segment.header.clone(),
+            file: Arc::new(Watched(Arc::clone(segment), self.clone())),
+        })
+    }
+
+    /// The same for every segment of a stream.
+    pub(super) fn watch_all(&self, stream: &Segments) -> Segments {
+        let list = stream.list.iter().map(|it| self.watch(it)).collect();
+        Segments { list }
+    }
+}
+
+struct Watched(Arc<LiveSegment>, BadSectors);
+
+impl Watched {
+    fn note(&self, error: io::Error) {
+        drop(self.1.first.set(WalError::io("read", self.0.name(), error)));
+    }
+}
+
+impl ReadableFile for Watched {
     fn whole_bytes(&self) -> io::Result<u64> {
         self.0.file.size_bytes()
     }
 
     fn fill_from(&self, mut buffer: &mut [u8], mut offset: u64) -> io::Result<()> {
-        match self.0.file.read_at(buffer, offset) {
-            Err(error) if is_media_error(&error) => {}
+        let error = match self.0.file.read_at(buffer, offset) {
+            Err(error) if is_media_error(&error) => error,
             read => return read,
+        };
+        if self.1.policy == OnBadSector::Fail {
+            self.note(io::Error::new(error.kind(), error.to_string()));
+            return Err(error);
         }
         while !buffer.is_empty() {
             let within = in_memory(offset % HEADER_BYTES);
@@ -42,9 +78,11 @@ impl ReadableFile for Zeroed {
             match self.0.file.read_at(piece, offset) {
                 Err(error) if is_media_error(&error) => {
                     // Without its header, no frame of the segment could be found.
-                    let block = match offset < HEADER_BYTES {
-                        true => self.0.header.encode(),
-                        false => [0; BLOCK],
+                    let block = if offset < HEADER_BYTES {
+                        self.0.header.encode()
+                    } else {
+                        self.note(error);
+                        [0; BLOCK]
                     };
                     piece.copy_from_slice(block.get(within..within + count).unwrap_or_default());
                 }

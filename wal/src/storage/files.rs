@@ -110,6 +110,7 @@ impl FileStorage {
             file: self.cache.open(path, options, direct_flags)?,
             cache: Arc::clone(&self.cache),
             is_synchronous: direct_flags.is_some_and(|flags| flags.contains(OFlags::DSYNC)),
+            has_bad_sector: AtomicBool::new(false),
             was_synced: AtomicBool::new(false),
         }))
     }
@@ -208,6 +209,7 @@ struct DiskFile {
     is_synchronous: bool,
     /// The first `sync` is never skipped: an earlier process may have left unsynced pages in the page cache.
     was_synced: AtomicBool,
+    has_bad_sector: AtomicBool,
 }
 
 impl DiskFile {
@@ -228,7 +230,15 @@ impl SegmentFile for DiskFile {
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        self.descriptors()?.buffered.read_exact_at(buffer, offset)
+        let read = self.descriptors()?.buffered.read_exact_at(buffer, offset);
+        if read.as_ref().is_err_and(crate::is_media_error) {
+            self.has_bad_sector.store(true, Ordering::Relaxed);
+        }
+        read
+    }
+
+    fn has_bad_sector(&self) -> bool {
+        self.has_bad_sector.load(Ordering::Relaxed)
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {

@@ -1,7 +1,9 @@
 //! Reports the damage that `disk_check` has found, and replaces what the next start would need.
 //!
-//! Nothing is purged or removed before an intact snapshot covers it.
+//! Nothing is purged or removed before an intact snapshot covers it, or an intact one and the log after it.
 
+use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wal::{Damage, WalError};
@@ -40,10 +42,14 @@ pub(super) async fn log(shared: &Shared, damage: &Damage) {
     let end = shared.borrow().group.raft().log_end();
     let last_index = damage.last_index.unwrap_or(end.saturating_sub(1));
     note_in_history(shared, Part::Log(last_index), error.to_string()).await;
-    until(shared, |core| !core.group.replication().is_log_full()).await;
+    if damage.last_index.is_none() {
+        // The log may still be in that segment, and leaving it takes another.
+        until(shared, |core| !core.group.replication().is_log_full()).await;
+    }
     let wal = shared.borrow().group.raft().wal().clone();
     let rotation = wal.leave_segment(damage.sequence);
     until(shared, |_| rotation.is_done()).await;
+    drop(rotation);
     let end = shared.borrow().group.raft().log_end();
     until(shared, |core| {
         // A new leader may truncate the log.
@@ -65,20 +71,62 @@ pub(super) async fn snapshot(shared: &Shared, index: u64, fault: &str) {
     report(&mut shared.borrow_mut(), &text);
     shared.borrow_mut().group.snapshots_mut().note_damage(index);
     note_in_history(shared, Part::Snapshot(index), damage).await;
-    let newest = save(shared).await;
+    if !try_save(shared).await {
+        make_room(shared, index).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
+        save(shared).await;
+    }
     let history = shared.borrow().group.snapshots().history().cloned();
-    let removing = thread::run("disk-check", move || -> std::io::Result<()> {
-        // If nothing was logged in between, the new snapshot has taken its name.
-        if newest != Some(index) {
-            files::remove(&dir, index)?;
-        }
-        history.iter().for_each(|it| it.note_replaced(index));
-        Ok(())
-    });
-    match removing.await.flatten() {
+    let removed = remove_snapshot(shared, index).await;
+    let noting = move || history.iter().for_each(|it| it.note_replaced(index));
+    let replaced = match removed {
+        Ok(()) => thread::run("disk-check", noting).await,
+        failed => failed,
+    };
+    match replaced {
         Ok(()) => info!(index, "the damaged snapshot was replaced"),
         Err(error) => error!(index, %error, "cannot remove the damaged snapshot"),
     }
+}
+
+/// The replacement may need the damaged snapshot's space. Frees that if a start can do with the one before it.
+async fn make_room(shared: &Shared, index: u64) {
+    let dir = shared.borrow().config.dir.clone();
+    let rate = Arc::default();
+    let fallback = super::read(&rate, move |rereader| {
+        let older = files::list(&dir)
+            .ok()?
+            .into_iter()
+            .find(|it| it.index < index)?;
+        rereader
+            .snapshot(&older.path)
+            .is_none()
+            .then_some(older.index)
+    });
+    let Some(fallback) = fallback.await else {
+        return;
+    };
+    // A snapshot in progress may take the damaged one's name.
+    until(shared, |core| !core.group.snapshots().is_busy()).await;
+    let purged = shared.borrow().group.raft().status().purged_index;
+    if purged <= Some(fallback)
+        && let Err(error) = remove_snapshot(shared, index).await
+    {
+        error!(index, %error, "cannot remove the damaged snapshot");
+    }
+}
+
+/// The name goes before this yields, so that it is never that of a replacement.
+async fn remove_snapshot(shared: &Shared, index: u64) -> io::Result<()> {
+    let rest = {
+        let core = shared.borrow();
+        // If nothing was logged in between, a new snapshot has taken its name.
+        if core.group.snapshots().has_intact(index) {
+            return Ok(());
+        }
+        files::unlink_damaged(&core.config.dir, index, &core.config.dump_file)?
+    };
+    thread::run("disk-check", rest).await.flatten()
 }
 
 pub(super) async fn history(shared: &Shared, part: Part, damage: &str) {
@@ -118,19 +166,21 @@ fn purge_log(core: &mut Core) {
     snapshots::request(&mut core.group, Purpose::Save);
 }
 
-/// Takes snapshots until one has succeeded. Returns the index of the newest.
-async fn save(shared: &Shared) -> Option<u64> {
-    loop {
-        let ended_count = snapshots::request(&mut shared.borrow_mut().group, Purpose::Save);
-        until(shared, |core| {
-            core.group.snapshots().facts.ended_count >= ended_count
-        })
-        .await;
-        if shared.borrow().group.snapshots().facts.last_succeeded {
-            return shared.borrow().group.snapshots().newest_index();
-        }
+/// Takes snapshots until one has succeeded.
+async fn save(shared: &Shared) {
+    while !try_save(shared).await {
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
+}
+
+/// Takes a snapshot. Returns whether it has succeeded.
+async fn try_save(shared: &Shared) -> bool {
+    let ended_count = snapshots::request(&mut shared.borrow_mut().group, Purpose::Save);
+    until(shared, |core| {
+        core.group.snapshots().facts.ended_count >= ended_count
+    })
+    .await;
+    shared.borrow().group.snapshots().facts.last_succeeded
 }
 
 async fn until(shared: &Shared, is_met: impl Fn(&Core) -> bool) {
