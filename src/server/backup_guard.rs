@@ -153,6 +153,8 @@ fn backup_at(location: &Path) -> Option<(ImportExpectation, String)> {
     }
 }
 
+/// A cluster that `--force-new-cluster` has left counts too, because its data is still here.
 fn has_joined(dir: &Path) -> Result<bool, ServerError> {
-    Ok(Identity::load(dir, None)?.is_some_and(|it| it.cluster_id.is_some()))
+    let identity = Identity::load(dir, None)?;
+    Ok(identity.is_some_and(|it| it.cluster_id.or(it.former_cluster_id).is_some()))
 }

@@ -62,7 +62,6 @@ use crate::node::tasks::timed;
 use crate::node::{log_space, monitoring};
 use crate::platform::systemd::{Stage, Systemd};
 use crate::raft_group::peer_options;
-use crate::storage::marker::Marker;
 use crate::storage::snapshot::files;
 use directory::Claim;
 use listeners::listen_unix;
@@ -152,11 +151,7 @@ fn run_from(
             load.discard();
         }
     })?;
-    if start_point.loss != Loss::Nothing {
-        Marker::REWOUND
-            .set(&config.dir)
-            .map_err(ServerError::Directory)?;
-    }
+    recovery::record_loss(config, &start_point).map_err(ServerError::Directory)?;
     file_system::warn_if_copy_on_write(config);
     umasks.restrict_existing(config, &identity.log_id);
     let mut runtime = tokio::runtime::Builder::new_current_thread();

@@ -5,11 +5,13 @@
 //! member of a cluster never abandons data on its own.
 
 use holdfast_config::Config;
-use holdfast_raft::Loss;
+use holdfast_raft::{Loss, RaftError};
+use holdfast_wal::WalError;
 use tracing::error;
 
 use super::ServerError;
 use super::startup::StartPoint;
+use crate::storage::marker::Marker;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::reader;
 
@@ -42,7 +44,8 @@ pub(super) fn try_older(
 }
 
 /// Starts a single node from its newest intact snapshot, and the entries that continue it. First
-/// truncates the log at the corruption. If that fails, abandons the log.
+/// truncates the log at the corruption. If that fails, abandons the log. Without an intact snapshot,
+/// the truncated log must suffice.
 pub(super) fn accept_loss(
     error: ServerError,
     config: &Config,
@@ -59,13 +62,9 @@ pub(super) fn accept_loss(
     }
     let is_log_damage = matches!(error, ServerError::Log { .. });
     error!(%error, "ALARM: data loss is accepted");
+    // A missing log would start an empty database in place of the damaged snapshots.
+    let mut may_use_log_only = is_log_damage && generations.is_empty() || is_corrupt_log(&error);
     let mut last = error;
-    if is_log_damage && generations.is_empty() {
-        match start(StartPoint::with(None, Loss::Tail)) {
-            Err(error) if error.is_damage() => last = error,
-            ended => return ended,
-        }
-    }
     for generation in generations {
         // Before the log changes, because an older snapshot needs more of it.
         if let Err(source) = reader::check(&generation.path, reader::ReadMode::Start) {
@@ -74,18 +73,52 @@ pub(super) fn accept_loss(
             error!(error = %last, "cannot start from this snapshot");
             continue;
         }
+        may_use_log_only = false;
         if is_log_damage && Some(generation) == generations.first() {
             match start(StartPoint::with(Some(generation), Loss::Tail)) {
                 Err(error) if error.is_damage() => error!(%error, "cannot truncate the log"),
                 ended => return ended,
             }
         }
-        files::set_aside_newer(&config.dir, generation, &config.dump_file)
+        files::set_aside_newer(&config.dir, generation.index, &config.dump_file)
             .map_err(ServerError::Directory)?;
         match start(StartPoint::with(Some(generation), Loss::All)) {
             Err(error) if error.is_damage() => last = error,
             ended => return ended,
         }
     }
+    if may_use_log_only {
+        match start(StartPoint::with(None, Loss::Tail)) {
+            Err(error) if error.is_damage() => last = error,
+            ended => return ended,
+        }
+    }
     Err(ServerError::Beyond(Box::new(last)))
+}
+
+fn is_corrupt_log(error: &ServerError) -> bool {
+    let ServerError::Log {
+        source: RaftError::Log { source, .. },
+        ..
+    } = error
+    else {
+        return false;
+    };
+    matches!(
+        source.downcast_ref::<WalError>(),
+        Some(WalError::Corrupt { .. })
+    )
+}
+
+/// Records an accepted loss once the log is open. A log that starts without a snapshot may contradict
+/// the damaged ones, so they are set aside.
+pub(super) fn record_loss(config: &Config, start_point: &StartPoint) -> std::io::Result<()> {
+    if start_point.loss == Loss::Nothing {
+        return Ok(());
+    }
+    Marker::REWOUND.set(&config.dir)?;
+    if start_point.generation.is_none() && !files::list(&config.dir)?.is_empty() {
+        files::set_aside_newer(&config.dir, 0, &config.dump_file)?;
+    }
+    Ok(())
 }

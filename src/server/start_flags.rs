@@ -64,7 +64,8 @@ impl GivenFlags {
     /// enough to arm them.
     pub(super) fn record_failure(self, config: &Config, error: ServerError) -> ServerError {
         let is_unusable = error.is_damage() || matches!(error, ServerError::Raft(_));
-        let has_repair_flag = self.has_accept_data_loss || config.once.rejoin;
+        let has_repair_flag =
+            self.has_accept_data_loss && config.cluster.is_empty() || config.once.rejoin;
         let armed = [
             (Marker::REJOINED, is_unusable && !config.once.rejoin),
             (

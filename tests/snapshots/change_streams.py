@@ -48,7 +48,8 @@ def _undo_flushes(server: Server) -> None:
     # The second flush removes only the streams, so the first is the one to undo.
     link.flushall()
     link.flushall()
-    _restore(server, "--before-flush", "--replace", "--into", url)
+    report = _restore(server, "--before-flush", "--replace", "--into", url, status=1)
+    expect("LOST unread or pending changes: group" in report, True, f"the group that had not read its stream: {report}")
     expect(_values(link, "logged"), [b"flush", b"11"], "the entries after --before-flush")
     link.flushall()
     link.incr("a")
@@ -56,9 +57,10 @@ def _undo_flushes(server: Server) -> None:
     expect(_values(link, "logged"), [b"flush", b"1", b"12"], "the entries after --skip-flush")
 
 
-def _restore(server: Server, *options: str) -> None:
+def _restore(server: Server, *options: str, status: int = 0) -> str:
     done = subprocess.run([doctor_program(), "restore", server.directory, *options], capture_output=True, text=True, check=False)
-    expect(done.returncode, 0, f"the status of {options}: {done.stdout}{done.stderr}")
+    expect(done.returncode, status, f"the status of {options}: {done.stdout}{done.stderr}")
+    return done.stdout + done.stderr
 
 
 def _values(link: redis.Redis, stream: str) -> list[bytes]:

@@ -12,12 +12,14 @@ use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
+use rustix::io::Errno;
+
 use crate::frame::FrameHeader;
 use crate::record::Record;
 use crate::scan::Scan;
 use crate::segment::{BLOCK, HEADER_BYTES, SegmentHeader, file_name, sequence_of};
 use crate::segments::{LiveSegment, Segments};
-use crate::storage::{PlainSegment, ReadableStorage, SegmentFile, Storage};
+use crate::storage::{PlainSegment, ReadableFile, ReadableStorage, SegmentFile, Storage};
 use crate::{Entry, GroupId, LogPosition, Lsn, Wal, WalError};
 
 /// How much is appended before the copy waits for a sync.
@@ -108,7 +110,10 @@ impl Salvage {
             }
             Ok(())
         })?;
-        assert_eq!(self.term_at(next), None, "entry {next} was not copied");
+        if self.term_at(next).is_some() {
+            let cause = io::Error::other(format!("entry {next} is no longer readable"));
+            return Err(WalError::io("read", "the damaged log", cause));
+        }
         self.append(target, entries)
     }
 
@@ -246,7 +251,29 @@ impl ReadableStorage for Folder {
     }
 
     fn open_to_read(&self, name: &str) -> io::Result<Arc<dyn SegmentFile>> {
-        Ok(Arc::new(PlainSegment::open(&self.0.join(name))?))
+        Ok(Arc::new(Lenient(PlainSegment::open(&self.0.join(name))?)))
+    }
+}
+
+/// A segment in which a block that the disk cannot read is zeros, and thus damage like any other.
+struct Lenient(PlainSegment);
+
+impl ReadableFile for Lenient {
+    fn whole_bytes(&self) -> io::Result<u64> {
+        Ok(self.0.whole_bytes)
+    }
+
+    fn fill_from(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        if self.0.fill_from(buffer, offset).is_ok() {
+            return Ok(());
+        }
+        for (block, at) in buffer.chunks_mut(BLOCK).zip((offset..).step_by(BLOCK)) {
+            match self.0.fill_from(block, at) {
+                Err(error) if Errno::from_io_error(&error) == Some(Errno::IO) => block.fill(0),
+                result => result?,
+            }
+        }
+        Ok(())
     }
 }
 

@@ -49,7 +49,8 @@ pub(super) fn left_out(reports: &Reports) -> Vec<String> {
     let describe = |(shard, _)| {
         format!(
             "shard {shard} was left out of the recovery of all shards to {} (Unix ms), which shard {first} has imported, so work that \
-             spans them may be there in part; empty its data directories and import its file of that recovery; see {}",
+             spans them may be there in part; if that recovery has a file for this shard, set its data directories aside and import \
+             that file; see {}",
             recovery.moment_ms,
             strangers::RUNBOOK
         )

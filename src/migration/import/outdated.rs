@@ -80,8 +80,9 @@ pub(super) async fn check(shared: &Shared, source: &Path) -> Result<(), ImportEr
         return Ok(());
     }
     let problem = format!(
-        "{reason}; if --import is left over from an earlier start, import that backup instead; to import this source \
-         on purpose, choose a new `holdfast-backup-location`, or add --import-time if it is a backup"
+        "{reason}; if --import is left over from an earlier start, import that backup instead, unless it is the backup of \
+         an import that failed, which is incomplete; to repeat such an import, or to import this source on purpose, choose \
+         a new `holdfast-backup-location`, or add --import-time if the source is a backup"
     );
     let path = source.to_owned();
     Err(SourceError::Shards { path, problem }.into())
@@ -140,7 +141,7 @@ async fn backups_of_peers(shared: &Shared) -> Vec<(String, Span)> {
             }
             // Only the importing node needs access to the store.
             Finding::Unavailable(why) => {
-                warn!(node = id, why, "a member cannot check for a newer backup")
+                warn!(node = id, why, "a member cannot check for a newer backup");
             }
             Finding::Nothing | Finding::Pending => {}
         }

@@ -204,15 +204,15 @@ pub fn restore_from_dump(dir: &Path, dump: &str, owner: Owner) -> io::Result<()>
     sync_directory(dir)
 }
 
-/// Renames the snapshots newer than `kept`, and their `dbfilename` link, to `*.lost-N`. A new log
-/// that starts after `kept` would contradict them.
+/// Renames the snapshots after `kept_index`, and their `dbfilename` link, to `*.lost-N`. A new log
+/// that starts there would contradict them.
 ///
 /// # Errors
 /// An I/O error.
-pub(crate) fn set_aside_newer(dir: &Path, kept: &Generation, dump: &str) -> io::Result<()> {
+pub(crate) fn set_aside_newer(dir: &Path, kept_index: u64, dump: &str) -> io::Result<()> {
     let dump = dir.join(dump);
-    let is_newer = read_position(&dump).is_ok_and(|stored| stored.position.index > kept.index);
-    let newer = list(dir)?.into_iter().filter(|one| one.index > kept.index);
+    let is_newer = read_position(&dump).is_ok_and(|stored| stored.position.index > kept_index);
+    let newer = list(dir)?.into_iter().filter(|one| one.index > kept_index);
     for path in is_newer
         .then_some(dump)
         .into_iter()

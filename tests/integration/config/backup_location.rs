@@ -92,3 +92,26 @@ fn a_single_node_looks_for_its_backup_until_it_has_served() {
     });
     expect(&mut host.start(&LOCATION), &[("GET k", "v")]);
 }
+
+#[test]
+fn a_failed_start_with_force_does_not_make_a_rejoined_directory_new() {
+    let mut hosts = Host::cluster("true", &[]);
+    eventually("it serves", || hosts[0].client().ask("SET k v") == "OK");
+    hosts.iter_mut().for_each(Host::kill);
+    let host = &mut hosts[0];
+    // What a member has whose last start had `--rejoin`.
+    host.put("data/rejoined", "");
+    host.put(BACKUP_FILE, "");
+    let position = |option: &str| host.options.iter().position(|it| it == option);
+    let socket = position("socket").expect("a socket");
+    let cluster = position("--cluster").expect("a member");
+    host.options.drain(cluster..cluster + 2);
+    host.options.extend(LOCATION.map(String::from));
+
+    host.options[socket].insert_str(0, "missing/");
+    let log = host.refusal(&["--force-new-cluster"]);
+    assert!(log.contains("cannot listen"), "{log}");
+    "socket".clone_into(&mut host.options[socket]);
+    let mut client = host.start(&["--force-new-cluster"]);
+    eventually("it serves alone", || client.ask("SET k w") == "OK");
+}

@@ -38,6 +38,12 @@ fn change_segment(host: &Host, number: u64, change: impl Fn(&mut Vec<u8>)) {
     fs::write(path, bytes).expect("written");
 }
 
+fn damage_newest_snapshot(host: &Host) {
+    let mut newest = fs::read(host.path("data/dump.rdb")).expect("a snapshot");
+    newest.truncate(newest.len() - 20);
+    fs::write(host.path("data/dump.rdb"), newest).expect("written");
+}
+
 #[test]
 fn damage_that_the_snapshot_covers_costs_no_later_write() {
     let damages: [fn(&Host); 5] = [
@@ -61,10 +67,38 @@ fn an_older_snapshot_is_continued_past_damage_that_it_covers() {
     expect(&mut host.client(), &[("SAVE", "OK")]);
     host.kill();
     damage(&host, "data/wal", ".seg", b"covered-write");
-    let mut newest = fs::read(host.path("data/dump.rdb")).expect("a snapshot");
-    newest.truncate(newest.len() - 20);
-    fs::write(host.path("data/dump.rdb"), newest).expect("written");
+    damage_newest_snapshot(&host);
     expect_whole(&mut host);
+}
+
+#[test]
+fn a_damaged_log_is_truncated_and_replaces_the_only_snapshot_if_that_is_damaged() {
+    let mut host = saved_then_raised(|_| {});
+    let lines = ["SET new uncovered", "SET balance 0"];
+    expect(&mut host.client(), &lines.map(|it| (it, "OK")));
+    host.kill();
+    damage(&host, "data/wal", ".seg", b"uncovered");
+    damage_newest_snapshot(&host);
+    host.refusal(&[]);
+    let wanted = [
+        ("INCR balance", "151"),
+        ("GET old", "covered-write"),
+        ("EXISTS new", "0"),
+    ];
+    expect(&mut host.start(&ACCEPT), &wanted);
+    assert!(host.path("data/dump.rdb.lost-1").is_file());
+    expect(&mut host.start(&[]), &[("GET balance", "151")]);
+}
+
+#[test]
+fn a_missing_log_does_not_replace_a_damaged_snapshot() {
+    let mut host = saved_then_raised(|_| {});
+    host.kill();
+    fs::remove_dir_all(host.path("data/wal")).expect("removed");
+    damage_newest_snapshot(&host);
+    let log = host.refusal(&ACCEPT);
+    assert!(log.contains("no intact snapshot or log"), "{log}");
+    assert!(host.path("data/dump.rdb").is_file());
 }
 
 #[test]

@@ -99,7 +99,9 @@ fn write(
     options: &Options,
     leadership: &Arc<Leadership>,
 ) -> Result<(), RaftError> {
-    let failed = |error| log_failed("writing the intact entries to a new log", error);
+    let action =
+        "writing the intact entries to a new log (on a full disk, free space and start again)";
+    let failed = |error| log_failed(action, error);
     let wal_options = WalOptions {
         directory: directory.to_owned(),
         create: Create::IfMissing,

@@ -319,7 +319,7 @@ impl<'p> Restorer<'p> {
         match (key.on_existing, found) {
             (OnExisting::Verify, Found::Compared { is_same: true }) => {}
             (OnExisting::Verify, Found::Unreadable(_) | Found::Unknown(_)) => {
-                self.tally.unverified += 1
+                self.tally.unverified += 1;
             }
             (OnExisting::Verify, _) => self.note(key, Reason::WrittenMeanwhile),
             (OnExisting::Replace, _)
