@@ -218,7 +218,7 @@ impl Node {
         }
         self.with_core(|core| {
             core.process
-                .request_clean_shutdown(LastSnapshot::None, "SIGTERM")
+                .request_clean_shutdown(LastSnapshot::None, "SIGTERM");
         });
         let _entered = self.runtime.enter();
         let (shared, accepting) = (Rc::clone(&self.shared), std::future::pending());

@@ -193,7 +193,7 @@ fn another_secret() -> io::Error {
 /// Whether a running node has refused the handshake, or has another secret. A closed port or a
 /// firewall gives the same kinds of error.
 pub(super) fn is_refusal(error: &io::Error) -> bool {
-    error.get_ref().is_some_and(|it| it.is::<Refusal>())
+    matches!(error.get_ref(), Some(cause) if cause.is::<Refusal>())
 }
 
 /// Why a peer does not accept this node.

@@ -78,7 +78,10 @@ fn nodes_serve_together_at_every_step_of_a_rotation() {
         );
     }
     hosts[2].spawn(&["--cluster-secret", "one"]);
-    hosts[0].await_log("is unreachable");
+    eventually("it counts as down", || {
+        let info = hosts[0].client().ask("INFO raft");
+        !info.contains("raft_members_down:\r\n")
+    });
     eventually("the old secret is refused", || {
         hosts
             .iter()
