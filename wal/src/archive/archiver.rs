@@ -25,7 +25,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// How often an optional archive tries a segment before it leaves a gap. The last attempt takes zeros for bad sectors.
 const ATTEMPTS_MAX: u32 = 3;
 /// A required archive takes zeros once bad sectors have failed this many attempts, because an outage may pass.
-const UNREADABLE_ATTEMPTS_MAX: u32 = 10;
+const UNREADABLE_ATTEMPTS_MAX: u32 = 2;
 /// An optional archive drops its backlog if a purge finds this much still waiting.
 const BACKLOG_BYTES_MAX: u64 = 4 << 30;
 
