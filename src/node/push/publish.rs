@@ -105,9 +105,13 @@ fn is_relayed(core: &Core, kind: ChannelKind) -> bool {
     kind == ChannelKind::Plain && relay::is_needed(core)
 }
 
-/// Adds a message to the backlog, which holds no more than one subscriber may be behind.
+/// Adds a message to the backlog, which holds no more than one subscriber may be behind. It fills
+/// even without subscribers, so it needs a limit when they have none.
 fn keep(core: &mut Core, kind: ChannelKind, message: (&[u8], &[u8])) {
-    let bytes_max = core.config.output_limits.pubsub.bytes_max();
+    let bytes_max = match core.config.output_limits.pubsub.hard_bytes {
+        0 => core.config.replication.uncommitted_bytes_max,
+        bytes => bytes,
+    };
     core.clients.backlog_mut().add(kind, message, bytes_max);
 }
 

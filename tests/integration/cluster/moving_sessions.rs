@@ -126,6 +126,21 @@ fn a_transfer_loses_no_message() {
 }
 
 #[test]
+fn a_new_leader_keeps_few_messages_even_if_subscribers_have_no_limit() {
+    let hosts = cluster(&[
+        "--client-output-buffer-limit",
+        "pubsub 0 0 0",
+        "--holdfast-uncommitted-bytes-max",
+        "2mb",
+    ]);
+    hand_over(&hosts[1]);
+    let mut client = hosts[1].client();
+    let publish = "EVAL \"for i = 1, 40 do redis.call('publish', 'news', ('x'):rep(1e6)) end\" 0";
+    assert_eq!(client.ask(publish), "nil");
+    assert!(client.info("mem_not_counted_for_evict") < 30_000_000);
+}
+
+#[test]
 fn a_subscriber_stays_when_its_leader_shuts_down() {
     let mut hosts = cluster(&[]);
     let mut subscribers = [1, 2].map(|at| hosts[at].client());
