@@ -96,7 +96,8 @@ fn uncompared(core: &Core) -> impl Iterator<Item = u32> {
     })
 }
 
-/// Called when this node knows all that the map of `shard` says.
+/// Called when this node knows all that `shard` has answered about its map. The map in a request
+/// does not count: its sender may have been trying to deliver it since before a move.
 pub(super) fn note_comparison(core: &mut Core, shard: u32) {
     core.sharding.evidence.compared.insert(shard);
 }

@@ -1,7 +1,6 @@
 //! A new cluster starts from `--import`, and never serves less than all of it.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
@@ -182,9 +181,11 @@ fn a_backup_is_restored_by_the_doctor_beside_the_server() {
     let (folder, mut command) = installation();
     let path = |name: &str| folder.path().join(name);
     let install_doctor = |script: &str| {
-        fs::write(path("holdfast-doctor"), format!("#!/bin/sh\n{script}\n")).expect("written");
-        let mode = fs::Permissions::from_mode(0o755);
-        fs::set_permissions(path("holdfast-doctor"), mode).expect("executable");
+        fs::write(path("script"), format!("#!/bin/sh\n{script}\n")).expect("written");
+        // A child that another test has just forked would keep a file of this process from running.
+        let paths = [path("script"), path("holdfast-doctor")];
+        let installed = Command::new("install").args(paths).status();
+        assert!(installed.expect("install runs").success());
     };
     let mut expect_failure = |message: &str| {
         let output = command.output().expect("the server starts");
@@ -208,7 +209,9 @@ fn a_backup_is_restored_by_the_doctor_beside_the_server() {
             && arguments.ends_with("/data/import.tmp/backup.rdb|--to|rdb14|--to-time|10m ago|"),
         "{arguments}"
     );
-    assert!(!path("data/import.tmp").exists());
+    eventually("the restored file is deleted", || {
+        !path("data/import.tmp").exists()
+    });
 }
 
 #[test]

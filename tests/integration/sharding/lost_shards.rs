@@ -13,6 +13,7 @@ fn move_slot(from: &Group, slot: u16, shard: u32) {
     let line = format!("SHARD MOVE {slot} {slot} {shard}");
     expect(&mut from.client(), &[(&line, "OK")]);
     from.await_reply("SHARD STATUS", "state stable");
+    from.await_reply("SHARD STATUS", &format!("last {slot} shard {shard} "));
 }
 
 /// Shard 1 has `b`, and shard 2 has `a` and `c`.
@@ -55,7 +56,7 @@ fn start_copy(host: &mut Host) -> Client {
     wipe(host);
     fs::rename(host.path("old"), host.path("data")).expect("renamed");
     // This makes the wait for the other shards outlast any delay of the test.
-    let patient = ["--holdfast-shard-poll-period-ms", "10000"];
+    let patient = ["--holdfast-shard-poll-period-ms", "5000"];
     host.options.extend(patient.map(String::from));
     host.start(&[])
 }

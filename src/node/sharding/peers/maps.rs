@@ -62,9 +62,11 @@ pub(crate) async fn committed_map(shared: &Shared) -> Result<SlotMap, LinkError>
 pub(crate) fn merge_answer(shared: &Shared, answer: &Answer) -> Result<SlotMap, LinkError> {
     let theirs = answer.bytes().and_then(SlotMap::parse);
     let theirs = theirs.ok_or_else(|| LinkError::Unknown("the reply is no slot map".to_owned()))?;
-    if !merge(&mut shared.borrow_mut(), &theirs) {
+    let core = &mut *shared.borrow_mut();
+    if !merge(core, &theirs) {
         return Err(LinkError::Unknown("this node cannot write now".to_owned()));
     }
+    strangers::note_comparison(core, theirs.shard);
     Ok(theirs)
 }
 
@@ -92,7 +94,6 @@ pub(crate) fn merge(core: &mut Core, theirs: &SlotMap) -> bool {
     }
     let lost = claims::superseded(&map, theirs);
     if lost.is_empty() && core.group.keyspace().slots.as_ref() == Some(&map) {
-        strangers::note_comparison(core, theirs.shard);
         return true;
     }
     if !sharding::may_log(core) {
@@ -103,7 +104,6 @@ pub(crate) fn merge(core: &mut Core, theirs: &SlotMap) -> bool {
         claims::check(core);
     }
     claims::give_up(core, &lost);
-    strangers::note_comparison(core, theirs.shard);
     true
 }
 
