@@ -151,6 +151,8 @@ pub struct Config {
     pub balancer_port: u16,
     /// The TLS options and the certificates in use.
     pub tls: Tls,
+    /// `tls-auto-reload-interval`; zero for never.
+    pub tls_reload_interval: Duration,
     /// `unixsocket`.
     pub unix_socket: Option<PathBuf>,
     /// `unixsocketperm`, in octal.
@@ -357,6 +359,7 @@ impl Config {
             port: 0,
             balancer_port: 0,
             tls: Tls::default(),
+            tls_reload_interval: Duration::ZERO,
             unix_socket: None,
             unix_socket_mode: None,
             file_mode: None,

@@ -9,6 +9,7 @@
 //! - `certificate`          the X.509 fields that those checks read
 //! - `algorithms`, `p521`, `pss`  signature algorithms, including those that `ring` lacks
 //! - `stream`, `peers`      a non-blocking TLS connection; connections between nodes
+//! - `renewal`              notices replaced files
 //! - `failure`              explains and logs failed handshakes
 
 mod algorithms;
@@ -21,6 +22,7 @@ mod p521;
 mod peers;
 mod pem;
 mod pss;
+mod renewal;
 mod settings;
 pub(crate) mod stream;
 mod trust;
@@ -40,6 +42,7 @@ use stream::TlsStream;
 
 pub use context::{CertificateInUse, TlsContext, client_config};
 pub use peers::{HandshakeThread, TlsAccept, TlsDial};
+pub use renewal::FilesDigest;
 pub use settings::{ClientAuth, Settings};
 
 /// Why the TLS options cannot be used.

@@ -1,7 +1,8 @@
 //! Keeps the node's configuration in step with the replicated settings in the Raft log, and reports
 //! where it differs from the leader's. `holdfast_config::layers` defines the precedence, and
 //! `change` implements CONFIG SET. `pending` completes one that had no quorum, `members` compares the
-//! options that must agree, and `compatibility` notices a start in another mode.
+//! options that must agree, and `compatibility` notices a start in another mode. `renewal` reloads
+//! the certificates.
 //!
 //! A single node neither logs settings nor uses logged ones: as with Redis, its file and command
 //! line decide at each start.
@@ -12,6 +13,7 @@ pub(crate) mod inputs;
 pub(crate) mod members;
 pub(crate) mod password;
 pub(crate) mod pending;
+pub(crate) mod renewal;
 
 use std::time::{Duration, Instant};
 

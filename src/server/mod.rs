@@ -59,7 +59,7 @@ use crate::node::listeners::listen_all;
 use crate::node::process::Shutdown;
 use crate::node::tasks::load::StartupLoad;
 use crate::node::tasks::timed;
-use crate::node::{log_space, monitoring};
+use crate::node::{log_space, monitoring, settings};
 use crate::platform::systemd::{Stage, Systemd};
 use crate::raft_group::peer_options;
 use crate::storage::snapshot::files;
@@ -230,6 +230,7 @@ async fn serve(
     if !config.cluster.is_empty() {
         timed::spawn(shared, "monitoring", crate::node::probes::run);
     }
+    timed::spawn(shared, "tls-reload", settings::renewal::start);
     let supervision = systemd.map(|systemd| {
         timed::spawn(shared, "monitoring", |shared| {
             supervision::run(shared, Rc::clone(systemd))

@@ -36,10 +36,8 @@ const DISCARD_BUFFER_BYTES: usize = 256 * 1024;
 struct Signals([Signal; 2]);
 
 impl Signals {
-    /// Installs the handlers. SIGHUP is caught and ignored, so closing a terminal does not stop the
-    /// server.
+    /// Installs the handlers.
     fn catch() -> io::Result<Self> {
-        drop(signal(SignalKind::hangup())?);
         Ok(Self([
             signal(SignalKind::terminate())?,
             signal(SignalKind::interrupt())?,

@@ -45,8 +45,14 @@ impl Authority {
 
     /// Issues a certificate. Each gets new files, because servers may be reading the earlier ones.
     pub(crate) fn sign(&self, name: &str) -> Signed {
+        self.sign_until(name, 4096)
+    }
+
+    /// Like [`Self::sign`], for a certificate that expires when this year begins.
+    pub(crate) fn sign_until(&self, name: &str, year: i32) -> Signed {
         let key = KeyPair::generate().expect("a key");
         let mut parameters = CertificateParams::new([name.to_owned()]).expect("a name");
+        parameters.not_after = rcgen::date_time_ymd(year, 1, 1);
         parameters.serial_number = Some(SERIAL.to_vec().into());
         let certificate = parameters.signed_by(&key, &self.issuer);
         let certificate = certificate.expect("a certificate").pem();

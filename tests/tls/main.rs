@@ -5,5 +5,6 @@ mod client;
 mod connections;
 mod node;
 mod openssl_certificates;
+mod renewal;
 #[path = "../integration/harness/resp_client.rs"]
 mod resp_client;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use crate::authority::Authority;
@@ -134,6 +135,11 @@ impl Node {
         // The process may have exited already.
         drop(self.process.kill());
         drop(self.process.wait());
+    }
+
+    /// Sends it SIGHUP.
+    pub(crate) fn hang_up(&self) {
+        kill_process(Pid::from_child(&self.process), Signal::HUP).expect("it runs");
     }
 
     /// What it has logged.

@@ -17,8 +17,6 @@ pub(super) const OPTIONS: &[Row] = &[
     words("tls-auth-clients-user", certificate_user, "off").only_default(
         "A client certificate never selects an ACL user. Any value but `off` is refused.",
     ),
-    integer("tls-auto-reload-interval", 0, INT_MAX, "0")
-        .only_default("Certificates are reloaded only when CONFIG SET names a TLS option."),
     text("unixsocketgroup", "")
         .only_default("The Unix socket belongs to the group of the server process."),
     yes_no("hide-user-data-from-log", "no")

@@ -1,4 +1,6 @@
-//! Options for TLS. The files are read at startup, and again whenever `CONFIG SET` names any `tls-*` option.
+//! Options for TLS. The files are read at startup, on SIGHUP, and whenever `CONFIG SET` names any `tls-*` option.
+
+use std::time::Duration;
 
 use holdfast_net::tls::ClientAuth;
 
@@ -105,6 +107,13 @@ pub(super) const OPTIONS: &[Row] = &[
         "Let clients resume TLS sessions with tickets.",
         |config, value| {
             config.tls.settings.caches_sessions = value.is_yes();
+            Ok(())
+        },
+    ),
+    integer("tls-auto-reload-interval", 0, INT_MAX, "0").sets(
+        "Seconds between checks of the certificate, key and CA files, which are reloaded if they have changed; 0 disables it.",
+        |config, value| {
+            config.tls_reload_interval = Duration::from_secs(value.unsigned(u64::MAX));
             Ok(())
         },
     ),

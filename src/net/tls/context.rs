@@ -1,4 +1,4 @@
-//! Builds the rustls configurations from the `tls-*` options: at startup, and when `CONFIG SET` names one of them.
+//! Builds the rustls configurations from the `tls-*` options: at startup, and at each reload.
 
 use std::io;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::certificate::Certificate;
 use super::identity::IdentityFiles;
 use super::trust::{FILE_OPTION, TrustStore};
 use super::verifier::Verifier;
-use super::{ClientAuth, Settings, Tls, TlsError, algorithms, ciphers, p521};
+use super::{ClientAuth, FilesDigest, Settings, Tls, TlsError, algorithms, ciphers, p521};
 
 /// Loaded certificates, keys and protocol settings, ready for new connections.
 #[derive(Debug)]
@@ -25,6 +25,7 @@ pub struct TlsContext {
     pub(super) http: Arc<ServerConfig>,
     pub(super) client_auth: ClientAuth,
     pub(super) certificates: Vec<CertificateInUse>,
+    pub(super) files_digest: FilesDigest,
     peers: Option<PeerConfigs>,
 }
 
@@ -59,6 +60,8 @@ pub(super) struct PeerConfigs {
 
 impl TlsContext {
     pub(super) fn load(tls: &Tls) -> Result<Self, TlsError> {
+        // First, so that a file which changes during the load counts as changed afterwards.
+        let files_digest = FilesDigest::of(&tls.settings);
         let builder = ConfigBuilder::new(&tls.settings)?;
         let clients = Arc::new(builder.for_clients()?);
         let peers = tls.is_between_nodes().then(|| builder.for_peers());
@@ -67,6 +70,7 @@ impl TlsContext {
             http: Arc::new(builder.for_http()?),
             client_auth: tls.settings.client_auth,
             certificates: builder.certificates()?,
+            files_digest,
             peers: peers.transpose()?,
         })
     }

@@ -186,7 +186,7 @@ fn parse_all(chain: &[CertificateDer<'_>]) -> impl Iterator<Item = Certificate> 
         .filter_map(Certificate::parse)
 }
 
-fn files_in(dir: &Path) -> Result<Vec<PathBuf>, TlsError> {
+pub(super) fn files_in(dir: &Path) -> Result<Vec<PathBuf>, TlsError> {
     let unreadable = |source| TlsError::Unreadable {
         option: DIR_OPTION,
         path: dir.to_owned(),

@@ -1,0 +1,70 @@
+//! The task that reloads the TLS certificates: on SIGHUP, and when `tls-auto-reload-interval` finds
+//! that their files have changed. Unusable files leave the old certificates in use.
+
+use std::time::{Duration, Instant};
+
+use holdfast_net::tls::FilesDigest;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tracing::{info, warn};
+
+use super::inputs::Certificates;
+use crate::node::core::Shared;
+use crate::node::files;
+
+/// The unit of the interval, which CONFIG SET may change at any time.
+const TICK: Duration = Duration::from_secs(1);
+
+/// Catches SIGHUP at once, so that closing a terminal does not stop the server, and returns the task.
+pub(crate) fn start(shared: Shared) -> impl Future<Output = ()> {
+    let hangups = signal(SignalKind::hangup());
+    let hangups = hangups.inspect_err(|error| warn!(%error, "cannot handle SIGHUP"));
+    run(shared, hangups.ok())
+}
+
+async fn run(shared: Shared, mut hangups: Option<Signal>) {
+    let (mut checked_at, mut refused) = (Instant::now(), None);
+    loop {
+        let is_asked = tokio::select! {
+            Some(()) = async { hangups.as_mut()?.recv().await } => true,
+            () = tokio::time::sleep(TICK) => false,
+        };
+        let interval = shared.borrow().config.tls_reload_interval;
+        if !is_asked && (interval.is_zero() || checked_at.elapsed() < interval) {
+            continue;
+        }
+        checked_at = Instant::now();
+        let tls = shared.borrow().config.tls.clone();
+        let Some(in_use) = tls.credentials.files_digest() else {
+            continue;
+        };
+        let found = files::run(&shared, move || FilesDigest::of(&tls.settings)).await;
+        if found == in_use {
+            refused = None;
+        }
+        // The same unusable files are reported once.
+        if is_asked || found != in_use && refused != Some(found) {
+            refused = (!reload(&shared).await).then_some(found);
+        }
+    }
+}
+
+/// Returns false if the files are unusable.
+async fn reload(shared: &Shared) -> bool {
+    let options = Certificates::of(&shared.borrow().config);
+    let tls = shared.borrow().config.tls.clone();
+    let loaded = files::run(shared, move || tls.load_renewed()).await;
+    let core = shared.borrow();
+    match loaded {
+        // Otherwise CONFIG SET has loaded other files meanwhile.
+        Ok(Some(context)) if options == Certificates::of(&core.config) => {
+            core.config.tls.credentials.replace(context);
+            info!("reloaded the TLS certificates");
+            true
+        }
+        Ok(_) => true,
+        Err(error) => {
+            warn!(%error, "cannot reload the TLS certificates; keeping the old ones");
+            false
+        }
+    }
+}

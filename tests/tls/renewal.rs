@@ -1,0 +1,113 @@
+//! Certificates that are replaced without a command: with SIGHUP, or by the files alone.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+
+use tempfile::TempDir;
+
+use crate::authority::{Authority, Signed};
+use crate::client::{Client, Outcome};
+use crate::node::{Node, eventually};
+
+const RELOADED: &str = "reloaded the TLS certificates";
+const KEPT: &str = "keeping the old ones";
+const FILES: [(&str, &str); 3] = [
+    ("--tls-cert-file", "tls.crt"),
+    ("--tls-key-file", "tls.key"),
+    ("--tls-ca-cert-file", "ca.crt"),
+];
+
+/// A Secret as Kubernetes mounts it: the files are links into `..data`, itself a link that is swapped.
+struct Secret(TempDir);
+
+impl Secret {
+    fn new(authority: &Authority) -> Self {
+        let secret = Self(tempfile::tempdir().expect("a folder"));
+        for (_, name) in FILES {
+            symlink(format!("..data/{name}"), secret.0.path().join(name)).expect("a link");
+        }
+        secret.swap(&authority.sign("node"), authority);
+        secret
+    }
+
+    fn swap(&self, signed: &Signed, authority: &Authority) {
+        let top = self.0.path();
+        let version = tempfile::tempdir_in(top).expect("a folder").keep();
+        let sources = [&signed.certificate, &signed.key, &authority.file];
+        for (source, (_, name)) in sources.into_iter().zip(FILES) {
+            fs::copy(source, version.join(name)).expect("copied");
+        }
+        symlink(version, top.join("..next")).expect("a link");
+        fs::rename(top.join("..next"), top.join("..data")).expect("renamed");
+    }
+
+    fn options(&self) -> Vec<String> {
+        let path = |name| self.0.path().join(name).display().to_string();
+        FILES
+            .map(|(option, name)| [option.to_owned(), path(name)])
+            .concat()
+    }
+}
+
+fn is_served(node: &Node, authority: &Authority) -> bool {
+    Client::outcome(node, authority, authority, Some("client")) == Outcome::Served
+}
+
+#[test]
+fn sighup_reloads_the_certificates_unless_they_are_unusable() {
+    let (old, new) = (Authority::new(), Authority::new());
+    let secret = Secret::new(&old);
+    let options = secret.options();
+    let node = Node::start(
+        &old,
+        &options.iter().map(String::as_str).collect::<Vec<_>>(),
+    );
+    let mut connected = Client::connect(&node, &old, Some("client")).expect("a connection");
+    let mismatched = Signed {
+        certificate: new.sign("node").certificate,
+        key: new.sign("node").key,
+    };
+    for (signed, reason) in [
+        (mismatched, "does not match the key"),
+        (new.sign_until("node", 2001), "has expired"),
+    ] {
+        secret.swap(&signed, &new);
+        node.hang_up();
+        let says_why = |line: &str| line.contains(KEPT) && line.contains(reason);
+        eventually(reason, || node.log().lines().any(says_why));
+        assert!(is_served(&node, &old));
+    }
+    secret.swap(&new.sign("node"), &new);
+    node.hang_up();
+    eventually("the reload", || node.log().contains(RELOADED));
+    assert!(is_served(&node, &new) && !is_served(&node, &old));
+    assert_eq!(connected.ask(&["PING"]), b"+PONG\r\n");
+}
+
+#[test]
+fn a_cluster_notices_a_swapped_secret_and_uses_it_between_nodes() {
+    let (old, new) = (Authority::new(), Authority::new());
+    let secret = Secret::new(&old);
+    let options = secret.options();
+    let mut options: Vec<_> = options.iter().map(String::as_str).collect();
+    options.extend(["--tls-auto-reload-interval", "1"]);
+    let mut nodes = Node::cluster(&old, 3, &options);
+    secret.swap(&old.sign_until("node", 2001), &old);
+    for node in &nodes {
+        eventually("the warning", || node.log().contains(KEPT));
+        assert!(is_served(node, &old));
+    }
+    secret.swap(&new.sign("node"), &new);
+    for node in &nodes {
+        eventually("the reload", || node.log().contains(RELOADED));
+        assert!(is_served(node, &new));
+    }
+    // It starts with the new files only, and cannot write without its peers.
+    nodes[1].end();
+    nodes[1] = nodes[1].again(&[] as &[&str]);
+    eventually("a write", || {
+        let client = Client::connect(&nodes[1], &new, Some("client"));
+        let reply = client.and_then(|mut client| client.0.call(&["SET", "key", "value"]));
+        reply.is_ok_and(|reply| reply == b"+OK\r\n")
+    });
+}
