@@ -13,7 +13,7 @@ import urllib.request
 from checks import MIB, write
 from gateway import HALF_A_BODY, SLOW_DOWN, STALL, Fault, Request
 from harness import expect, next_port
-from scene import Node, Scene
+from scene import KEY_FILE, Node, Scene
 from servers.polling import WAIT_SECONDS_MAX, wait_for
 
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -258,6 +258,37 @@ def an_empty_disk_does_not_replace_a_database_that_has_a_backup(scene: Scene) ->
     scene.wait_for_line("unsure.log", "cannot be checked for a backup")
 
 
+def changed_credentials_reach_running_programs(scene: Scene) -> None:
+    """The settings appear and change as a mounted Secret does, while the environment keeps old credentials."""
+    settings, gateway = scene.directory / "backup.env", scene.gateway
+    current = {name: scene.environment[name] for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")}
+
+    def replace(variables: dict[str, str]) -> None:
+        settings.with_suffix(".next").write_text("".join(f"{name}='{value}'\n" for name, value in variables.items()))
+        settings.with_suffix(".next").replace(settings)
+
+    node = scene.node()
+    write(node, 3)
+    revoked = dict.fromkeys(current, "revoked")
+    scene.environment.update({**revoked, **gateway.variables, "AWS_SHARED_CREDENTIALS_FILE": str(settings)})
+    gateway.fault = lambda request: (400, "ExpiredToken") if "=revoked/" in request.headers["authorization"] else None
+    replace(revoked)
+    follower = scene.spawn([scene.doctor, "backup", node.name, "--to", scene.url, "--follow", "--interval", "50ms"], "follow.log")
+    scene.wait_for_line("follow.log", "ExpiredToken.*retrying")
+    replace(current)
+    scene.wait_for_line("follow.log", "up to date")
+    scene.stop(follower)
+
+    settings.unlink()
+    scene.environment.setdefault(KEY_FILE, "absent.key")
+    members = [Node(scene, f"new{number}", ["--holdfast-backup-location", scene.url]) for number in (1, 2)]
+    members[0].join(members)
+    members[0].launch()
+    scene.wait_for_line("new1.log", "cannot be checked for a backup.*ExpiredToken")
+    replace(current)
+    scene.wait_for_line("new1.log", "has a backup")
+
+
 def _refused_import(scene: Scene, node: Node, pattern: str) -> None:
     expect(node.process.wait(WAIT_SECONDS_MAX) == 1, f"{node.name} has imported")
     scene.wait_for_line(f"{node.name}.log", pattern)
@@ -317,6 +348,7 @@ CHECKS = [
     a_leftover_import_does_not_beat_a_newer_backup,
     a_leftover_import_does_not_beat_the_backup_of_another_member,
     an_empty_disk_does_not_replace_a_database_that_has_a_backup,
+    changed_credentials_reach_running_programs,
     reads_outlast_throttling_and_stalls,
     large_objects_have_checksums_and_an_outage_is_no_damage,
     uploads_outlast_throttling_and_need_no_bulk_delete,

@@ -23,6 +23,7 @@ const DOCTOR: &str = "holdfast-doctor";
 const DOCTOR_BYTES_DEFAULT: usize = 1 << 30;
 /// The file in the root of a backup.
 const BACKUP_FILE: &str = "holdfast-backup";
+const KEY_FILE_VARIABLE: &str = "HOLDFAST_BACKUP_KEY_FILE";
 const URL_PREFIX: &[u8] = b"s3://";
 /// How often to check whether the doctor has exited.
 const EXIT_INTERVAL: Duration = Duration::from_millis(20);
@@ -142,7 +143,13 @@ pub(super) fn look_at(location: &Path) -> Finding {
 fn doctor() -> Command {
     let beside = std::env::current_exe().map(|server| server.with_file_name(DOCTOR));
     let beside = beside.ok().filter(|path| path.is_file());
-    Command::new(beside.unwrap_or_else(|| DOCTOR.into()))
+    let mut command = Command::new(beside.unwrap_or_else(|| DOCTOR.into()));
+    // The key may come later than the node. The doctor only reads here, and says so if it needs one.
+    let key_file = std::env::var_os(KEY_FILE_VARIABLE).map(PathBuf::from);
+    if key_file.is_some_and(|path| matches!(path.try_exists(), Ok(false))) {
+        command.env_remove(KEY_FILE_VARIABLE);
+    }
+    command
 }
 
 fn restore_command(config: &Config, source: &Path, output: &Path) -> Command {

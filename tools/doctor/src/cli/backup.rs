@@ -22,6 +22,7 @@ page show the backup, through the file backup-status in the data directory.
 
 S3 is configured by the environment:
   AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN  credentials
+  AWS_SHARED_CREDENTIALS_FILE        a file of credentials, which may change during a run
   AWS_REGION                         the bucket's region (default us-east-1)
   AWS_ENDPOINT_URL                   another S3 server, such as http://127.0.0.1:8333
   HOLDFAST_INSTANCE_CREDENTIALS=yes  use the role of the EC2 instance

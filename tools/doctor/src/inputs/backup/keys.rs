@@ -1,5 +1,8 @@
 //! `Keys`: the age identities and recipients of an encrypted backup.
 //!
+//! Keys that are added to the file during a run decrypt at once. The recipients stay those of the
+//! start, because the backup accepts others only from a command that drops the old ones.
+//!
 //! No message repeats text that could be a private key.
 
 #![expect(deprecated, reason = "age before 1.3 cannot read post-quantum keys")]
@@ -7,8 +10,9 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead, Read as _, Write};
-use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use age::secrecy::ExposeSecret as _;
 use age::stream::{StreamReader, StreamWriter};
@@ -18,6 +22,8 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
 use crate::base::error::DoctorError;
+use crate::base::report::shown_path;
+use crate::base::stdio::note;
 
 pub(crate) const KEY_FILE_VARIABLE: &str = "HOLDFAST_BACKUP_KEY_FILE";
 const PRIVATE_PREFIX: &str = "AGE-SECRET-KEY-";
@@ -27,10 +33,20 @@ const FINGERPRINT_DIGITS: usize = 64;
 
 /// It has no `Debug`, because it holds secrets.
 pub(crate) struct Keys {
-    /// In the order of the file, each with the count of objects that it has opened.
-    identities: Vec<(Identity, AtomicU64)>,
+    path: PathBuf,
+    identities: Mutex<Identities>,
     recipients: Vec<Recipient>,
 }
+
+struct Identities {
+    /// In the order of the file, each with the count of objects that it has opened.
+    counted: Vec<(Identity, u64)>,
+    /// Of the file, when it was last read.
+    stamp: Option<Stamp>,
+}
+
+/// A file's inode, size and time of change.
+type Stamp = (u64, u64, (i64, i64));
 
 /// How many objects an identity opens that no identity before it in the file does.
 #[derive(Debug, Serialize)]
@@ -42,14 +58,16 @@ pub(crate) struct KeyUsage {
 impl Keys {
     /// Reads an identity file. Its first identity and `others` become the recipients.
     pub(super) fn load(path: &Path, others: &[String]) -> Result<Self, DoctorError> {
+        let stamp = stamp_of(path);
         let identities = read_identities(path)?;
         let mut recipients = Vec::from_iter(identities.first().map(Identity::to_public));
         for text in others {
             recipients.push(parse_recipient("--recipient", text)?);
         }
-        let counted = identities.into_iter().map(|it| (it, AtomicU64::new(0)));
+        let counted = identities.into_iter().map(|it| (it, 0)).collect();
         Ok(Self {
-            identities: counted.collect(),
+            path: path.to_owned(),
+            identities: Mutex::new(Identities { counted, stamp }),
             recipients,
         })
     }
@@ -66,26 +84,65 @@ impl Keys {
     }
 
     pub(super) fn decrypt<R: BufRead>(&self, input: R) -> Result<StreamReader<R>, DecryptError> {
-        let mut last_tried = None;
-        let identities = self.identities.iter().map(|(identity, count)| {
+        let decryptor = Decryptor::new_buffered(input)?;
+        let (mut known, mut last_tried) = (self.identities(), None);
+        let identities = known.counted.iter_mut().map(|(identity, count)| {
             last_tried = Some(count);
-            identity as &dyn age::Identity
+            &*identity as &dyn age::Identity
         });
-        let reader = Decryptor::new_buffered(input)?.decrypt(identities)?;
+        let reader = decryptor.decrypt(identities)?;
         if let Some(count) = last_tried {
-            count.fetch_add(1, Ordering::Relaxed);
+            *count += 1;
         }
         Ok(reader)
     }
 
     /// What each identity has opened since the last call.
     pub(crate) fn take_usage(&self) -> Vec<KeyUsage> {
-        let usage = self.identities.iter().map(|(identity, count)| KeyUsage {
+        let mut known = self.identities();
+        let usage = known.counted.iter_mut().map(|(identity, count)| KeyUsage {
             public_key: identity.to_public().to_string(),
-            objects: count.swap(0, Ordering::Relaxed),
+            objects: std::mem::take(count),
         });
         usage.collect()
     }
+
+    /// All identities that the file has held during this run.
+    fn identities(&self) -> MutexGuard<'_, Identities> {
+        let mut known = self
+            .identities
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let stamp = stamp_of(&self.path);
+        if std::mem::replace(&mut known.stamp, stamp) == stamp || stamp.is_none() {
+            return known;
+        }
+        let read = read_identities(&self.path).unwrap_or_else(|error| {
+            note(&format!("warning: keeping the old keys: {error}"));
+            Vec::new()
+        });
+        let own = self.recipients.first().map(fingerprint);
+        if read
+            .first()
+            .is_some_and(|it| Some(fingerprint(&it.to_public())) != own)
+        {
+            note(&format!(
+                "warning: {} has another first key; this run still encrypts to the old one, until you start it again with --drop-recipient",
+                shown_path(&self.path)
+            ));
+        }
+        let print = |identity: &Identity| fingerprint(&identity.to_public());
+        let mut prints: BTreeSet<_> = known.counted.iter().map(|it| print(&it.0)).collect();
+        let added = read.into_iter().filter(|it| prints.insert(print(it)));
+        known.counted.extend(added.map(|it| (it, 0)));
+        known
+    }
+}
+
+/// `None` unless it is a regular file, because a pipe can be read only once.
+fn stamp_of(path: &Path) -> Option<Stamp> {
+    let file = path.metadata().ok().filter(std::fs::Metadata::is_file)?;
+    Some((file.ino(), file.len(), (file.ctime(), file.ctime_nsec())))
 }
 
 /// Writes an identity file with a new key, and returns the public key.
@@ -145,5 +202,30 @@ fn read_identities(path: &Path) -> Result<Vec<Identity>, DoctorError> {
     match identities.is_empty() {
         true => Err(invalid("it holds no key")),
         false => Ok(identities),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_that_is_added_during_a_run_decrypts_and_the_recipient_stays() {
+        let [mut own, mut other] =
+            [(); 2].map(|()| tempfile::NamedTempFile::new().expect("a file"));
+        generate(&mut own)
+            .and(generate(&mut other))
+            .expect("written");
+        let [keys, others] = [&own, &other].map(|it| Keys::load(it.path(), &[]).expect("a key"));
+        let seal = |keys: &Keys| keys.encrypt(Vec::new()).and_then(StreamWriter::finish);
+        let foreign = seal(&others).expect("encrypted");
+        assert!(keys.decrypt(&*foreign).is_err());
+        let added = std::fs::read(&other).expect("read");
+        for text in [added, b"half a key".to_vec()] {
+            std::fs::write(&own, text).expect("written");
+            assert!(keys.decrypt(&*foreign).is_ok());
+            let sealed = seal(&keys).expect("encrypted");
+            assert!(keys.decrypt(&*sealed).is_ok() && others.decrypt(&*sealed).is_err());
+        }
     }
 }

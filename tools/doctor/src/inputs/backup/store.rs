@@ -5,6 +5,7 @@
 mod encrypted;
 mod local;
 mod s3;
+mod s3_credentials;
 mod s3_retry;
 mod s3_settings;
 

@@ -1,16 +1,18 @@
-//! Configures the S3 client from the `AWS_*` environment variables, and keeps secrets out of its
-//! errors.
+//! Configures the S3 client from the `AWS_*` environment variables and the credentials file, and
+//! keeps secrets out of its errors.
 //!
 //! Without credentials `object_store` would ask the instance metadata service and wait for it. That
 //! happens here only if the user asks for it.
 
-use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 use std::{env, fs};
 
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::{Certificate, ClientOptions, RetryConfig};
 
+use super::s3_credentials::{FILE_VARIABLE, FileCredentials, Part, Variables};
 use super::s3_retry::{RETRY_TIME_DEFAULT, RETRY_TIME_VARIABLE};
 
 const INSTANCE_CREDENTIALS: &str = "HOLDFAST_INSTANCE_CREDENTIALS";
@@ -38,7 +40,11 @@ const RETRIES_MAX: usize = 5;
 const RETRY_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// The variables that concern S3. It has no `Debug`, because it holds secrets.
-pub(super) struct S3Settings(BTreeMap<String, String>);
+pub(super) struct S3Settings {
+    variables: Variables,
+    /// Set if the credentials come from the file.
+    file: Option<Arc<FileCredentials>>,
+}
 
 impl S3Settings {
     pub(super) fn from_environment() -> Self {
@@ -48,13 +54,25 @@ impl S3Settings {
         Self::new(env::vars_os().filter_map(as_text))
     }
 
-    fn new(variables: impl Iterator<Item = (String, String)>) -> Self {
-        let counts = |(name, value): &(String, String)| {
+    /// The file's assignments override the environment, which may be an older copy of them. As in
+    /// AWS's tools, its profile is for when the environment has no credentials.
+    fn new(environment: impl Iterator<Item = (String, String)>) -> Self {
+        let mut variables: Variables = environment.collect();
+        let path = PathBuf::from(variables.get(FILE_VARIABLE).cloned().unwrap_or_default());
+        variables.extend(Part::Assignments.read(&path));
+        variables.retain(|name, value| {
             (name.starts_with("AWS_")
                 || [INSTANCE_CREDENTIALS, RETRY_TIME_VARIABLE].contains(&name.as_str()))
                 && !value.is_empty()
-        };
-        Self(variables.filter(counts).collect())
+        });
+        let file = FileCredentials::open(&path, Part::Assignments).map(Arc::new);
+        let mut settings = Self { variables, file };
+        if settings.check_credentials().is_err() {
+            let name = settings.variables.get("AWS_PROFILE");
+            let profile = Part::Profile(name.map_or("default", String::as_str).to_owned());
+            settings.file = FileCredentials::open(&path, profile).map(Arc::new);
+        }
+        settings
     }
 
     /// Builds a client. This sends no request.
@@ -67,7 +85,7 @@ impl S3Settings {
         drop(provider.install_default());
         let is_plain = endpoint.is_some_and(|url| url.starts_with("http://"));
         // A machine without root certificates can still use a plain endpoint.
-        let needs_roots = !is_plain || self.0.contains_key("AWS_WEB_IDENTITY_TOKEN_FILE");
+        let needs_roots = !is_plain || self.variables.contains_key("AWS_WEB_IDENTITY_TOKEN_FILE");
         let options = self.client_options()?.with_allow_http(is_plain);
         let mut builder = AmazonS3Builder::new()
             .with_client_options(options.with_no_system_certificates(!needs_roots))
@@ -79,14 +97,17 @@ impl S3Settings {
                 ..RetryConfig::default()
             });
         // A bucket with Object Lock refuses an upload without a checksum.
-        let checksums = self.0.get("AWS_REQUEST_CHECKSUM_CALCULATION");
+        let checksums = self.variables.get("AWS_REQUEST_CHECKSUM_CALCULATION");
         if checksums.is_none_or(|when| !when.eq_ignore_ascii_case("when_required")) {
             builder = builder.with_checksum_algorithm(Checksum::SHA256);
         }
-        for (name, value) in &self.0 {
+        for (name, value) in &self.variables {
             if let Ok(key) = name.to_ascii_lowercase().parse::<AmazonS3ConfigKey>() {
                 builder = builder.with_config(key, value);
             }
+        }
+        if let Some(file) = &self.file {
+            builder = builder.with_credentials(Arc::<FileCredentials>::clone(file));
         }
         let built = builder.with_bucket_name(bucket).build();
         built.map_err(|error| self.describe(&error))
@@ -94,33 +115,35 @@ impl S3Settings {
 
     /// How long one request may be retried.
     pub(super) fn retry_time(&self) -> Result<Duration, String> {
-        let given = self.0.get(RETRY_TIME_VARIABLE);
+        let given = self.variables.get(RETRY_TIME_VARIABLE);
         let parsed = given.map_or(Ok(RETRY_TIME_DEFAULT), |it| humantime::parse_duration(it));
         parsed.map_err(|_| format!("{RETRY_TIME_VARIABLE} must be a duration such as 90s or 1h"))
     }
 
-    /// Whether the token in the environment has expired. Unlike a role's token, it is never renewed.
+    /// Whether the token in the environment has expired. Unlike a role's or a file's, it is never renewed.
     pub(super) fn has_token_expired(&self, error: &object_store::Error) -> bool {
         let text = error.to_string();
-        self.0.contains_key("AWS_ACCESS_KEY_ID")
+        self.file.is_none()
+            && self.variables.contains_key("AWS_ACCESS_KEY_ID")
             && element(&text, "Code").is_some_and(|code| EXPIRED_CODES.contains(&code))
     }
 
     fn check_credentials(&self) -> Result<(), String> {
-        let is_set = |name: &&str| self.0.contains_key(*name);
-        let instance = self.0.get(INSTANCE_CREDENTIALS);
-        if CREDENTIALS.iter().any(|names| names.iter().all(is_set))
+        let is_set = |name: &&str| self.variables.contains_key(*name);
+        let instance = self.variables.get(INSTANCE_CREDENTIALS);
+        if self.file.is_some()
+            || CREDENTIALS.iter().any(|names| names.iter().all(is_set))
             || instance.is_some_and(|value| value == "yes")
         {
             return Ok(());
         }
         Err(format!(
-            "no S3 credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or {INSTANCE_CREDENTIALS}=yes to use the role of this EC2 instance"
+            "no S3 credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or {FILE_VARIABLE} to a readable file that has them, or {INSTANCE_CREDENTIALS}=yes to use the role of this EC2 instance"
         ))
     }
 
     fn endpoint(&self) -> Result<Option<&str>, String> {
-        let set = |name| self.0.get(name).map(|url| (name, url));
+        let set = |name| self.variables.get(name).map(|url| (name, url));
         let Some((name, url)) = ENDPOINTS.into_iter().find_map(set) else {
             return Ok(None);
         };
@@ -136,7 +159,7 @@ impl S3Settings {
     }
 
     fn client_options(&self) -> Result<ClientOptions, String> {
-        let Some(path) = self.0.get("AWS_CA_BUNDLE") else {
+        let Some(path) = self.variables.get("AWS_CA_BUNDLE") else {
             return Ok(ClientOptions::new());
         };
         let pem = fs::read(path).map_err(|error| format!("cannot read AWS_CA_BUNDLE: {error}"))?;
@@ -158,11 +181,14 @@ impl S3Settings {
                 text = format!("{text}: {cause}");
             }
         }
-        for (name, value) in &self.0 {
-            let is_secret = SECRET_WORDS.iter().any(|word| name.contains(word));
-            if is_secret && value.len() >= SECRET_BYTES_MIN {
-                text = text.replace(value, "(hidden)");
+        let mut secrets = self.file.as_ref().map_or_else(Vec::new, |it| it.secrets());
+        for (name, value) in &self.variables {
+            if SECRET_WORDS.iter().any(|word| name.contains(word)) {
+                secrets.push(value.clone());
             }
+        }
+        for secret in secrets.iter().filter(|it| it.len() >= SECRET_BYTES_MIN) {
+            text = text.replace(secret, "(hidden)");
         }
         text.replace(char::is_control, " ")
     }
@@ -198,6 +224,27 @@ mod tests {
         ] {
             let checked = settings(variables).check_credentials();
             assert_eq!(checked.is_ok(), is_enough, "{variables}");
+        }
+    }
+
+    #[test]
+    fn the_environment_ranks_between_the_assignments_and_the_profile_of_a_file() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let profile = "[default]\naws_access_key_id=p\naws_secret_access_key=p\n";
+        let both = format!("AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=a\n{profile}");
+        let keys = "AWS_ACCESS_KEY_ID=e AWS_SECRET_ACCESS_KEY=e AWS_SESSION_TOKEN=e";
+        for (text, variables, of_file) in [
+            (profile, "", "pp"),
+            (profile, "AWS_PROFILE=other", ""),
+            (profile, keys, ""),
+            (profile, "AWS_WEB_IDENTITY_TOKEN_FILE=f AWS_ROLE_ARN=r", ""),
+            (both.as_str(), keys, "aa"),
+        ] {
+            fs::write(&file, text).expect("written");
+            let path = file.path().display();
+            let found = settings(&format!("{variables} {FILE_VARIABLE}={path}")).file;
+            let found = found.map(|it| it.secrets().concat()).unwrap_or_default();
+            assert_eq!(found, of_file, "{text} {variables}");
         }
     }
 
