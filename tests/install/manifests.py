@@ -14,7 +14,8 @@ class Compose:
     def __init__(self, engine, **variables):
         self._engine = engine
         text = (FILES / "compose.yaml").read_text()
-        self._file = yaml.safe_load(re.sub(r"\$\{(\w+):-(.*?)}", lambda found: variables.get(found[1], found[2]), text))
+        text = re.sub(r"\$\{(\w+):-(.*?)}", lambda found: variables.get(found[1], found[2]), text)
+        self._file = yaml.safe_load(text.replace("$$", "$"))
         self.services = self._file["services"]
 
     def start(self, name):
@@ -32,8 +33,9 @@ class Compose:
                 file.write_text(f"{SECRETS[secret]}\n")
                 file.chmod(0o644)
             mounts[f"/run/secrets/{secret}"] = file
-        words = service.get("command") or []
-        command = service.get("entrypoint", engine.image.entrypoint) + (words.split() if isinstance(words, str) else words)
+        words = service.get("command", [])
+        assert isinstance(words, list), "podman-compose splits a string before it fills in the variables"
+        command = service.get("entrypoint", engine.image.entrypoint) + words
         grace_seconds = int(service["stop_grace_period"].removesuffix("s"))
         spec = Spec(service["hostname"], command, service.get("environment", {}), engine.image.user, mounts, grace_seconds)
         container = engine.start(spec)

@@ -30,7 +30,8 @@ services:
   node1:
     <<: *node
     hostname: node1
-    command: ${START_FLAGS:-}
+    # A shell splits the flags: as `command`, podman-compose would pass them as one argument, even if empty.
+    entrypoint: [sh, -c, 'exec holdfast ${START_FLAGS:-} "$$@"', holdfast]
     ports: ["127.0.0.1:7001:6379", "127.0.0.1:8001:7379"]
     volumes: ["node1:/data", "backup:/backup:ro"]
   node2:
