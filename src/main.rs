@@ -1,6 +1,7 @@
 //! The server binary: parses the command line, sets up logging and runs the node.
 
 use std::io::Write;
+use std::num::NonZeroU8;
 use std::process::ExitCode;
 
 use holdfast::platform::allocator::{self, Counting};
@@ -18,6 +19,9 @@ const COMMIT: Option<&str> = holdfast_commit::commit!("");
 /// The stack of the command thread: what Linux gives a main thread by default.
 const CORE_STACK_BYTES: usize = 8 << 20;
 
+/// Set by `holdfast.service`: the exit status, in place of 1, after which systemd must not restart.
+const MISTAKE_VARIABLE: &str = "HOLDFAST_CONFIG_ERROR_STATUS";
+
 fn main() -> ExitCode {
     abort_on_panic();
     #[cfg(all(feature = "mutants", not(feature = "simulation")))]
@@ -32,7 +36,10 @@ fn main() -> ExitCode {
         }
         Ok(Start::Serve(config)) if config.is_check_only => check(*config),
         Ok(Start::Serve(config)) => serve_on_core_thread(*config),
-        Err(error) => fail_early(&error.to_string()),
+        Err(error) => {
+            let failure = fail_early(&error.to_string());
+            mistake_status().unwrap_or(failure)
+        }
     }
 }
 
@@ -74,6 +81,17 @@ fn fail_early(reason: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
+fn mistake_status() -> Option<ExitCode> {
+    let status: NonZeroU8 = std::env::var(MISTAKE_VARIABLE).ok()?.parse().ok()?;
+    Some(status.get().into())
+}
+
+/// The exit status of a start that has failed with this configuration.
+fn failure_status(config: &Config) -> ExitCode {
+    let status = mistake_status().filter(|_| check_config::is_mistaken(config));
+    status.unwrap_or(ExitCode::FAILURE)
+}
+
 /// `--check-config`. Warnings and errors go to standard error, never to `logfile`.
 fn check(mut config: Config) -> ExitCode {
     if let Err(error) = logging::set_up(&Config::default()) {
@@ -108,7 +126,10 @@ fn serve_on_core_thread(config: Config) -> ExitCode {
 fn serve(mut config: Config) -> ExitCode {
     match logging::set_up(&config) {
         Ok(control) => config.logging.level_control = control,
-        Err(error) => return fail_early(&format!("cannot open the log file: {error}")),
+        Err(error) => {
+            fail_early(&format!("cannot open the log file: {error}"));
+            return failure_status(&config);
+        }
     }
     banner::log(&config);
     config.warn_of_unfollowed();
@@ -116,16 +137,16 @@ fn serve(mut config: Config) -> ExitCode {
         warn!(%error, "cannot start the purge thread; the command thread returns free memory itself");
     }
     descriptors::make_room_at_start(&mut config);
-    let has_log_file = config.logging.file.is_some();
-    let code = match holdfast::server::run(config) {
+    let code = match holdfast::server::run(config.clone()) {
         Ok(code) => ExitCode::from(u8::try_from(code).unwrap_or(1)),
         Err(error) => {
+            // First, because it may repeat warnings.
+            let status = failure_status(&config);
             error!(%error, "cannot start");
-            if has_log_file {
-                fail_early(&format!("cannot start: {error}"))
-            } else {
-                ExitCode::FAILURE
+            if config.logging.file.is_some() {
+                fail_early(&format!("cannot start: {error}"));
             }
+            status
         }
     };
     logging::flush();

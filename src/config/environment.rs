@@ -21,6 +21,7 @@ const NOT_OPTIONS: &[&str] = &[
     "BACKUP_KEY_FILE",
     "BUILD_COMMIT",
     "COMPAT_CACHE",
+    "CONFIG_ERROR_STATUS",
     "DOCTOR",
     "INSTANCE_CREDENTIALS",
     "LOSSY_",

@@ -13,12 +13,14 @@
 //! - `layers`             local, replicated and configured values of an option
 //! - `groups`, `limits`, `logging`, `command_log`, `defrag`, `export`  the typed parts of [`Config`]
 //! - `nodes`, `renames`   the values of `cluster` and `replicaof`; `rename-command`
+//! - `data_directory`     finds `dir` for the programs beside a node
 //! - `hostname`           finds the node id by the host name
 //! - `generate`           the sample configuration, the manual page and completion scripts
 //! - `io_threads`         chooses the number of I/O threads
 //! - `descriptors`        fits `maxclients` to the limit on open files
 
 mod command_log;
+mod data_directory;
 mod defrag;
 pub mod descriptors;
 mod directives;
@@ -60,6 +62,7 @@ use kind::{Origin, Value};
 use options::{Changes, Definition, Meaning, Settings};
 
 pub use command_log::{CommandLogOptions, EntryLimits, LogLimits};
+pub use data_directory::data_directory;
 pub use defrag::DefragOptions;
 pub use export::{ExportOptions, ExportTarget, ReplicaFormat};
 pub use groups::{

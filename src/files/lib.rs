@@ -10,6 +10,7 @@
 //! | `open` | reads a file through gzip, zstd or an undone CRLF conversion |
 //! | `cause` | names what happened to a file that no server can load |
 //! | `tail` | what follows the end of RDB data |
+//! | `mounts` | tells a bare mount point from an empty directory |
 //! | `backup_status` | what the doctor's continuous backup reports to a Holdfast node |
 
 mod backup_status;
@@ -17,6 +18,7 @@ mod cause;
 mod dumps;
 mod error;
 mod locate;
+mod mounts;
 mod open;
 mod parts;
 mod scan;
@@ -27,6 +29,7 @@ pub use cause::Cause;
 pub use dumps::{dumps_in, for_each_leading_field, is_shard_file, leading_fields, shard_file_name};
 pub use error::FilesError;
 pub use locate::{Located, locate};
+pub use mounts::refuse_unmounted;
 pub use open::{Decoding, Opened, has_valid_checksum, open};
 pub use parts::{ManifestState, MultiPart, Part, Role};
 pub use scan::{APPEND_DIR_NAME, DataSet, Names, RDB_NAME};

@@ -62,6 +62,27 @@ pub fn errors(config: &Config) -> Vec<String> {
     errors
 }
 
+/// Whether a start fails until someone corrects the configuration. A host name that does not resolve
+/// and a volume that is not mounted may come right by themselves.
+#[must_use]
+pub fn is_mistaken(config: &Config) -> bool {
+    let (dir, tls) = (&config.dir, &config.tls.settings);
+    let archive = config.log_archive.dir.as_ref().map(|path| dir.join(path));
+    let paths = [
+        Some(dir.join(LOG_DIRECTORY)),
+        archive,
+        config.logging.file.clone(),
+        config.once.import.clone(),
+        Some(tls.cert_file.clone().into()).filter(|_| !tls.cert_file.is_empty()),
+    ];
+    let is_absent = |path: &Path| {
+        links::refuse_dangling(path).is_err() || holdfast_files::refuse_unmounted(path).is_err()
+    };
+    let mut unbound = config.clone();
+    unbound.bind.clear();
+    !paths.iter().flatten().any(|path| is_absent(path)) && !errors(&unbound).is_empty()
+}
+
 /// CONFIG REWRITE: replaces the file only with one that passes this check.
 pub(super) fn rewrite(path: &Path, settings: &Settings, added: Added) -> io::Result<()> {
     let program = command_line::program(None);

@@ -43,6 +43,10 @@ impl Claim {
         if config.once.export.is_some() && !Identity::exists(&config.dir) {
             return Err(ServerError::NothingToExport(config.dir.clone()));
         }
+        if !Identity::exists(&config.dir) {
+            holdfast_files::refuse_unmounted(&config.dir)
+                .map_err(identity::failed("create", &config.dir))?;
+        }
         let lock = lock(&config.dir)?;
         if let Some((path, source)) = newer::find(&config.dir, &config.dump_file) {
             return Err(IdentityError::Newer { path, source }.into());

@@ -3,13 +3,14 @@
 import os
 import re
 import shutil
+import socket
 import stat
 import subprocess
 from pathlib import Path
 
 import redis
 from harness import NOT_READY, ROOT, VERSION, await_backup, package_in, run
-from servers.polling import wait_for
+from servers.polling import WAIT_SECONDS_MAX, wait_for
 from unit import Service, Unit
 
 CONFIGURATION = Path("/etc/holdfast/holdfast.conf")
@@ -31,6 +32,9 @@ def check_tarball(packages, scratch):
     _check_backup(Path("/usr/local"), scratch)
     _check_journal(Path("/usr/local"), scratch)
     service.stop()
+    _check_stale_backup(Path("/usr/local"))
+    _check_mistakes(unit)
+    _check_bare_mount_points(unit, Path("/usr/local"))
     _check_recovery(unit, scratch)
 
 
@@ -111,14 +115,54 @@ def _check_journal(prefix: Path, scratch: Path) -> None:
     assert '"id":"7-0"' in run(prefix / "bin/holdfast-doctor", "journal", "read", archive, "journal")
 
 
+def _refusal(unit: Unit, *flags: str) -> tuple[int, str]:
+    """The exit status and the output of a unit's command that must end by itself."""
+    environment = unit.environment()
+    command = [*unit.command_line(environment), *flags]
+    done = subprocess.run(command, env=environment, user=unit["User"], capture_output=True, text=True, timeout=WAIT_SECONDS_MAX, check=False)
+    return done.returncode, done.stdout + done.stderr
+
+
+def _check_stale_backup(prefix: Path) -> None:
+    status, output = _refusal(_check_unit(prefix, "holdfast-trial"))
+    assert status == 1 and f"is stale: no node uses {DATA}" in output, output
+
+
+def _check_mistakes(unit: Unit) -> None:
+    """Only a mistake in the configuration gets the status that stops the restarts."""
+    for flags in ("--maxmemroy 1gb", "--port many", "--tls-port 6380 --tls-cert-file /none", "--dir /usr/none", "--logfile /none/log"):
+        status, output = _refusal(unit, *flags.split())
+        assert status == int(unit["RestartPreventExitStatus"]), output
+    with socket.create_server(("127.0.0.1", 6379)):
+        status, output = _refusal(unit)
+    assert status == 1 and "cannot listen" in output, output
+
+
+def _check_bare_mount_points(unit: Unit, prefix: Path) -> None:
+    point = Path("/var/nas")
+    run("install", "-d", "-o", "holdfast", point)
+    Path("/etc/fstab").write_text(f"tmpfs {point} tmpfs nofail 0 0\n")
+    # As ReadWritePaths does.
+    run("mount", "--bind", point, point)
+    doctor, location = prefix / "bin/holdfast-doctor", point / "ledger"
+    for flags in (f"--dir {point}/data", f"--dir {DATA}/new --holdfast-backup-location {location}"):
+        status, output = _refusal(unit, *flags.split())
+        assert status == 1 and f"nothing is mounted at {point}" in output, output
+    for arguments in (["backup", DATA, "--to", location], ["trial", "--exists", location]):
+        done = subprocess.run([doctor, *arguments], capture_output=True, text=True, check=False)
+        assert done.returncode == 4 and f"nothing is mounted at {point}" in done.stderr, done
+    assert not list(point.iterdir())
+    run("mount", "-t", "tmpfs", "tmpfs", point)
+    run(doctor, "backup", DATA, "--to", location)
+
+
 def _check_recovery(unit: Unit, scratch: Path) -> None:
     """On an empty disk the node refuses to start, until the steps of docs/install.md restore the backup."""
     shutil.rmtree(DATA)
     unit.writable_directories()
     environment = unit.environment()
-    command = unit.command_line(environment)
-    refused = subprocess.run(command, env=environment, user=unit["User"], capture_output=True, text=True, check=False)
-    assert refused.returncode != 0 and "has a backup" in refused.stdout + refused.stderr, refused
+    status, output = _refusal(unit)
+    assert status == 1 and "has a backup" in output, output
     Path("/etc/default/holdfast").write_text(f'START_FLAGS="--import {environment["BACKUP_TO"]}"\n')
     service = Service(unit, scratch)
     assert wait_for(lambda: _client().mget("backed-up"), "the import", tolerated=NOT_READY) == ["yes"]
@@ -192,6 +236,7 @@ def _check_unit(prefix: Path, name: str) -> Unit:
     run("systemd-analyze", "security", "--offline=true", f"--threshold={EXPOSURE_MAX}", path)
     unit = Unit(path)
     assert unit["StartLimitIntervalSec"] == "0"
+    assert "remote-fs.target" in unit.words("After")
     return unit
 
 

@@ -35,9 +35,14 @@ class Unit:
         [value] = self._settings[name]
         return value
 
+    def words(self, name: str) -> list[str]:
+        """Of a setting whose lines add up."""
+        return " ".join(self._settings[name]).split()
+
     def writable_directories(self):
         """Creates those that systemd would, and returns all."""
-        paths = [path.removeprefix("-") for path in self["ReadWritePaths"].split()]
+        paths = [path.removeprefix("-") for path in self.words("ReadWritePaths")]
+        paths += ["/var/backups", "/var/lib"] if self["ProtectSystem"] == "full" else []
         paths += ["/var/tmp"] if self["PrivateTmp"] == "yes" else []
         for setting, parent in _DIRECTORIES.items():
             if not self._settings[setting]:
@@ -99,7 +104,7 @@ class Service:
             self._process = subprocess.Popen(
                 command,
                 env=environment,
-                cwd=unit["WorkingDirectory"],
+                cwd=unit["WorkingDirectory"].removeprefix("-"),
                 umask=int(unit["UMask"], 8),
                 stdin=subprocess.DEVNULL,
                 stdout=log,

@@ -16,14 +16,17 @@ def _commands_for(server: Path) -> Callable[[str], str]:
     return lambda suite: f"python3 tests/{suite} --server {shlex.quote(str(server))}"
 
 
+def _package(server: Path) -> str:
+    # Its own profile, so that it does not wait for the lock of another build.
+    xtask = "cargo run --quiet --release --package xtask --"
+    return f'{xtask} package --binaries {shlex.quote(str(server))} "$HOLDFAST_DOCTOR"'
+
+
 def ci(server: Path) -> list[Suite]:
     run = _commands_for(server)
     differential = "compat/differential --seed 1 --seconds 300 --successes 2"
     short_faults = "faults --without-scenarios --seconds 30 --change-stream never"
     io_units = " ".join(f"unit/{unit}" for unit in _TCL_IO_UNITS.split())
-    # Its own profile, so that it does not wait for the lock of another build.
-    xtask = "cargo run --quiet --release --package xtask --"
-    packages = f'{xtask} package --binaries {shlex.quote(str(server))} "$HOLDFAST_DOCTOR"'
     return [
         Suite("rehearsal at size", run("rehearsal --megabytes 90"), 2, 1500),
         Suite("resharding under faults", run("resharding"), 1, 800),
@@ -37,7 +40,7 @@ def ci(server: Path) -> list[Suite]:
         Suite("audit", run("audit --mode fast"), 1),
         Suite("backups in S3", run("backup"), 1, 1200),
         Suite("journal archives", run("journal"), 1),
-        Suite("installation", f"{packages}; python3 tests/install", 1, 1200, is_online=True),
+        Suite("installation", f"{_package(server)}; python3 tests/install", 1, 1200, is_online=True),
         Suite("redis-py", run("compat/redis_py --short"), 1, 900),
         Suite("what the tcl suite skips", run("compat/skipped"), 1),
         Suite("commands against Redis 8.8", run(f"{differential} --against redis-8 --commands 6000"), 1),
@@ -113,6 +116,7 @@ def long_checks(server: Path) -> list[Suite]:
         Suite("restoring a journal of 3 GB", f"{rehearsal} --restore-only --shape journal --megabytes 3000", 2, _HOUR),
         Suite("rolling upgrades", run("upgrade"), 2, _HOUR, is_online=True),
         Suite("Kubernetes rollouts", rollouts, 1, _HOUR, is_online=True),
+        Suite("systemd", f"HOLDFAST_DOCTOR={doctor}; {_package(server)}; python3 tests/install --only systemd", 1, _HOUR, is_online=True),
         Suite("Rust API", "python3 tests/api", 2, _HOUR, is_online=True),
         Suite("mutants", f"{build_mutants}; {convict}", 2, _HOUR, is_online=True),
         Suite("mutants of the journal archiver", run("journal --mutants"), 2, _HOUR, is_online=True),

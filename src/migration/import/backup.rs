@@ -107,6 +107,10 @@ pub(crate) fn exists(location: &Path) -> Result<bool, String> {
     if !is_url(location) {
         let file = location.join(BACKUP_FILE);
         let found = links::refuse_dangling(&file).and_then(|()| file.try_exists());
+        let found = match found {
+            Ok(false) => holdfast_files::refuse_unmounted(location).map(|()| false),
+            found => found,
+        };
         return found.map_err(|error| error.to_string());
     }
     match doctor().args(["trial", "--exists"]).arg(location).output() {

@@ -36,7 +36,7 @@ Examples:
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct BackupArguments {
-    /// The data directory of a Holdfast node, running or stopped
+    /// The data directory of a Holdfast node, running or stopped, or the node's .conf file
     input: PathBuf,
     /// The backup: a directory, or s3://bucket/prefix
     #[arg(long, value_name = "PATH|URL")]
@@ -87,7 +87,7 @@ pub(crate) fn run(
     let options = BackupOptions {
         access,
         dropped_recipients: arguments.encryption.dropped_recipients()?,
-        source: arguments.input.clone(),
+        source: backup::node::directory(&arguments.input)?,
         archive: arguments.archive.clone(),
         to: arguments.to.clone(),
         follow: arguments.follow.then_some(arguments.interval),

@@ -19,6 +19,8 @@ use crate::inputs::backup::manifest::ROOT_NAME;
 use crate::inputs::backup::reader::Backup;
 use crate::inputs::backup::span::Span;
 use crate::inputs::backup::{store, trial};
+use crate::inputs::timeline::Timeline as _;
+use crate::ops::backup::node;
 use crate::ops::restore::{OnDamage, RestoreOptions, Target, Until, output};
 use crate::ops::selection::Selection;
 
@@ -41,6 +43,9 @@ pub(super) struct TrialArguments {
     /// Only look for the backup, and exit with 1 if there is none
     #[arg(long)]
     exists: bool,
+    /// Also exit with 1 if the backup is stale, judging by this node: its data directory or its .conf file
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["exists", "span"])]
+    node: Option<PathBuf>,
     /// For the server: only print the backup's log id and its first and last time, as JSON
     #[arg(long, hide = true, conflicts_with = "exists")]
     span: bool,
@@ -59,6 +64,10 @@ pub(super) fn run(
     let store = store::open(location, &access)?;
     if arguments.exists {
         let exists = store.get(ROOT_NAME)?.is_some() || !Catalog::load(&*store)?.is_empty();
+        if !exists && !store::is_s3(location) {
+            holdfast_files::refuse_unmounted(location)
+                .map_err(DoctorError::io("read", location))?;
+        }
         return Ok(if exists {
             Outcome::Good
         } else {
@@ -90,6 +99,12 @@ pub(super) fn run(
     )?;
     state.restored.output = None;
     print(&state.restored.to_text())?;
+    if let Some(path) = &arguments.node
+        && let Some(why) = node::staleness(path, (&*store, &backup.data_set_id()), interrupt)?
+    {
+        print(&format!("{} is stale: {why}\n", shown_path(location)))?;
+        return Ok(Outcome::Damaged);
+    }
     if state.restored.outcome() == Outcome::Good {
         trial::record(&*store, now_ms())?;
         print(&format!(

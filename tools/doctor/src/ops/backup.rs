@@ -10,12 +10,14 @@
 //! | `recipients` | refuses keys that do not fit the backup |
 //! | `copier` | uploads new entries, and the base after a gap |
 //! | `plan`, `upkeep` | choose and run further bases, merges and retention |
+//! | `node` | finds the local node's directory, and compares a backup with it |
 //! | `report` | what a run has done |
 //! | `status` | tells the node how the run is doing |
 
 mod agreement;
 mod copier;
 mod destination;
+pub(crate) mod node;
 mod plan;
 pub(super) mod recipients;
 mod report;

@@ -53,6 +53,7 @@ const BELOW_THE_CONFIG: &[&str] = &[
 
 const BELOW_THE_SERVER: &[&str] = &[
     "holdfast-commit",
+    "holdfast-config",
     "holdfast-files",
     "holdfast-resp",
     "holdfast-lua",

@@ -134,7 +134,7 @@ impl BackupReport {
     pub(super) fn note_source(&mut self, source: &dyn Timeline) {
         let is_stopped = source.is_current() && !source.is_live();
         if std::mem::replace(&mut self.source_is_stopped, is_stopped) != is_stopped {
-            self.log(if is_stopped {
+            self.note_pause(if is_stopped {
                 STOPPED
             } else {
                 "the node is running again"
@@ -169,10 +169,11 @@ impl BackupReport {
     }
 
     /// Publishes that the backup has all that the node had committed at `at_ms`. Logs that at first,
-    /// after each failure, and now and then.
+    /// after each failure, and now and then. A directory that no node uses proves nothing: its node
+    /// may have moved, or its cluster may be going on. So the status then grows stale.
     pub(super) fn note_current(&mut self, catalog: &Catalog, at_ms: i64) {
         self.note_losses(catalog);
-        if let Some(file) = &mut self.status_file {
+        if let (Some(file), false) = (&mut self.status_file, self.source_is_stopped) {
             file.note_current(catalog, at_ms, self.losses.first());
         }
         if self
@@ -186,8 +187,12 @@ impl BackupReport {
                 .time_ms
                 .map(|time_ms| format!(", {} s ago", (now_ms() - time_ms).max(0) / 1000));
             let age = age.unwrap_or_default();
+            let state = match self.source_is_stopped {
+                true => "is stale, because no node uses this data directory",
+                false => "is up to date with this node",
+            };
             self.log(&format!(
-                "{to} is up to date with this node; its newest write was at {latest}{age}"
+                "{to} {state}; its newest write was at {latest}{age}"
             ));
         }
     }

@@ -29,6 +29,13 @@ impl LocalStore {
         Self { root }
     }
 
+    /// A store on a bare mount point would be on the wrong disk, and vanish under the mount.
+    fn create_root(&self) -> Result<(), BackupError> {
+        let mounted = holdfast_files::refuse_unmounted(&self.root);
+        mounted.map_err(BackupError::io("write to", &self.root))?;
+        create_folder(&self.root)
+    }
+
     /// Writes the fsynced temporary file of an object. Its mode is 0600.
     fn stage(&self, path: &Path, content: &mut dyn Read) -> Result<NamedTempFile, BackupError> {
         let mut file = tempfile::Builder::new()
@@ -116,7 +123,7 @@ impl Store for LocalStore {
     fn create(&self, name: &str, content: Vec<u8>) -> Result<(), BackupError> {
         let path = self.path_of(name);
         if name == JOURNAL_ROOT_NAME {
-            create_folder(&self.root)?;
+            self.create_root()?;
         }
         let file = self.stage(&path, &mut &*content)?;
         create_folder(folder_of(&path))?;
@@ -146,7 +153,7 @@ impl Store for LocalStore {
     fn swap(&self, name: &str, old: Option<&Version>, new: &[u8]) -> Result<Version, BackupError> {
         let path = self.path_of(name);
         if name == ROOT_NAME {
-            create_folder(&self.root)?;
+            self.create_root()?;
         }
         let file = self.stage(&path, &mut &*new)?;
         let renamed = match old {

@@ -1,0 +1,62 @@
+//! Finds a node's data directory in its configuration, for the programs that run beside it.
+
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
+use std::path::{Path, PathBuf};
+
+use crate::Config;
+use crate::environment::Environment;
+use crate::file::{FileError, Reader};
+
+/// The `dir` of a node that starts with this file and these environment variables. Mistakes in other
+/// options do not matter: the node may have started before they were made.
+///
+/// # Errors
+/// The file, or one that it includes, cannot be read.
+pub fn data_directory(
+    file: &Path,
+    variables: impl IntoIterator<Item = (OsString, OsString)>,
+) -> Result<PathBuf, FileError> {
+    let mut reader = Reader::default();
+    reader.read(file, 0);
+    let is_unreadable = |error: &FileError| matches!(error, FileError::Io { .. });
+    if let Some(error) = reader.errors.into_iter().find(is_unreadable) {
+        return Err(error);
+    }
+    reader.lines.extend(Environment::read(variables).lines);
+    let last = reader
+        .lines
+        .iter()
+        .rev()
+        .find_map(|line| match &line.words[..] {
+            [name, path] if name.eq_ignore_ascii_case(b"dir") => Some(path.clone()),
+            _ => None,
+        });
+    Ok(last.map_or_else(|| Config::default().dir, |it| OsString::from_vec(it).into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_directory_is_the_one_that_a_start_would_use() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let [file, included] = ["node.conf", "more.conf"].map(|it| folder.path().join(it));
+        std::fs::write(&included, "DIR \"/srv/my data\"\n").expect("written");
+        let include = format!("dir /old\ninclude {}\n", included.display());
+        for (text, variable, expected) in [
+            ("port 1\n", "", "data"),
+            ("dir /old\nmaxmemroy '1\ndir /new\n# dir /no\n", "", "/new"),
+            (include.as_str(), "", "/srv/my data"),
+            ("dir /old\n", "/new", "/new"),
+        ] {
+            std::fs::write(&file, text).expect("written");
+            let found = data_directory(&file, [("HOLDFAST_DIR".into(), variable.into())]);
+            assert_eq!(found.expect("readable"), Path::new(expected), "{text}");
+        }
+        std::fs::write(&file, include).expect("written");
+        std::fs::remove_file(included).expect("removed");
+        assert!(data_directory(&file, []).is_err());
+    }
+}
