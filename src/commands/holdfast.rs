@@ -1,17 +1,19 @@
-//! The HOLDFAST command: import, export, and purging the history. Paths are relative to
+//! The HOLDFAST command: import, export, restore, and purging the history. Paths are relative to
 //! `holdfast-files-dir` and cannot leave it. Without that option, import and export are disabled.
 
-use holdfast_config::{ExportOptions, ExportTarget};
+use holdfast_config::{ExportOptions, ExportTarget, Permission};
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Routing};
 use holdfast_engine::{Args, CommandError};
 
 use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
+use crate::migration::import::restore::NOT_AWAITED;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
 use crate::node::jobs::queue::{ImportOptions, Job, Present, resolve_path};
 use crate::node::sharding::plans::import::start_here;
+use crate::node::source::restore::{Request, may_be_awaited};
 use crate::raft_group::purges;
 
 /// The commands of this module.
@@ -20,11 +22,11 @@ pub const COMMANDS: &[Command<ServerHandler>] = &[HOLDFAST];
 const HOLDFAST: Command<ServerHandler> =
     Command::<ServerHandler>::new("holdfast", Group::Server, no_subcommand)
         .arity(AtLeast(2))
-        .subcommands(&[EXPORT, IMPORT, HISTORY, HELP])
+        .subcommands(&[EXPORT, IMPORT, RESTORE, HISTORY, HELP])
         .doc(
             "0.1.0",
             "Depends on the subcommand",
-            "Imports and exports Redis data files, and purges the history.",
+            "Imports and exports Redis data files, restores a backup, and purges the history.",
             &[],
         );
 
@@ -69,6 +71,27 @@ const IMPORT: Command<ServerHandler> = command("import", import)
                 ],
             )
             .optional(),
+        ],
+    );
+
+const RESTORE: Command<ServerHandler> = command("restore", restore)
+    .arity(AtLeast(2))
+    .flags(
+        Flags::ADMIN
+            .with(Flags::NO_SCRIPT)
+            .with(Flags::NO_MULTI)
+            .with(Flags::LOCAL)
+            .with(Flags::LOADING)
+            .with(Flags::STALE)
+            .with(Flags::ACTS_OUTSIDE_LOG),
+    )
+    .doc(
+        "0.5.0",
+        "O(N) in the restored data",
+        "Restores the backup into a new cluster that waits for it.",
+        &[
+            Argument::string("time").token("TIME").optional(),
+            Argument::word("takeover", "TAKEOVER").optional(),
         ],
     );
 
@@ -117,6 +140,39 @@ fn import(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     Ok(())
 }
 
+fn restore(
+    core: &mut Core,
+    session: &mut Session,
+    args: &mut Args<'_>,
+) -> Result<(), CommandError> {
+    let mut request = Request::default();
+    loop {
+        if request.time.is_none() && args.accept("TIME") {
+            request.time =
+                Some(String::from_utf8_lossy(args.next()?).replace(char::is_control, "?"));
+        } else if args.accept("TAKEOVER") {
+            request.takes_over = true;
+        } else {
+            break;
+        }
+    }
+    args.finish()?;
+    // The users and their passwords are in the backup, so anyone may be able to connect.
+    let why = if session.user.is_passwordless() && !Permission::Local.allows(&session.stream) {
+        "HOLDFAST RESTORE needs a user with a password, or a local connection"
+    } else if !may_be_awaited(core) {
+        NOT_AWAITED
+    } else if core.config.once.import.is_some() {
+        "this node was started with --import, and imports that source"
+    } else if !core.jobs.source_mut().restores.begin(request, session.id) {
+        "a restore with other arguments is running on this node"
+    } else {
+        blocking::block_for_work(core, session, args.all());
+        return Ok(());
+    };
+    Err(CommandError::Raft(why.into()))
+}
+
 fn history(
     core: &mut Core,
     session: &mut Session,
@@ -138,6 +194,9 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
         "IMPORT <path> [FLUSH|REPLACE]",
         "    Imports an RDB file, append-only file or data directory of Redis or Valkey. The keyspace",
         "    must be empty, unless FLUSH empties it first or REPLACE overwrites keys of the same name.",
+        "RESTORE [TIME <time>] [TAKEOVER]",
+        "    Restores the backup at holdfast-backup-location into a new cluster that waits for it, and",
+        "    replies when that is done. TAKEOVER also makes this cluster the one that is backed up there.",
         "HISTORY PURGE",
         "    Erases the history, old snapshots and the old log on every node, so that deleted data is",
         "    gone from their disks. Replies when the leader is done. INFO persistence shows the status.",

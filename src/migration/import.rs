@@ -2,6 +2,7 @@
 //! write. This file implements `--import`, which fills an empty single node before it serves.
 //!
 //! - `initial`: `--import` on a new cluster.
+//! - `restore`: HOLDFAST RESTORE, which does the same without a restart.
 //! - `backup`: restores a backup as the source of `--import`.
 //! - `outdated`: refuses a source that the group's backup has succeeded.
 //! - `online`: HOLDFAST IMPORT, while the node serves.
@@ -32,6 +33,7 @@ pub(crate) mod modules;
 pub(crate) mod online;
 pub(crate) mod outdated;
 pub(crate) mod primary;
+pub(crate) mod restore;
 mod scripts;
 mod shards;
 pub(crate) mod source;
@@ -245,11 +247,12 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
     } else if !shared.borrow().group.keyspace().is_empty() {
         return Err(ImportError::NotEmpty);
     }
-    outdated::check(shared, path).await?;
+    let time = shared.borrow().config.import_time.clone();
+    outdated::check(shared, path, time.as_deref()).await?;
     in_directory(shared, |dir| Marker::UNFINISHED.set(dir))
         .await
         .map_err(ImportError::Mark)?;
-    let input = Input::fetch(shared, path).await?;
+    let input = Input::fetch(shared, path, time).await?;
     // A single node becomes no shard, so this only warns or refuses.
     identity::to_adopt(shared, input.path()).await?;
     let (tally, counts) = load_and_verify(shared, input.path(), Present::Absent).await?;

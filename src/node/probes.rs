@@ -257,6 +257,7 @@ fn describe(core: &Core) {
         description.lags = peers.iter().map(|it| (it.id, it.lag_entries)).collect();
         description.options = Some(MemberOptions::own(core));
         description.backup = finding::announced(core);
+        description.is_restoring = core.jobs.source().restores.is_running();
         let json = serde_json::to_vec(&description);
         let json = json.expect("texts and integers always serialize");
         raft.describe(json.into());

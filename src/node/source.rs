@@ -5,6 +5,7 @@
 //! import" in `docs/internals/invariants.md`.
 
 pub(crate) mod finding;
+pub(crate) mod restore;
 
 use std::time::{Duration, Instant};
 
@@ -40,6 +41,7 @@ pub(crate) struct SourceTracker {
     logged_at: Option<Instant>,
     searched_at: Option<Instant>,
     pub(crate) finding: finding::Finding,
+    pub(crate) restores: restore::Restores,
 }
 
 /// Sets the `replicaof` option of a member aside: from now on the log names the primary.
@@ -177,7 +179,7 @@ pub(crate) fn lead(core: &mut Core) {
         if core.has_primary() {
             settings::share_primary_login(core);
             report_link(core);
-        } else if awaits_import(&core.group) && !core.group.initial_import().has_source() {
+        } else if awaits_import(&core.group) && !restore::has_source(core, core.group.raft().id()) {
             transfer_to_importer(core);
         }
     }
@@ -257,7 +259,7 @@ fn transfer_to_importer(core: &mut Core) {
     }
     let was_searched = searched_at.replace(clock::now()).is_some();
     let mut voters = core.group.replication().successors().into_iter();
-    let to = voters.find(|id| core.group.initial_import().peer_has_source(*id));
+    let to = voters.find(|id| restore::has_source(core, *id));
     if to.is_some() {
         info!(to, "transferring leadership to a node that can import");
         let request = TransferRequest {
@@ -267,8 +269,8 @@ fn transfer_to_importer(core: &mut Core) {
         leadership::request_transfer(&mut core.group, request);
     } else if was_searched {
         warn!(
-            "this cluster serves nothing until its import has finished: start any of its nodes with --import, \
-             or empty all data directories to do without"
+            "this cluster serves nothing until its import has finished: send HOLDFAST RESTORE to any of its nodes, \
+             start one with --import, or empty all data directories to do without"
         );
     }
 }

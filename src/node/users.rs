@@ -70,7 +70,7 @@ fn log_out_anonymous(core: &mut Core) {
                     .as_ref()
                     .is_some_and(|it| it.is_connected())
             {
-                session.close_now();
+                core.jobs.source_mut().restores.close(session);
             }
         }
     }
@@ -99,7 +99,7 @@ pub(crate) fn refresh_users(core: &mut Core, running: Option<&mut Session>) {
         if must_close(&session.user, &session.subscriptions, &changed)
             || logins::has_lapsed(session, &changed)
         {
-            session.close_now();
+            core.jobs.source_mut().restores.close(session);
         }
     }
     if let Some(session) = running

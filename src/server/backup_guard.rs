@@ -139,7 +139,7 @@ fn backup_at(location: &Path) -> Option<(ImportExpectation, String)> {
         Ok(true) => Some((
             ImportExpectation::Expected,
             format!(
-                "the data directory is new, but {shown} has a backup; recover it with --import (docs/runbooks/lost-cluster.md), \
+                "the data directory is new, but {shown} has a backup; recover it with HOLDFAST RESTORE in a cluster, or with --import (docs/runbooks/lost-cluster.md), \
                  or give a new database another `holdfast-backup-location`"
             ),
         )),

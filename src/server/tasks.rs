@@ -65,6 +65,7 @@ pub(super) fn spawn_node_tasks(
             false => tokio::task::spawn_local(import::initial::run(Rc::clone(shared), path)),
         };
     }
+    tokio::task::spawn_local(import::restore::run(Rc::clone(shared)));
     if !is_single_node && config.backup_location.is_some() {
         tokio::task::spawn_local(import::outdated::look_for_peers(Rc::clone(shared)));
     }

@@ -20,6 +20,7 @@ import encryption
 import operations
 import redis
 import sharded
+import takeover
 from checks import CHECKS
 from harness import Failure
 from scene import Scene
@@ -53,7 +54,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=1, help="run each check this many times")
     parser.add_argument("--encrypted", action="store_true", help="run the plain checks with a key, and the long ones")
     options = parser.parse_args()
-    known = operations.CHECKS + sharded.CHECKS + CHECKS + (encryption.LONG_CHECKS if options.encrypted else encryption.CHECKS)
+    known = operations.CHECKS + sharded.CHECKS + takeover.CHECKS + CHECKS + (encryption.LONG_CHECKS if options.encrypted else encryption.CHECKS)
     checks = [check for check in known if options.only in check.__name__] * options.rounds
     if not checks:
         parser.error(f"no check has {options.only!r} in its name")

@@ -184,7 +184,7 @@ def damaged_objects(scene):
         expect("missing" in scene.run("check", scene.url, status=1), f"check does not miss {key}")
         scene.backup(node, "--chunk-bytes", "1")
     scene.expect_backup_equals(node)
-    scene.s3.request("PUT", f"{scene.prefix}holdfast-backup", b"holdfast-backup 3\n")
+    scene.s3.request("PUT", f"{scene.prefix}holdfast-backup", b"holdfast-backup 4\n")
     expect("newer" in scene.run("check", scene.url, status=3), "a newer format is not called so")
 
 

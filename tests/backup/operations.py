@@ -8,6 +8,7 @@ import random
 import re
 import shutil
 import signal
+import time
 import urllib.request
 
 from checks import MIB, write
@@ -303,6 +304,8 @@ def _two_generations(scene: Scene) -> list[str]:
     scene.run("restore", "first", "--output", "restored.rdb")
     shutil.copy(first.directory / "dump.rdb", scene.directory / "snapshot.rdb")
     first.kill()
+    # A file's `ctime` counts whole seconds.
+    time.sleep(1)
     location = ["--holdfast-backup-location", scene.url]
     second = Node(scene, "second", [*location, "--import", "first"]).launch().wait_until_serving()
     second.client.set("balance", 250)
@@ -313,7 +316,8 @@ def _two_generations(scene: Scene) -> list[str]:
 
 def a_leftover_import_does_not_beat_a_newer_backup(scene: Scene) -> None:
     location = _two_generations(scene)
-    for number, source in enumerate(["first", "snapshot.rdb", "restored.rdb"]):
+    shutil.copy(scene.directory / "restored.rdb", scene.directory / "copied.rdb")
+    for number, source in enumerate(["first", "snapshot.rdb", "restored.rdb", "copied.rdb"]):
         _refused_import(scene, Node(scene, f"old{number}", [*location, "--import", source]).launch(), f"is newer than {source}")
     _refused_import(scene, Node(scene, "old0", location).launch(), "has a backup")
     scene.run("restore", "first", "--output", "fresh.rdb")
@@ -328,7 +332,8 @@ def a_leftover_import_does_not_beat_a_newer_backup(scene: Scene) -> None:
         node.kill()
     scene.gateway.fault = lambda _: (403, "AccessDenied")
     scene.environment.update(scene.gateway.variables)
-    _refused_import(scene, Node(scene, "unsure", [*location, "--import", "first"]).launch(), "cannot be checked")
+    Node(scene, "unsure", [*location, "--import", "first"]).launch().wait_until_serving()
+    scene.wait_for_line("unsure.log", "cannot be checked; importing regardless")
 
 
 def a_leftover_import_does_not_beat_the_backup_of_another_member(scene: Scene) -> None:

@@ -79,7 +79,7 @@ fn acl_rules_name_newer_commands_only_after_the_upgrade() {
             && ["+atomic", "+assert", "+changes", "+ft."]
                 .iter()
                 .any(|it| rule.starts_with(it));
-        let is_level_six = rule == "+raft|session";
+        let is_level_six = ["+holdfast|restore", "+raft|session"].contains(&&rule[..]);
         let is_level_three = !is_level_two && !is_level_four && !is_level_five && !is_level_six;
         assert_eq!(reply.contains("level 3"), is_level_three, "{rule}: {reply}");
         assert_eq!(reply.contains("level 4"), is_level_four, "{rule}: {reply}");

@@ -33,17 +33,17 @@ services:
     # A shell splits the flags: as `command`, podman-compose would pass them as one argument, even if empty.
     entrypoint: [sh, -c, 'exec holdfast ${START_FLAGS:-} "$$@"', holdfast]
     ports: ["127.0.0.1:7001:6379", "127.0.0.1:8001:7379"]
-    volumes: ["node1:/data", "backup:/backup:ro"]
+    volumes: ["node1:/data", "backup:/backup"]
   node2:
     <<: *node
     hostname: node2
     ports: ["127.0.0.1:7002:6379", "127.0.0.1:8002:7379"]
-    volumes: ["node2:/data", "backup:/backup:ro"]
+    volumes: ["node2:/data", "backup:/backup"]
   node3:
     <<: *node
     hostname: node3
     ports: ["127.0.0.1:7003:6379", "127.0.0.1:8003:7379"]
-    volumes: ["node3:/data", "backup:/backup:ro"]
+    volumes: ["node3:/data", "backup:/backup"]
   # For S3, set BACKUP_TO and give all services the AWS_* variables. HOLDFAST_BACKUP_KEY_FILE turns encryption on.
   backup:
     <<: *container

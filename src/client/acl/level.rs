@@ -74,7 +74,7 @@ const FIVE: &[&str] = &[
     "raft|script",
 ];
 
-const SIX: &[&str] = &["raft|session"];
+const SIX: &[&str] = &["holdfast|restore", "raft|session"];
 
 /// A user's rules as they are stored at `level`: unchanged if every member can parse them, and
 /// otherwise with the same meaning in older words, as far as there are any.

@@ -15,6 +15,7 @@ use crate::node::core::Shared;
 use crate::node::files;
 use crate::node::source::finding::{Finding, Span};
 use crate::platform::file_thread::Owned;
+use crate::platform::thread;
 use crate::storage::links;
 use crate::storage::snapshot::files::IMPORT_FOLDER;
 
@@ -39,8 +40,12 @@ pub(super) struct Input {
 }
 
 impl Input {
-    /// Restores `source` if it is a backup. Anything else is read where it is.
-    pub(super) async fn fetch(shared: &Shared, source: &Path) -> Result<Self, ImportError> {
+    /// Restores `source` if it is a backup, up to `time`. Anything else is read where it is.
+    pub(super) async fn fetch(
+        shared: &Shared,
+        source: &Path,
+        time: Option<String>,
+    ) -> Result<Self, ImportError> {
         let given = source.to_owned();
         if !files::run(shared, move || is_backup(&given)).await {
             return Ok(Self {
@@ -57,7 +62,9 @@ impl Input {
         let start = move || {
             fs::create_dir(&folder).map_err(ImportError::Mark)?;
             let folder = thread.own(Folder(folder));
-            let running = Running::start(restore_command(&config, &given, &output), &log)?;
+            let mut command = restore_command(&config, &given, &output);
+            command.args(time.iter().flat_map(|time| ["--to-time", time]));
+            let running = Running::start(command, &log)?;
             Ok::<_, ImportError>((folder, thread.own(running)))
         };
         let (folder, running) = files::run(shared, start).await?;
@@ -144,6 +151,36 @@ pub(super) fn look_at(location: &Path) -> Finding {
     }
 }
 
+/// Has the doctor give a backup location to the database in `dir`.
+pub(super) async fn take_over(dir: PathBuf, location: PathBuf) -> Result<(), ImportError> {
+    info!(location = %location.display(), "taking the backup location over, unless its uploader answers");
+    let mut command = doctor();
+    command.arg("backup").arg(as_argument(&dir));
+    command
+        .args(["--take-over", "--to"])
+        .arg(as_argument(&location));
+    let output = thread::run("backup-takeover", move || command.output()).await;
+    let output = output.and_then(|output| output).map_err(cannot_run)?;
+    let said = |bytes: &[u8]| last_lines(&String::from_utf8_lossy(bytes));
+    if !output.status.success() {
+        let reason = format!("the takeover failed: {}", said(&output.stderr));
+        return Err(ImportError::Backup(reason));
+    }
+    info!(
+        report = said(&output.stdout),
+        "took the backup location over"
+    );
+    Ok(())
+}
+
+/// A relative path must not look like an option.
+fn as_argument(path: &Path) -> PathBuf {
+    match is_url(path) {
+        true => path.to_owned(),
+        false => Path::new(".").join(path),
+    }
+}
+
 fn doctor() -> Command {
     let beside = std::env::current_exe().map(|server| server.with_file_name(DOCTOR));
     let beside = beside.ok().filter(|path| path.is_file());
@@ -158,12 +195,7 @@ fn doctor() -> Command {
 
 fn restore_command(config: &Config, source: &Path, output: &Path) -> Command {
     let mut command = doctor();
-    // A relative path must not look like an option.
-    let source = match is_url(source) {
-        true => source.to_owned(),
-        false => Path::new(".").join(source),
-    };
-    command.arg("restore").arg(source);
+    command.arg("restore").arg(as_argument(source));
     command.arg("--output").arg(output).stdin(Stdio::null());
     // The doctor's default format lacks the XNACK and IDMP state of streams.
     command.args(["--to", "rdb14"]);
@@ -172,9 +204,6 @@ fn restore_command(config: &Config, source: &Path, output: &Path) -> Command {
     let memory = config.maxmemory.saturating_mul(2);
     if memory > DOCTOR_BYTES_DEFAULT {
         command.args(["--memory", &memory.to_string()]);
-    }
-    if let Some(time) = &config.import_time {
-        command.args(["--to-time", time]);
     }
     command
 }

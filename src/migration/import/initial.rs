@@ -14,7 +14,7 @@ use holdfast_engine::source::Source;
 use holdfast_engine::state::Route;
 use tracing::{info, warn};
 
-use super::backup::Input;
+use super::backup::{self, Input};
 use super::execute::{can_execute, failed};
 use super::{
     ImportError, exit_after, files, identity, in_background, load_and_verify, log_success,
@@ -25,15 +25,27 @@ use crate::node::exec::{completion, internal};
 use crate::node::jobs::queue::{Counts, Present};
 use crate::node::sharding::claims;
 use crate::node::source;
+use crate::node::source::restore::Request;
 use crate::raft_group::replication::Phase;
 
 /// How often the node checks whether it is its turn to import.
 const TURN_INTERVAL: Duration = Duration::from_millis(50);
 
+/// What to import.
+pub(super) struct Plan {
+    pub(super) path: PathBuf,
+    pub(super) request: Request,
+}
+
 /// Imports whenever this node leads a cluster that waits for its data. Exits the process if the
 /// source is at fault.
 pub(crate) async fn run(shared: Shared, path: PathBuf) {
-    match import_when_leading(&shared, &path).await {
+    let request = Request {
+        time: shared.borrow().config.import_time.clone(),
+        takes_over: false,
+    };
+    let plan = Plan { path, request };
+    match import_when_leading(&shared, &plan).await {
         Ok(Some(counts)) => log_success(&counts),
         Ok(None) if shared.borrow().group.initial_import().is_required() => {
             info!("--import has nothing to do: this cluster has its data");
@@ -41,19 +53,23 @@ pub(crate) async fn run(shared: Shared, path: PathBuf) {
         Ok(None) => warn!(
             "--import is ignored because this cluster is not new; HOLDFAST IMPORT loads a file into a running cluster"
         ),
-        Err(error) => exit_after(&shared, &path, &error),
+        Err(error) => exit_after(&shared, &plan.path, &error),
     }
 }
 
 /// Returns `None` if the cluster has its data from elsewhere.
-async fn import_when_leading(shared: &Shared, path: &Path) -> Result<Option<Counts>, ImportError> {
+pub(super) async fn import_when_leading(
+    shared: &Shared,
+    plan: &Plan,
+) -> Result<Option<Counts>, ImportError> {
     let (mut input, mut is_checked) = (None, false);
     while !is_settled(&shared.borrow()) {
         let turn = turn(&shared.borrow());
         match (turn, &input) {
             (None, _) => tokio::time::sleep(TURN_INTERVAL).await,
             (Some(_), None) if !is_checked => {
-                let checked = outdated::check(shared, path).await;
+                let checked =
+                    outdated::check(shared, &plan.path, plan.request.time.as_deref()).await;
                 // Another leader may have imported meanwhile.
                 if !is_settled(&shared.borrow()) {
                     checked?;
@@ -65,7 +81,7 @@ async fn import_when_leading(shared: &Shared, path: &Path) -> Result<Option<Coun
                 if !shared.borrow().group.keyspace().is_empty() {
                     remove_earlier_attempt(&mut shared.borrow_mut())?;
                 }
-                input = Some(Input::fetch(shared, path).await?);
+                input = Some(fetch(shared, plan).await?);
             }
             (Some(term), Some(input)) => match in_term(shared, term, input.path()).await {
                 Err(ImportError::Stopped) => warn!("leadership moved; the import starts again"),
@@ -74,6 +90,24 @@ async fn import_when_leading(shared: &Shared, path: &Path) -> Result<Option<Coun
         }
     }
     Ok(None)
+}
+
+/// A takeover follows the doctor's restore, so that a backup that cannot be restored keeps its owner.
+async fn fetch(shared: &Shared, plan: &Plan) -> Result<Input, ImportError> {
+    let fetch = || Input::fetch(shared, &plan.path, plan.request.time.clone());
+    if !plan.request.takes_over {
+        return fetch().await;
+    }
+    let end_ms = outdated::look_at(&plan.path).await.end_ms();
+    let input = fetch().await?;
+    let dir = shared.borrow().config.dir.clone();
+    backup::take_over(dir, plan.path.clone()).await?;
+    // The old uploader may have run until a moment ago.
+    if end_ms.is_some() && end_ms == outdated::look_at(&plan.path).await.end_ms() {
+        return Ok(input);
+    }
+    drop(input);
+    fetch().await
 }
 
 /// Whether the cluster needs no import, and no rollback can change that.

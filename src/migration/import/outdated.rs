@@ -1,8 +1,8 @@
 //! Refuses an `--import` whose source the group's backup has succeeded. Such a flag is usually left
 //! over from the import with which that database began.
 //!
-//! Each member looks at its own `holdfast-backup-location`. `--import-time` asks for older data, and
-//! turns the refusal into a warning.
+//! Each member looks at its own `holdfast-backup-location`. A time asks for older data, and
+//! turns the refusal into a warning. So does a location that cannot be checked.
 
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
@@ -71,18 +71,21 @@ pub(crate) async fn look_for_peers(shared: Shared) {
 }
 
 /// Runs before an import changes anything.
-pub(super) async fn check(shared: &Shared, source: &Path) -> Result<(), ImportError> {
+pub(super) async fn check(
+    shared: &Shared,
+    source: &Path,
+    time: Option<&str>,
+) -> Result<(), ImportError> {
     let Some(reason) = objection(shared, source).await? else {
         return Ok(());
     };
-    if shared.borrow().config.import_time.is_some() {
-        warn!("{reason}; importing regardless, as --import-time asks");
+    if time.is_some() {
+        warn!("{reason}; importing regardless, because a time is given");
         return Ok(());
     }
     let problem = format!(
-        "{reason}; if --import is left over from an earlier start, import that backup instead, unless it is the backup of \
-         an import that failed, which is incomplete; to repeat such an import, or to import this source on purpose, choose \
-         a new `holdfast-backup-location`, or add --import-time if the source is a backup"
+        "{reason}; if --import is left over from an earlier start, restore that backup instead; to import this \
+         source on purpose, choose a new `holdfast-backup-location`, or give a time if the source is a backup"
     );
     let path = source.to_owned();
     Err(SourceError::Shards { path, problem }.into())
@@ -98,9 +101,10 @@ async fn objection(shared: &Shared, source: &Path) -> Result<Option<String>, Imp
         match look_at(&location).await {
             Finding::Backup(span) => backups.push((name, span)),
             Finding::Unavailable(why) => {
-                return Ok(Some(format!(
-                    "{name} may be newer than the source, and cannot be checked: {why}"
-                )));
+                warn!(
+                    why,
+                    "{name} may be newer than the source, and cannot be checked; importing regardless"
+                );
             }
             Finding::Nothing | Finding::Pending => {}
         }
@@ -139,7 +143,6 @@ async fn backups_of_peers(shared: &Shared) -> Vec<(String, Span)> {
                     span,
                 ));
             }
-            // Only the importing node needs access to the store.
             Finding::Unavailable(why) => {
                 warn!(node = id, why, "a member cannot check for a newer backup");
             }
@@ -149,7 +152,7 @@ async fn backups_of_peers(shared: &Shared) -> Vec<(String, Span)> {
     backups
 }
 
-async fn look_at(location: &Path) -> Finding {
+pub(super) async fn look_at(location: &Path) -> Finding {
     let location = location.to_owned();
     let finding = thread::run("backup-guard", move || backup::look_at(&location)).await;
     finding.unwrap_or_else(|error| Finding::Unavailable(error.to_string()))

@@ -173,7 +173,7 @@ fn check_availability(
         return Err(Refusal::PrimaryDown);
     }
     if core.jobs.is_loading_import() && must_await_import(core, command, needs) {
-        return Err(Refusal::Loading);
+        return Err(source::restore::refusal(core));
     }
     // Refusing a forwarded SELECT would run the commands behind it on the wrong database.
     if let Some(kind) = core.execution.scripts().busy_kind()

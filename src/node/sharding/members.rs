@@ -59,6 +59,9 @@ pub(crate) struct Description {
     /// Only in the answer to a probe, while the cluster waits for its import.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) backup: Option<Finding>,
+    /// Only in the answer to a probe: it runs HOLDFAST RESTORE, and so wants to lead.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_restoring: bool,
 }
 
 /// One member, for one client.
@@ -126,6 +129,7 @@ impl Description {
             needs_login: (!users.is_loading).then(|| !users.default_user().is_passwordless()),
             options: None,
             backup: None,
+            is_restoring: false,
         }
     }
 

@@ -17,6 +17,16 @@ pub(crate) enum Finding {
     Backup(Span),
 }
 
+impl Finding {
+    /// The time of the backup's last write.
+    pub(crate) const fn end_ms(&self) -> Option<i64> {
+        match self {
+            Self::Backup(span) => Some(span.last_ms),
+            Self::Pending | Self::Nothing | Self::Unavailable(_) => None,
+        }
+    }
+}
+
 /// What a backup holds, as the doctor prints it. The times are in Unix milliseconds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Span {

@@ -44,6 +44,10 @@ pub struct BackupArguments {
     /// Keep uploading new entries until SIGTERM or SIGINT
     #[arg(long)]
     follow: bool,
+    /// After a recovery: give the location to this node's database, and upload nothing. The earlier backup
+    /// stays until it expires. Refused while its uploader runs
+    #[arg(long, conflicts_with_all = ["follow", "keep", "json"])]
+    take_over: bool,
     /// The time between uploads with --follow
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = duration, requires = "follow")]
     interval: Duration,
@@ -95,6 +99,10 @@ pub(crate) fn run(
         base_interval: arguments.base_interval,
         chunk_bytes: arguments.chunk_bytes,
     };
+    if arguments.take_over {
+        print(&backup::take_over(&options, interrupt)?)?;
+        return Ok(Outcome::Good);
+    }
     let report = backup::backup(&options, interrupt)?;
     if let (Ok(source), Ok(to)) = (options.source.canonicalize(), options.to.canonicalize())
         && to.starts_with(source)

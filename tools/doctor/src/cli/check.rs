@@ -12,8 +12,9 @@ use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, LostKeys, Report, Severity, shown_path};
-use crate::base::stdio::print;
+use crate::base::stdio::{note, print};
 use crate::base::target::{Action, Target};
+use crate::inputs::backup::generations::Choice;
 use crate::inputs::backup::keys::{KeyUsage, Keys};
 use crate::inputs::backup::reader::Backup;
 use crate::inputs::detect::{InputKind, RDB_NAME};
@@ -138,13 +139,25 @@ pub(crate) fn run(
 fn check_backup(arguments: &CheckArguments, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
     const ADVICE: &str = "Delete the damaged bases and chunks, and run `holdfast-doctor backup` again: it uploads them again \
      if the node still has their data.\n";
-    let backup = Backup::open_alone(
+    let choice = Choice::at(
+        &arguments.input,
+        None,
+        &arguments.key_file.access(interrupt),
+    )?;
+    let backup = Backup::open(choice.store)?;
+    Backup::refuse_additions(
         &arguments.input,
         arguments.archive.as_deref(),
         &arguments.snapshot,
-        &arguments.key_file.access(interrupt),
     )?;
-    let (report, ranges, usage) = backup::check::check(&backup, interrupt)?;
+    let (mut report, ranges, mut usage) = backup::check::check(&backup, interrupt)?;
+    report.input.clone_from(&arguments.input);
+    for other in &choice.others {
+        backup::check::add_generation(other, &mut report, &mut usage, interrupt)?;
+    }
+    if let Some(warning) = choice.warning {
+        note(&format!("WARNING: {warning}"));
+    }
     let is_damaged = report.has(Severity::Damage);
     print(&render(
         arguments,

@@ -72,7 +72,13 @@ pub(crate) fn run(
 ) -> Result<Outcome, DoctorError> {
     let mut query = query_of(arguments)?;
     let access = arguments.key_file.access(interrupt);
-    let timeline = timeline::open(&arguments.input, arguments.archive.as_deref(), &[], &access)?;
+    let timeline = timeline::open(
+        &arguments.input,
+        arguments.until,
+        arguments.archive.as_deref(),
+        &[],
+        &access,
+    )?;
     let clock = WallClock::of(&*timeline, interrupt)?;
     query.window.since_ms = arguments.since.map(|since| clock.first_log_ms(since));
     query.window.until_ms = arguments.until.map(|until| clock.last_log_ms(until));

@@ -63,7 +63,7 @@ pub(super) fn run(
     let timelines = arguments
         .inputs
         .iter()
-        .map(|it| timeline::open(it, None, &[], &access));
+        .map(|it| timeline::open(it, arguments.to_time, None, &[], &access));
     let timelines = timelines.collect::<Result<Vec<_>, _>>()?;
     let goal = arguments
         .shard

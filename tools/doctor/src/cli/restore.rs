@@ -141,6 +141,7 @@ pub(crate) fn run(
     let future = arguments.future_warning();
     let timeline = timeline::open(
         &arguments.input,
+        arguments.to_time,
         arguments.archive.as_deref(),
         &arguments.snapshot,
         &arguments.key_file.access(interrupt),

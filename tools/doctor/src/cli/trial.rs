@@ -1,6 +1,7 @@
 //! `trial`: proves that a backup restores.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::Parser;
 
@@ -15,6 +16,7 @@ use crate::base::report::shown_path;
 use crate::base::stdio::print;
 use crate::encode::format::Form;
 use crate::inputs::backup::catalog::Catalog;
+use crate::inputs::backup::generations::{self, Choice};
 use crate::inputs::backup::manifest::ROOT_NAME;
 use crate::inputs::backup::reader::Backup;
 use crate::inputs::backup::span::Span;
@@ -61,9 +63,11 @@ pub(super) fn run(
 ) -> Result<Outcome, DoctorError> {
     let (location, mut access) = (&arguments.backup, arguments.key_file.access(interrupt));
     access.outlasts_outages = !arguments.exists && !arguments.span;
-    let store = store::open(location, &access)?;
     if arguments.exists {
-        let exists = store.get(ROOT_NAME)?.is_some() || !Catalog::load(&*store)?.is_empty();
+        let store = store::open(location, &access)?;
+        let exists = store.get(ROOT_NAME)?.is_some()
+            || !Catalog::load(&*store)?.is_empty()
+            || generations::newest(&*store)? > generations::FIRST;
         if !exists && !store::is_s3(location) {
             holdfast_files::refuse_unmounted(location)
                 .map_err(DoctorError::io("read", location))?;
@@ -74,12 +78,15 @@ pub(super) fn run(
             Outcome::Damaged
         });
     }
+    let choice = Choice::at(location, None, &access)?;
+    let store = Arc::clone(&choice.store);
     if arguments.span {
         let json = serde_json::to_string(&Span::of(&*store)?);
         print(&(json.expect("a span has no odd keys") + "\n"))?;
         return Ok(Outcome::Good);
     }
-    let backup = Backup::open_alone(location, None, &[], &access)?;
+    choice.note_others();
+    let backup = Backup::open(choice.store)?;
     let folder = private_folder().tempdir();
     let folder = folder.map_err(DoctorError::io("write to", &std::env::temp_dir()))?;
     let options = RestoreOptions {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `store` | named objects in a directory or a bucket |
 //! | `manifest`, `chunk`, `base_object` | the kinds of object |
+//! | `generations` | the backups that share a location after takeovers |
 //! | `keys` | the keys of an encrypted backup |
 //! | `trailer` | the checksum that ends a chunk or a base |
 //! | `catalog` | lists a backup, and finds what it can restore and what it lacks |
@@ -18,6 +19,7 @@ pub(crate) mod catalog;
 pub(crate) mod check;
 pub(crate) mod chunk;
 pub(crate) mod error;
+pub(crate) mod generations;
 pub(crate) mod keys;
 pub(crate) mod manifest;
 pub(crate) mod reader;
@@ -31,5 +33,9 @@ use std::path::Path;
 /// Whether a location is an S3 URL or a directory with a backup.
 pub(crate) fn is_backup(location: &Path) -> bool {
     let has = |name| location.join(name).is_file();
-    store::is_s3(location) || has(manifest::ROOT_NAME) || has(manifest::MANIFEST_NAME)
+    store::is_s3(location)
+        || has(manifest::ROOT_NAME)
+        || has(manifest::MANIFEST_NAME)
+        || generations::location_of_first(location)
+            .is_some_and(|it| !location.exists() && is_backup(it))
 }

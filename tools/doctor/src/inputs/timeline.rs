@@ -25,6 +25,7 @@ use holdfast_engine::batch::BatchId;
 use holdfast_wal::Entry;
 use tempfile::TempPath;
 
+use super::backup::generations::Choice;
 use super::backup::is_backup;
 use super::backup::reader::Backup;
 use super::backup::store::Access;
@@ -35,17 +36,20 @@ use crate::base::progress::Interrupt;
 use crate::base::report::Finding;
 
 /// Opens a data directory, an archive or a backup. `archive` and `snapshots` add to what it finds
-/// by itself. `access` applies only to a backup.
+/// by itself. `access` applies only to a backup, and so does `time_ms`, which picks its generation.
 pub(crate) fn open(
     location: &Path,
+    time_ms: Option<i64>,
     archive: Option<&Path>,
     snapshots: &[PathBuf],
     access: &Access,
 ) -> Result<Box<dyn Timeline>, DoctorError> {
     if is_backup(location) {
-        return Ok(Box::new(Backup::open_alone(
-            location, archive, snapshots, access,
-        )?));
+        let choice = Choice::at(location, time_ms, access)?;
+        choice.note_others();
+        let backup = Backup::open(choice.store)?;
+        Backup::refuse_additions(location, archive, snapshots)?;
+        return Ok(Box::new(backup));
     }
     Ok(Box::new(Origin::open(location, archive, snapshots)?))
 }

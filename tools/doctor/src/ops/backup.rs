@@ -11,33 +11,43 @@
 //! | `copier` | uploads new entries, and the base after a gap |
 //! | `plan`, `upkeep` | choose and run further bases, merges and retention |
 //! | `node` | finds the local node's directory, and compares a backup with it |
+//! | `first_import` | keeps a backup from beginning during the node's import |
+//! | `takeover`, `predecessor` | give the location to a recovered database; expire the earlier backup |
 //! | `report` | what a run has done |
 //! | `status` | tells the node how the run is doing |
 
 mod agreement;
 mod copier;
 mod destination;
+mod first_import;
 pub(crate) mod node;
 mod plan;
+mod predecessor;
 pub(super) mod recipients;
 mod report;
 mod status;
+mod takeover;
 mod upkeep;
 
 use std::cell::OnceCell;
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use self::agreement::Agreement;
 use self::copier::{Copier, Goal};
 use self::destination::Destination;
+use self::predecessor::Predecessor;
 pub(crate) use self::report::BackupReport;
+pub(crate) use self::takeover::take_over;
 use self::upkeep::Upkeep;
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::inputs::backup::error::BackupError;
+use crate::inputs::backup::generations::{self, FIRST};
+use crate::inputs::backup::manifest::Manifest;
 use crate::inputs::backup::store::{self, Access, Store};
 use crate::inputs::timeline::wall_clock::WallClock;
 use crate::inputs::timeline::{self, Timeline};
@@ -54,6 +64,8 @@ const BACKOFF_MAX: Duration = Duration::from_secs(10);
 /// because a cursor does not notice that its directory was replaced.
 const IDLE_ROUNDS_MAX: u32 = 10;
 const IDLE_TIME_MAX: Duration = Duration::from_secs(10);
+/// A look at a running import reads its log, so the pause after it is this many times as long.
+const IMPORT_PAUSE_FACTOR: u32 = 10;
 
 /// What to copy, and how.
 #[derive(Clone, Debug)]
@@ -74,7 +86,13 @@ pub(crate) struct BackupOptions {
 
 impl BackupOptions {
     fn open_source(&self) -> Result<Box<dyn Timeline>, DoctorError> {
-        timeline::open(&self.source, self.archive.as_deref(), &[], &self.access)
+        timeline::open(
+            &self.source,
+            None,
+            self.archive.as_deref(),
+            &[],
+            &self.access,
+        )
     }
 
     /// Later on, a source that is not recognized may be a node that is rejoining its cluster.
@@ -100,17 +118,18 @@ pub(crate) fn backup(
             what: "this is a data directory; give the backup a directory of its own".to_owned(),
         });
     }
-    let root_id = OnceCell::new();
     let mut run = Run {
         options,
         upkeep: Upkeep::new(Arc::clone(&store), interrupt),
+        top: Arc::clone(&store),
+        generation: FIRST,
         store,
         report: BackupReport::new(options),
         failures: 0,
         races: 0,
         is_standing_by: false,
         goal: None,
-        root_id: &root_id,
+        root_id: Rc::default(),
     };
     let result = match options.follow {
         Some(interval) => run.follow(interval, interrupt),
@@ -131,6 +150,10 @@ pub(crate) fn backup(
 
 struct Run<'o> {
     options: &'o BackupOptions,
+    /// Of the location.
+    top: Arc<dyn Store>,
+    generation: u32,
+    /// Of that generation.
     store: Arc<dyn Store>,
     upkeep: Upkeep,
     report: BackupReport,
@@ -143,7 +166,7 @@ struct Run<'o> {
     /// Of a single run. It stays over all attempts, so a faster concurrent run only helps.
     goal: Option<Goal>,
     /// The log id in the backup's root object, once a session has seen it.
-    root_id: &'o OnceCell<String>,
+    root_id: Rc<OnceCell<String>>,
 }
 
 impl<'o> Run<'o> {
@@ -158,13 +181,24 @@ impl<'o> Run<'o> {
     }
 
     fn follow(&mut self, interval: Duration, interrupt: &Interrupt) -> Result<(), BackupError> {
+        let mut has_waited = false;
         while interrupt.check().is_ok() {
+            let began = Instant::now();
             let Err(error) = self.following_session(interval, interrupt);
             let wait = match error {
                 BackupError::Doctor(DoctorError::Interrupted) => break,
                 BackupError::Refused { .. }
                 | BackupError::WrongKey { .. }
                 | BackupError::Doctor(DoctorError::Unsupported { .. }) => return Err(error),
+                BackupError::Importing { .. } => {
+                    if !std::mem::replace(&mut has_waited, true) {
+                        self.report.note_pause(&error.to_string());
+                    }
+                    (self.is_standing_by, self.failures) = (false, 0);
+                    let pause = began.elapsed().saturating_mul(IMPORT_PAUSE_FACTOR);
+                    pause.max(interval).min(BACKOFF_MAX)
+                }
+                BackupError::Conflict { .. } if self.is_claimed() => RACE_PAUSE,
                 BackupError::Conflict { .. } => {
                     self.is_standing_by = true;
                     self.report
@@ -190,7 +224,10 @@ impl<'o> Run<'o> {
         self.report.log("stopping after a last upload");
         self.upkeep.stop();
         // A second signal ends the process at once.
-        self.once(&Interrupt::default())
+        match self.once(&Interrupt::default()) {
+            Err(BackupError::Importing { .. }) => Ok(()),
+            result => result,
+        }
     }
 
     /// Copies everything that the source has now, and finishes the upkeep.
@@ -207,6 +244,9 @@ impl<'o> Run<'o> {
             Agreement::Continues => {
                 let mut copier = Copier::new(&*source, self.options, &destination)?;
                 copier.copy(&mut destination, goal, &mut self.report, interrupt)?;
+                if !copier.is_blocked() {
+                    destination.note_caught_up()?;
+                }
                 let context = (&*source, self.options);
                 while self
                     .upkeep
@@ -251,7 +291,9 @@ impl<'o> Run<'o> {
             let source = self.options.reopen_source()?;
             destination.check_source()?;
             self.report.note_source(&*source);
-            if agreement::compare(&*source, &mut destination, interrupt)? == Agreement::Continues {
+            let agreement = agreement::compare(&*source, &mut destination, interrupt)?;
+            destination.answer_claim(&self.report)?;
+            if agreement == Agreement::Continues {
                 rounds_behind = 0;
                 let round = (&*source, interval);
                 self.copy_until_idle(round, &mut destination, &mut bases_cleared, interrupt)?;
@@ -264,7 +306,8 @@ impl<'o> Run<'o> {
             if rounds_behind == u64::from(IDLE_ROUNDS_MAX) {
                 self.report.note_behind();
             }
-            interrupt.sleep(interval)?;
+            destination.rest(interval, interrupt)?;
+            destination.check_manifest()?;
         }
     }
 
@@ -281,6 +324,7 @@ impl<'o> Run<'o> {
         let source = self.options.reopen_source()?;
         let mut destination = self.open_destination(&*source, interrupt)?;
         agreement::compare(&*source, &mut destination, interrupt)?;
+        destination.answer_claim(&self.report)?;
         self.report.note_source(&*source);
         let catalog = destination.catalog();
         let reached = catalog.ranges().last().map(|range| range.latest.index);
@@ -331,18 +375,63 @@ impl<'o> Run<'o> {
             }
             (self.failures, self.races) = (0, 0);
             if !copier.is_blocked() {
+                destination.note_caught_up()?;
                 self.report.note_current(destination.catalog(), began_ms);
             }
-            interrupt.sleep(interval.saturating_sub(began.elapsed()))?;
+            destination.rest(interval.saturating_sub(began.elapsed()), interrupt)?;
         }
         Ok(())
     }
 
+    /// Opens the newest generation, if the source may write it now.
     fn open_destination(
-        &self,
+        &mut self,
         source: &dyn Timeline,
         interrupt: &Interrupt,
     ) -> Result<Destination<'o>, BackupError> {
-        Destination::open(&self.store, self.root_id, self.options, source, interrupt)
+        let is_importing = first_import::is_unfinished(source, interrupt)?;
+        self.move_to_newest_generation()?;
+        let root_id = Rc::clone(&self.root_id);
+        match Destination::open(&self.store, root_id, self.options, source, interrupt) {
+            Ok(destination) if !destination.catalog().is_empty() => return Ok(destination),
+            Ok(mut destination) => {
+                if self.generation > FIRST {
+                    let keep_ms =
+                        takeover::inherited_keep_ms(&self.top, self.generation, self.options);
+                    destination.begin_successor(keep_ms?);
+                }
+                destination.answer_claim(&self.report)?;
+                if !is_importing {
+                    return Ok(destination);
+                }
+            }
+            // The restore may yet take the location over.
+            Err(BackupError::Refused { .. } | BackupError::WrongKey { .. }) if is_importing => {}
+            Err(error @ (BackupError::Refused { .. } | BackupError::WrongKey { .. })) => {
+                if self.generation > FIRST {
+                    takeover::refuse_predecessor(&self.top, &source.data_set_id(), self.options)?;
+                }
+                return Err(error);
+            }
+            Err(error) => return Err(error),
+        }
+        let path = source.location().to_path_buf();
+        Err(BackupError::Importing { path })
+    }
+
+    fn move_to_newest_generation(&mut self) -> Result<(), BackupError> {
+        let newest = generations::newest(&*self.top)?;
+        if newest > self.generation {
+            let predecessors = Predecessor::all_before(newest, self.options)?;
+            self.store = generations::open(&self.top, newest, &self.options.access)?;
+            self.upkeep.move_to(Arc::clone(&self.store), predecessors);
+            (self.generation, self.root_id) = (newest, Rc::default());
+        }
+        Ok(())
+    }
+
+    /// Whether a takeover, and not another uploader, has changed the manifest.
+    fn is_claimed(&self) -> bool {
+        matches!(Manifest::read(&*self.store), Ok((Some(it), _)) if it.claim.is_some())
     }
 }

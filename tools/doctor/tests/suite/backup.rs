@@ -390,7 +390,7 @@ fn a_newer_format_is_reported_as_newer() {
     let scene = Scene::new();
     scene.node("node", 5);
     scene.backup("node", &[]);
-    fs::write(scene.path("backup/holdfast-backup"), "holdfast-backup 3\n").expect("written");
+    fs::write(scene.path("backup/holdfast-backup"), "holdfast-backup 4\n").expect("written");
     let backup = ["backup", "node/data", "--to", "backup", "--follow"];
     for arguments in [
         &["check", "backup"][..],

@@ -11,7 +11,7 @@ use holdfast_wal::archive::Base;
 use super::base_object;
 use super::chunk::{self, Chunk};
 use super::error::BackupError;
-use super::manifest::{MANIFEST_NAME, Manifest, joined};
+use super::manifest::{Manifest, joined};
 use super::store::{Store, Version};
 use crate::inputs::timeline::ranges::{Moment, Range};
 
@@ -66,9 +66,9 @@ impl Catalog {
 
     fn list(store: &dyn Store) -> Result<Self, BackupError> {
         // The manifest comes first, because it names only what was uploaded before it.
-        let (bytes, version) = store.get(MANIFEST_NAME)?.unzip();
+        let (manifest, version) = Manifest::read(store)?;
         let mut catalog = Self {
-            manifest: bytes.and_then(|bytes| Manifest::parse(&bytes)),
+            manifest,
             version,
             ..Self::default()
         };

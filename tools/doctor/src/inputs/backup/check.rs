@@ -3,10 +3,12 @@
 use std::collections::HashMap;
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use super::base_object;
 use super::catalog::Catalog;
 use super::error::BackupError;
+use super::generations::Generation;
 use super::keys::{KeyUsage, Keys};
 use super::manifest::{MANIFEST_NAME, ROOT_NAME};
 use super::reader::Backup;
@@ -29,7 +31,7 @@ type Verdicts = HashMap<String, Option<String>>;
 pub(crate) fn check(
     backup: &Backup,
     interrupt: &Interrupt,
-) -> Result<(Report, Vec<Range>, Vec<KeyUsage>), DoctorError> {
+) -> Result<(Report, Vec<Range>, Vec<KeyUsage>), BackupError> {
     let take_usage = || backup.store.keys().map(Keys::take_usage);
     // Only the reads of `verify_all` count: it opens each object once.
     take_usage();
@@ -46,7 +48,44 @@ pub(crate) fn check(
         }
     }
     let path = backup.store.location().to_path_buf();
-    Err(BackupError::Conflict { path }.into())
+    Err(BackupError::Conflict { path })
+}
+
+/// Checks another generation of the location, and adds the result to that of the newest.
+pub(crate) fn add_generation(
+    generation: &Generation,
+    report: &mut Report,
+    usage: &mut [KeyUsage],
+    interrupt: &Interrupt,
+) -> Result<(), DoctorError> {
+    let backup = Backup::open(Arc::clone(&generation.store))?;
+    let (severity, found) = match check(&backup, interrupt) {
+        Ok((own, ranges, own_usage)) => {
+            own.findings.into_iter().for_each(|it| report.add(it));
+            for (sum, own) in usage.iter_mut().zip(own_usage) {
+                sum.objects += own.objects;
+            }
+            let ranges: Vec<_> = ranges.iter().map(Range::to_string).collect();
+            let found = format!("another generation, which restores: {}", ranges.join(", "));
+            (Severity::Note, found)
+        }
+        // A recovery may have replaced a lost key.
+        Err(BackupError::WrongKey { .. }) => {
+            let found = "another generation, which is NOT checked because no given key decrypts it";
+            (Severity::Warning, found.to_owned())
+        }
+        Err(error) => return Err(error.into()),
+    };
+    report.add(Finding {
+        file: generation.path.clone(),
+        offset: 0,
+        end: None,
+        severity,
+        expected: "one backup".to_owned(),
+        found,
+        keys: Vec::new(),
+    });
+    Ok(())
 }
 
 /// Reads the objects that have no verdict yet. Returns whether all of them still existed.
@@ -55,7 +94,7 @@ fn verify_all(
     catalog: &Catalog,
     verdicts: &mut Verdicts,
     interrupt: &Interrupt,
-) -> Result<bool, DoctorError> {
+) -> Result<bool, BackupError> {
     let store = &*backup.store;
     let bytes = catalog.bases.values().chain(catalog.chunks.values()).sum();
     let progress = Progress::new("Checking", bytes, interrupt);
@@ -70,7 +109,7 @@ fn verify_all(
             Ok(()) => drop(verdicts.insert(name, None)),
             Err(BackupError::Damaged { what, .. }) => drop(verdicts.insert(name, Some(what))),
             Err(error) if error.is_race() => is_complete = false,
-            Err(error) => return Err(DoctorError::from(error)),
+            Err(error) => return Err(error),
         }
         Ok(())
     };

@@ -7,6 +7,8 @@ use crate::base::error::DoctorError;
 use crate::base::report::shown_path;
 
 const WRONG_KEY: &str = "no given key decrypts this object; add the key that it was encrypted to, or a recovery key, to the key file";
+const IMPORTING: &str =
+    "the node has not finished its import or restore; the backup begins after that";
 
 /// Why an operation on a backup failed.
 #[derive(Debug, thiserror::Error)]
@@ -26,6 +28,9 @@ pub(crate) enum BackupError {
     /// The backup does not accept this log, these keys or these credentials. Trying again does not help.
     #[error("{}: {what}", shown_path(path))]
     Refused { path: PathBuf, what: String },
+    /// The node has not finished its first import, and the backup has not begun.
+    #[error("{}: {IMPORTING}", shown_path(path))]
+    Importing { path: PathBuf },
     /// Any other failure, such as an outage of the store.
     #[error("{}", .0.with_causes())]
     Doctor(DoctorError),
@@ -75,6 +80,7 @@ impl From<BackupError> for DoctorError {
             BackupError::Conflict { path } => (path, "another run keeps changing it".to_owned()),
             BackupError::WrongKey { path } => (path, WRONG_KEY.to_owned()),
             BackupError::Refused { path, what } => (path, what),
+            BackupError::Importing { path } => (path, IMPORTING.to_owned()),
         };
         Self::NothingDone { path, what }
     }

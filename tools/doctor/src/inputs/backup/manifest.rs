@@ -1,6 +1,6 @@
 //! The two small objects of a backup.
 //!
-//! The root object names the format version and the log, and never changes. The manifest says what
+//! The root object names the format version and the log. Only a takeover replaces it. The manifest says what
 //! the backup should hold, so that a missing object is noticed. Runs replace it by compare-and-swap,
 //! which is how they notice each other. A restore needs neither.
 
@@ -11,21 +11,71 @@ use holdfast_wal::Entry;
 use holdfast_wal::archive::Base;
 use serde::{Deserialize, Serialize};
 
-use super::base_object;
-use super::chunk::{self, Chunk};
 use super::error::BackupError;
 use super::keys::KEY_FILE_VARIABLE;
-use super::store::{ENCRYPTED_SUFFIX, Store};
+use super::span::stored_objects;
+use super::store::{ENCRYPTED_SUFFIX, Store, Version};
 use crate::base::error::DoctorError;
 
 pub(crate) const ROOT_NAME: &str = "holdfast-backup";
 pub(crate) const MANIFEST_NAME: &str = "holdfast-manifest";
 const VERSION_PLAIN: u32 = 1;
 const VERSION_ENCRYPTED: u32 = 2;
+/// Of a location with later generations, which an older release would overlook.
+const VERSION_TAKEN_OVER: u32 = 3;
 
-struct Root {
-    log_id: String,
+pub(crate) struct Root {
+    version: u32,
+    pub(crate) log_id: String,
     is_encrypted: bool,
+    taken_over_ms: Option<i64>,
+}
+
+impl Root {
+    /// The root object of the generation that continues `earlier`.
+    pub(crate) fn successor_text(earlier: &Self, log_id: &str, now_ms: i64) -> String {
+        let version = match earlier.is_encrypted {
+            true => VERSION_ENCRYPTED,
+            false => VERSION_PLAIN,
+        };
+        let (lines, continues) = (earlier.lines(version, log_id), &earlier.log_id);
+        sealed(&format!(
+            "{lines}continues {continues}\ntaken-over-ms {now_ms}\n"
+        ))
+    }
+
+    fn lines(&self, version: u32, log_id: &str) -> String {
+        let encryption = if self.is_encrypted {
+            "encryption age\n"
+        } else {
+            ""
+        };
+        format!("{ROOT_NAME} {version}\nlog-id {log_id}\n{encryption}")
+    }
+}
+
+/// Whether a location can have later generations. Without an intact root object it can.
+pub(super) fn may_have_successors(top: &dyn Store) -> Result<bool, BackupError> {
+    Ok(intact_root(top)?.is_none_or(|root| root.version == VERSION_TAKEN_OVER))
+}
+
+/// Raises the version of a location, so that older releases neither write it nor restore its first
+/// generation as the newest.
+pub(crate) fn allow_successors(top: &dyn Store) -> Result<(), BackupError> {
+    let (_, stored) = top.get(ROOT_NAME)?.unzip();
+    let Some(root) = intact_root(top)?.filter(|it| it.version < VERSION_TAKEN_OVER) else {
+        return Ok(());
+    };
+    let text = sealed(&root.lines(VERSION_TAKEN_OVER, &root.log_id));
+    match top.swap(ROOT_NAME, stored.as_ref(), text.as_bytes()) {
+        Err(BackupError::Conflict { .. }) if may_have_successors(top)? => Ok(()),
+        swapped => swapped.map(drop),
+    }
+}
+
+/// When a generation began, by the clock of the machine that took the location over.
+pub(crate) fn taken_over_ms(store: &dyn Store) -> Result<Option<i64>, BackupError> {
+    Ok(intact_root(store)?.and_then(|root| root.taken_over_ms))
 }
 
 /// The root object for the log of a cluster or a single node.
@@ -59,29 +109,27 @@ pub(crate) fn read_root(store: &dyn Store) -> Result<Option<String>, BackupError
 }
 
 /// The log id in an intact root object, whether or not the store has the right keys.
-pub(super) fn log_id(store: &dyn Store) -> Result<Option<String>, BackupError> {
+pub(crate) fn log_id(store: &dyn Store) -> Result<Option<String>, BackupError> {
+    Ok(intact_root(store)?.map(|root| root.log_id))
+}
+
+fn intact_root(store: &dyn Store) -> Result<Option<Root>, BackupError> {
     match fetch_root(store) {
         Err(BackupError::Damaged { .. }) => Ok(None),
-        root => Ok(root?.map(|root| root.log_id)),
+        root => root,
     }
 }
 
 /// Whether any base or chunk is encrypted. `None` if there are none at all.
 fn has_encrypted_objects(store: &dyn Store) -> Result<Option<bool>, BackupError> {
-    let mut found = None;
-    for folder in [base_object::FOLDER, chunk::FOLDER] {
-        for object in store.list_as_stored(folder)? {
-            let stem = object.name.strip_suffix(ENCRYPTED_SUFFIX);
-            let name = format!("{folder}/{}", stem.unwrap_or(&object.name));
-            if base_object::of_name(&name).is_some() || Chunk::of_name(&name).is_some() {
-                found = found.max(Some(stem.is_some()));
-            }
-        }
-    }
-    Ok(found)
+    let objects = stored_objects(store)?.into_iter();
+    Ok(objects
+        .map(|(name, _)| name.ends_with(ENCRYPTED_SUFFIX))
+        .max())
 }
 
-fn fetch_root(store: &dyn Store) -> Result<Option<Root>, BackupError> {
+/// Reads the root object, whether or not the store has the right keys.
+pub(crate) fn fetch_root(store: &dyn Store) -> Result<Option<Root>, BackupError> {
     let Some((bytes, _)) = store.get(ROOT_NAME)? else {
         return Ok(None);
     };
@@ -91,7 +139,7 @@ fn fetch_root(store: &dyn Store) -> Result<Option<Root>, BackupError> {
         text.lines().find_map(value)
     };
     let version = field(&text, ROOT_NAME).and_then(|version| version.parse().ok());
-    if let Some(version) = version.filter(|version| *version > VERSION_ENCRYPTED) {
+    if let Some(version) = version.filter(|version| *version > VERSION_TAKEN_OVER) {
         return Err(BackupError::Doctor(DoctorError::Unsupported {
             path: store.location().to_path_buf(),
             what: NewerFormat::new("backup format version", version).to_string(),
@@ -104,8 +152,10 @@ fn fetch_root(store: &dyn Store) -> Result<Option<Root>, BackupError> {
     })?;
     let is_encrypted = field(&text, "encryption").is_some();
     Ok(Some(Root {
+        version: version.unwrap_or(VERSION_PLAIN),
         log_id,
         is_encrypted,
+        taken_over_ms: field(&text, "taken-over-ms").and_then(|it| it.parse().ok()),
     }))
 }
 
@@ -126,6 +176,18 @@ pub(crate) struct Manifest {
     /// The fingerprints of the public keys that new objects must be encrypted to.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) keys: BTreeSet<String>,
+    /// The interval of the last run that followed; 0 if none has. `None` from an older release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) follow_ms: Option<u64>,
+    /// The log id of a database that wants to take the location over. A live uploader removes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) claim: Option<String>,
+    /// No uploader has answered a claim, and none may continue this generation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_closed: bool,
+    /// This generation follows another, and its first upload is unfinished.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_catching_up: bool,
     /// The index and log time of each base, in order.
     bases: Vec<(u64, i64)>,
     /// The first and last index of each unbroken run of entries, in order.
@@ -165,8 +227,11 @@ impl Tip {
 }
 
 impl Manifest {
-    pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
-        serde_json::from_str(unsealed(bytes)?).ok()
+    /// The stored manifest, unless it is missing or damaged, and its version, unless it is missing.
+    pub(crate) fn read(store: &dyn Store) -> Result<(Option<Self>, Option<Version>), BackupError> {
+        let (bytes, version) = store.get(MANIFEST_NAME)?.unzip();
+        let parse = |bytes: Vec<u8>| serde_json::from_str(unsealed(&bytes)?).ok();
+        Ok((bytes.and_then(parse), version))
     }
 
     pub(crate) fn to_text(&self) -> String {

@@ -16,7 +16,7 @@ use super::catalog::{Catalog, Lack};
 use super::chunk::{Chunk, ChunkReader};
 use super::error::BackupError;
 use super::manifest::{self, ROOT_NAME};
-use super::store::{self, Access, Store};
+use super::store::Store;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::inputs::log::snapshot_position::SnapshotPosition;
@@ -36,26 +36,24 @@ pub(crate) struct Backup {
 }
 
 impl Backup {
-    /// Opens a backup. Rejects `--archive` and `--snapshot`, which apply only to other timelines.
-    pub(crate) fn open_alone(
+    /// Rejects `--archive` and `--snapshot`, which apply only to other timelines.
+    pub(crate) fn refuse_additions(
         location: &Path,
         archive: Option<&Path>,
         snapshots: &[PathBuf],
-        access: &Access,
-    ) -> Result<Self, DoctorError> {
-        let backup = Self::open(location, access)?;
-        if archive.is_some() || !snapshots.is_empty() {
-            return Err(DoctorError::WrongOption {
+    ) -> Result<(), DoctorError> {
+        match archive.is_some() || !snapshots.is_empty() {
+            true => Err(DoctorError::WrongOption {
                 option: "--archive or --snapshot",
                 path: location.to_path_buf(),
                 kind: "a backup",
-            });
+            }),
+            false => Ok(()),
         }
-        Ok(backup)
     }
 
-    fn open(location: &Path, access: &Access) -> Result<Self, DoctorError> {
-        let store = store::open(location, access)?;
+    /// Opens one generation.
+    pub(crate) fn open(store: Arc<dyn Store>) -> Result<Self, DoctorError> {
         let root = match manifest::read_root(&*store) {
             Ok(log_id) => log_id.ok_or_else(|| BackupError::Missing {
                 path: store.path_of(ROOT_NAME),
@@ -68,7 +66,7 @@ impl Backup {
             Ok(log_id) => (log_id, None),
             Err(BackupError::Missing { .. }) if catalog.is_empty() => {
                 return Err(DoctorError::NothingDone {
-                    path: location.to_path_buf(),
+                    path: store.location().to_path_buf(),
                     what: format!("there is no backup here (no object named {ROOT_NAME})"),
                 });
             }

@@ -15,24 +15,15 @@ use super::store::{ENCRYPTED_SUFFIX, Store};
 pub(crate) struct Span {
     /// `None` if the root object is missing or damaged.
     log_id: Option<String>,
-    first_ms: i64,
-    last_ms: i64,
+    pub(crate) first_ms: i64,
+    pub(crate) last_ms: i64,
 }
 
 impl Span {
     /// `None` if the store holds no write.
     pub(crate) fn of(store: &dyn Store) -> Result<Option<Self>, BackupError> {
-        let mut times = Vec::new();
-        for folder in [base_object::FOLDER, chunk::FOLDER] {
-            for object in store.list_as_stored(folder)? {
-                let stem = object.name.strip_suffix(ENCRYPTED_SUFFIX);
-                let name = format!("{folder}/{}", stem.unwrap_or(&object.name));
-                times.extend(base_object::of_name(&name).map(|base| base.log_time_ms));
-                if let Some(chunk) = Chunk::of_name(&name) {
-                    times.extend([chunk.first_time_ms, chunk.last_time_ms]);
-                }
-            }
-        }
+        let objects = stored_objects(store)?.into_iter();
+        let mut times: Vec<i64> = objects.flat_map(|(_, times)| times).collect();
         times.retain(|time_ms| *time_ms > 0);
         let Some((&first_ms, &last_ms)) = times.iter().min().zip(times.iter().max()) else {
             return Ok(None);
@@ -43,4 +34,19 @@ impl Span {
             last_ms,
         }))
     }
+}
+
+/// The real name of each base and chunk, encrypted or not, with its first and last time.
+pub(crate) fn stored_objects(store: &dyn Store) -> Result<Vec<(String, [i64; 2])>, BackupError> {
+    let mut objects = Vec::new();
+    for folder in [base_object::FOLDER, chunk::FOLDER] {
+        for object in store.list_as_stored(folder)? {
+            let name = format!("{folder}/{}", object.name);
+            let stem = name.strip_suffix(ENCRYPTED_SUFFIX).unwrap_or(&name);
+            let of_base = base_object::of_name(stem).map(|it| [it.log_time_ms; 2]);
+            let of_chunk = Chunk::of_name(stem).map(|it| [it.first_time_ms, it.last_time_ms]);
+            objects.extend(of_base.or(of_chunk).map(|times| (name, times)));
+        }
+    }
+    Ok(objects)
 }

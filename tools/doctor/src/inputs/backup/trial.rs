@@ -7,7 +7,7 @@ use holdfast_engine::number::parse_i64;
 use super::error::BackupError;
 use super::store::Store;
 
-const NAME: &str = "holdfast-trial";
+pub(crate) const NAME: &str = "holdfast-trial";
 
 pub(crate) fn record(store: &dyn Store, time_ms: i64) -> Result<(), BackupError> {
     let (_, version) = store.get(NAME)?.unzip();

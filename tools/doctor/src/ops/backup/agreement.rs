@@ -12,6 +12,7 @@ use crate::inputs::backup::store::Store;
 use crate::inputs::timeline::{Next, Timeline};
 
 const ADVICE: &str = "Keep this backup for restores, and give --to a new directory or prefix";
+const TAKEOVER_ADVICE: &str = "If this database replaces the one in the backup, run this command once with --take-over in place of --follow. Otherwise give --to a new directory or prefix";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Agreement {
@@ -122,9 +123,7 @@ pub(super) fn of_other_log(
     interrupt: &Interrupt,
 ) -> BackupError {
     let check = || {
-        if source.bases()?.is_empty() && source.entries(1)?.next(interrupt)? == Next::End {
-            return Err(nothing_yet(source));
-        }
+        check_has_log(source, interrupt)?;
         destination.check_source()
     };
     check().err().unwrap_or_else(|| {
@@ -135,10 +134,23 @@ pub(super) fn of_other_log(
     })
 }
 
+pub(super) fn check_has_log(
+    source: &dyn Timeline,
+    interrupt: &Interrupt,
+) -> Result<(), BackupError> {
+    match source.bases()?.is_empty() && source.entries(1)?.next(interrupt)? == Next::End {
+        true => Err(nothing_yet(source)),
+        false => Ok(()),
+    }
+}
+
 pub(super) fn without_root(store: &dyn Store) -> BackupError {
-    let what =
-        format!("the object {ROOT_NAME} is missing or damaged, so the backup's cluster is unknown");
-    refusal(store, &what)
+    BackupError::Refused {
+        path: store.location().to_path_buf(),
+        what: format!(
+            "the object {ROOT_NAME} is missing or damaged, so the backup's cluster is unknown. {ADVICE}"
+        ),
+    }
 }
 
 pub(super) fn nothing_yet(source: &dyn Timeline) -> BackupError {
@@ -151,6 +163,6 @@ pub(super) fn nothing_yet(source: &dyn Timeline) -> BackupError {
 fn refusal(store: &dyn Store, why: &str) -> BackupError {
     BackupError::Refused {
         path: store.location().to_path_buf(),
-        what: format!("{why}. {ADVICE}"),
+        what: format!("{why}. {TAKEOVER_ADVICE}"),
     }
 }

@@ -12,12 +12,13 @@
 
 use std::cell::OnceCell;
 use std::io;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use holdfast_wal::archive::Base;
 
-use super::{BackupOptions, BackupReport, agreement, recipients};
+use super::{BackupOptions, BackupReport, agreement, recipients, takeover};
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::inputs::backup::base_object;
@@ -33,12 +34,14 @@ const KEEP_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
 /// this time if it is shorter.
 const MANIFEST_INTERVALS: u32 = 60;
 const MANIFEST_PERIOD_MAX: Duration = Duration::from_secs(60);
+/// A run with a long interval looks for a claim this often.
+const REST_MAX: Duration = Duration::from_secs(5);
 
 pub(super) struct Destination<'o> {
     pub(super) store: Arc<dyn Store>,
     pub(super) log_id: String,
     options: &'o BackupOptions,
-    root_id: &'o OnceCell<String>,
+    root_id: Rc<OnceCell<String>>,
     /// Its manifest is the stored one.
     catalog: Catalog,
     /// The manifest to write next.
@@ -52,7 +55,7 @@ impl<'o> Destination<'o> {
     /// Lists the backup, and refuses it if it is of another log.
     pub(super) fn open(
         store: &Arc<dyn Store>,
-        root_id: &'o OnceCell<String>,
+        root_id: Rc<OnceCell<String>>,
         options: &'o BackupOptions,
         source: &dyn Timeline,
         interrupt: &Interrupt,
@@ -99,16 +102,70 @@ impl<'o> Destination<'o> {
             }
             _ => {}
         }
-        let is_new = destination.catalog.is_empty() && destination.manifest.keep_ms.is_none();
-        if let Some(keep) = options.keep.or(is_new.then_some(KEEP_DEFAULT)) {
-            let keep_ms = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
-            destination.manifest.keep_ms = Some(keep_ms);
+        if destination.manifest.is_closed {
+            return Err(takeover::taken_over(&**store));
         }
+        destination.apply_options();
         let keys = &mut destination.manifest.keys;
         *keys = recipients::update(&**store, keys, &options.dropped_recipients)?;
         destination.expect_listed();
         destination.recover_tip()?;
         Ok(destination)
+    }
+
+    fn apply_options(&mut self) {
+        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        let (options, manifest) = (self.options, &mut self.manifest);
+        let is_new = self.catalog.is_empty() && manifest.keep_ms.is_none();
+        let keep = options.keep.or(is_new.then_some(KEEP_DEFAULT));
+        manifest.keep_ms = keep.map(ms).or(manifest.keep_ms);
+        let follow_ms = options.follow.map(|interval| ms(interval).max(1));
+        manifest.follow_ms = follow_ms.or(manifest.follow_ms).or(is_new.then_some(0));
+        manifest.claim = None;
+    }
+
+    /// Begins a generation that follows another, which had the retention `keep_ms`.
+    pub(super) fn begin_successor(&mut self, keep_ms: Option<u64>) {
+        self.manifest.is_catching_up = true;
+        let stored = self.catalog.manifest.as_ref().and_then(|it| it.keep_ms);
+        if self.options.keep.is_none() && stored.is_none() {
+            self.manifest.keep_ms = keep_ms.or(self.manifest.keep_ms);
+        }
+    }
+
+    /// Records that the backup has reached the end of the source.
+    pub(super) fn note_caught_up(&mut self) -> Result<(), BackupError> {
+        match !self.catalog.is_empty() && std::mem::take(&mut self.manifest.is_catching_up) {
+            true => self.write_manifest(),
+            false => Ok(()),
+        }
+    }
+
+    /// Refuses a takeover that has begun, by removing its claim.
+    pub(super) fn answer_claim(&mut self, report: &BackupReport) -> Result<(), BackupError> {
+        let stored = self.catalog.manifest.as_ref();
+        let Some(claim) = stored.and_then(|it| it.claim.as_ref()) else {
+            return Ok(());
+        };
+        let claim = claim.escape_debug();
+        report.log(&format!(
+            "refusing a takeover of the backup by the database {claim}"
+        ));
+        self.store_manifest()
+    }
+
+    /// Sleeps until the next upload, and meanwhile ends the session if the manifest is replaced.
+    pub(super) fn rest(
+        &self,
+        mut time: Duration,
+        interrupt: &Interrupt,
+    ) -> Result<(), BackupError> {
+        while time > REST_MAX {
+            interrupt.sleep(REST_MAX)?;
+            self.check_manifest()?;
+            time -= REST_MAX;
+        }
+        Ok(interrupt.sleep(time)?)
     }
 
     /// Takes the tip from the newest chunk, if the manifest is older or was lost.
@@ -265,6 +322,10 @@ impl<'o> Destination<'o> {
         if is_blank || self.catalog.manifest.as_ref() == Some(&self.manifest) {
             return Ok(());
         }
+        self.store_manifest()
+    }
+
+    fn store_manifest(&mut self) -> Result<(), BackupError> {
         if self.root_id.get().is_none() {
             write_root(&*self.store, &self.log_id)?;
             self.root_id.get_or_init(|| self.log_id.clone());

@@ -14,6 +14,7 @@ use holdfast_wal::archive::Base;
 
 use super::agreement::{self, Agreement};
 use super::destination::{self, Destination};
+use super::predecessor::Predecessor;
 use super::{BackupOptions, BackupReport, plan};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
@@ -41,6 +42,8 @@ enum Job {
     Merge(Vec<Chunk>),
     /// Deletes the parts of an interrupted or concurrent merge.
     Supersede(Chunk, Vec<Chunk>),
+    /// Reads the newest base, and deletes an earlier generation.
+    Retire(Option<Base>, Predecessor),
 }
 
 enum Done {
@@ -48,6 +51,8 @@ enum Done {
     Verified(Base),
     Expired(Vec<Base>, Vec<Chunk>),
     Merged(Option<(Chunk, u64)>, Vec<Chunk>),
+    /// With the number of objects.
+    Retired(u64),
 }
 
 pub(super) struct Upkeep {
@@ -59,6 +64,8 @@ pub(super) struct Upkeep {
     unreadable: HashSet<PathBuf>,
     failed_at: Option<Instant>,
     is_stopped: bool,
+    /// Oldest first.
+    predecessors: Vec<Predecessor>,
 }
 
 impl Upkeep {
@@ -71,7 +78,17 @@ impl Upkeep {
             unreadable: HashSet::new(),
             failed_at: None,
             is_stopped: false,
+            predecessors: Vec::new(),
         }
+    }
+
+    /// Turns to another generation. A job of the last one may still end, and is forgotten.
+    pub(super) fn move_to(&mut self, store: Arc<dyn Store>, predecessors: Vec<Predecessor>) {
+        *self = Self {
+            predecessors,
+            is_stopped: self.is_stopped,
+            ..Self::new(store, &self.interrupt)
+        };
     }
 
     /// Records a finished job and starts the next one. Returns whether a job is running.
@@ -88,7 +105,12 @@ impl Upkeep {
         let mut job = None;
         match self.finished.take() {
             None => {}
-            Some(Ok(done)) => job = record(done, destination, report)?,
+            Some(Ok(done)) => {
+                if matches!(done, Done::Retired(_)) {
+                    self.predecessors.remove(0);
+                }
+                job = record(done, destination, report)?;
+            }
             Some(Err(error)) => self.note_failure(error, context.1, report)?,
         }
         if self.is_stopped
@@ -174,6 +196,18 @@ impl Upkeep {
         }
         let is_intact = |name: String| !self.unreadable.contains(&self.store.path_of(&name));
         let cutoff_ms = plan::cutoff_ms(catalog, now_ms(), keep_ms);
+        if let Some(oldest) = self
+            .predecessors
+            .first()
+            .filter(|it| it.end_ms <= cutoff_ms)
+            && !manifest.is_catching_up
+            && catalog.lacks().is_empty()
+        {
+            let newest = catalog.bases.keys().next_back().copied();
+            if newest.is_none_or(|base| is_intact(base_object::name_of(base))) {
+                return Ok(Some(Job::Retire(newest, oldest.clone())));
+            }
+        }
         let oldest = catalog.bases.keys().rfind(|base| {
             (base.log_time_ms <= cutoff_ms || base.index == manifest.floor)
                 && base.index >= manifest.floor
@@ -219,6 +253,10 @@ fn record(
             return Ok(Some(Job::Expire(bases, chunks)));
         }
         Done::Verified(_) => {}
+        Done::Retired(count) => {
+            report.objects_expired += count;
+            report.log("an earlier generation has expired, and is deleted");
+        }
         Done::Expired(bases, chunks) => {
             report.objects_expired += (bases.len() + chunks.len()) as u64;
             destination.update(|catalog| {
@@ -266,6 +304,12 @@ impl Job {
                 store.delete(&names)?;
                 delete(&chunks)?;
                 Done::Expired(bases, chunks)
+            }
+            Self::Retire(base, predecessor) => {
+                if let Some(base) = base {
+                    base_object::download(store, base, &mut io::sink(), interrupt)?;
+                }
+                Done::Retired(predecessor.delete()?)
             }
             Self::Merge(parts) => {
                 let writer = join(store, log_id, &parts, interrupt)?;

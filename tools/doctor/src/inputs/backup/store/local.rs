@@ -5,7 +5,7 @@
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Read};
-use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
@@ -54,14 +54,19 @@ impl LocalStore {
         Ok(file)
     }
 
-    /// Excludes other writers of small objects. The root object is never replaced, so it can hold
-    /// the lock.
+    /// Excludes other writers of small objects. The root object holds the lock, and a takeover may
+    /// replace it meanwhile.
     fn lock(&self) -> Result<File, BackupError> {
         let of_journal = Some(self.path_of(JOURNAL_ROOT_NAME)).filter(|path| path.is_file());
         let path = of_journal.unwrap_or_else(|| self.path_of(ROOT_NAME));
-        let file = File::options().read(true).write(true).open(&path);
-        file.and_then(|file| file.lock().map(|()| file))
-            .map_err(BackupError::io("lock", &path))
+        let lock = || loop {
+            let file = File::options().read(true).write(true).open(&path)?;
+            file.lock()?;
+            if file.metadata()?.ino() == fs::metadata(&path)?.ino() {
+                return Ok(file);
+            }
+        };
+        lock().map_err(BackupError::io("lock", &path))
     }
 }
 

@@ -1,0 +1,89 @@
+//! HOLDFAST RESTORE: the initial import of a running node, from its `holdfast-backup-location`.
+//!
+//! A failure leaves the cluster waiting, as before the command.
+
+use std::time::Duration;
+
+use holdfast_engine::level::FormatLevel;
+use tracing::{error, info};
+
+use super::initial::{self, Plan};
+use super::{backup, log_success};
+use crate::node::core::{Core, Shared};
+use crate::node::source::restore::{self, Request};
+use crate::node::{files, probes};
+use crate::raft_group::replication::Phase;
+
+/// How often the node checks that it can still become the leader.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Why a node that serves refuses the command.
+pub(crate) const NOT_AWAITED: &str = "nothing was restored, because this database has its data already; \
+    to take its backup location over, use `holdfast-doctor backup --take-over`";
+
+/// Runs restores until the process exits.
+pub(crate) async fn run(shared: Shared) {
+    let mut requests = shared
+        .borrow_mut()
+        .jobs
+        .source_mut()
+        .restores
+        .take_requests();
+    while let Some(request) = requests.recv().await {
+        let result = restore(&shared, request).await.map_err(|why| {
+            error!(why, "HOLDFAST RESTORE failed");
+            format!("ERR {}", why.replace(char::is_control, " "))
+        });
+        restore::finish(&mut shared.borrow_mut(), &result);
+    }
+}
+
+async fn restore(shared: &Shared, request: Request) -> Result<(), String> {
+    let location = shared.borrow().config.backup_location.clone();
+    let path = location.ok_or(
+        "this node has no `holdfast-backup-location`; send the command to a node that has one, or start a node with --import",
+    )?;
+    let given = path.clone();
+    if !files::run(shared, move || backup::is_backup(&given)).await {
+        return Err(format!("this node finds no backup at {}", path.display()));
+    }
+    info!(location = %path.display(), time = request.time, request.takes_over, "HOLDFAST RESTORE has begun");
+    let plan = Plan { path, request };
+    let imported = tokio::select! {
+        biased;
+        imported = initial::import_when_leading(shared, &plan) => imported,
+        why = await_obstacle(shared) => return Err(why.to_owned()),
+    };
+    let counts =
+        imported.map_err(|error| format!("the cluster still waits for a restore: {error}"))?;
+    log_success(&counts.ok_or(NOT_AWAITED)?);
+    Ok(())
+}
+
+async fn await_obstacle(shared: &Shared) -> &'static str {
+    loop {
+        if let Some(why) = obstacle(&shared.borrow()) {
+            return why;
+        }
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    }
+}
+
+/// Why this node cannot become the leader.
+fn obstacle(core: &Core) -> Option<&'static str> {
+    let (raft, keyspace) = (core.group.raft(), core.group.keyspace());
+    let is_following = core.group.phase() == Phase::Following && keyspace.source.is_some();
+    if probes::lacks_quorum(core) {
+        Some(
+            "this node has no quorum; start all nodes, see what its server log says, and repeat the command",
+        )
+    } else if is_following && keyspace.format_level() < FormatLevel::SIX {
+        Some(
+            "the cluster has nodes of an older release; send the command to the leader, or start a node with --import",
+        )
+    } else if is_following && !raft.status().voters.contains(&raft.id()) {
+        Some("a learner cannot restore; send the command to a voter")
+    } else {
+        None
+    }
+}

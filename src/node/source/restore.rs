@@ -1,0 +1,127 @@
+//! The HOLDFAST RESTORE that this node has accepted, and the sessions that wait for it.
+//! `migration::import::restore` carries it out.
+//!
+//! Like `--import`, it gives this node a source. The answers to probes say so, and the leader then
+//! transfers leadership here.
+
+use holdfast_engine::source::Source;
+use tokio::sync::mpsc::UnboundedReceiver;
+
+use crate::client::refusal::Refusal;
+use crate::client::session::{Session, SessionId};
+use crate::node::core::Core;
+use crate::node::exec::blocking;
+use crate::platform::mailbox::Mailbox;
+use crate::raft_group::replication::Phase;
+
+const AWAITED: &str = "LOADING this cluster waits for a restore: send HOLDFAST RESTORE [TIME time] [TAKEOVER] to one of its nodes, \
+                       or start one with --import";
+
+/// The arguments of the command.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Request {
+    pub(crate) time: Option<String>,
+    pub(crate) takes_over: bool,
+}
+
+/// At most one restore runs on a node.
+#[derive(Debug, Default)]
+pub(crate) struct Restores {
+    running: Option<Request>,
+    waiters: Vec<Waiter>,
+    requests: Mailbox<Request>,
+}
+
+#[derive(Debug)]
+struct Waiter {
+    id: SessionId,
+    /// The restored users have ended its login.
+    must_close: bool,
+}
+
+impl Restores {
+    /// Starts a restore for a session, or lets it wait for an equal one. Returns `false` if another runs.
+    pub(crate) fn begin(&mut self, request: Request, id: SessionId) -> bool {
+        match &self.running {
+            Some(running) if *running != request => return false,
+            Some(_) => {}
+            None => {
+                self.running = Some(request.clone());
+                self.requests.send(request);
+            }
+        }
+        self.waiters.push(Waiter {
+            id,
+            must_close: false,
+        });
+        true
+    }
+
+    pub(crate) const fn is_running(&self) -> bool {
+        self.running.is_some()
+    }
+
+    pub(crate) const fn take_requests(&mut self) -> UnboundedReceiver<Request> {
+        self.requests.take_receiver()
+    }
+
+    /// Closes a session whose login has ended. One that waits for the restore gets its reply first.
+    pub(crate) fn close(&mut self, session: &mut Session) {
+        let waiter = self.waiters.iter_mut().find(|it| it.id == session.id);
+        match waiter.filter(|_| session.blocked.is_some()) {
+            Some(waiter) => (waiter.must_close, session.is_authenticated) = (true, false),
+            None => session.close_now(),
+        }
+    }
+}
+
+/// Ends the restore, and answers its sessions.
+pub(crate) fn finish(core: &mut Core, result: &Result<(), String>) {
+    let restores = &mut core.jobs.source_mut().restores;
+    restores.running = None;
+    for Waiter { id, must_close } in std::mem::take(&mut restores.waiters) {
+        // CLIENT UNBLOCK may have ended the wait.
+        if core.clients.sessions().is_blocked_in(id, "holdfast") {
+            match result {
+                Ok(()) => blocking::unblock_with(core, id, holdfast_resp::Reply::ok),
+                Err(text) => blocking::unblock_with_error(core, id, text),
+            }
+        }
+        if must_close && let Some(session) = core.clients.sessions_mut().get_mut(id) {
+            session.close_after_replies();
+            session.wake();
+        }
+    }
+    core.clients.wake_pending();
+}
+
+/// Whether the cluster waits for its import, or this node is starting and cannot tell yet.
+pub(crate) fn may_be_awaited(core: &Core) -> bool {
+    let is_starting = core.group.phase() == Phase::Loading;
+    !core.config.cluster.is_empty() && (is_starting || super::awaits_import(&core.group))
+}
+
+/// Whether a member has a source for the initial import, as far as this node knows.
+pub(super) fn has_source(core: &Core, id: u64) -> bool {
+    let (import, probes) = (core.group.initial_import(), &core.process.topology().probes);
+    if id == core.group.raft().id() {
+        return import.has_source() || core.jobs.source().restores.is_running();
+    }
+    import.peer_has_source(id) || probes.description(id).is_some_and(|it| it.is_restoring)
+}
+
+/// The error for a command that needs the data of an unfinished import.
+#[cold]
+pub(crate) fn refusal(core: &Core) -> Refusal {
+    let (group, probes) = (&core.group, &core.process.topology().probes);
+    let imports = |id| has_source(core, id) && !probes.has_failed(id);
+    // A node that replays its log passes through the same state.
+    let is_awaited = group.keyspace().source == Some(Source::AWAITED)
+        && group.phase() != Phase::Loading
+        && group.replication().has_replayed_log()
+        && !group.raft().membership().nodes.into_keys().any(imports);
+    match is_awaited {
+        true => Refusal::NotWritable(AWAITED),
+        false => Refusal::Loading,
+    }
+}

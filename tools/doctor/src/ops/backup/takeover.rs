@@ -1,0 +1,219 @@
+//! Gives a backup location to a recovered database, as a new generation.
+//!
+//! 1. A claim goes into the manifest of the newest generation. A live uploader removes it, and so
+//!    refuses the takeover. No clocks are compared, and idle uploaders need no heartbeat.
+//! 2. The location's root object gets a version that older releases refuse.
+//! 3. The manifest is closed, on condition that it still has the claim. All uploaders then stop.
+//! 4. The new generation's root object is created, on condition that it is absent.
+//!
+//! The backup restores after each step, and a second run completes an interrupted one.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::destination::Destination;
+use super::{BackupOptions, IDLE_ROUNDS_MAX, agreement};
+use crate::base::clock::now_ms;
+use crate::base::error::DoctorError;
+use crate::base::progress::Interrupt;
+use crate::base::report::shown_path;
+use crate::base::stdio::note;
+use crate::inputs::backup::error::BackupError;
+use crate::inputs::backup::generations::{self, FIRST};
+use crate::inputs::backup::keys::Keys;
+use crate::inputs::backup::manifest::{self, MANIFEST_NAME, Manifest, ROOT_NAME, Root};
+use crate::inputs::backup::span::Span;
+use crate::inputs::backup::store::{self, Store};
+use crate::inputs::timeline::Timeline;
+
+/// An idle uploader reads the manifest at least this often, whatever its interval.
+const CHECK_PERIOD_MAX: Duration = Duration::from_secs(15);
+/// The time that it gets for its answer.
+const ANSWER_TIME: Duration = Duration::from_secs(5);
+/// The interval of an uploader that has not recorded it.
+const INTERVAL_DEFAULT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Takes the location over for the source's database, and returns what to tell the user.
+pub(crate) fn take_over(
+    options: &BackupOptions,
+    interrupt: &Interrupt,
+) -> Result<String, BackupError> {
+    let (top, source) = (
+        store::open(&options.to, &options.access)?,
+        options.open_source()?,
+    );
+    // This waits until a new cluster has recorded its first commit.
+    source.horizon(interrupt)?;
+    agreement::check_has_log(&*source, interrupt)?;
+    let (own_id, shown) = (source.data_set_id(), shown_path(&options.to));
+    let number = generations::newest(&*top)?;
+    let store = generations::open(&top, number, &options.access)?;
+    let Some(root) = manifest::fetch_root(&*store)? else {
+        return match Span::of(&*store)? {
+            None => Err(BackupError::Doctor(DoctorError::NothingDone {
+                path: options.to.clone(),
+                what: "there is no backup here to take over".to_owned(),
+            })),
+            Some(_) => Err(agreement::without_root(&*store)),
+        };
+    };
+    if root.log_id != own_id {
+        refuse_predecessor(&top, &own_id, options)?;
+    } else if is_continued_by(&store, &*source, options, interrupt)? {
+        return Ok(format!("{shown} already belongs to this database\n"));
+    }
+    let stored = Manifest::read(&*store)?.0;
+    if !stored.is_some_and(|it| it.is_closed) {
+        claim(&*store, &own_id, interrupt).map_err(|error| match error {
+            BackupError::Conflict { .. } => still_in_use(&*store),
+            error => error,
+        })?;
+        manifest::allow_successors(&*top)?;
+        close(&*store, &own_id)?;
+    }
+    let next = number.saturating_add(1);
+    let new = generations::open(&top, next, &options.access)?;
+    let text = Root::successor_text(&root, &own_id, now_ms());
+    match new.swap(ROOT_NAME, None, text.as_bytes()) {
+        // Another node of this database has been faster, or only the response was lost.
+        Err(BackupError::Conflict { .. })
+            if manifest::log_id(&*new)?.is_some_and(|it| it == own_id) => {}
+        created => drop(created?),
+    }
+    Ok(format!(
+        "{shown} now belongs to this database; the earlier backup stays at {} until it expires\n",
+        shown_path(&generations::path_of(&options.to, number))
+    ))
+}
+
+/// Fails if the database `own_id` once had the location, and has lost it.
+pub(super) fn refuse_predecessor(
+    top: &Arc<dyn Store>,
+    own_id: &str,
+    options: &BackupOptions,
+) -> Result<(), BackupError> {
+    let mut had_it = Vec::new();
+    for number in generations::numbers(&**top)? {
+        let store = generations::open(top, number, &options.access)?;
+        had_it.push(manifest::log_id(&*store)?.is_some_and(|it| it == own_id));
+    }
+    match had_it.pop() == Some(false) && had_it.contains(&true) {
+        true => Err(taken_over(&**top)),
+        false => Ok(()),
+    }
+}
+
+pub(super) fn taken_over(store: &dyn Store) -> BackupError {
+    BackupError::Refused {
+        path: store.location().to_path_buf(),
+        what: "a recovered database has taken this backup over, or has begun to. This node may belong to the old one, \
+               which must not serve; to back it up regardless, give --to a new directory or prefix"
+            .to_owned(),
+    }
+}
+
+/// Whether a source with the backup's id may continue it, which it may not after a loss of data.
+fn is_continued_by(
+    store: &Arc<dyn Store>,
+    source: &dyn Timeline,
+    options: &BackupOptions,
+    interrupt: &Interrupt,
+) -> Result<bool, BackupError> {
+    let Some(manifest) = Manifest::read(&**store)?.0 else {
+        return Ok(true);
+    };
+    if manifest.is_closed {
+        return Ok(false);
+    }
+    // Nothing is uploaded, so the recipients do not matter.
+    let own = store.keys().map(Keys::fingerprints).unwrap_or_default();
+    let options = BackupOptions {
+        dropped_recipients: manifest.keys.difference(&own).cloned().collect(),
+        ..options.clone()
+    };
+    let mut destination = Destination::open(store, Rc::default(), &options, source, interrupt)?;
+    match agreement::compare(source, &mut destination, interrupt) {
+        Err(BackupError::Refused { .. }) => Ok(false),
+        compared => compared.map(|_| true),
+    }
+}
+
+/// Stores a claim, and watches it for as long as an uploader needs to answer.
+fn claim(store: &dyn Store, own_id: &str, interrupt: &Interrupt) -> Result<(), BackupError> {
+    let (manifest, version) = Manifest::read(store)?;
+    let mut manifest = manifest.unwrap_or_default();
+    manifest.claim = Some(own_id.to_owned());
+    store.swap(
+        MANIFEST_NAME,
+        version.as_ref(),
+        manifest.to_text().as_bytes(),
+    )?;
+    let (began, wait) = (Instant::now(), wait_for_answer(manifest.follow_ms));
+    if !wait.is_zero() {
+        let shown = humantime::format_duration(wait);
+        note(&format!(
+            "checking for {shown} that no uploader of the old database runs"
+        ));
+    }
+    while began.elapsed() < wait {
+        interrupt.sleep(POLL_INTERVAL)?;
+        if !is_claimed_by(Manifest::read(store)?.0.as_ref(), own_id) {
+            return Err(still_in_use(store));
+        }
+    }
+    Ok(())
+}
+
+fn wait_for_answer(follow_ms: Option<u64>) -> Duration {
+    match follow_ms.map_or(INTERVAL_DEFAULT, Duration::from_millis) {
+        Duration::ZERO => Duration::ZERO,
+        interval => CHECK_PERIOD_MAX.min(interval.saturating_mul(IDLE_ROUNDS_MAX)) + ANSWER_TIME,
+    }
+}
+
+fn is_claimed_by(manifest: Option<&Manifest>, own_id: &str) -> bool {
+    manifest.is_some_and(|it| it.claim.as_deref() == Some(own_id))
+}
+
+fn close(store: &dyn Store, own_id: &str) -> Result<(), BackupError> {
+    let (manifest, version) = Manifest::read(store)?;
+    let Some(mut manifest) = manifest.filter(|it| is_claimed_by(Some(it), own_id)) else {
+        return Err(still_in_use(store));
+    };
+    manifest.is_closed = true;
+    match store.swap(
+        MANIFEST_NAME,
+        version.as_ref(),
+        manifest.to_text().as_bytes(),
+    ) {
+        Err(BackupError::Conflict { .. }) if Manifest::read(store)?.0 == Some(manifest) => Ok(()),
+        Err(BackupError::Conflict { .. }) => Err(still_in_use(store)),
+        swapped => swapped.map(drop),
+    }
+}
+
+fn still_in_use(store: &dyn Store) -> BackupError {
+    BackupError::Doctor(DoctorError::NothingDone {
+        path: store.location().to_path_buf(),
+        what: "not taken over, because an uploader of the old database is alive, or another takeover runs. \
+               If that database is lost, stop its uploaders and repeat this; a copy for tests needs no takeover"
+            .to_owned(),
+    })
+}
+
+/// The retention that a generation inherits.
+pub(super) fn inherited_keep_ms(
+    top: &Arc<dyn Store>,
+    number: u32,
+    options: &BackupOptions,
+) -> Result<Option<u64>, BackupError> {
+    for earlier in (FIRST..number).rev() {
+        let store = generations::open(top, earlier, &options.access)?;
+        if let Some(keep_ms) = Manifest::read(&*store)?.0.and_then(|it| it.keep_ms) {
+            return Ok(Some(keep_ms));
+        }
+    }
+    Ok(None)
+}
