@@ -2,8 +2,8 @@
 
     python3 tests/drill [--server PATH] [--seed N] [--runs N]
 
-Each seed picks the disaster, the number of shards, the transfers and the pauses. Eight seeds in a row have every disaster.
-The last two of them run the manual's recipes on three shards, with the pinned redis-py.
+Each seed picks the disaster, the number of shards, the transfers and the pauses. Ten seeds in a row have every disaster.
+Two of them run the manual's recipes on three shards, with the pinned redis-py, and the last two follow runbooks with mistakes.
 """
 
 import argparse
@@ -16,11 +16,12 @@ sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1]))
 from disasters import DISASTERS, Drill
 from failover import packages
 from ledger import Ledger
+from mistakes import MISTAKES
 from servers import doctor_program, target_directory
 from servers.shards import Deployment
 from three_shards import SHARDS_DISASTERS, ShardsDrill
 
-ALL_DISASTERS = [*DISASTERS, *SHARDS_DISASTERS]
+ALL_DISASTERS = [*DISASTERS, *SHARDS_DISASTERS, *MISTAKES]
 
 
 def run(binary, doctor, seed):
@@ -30,7 +31,7 @@ def run(binary, doctor, seed):
         with Deployment(binary, 3, options=("--holdfast-election-timeout-ms", "3000")) as deployment:
             print(disaster(ShardsDrill(deployment, doctor, chance)))
         return
-    shards_count = 2 if disaster is Drill.lost_shard else chance.choice([1, 2])
+    shards_count = 2 if disaster is Drill.lost_shard else 1 if disaster in MISTAKES else chance.choice([1, 2])
     print(f"seed {seed}: {disaster.__name__} with {shards_count} shards: ", end="", flush=True)
     with Deployment(binary, shards_count) as deployment:
         if shards_count > 1:
