@@ -41,7 +41,7 @@ class Unit:
 
     def writable_directories(self):
         """Creates those that systemd would, and returns all."""
-        paths = [path.removeprefix("-") for path in self.words("ReadWritePaths")]
+        paths = [path.removeprefix("-") for path in self.words("ReadWritePaths") if path[0] != "-" or Path(path[1:]).exists()]
         paths += ["/var/backups", "/var/lib"] if self["ProtectSystem"] == "full" else []
         paths += ["/var/tmp"] if self["PrivateTmp"] == "yes" else []
         for setting, parent in _DIRECTORIES.items():
