@@ -59,6 +59,11 @@ pub(crate) fn path_of(location: &Path, number: u32) -> PathBuf {
     location.join(FOLDER).join(number.to_string())
 }
 
+/// Whether a store is any generation at this location.
+pub(crate) fn is_at(store: &dyn Store, location: &Path) -> bool {
+    store.location() == location || store.location().starts_with(location.join(FOLDER))
+}
+
 /// The location, if `path` is that of its first generation, which has no folder.
 pub(super) fn location_of_first(path: &Path) -> Option<&Path> {
     let location = path.parent()?.parent()?;

@@ -10,6 +10,7 @@ use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
 use crate::base::stdio::note;
 use crate::inputs::backup::catalog::Catalog;
+use crate::inputs::backup::generations;
 use crate::inputs::backup::store::Store;
 use crate::inputs::log::Origin;
 use crate::inputs::timeline::Timeline;
@@ -43,7 +44,7 @@ pub(crate) fn staleness(
         return Ok(None);
     };
     let status = BackupStatus::read(&directory).ok().flatten();
-    let status = status.filter(|it| Path::new(&it.destination) == store.location());
+    let status = status.filter(|it| generations::is_at(store, it.destination.as_ref()));
     if source.data_set_id() != log_id {
         return Ok(status.map(|_| format!("{shown} now holds another database")));
     }
