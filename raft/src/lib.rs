@@ -32,6 +32,7 @@ pub use node::options::{Loss, Options};
 pub use node::restart_delay::is_election_timeout_record;
 pub use state::lease::Lease;
 pub use state::status::{NodeState, PeerStatus, Status};
+pub use transport::repair::{Applicant, Condition, RepairRequest, Verdict};
 pub use transport::starting::StartNotice;
 pub use transport::{
     Accept, ClientLink, Dial, Dialing, Incoming, Listed, LogTime, PeerClocks, PeerOptions,

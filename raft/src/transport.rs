@@ -18,6 +18,7 @@
 //! | `refusal_log` | rate-limited logging of refusals |
 //! | `snapshot` | snapshot transfer |
 //! | `forwarding` | connections that carry a client's commands |
+//! | `repair` | a node's request to be replaced |
 //! | `shards` | connections to the nodes of other Raft groups |
 
 use std::time::Duration;
@@ -41,6 +42,7 @@ pub(crate) mod pending_handshakes;
 mod position_check;
 pub(crate) mod probe;
 pub(crate) mod refusal_log;
+pub(crate) mod repair;
 pub(crate) mod secrets;
 pub(crate) mod server;
 pub(crate) mod shards;
@@ -85,4 +87,6 @@ pub(crate) enum Purpose {
     Probe,
     /// The requests of another shard. The caller is no member of this cluster.
     Shard,
+    /// A request to be replaced. Releases up to 0.4.0 close such a connection.
+    Repair,
 }

@@ -20,6 +20,7 @@ use crate::node::exec::scripts::kept;
 use crate::node::exec::{admission, blocking};
 use crate::node::files;
 use crate::node::probes;
+use crate::node::repair;
 use crate::node::routing::resume;
 use crate::raft_group::leadership::{self, TransferRequest};
 use crate::raft_group::replication::Phase;
@@ -269,7 +270,12 @@ fn promote(
 
 fn remove(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let id = id(args)?;
-    begin_removal(core, session, args, id, Change::Remove { id });
+    if id != core.group.raft().id() && repair::is_open(core, id) {
+        wait(core, session, args);
+        repair::request_removal(core, id, session.id);
+    } else {
+        begin_removal(core, session, args, id, Change::Remove { id });
+    }
     Ok(())
 }
 

@@ -252,6 +252,10 @@ pub struct Config {
     pub disk_check_period: Duration,
     /// `holdfast-disk-check-rate-limit`, in bytes per second; 0 means no limit.
     pub disk_check_rate_bytes_max: u64,
+    /// `holdfast-self-repair`.
+    pub repairs_itself: bool,
+    /// `holdfast-self-repairs-per-day`.
+    pub repairs_per_day_max: usize,
     /// `dbfilename`.
     pub dump_file: String,
     /// Thresholds of the compact encodings. The hash seed in it is unused: the node's identity has the real one.
@@ -410,6 +414,8 @@ impl Config {
             snapshot_generations: 1,
             disk_check_period: Duration::ZERO,
             disk_check_rate_bytes_max: 0,
+            repairs_itself: false,
+            repairs_per_day_max: 0,
             dump_file: String::new(),
             rdb_compression: false,
             encodings: Encodings::default(),

@@ -33,6 +33,8 @@ pub const INDEX: &[u8] = b"HOLDFAST.INDEX";
 pub const CLOCK: &[u8] = b"HOLDFAST.CLOCK";
 /// Replaces the rules of change streams. Since format level 4.
 pub const CHANGES: &[u8] = b"HOLDFAST.CHANGES";
+/// Replaces the record of a node's self-repairs. Since format level 6.
+pub const REPAIR: &[u8] = b"HOLDFAST.REPAIR";
 
 /// The control effects that no [`Kind`] of state declares.
 const OTHERS: &[&[u8]] = &[comparison::EFFECT, LEVEL, RECEIPT, RESOLVED, MOVE];

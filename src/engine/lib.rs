@@ -15,6 +15,7 @@
 //! | `changes` | change streams: their rules, and the entries that the leader appends |
 //! | `slots` | the replicated state of cluster mode |
 //! | `source` | the replicated state of an import or of REPLICAOF in a cluster |
+//! | `repairs` | the replicated record of self-repairs |
 //! | `batch`, `lineage` | the batch format, and the batch chain check |
 //! | `keyspace/` | databases, expiry, eviction, uncommitted keys, watched keys |
 //! | `value`, `values/` | the data types |
@@ -57,6 +58,7 @@ pub mod pattern;
 pub mod pieces;
 mod prefixes;
 pub mod relocate;
+pub mod repairs;
 pub mod replay;
 pub mod saved;
 pub mod scripts;

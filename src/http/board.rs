@@ -11,8 +11,8 @@ use holdfast_files::BackupStatus;
 
 use crate::backup::Backup;
 use crate::report::{
-    Catalog, ChangeStreams, Fragmentation, HistoryForecast, NotReady, OptionStates, Report,
-    Resources,
+    Catalog, ChangeStreams, Fragmentation, HistoryForecast, NotReady, OptionStates, Repairs,
+    Report, Resources,
 };
 use crate::series::{Point, Series};
 
@@ -29,6 +29,7 @@ pub(crate) struct Board {
     catalog: Mutex<Arc<Catalog>>,
     fragmentation: Mutex<Fragmentation>,
     option_states: Mutex<OptionStates>,
+    repairs: Mutex<Repairs>,
     clock_distance_ms: Mutex<i64>,
     data_directory: Mutex<Option<PathBuf>>,
     /// As it was read, with its range in the log's time.
@@ -54,6 +55,7 @@ pub(crate) struct View {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) fragmentation: Fragmentation,
     pub(crate) option_states: OptionStates,
+    pub(crate) repairs: Repairs,
     pub(crate) clock_distance_ms: i64,
     pub(crate) backup: Option<Backup>,
     pub(crate) started_ms: i64,
@@ -74,6 +76,7 @@ impl Board {
             catalog: Mutex::default(),
             fragmentation: Mutex::default(),
             option_states: Mutex::default(),
+            repairs: Mutex::default(),
             clock_distance_ms: Mutex::default(),
             data_directory: Mutex::default(),
             backup_file: Mutex::default(),
@@ -105,6 +108,10 @@ impl Board {
 
     pub(crate) fn set_fragmentation(&self, fragmentation: Fragmentation) {
         *lock(&self.fragmentation) = fragmentation;
+    }
+
+    pub(crate) fn set_repairs(&self, repairs: Repairs) {
+        *lock(&self.repairs) = repairs;
     }
 
     pub(crate) fn set_option_states(&self, states: OptionStates) {
@@ -175,6 +182,7 @@ impl Board {
             change_streams: *lock(&self.change_streams),
             catalog: Arc::clone(&lock(&self.catalog)),
             fragmentation: *lock(&self.fragmentation),
+            repairs: *lock(&self.repairs),
             option_states: lock(&self.option_states).clone(),
             clock_distance_ms: *lock(&self.clock_distance_ms),
             backup: backup.map(|status| Backup::new(status, wall_ms())),

@@ -15,7 +15,7 @@ use prometheus_client::registry::Registry;
 use crate::board::View;
 use crate::report::{
     ChangeStreams, Clients, Data, Fragmentation, History, HistoryForecast, OptionStates, RaftState,
-    Report, Role, Sharding, Storage,
+    Repairs, Report, Role, Sharding, Storage,
 };
 use writer::Writer;
 
@@ -59,6 +59,7 @@ impl Collector for Scrape {
         fragmentation(out, &self.view.fragmentation)?;
         change_streams(out, &self.view.change_streams)?;
         options(out, &self.view.option_states)?;
+        repairs(out, self.view.repairs)?;
         raft(out, &report.raft)?;
         peers(out, &report.raft)?;
         writes(out, report)?;
@@ -198,6 +199,19 @@ fn options(out: &mut Writer<'_>, states: &OptionStates) -> fmt::Result {
         "Options whose pending change was dropped, and that have not been set since.",
     )
     .is(states.dropped.len() as u64)
+}
+
+fn repairs(out: &mut Writer<'_>, repairs: Repairs) -> fmt::Result {
+    out.gauge(
+        "holdfast_self_repair_running_nodes",
+        "Nodes of this group that are being repaired.",
+    )
+    .is(repairs.running_count)?;
+    out.gauge(
+        "holdfast_self_repair_halted_nodes",
+        "Nodes of this group that need a repair, and have had too many.",
+    )
+    .is(repairs.halted_count)
 }
 
 fn change_streams(out: &mut Writer<'_>, streams: &ChangeStreams) -> fmt::Result {

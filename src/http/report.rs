@@ -339,6 +339,16 @@ pub struct Fragmentation {
     pub defrag_time: std::time::Duration,
 }
 
+/// The self-repairs of this node's group.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Repairs {
+    /// The nodes that are being repaired.
+    pub running_count: u64,
+    /// The nodes that the rate limit has refused.
+    pub halted_count: u64,
+}
+
 /// The options that need attention. It has their names, but not their values.
 #[derive(Clone, Debug, Default, Serialize)]
 #[non_exhaustive]

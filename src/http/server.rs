@@ -27,7 +27,8 @@ use tracing::{debug, info, warn};
 use crate::access::{Access, Peer};
 use crate::board::Board;
 use crate::report::{
-    Catalog, ChangeStreams, Fragmentation, HistoryForecast, OptionStates, Report, Resources,
+    Catalog, ChangeStreams, Fragmentation, HistoryForecast, OptionStates, Repairs, Report,
+    Resources,
 };
 use crate::{routes, series};
 
@@ -141,6 +142,11 @@ impl HttpServer {
     /// Updates the options that need attention.
     pub fn set_option_states(&self, states: OptionStates) {
         self.board.set_option_states(states);
+    }
+
+    /// Updates the figures on self-repairs.
+    pub fn set_repairs(&self, repairs: Repairs) {
+        self.board.set_repairs(repairs);
     }
 
     /// Updates the figures on fragmentation.

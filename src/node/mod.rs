@@ -19,6 +19,7 @@
 //! | `source` | a cluster's initial import and REPLICAOF, as replicated state |
 //! | `sharding` | cluster mode: the slots, strict mode, and the nodes as cluster clients see them |
 //! | `probes`, `journal` | which members are down; the recent events of the cluster |
+//! | `repair` | replaces a member whose directory is empty, damaged or outdated |
 //! | `topology` | the cluster as ROLE, INFO and SENTINEL show it |
 //! | `monitoring` | what the HTTP port shows |
 //! | `settings`, `listeners`, `reconfigure` | CONFIG SET, and what it changes in a running node |
@@ -41,6 +42,7 @@ pub(crate) mod probes;
 pub(crate) mod process;
 pub(crate) mod push;
 pub(crate) mod reconfigure;
+pub(crate) mod repair;
 pub mod routing;
 pub(crate) mod settings;
 pub(crate) mod sharding;

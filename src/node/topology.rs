@@ -18,6 +18,7 @@ use crate::node::log_space::{self, LogSpace};
 use crate::node::probes::Probes;
 use crate::node::push::sentinel::events::Events;
 use crate::node::push::sentinel::handover::Hold;
+use crate::node::repair::RepairWork;
 use crate::node::sharding;
 use crate::platform::clock;
 use crate::raft_group::peer_options;
@@ -59,6 +60,8 @@ pub(crate) struct TopologyCache {
     pub(crate) log_space: LogSpace,
     /// What the checks of this disk have found.
     pub(crate) disk_checks: DiskChecks,
+    /// What the leader has yet to do for self-repairs.
+    pub(crate) repair_work: RepairWork,
     /// The batch that tells change streams of a recovery, until it has committed.
     pub(crate) recovery_seq: Option<u64>,
     /// Whether the data directory has the marker `rewound`.

@@ -138,6 +138,10 @@ pub(crate) fn peers(
         .with_format_levels(format_levels.clone())
         .with_initial_import(initial_import.clone())
         .with_previous_secret(config.previous_cluster_secret().map(String::into_bytes));
+    let belonging = match config.repairs_itself && config.node_id.is_some() {
+        true => belonging.awaiting_repair(),
+        false => belonging,
+    };
     Ok(Some(PeerOptions {
         list,
         may_form: !config.once.rejoin,

@@ -110,8 +110,20 @@ fn look_as_member(dir: &Path, location: Option<&Path>) -> ImportExpectation {
 
 /// Why no empty database may start, if there is a reason.
 fn obstacle(dir: &Path, location: Option<&Path>) -> Option<(ImportExpectation, String)> {
-    let set_aside = set_aside_data(dir).map(|reason| (ImportExpectation::Expected, reason));
+    let set_aside = replaced_data(dir).or_else(|| set_aside_data(dir));
+    let set_aside = set_aside.map(|reason| (ImportExpectation::Expected, reason));
     set_aside.or_else(|| backup_at(location?))
+}
+
+fn replaced_data(dir: &Path) -> Option<String> {
+    let marker = Marker::REPLACEMENT;
+    marker.is_set(dir).then(|| {
+        format!(
+            "the data directory is new, but its cluster has had data; restore a backup, or delete {} to \
+             create an empty database",
+            marker.path(dir).display()
+        )
+    })
 }
 
 fn set_aside_data(dir: &Path) -> Option<String> {

@@ -11,7 +11,7 @@ use crate::node::push::{replicas, tracking};
 use crate::node::routing::trunk::resolve;
 use crate::node::routing::{retry, step_down};
 use crate::node::tasks::{defrag, events, eviction, expiry, history, indexing, snapshot, timed};
-use crate::node::{changes, log_space, settings, sharding, source, uploads};
+use crate::node::{changes, log_space, repair, settings, sharding, source, uploads};
 use crate::platform::allocator::Trimmer;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
@@ -59,6 +59,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     loading::report(&mut core.group, &core.config);
     snapshot::plan(core);
     history::plan(core);
+    repair::plan(core);
     indexing::plan(core);
     defrag::plan(core);
     if core.process.debug().cron_is_paused || core.execution.scripts().is_busy() {

@@ -51,6 +51,7 @@ impl Claim {
         if let Some((path, source)) = newer::find(&config.dir, &config.dump_file) {
             return Err(IdentityError::Newer { path, source }.into());
         }
+        rejoin::continue_repair(config)?;
         let flags = GivenFlags::disarm(config);
         data_source::check_member(config)?;
         if config.once.rejoin {

@@ -8,6 +8,7 @@
 //! | `start_flags` | ignores a flag that is left over from the previous start |
 //! | `data_source`, `backup_guard` | check `--import` and `replicaof`; look for a backup of a new directory |
 //! | `recovery` | falls back to older data if a snapshot or the log is damaged |
+//! | `self_repair` | asks the cluster to replace a member that cannot start |
 //! | `startup` | opens the log and builds the node's state |
 //! | `file_system` | warns if the log is on a copy-on-write file system |
 //! | `tasks`, `timed`, `cron` | spawn and time the background tasks; periodic work |
@@ -32,6 +33,7 @@ mod permissions;
 mod recovery;
 mod rejoin;
 mod runtime_files;
+mod self_repair;
 mod sentinel;
 mod shutdown;
 #[cfg(feature = "simulation")]
@@ -57,6 +59,7 @@ use crate::migration::import::primary;
 use crate::node::core::Shared;
 use crate::node::listeners::listen_all;
 use crate::node::process::Shutdown;
+use crate::node::repair::RESTART_CODE;
 use crate::node::tasks::load::StartupLoad;
 use crate::node::tasks::timed;
 use crate::node::{log_space, monitoring, settings};
@@ -80,6 +83,15 @@ const TASKS_PER_POLL: u32 = 61;
 /// # Errors
 /// The node could not start, and has served no data.
 pub fn run(config: Config) -> Result<i32, ServerError> {
+    let file = config.file.clone();
+    let code = run_supervised(config)?;
+    if code == RESTART_CODE {
+        self_repair::restart(file.as_deref());
+    }
+    Ok(code)
+}
+
+fn run_supervised(config: Config) -> Result<i32, ServerError> {
     let Some(systemd) = Systemd::connect(&config).map(Rc::new) else {
         return run_with(config, None);
     };
@@ -127,7 +139,17 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
         }
         result => result,
     };
-    result.map_err(|error| claim.flags.record_failure(&config, error))
+    result.or_else(|error| {
+        let applicant = self_repair::after_failure(&config, &claim, &error);
+        let error = claim.flags.record_failure(&config, error);
+        let Some(applicant) = applicant else {
+            return Err(error);
+        };
+        if let Some(systemd) = systemd {
+            systemd.report(Stage::Loading, &format!("Waiting to be replaced: {error}"));
+        }
+        self_repair::run(&config, &applicant, &error)
+    })
 }
 
 /// Runs a node from one start point, until it exits or finds that data damaged.
@@ -173,6 +195,7 @@ fn run_from(
     let shared = Rc::new(RefCell::new(core));
     let local = tokio::task::LocalSet::new();
     tasks::spawn_cluster_tasks(&local, &shared, forwarded);
+    tasks::spawn_repair_tasks(&local, &shared, claim);
     let mut runtime_files = RuntimeFiles::new(umasks);
     let result = io_threads.block_on(
         &runtime,
@@ -236,16 +259,23 @@ async fn serve(
             supervision::run(shared, Rc::clone(systemd))
         })
     });
-    let shutdown = shutdown::wait_for_request(shared).await;
+    let mut shutdown = shutdown::wait_for_request(shared).await;
     let failure = shared.borrow_mut().group.loading_mut().failure.take();
     if let Some(source) = failure {
         return Err(ServerError::of_snapshot(path.unwrap_or_default(), source));
     }
     if let (Some(task), Some(systemd)) = (supervision, systemd) {
         task.abort();
-        supervision::report_stopping(Rc::clone(shared), Rc::clone(systemd));
+        // The service goes on, and systemd would end one that has said that it stops.
+        if shutdown.exit_code != RESTART_CODE {
+            supervision::report_stopping(Rc::clone(shared), Rc::clone(systemd));
+        }
     }
     shutdown::run(shared, unix_acceptor).await;
     event_task.abort();
+    // A signal has arrived meanwhile. The next start continues the repair.
+    if shutdown.exit_code == RESTART_CODE && shared.borrow().process.skips_grace() {
+        shutdown.exit_code = 0;
+    }
     Ok(shutdown)
 }

@@ -3,7 +3,8 @@
 //!
 //! Files are first collected in a staging folder, which gets its final name last. While that folder
 //! holds anything, the data directory is incomplete: only another `--rejoin` may start on it, and
-//! that finishes the move. Nothing is deleted.
+//! that finishes the move. Nothing is deleted. A self-repair moves the files in the same way, and any
+//! start finishes that.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -17,6 +18,7 @@ use super::ServerError;
 use crate::storage::data_files;
 use crate::storage::identity::{self, Identity, IdentityError, SET_ASIDE_PREFIX, failed};
 use crate::storage::marker::Marker;
+use crate::storage::set_aside::{is_ordered, staging_folder};
 
 /// Sets the node's files aside, unless the previous start did so.
 ///
@@ -43,8 +45,7 @@ pub(super) fn run(config: &Config) -> Result<(), ServerError> {
         let reason = "--force-new-cluster needs the data that --rejoin would set aside; start with only one of them";
         return Err(ServerError::Cluster(reason.to_owned()));
     }
-    let mut paths = data_files::list(config).map_err(failed("list", dir))?;
-    paths.retain(|path| *path != Marker::REJOINED.path(dir));
+    let paths = files_to_move(config)?;
     if paths.is_empty() && !is_resumed {
         identity::refuse_foreign_data(dir)?;
         return Marker::REJOINED.set(dir).map_err(ServerError::Directory);
@@ -55,6 +56,23 @@ pub(super) fn run(config: &Config) -> Result<(), ServerError> {
         aside = %aside.display(),
         "this node's files were set aside; run RAFT REPLACE {id} with this node's address on the leader, or RAFT ADD if the node was removed"
     );
+    Ok(())
+}
+
+/// Sets the node's files aside if a self-repair has removed them from the cluster.
+///
+/// # Errors
+/// The directory belongs to another node, or a file cannot be moved.
+pub(super) fn continue_repair(config: &Config) -> Result<(), ServerError> {
+    let dir = &config.dir;
+    if !is_ordered(dir) {
+        return Ok(());
+    }
+    Identity::load(dir, config.node_id)?;
+    let marked = Marker::REPLACEMENT.set(dir);
+    marked.map_err(ServerError::Directory)?;
+    let aside = set_aside(dir, &files_to_move(config)?)?;
+    warn!(aside = %aside.display(), "this node's files were set aside, and are deleted once it votes again");
     Ok(())
 }
 
@@ -75,6 +93,14 @@ pub(super) fn refuse_unfinished(dir: &Path) -> Result<(), ServerError> {
     })
 }
 
+/// All of the node's files, except the markers that describe the emptied directory.
+fn files_to_move(config: &Config) -> Result<Vec<PathBuf>, IdentityError> {
+    let kept = [Marker::REJOINED, Marker::REPLACEMENT].map(|it| it.path(&config.dir));
+    let mut paths = data_files::list(config).map_err(failed("list", &config.dir))?;
+    paths.retain(|path| !kept.contains(path));
+    Ok(paths)
+}
+
 fn set_aside(dir: &Path, paths: &[PathBuf]) -> Result<PathBuf, IdentityError> {
     let staging = staging_folder(dir);
     holdfast_wal::create_directory(&staging).map_err(failed("create", &staging))?;
@@ -92,10 +118,6 @@ fn set_aside(dir: &Path, paths: &[PathBuf]) -> Result<PathBuf, IdentityError> {
     fs::rename(&staging, &aside).map_err(failed("rename", &staging))?;
     sync(dir)?;
     Ok(aside)
-}
-
-fn staging_folder(dir: &Path) -> PathBuf {
-    dir.join(format!("{SET_ASIDE_PREFIX}unfinished"))
 }
 
 fn sync(dir: &Path) -> Result<(), IdentityError> {

@@ -33,11 +33,11 @@ const STALL_MAX: Duration = Duration::from_secs(1);
 const DISCARD_BUFFER_BYTES: usize = 256 * 1024;
 
 /// The handlers of SIGTERM and SIGINT.
-struct Signals([Signal; 2]);
+pub(super) struct Signals([Signal; 2]);
 
 impl Signals {
     /// Installs the handlers.
-    fn catch() -> io::Result<Self> {
+    pub(super) fn catch() -> io::Result<Self> {
         Ok(Self([
             signal(SignalKind::terminate())?,
             signal(SignalKind::interrupt())?,
@@ -45,7 +45,7 @@ impl Signals {
     }
 
     /// Waits for a signal. Returns its name and the accessor of its `shutdown-on-*` option.
-    async fn next(&mut self) -> (&'static str, fn(&Config) -> LastSnapshot) {
+    pub(super) async fn next(&mut self) -> (&'static str, fn(&Config) -> LastSnapshot) {
         let [terminate, interrupt] = &mut self.0;
         tokio::select! {
             _ = terminate.recv() => ("SIGTERM", |config| config.on_sigterm),

@@ -19,6 +19,7 @@ use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::level::FormatLevel;
+use holdfast_engine::repairs::Stage;
 use holdfast_engine::slots::SlotMap;
 use holdfast_net::Stream;
 use holdfast_raft::simulation::{Relay, Started};
@@ -26,13 +27,14 @@ use holdfast_raft::{Accept, Dial, Event, Loss, Options};
 use holdfast_wal::storage::SimulatedDisk;
 use tokio::runtime::{EnterGuard, Runtime};
 use tokio::sync::mpsc::unbounded_channel;
-use tokio::task::{AbortHandle, LocalSet};
+use tokio::task::{AbortHandle, JoinHandle, LocalSet};
 
 use super::directory::Claim;
 use super::startup::{self, StartPoint};
-use super::{listeners, shutdown, tasks};
+use super::{ServerError, listeners, self_repair, shutdown, tasks};
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::node::core::{Core, Shared};
+use crate::node::repair::{self, RESTART_CODE};
 use crate::node::sharding::{link, moves};
 use crate::platform::simulation::WallClock;
 use crate::raft_group::leadership::{self, TransferRequest};
@@ -73,6 +75,46 @@ pub fn batch_of(payload: &Bytes) -> Option<Batch> {
 /// The identity file cannot be read or written.
 pub fn identity_of(dir: &Path, id: u64) -> Result<Identity, IdentityError> {
     Identity::load_or_create_at(dir, Some(id), FormatLevel::ONE)
+}
+
+/// Whether the next start sets the directory's files aside. The simulation then replaces the log's disk.
+#[must_use]
+pub fn will_set_aside(dir: &Path) -> bool {
+    crate::storage::set_aside::is_ordered(dir)
+}
+
+/// A process that could not use its directory, and waits to be replaced. [`Node::start`] returns it
+/// as its error.
+#[derive(Debug, thiserror::Error)]
+#[error("it waits to be replaced: {cause}")]
+pub struct Waiting {
+    cause: ServerError,
+    task: JoinHandle<std::io::Result<()>>,
+    runtime: Runtime,
+}
+
+impl Waiting {
+    /// Lets this much of its time pass. Returns whether it wants to be started again.
+    pub fn run(&self, time: Duration) -> bool {
+        self.runtime
+            .block_on(async { tokio::time::sleep(time).await });
+        self.task.is_finished()
+    }
+
+    /// The error of a failed start.
+    fn after(cause: ServerError, config: &Config, claim: &Claim) -> Box<dyn Error> {
+        let applicant = self_repair::after_failure(config, claim, &cause);
+        let (Some(applicant), Ok(runtime)) = (applicant, paused_runtime()) else {
+            return cause.into();
+        };
+        let dir = config.dir.clone();
+        let task = runtime.spawn(async move { self_repair::await_removal(&applicant, &dir).await });
+        Box::new(Self {
+            cause,
+            task,
+            runtime,
+        })
+    }
 }
 
 /// What a node is started with.
@@ -154,18 +196,22 @@ impl Node {
         let (identity, peers) = (&claim.identity, claim.peers.as_ref());
         files::remove_temporaries(&config.dir)?;
         let start_point = StartPoint::with(files::list(&config.dir)?.first(), Loss::Nothing);
-        let mut options = startup::raft_options(&config, identity, peers, &start_point)?;
+        let failed = |error| Waiting::after(error, &config, &claim);
+        let mut options =
+            startup::raft_options(&config, identity, peers, &start_point).map_err(failed)?;
         let (clients, forwarded) = unbounded_channel();
         options.clients = Some(clients);
         adjust(&mut options);
         let (keyspace, load) = startup::begin_load(&config, identity, &start_point);
-        let started = runtime.block_on(holdfast_raft::simulation::start(options, setup.disk))?;
+        let started = runtime.block_on(holdfast_raft::simulation::start(options, setup.disk));
+        let started = started.map_err(|source| failed(startup::error_of(&config, source)))?;
         let users = ConfiguredUsers::default();
         let core = startup::build_core(&config, users, &claim, &started.raft, keyspace);
         let shared = Rc::new(RefCell::new(core));
         let (relay, events) = Relay::open();
         let tasks = LocalSet::new();
         tasks::spawn_cluster_tasks(&tasks, &shared, forwarded);
+        tasks::spawn_repair_tasks(&tasks, &shared, &claim);
         let spawning = tasks.enter();
         tasks::spawn_node_tasks(&shared, &config, events, load);
         if !setup.options.is_empty() {
@@ -345,6 +391,26 @@ impl Node {
         let core = self.shared.borrow();
         let shutdown = core.process.shutdown().filter(|_| !self.is_stopping());
         shutdown.map(|it| it.reason.clone())
+    }
+
+    /// Whether the process wants to be started again, as a step of its repair.
+    #[must_use]
+    pub fn wants_restart(&self) -> bool {
+        let core = self.shared.borrow();
+        let shutdown = core.process.shutdown();
+        shutdown.is_some_and(|it| it.exit_code == RESTART_CODE)
+    }
+
+    /// The nodes whose repair is at this stage.
+    #[must_use]
+    pub fn repairs_at(&self, stage: Stage) -> Vec<u64> {
+        repair::nodes_at(&self.shared.borrow(), stage).collect()
+    }
+
+    /// Whether clients are kept out until data has been imported.
+    #[must_use]
+    pub fn awaits_import(&self) -> bool {
+        crate::node::source::awaits_import(&self.shared.borrow().group)
     }
 
     /// The digest of all keys in all databases.

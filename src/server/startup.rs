@@ -4,7 +4,9 @@
 use holdfast_config::Config;
 use holdfast_engine::Keyspace;
 use holdfast_engine::values::encodings::Encodings;
-use holdfast_raft::{ArchiveOptions, Events, Loss, Options, PeerOptions, Raft, StartNotice};
+use holdfast_raft::{
+    ArchiveOptions, Events, Loss, Options, PeerOptions, Raft, RaftError, StartNotice,
+};
 use holdfast_wal::mutants::Regression;
 use tracing::warn;
 
@@ -54,14 +56,17 @@ pub(super) fn start_raft(config: &Config, options: Options) -> Result<(Raft, Eve
         Loss::Nothing => Raft::start_with(options, |wal| first_log::open(&config.dir, wal, open)),
         _ => Raft::start_with(options, open),
     };
-    started.map_err(|source| {
-        if source.is_damage() {
-            let path = config.dir.join(data_files::LOG_DIRECTORY);
-            ServerError::Log { path, source }
-        } else {
-            ServerError::Raft(source)
-        }
-    })
+    started.map_err(|source| error_of(config, source))
+}
+
+/// The error for a Raft node that has not started.
+pub(super) fn error_of(config: &Config, source: RaftError) -> ServerError {
+    if source.is_damage() {
+        let path = config.dir.join(data_files::LOG_DIRECTORY);
+        ServerError::Log { path, source }
+    } else {
+        ServerError::Raft(source)
+    }
 }
 
 /// The options of Raft and its log.
@@ -71,6 +76,7 @@ pub(super) fn raft_options(
     peers: Option<&PeerOptions>,
     start_point: &StartPoint,
 ) -> Result<Options, ServerError> {
+    super::self_repair::refuse_outdated(config)?;
     let loss = start_point.loss;
     assert!(
         loss == Loss::Nothing || config.once.accept_data_loss && peers.is_none(),

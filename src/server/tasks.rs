@@ -7,7 +7,8 @@ use holdfast_raft::{ClientLink, Events};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::{JoinHandle, LocalSet};
 
-use super::{check_config, cron};
+use super::directory::Claim;
+use super::{check_config, cron, self_repair};
 use crate::commands::file_inputs;
 use crate::migration::import::{self, primary};
 use crate::migration::{export, migrate, requests};
@@ -19,7 +20,7 @@ use crate::node::tasks::{
     admin, candidacy, commit, defrag, disk_check, events, eviction, expiry, history, indexing,
     snapshot, timed, wait,
 };
-use crate::node::{files, routing, sharding};
+use crate::node::{files, repair, routing, sharding};
 
 /// Spawns the tasks that serve other nodes, or wait for them.
 pub(super) fn spawn_cluster_tasks(
@@ -36,6 +37,14 @@ pub(super) fn spawn_cluster_tasks(
     local.spawn_local(candidacy::run(Rc::clone(shared)));
     local.spawn_local(wait::run(Rc::clone(shared)));
     sharding::spawn_tasks(local, shared);
+}
+
+/// Spawns both sides of self-repair. A leader answers requests even with the option off.
+pub(super) fn spawn_repair_tasks(local: &LocalSet, shared: &Shared, claim: &Claim) {
+    local.spawn_local(repair::leader::run(Rc::clone(shared)));
+    if let Some(applicant) = self_repair::applicant(&shared.borrow().config, claim) {
+        local.spawn_local(repair::applicant::run(Rc::clone(shared), applicant));
+    }
 }
 
 /// Spawns the tasks that load, commit, expire, import and save data. Returns the task that finishes

@@ -52,6 +52,14 @@ fn load_certificates(config: &Config) -> Result<(), ServerError> {
     Ok(())
 }
 
+fn warn_of_unknown_id(config: &Config) {
+    if config.repairs_itself && config.cluster.len() > 1 && config.node_id.is_none() {
+        warn!(
+            "this node cannot repair itself, because only its data directory has its id; set `node-id`"
+        );
+    }
+}
+
 fn read_users(config: &Config) -> Result<ConfiguredUsers, ServerError> {
     let registry = Registry::new();
     let users = ConfiguredUsers::read(config, &registry)?;
@@ -60,6 +68,7 @@ fn read_users(config: &Config) -> Result<ConfiguredUsers, ServerError> {
 }
 
 fn check_cluster(config: &Config) -> Result<(), ServerError> {
+    warn_of_unknown_id(config);
     if config.cluster.is_empty() {
         return Ok(());
     }

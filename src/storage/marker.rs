@@ -44,9 +44,17 @@ impl Marker {
     pub(crate) const COMPATIBILITY_8: Self = Self("compatibility-8");
     /// A CONFIG SET is pending. Its note names the options.
     pub(crate) const CONFIG_PENDING: Self = Self("config-pending");
+    /// A leader has found that the log lacks entries which this node had acknowledged.
+    pub(crate) const OUTDATED: Self = Self("outdated");
+    /// The directory was new when its cluster already existed, so it must not found an empty one.
+    pub(crate) const REPLACEMENT: Self = Self("replacement");
+    /// In a folder of files that are set aside: a self-repair has removed them from the cluster.
+    pub(crate) const REPLACED: Self = Self("replaced");
 
-    /// Every marker. `--rejoin` leaves behind a file that is not listed here.
-    const ALL: [Self; 15] = [
+    /// Every marker of the data directory. `--rejoin` leaves behind a file that is not listed here.
+    const ALL: [Self; 17] = [
+        Self::OUTDATED,
+        Self::REPLACEMENT,
         Self::CONFIG_PENDING,
         Self::UNUSED,
         Self::UNFINISHED,

@@ -7,6 +7,7 @@
 //! | `clock_file` | keeps the distance between the wall clock and the log's time |
 //! | `first_log` | creates the log exactly once |
 //! | `links` | notices a path that leads to a volume that is not mounted |
+//! | `set_aside` | the folders with a node's former files |
 //! | `newer` | finds files that a newer version wrote |
 //! | `snapshot` | writes, verifies, names and reads snapshot files |
 //! | `history` | keeps base snapshots and archived segments within their limits |
@@ -23,4 +24,5 @@ pub(crate) mod links;
 pub(crate) mod marker;
 pub(crate) mod newer;
 pub(crate) mod reread;
+pub(crate) mod set_aside;
 pub mod snapshot;

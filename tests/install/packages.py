@@ -29,6 +29,7 @@ def check_tarball(packages, scratch):
     unit = _check_files(Path("/usr/local"))
     service = Service(unit, scratch)
     assert _client().set("greeting", "hello")
+    assert _self_repair() == "yes"
     _check_backup(Path("/usr/local"), scratch)
     _check_journal(Path("/usr/local"), scratch)
     service.stop()
@@ -52,6 +53,7 @@ def check_deb(packages, scratch):
 
     service = Service(unit, scratch)
     written = _use(_client())
+    assert _self_repair() == "yes"
     service.kill()
     service = Service(unit, scratch)
     _expect(written)
@@ -74,7 +76,11 @@ def check_deb(packages, scratch):
     _dpkg("--install", deb)
     _check_configuration_is_private()
     Path("/etc/default/holdfast").write_text(f"HOLDFAST_LOGFILE={LOG}\n")
+    # As if an earlier release had been installed first, whose unedited file an upgrade replaces.
+    CONFIGURATION.with_name("first-install.conf").unlink()
+    _dpkg("--install", deb)
     service = Service(unit, scratch)
+    assert _self_repair() == "no"
     assert _client().mget(written) == list(written.values())
     run("logrotate", "--force", "/etc/logrotate.d/holdfast")
     assert Path(f"{LOG}.1").read_text()
@@ -85,6 +91,10 @@ def check_deb(packages, scratch):
     run("dpkg-statoverride", "--add", "root", "holdfast", "440", CONFIGURATION)
     _dpkg("--install", deb)
     assert (CONFIGURATION.owner(), stat.S_IMODE(CONFIGURATION.stat().st_mode)) == ("root", 0o440)
+
+
+def _self_repair() -> str:
+    return _client().config_get("holdfast-self-repair")["holdfast-self-repair"]
 
 
 def _check_backup(prefix: Path, scratch: Path) -> None:

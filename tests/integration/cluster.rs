@@ -14,6 +14,7 @@ mod logins;
 mod moving_sessions;
 mod reload;
 mod secret_rotation;
+mod self_repair;
 mod sentinel;
 mod sentinel_switch;
 mod stale_disk;

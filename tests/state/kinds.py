@@ -37,6 +37,7 @@ FIELDS = {
     "settings of the leader": "hf-config-leader",
     "sources of data": "hf-source",
     "slots": "hf-slots",
+    "self-repairs": "hf-repair",
 }
 
 # These give a group a digest of configured users, and a setting of its leader.

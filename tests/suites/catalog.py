@@ -92,6 +92,8 @@ def long_checks(server: Path) -> list[Suite]:
     simulation = (
         "cargo test --profile simulation -p holdfast-simulation; first=$((1 + $(git rev-list --count HEAD) * 1000));"
         " cargo simulate --from $first --seeds 1000; cargo simulate --from $first --seeds 100 --shards 3"
+        "; cargo simulate --from $first --seeds 300 --staged DisksFail"
+        "; for name in TwinAsks RemovedNodeAsks AllDisksFail DiskKeepsFailing; do cargo simulate --from $first --seeds 20 --staged $name; done"
     )
     return [
         Suite("faults", run("faults --mode long --minutes 10"), 1, _HOUR),
@@ -99,6 +101,7 @@ def long_checks(server: Path) -> list[Suite]:
         Suite("repairs by element", f"HOLDFAST_DOCTOR={doctor} {run('dumps Repairs --megabytes 10 --trials 20')}", 1, _HOUR),
         Suite("recovery drill", run("drill --runs 30"), 1, _HOUR),
         Suite("encrypted backups", run("backup --encrypted"), 1, _HOUR),
+        Suite("repairs with mistakes", run("drill/repairs.py --runs 21"), 1, _HOUR),
         Suite("journal archives", run("journal --long"), 1, _HOUR),
         Suite("expiry in change streams", run("changes --only expiry --sessions 100000"), 1, _HOUR),
         # It compares the elapsed time of each start with its CPU time, so it must not wait for a core.

@@ -15,6 +15,27 @@ tests:
               description: "Restart or replace the node: docs/runbooks/dead-node.md."
   - interval: 1m
     input_series:
+      - {series: 'holdfast_self_repair_halted_nodes{job="holdfast", instance="bad"}', values: "1x60"}
+      - {series: 'holdfast_self_repair_halted_nodes{job="holdfast", instance="good"}', values: "0x27 1 0x30"}
+      - {series: 'holdfast_self_repair_running_nodes{job="holdfast", instance="bad"}', values: "1x60"}
+      - {series: 'holdfast_self_repair_running_nodes{job="holdfast", instance="good"}', values: "0x25 1x20 0x13"}
+    alert_rule_test:
+      - eval_time: 40m
+        alertname: HoldfastSelfRepairHalted
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "critical"}
+            exp_annotations:
+              summary: "bad reports a node that has needed too many repairs"
+              description: "self_repair_halted in INFO names it. Replace its disk: docs/runbooks/damaged-disk.md."
+      - eval_time: 40m
+        alertname: HoldfastSelfRepairSlow
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "bad reports a repair that has not ended"
+              description: "self_repair_running in INFO names the node. Read its server log: docs/runbooks/dead-node.md."
+  - interval: 1m
+    input_series:
       - {series: 'holdfast_config_differing_options{job="holdfast", instance="bad"}', values: "1x60"}
       - {series: 'holdfast_config_differing_options{job="holdfast", instance="good"}', values: "0x27 1 0x30"}
       - {series: 'holdfast_config_pending_options{job="holdfast", instance="bad"}', values: "1x60"}

@@ -207,6 +207,20 @@ groups:
         annotations:
           summary: "A CONFIG SET on {{ $labels.instance }} was dropped"
           description: "The server log says why. Set the option again, or run CONFIG RESETSTAT: docs/cluster.md#settings."
+      - alert: HoldfastSelfRepairHalted
+        expr: holdfast_self_repair_halted_nodes > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reports a node that has needed too many repairs"
+          description: "self_repair_halted in INFO names it. Replace its disk: docs/runbooks/damaged-disk.md."
+      - alert: HoldfastSelfRepairSlow
+        expr: holdfast_self_repair_running_nodes > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports a repair that has not ended"
+          description: "self_repair_running in INFO names the node. Read its server log: docs/runbooks/dead-node.md."
       - alert: HoldfastShardDown
         expr: holdfast_shard_up == 0
         for: 1m

@@ -185,6 +185,14 @@ pub enum Regression {
     AbandonedCommandRuns,
     /// `write-without-lease`: a leader executes plain writes after its lease has expired.
     WriteWithoutLease,
+    /// `repair-displaces-member`: a leader replaces a member that still answers.
+    RepairDisplacesMember,
+    /// `set-aside-before-removal`: a damaged node gives up its files without the leader's word.
+    SetAsideBeforeRemoval,
+    /// `removed-node-returns`: a leader adds any node that asks for a repair.
+    RemovedNodeReturns,
+    /// `replacement-founds-cluster`: an empty node that has seen its cluster may still bootstrap an empty one.
+    ReplacementFoundsCluster,
 }
 
 #[cfg(not(any(test, feature = "mutants")))]
@@ -246,6 +254,10 @@ impl Regression {
             "deadlines-in-log-time" => Some(Self::DeadlinesInLogTime),
             "abandoned-command-runs" => Some(Self::AbandonedCommandRuns),
             "write-without-lease" => Some(Self::WriteWithoutLease),
+            "repair-displaces-member" => Some(Self::RepairDisplacesMember),
+            "set-aside-before-removal" => Some(Self::SetAsideBeforeRemoval),
+            "removed-node-returns" => Some(Self::RemovedNodeReturns),
+            "replacement-founds-cluster" => Some(Self::ReplacementFoundsCluster),
             _ => None,
         }
     }

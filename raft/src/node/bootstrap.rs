@@ -7,8 +7,8 @@
 //!   node with the lowest id writes the first membership.
 //! - If a listed node is already in a cluster, an uninitialized node waits for that cluster's
 //!   leader, which connects only if the membership names this exact data directory.
-//! - A node that a cluster knows by another directory stops. With `--rejoin` it waits instead, and
-//!   never bootstraps.
+//! - A node that a cluster knows by another directory stops. With `--rejoin` or self-repair it
+//!   waits instead, and never bootstraps.
 //! - The cluster may have grown beyond the list, and unlisted members cannot be asked. So the
 //!   listed nodes wait for a grace period, in which those members can connect.
 //! - Fewer than [`LISTED_COUNT_MIN`] nodes are too easily lost together, so they bootstrap only on
@@ -119,7 +119,7 @@ pub(crate) async fn run(
         }
         let is_wiped = local.membership_status.former_cluster().is_some()
             && local.options.belonging.cluster().is_none();
-        if is_wiped && local.options.may_form {
+        if is_wiped && local.options.may_form && !local.options.belonging.awaits_repair {
             return Err(RaftError::Wiped { node: local.id });
         }
         let waits = match probe_all(local).await {
@@ -138,7 +138,9 @@ pub(crate) async fn run(
                 waits
             }
         };
-        if !waits.is_empty() && Instant::now() >= log_at {
+        // The server reports how the repair is going.
+        let is_in_repair = is_wiped && local.options.belonging.awaits_repair;
+        if !waits.is_empty() && !is_in_repair && Instant::now() >= log_at {
             log_at = Instant::now() + LOG_INTERVAL;
             tracing::warn!("no cluster yet: {}", describe_all(&waits));
         }

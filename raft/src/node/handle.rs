@@ -22,6 +22,7 @@ use crate::state::status;
 use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::{self, Delivered, OpenRaft};
 use crate::transport::forwarding;
+use crate::transport::repair::{RepairQueue, RepairRequest};
 use crate::transport::starting::StartingPeers;
 use crate::types::error::log_failed;
 use crate::types::proposal::{Proposal, Proposals};
@@ -50,6 +51,9 @@ pub(crate) struct Shared {
     pub(crate) announced_commit: AnnouncedCommit,
     pub(crate) peer_disks: PeerDisks,
     pub(crate) starting_peers: StartingPeers,
+    pub(crate) repair_queue: RepairQueue,
+    /// Each change that has no outcome yet holds a clone.
+    pub(crate) changes: Arc<()>,
     pub(crate) snapshot_suspected: Arc<tokio::sync::Notify>,
     pub(crate) proposals_count_max: usize,
     pub(crate) lease: Lease,
@@ -369,13 +373,25 @@ impl Raft {
         change: crate::Change,
         done: impl FnOnce(Result<(), crate::ChangeError>) + Send + 'static,
     ) {
+        let running = Arc::clone(&self.shared.changes);
+        let done = Box::new(move |outcome| {
+            drop(running);
+            done(outcome);
+        });
         // A stopped node drops `done`. The process is exiting then, so the caller does not wait
         // forever.
-        drop(
-            self.shared
-                .control
-                .send(Control::Change(change, Box::new(done))),
-        );
+        drop(self.shared.control.send(Control::Change(change, done)));
+    }
+
+    /// Whether a change that this node was asked for has no outcome yet.
+    #[must_use]
+    pub fn is_changing(&self) -> bool {
+        Arc::strong_count(&self.shared.changes) > 1
+    }
+
+    /// Waits until a node asks this leader to be replaced.
+    pub async fn repair_request(&self) -> RepairRequest {
+        self.shared.repair_queue.next().await
     }
 
     /// Opens a connection that forwards one client's commands to node `to`. `introduction`
@@ -524,6 +540,13 @@ impl Raft {
         let metrics = self.shared.raft.metrics();
         let metrics = metrics.borrow_watched();
         codec::membership_of(metrics.membership_config.membership())
+    }
+
+    /// The membership as of the delivered entry `index`, unless that precedes the latest snapshot.
+    #[must_use]
+    pub fn membership_at(&self, index: u64) -> Option<crate::Membership> {
+        let stored = self.shared.delivered.members_at(index)?;
+        Some(codec::membership_of(stored.membership()))
     }
 
     /// Shuts the node down: refuses new proposals, syncs and seals the log, and joins the raft

@@ -32,6 +32,7 @@ use crate::storage::state_machine::{Delivered, OpenRaft, StateMachine};
 use crate::transport::address_book::AddressBook;
 use crate::transport::link_pool::LinkPool;
 use crate::transport::refusal_log::RefusalLog;
+use crate::transport::repair::RepairQueue;
 use crate::transport::starting::StartingPeers;
 use crate::transport::vote_gate::VoteGate;
 use crate::transport::{LocalNode, MembershipStatus};
@@ -80,6 +81,7 @@ pub(crate) struct HandleParts {
     announced_commit: AnnouncedCommit,
     peer_disks: PeerDisks,
     starting_peers: StartingPeers,
+    repair_queue: RepairQueue,
     snapshot_suspected: Arc<tokio::sync::Notify>,
     proposals_count_max: usize,
     lease: Lease,
@@ -107,6 +109,8 @@ impl HandleParts {
             announced_commit: self.announced_commit,
             peer_disks: self.peer_disks,
             starting_peers: self.starting_peers,
+            repair_queue: self.repair_queue,
+            changes: Arc::default(),
             snapshot_suspected: self.snapshot_suspected,
             proposals_count_max: self.proposals_count_max,
             lease: self.lease,
@@ -204,6 +208,7 @@ pub(crate) fn prepare(
         announced_commit: parts.leadership.announced_commit.clone(),
         peer_disks: parts.leadership.peer_disks.clone(),
         starting_peers: parts.shared(|local| &local.starting_peers),
+        repair_queue: parts.shared(|local| &local.repair_queue),
         snapshot_suspected: parts.shared(|local| &local.snapshot_suspected),
         proposals_count_max: options.proposals_count_max,
         lease,
@@ -307,6 +312,7 @@ fn local_node_of(
         vote_gate: VoteGate::new(delay),
         link_pool: LinkPool::default(),
         starting_peers: StartingPeers::default(),
+        repair_queue: RepairQueue::default(),
         snapshot_suspected: Arc::default(),
     }))
 }

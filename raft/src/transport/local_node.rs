@@ -12,6 +12,7 @@ use crate::transport::handshake::{self, NodeInfo};
 use crate::transport::link_pool::LinkPool;
 use crate::transport::probe::{Description, SentinelPorts};
 use crate::transport::refusal_log::{RefusalLog, Side};
+use crate::transport::repair::RepairQueue;
 use crate::transport::secrets::Secrets;
 use crate::transport::starting::StartingPeers;
 use crate::transport::vote_gate::VoteGate;
@@ -46,6 +47,7 @@ pub(crate) struct LocalNode {
     pub(crate) vote_gate: VoteGate,
     pub(crate) link_pool: LinkPool,
     pub(crate) starting_peers: StartingPeers,
+    pub(crate) repair_queue: RepairQueue,
     /// Notified when this node's snapshot could not be read, or was rejected by its receiver.
     pub(crate) snapshot_suspected: Arc<tokio::sync::Notify>,
 }

@@ -24,6 +24,8 @@ pub(crate) mod kind {
     /// A forwarded client's introduction; see `forwarding.rs`.
     pub(crate) const CLIENT: u8 = 6;
     pub(crate) const DESCRIPTION: u8 = 7;
+    /// A request to be replaced, and its answer; see `repair.rs`.
+    pub(crate) const REPAIR: u8 = 8;
     /// Entries, or a heartbeat without any.
     pub(crate) const APPEND: u8 = 10;
     /// The entries are synced in the follower's log.

@@ -116,6 +116,7 @@ impl Service {
             Purpose::Snapshot => self.serve_snapshot(link, &caller).await,
             Purpose::Client => self.take_client(link, caller.id).await,
             Purpose::Shard => self.take_client(link, ClientLink::OTHER_SHARD).await,
+            Purpose::Repair => super::repair::answer(&self.local, &self.raft, link, &caller).await,
             Purpose::Probe => super::probe::answer(&self.local, link).await,
         }
     }
@@ -133,7 +134,7 @@ impl Service {
     async fn handshake(&self, link: &mut Link) -> io::Result<Option<Caller>> {
         let (caller, answer) =
             handshake::answer(link, self.local.secrets(), self.local.announced()).await?;
-        if caller.purpose == Purpose::Shard {
+        if matches!(caller.purpose, Purpose::Shard | Purpose::Repair) {
             // Nothing that it says about itself may change this node's identity or membership.
             answer.welcome(link, self.local.info(None)).await?;
             return Ok(Some(caller));
@@ -157,9 +158,12 @@ impl Service {
             return Ok(None);
         }
         if let Err(error) = self.admission.check_confirmed_entries(&caller) {
-            let refused = answer.refuse(link, &error.to_string()).await;
+            let reason = error.to_string();
             self.leadership.failed(error);
-            return refused.map(|()| None);
+            // The server may be loading, and see the failure much later. No vote may leave meanwhile.
+            let raft = self.raft.clone();
+            tokio::spawn(async move { drop(raft.shutdown().await) });
+            return answer.refuse(link, &reason).await.map(|()| None);
         }
         answer.welcome(link, self.local.info(None)).await?;
         self.local.note_peer(caller.id, &caller.info);

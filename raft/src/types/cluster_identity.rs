@@ -35,6 +35,7 @@ pub struct Belonging {
     pub(crate) format_levels: FormatLevels,
     pub(crate) initial_import: InitialImport,
     pub(crate) previous_secret: Option<Vec<u8>>,
+    pub(crate) awaits_repair: bool,
 }
 
 impl std::fmt::Debug for Belonging {
@@ -56,6 +57,7 @@ impl Belonging {
             format_levels: FormatLevels::default(),
             initial_import: InitialImport::default(),
             previous_secret: None,
+            awaits_repair: false,
         }
     }
 
@@ -82,6 +84,15 @@ impl Belonging {
     pub fn with_previous_secret(self, previous_secret: Option<Vec<u8>>) -> Self {
         Self {
             previous_secret,
+            ..self
+        }
+    }
+
+    /// Makes an empty node wait, and not stop, if a cluster knows it by another directory.
+    #[must_use]
+    pub fn awaiting_repair(self) -> Self {
+        Self {
+            awaits_repair: true,
             ..self
         }
     }

@@ -1,6 +1,7 @@
 //! The INFO sections `replication` (the cluster in Redis's terms) and `raft`.
 
 use holdfast_engine::level::FormatLevel;
+use holdfast_engine::repairs::Stage;
 use holdfast_net::Port;
 use holdfast_raft::{NodeState, Status};
 
@@ -9,6 +10,7 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::jobs::primary_link::LinkState;
 use crate::node::probes;
+use crate::node::repair;
 use crate::node::settings;
 use crate::node::topology;
 use crate::raft_group::format_level;
@@ -153,6 +155,7 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
         "raft_uncommitted_bytes",
         core.group.replication().uncommitted_bytes(),
     );
+    repairs(core, text);
     options(core, text);
     for peer in &status.peers {
         let silence_ms = peer.silence.map_or(-1, |silence| {
@@ -170,6 +173,17 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
         );
     }
     wal(core, &status.wal, text);
+}
+
+fn repairs(core: &Core, text: &mut Text) {
+    for (field, stage) in [
+        ("self_repair_running", Stage::Running),
+        ("self_repair_awaited", Stage::Awaited),
+        ("self_repair_halted", Stage::Halted),
+    ] {
+        let ids = repair::nodes_at(core, stage).map(|id| id.to_string());
+        text.line(field, ids.collect::<Vec<_>>().join(","));
+    }
 }
 
 fn options(core: &Core, text: &mut Text) {

@@ -108,6 +108,20 @@ pub(super) const OPTIONS: &[Row] = &[
             Ok(())
         },
     ),
+    yes_no("holdfast-self-repair", "no").at_start_unlike_redis().sets(
+        "Ask the leader to replace this node if its data directory is empty, damaged or outdated; as the leader, do so for others.",
+        |config, value| {
+            config.repairs_itself = value.is_yes();
+            Ok(())
+        },
+    ),
+    integer("holdfast-self-repairs-per-day", 0, 1000, "3").replicated().sets(
+        "How often `holdfast-self-repair` may replace the same node within 24 hours. A further request raises an alarm.",
+        |config, value| {
+            config.repairs_per_day_max = value.size();
+            Ok(())
+        },
+    ),
     text("announce-ip", "").at_start_unlike_redis().sets(
         "Host that this node advertises to clients; empty uses the host in `cluster`.",
         |config, value| {

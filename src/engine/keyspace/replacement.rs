@@ -249,6 +249,7 @@ impl Keyspace {
             indexes,
             format_level,
             last_purge_ms,
+            repairs,
             clock_records,
             scripts,
             users,
@@ -295,6 +296,7 @@ impl Keyspace {
         self.replace_indexes(indexes);
         self.format_level = format_level;
         self.last_purge_ms = last_purge_ms;
+        self.repairs = repairs;
         self.clock_records = clock_records;
         self.scripts.replace_by(scripts);
         self.users.replace_by(users);

@@ -11,6 +11,7 @@ use crate::changes::{Rule, Rules};
 use crate::clock::{self, ClockRecord, ClockRecords};
 use crate::keyspace::Keyspace;
 use crate::level::FormatLevel;
+use crate::repairs::Repair;
 use crate::scripts::{Header, ScriptSha};
 use crate::search::{self, Definition};
 use crate::settings::{self, PRIMARY_LOGIN, SettingStore};
@@ -48,6 +49,8 @@ pub enum Kind {
     Source,
     /// The state of cluster mode.
     Slots,
+    /// The self-repairs of the group's nodes.
+    Repairs,
 }
 
 /// In the order of [`Kind`].
@@ -65,6 +68,7 @@ pub(super) static ALL: &[Declaration] = &[
     CHANGE_RULES,
     SOURCE,
     SLOTS,
+    REPAIRS,
 ];
 
 const CLOCK_RECORDS: Declaration = Declaration {
@@ -303,6 +307,17 @@ const SLOTS: Declaration = Declaration {
     decode: |value| update(SlotMap::parse(value), |to, it| to.slots = Some(it)),
     effect: Some((control::SLOTS, |it| replace(Kind::Slots, it))),
     // Only a group that takes the place of a lost shard adopts them, by rules of its own.
+    portable: None,
+};
+
+const REPAIRS: Declaration = Declaration {
+    kind: Kind::Repairs,
+    name: "self-repairs",
+    level: FormatLevel::SIX,
+    field: "hf-repair",
+    encode: |from| values(from.repairs.values().map(|it| it.to_string().into_bytes())),
+    decode: |value| update(Repair::parse(value), |to, it| it.store(to)),
+    effect: Some((control::REPAIR, |it| replace(Kind::Repairs, it))),
     portable: None,
 };
 

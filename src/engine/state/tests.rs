@@ -12,6 +12,7 @@ use crate::commands::CommandTable;
 use crate::commands::testing::Harness;
 use crate::control;
 use crate::keyspace::DatabaseIndex;
+use crate::repairs::{self, Repair, Role, Stage};
 use crate::replay::replay;
 use crate::settings::{self, Change, Values};
 use crate::slots::members::{ShardNode, ShardRecord, ShardState};
@@ -92,6 +93,18 @@ fn change(leader: &mut Harness, kind: Kind, sample: &Sample) {
         }
         Kind::Source => source::log(keyspace, effects, source_of(sample)),
         Kind::Slots => slots::log(keyspace, effects, slots_of(sample)),
+        Kind::Repairs => repairs::log(keyspace, effects, repair_of(sample)),
+    }
+}
+
+fn repair_of(sample: &Sample) -> Repair {
+    let stages = [Stage::Ended, Stage::Awaited, Stage::Running, Stage::Halted];
+    Repair {
+        node: sample.number.into(),
+        stage: stages[sample.number as usize % stages.len()],
+        role: [Role::Voter, Role::Learner][sample.name.len() % 2],
+        lost_dir_id: u128::from(sample.number) << 96,
+        began_ms: sample.bytes.iter().map(|it| i64::from(*it)).collect(),
     }
 }
 
@@ -151,6 +164,7 @@ fn contents(from: &Keyspace, kind: Kind) -> String {
         Kind::ChangeRules => &from.change_rules,
         Kind::Source => &from.source,
         Kind::Slots => &from.slots,
+        Kind::Repairs => &from.repairs,
     };
     format!("{kind:?}: {contents:?}")
 }

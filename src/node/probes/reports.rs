@@ -11,6 +11,7 @@ use super::alarm::{Alarm, Edge};
 use super::shard_events::ShardEvents;
 use crate::node::core::Core;
 use crate::node::journal::Journal;
+use crate::node::repair;
 use crate::raft_group::replication::Phase;
 
 /// How long a member must be down, after the failure detector has said so.
@@ -318,9 +319,13 @@ impl Reports {
             .update(holds, view.scaled(LASTING_AFTER), view.now);
         if edge == Some(Edge::Raised) {
             let others: Vec<u64> = list.iter().copied().filter(|it| *it != id).collect();
+            let advice = match others.iter().all(|id| repair::is_open(view.core, *id)) {
+                true => "start, with empty directories,",
+                false => "run RAFT ADD and RAFT PROMOTE for",
+            };
             journal.warn(format!(
                 "`cluster` lists {} nodes, but this node is the only voter, so writes are safe on \
-                 one disk only; run RAFT ADD and RAFT PROMOTE for nodes {}",
+                 one disk only; {advice} nodes {}",
                 list.len(),
                 listed(&others)
             ));

@@ -182,7 +182,7 @@ fn advance(shared: &Shared, stage: TransferStage) -> Result<(), ChangeError> {
     has_advanced.then_some(()).ok_or_else(|| refused(ABORTED))
 }
 
-pub(super) async fn change(shared: &Shared, change: Change) -> Result<(), ChangeError> {
+pub(crate) async fn change(shared: &Shared, change: Change) -> Result<(), ChangeError> {
     let (sender, outcome) = oneshot::channel();
     let report = move |changed| drop(sender.send(changed));
     shared.borrow().group.raft().change(change, report);

@@ -23,7 +23,7 @@ use crate::node::push::{replicas, sentinel};
 use crate::node::routing::trunk::resolve;
 use crate::node::routing::{resume, step_down};
 use crate::node::users;
-use crate::node::{changes, logins, settings, sharding, source, waiting};
+use crate::node::{changes, logins, repair, settings, sharding, source, waiting};
 use crate::platform::clock::now;
 use crate::raft_group::leadership::TransferStage;
 use crate::raft_group::replication::{Change, ReplicationError};
@@ -48,6 +48,7 @@ pub(crate) async fn run(shared: Shared, events: Events, startup: Option<StartupL
         failed = complete_reloads(&shared, &turn) => failed,
     };
     error!(%error, "replication failed; this node must exit");
+    repair::applicant::on_failure(&shared, &error).await;
     shared
         .borrow_mut()
         .process

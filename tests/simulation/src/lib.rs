@@ -40,5 +40,5 @@ pub mod trace;
 pub mod world;
 
 pub use world::{
-    Hazard, Report, Run, Scenario, TopologyTraffic, measure_topology, run, run_sharded,
+    Hazard, Mishap, Report, Run, Scenario, TopologyTraffic, measure_topology, run, run_sharded,
 };

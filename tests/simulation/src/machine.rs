@@ -4,6 +4,8 @@
 //! The process runs the node's real tasks on its own runtime, whose clock advances only in
 //! [`Machine::run`]. The node runs only inside calls from the world, on the world's thread.
 
+mod disks;
+
 use std::collections::VecDeque;
 use std::error::Error;
 use std::path::PathBuf;
@@ -16,7 +18,7 @@ use holdfast::raft_group::replication::Phase;
 use holdfast::server::simulation::{self as server, Node, Setup};
 use holdfast::storage::identity::Identity;
 use holdfast_raft::simulation::{self as raft_node, Promise};
-use holdfast_raft::{Event, Events, Failure, Options, Raft};
+use holdfast_raft::{Create, Event, Events, Failure, Options, Raft};
 use holdfast_wal::storage::{Crash, SimulatedDisk};
 use holdfast_wal::{Method, Seal, Stepper, Wal};
 use tokio::time::Instant;
@@ -24,6 +26,8 @@ use tokio::time::Instant;
 use crate::chance::Chance;
 use crate::hosts::member_of;
 use crate::network::{Network, Parting, SimulatedAccept, Stream, address_of};
+pub(crate) use disks::Disk;
+use disks::Waiter;
 
 /// The time at which all clocks begin, in milliseconds since 1970.
 const EPOCH_MS: i64 = 1_700_000_000_000;
@@ -103,6 +107,8 @@ pub struct Machine {
     pub list: Vec<u64>,
     /// The further options that it is started with.
     pub options: Vec<(&'static str, &'static str)>,
+    /// The host whose node id it is started with by mistake.
+    pub(crate) twin_of: Option<u64>,
     /// How far its wall clock is ahead of the true time.
     wall_offset_ms: i64,
     network: Network,
@@ -114,7 +120,10 @@ pub struct Machine {
     may_form: bool,
     durable: Durable,
     chance: Chance,
+    /// Whether its log is gone, although the other files are there.
+    is_damaged: bool,
     process: Option<Process>,
+    waiter: Option<Waiter>,
 }
 
 /// Receives a node's events for checking.
@@ -159,7 +168,10 @@ impl Machine {
             may_form: true,
             durable: Durable::default(),
             chance,
+            twin_of: None,
+            is_damaged: false,
             process: None,
+            waiter: None,
         };
         machine.name_disk();
         machine
@@ -179,8 +191,12 @@ impl Machine {
         self.dir_id = self.identity().log_id;
     }
 
+    fn node_id(&self) -> u64 {
+        member_of(self.twin_of.unwrap_or(self.id))
+    }
+
     fn identity(&self) -> Identity {
-        server::identity_of(self.dir.path(), member_of(self.id))
+        server::identity_of(self.dir.path(), self.node_id())
             .expect("the real disk has room for a file")
     }
 
@@ -199,7 +215,7 @@ impl Machine {
     /// Whether its disk belongs to a cluster.
     #[must_use]
     pub fn has_cluster(&self) -> bool {
-        self.identity().cluster_id.is_some()
+        self.dir_id != [0; 16] && self.identity().cluster_id.is_some()
     }
 
     /// The last entry that its core has executed.
@@ -248,13 +264,25 @@ impl Machine {
     /// Starts its process.
     pub fn start(&mut self, now_ms: u64, witness: &mut dyn Witness) {
         assert!(self.process.is_none(), "node {} runs", self.id);
-        match self.try_start(now_ms) {
+        if self.is_waiting() {
+            return;
+        }
+        if self.will_set_aside() {
+            self.replace_log();
+        }
+        let started = self.try_start(now_ms);
+        self.name_disk();
+        match started.map_err(|error| error.downcast()) {
+            Err(Ok(waiting)) => {
+                self.waiter = Some(Waiter::new(waiting, now_ms));
+                self.network.listen(self.id);
+            }
             Ok((process, recovered)) => {
                 self.check_promise(recovered, witness);
                 self.process = Some(process);
                 self.network.listen(self.id);
             }
-            Err(error) => witness.ended(self.id, format!("it does not start: {error}")),
+            Err(Err(error)) => witness.ended(self.id, format!("it does not start: {error}")),
         }
     }
 
@@ -275,12 +303,20 @@ impl Machine {
 
     fn try_start(&self, now_ms: u64) -> Result<(Process, Promise), Box<dyn Error>> {
         // The client port is never used, so it may equal the peer port.
-        let member = |id: &u64| format!("{}={}:1", member_of(*id), address_of(*id));
+        let member = |host: &u64| {
+            let id = if *host == self.id {
+                self.node_id()
+            } else {
+                member_of(*host)
+            };
+            format!("{id}={}:1", address_of(*host))
+        };
+        let listed = self.list.iter().filter(|it| Some(**it) != self.twin_of);
         let setup = Setup {
-            id: member_of(self.id),
+            id: self.node_id(),
             dir: self.dir.path().to_owned(),
             disk: self.disk.clone(),
-            members: self.list.iter().map(member).collect(),
+            members: listed.map(member).collect(),
             options: self.options.clone(),
             accept: Arc::new(SimulatedAccept {
                 network: self.network.clone(),
@@ -324,6 +360,9 @@ impl Machine {
         options.wal.reserve_count = 2;
         options.wal.frame_bytes_max = 16 << 10;
         options.wal.tail_bytes_max = self.settings.tail_bytes_max;
+        if self.is_damaged {
+            options.wal.create = Create::Never;
+        }
         let failed = Arc::clone(has_failed);
         options.wal.failure =
             Failure::Call(Arc::new(move |_| failed.store(true, Ordering::SeqCst)));
@@ -357,6 +396,10 @@ impl Machine {
 
     /// Kills the process. A power loss also drops all unsynced data, or a random part of it.
     pub fn crash(&mut self, parting: Parting) {
+        if let Some(waiter) = self.waiter.take() {
+            self.network.part(self.id, parting);
+            drop(waiter);
+        }
         let Some(process) = self.process.take() else {
             return;
         };
@@ -436,6 +479,9 @@ impl Machine {
         }
         let _span = tracing::error_span!("node", id = self.id, at_ms = now_ms).entered();
         let was_paused = std::mem::take(&mut self.paused_until_ms) > 0;
+        if let Some(waiter) = &mut self.waiter {
+            waiter.run(now_ms);
+        }
         let Some(process) = &mut self.process else {
             return;
         };
@@ -554,6 +600,9 @@ impl Process {
     }
 
     fn report(&mut self, id: u64, witness: &mut dyn Witness) {
+        if self.node.wants_restart() {
+            return;
+        }
         if let Some(why) = self.node.exit_reason() {
             return witness.ended(id, why);
         }

@@ -15,6 +15,7 @@ mod observer;
 mod options;
 mod pending;
 mod periods;
+mod repairs;
 mod restarts;
 mod serving;
 mod shards;
@@ -45,6 +46,8 @@ use crate::trace::Trace;
 use clocks::Clocks;
 pub use moves::Hazard;
 use observer::Observer;
+pub use repairs::Mishap;
+use repairs::Repairs;
 use shards::Resharding;
 pub use staged::Scenario;
 pub use topology::{TopologyTraffic, measure_topology};
@@ -196,6 +199,7 @@ struct World {
     /// One for each group.
     operators: Vec<Operator>,
     resharding: Resharding,
+    repairs: Repairs,
     kinds: Vec<Kind>,
     active: Vec<Active>,
     counts: Counts,
@@ -273,6 +277,7 @@ impl World {
             followers_reads_count: 0,
             operators: (0..groups_count).map(|_| Operator::default()).collect(),
             resharding: Resharding::default(),
+            repairs: Repairs::default(),
             kinds,
             active: Vec::new(),
             counts: Counts::default(),
@@ -401,6 +406,7 @@ impl World {
         // Replies reach their clients within the tick.
         self.network.advance(self.now_ms);
         self.bury();
+        self.restart_repairing();
         self.receive();
     }
 

@@ -164,7 +164,10 @@ fn tarball(release: &Release, scratch: &Path) -> io::Result<PathBuf> {
     let top = scratch.join(&name);
     contents::write(release, &top, "/usr/local")?;
     let sample = top.join("share/doc/holdfast/holdfast.conf");
-    programs::put(&sample, contents::configuration(release)?)?;
+    programs::put(
+        &sample,
+        contents::configuration(release, contents::SELF_REPAIR_ON)?,
+    )?;
     programs::normalize(&top, release.time_seconds)?;
     let archive = scratch.join(format!("{name}.tar.gz"));
     let mut tar = Command::new("tar");

@@ -106,6 +106,7 @@ impl FakePeer {
             vote_gate: VoteGate::new(Duration::ZERO),
             link_pool: LinkPool::default(),
             starting_peers: crate::transport::starting::StartingPeers::default(),
+            repair_queue: crate::transport::repair::RepairQueue::default(),
             snapshot_suspected: Arc::default(),
         }
     }

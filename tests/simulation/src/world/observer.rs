@@ -18,6 +18,8 @@ pub(super) struct Observer {
     pub(super) leaders: BTreeSet<(Group, u64)>,
     pub(super) succession: Succession,
     pub(super) installs_count: u64,
+    /// Set while the nodes run on other disks, whose log is not the one that the oracle follows.
+    pub(super) is_blind: bool,
 }
 
 impl Observer {
@@ -36,6 +38,7 @@ impl Observer {
             leaders: BTreeSet::new(),
             succession: Succession::default(),
             installs_count: 0,
+            is_blind: false,
         }
     }
 
@@ -58,6 +61,9 @@ impl Observer {
 
 impl Witness for Observer {
     fn sees(&mut self, node: u64, event: &Event) {
+        if self.is_blind {
+            return;
+        }
         self.oracle.now_ms = self.now_ms;
         self.oracle.sees(node, event);
         let now_ms = self.now_ms;
@@ -104,7 +110,7 @@ impl Witness for Observer {
     }
 
     fn rests(&mut self, node: u64, core: &Node) {
-        let Some(index) = core.applied_index() else {
+        let Some(index) = core.applied_index().filter(|_| !self.is_blind) else {
             return;
         };
         if self.rested.get(&node) == Some(&index) {

@@ -58,6 +58,7 @@ impl World {
                 Some((Scenario::SettingsWithoutQuorum, _)) => {
                     vec![("holdfast-leader-wait-ms", "1000")]
                 }
+                Some((Scenario::Repairs(mishap), _)) => mishap.options(),
                 None if is_random => random_options(&mut chance),
                 _ => Vec::new(),
             };

@@ -48,6 +48,8 @@ pub enum Scenario {
     EndlessScript,
     /// Slots move between two shards.
     Moves(Hazard),
+    /// Nodes repair themselves.
+    Repairs(Mishap),
     /// Sessions expire while all nodes read them, on drifting clocks and across a failover.
     SessionsExpire,
     /// A follower shows a write before the leader has applied it. Then the other follower is read.
@@ -116,6 +118,11 @@ impl Scenario {
         Self::ClientsLeavePausedLeader,
         Self::ClientsLeaveInTransfer,
         Self::ClientsLeaveFollower,
+        Self::Repairs(Mishap::DisksFail),
+        Self::Repairs(Mishap::TwinAsks),
+        Self::Repairs(Mishap::RemovedNodeAsks),
+        Self::Repairs(Mishap::AllDisksFail),
+        Self::Repairs(Mishap::DiskKeepsFailing),
         Self::Moves(Hazard::SourceDies),
         Self::Moves(Hazard::TargetDies),
         Self::Moves(Hazard::WritesDuringMove),
@@ -131,6 +138,7 @@ impl Scenario {
     pub fn name(self) -> String {
         match self {
             Self::Moves(hazard) => format!("{hazard:?}"),
+            Self::Repairs(mishap) => format!("{mishap:?}"),
             _ => format!("{self:?}"),
         }
     }
@@ -189,6 +197,7 @@ impl World {
             Scenario::ClientsLeavePausedLeader => self.clients_leave_paused_leader(leader, late_ms),
             Scenario::ClientsLeaveInTransfer => self.clients_leave_in_transfer(leader, late_ms),
             Scenario::ClientsLeaveFollower => self.clients_leave_follower(leader, late_ms),
+            Scenario::Repairs(mishap) => self.stage_repairs(mishap, leader, late_ms),
             Scenario::Moves(_) => {}
         }
         self.pass(REST_MS);

@@ -17,6 +17,16 @@ const CHANGED_LINES: [(&str, &str); 2] = [
     ),
 ];
 
+const SELF_REPAIR_LINE: &str = "\n#holdfast-self-repair no\n";
+/// For the tarball, whose sample only a first installation copies.
+pub(super) const SELF_REPAIR_ON: &str = "\nholdfast-self-repair yes\n";
+/// For the Debian package. An upgrade replaces an unedited file, and must not turn the option on.
+pub(super) const SELF_REPAIR_INCLUDED: &str = "
+# A first installation of the package turns it on in the included file. The line below overrides that.
+include /etc/holdfast/first-install*.conf
+#holdfast-self-repair no
+";
+
 /// Writes the files into `top`. `prefix` is where they will be installed.
 pub(super) fn write(release: &Release, top: &Path, prefix: &str) -> io::Result<()> {
     for (name, built) in release.binaries() {
@@ -49,9 +59,12 @@ pub(super) fn write(release: &Release, top: &Path, prefix: &str) -> io::Result<(
 }
 
 /// The sample configuration, with the service's settings.
-pub(super) fn configuration(release: &Release) -> io::Result<String> {
+pub(super) fn configuration(release: &Release, self_repair: &str) -> io::Result<String> {
     let mut sample = generated(release, "config")?;
-    for (default, packaged) in CHANGED_LINES {
+    for (default, packaged) in CHANGED_LINES
+        .into_iter()
+        .chain([(SELF_REPAIR_LINE, self_repair)])
+    {
         if !sample.contains(default) {
             let reason = format!("the sample configuration lacks the line {default:?}");
             return Err(io::Error::other(reason));

@@ -1,0 +1,326 @@
+//! How a node asks its cluster to be replaced. The request needs no log, so a node that cannot open
+//! its own can send it too. The handshake of such a connection changes neither node.
+//!
+//! This module finds out who answers at which address. The leader's server decides; see
+//! "Self-repair" in `docs/internals/invariants.md`.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BufMut as _;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use holdfast_wal::mutants::Regression;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{Mutex, mpsc, oneshot};
+
+use crate::storage::state_machine::OpenRaft;
+use crate::transport::announced::Announced;
+use crate::transport::frame::{Link, malformed};
+use crate::transport::handshake::{self, Caller, NodeInfo};
+use crate::transport::message::kind;
+use crate::transport::secrets::Secrets;
+use crate::transport::{CONNECT_MAX, LocalNode, PeerOptions, Purpose, probe};
+use crate::types::ElectionTimeout;
+use crate::{FORMAT_LEVEL_MAX, Node};
+
+/// How long an answer may take. The leader first tries each address of the member.
+const ANSWER_MAX: Duration = Duration::from_secs(20);
+/// How many requests may wait for the server. Further ones get no answer, and are repeated.
+const QUEUED_COUNT_MAX: usize = 8;
+/// How much of a peer's reason is quoted.
+const REASON_CHARS_MAX: usize = 300;
+
+/// The state of the directory of a node that asks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Condition {
+    /// The node runs on it. It may be empty, or may have been replaced.
+    Running,
+    /// It is damaged, or an older copy of itself. The node answers no peer.
+    Unusable,
+}
+
+/// The cluster's answer. Later variants say more.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Verdict {
+    /// No node of a cluster has answered.
+    Unanswered,
+    /// A member's membership names this directory.
+    Member,
+    /// The cluster exists and does not name this directory, but no leader has decided. With the
+    /// id and the peer address of the leader that the answerer knows.
+    Undecided(Option<(u64, String)>),
+    /// The leader does not replace the node now, for this reason.
+    Refused(String),
+    /// The directory is no member and can never be one again, and the node may return with an empty one.
+    SetAside,
+    /// The node has been added as a learner.
+    Added,
+}
+
+/// A node that asks.
+#[derive(Clone, Debug)]
+pub struct Applicant {
+    id: u64,
+    dir_id: [u8; 16],
+    peers: PeerOptions,
+    election_timeout: ElectionTimeout,
+}
+
+impl Applicant {
+    /// Node `id`, with this data directory.
+    #[must_use]
+    pub fn new(id: u64, dir_id: [u8; 16], peers: PeerOptions, election_timeout: Duration) -> Self {
+        let timeout_ms = u32::try_from(election_timeout.as_millis()).unwrap_or(u32::MAX);
+        Self {
+            id,
+            dir_id,
+            peers,
+            election_timeout: ElectionTimeout::from_millis(timeout_ms),
+        }
+    }
+
+    /// Asks all listed nodes, and the leader if it is not listed. Returns the answer that says most.
+    pub async fn ask(&self, condition: Condition) -> Verdict {
+        let others = self.peers.list.iter().filter(|it| it.id != self.id);
+        let ask = |id, address| self.ask_one(id, address, condition);
+        let mut asked: Vec<_> = others.map(|it| (it.id, it.peer_address.clone())).collect();
+        let mut calls: FuturesUnordered<_> = (asked.iter().cloned())
+            .map(|(id, address)| ask(id, address))
+            .collect();
+        let mut best = Verdict::Unanswered;
+        while let Some(verdict) = calls.next().await {
+            match &verdict {
+                Verdict::Undecided(Some(leader)) if !asked.contains(leader) => {
+                    asked.push(leader.clone());
+                    calls.push(ask(leader.0, leader.1.clone()));
+                }
+                Verdict::Refused(_) | Verdict::SetAside | Verdict::Added => return verdict,
+                _ => {}
+            }
+            best = best.max(verdict);
+        }
+        best
+    }
+
+    /// Closes every connection to the peer port, so that no peer waits for a node that cannot run.
+    pub async fn turn_peers_away(&self) {
+        let incoming = self.peers.accept.as_ref().map(|it| it.incoming());
+        if let Some(Ok(mut incoming)) = incoming {
+            while let Some(stream) = incoming.next().await {
+                if stream.is_err() {
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+            }
+        }
+        std::future::pending().await
+    }
+
+    async fn ask_one(&self, to: u64, address: String, condition: Condition) -> Verdict {
+        let limit = |limit| self.election_timeout.scale(limit);
+        let asking = async {
+            let connecting = self.connect(to, &address);
+            let mut link = tokio::time::timeout(limit(CONNECT_MAX), connecting).await??;
+            send(&mut link, &condition).await?;
+            tokio::time::timeout(limit(ANSWER_MAX), receive(&mut link)).await?
+        };
+        match asking.await {
+            Ok(Verdict::Refused(reason)) => {
+                let shown = reason.chars().filter(|it| !it.is_control());
+                Verdict::Refused(shown.take(REASON_CHARS_MAX).collect())
+            }
+            Ok(verdict) => verdict,
+            Err(error) => {
+                tracing::debug!(node = to, "cannot ask for a repair: {error}");
+                Verdict::Unanswered
+            }
+        }
+    }
+
+    async fn connect(&self, to: u64, address: &str) -> io::Result<Link> {
+        let peers = &self.peers;
+        let secrets = Secrets {
+            current: &peers.secret,
+            previous: peers.belonging.previous_secret.as_deref(),
+        };
+        let announced = Announced {
+            level: FORMAT_LEVEL_MAX,
+            ..Announced::default()
+        };
+        let own = peers.list.iter().find(|it| it.id == self.id);
+        let info = NodeInfo {
+            dir_id: self.dir_id,
+            expected_dir_id: None,
+            confirmed: None,
+            cluster: peers.belonging.cluster(),
+            former_cluster: None,
+            rejoins: false,
+            named_at: None,
+            list: 0,
+            client_address: String::new(),
+            peer_address: own.map_or_else(String::new, |it| it.peer_address.clone()),
+            members_at: Vec::new(),
+            wall_ms: 0,
+            log_time: None,
+        };
+        let mut link = Link::new(peers.dial.dial(address).await?);
+        let (ids, own) = ((self.id, to), (announced, info));
+        handshake::call(&mut link, secrets, ids, Purpose::Repair, own).await?;
+        Ok(link)
+    }
+}
+
+/// A request that the leader's server must decide.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct RepairRequest {
+    /// The node that asks.
+    pub id: u64,
+    /// Where peers reach it.
+    pub peer_address: String,
+    /// Whether its directory belongs to this cluster. Otherwise it is empty.
+    pub has_joined: bool,
+    /// The directory of the member with that id, which has just failed to answer. `None` if there is no such member.
+    pub silent_dir_id: Option<[u8; 16]>,
+    done: oneshot::Sender<Verdict>,
+}
+
+impl RepairRequest {
+    /// Sends the answer, unless the node has given up.
+    pub fn answer(self, verdict: Verdict) {
+        drop(self.done.send(verdict));
+    }
+}
+
+/// The requests on their way to the server. Clones share them.
+#[derive(Clone, Debug)]
+pub(crate) struct RepairQueue {
+    sender: mpsc::Sender<RepairRequest>,
+    receiver: Arc<Mutex<mpsc::Receiver<RepairRequest>>>,
+}
+
+impl Default for RepairQueue {
+    fn default() -> Self {
+        let (sender, receiver) = mpsc::channel(QUEUED_COUNT_MAX);
+        let receiver = Arc::new(Mutex::new(receiver));
+        Self { sender, receiver }
+    }
+}
+
+impl RepairQueue {
+    pub(crate) async fn next(&self) -> RepairRequest {
+        let request = self.receiver.lock().await.recv().await;
+        request.expect("the queue has a sender itself")
+    }
+}
+
+/// Answers a request whose handshake has succeeded.
+pub(super) async fn answer(
+    local: &LocalNode,
+    raft: &OpenRaft,
+    mut link: Link,
+    caller: &Caller,
+) -> io::Result<()> {
+    let limit = local.election_timeout.scale(CONNECT_MAX);
+    let condition = tokio::time::timeout(limit, receive(&mut link)).await??;
+    let verdict = examine(local, raft, caller, condition).await;
+    send(&mut link, &verdict).await
+}
+
+async fn examine(
+    local: &LocalNode,
+    raft: &OpenRaft,
+    caller: &Caller,
+    condition: Condition,
+) -> Verdict {
+    let (stored, leader) = {
+        let metrics = raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        (metrics.membership_config.clone(), metrics.current_leader)
+    };
+    let (members, info) = (stored.membership(), &caller.info);
+    let Some(cluster) = local.options.belonging.cluster() else {
+        return Verdict::Unanswered;
+    };
+    if caller.to != local.id || stored.log_id().is_none() {
+        return Verdict::Unanswered;
+    }
+    let member = members.get_node(&caller.id);
+    if condition == Condition::Running && member.is_some_and(|it| it.dir_id == info.dir_id) {
+        return Verdict::Member;
+    }
+    if !raft.is_leader() {
+        let address = |id| Some((id, members.get_node(&id)?.address.clone()));
+        return Verdict::Undecided(leader.filter(|id| *id != caller.id).and_then(address));
+    }
+    if let Some(theirs) = info.cluster.filter(|theirs| *theirs != cluster) {
+        return Verdict::Refused(format!(
+            "this directory belongs to cluster {theirs}, and the leader to cluster {cluster}; \
+             if its data is not needed, start this node with --rejoin"
+        ));
+    }
+    if let Some(reason) = obstacle(local, caller, member, condition).await {
+        return Verdict::Refused(reason);
+    }
+    let (done, verdict) = oneshot::channel();
+    let request = RepairRequest {
+        id: caller.id,
+        peer_address: info.peer_address.clone(),
+        has_joined: info.cluster.is_some(),
+        silent_dir_id: member.map(|it| it.dir_id),
+        done,
+    };
+    drop(local.repair_queue.sender.try_send(request));
+    verdict.await.unwrap_or(Verdict::Undecided(None))
+}
+
+/// Checks that the member does not answer, and that the caller could take its place.
+async fn obstacle(
+    local: &LocalNode,
+    caller: &Caller,
+    member: Option<&Node>,
+    condition: Condition,
+) -> Option<String> {
+    let (id, address) = (caller.id, &caller.info.peer_address);
+    if let Some(member) = member
+        && !Regression::RepairDisplacesMember.is_enabled()
+        && (id == local.id
+            || probe::call(local, id, member).await.is_ok()
+            || local.starting_peers.contains(id))
+    {
+        return Some(format!(
+            "node {id} still answers at {}; stop this process, or give it another `node-id`",
+            member.address
+        ));
+    }
+    if condition == Condition::Unusable {
+        return None;
+    }
+    let reason = match local.connect(id, address, None, Purpose::Probe).await {
+        Ok((_, found)) if found.dir_id == caller.info.dir_id => return None,
+        Ok(_) => "another process answers there".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    Some(format!(
+        "the leader cannot reach this node at {address} ({reason}); check its entry in `cluster`"
+    ))
+}
+
+async fn send(link: &mut Link, message: &impl Serialize) -> io::Result<()> {
+    let text = serde_json::to_vec(message).map_err(io::Error::other)?;
+    link.push(kind::REPAIR, 0, |out| out.put_slice(&text))?;
+    link.flush().await
+}
+
+async fn receive<T: DeserializeOwned>(link: &mut Link) -> io::Result<T> {
+    let frame = link.next().await?;
+    if frame.kind != kind::REPAIR {
+        return Err(malformed(format!("got frame kind {}", frame.kind)));
+    }
+    serde_json::from_slice(&frame.body).map_err(|error| malformed(error.to_string()))
+}

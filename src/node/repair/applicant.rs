@@ -1,0 +1,142 @@
+//! A running node's side of a self-repair. It asks while it is no member or hears no leader, and
+//! touches its files only on the leader's word.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use holdfast_raft::{Applicant, Condition, ImportExpectation, RaftError, Verdict};
+use holdfast_wal::mutants::Regression;
+use tracing::{error, info, warn};
+
+use super::RESTART_CODE;
+use crate::node::core::{Core, Shared};
+use crate::node::files;
+use crate::platform::thread;
+use crate::raft_group::replication::{Phase, ReplicationError};
+use crate::storage::marker::Marker;
+use crate::storage::set_aside;
+
+/// The pause between two requests.
+pub(crate) const ASK_INTERVAL: Duration = Duration::from_millis(500);
+/// A member that hears no leader for this long asks whether it still is one.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// How many different answers are remembered as logged.
+const LOGGED_COUNT_MAX: usize = 16;
+
+/// Logs each answer once, although a node asks again and again.
+#[derive(Debug, Default)]
+pub(crate) struct Answers(Vec<String>);
+
+impl Answers {
+    pub(crate) fn log(&mut self, verdict: &Verdict) {
+        let text = match verdict {
+            Verdict::Undecided(_) => {
+                "this node has asked to be replaced; that needs a leader, and a majority of the voters without it"
+                    .to_owned()
+            }
+            Verdict::Refused(reason) => format!("this node is not repaired: {reason}"),
+            Verdict::SetAside => {
+                "the cluster has removed this node; it sets its files aside and starts again"
+                    .to_owned()
+            }
+            Verdict::Added => "the cluster has added this node, and sends it the data".to_owned(),
+            _ => return,
+        };
+        if !self.0.contains(&text) {
+            warn!("{text}");
+            self.0.truncate(LOGGED_COUNT_MAX - 1);
+            self.0.insert(0, text);
+        }
+    }
+}
+
+/// Runs until the process exits.
+pub(crate) async fn run(shared: Shared, applicant: Applicant) {
+    let dir = shared.borrow().config.dir.clone();
+    let (mut answers, mut has_marker, mut may_have_old_files) = (Answers::default(), false, true);
+    let cluster_id = || shared.borrow().group.replication().owner().cluster_id;
+    loop {
+        tokio::time::sleep(ASK_INTERVAL).await;
+        if may_have_old_files && is_promoted(&shared.borrow()) {
+            may_have_old_files = false;
+            delete_old_files(dir.clone(), cluster_id()).await;
+        }
+        if !must_ask(&shared.borrow()) {
+            continue;
+        }
+        let verdict = applicant.ask(Condition::Running).await;
+        answers.log(&verdict);
+        if verdict == Verdict::SetAside {
+            return restart_after(&shared, set_aside::order).await;
+        }
+        let is_empty = cluster_id().is_none();
+        if verdict > Verdict::Member && is_empty && !std::mem::replace(&mut has_marker, true) {
+            note_cluster(&shared, dir.clone()).await;
+        }
+    }
+}
+
+/// Handles the failure of a node that lacks entries which it has acknowledged. Its next start asks
+/// for a repair in place of opening the log.
+pub(crate) async fn on_failure(shared: &Shared, error: &ReplicationError) {
+    let is_outdated = matches!(error, ReplicationError::Raft(RaftError::Forgotten { .. }));
+    if is_outdated && super::is_applicant(&shared.borrow().config) {
+        restart_after(shared, |dir| Marker::OUTDATED.set(dir)).await;
+    }
+}
+
+async fn restart_after(shared: &Shared, prepare: fn(&Path) -> io::Result<()>) {
+    let dir = shared.borrow().config.dir.clone();
+    let code = match files::run(shared, move || prepare(&dir)).await {
+        Ok(()) => RESTART_CODE,
+        Err(error) => {
+            error!(%error, "ALARM: cannot prepare the data directory for its repair");
+            1
+        }
+    };
+    let process = &mut shared.borrow_mut().process;
+    process.request_shutdown(code, "self-repair");
+}
+
+fn must_ask(core: &Core) -> bool {
+    let raft = core.group.raft();
+    let is_lost = core.group.phase() != Phase::Leading
+        && raft.leader_silence() > raft.scale_timeout(SILENCE_MAX);
+    is_lost || !raft.membership().nodes.contains_key(&raft.id())
+}
+
+/// Whether this directory's vote is committed, and this node has the data up to there.
+fn is_promoted(core: &Core) -> bool {
+    let (raft, replication) = (core.group.raft(), core.group.replication());
+    let applied = replication.applied_index();
+    let Some(members) = applied.and_then(|index| raft.membership_at(index)) else {
+        return false;
+    };
+    let own = members.nodes.get(&raft.id());
+    own.is_some_and(|it| it.dir_id == replication.owner().log_id)
+        && members.voters.iter().all(|it| it.contains(&raft.id()))
+}
+
+async fn delete_old_files(dir: PathBuf, cluster_id: Option<[u8; 16]>) {
+    let deleting = thread::run("self-repair", move || {
+        set_aside::delete_replaced(&dir, cluster_id)
+    });
+    match deleting.await.flatten() {
+        Ok(0) => {}
+        Ok(_) => info!("this node votes again, and has deleted the files that it had set aside"),
+        Err(error) => warn!(%error, "cannot delete the files that this node had set aside"),
+    }
+}
+
+/// The cluster has data, so this node must never help to form an empty one in its place.
+async fn note_cluster(shared: &Shared, dir: PathBuf) {
+    if Regression::ReplacementFoundsCluster.is_enabled() {
+        return;
+    }
+    let import = shared.borrow().group.initial_import().clone();
+    import.set_expectation(ImportExpectation::Expected);
+    if let Err(error) = files::run(shared, move || Marker::REPLACEMENT.set(&dir)).await {
+        warn!(%error, "cannot record that this node has found its cluster");
+    }
+}

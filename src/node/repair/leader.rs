@@ -1,0 +1,290 @@
+//! The leader's side of a self-repair: it records the repair, removes the member, adds the empty node,
+//! and promotes it. Each step follows from the record and the membership alone, so any later leader
+//! can take the next one.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use holdfast_engine::level::FormatLevel;
+use holdfast_engine::repairs::{self, Repair, Role, Stage};
+use holdfast_raft::{Change, ChangeError, RepairRequest, Verdict};
+use holdfast_wal::mutants::Regression;
+use tracing::{debug, error};
+
+use super::rules::{self, Case, Objection};
+use crate::node::core::{Core, Shared};
+use crate::node::exec::completion;
+use crate::node::tasks::admin::change;
+use crate::platform::clock;
+use crate::raft_group::peer_options::is_responsive;
+
+/// How long a member must have been silent, so that a mere restart does not cost it its place.
+const SILENCE_MIN: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// The answer that makes a node ask again.
+const LATER: Verdict = Verdict::Undecided(None);
+
+/// What the task remembers between its steps.
+#[derive(Debug, Default)]
+struct Memory {
+    /// This node's term as the leader, and when it got the first request in it.
+    asked_since: Option<(u64, Instant)>,
+    /// The commit index at the previous step. Under load a follower always lacks the newest entries.
+    committed_index: Option<u64>,
+}
+
+/// Takes one step at a time, until the process exits.
+pub(crate) async fn run(shared: Shared) {
+    let raft = shared.borrow().group.raft().clone();
+    let due = Rc::clone(&shared.borrow().process.topology().repair_work.due);
+    let mut memory = Memory::default();
+    loop {
+        tokio::select! {
+            biased;
+            request = raft.repair_request() => {
+                let (Ok(verdict) | Err(verdict)) = decide(&shared, &request, &mut memory).await;
+                request.answer(verdict);
+            }
+            () = due.notified() => {
+                remove_named(&shared).await;
+                invite(&mut shared.borrow_mut());
+                complete(&shared, &mut memory).await;
+            }
+        }
+    }
+}
+
+async fn decide(
+    shared: &Shared,
+    request: &RepairRequest,
+    memory: &mut Memory,
+) -> Result<Verdict, Verdict> {
+    let (id, raft) = (request.id, shared.borrow().group.raft().clone());
+    check_leader(&shared.borrow())?;
+    if raft.membership().voters.len() > 1 {
+        // Every change first completes the one that a former leader left behind. This one does no more.
+        step(shared, Change::Promote { id: raft.id() }).await?;
+        return Err(LATER);
+    }
+    let member = silent_member(&shared.borrow(), request, memory)?;
+    let repair = admit(&mut shared.borrow_mut(), id, member)?;
+    // This also commits the membership that the verdict rests on, and proves that a majority of all
+    // voters answers without the node.
+    commit(shared, repair).await.ok_or(LATER)?;
+    check_leader(&shared.borrow())?;
+    if silent_member(&shared.borrow(), request, memory)?.is_some() {
+        step(shared, Change::Remove { id }).await?;
+    }
+    if request.has_joined {
+        return Ok(Verdict::SetAside);
+    }
+    let peer_address = request.peer_address.clone();
+    step(shared, Change::Add { id, peer_address }).await?;
+    Ok(Verdict::Added)
+}
+
+fn check_leader(core: &Core) -> Result<(), Verdict> {
+    let (group, by_hand) = (&core.group, "follow the runbook \"Dead node\"");
+    let reason = if !may_log(core) || group.raft().is_changing() || super::must_invite(core) {
+        return Err(LATER);
+    } else if !core.config.repairs_itself {
+        format!("`holdfast-self-repair` is off on the leader; {by_hand}")
+    } else if group.keyspace().format_level() < FormatLevel::SIX {
+        format!("self-repair needs format level 6, which RAFT UPGRADE sets; {by_hand}")
+    } else if group.replication().is_quorum_out_of_space() {
+        "the other nodes' disks are full".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(Verdict::Refused(reason))
+}
+
+fn may_log(core: &Core) -> bool {
+    core.group.may_log_control() && core.group.replication().may_serve()
+}
+
+/// The member that the request would displace, if there is one.
+fn silent_member(
+    core: &Core,
+    request: &RepairRequest,
+    memory: &mut Memory,
+) -> Result<Option<(u128, Role)>, Verdict> {
+    let raft = core.group.raft();
+    let dir_id = raft.membership().nodes.get(&request.id).map(|it| it.dir_id);
+    if dir_id != request.silent_dir_id {
+        return Err(LATER);
+    }
+    let Some(dir_id) = dir_id else {
+        return Ok(None);
+    };
+    let status = raft.status();
+    memory.asked_since.take_if(|(term, _)| *term != status.term);
+    let first = (status.term, clock::now());
+    let (_, asked_since) = *memory.asked_since.get_or_insert(first);
+    let peer = status.peers.iter().find(|it| it.id == request.id);
+    let silence = peer.ok_or(LATER)?.silence;
+    if silence.unwrap_or_else(|| clock::elapsed(asked_since)) < raft.scale_timeout(SILENCE_MIN)
+        && !Regression::RepairDisplacesMember.is_enabled()
+    {
+        return Err(LATER);
+    }
+    let role = match status.voters.contains(&request.id) {
+        true => Role::Voter,
+        false => Role::Learner,
+    };
+    Ok(Some((u128::from_be_bytes(dir_id), role)))
+}
+
+/// Applies the rules, and reports what is new.
+fn admit(core: &mut Core, id: u64, member: Option<(u128, Role)>) -> Result<Repair, Verdict> {
+    core.group.update_time();
+    let (keyspace, per_day_max) = (core.group.keyspace(), core.config.repairs_per_day_max);
+    let case = Case {
+        id,
+        member,
+        now_ms: keyspace.now_ms(),
+        per_day_max,
+    };
+    let known = keyspace.repairs.get(&id).cloned();
+    let reason = match rules::admit(&keyspace.repairs, case) {
+        Ok(repair) => {
+            if known.as_ref() != Some(&repair) {
+                let text = format!("node {id} has no usable data, and is being replaced");
+                core.process.topology_mut().journal.warn(text);
+            }
+            return Ok(repair);
+        }
+        Err(Objection::NoMember) => format!(
+            "node {id} is not a member; to make it one, run RAFT ADD while it has an empty directory"
+        ),
+        Err(Objection::Other(other)) => {
+            format!("node {other} is repaired first; if it is gone, run RAFT REMOVE {other}")
+        }
+        Err(Objection::TooOften(repair)) => {
+            let text = format!(
+                "node {id} needs a repair, but has reached `holdfast-self-repairs-per-day` \
+                 ({per_day_max}); replace its disk, and follow the runbook \"Dead node\""
+            );
+            if known.is_none_or(|it| it.stage != Stage::Halted) {
+                error!("ALARM: {text}");
+                core.process.topology_mut().journal.keep_warning(&text);
+                log(core, repair);
+            }
+            text
+        }
+    };
+    Err(Verdict::Refused(reason))
+}
+
+async fn step(shared: &Shared, step: Change) -> Result<(), Verdict> {
+    change(shared, step.clone()).await.map_err(|error| {
+        debug!(?step, %error, "a step of a self-repair failed");
+        match error {
+            ChangeError::NotLeader | ChangeError::Unknown => LATER,
+            error => Verdict::Refused(error.to_string()),
+        }
+    })
+}
+
+/// Carries out RAFT REMOVE for nodes with an open repair. That ends first, or the node would return.
+async fn remove_named(shared: &Shared) {
+    let take =
+        |core: &mut Core| std::mem::take(&mut core.process.topology_mut().repair_work.removals);
+    let removals = take(&mut shared.borrow_mut());
+    for (id, session) in removals {
+        let ended = ended(&shared.borrow(), id);
+        let outcome = match commit(shared, ended).await {
+            None => Err(ChangeError::NotLeader),
+            Some(()) => match change(shared, Change::Remove { id }).await {
+                Err(ChangeError::NoMember(_)) => Ok(()),
+                outcome => outcome,
+            },
+        };
+        let core = shared.borrow();
+        core.group.leadership().report(Some(session), outcome);
+    }
+}
+
+/// After `--force-new-cluster`, lets the other listed nodes return as voters.
+fn invite(core: &mut Core) {
+    if !super::must_invite(core) || !may_log(core) {
+        return;
+    }
+    core.process.topology_mut().repair_work.has_invited = true;
+    if core.group.keyspace().format_level() < FormatLevel::SIX {
+        return;
+    }
+    let (own, listed) = (core.group.raft().id(), core.config.cluster.clone());
+    let recorded = core.group.keyspace().repairs.keys().copied();
+    let ids: BTreeSet<u64> = recorded.chain(listed.iter().copied()).collect();
+    for id in ids {
+        let mut repair = ended(core, id);
+        if id != own && listed.contains(&id) {
+            (repair.stage, repair.role) = (Stage::Awaited, Role::Voter);
+        }
+        log(core, repair);
+    }
+}
+
+/// Promotes the nodes that have caught up, and ends the repairs of those that need no more. That
+/// includes a member whose own directory is back before its removal.
+async fn complete(shared: &Shared, memory: &mut Memory) {
+    let raft = shared.borrow().group.raft().clone();
+    let status = raft.status();
+    let goal = std::mem::replace(&mut memory.committed_index, status.committed_index);
+    let peers = status.peers.iter();
+    let ready =
+        peers.filter(|it| is_responsive(&raft, it) && it.matched_index >= goal.max(Some(0)));
+    for id in ready.map(|it| it.id).chain([status.id]) {
+        let is_due = |core: &Core| super::is_open(core, id) && may_log(core) && !raft.is_changing();
+        if !is_due(&shared.borrow()) {
+            continue;
+        }
+        let repair = ended(&shared.borrow(), id);
+        if repair.role == Role::Voter && step(shared, Change::Promote { id }).await.is_err() {
+            continue;
+        }
+        let core = &mut *shared.borrow_mut();
+        if may_log(core) {
+            log(core, repair);
+            let text = format!("node {id} is a full member again");
+            core.process.topology_mut().journal.info(text);
+        }
+    }
+}
+
+fn ended(core: &Core, id: u64) -> Repair {
+    let known = core.group.keyspace().repairs.get(&id).cloned();
+    let mut repair = known.unwrap_or_else(|| Repair::of(id));
+    repair.stage = Stage::Ended;
+    repair
+}
+
+/// Logs a record, and waits for its commit. `None` if this node stops leading first.
+async fn commit(shared: &Shared, repair: Repair) -> Option<()> {
+    let term = shared.borrow().group.leading_term()?;
+    let mut progress = Err(repair);
+    loop {
+        {
+            let core = &mut *shared.borrow_mut();
+            core.group.leading_term().filter(|it| *it == term)?;
+            progress = match progress {
+                Ok(seq) if core.group.committed() >= seq => return Some(()),
+                Err(repair) if may_log(core) => Ok(log(core, repair)),
+                waiting => waiting,
+            };
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns the batch that has the record.
+fn log(core: &mut Core, repair: Repair) -> u64 {
+    let engine = core.group.engine();
+    repairs::log(engine.keyspace, engine.effects, repair);
+    let seq = core.group.keyspace().dirty.need_of_all();
+    completion::propagate(core);
+    seq
+}

@@ -1,0 +1,67 @@
+//! The folders to which `--rejoin` and a self-repair move a node's files. Only those of a self-repair
+//! are ever deleted, and a marker inside tells them apart.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use holdfast_wal::durable::sync_directory;
+
+use crate::storage::identity::{Identity, SET_ASIDE_PREFIX};
+use crate::storage::marker::Marker;
+
+/// Where the files are collected. It gets its final name when the move is complete.
+pub(crate) fn staging_folder(dir: &Path) -> PathBuf {
+    dir.join(format!("{SET_ASIDE_PREFIX}unfinished"))
+}
+
+/// Makes the next start set the files aside. The cluster must have removed this directory.
+pub(crate) fn order(dir: &Path) -> io::Result<()> {
+    let staging = staging_folder(dir);
+    holdfast_wal::create_directory(&staging)?;
+    Marker::REPLACED.set(&staging)
+}
+
+/// Whether a start has yet to carry out an [`order`], or to finish that.
+pub(crate) fn is_ordered(dir: &Path) -> bool {
+    Marker::REPLACED.is_set(&staging_folder(dir))
+}
+
+/// Deletes what self-repairs in this cluster have set aside. Returns the number of folders.
+///
+/// Those of a former cluster may be newer than the backup or the survivor that this one began with.
+pub(crate) fn delete_replaced(dir: &Path, cluster_id: Option<[u8; 16]>) -> io::Result<usize> {
+    let mut count = 0;
+    for entry in dir.read_dir()? {
+        let entry = entry?;
+        let (name, folder) = (entry.file_name(), entry.path());
+        let is_set_aside = name.to_string_lossy().starts_with(SET_ASIDE_PREFIX)
+            && entry.file_type()?.is_dir()
+            && folder != staging_folder(dir);
+        // An interrupted deletion may have taken the identity.
+        let is_own = |found: Option<Identity>| found.is_none_or(|it| it.cluster_id == cluster_id);
+        if is_set_aside
+            && Marker::REPLACED.is_set(&folder)
+            && Identity::load(&folder, None).is_ok_and(is_own)
+        {
+            delete(&folder)?;
+            sync_directory(dir)?;
+            count += 1;
+        }
+    }
+    Ok(count)
+}
+
+/// The marker goes last, so that a later attempt finishes an interrupted one.
+fn delete(folder: &Path) -> io::Result<()> {
+    for entry in folder.read_dir()? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            fs::remove_dir_all(entry.path())?;
+        } else if entry.path() != Marker::REPLACED.path(folder) {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    sync_directory(folder)?;
+    fs::remove_dir_all(folder)
+}

@@ -1,0 +1,155 @@
+//! The scenarios in which a node asks for a repair, and must not get it.
+
+use super::*;
+
+/// Longer than a repair takes.
+const WATCH_MS: u64 = 9000;
+
+impl World {
+    pub(super) fn twin_asks(&mut self, member: u64) {
+        let (twin, dir_id) = (FOUNDERS_COUNT + 1, self.machines[&member].dir_id());
+        self.watch(WATCH_MS, |_| None);
+        self.machine(twin).twin_of = Some(member);
+        self.restart_on(twin, Disk::empty());
+        let is_displaced = |world: &Self| {
+            let is_displaced = world.observer.dir_id_of(member) != Some(dir_id);
+            is_displaced.then_some("a member that answers is displaced")
+        };
+        self.watch(WATCH_MS, is_displaced);
+        // A restart does not cost the member its place either.
+        self.stop(member, Parting::Process);
+        self.watch(2000, is_displaced);
+        self.restart(member);
+        self.watch(WATCH_MS, is_displaced);
+        self.machine(twin).twin_of = None;
+        self.restart_on(twin, Disk::empty());
+    }
+
+    pub(super) fn removed_node_asks(&mut self, node: u64, late_ms: u64) {
+        self.remove_on_purpose(node);
+        self.watch(WATCH_MS, |_| None);
+        self.restart_on(node, Disk::empty());
+        self.watch(WATCH_MS, |_| None);
+
+        self.repairs.wanted.insert(node);
+        self.order(0, &format!("RAFT ADD {node} {}:1", address_of(node)));
+        self.order(0, &format!("RAFT PROMOTE {node}"));
+        self.restart_on(node, Disk::empty());
+        self.await_checked("repair", |world| world.repair_step().1 == [node]);
+        self.pass(late_ms % 100);
+        self.remove_on_purpose(node);
+        self.restart_leader();
+        self.watch(WATCH_MS, |_| None);
+    }
+
+    fn remove_on_purpose(&mut self, node: u64) {
+        self.order(0, &format!("RAFT REMOVE {node}"));
+        self.repairs.wanted.remove(&node);
+    }
+
+    pub(super) fn all_disks_fail(&mut self, leader: u64, late_ms: u64) {
+        let survivor = (leader + late_ms) % FOUNDERS_COUNT + 1;
+        let lost: Vec<u64> = (1..=FOUNDERS_COUNT).filter(|it| *it != survivor).collect();
+        self.stop(lost[0], Parting::Machine);
+        let mut disks = vec![(lost[0], self.machines[&lost[0]].copy_disk())];
+        self.machine(lost[0]).damage();
+        disks.push((lost[1], self.restart_on(lost[1], Disk::empty())));
+        self.restart(lost[0]);
+        self.pass(1000);
+        let serves = |world: &Self| world.leader_of(0).map(|_| "a minority serves");
+        self.watch(WATCH_MS, serves);
+        self.restart_on(lost[0], Disk::empty());
+        self.watch(WATCH_MS, serves);
+
+        // Now only the two empty directories know that there was a cluster.
+        self.observer.is_blind = true;
+        for &node in &lost {
+            self.stop(node, Parting::Machine);
+        }
+        disks.push((survivor, self.restart_on(survivor, Disk::empty())));
+        lost.iter().for_each(|node| self.restart(*node));
+        self.watch(WATCH_MS, |world| {
+            let leader = world.machines[&world.leader_of(0)?].core()?;
+            (!leader.awaits_import()).then_some("an empty database serves")
+        });
+        for node in self.nodes() {
+            self.stop(node, Parting::Machine);
+        }
+        self.observer.is_blind = false;
+        for (node, disk) in disks {
+            self.restart_on(node, disk);
+        }
+    }
+
+    pub(super) fn disk_keeps_failing(&mut self, leader: u64, node: u64) {
+        self.stop(node, Parting::Process);
+        let (older, dir_id) = (
+            self.machines[&node].copy_disk(),
+            self.machines[&node].dir_id(),
+        );
+        self.restart(node);
+        self.write(0, leader, "newer than the copy");
+        self.pass(1000);
+        self.await_checked("catching up", Self::are_together);
+        self.pass(500);
+        self.restart_on(node, older);
+        self.await_checked("outdated node", |it| it.machines[&node].is_waiting());
+        self.await_checked("new directory", |it| it.machines[&node].dir_id() != dir_id);
+        self.await_whole();
+        self.restart_leader();
+        self.restart_on(node, Disk::empty());
+        self.await_whole();
+
+        // The count outlasts a snapshot, and a restart of all nodes.
+        self.nodes()
+            .into_iter()
+            .for_each(|it| self.request_save(it));
+        self.pass(1000);
+        for other in self.nodes() {
+            self.stop(other, Parting::Machine);
+            self.restart(other);
+        }
+        let last = self.restart_on(node, Disk::empty());
+        let halted_at = |world: &Self, nodes: &[u64]| {
+            let others = (1..=FOUNDERS_COUNT).filter(|it| *it != node);
+            let mut cores = others.map(|it| world.machines[&it].core());
+            cores.all(|core| core.is_some_and(|it| it.repairs_at(Stage::Halted) == nodes))
+        };
+        self.await_checked("alarm", |world| halted_at(world, &[node]));
+        let dir_id = self.observer.dir_id_of(node);
+        self.restart_leader();
+        self.watch(WATCH_MS, |world| {
+            (world.observer.dir_id_of(node) != dir_id).then_some("the rate limit is exceeded")
+        });
+        self.restart_on(node, last);
+        self.await_checked("end of the alarm", |world| halted_at(world, &[]));
+    }
+
+    /// Returns the disk that the node had.
+    fn restart_on(&mut self, node: u64, disk: Disk) -> Disk {
+        self.stop(node, Parting::Machine);
+        let taken = self.machine(node).swap_disk(disk);
+        self.restart(node);
+        taken
+    }
+
+    fn restart_leader(&mut self) {
+        self.await_checked("leader", |world| world.leader_of(0).is_some());
+        if let Some(leader) = self.leader_of(0) {
+            self.stop(leader, Parting::Machine);
+            self.restart(leader);
+        }
+        self.await_checked("leader", |world| world.leader_of(0).is_some());
+    }
+
+    /// Lets time pass, in which `violation` must find nothing.
+    fn watch(&mut self, time_ms: u64, violation: impl Fn(&Self) -> Option<&'static str>) {
+        let until_ms = self.now_ms + time_ms;
+        while self.now_ms < until_ms && self.is_well() {
+            self.checked_tick();
+            if let Some(what) = violation(self) {
+                self.observer.oracle.violated(what.to_owned());
+            }
+        }
+    }
+}
