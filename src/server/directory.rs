@@ -51,6 +51,12 @@ impl Claim {
         if let Some((path, source)) = newer::find(&config.dir, &config.dump_file) {
             return Err(IdentityError::Newer { path, source }.into());
         }
+        // Before any marker changes. `--rejoin` may get past an identity that is merely damaged.
+        if let Err(error @ IdentityError::OtherNode { .. }) =
+            Identity::load(&config.dir, config.node_id)
+        {
+            return Err(error.into());
+        }
         rejoin::continue_repair(config)?;
         let flags = GivenFlags::disarm(config);
         data_source::check_member(config)?;

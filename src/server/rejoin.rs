@@ -23,12 +23,11 @@ use crate::storage::set_aside::{is_ordered, staging_folder};
 /// Sets the node's files aside, unless the previous start did so.
 ///
 /// # Errors
-/// The directory belongs to another node or server, or a file cannot be moved.
+/// The directory belongs to another server, or a file cannot be moved.
 pub(super) fn run(config: &Config) -> Result<(), ServerError> {
     let dir = &config.dir;
     let is_resumed = staging_folder(dir).exists();
     match Identity::load(dir, config.node_id) {
-        Err(error @ IdentityError::OtherNode { .. }) => return Err(error.into()),
         // The node may be a member again. If the option were left in the service files of a quorum,
         // a restart would lose all data.
         Ok(Some(_)) if Marker::REJOINED.is_set(dir) && !is_resumed => {
@@ -62,13 +61,12 @@ pub(super) fn run(config: &Config) -> Result<(), ServerError> {
 /// Sets the node's files aside if a self-repair has removed them from the cluster.
 ///
 /// # Errors
-/// The directory belongs to another node, or a file cannot be moved.
+/// A file cannot be moved.
 pub(super) fn continue_repair(config: &Config) -> Result<(), ServerError> {
     let dir = &config.dir;
     if !is_ordered(dir) {
         return Ok(());
     }
-    Identity::load(dir, config.node_id)?;
     let marked = Marker::REPLACEMENT.set(dir);
     marked.map_err(ServerError::Directory)?;
     let aside = set_aside(dir, &files_to_move(config)?)?;

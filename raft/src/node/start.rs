@@ -184,7 +184,6 @@ pub(crate) fn prepare(
     let proposals = Proposals::new(queue.clone());
     let outbox = Outbox::new(store.clone(), Arc::clone(&proposals));
     let (control, receiver) = mpsc::unbounded_channel();
-    let quorum_followers = leadership.quorum_followers.clone();
     let parts = Parts {
         change_lock: Arc::default(),
         local: local_node_of(&options, election_timeout, &store, &queue)?,
@@ -204,7 +203,7 @@ pub(crate) fn prepare(
         delivered,
         proposals,
         outbox,
-        quorum_followers,
+        quorum_followers: parts.leadership.quorum_followers.clone(),
         announced_commit: parts.leadership.announced_commit.clone(),
         peer_disks: parts.leadership.peer_disks.clone(),
         starting_peers: parts.shared(|local| &local.starting_peers),

@@ -272,7 +272,7 @@ impl Machine {
         }
         let started = self.try_start(now_ms);
         self.name_disk();
-        match started.map_err(|error| error.downcast()) {
+        match started.map_err(<dyn Error>::downcast::<server::Waiting>) {
             Err(Ok(waiting)) => {
                 self.waiter = Some(Waiter::new(waiting, now_ms));
                 self.network.listen(self.id);
@@ -399,6 +399,8 @@ impl Machine {
         if let Some(waiter) = self.waiter.take() {
             self.network.part(self.id, parting);
             drop(waiter);
+            // Its failed start has locked the log.
+            self.disk = self.disk.after_crash(Crash::KeepsAll);
         }
         let Some(process) = self.process.take() else {
             return;

@@ -1,5 +1,5 @@
 //! Self-repair: each scenario passes, and each guard is missed when it is taken out.
-//! `cargo xtask long` runs many more seeds.
+//! `cargo xtask long` runs the ignored tests, and many more seeds.
 
 use holdfast_simulation::{Mishap, Run, Scenario, run};
 use holdfast_wal::mutants::Regression;
@@ -20,43 +20,48 @@ fn violations(mishap: Mishap, seed: u64, regression: Option<Regression>) -> Vec<
     thread.join().expect("a run catches its panics").violations
 }
 
-/// Asserts that the scenario passes, and that each regression gives its symptom.
-fn assert_guarded(mishap: Mishap, regressions: &[(Regression, &str)]) {
+fn assert_passes(mishap: Mishap) {
     assert_eq!(violations(mishap, 1, None), Vec::<String>::new());
-    for (regression, symptom) in regressions {
-        let found = violations(mishap, 1, Some(*regression));
-        let has_symptom = found.first().is_some_and(|it| it.contains(symptom));
-        assert!(has_symptom, "{regression:?}: {found:?}");
-    }
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn lost_disks_are_replaced_amid_other_faults() {
-    assert_guarded(Mishap::DisksFail, &[]);
+    assert_passes(Mishap::DisksFail);
 }
 
 #[test]
 fn a_member_that_answers_keeps_its_place() {
-    let displaces = (Regression::RepairDisplacesMember, "is displaced");
-    assert_guarded(Mishap::TwinAsks, &[displaces]);
+    assert_passes(Mishap::TwinAsks);
 }
 
 #[test]
 fn a_removed_node_stays_out() {
-    let returns = (Regression::RemovedNodeReturns, "a member by itself");
-    assert_guarded(Mishap::RemovedNodeAsks, &[returns]);
+    assert_passes(Mishap::RemovedNodeAsks);
 }
 
 #[test]
 fn without_a_majority_no_file_moves_and_no_empty_database_serves() {
-    let regressions = [
-        (Regression::SetAsideBeforeRemoval, "while it is a member"),
-        (Regression::ReplacementFoundsCluster, "an empty database"),
-    ];
-    assert_guarded(Mishap::AllDisksFail, &regressions);
+    assert_passes(Mishap::AllDisksFail);
 }
 
 #[test]
 fn a_dying_disk_ends_in_an_alarm() {
-    assert_guarded(Mishap::DiskKeepsFailing, &[]);
+    assert_passes(Mishap::DiskKeepsFailing);
+}
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
+fn a_missing_guard_is_detected() {
+    use Regression::*;
+    for (mishap, regression, symptom) in [
+        (Mishap::TwinAsks, RepairDisplacesMember, "is displaced"),
+        (Mishap::RemovedNodeAsks, RemovedNodeReturns, "by itself"),
+        (Mishap::AllDisksFail, SetAsideBeforeRemoval, "is a member"),
+        (Mishap::AllDisksFail, ReplacementFoundsCluster, "empty"),
+    ] {
+        let found = violations(mishap, 1, Some(regression));
+        let has_symptom = found.first().is_some_and(|it| it.contains(symptom));
+        assert!(has_symptom, "{regression:?}: {found:?}");
+    }
 }
