@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::path::Path;
+use std::time::Duration;
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use tempfile::TempDir;
@@ -50,8 +51,14 @@ impl Authority {
 
     /// Like [`Self::sign`], for a certificate that expires when this year begins.
     pub(crate) fn sign_until(&self, name: &str, year: i32) -> Signed {
+        self.sign_between(name, Duration::ZERO, year)
+    }
+
+    /// It becomes valid at `start`, since the Unix epoch.
+    pub(crate) fn sign_between(&self, name: &str, start: Duration, year: i32) -> Signed {
         let key = KeyPair::generate().expect("a key");
         let mut parameters = CertificateParams::new([name.to_owned()]).expect("a name");
+        parameters.not_before = rcgen::date_time_ymd(1970, 1, 1) + start;
         parameters.not_after = rcgen::date_time_ymd(year, 1, 1);
         parameters.serial_number = Some(SERIAL.to_vec().into());
         let certificate = parameters.signed_by(&key, &self.issuer);

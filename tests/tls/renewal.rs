@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
+use std::time::{Duration, UNIX_EPOCH};
 
 use tempfile::TempDir;
 
@@ -67,8 +68,13 @@ fn sighup_reloads_the_certificates_unless_they_are_unusable() {
         certificate: new.sign("node").certificate,
         key: new.sign("node").key,
     };
+    let starting_in = |seconds| {
+        let now = UNIX_EPOCH.elapsed().expect("a time");
+        new.sign_between("node", now + Duration::from_secs(seconds), 3000)
+    };
     for (signed, reason) in [
         (mismatched, "does not match the key"),
+        (starting_in(86_400), "is not valid yet"),
         (new.sign_until("node", 2001), "has expired"),
     ] {
         secret.swap(&signed, &new);
@@ -77,7 +83,8 @@ fn sighup_reloads_the_certificates_unless_they_are_unusable() {
         eventually(reason, || node.log().lines().any(says_why));
         assert!(is_served(&node, &old));
     }
-    secret.swap(&new.sign("node"), &new);
+    // One signal is enough, even if it comes too early.
+    secret.swap(&starting_in(2), &new);
     node.hang_up();
     eventually("the reload", || node.log().contains(RELOADED));
     assert!(is_served(&node, &new) && !is_served(&node, &old));

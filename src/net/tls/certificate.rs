@@ -90,6 +90,11 @@ impl Certificate {
         self.fields().validity().not_after.to_unix_duration()
     }
 
+    /// When it becomes valid, since the Unix epoch.
+    pub(super) fn start(&self) -> Duration {
+        self.fields().validity().not_before.to_unix_duration()
+    }
+
     /// Its serial number in hexadecimal, as OpenSSL prints it.
     pub(super) fn serial(&self) -> String {
         let bytes = match self.fields().serial_number().as_bytes() {

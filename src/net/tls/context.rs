@@ -39,6 +39,8 @@ pub struct CertificateInUse {
     pub serial: String,
     /// When it expires, since the Unix epoch. A chain expires with the first of its certificates.
     pub expiry: Duration,
+    /// When all of the chain has become valid.
+    pub(super) start: Duration,
 }
 
 impl CertificateInUse {
@@ -47,6 +49,7 @@ impl CertificateInUse {
             role,
             serial: chain.first()?.serial(),
             expiry: chain.iter().map(Certificate::expiry).min()?,
+            start: chain.iter().map(Certificate::start).max()?,
         })
     }
 }

@@ -8,6 +8,8 @@ use std::time::UNIX_EPOCH;
 
 use super::{Credentials, Settings, Tls, TlsContext, TlsError, trust};
 
+const EARLY: &str = "the certificate is not valid yet";
+
 /// A hash of all certificate, key and CA files that the options name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FilesDigest(u64);
@@ -42,8 +44,15 @@ impl Credentials {
     }
 }
 
+impl TlsError {
+    /// Whether [`Tls::load_renewed`] will accept the same certificate later.
+    pub fn is_early(&self) -> bool {
+        matches!(self, Self::Value { reason, .. } if reason == EARLY)
+    }
+}
+
 impl Tls {
-    /// Like [`Self::load`], but an expired certificate does not replace a valid one.
+    /// Like [`Self::load`], but a certificate that is not valid now does not replace a valid one.
     ///
     /// # Errors
     /// A file is unusable.
@@ -52,16 +61,23 @@ impl Tls {
         let in_use = self.credentials.expiries();
         let was_valid = |role| in_use.iter().any(|it| it.0 == role && it.1 >= now);
         let mut renewed = loaded.iter().flat_map(|context| &context.certificates);
-        let Some(expired) = renewed.find(|it| it.expiry < now && was_valid(it.role)) else {
+        // The issuer is the one that expires last. An older one may serve until it starts.
+        let is_early = |role, start| role != "ca" && now < start;
+        let Some(invalid) = renewed
+            .find(|it| (it.expiry < now || is_early(it.role, it.start)) && was_valid(it.role))
+        else {
             return Ok(loaded);
         };
         Err(TlsError::Value {
-            option: match expired.role {
+            option: match invalid.role {
                 "client" => "tls-client-cert-file",
                 "ca" => trust::FILE_OPTION,
                 _ => "tls-cert-file",
             },
-            reason: "the certificate has expired".to_owned(),
+            reason: match invalid.expiry < now {
+                true => "the certificate has expired".to_owned(),
+                false => EARLY.to_owned(),
+            },
         })
     }
 }

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use holdfast_net::tls::FilesDigest;
+use holdfast_net::tls::{FilesDigest, TlsError};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::{info, warn};
 
@@ -23,13 +23,15 @@ pub(crate) fn start(shared: Shared) -> impl Future<Output = ()> {
 
 async fn run(shared: Shared, mut hangups: Option<Signal>) {
     let (mut checked_at, mut refused) = (Instant::now(), None);
+    // A certificate that is not valid yet is tried at each tick: its renewal sends no second signal.
+    let mut is_waiting = false;
     loop {
         let is_asked = tokio::select! {
             Some(()) = async { hangups.as_mut()?.recv().await } => true,
             () = tokio::time::sleep(TICK) => false,
         };
         let interval = shared.borrow().config.tls_reload_interval;
-        if !is_asked && (interval.is_zero() || checked_at.elapsed() < interval) {
+        if !is_asked && !is_waiting && (interval.is_zero() || checked_at.elapsed() < interval) {
             continue;
         }
         checked_at = Instant::now();
@@ -39,32 +41,30 @@ async fn run(shared: Shared, mut hangups: Option<Signal>) {
         };
         let found = files::run(&shared, move || FilesDigest::of(&tls.settings)).await;
         if found == in_use {
-            refused = None;
+            (refused, is_waiting) = (None, false);
         }
         // The same unusable files are reported once.
-        if is_asked || found != in_use && refused != Some(found) {
-            refused = (!reload(&shared).await).then_some(found);
+        let is_new = is_asked || found != in_use && refused != Some(found);
+        if is_new || is_waiting {
+            let error = reload(&shared).await.err();
+            is_waiting = error.as_ref().is_some_and(TlsError::is_early);
+            refused = error.is_some().then_some(found);
+            if let Some(error) = error.filter(|_| is_new) {
+                warn!(%error, "cannot reload the TLS certificates; keeping the old ones");
+            }
         }
     }
 }
 
-/// Returns false if the files are unusable.
-async fn reload(shared: &Shared) -> bool {
+async fn reload(shared: &Shared) -> Result<(), TlsError> {
     let options = Certificates::of(&shared.borrow().config);
     let tls = shared.borrow().config.tls.clone();
-    let loaded = files::run(shared, move || tls.load_renewed()).await;
+    let loaded = files::run(shared, move || tls.load_renewed()).await?;
     let core = shared.borrow();
-    match loaded {
-        // Otherwise CONFIG SET has loaded other files meanwhile.
-        Ok(Some(context)) if options == Certificates::of(&core.config) => {
-            core.config.tls.credentials.replace(context);
-            info!("reloaded the TLS certificates");
-            true
-        }
-        Ok(_) => true,
-        Err(error) => {
-            warn!(%error, "cannot reload the TLS certificates; keeping the old ones");
-            false
-        }
+    // Otherwise CONFIG SET has loaded other files meanwhile.
+    if let Some(context) = loaded.filter(|_| options == Certificates::of(&core.config)) {
+        core.config.tls.credentials.replace(context);
+        info!("reloaded the TLS certificates");
     }
+    Ok(())
 }
