@@ -9,20 +9,19 @@ use crate::environment::Environment;
 use crate::file::{FileError, Reader};
 
 /// The `dir` of a node that starts with this file and these environment variables. Mistakes in other
-/// options do not matter: the node may have started before they were made.
+/// options do not matter: the node may have started before they were made. An included file may be for the
+/// node alone, so the second value is the first one that cannot be read.
 ///
 /// # Errors
-/// The file, or one that it includes, cannot be read.
+/// A file cannot be read, and nothing else sets `dir`.
 pub fn data_directory(
     file: &Path,
     variables: impl IntoIterator<Item = (OsString, OsString)>,
-) -> Result<PathBuf, FileError> {
+) -> Result<(PathBuf, Option<FileError>), FileError> {
     let mut reader = Reader::default();
     reader.read(file, 0);
     let is_unreadable = |error: &FileError| matches!(error, FileError::Io { .. });
-    if let Some(error) = reader.errors.into_iter().find(is_unreadable) {
-        return Err(error);
-    }
+    let unreadable = reader.errors.into_iter().find(is_unreadable);
     reader.lines.extend(Environment::read(variables).lines);
     let last = reader
         .lines
@@ -32,7 +31,11 @@ pub fn data_directory(
             [name, path] if name.eq_ignore_ascii_case(b"dir") => Some(path.clone()),
             _ => None,
         });
-    Ok(last.map_or_else(|| Config::default().dir, |it| OsString::from_vec(it).into()))
+    match (last, unreadable) {
+        (Some(path), unreadable) => Ok((OsString::from_vec(path).into(), unreadable)),
+        (None, Some(error)) => Err(error),
+        (None, None) => Ok((Config::default().dir, None)),
+    }
 }
 
 #[cfg(test)]
@@ -53,10 +56,14 @@ mod tests {
         ] {
             std::fs::write(&file, text).expect("written");
             let found = data_directory(&file, [("HOLDFAST_DIR".into(), variable.into())]);
-            assert_eq!(found.expect("readable"), Path::new(expected), "{text}");
+            assert_eq!(found.expect("readable").0, Path::new(expected), "{text}");
         }
-        std::fs::write(&file, include).expect("written");
+        std::fs::write(&file, &include).expect("written");
         std::fs::remove_file(included).expect("removed");
+        assert!(
+            matches!(data_directory(&file, []), Ok((dir, Some(_))) if dir == Path::new("/old"))
+        );
+        std::fs::write(&file, include.replace("dir /old", "")).expect("written");
         assert!(data_directory(&file, []).is_err());
     }
 }

@@ -2,7 +2,7 @@
 
     python3 tests/backup [--server PATH] [--only TEXT] [--rounds N] [--encrypted]
 
-Needs SeaweedFS (`weed`), age, zstd, openssl and redis-py. HOLDFAST_DOCTOR names the doctor; without it, one is built.
+Needs SeaweedFS (`weed`), age, zstd, openssl, libfaketime and redis-py. HOLDFAST_DOCTOR names the doctor; without it, one is built.
 """
 
 import argparse

@@ -15,6 +15,7 @@ from checks import MIB, write
 from gateway import HALF_A_BODY, SLOW_DOWN, STALL, Fault, Request
 from harness import expect, next_port
 from scene import KEY_FILE, Node, Scene
+from servers.clock import SteppingClock
 from servers.polling import WAIT_SECONDS_MAX, wait_for
 
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -290,6 +291,71 @@ def changed_credentials_reach_running_programs(scene: Scene) -> None:
     scene.wait_for_line("new1.log", "has a backup")
 
 
+def an_unusable_credentials_file_gets_one_warning(scene: Scene) -> None:
+    node, settings = scene.node(), scene.directory / "backup.env"
+    write(node, 1)
+    scene.environment["AWS_SHARED_CREDENTIALS_FILE"] = str(settings)
+    for text, count in (("set -a\nAWS_ACCESS_KEY_ID=a\n", 1), ("BACKUP_TO=a\n", 0)):
+        settings.write_text(text)
+        output = scene.run("backup", node.name, "--to", scene.url)
+        expect(output.count("warning: AWS_SHARED_CREDENTIALS_FILE") == count, output)
+
+
+def an_import_does_not_do_without_its_key(scene: Scene) -> None:
+    scene.environment.pop(KEY_FILE, None)
+    node, scene.url = scene.node(), "backup"
+    write(node, 1)
+    scene.backup(node)
+    scene.environment[KEY_FILE] = "absent.key"
+    _refused_import(scene, Node(scene, "new", ["--import", scene.url]).launch(), "absent.key")
+
+
+def the_uploader_follows_a_node_that_returns_or_moves(scene: Scene) -> None:
+    node, scene.url, configuration = scene.node(), "backup", scene.directory / "node.conf"
+    write(node, 1)
+    node.kill()
+    configuration.write_text("dir node\ninclude for-the-node-only.conf\n")
+    # With this interval the writes below leave no ten idle rounds.
+    follower = scene.spawn([scene.doctor, "backup", "node.conf", "--to", scene.url, "--follow", "--interval", "200ms"], "follow.log")
+    scene.wait_for_line("follow.log", "is stale")
+    node.launch().wait_until_serving()
+    wait_for(lambda: write(node, 1) or "running again" in scene.log("follow.log"), "the uploader to notice the node")
+    node.kill()
+    node.directory.rename(scene.directory / "moved")
+    configuration.write_text("dir moved\n")
+    moved = Node(scene, "moved", []).launch().wait_until_serving()
+    write(moved, 1)
+    scene.wait_for_line("follow.log", "(?s)has moved.*up to date")
+    scene.stop(follower)
+    scene.expect_backup_equals(moved)
+
+
+def the_trial_compares_a_node_that_has_no_uploader(scene: Scene) -> None:
+    node, scene.url = scene.node(), "backup"
+    write(node, 1)
+    scene.backup(node)
+    clock = SteppingClock(scene.directory)
+    clock.set(120)
+    scene.run("trial", scene.url, "--node", node.name, variables=clock.environment())
+    write(node, 1)
+    output = scene.run("trial", scene.url, "--node", node.name, status=1, variables=clock.environment())
+    expect("has newer writes" in output, output)
+    clock.set(-3600)
+    scene.run("trial", scene.url, "--node", node.name, variables=clock.environment())
+    Node(scene, "other", []).launch().wait_until_serving()
+    (scene.directory / "empty").mkdir()
+    (scene.directory / "remains").mkdir()
+    (scene.directory / "remains/backup-status").touch()
+    for directory, status, text in (
+        ("other", 1, "holds another database"),
+        ("remains", 3, "neither a data directory"),
+        ("empty", 0, "not compared"),
+        ("absent", 0, "not compared"),
+    ):
+        output = scene.run("trial", scene.url, "--node", directory, status=status)
+        expect(text in output, output)
+
+
 def _refused_import(scene: Scene, node: Node, pattern: str) -> None:
     expect(node.process.wait(WAIT_SECONDS_MAX) == 1, f"{node.name} has imported")
     scene.wait_for_line(f"{node.name}.log", pattern)
@@ -354,6 +420,10 @@ CHECKS = [
     a_leftover_import_does_not_beat_the_backup_of_another_member,
     an_empty_disk_does_not_replace_a_database_that_has_a_backup,
     changed_credentials_reach_running_programs,
+    an_unusable_credentials_file_gets_one_warning,
+    an_import_does_not_do_without_its_key,
+    the_uploader_follows_a_node_that_returns_or_moves,
+    the_trial_compares_a_node_that_has_no_uploader,
     reads_outlast_throttling_and_stalls,
     large_objects_have_checksums_and_an_outage_is_no_damage,
     uploads_outlast_throttling_and_need_no_bulk_delete,

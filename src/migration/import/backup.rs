@@ -120,7 +120,7 @@ pub(crate) fn exists(location: &Path) -> Result<bool, String> {
         };
         return found.map_err(|error| error.to_string());
     }
-    match doctor().args(["trial", "--exists"]).arg(location).output() {
+    match inspection("--exists", location).output() {
         Ok(output) if matches!(output.status.code(), Some(0 | 1)) => Ok(output.status.success()),
         Ok(output) => Err(last_lines(&String::from_utf8_lossy(&output.stderr))),
         Err(error) => Err(format!("cannot run {DOCTOR}: {error}")),
@@ -133,10 +133,7 @@ pub(super) fn look_at(location: &Path) -> Finding {
         if !is_url(location) && !exists(location)? {
             return Ok(None);
         }
-        let output = doctor()
-            .args(["trial", "--span", "--"])
-            .arg(location)
-            .output();
+        let output = inspection("--span", location).output();
         let output = output.map_err(|error| format!("cannot run {DOCTOR}: {error}"))?;
         match output.status.success() {
             true => serde_json::from_slice(&output.stdout).map_err(|error| error.to_string()),
@@ -184,8 +181,14 @@ fn as_argument(path: &Path) -> PathBuf {
 fn doctor() -> Command {
     let beside = std::env::current_exe().map(|server| server.with_file_name(DOCTOR));
     let beside = beside.ok().filter(|path| path.is_file());
-    let mut command = Command::new(beside.unwrap_or_else(|| DOCTOR.into()));
-    // The key may come later than the node. The doctor only reads here, and says so if it needs one.
+    Command::new(beside.unwrap_or_else(|| DOCTOR.into()))
+}
+
+/// A look at a backup, for which the key may come later than the node. A restore must not do without
+/// its key: it would accept a backup that is not encrypted.
+fn inspection(flag: &str, location: &Path) -> Command {
+    let mut command = doctor();
+    command.args(["trial", flag, "--"]).arg(location);
     let key_file = std::env::var_os(KEY_FILE_VARIABLE).map(PathBuf::from);
     if key_file.is_some_and(|path| matches!(path.try_exists(), Ok(false))) {
         command.env_remove(KEY_FILE_VARIABLE);

@@ -91,6 +91,7 @@ pub(crate) fn run(
     let options = BackupOptions {
         access,
         dropped_recipients: arguments.encryption.dropped_recipients()?,
+        input: arguments.input.clone(),
         source: backup::node::directory(&arguments.input)?,
         archive: arguments.archive.clone(),
         to: arguments.to.clone(),

@@ -45,6 +45,7 @@ use self::upkeep::Upkeep;
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
+use crate::base::report::shown_path;
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::generations::{self, FIRST};
 use crate::inputs::backup::manifest::Manifest;
@@ -70,6 +71,8 @@ const IMPORT_PAUSE_FACTOR: u32 = 10;
 /// What to copy, and how.
 #[derive(Clone, Debug)]
 pub(crate) struct BackupOptions {
+    /// As it was given: the source, or a `.conf` file that names it.
+    pub(crate) input: PathBuf,
     pub(crate) source: PathBuf,
     pub(crate) archive: Option<PathBuf>,
     pub(crate) to: PathBuf,
@@ -93,6 +96,10 @@ impl BackupOptions {
             &[],
             &self.access,
         )
+    }
+
+    fn moved_source(&self) -> Option<PathBuf> {
+        node::moved_directory(&self.input, &self.source)
     }
 
     /// Later on, a source that is not recognized may be a node that is rejoining its cluster.
@@ -133,10 +140,23 @@ pub(crate) fn backup(
     };
     let result = match options.follow {
         Some(interval) => run.follow(interval, interrupt),
-        None => run.once(interrupt),
+        None => run.once(interrupt).map(|()| None),
     };
     match result {
-        Ok(()) => Ok(run.report),
+        Ok(None) => Ok(run.report),
+        Ok(Some(source)) => {
+            run.report
+                .log(&format!("the node has moved to {}", shown_path(&source)));
+            run.upkeep.wait();
+            drop(run);
+            backup(
+                &BackupOptions {
+                    source,
+                    ..options.clone()
+                },
+                interrupt,
+            )
+        }
         Err(BackupError::Doctor(DoctorError::Interrupted)) => Err(DoctorError::NothingDone {
             path: options.to.clone(),
             what: "interrupted; the backup is valid, and the next run completes it".to_owned(),
@@ -180,11 +200,19 @@ impl<'o> Run<'o> {
         self.complete_session(interrupt)
     }
 
-    fn follow(&mut self, interval: Duration, interrupt: &Interrupt) -> Result<(), BackupError> {
+    /// Returns the node's new directory if it has moved, and `None` after a signal.
+    fn follow(
+        &mut self,
+        interval: Duration,
+        interrupt: &Interrupt,
+    ) -> Result<Option<PathBuf>, BackupError> {
         let mut has_waited = false;
         while interrupt.check().is_ok() {
             let began = Instant::now();
-            let Err(error) = self.following_session(interval, interrupt);
+            let error = match self.following_session(interval, interrupt) {
+                Ok(moved) => return Ok(Some(moved)),
+                Err(error) => error,
+            };
             let wait = match error {
                 BackupError::Doctor(DoctorError::Interrupted) => break,
                 BackupError::Refused { .. }
@@ -225,8 +253,8 @@ impl<'o> Run<'o> {
         self.upkeep.stop();
         // A second signal ends the process at once.
         match self.once(&Interrupt::default()) {
-            Err(BackupError::Importing { .. }) => Ok(()),
-            result => result,
+            Err(BackupError::Importing { .. }) => Ok(None),
+            result => result.map(|()| None),
         }
     }
 
@@ -272,13 +300,19 @@ impl<'o> Run<'o> {
         }
     }
 
-    /// Uploads what is new every `interval`, until something fails or a signal arrives.
+    /// Uploads what is new every `interval`, until something fails, a signal arrives or the node moves.
     fn following_session(
         &mut self,
         interval: Duration,
         interrupt: &Interrupt,
-    ) -> Result<std::convert::Infallible, BackupError> {
-        while self.is_standing_by {
+    ) -> Result<PathBuf, BackupError> {
+        loop {
+            if let Some(moved) = self.options.moved_source() {
+                return Ok(moved);
+            }
+            if !self.is_standing_by {
+                break;
+            }
             self.is_standing_by = self.is_kept_current(interval, interrupt)?;
         }
         let source = self.options.reopen_source()?;
@@ -288,6 +322,9 @@ impl<'o> Run<'o> {
         self.report.note_trial(&*self.store);
         let (mut rounds_behind, mut bases_cleared) = (0, None);
         loop {
+            if let Some(moved) = self.options.moved_source() {
+                return Ok(moved);
+            }
             let source = self.options.reopen_source()?;
             destination.check_source()?;
             self.report.note_source(&*source);
@@ -374,6 +411,7 @@ impl<'o> Run<'o> {
                 self.report.leftovers_removed += destination.clear_leftovers()?;
             }
             (self.failures, self.races) = (0, 0);
+            self.report.note_source(source);
             if !copier.is_blocked() {
                 destination.note_caught_up()?;
                 self.report.note_current(destination.catalog(), began_ms);

@@ -161,7 +161,7 @@ fn take<const N: usize>(input: &mut impl Read) -> io::Result<[u8; N]> {
     Ok(bytes)
 }
 
-fn batch_time_ms(entry: &Entry) -> Option<i64> {
+pub(crate) fn batch_time_ms(entry: &Entry) -> Option<i64> {
     let time = entry.payload.get(BATCH_TIME_OFFSET..)?.first_chunk()?;
     (entry.kind.0 == KIND_PROPOSAL).then_some(i64::from_le_bytes(*time))
 }

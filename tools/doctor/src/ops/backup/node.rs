@@ -1,30 +1,54 @@
 //! The node on this machine: where its data is, and whether a backup still follows it.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use holdfast_files::BackupStatus;
 
+use super::status::STALE_MARGIN;
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
 use crate::base::stdio::note;
 use crate::inputs::backup::catalog::Catalog;
+use crate::inputs::backup::chunk::batch_time_ms;
 use crate::inputs::backup::generations;
 use crate::inputs::backup::store::Store;
 use crate::inputs::log::Origin;
-use crate::inputs::timeline::Timeline;
+use crate::inputs::timeline::wall_clock::WallClock;
+use crate::inputs::timeline::{Next, Timeline};
+
+fn is_configuration(node: &Path) -> bool {
+    node.is_file() && node.extension().is_some_and(|it| it == "conf")
+}
 
 /// The data directory that a `.conf` file names. Any other path is returned as it is.
 pub(crate) fn directory(node: &Path) -> Result<PathBuf, DoctorError> {
-    if !node.is_file() || node.extension().is_none_or(|it| it != "conf") {
+    if !is_configuration(node) {
         return Ok(node.to_owned());
     }
     let found = holdfast_config::data_directory(node, std::env::vars_os());
-    found.map_err(|error| DoctorError::NothingDone {
+    let (directory, unreadable) = found.map_err(|error| DoctorError::NothingDone {
         path: node.to_owned(),
         what: error.to_string(),
-    })
+    })?;
+    if let Some(error) = unreadable {
+        note(&format!(
+            "warning: {error}; assuming that it does not set `dir`"
+        ));
+    }
+    Ok(directory)
+}
+
+/// The directory that a `.conf` file names now, once a node uses it and none uses `old`.
+pub(super) fn moved_directory(node: &Path, old: &Path) -> Option<PathBuf> {
+    let is_used = |it: &Path| holdfast_wal::is_in_use(&it.join("wal")).unwrap_or(false);
+    if !is_configuration(node) {
+        return None;
+    }
+    let (named, _) = holdfast_config::data_directory(node, std::env::vars_os()).ok()?;
+    (named != old && is_used(&named) && !is_used(old)).then_some(named)
 }
 
 /// Why the backup of the data set `log_id` is stale, if this node shows that it is.
@@ -33,37 +57,74 @@ pub(crate) fn staleness(
     (store, log_id): (&dyn Store, &str),
     interrupt: &Interrupt,
 ) -> Result<Option<String>, DoctorError> {
-    let directory = directory(node)?;
-    let shown = shown_path(&directory);
-    // The trial may run on a machine without a node, or beside one that is being repaired.
-    let source = Origin::open(&directory, None, &[]).ok();
-    let Some(source) = source.filter(Timeline::is_current) else {
-        note(&format!(
-            "{shown} has no readable log of a node, so the backup is not compared with one"
-        ));
-        return Ok(None);
+    // The trial may run on a machine without a node.
+    let not_compared = |why: String| {
+        note(&format!("{why}, so the backup is not compared with a node"));
+        Ok(None)
     };
-    let status = BackupStatus::read(&directory).ok().flatten();
-    let status = status.filter(|it| generations::is_at(store, it.destination.as_ref()));
+    let directory = match directory(node) {
+        Ok(directory) => directory,
+        Err(error) => return not_compared(error.to_string()),
+    };
+    let shown = shown_path(&directory);
+    if is_vacant(&directory) {
+        return not_compared(format!("{shown} has no data"));
+    }
+    let source = Origin::open(&directory, None, &[])?;
     if source.data_set_id() != log_id {
-        return Ok(status.map(|_| format!("{shown} now holds another database")));
+        return Ok(Some(format!("{shown} holds another database")));
     }
     let wanted = source.horizon(interrupt)?;
     let reached = Catalog::load(store)?.ranges().pop();
     let reached = reached.map_or(0, |range| range.latest.index);
-    let is_late = |status: BackupStatus| {
-        let lag_ms = now_ms().saturating_sub(status.current_at_ms.unwrap_or(0));
-        u64::try_from(lag_ms).is_ok_and(|lag_ms| lag_ms > status.lag_ms_max)
+    let status = BackupStatus::read(&directory).ok().flatten();
+    let status = status.filter(|it| generations::is_at(store, it.destination.as_ref()));
+    let is_late = || match status {
+        Some(status) => Ok(age_ms(status.current_at_ms.unwrap_or(0)) > status.lag_ms_max),
+        None => has_old_write_after(reached, &source, interrupt),
     };
     Ok(if !source.is_live() && reached <= wanted {
         Some(format!(
             "no node uses {shown}, and no other node has added to the backup"
         ))
-    } else if reached < wanted && status.is_some_and(is_late) {
+    } else if reached < wanted && is_late()? {
         Some(format!(
             "the node in {shown} has newer writes, and its uploader has stopped or fallen behind"
         ))
     } else {
         None
     })
+}
+
+/// Whether it is absent, or as empty as a new file system.
+fn is_vacant(directory: &Path) -> bool {
+    match directory.read_dir() {
+        Ok(mut entries) => entries.all(|it| it.is_ok_and(|it| it.file_name() == "lost+found")),
+        Err(error) => error.kind() == ErrorKind::NotFound,
+    }
+}
+
+/// Whether an uploader on any node should have stored the first write after this index by now.
+fn has_old_write_after(
+    index: u64,
+    source: &dyn Timeline,
+    interrupt: &Interrupt,
+) -> Result<bool, DoctorError> {
+    let mut entries = source.entries(index + 1)?;
+    loop {
+        match entries.next(interrupt)? {
+            Next::Entry(entry) => {
+                if let Some(log_ms) = batch_time_ms(&entry) {
+                    let wall_ms = WallClock::of(source, interrupt)?.wall_ms(log_ms);
+                    return Ok(u128::from(age_ms(wall_ms)) > STALE_MARGIN.as_millis());
+                }
+            }
+            Next::End => return Ok(false),
+            Next::Gap { .. } | Next::Damaged(_) => return Ok(true),
+        }
+    }
+}
+
+fn age_ms(time_ms: i64) -> u64 {
+    u64::try_from(now_ms().saturating_sub(time_ms)).unwrap_or(0)
 }

@@ -20,7 +20,7 @@ use crate::inputs::backup::catalog::Catalog;
 /// Two texts of this length fit into the file, even if JSON escapes every byte.
 const TEXT_BYTES_MAX: usize = 900;
 /// The backup is stale when it lags by this much more than two intervals.
-const STALE_MARGIN: Duration = Duration::from_secs(60);
+pub(super) const STALE_MARGIN: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(super) struct StatusFile {

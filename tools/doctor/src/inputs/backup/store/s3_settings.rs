@@ -4,8 +4,8 @@
 //! Without credentials `object_store` would ask the instance metadata service and wait for it. That
 //! happens here only if the user asks for it.
 
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 use std::{env, fs};
 
@@ -14,6 +14,8 @@ use object_store::{Certificate, ClientOptions, RetryConfig};
 
 use super::s3_credentials::{FILE_VARIABLE, FileCredentials, Part, Variables};
 use super::s3_retry::{RETRY_TIME_DEFAULT, RETRY_TIME_VARIABLE};
+use crate::base::report::shown_path;
+use crate::base::stdio::note;
 
 const INSTANCE_CREDENTIALS: &str = "HOLDFAST_INSTANCE_CREDENTIALS";
 /// Each of these sets of variables selects a source of credentials.
@@ -59,7 +61,9 @@ impl S3Settings {
     fn new(environment: impl Iterator<Item = (String, String)>) -> Self {
         let mut variables: Variables = environment.collect();
         let path = PathBuf::from(variables.get(FILE_VARIABLE).cloned().unwrap_or_default());
-        variables.extend(Part::Assignments.read(&path));
+        let assignments = Part::Assignments.read(&path);
+        let has_assignments = !assignments.is_empty();
+        variables.extend(assignments);
         variables.retain(|name, value| {
             (name.starts_with("AWS_")
                 || [INSTANCE_CREDENTIALS, RETRY_TIME_VARIABLE].contains(&name.as_str()))
@@ -67,10 +71,13 @@ impl S3Settings {
         });
         let file = FileCredentials::open(&path, Part::Assignments).map(Arc::new);
         let mut settings = Self { variables, file };
+        let name = settings.variables.get("AWS_PROFILE");
+        let profile = Part::Profile(name.map_or("default", String::as_str).to_owned());
+        let profile = FileCredentials::open(&path, profile).map(Arc::new);
         if settings.check_credentials().is_err() {
-            let name = settings.variables.get("AWS_PROFILE");
-            let profile = Part::Profile(name.map_or("default", String::as_str).to_owned());
-            settings.file = FileCredentials::open(&path, profile).map(Arc::new);
+            settings.file = profile;
+        } else if !has_assignments && profile.is_none() {
+            warn_of_unusable(&path);
         }
         settings
     }
@@ -191,6 +198,19 @@ impl S3Settings {
             text = text.replace(secret, "(hidden)");
         }
         text.replace(char::is_control, " ")
+    }
+}
+
+/// Otherwise it would show only when the environment's credentials are revoked.
+fn warn_of_unusable(path: &Path) {
+    static WARNING: Once = Once::new();
+    if !matches!(path.try_exists(), Ok(false)) {
+        WARNING.call_once(|| {
+            note(&format!(
+                "warning: {FILE_VARIABLE}: {} is unreadable, or has neither plain assignments nor the profile's credentials; using the environment",
+                shown_path(path)
+            ));
+        });
     }
 }
 
