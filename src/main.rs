@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use holdfast::platform::allocator::{self, Counting};
 use holdfast::platform::logging;
-use holdfast::server::{banner, check_config, command_line};
+use holdfast::server::{banner, check_config, command_line, mistakes};
 use holdfast_config::start::Start;
 use holdfast_config::{Config, descriptors};
 use tracing::{error, warn};
@@ -38,7 +38,8 @@ fn main() -> ExitCode {
         Ok(Start::Serve(config)) => serve_on_core_thread(*config),
         Err(error) => {
             let failure = fail_early(&error.to_string());
-            mistake_status().unwrap_or(failure)
+            let status = mistake_status().filter(|_| mistakes::is_in_options(&error));
+            status.unwrap_or(failure)
         }
     }
 }
@@ -86,12 +87,6 @@ fn mistake_status() -> Option<ExitCode> {
     Some(status.get().into())
 }
 
-/// The exit status of a start that has failed with this configuration.
-fn failure_status(config: &Config) -> ExitCode {
-    let status = mistake_status().filter(|_| check_config::is_mistaken(config));
-    status.unwrap_or(ExitCode::FAILURE)
-}
-
 /// `--check-config`. Warnings and errors go to standard error, never to `logfile`.
 fn check(mut config: Config) -> ExitCode {
     if let Err(error) = logging::set_up(&Config::default()) {
@@ -126,10 +121,7 @@ fn serve_on_core_thread(config: Config) -> ExitCode {
 fn serve(mut config: Config) -> ExitCode {
     match logging::set_up(&config) {
         Ok(control) => config.logging.level_control = control,
-        Err(error) => {
-            fail_early(&format!("cannot open the log file: {error}"));
-            return failure_status(&config);
-        }
+        Err(error) => return fail_early(&format!("cannot open the log file: {error}")),
     }
     banner::log(&config);
     config.warn_of_unfollowed();
@@ -141,12 +133,12 @@ fn serve(mut config: Config) -> ExitCode {
         Ok(code) => ExitCode::from(u8::try_from(code).unwrap_or(1)),
         Err(error) => {
             // First, because it may repeat warnings.
-            let status = failure_status(&config);
+            let status = mistake_status().filter(|_| mistakes::is_cause_of(&error, &config));
             error!(%error, "cannot start");
             if config.logging.file.is_some() {
                 fail_early(&format!("cannot start: {error}"));
             }
-            status
+            status.unwrap_or(ExitCode::FAILURE)
         }
     };
     logging::flush();

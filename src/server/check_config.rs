@@ -14,6 +14,7 @@ use tracing::warn;
 
 use super::{command_line, data_source, validation};
 use crate::storage::data_files::LOG_DIRECTORY;
+use crate::storage::identity::Identity;
 use crate::storage::links;
 
 /// `holdfast.service` creates these when it starts.
@@ -55,32 +56,16 @@ pub fn errors(config: &Config) -> Vec<String> {
             errors.push(format!("{option}: {}: {error}", path.display()));
         }
     }
+    if !Identity::exists(&config.dir)
+        && let Err(error) = holdfast_files::refuse_unmounted(&config.dir)
+    {
+        warn!(%error, "the node cannot create `dir` until its file system is mounted");
+    }
     let certificate = config.settings.text("tls-cert-file").unwrap_or_default();
     if !certificate.is_empty() && config.tls.port == 0 && !config.tls.is_between_nodes() {
         warn!("`tls-cert-file` is neither used nor checked, because `tls-port` is 0");
     }
     errors
-}
-
-/// Whether a start fails until someone corrects the configuration. A host name that does not resolve
-/// and a volume that is not mounted may come right by themselves.
-#[must_use]
-pub fn is_mistaken(config: &Config) -> bool {
-    let (dir, tls) = (&config.dir, &config.tls.settings);
-    let archive = config.log_archive.dir.as_ref().map(|path| dir.join(path));
-    let paths = [
-        Some(dir.join(LOG_DIRECTORY)),
-        archive,
-        config.logging.file.clone(),
-        config.once.import.clone(),
-        Some(tls.cert_file.clone().into()).filter(|_| !tls.cert_file.is_empty()),
-    ];
-    let is_absent = |path: &Path| {
-        links::refuse_dangling(path).is_err() || holdfast_files::refuse_unmounted(path).is_err()
-    };
-    let mut unbound = config.clone();
-    unbound.bind.clear();
-    !paths.iter().flatten().any(|path| is_absent(path)) && !errors(&unbound).is_empty()
 }
 
 /// CONFIG REWRITE: replaces the file only with one that passes this check.

@@ -15,7 +15,7 @@
 //! | `listeners`, `admission`, `runtime_files` | accept clients; the pidfile and the Unix socket |
 //! | `shutdown` | handles signals and drains the clients |
 //! | `supervision` | reports the state to systemd |
-//! | `errors` | why a node cannot start |
+//! | `errors`, `mistakes` | why a node cannot start; whether its configuration is the cause |
 //! | `simulation` | starts a node in the deterministic simulation |
 
 mod admission;
@@ -29,6 +29,7 @@ mod directory;
 mod errors;
 mod file_system;
 mod listeners;
+pub mod mistakes;
 mod permissions;
 mod recovery;
 mod rejoin;

@@ -17,8 +17,8 @@ use crate::storage::marker::Marker;
 
 type Check = fn(&Config) -> Result<(), ServerError>;
 
-const CHECKS: [Check; 5] = [
-    load_certificates,
+/// Of the options against each other.
+const CHECKS: [Check; 4] = [
     data_source::check_options,
     check_cluster,
     check_timeouts,
@@ -30,14 +30,22 @@ const CHECKS: [Check; 5] = [
 /// # Errors
 /// The first of [`all_errors`].
 pub(super) fn run(config: &Config) -> Result<ConfiguredUsers, ServerError> {
+    load_certificates(config)?;
     CHECKS.iter().try_for_each(|check| check(config))?;
     read_users(config)
 }
 
 /// The error of each check that fails.
 pub(super) fn all_errors(config: &Config) -> Vec<ServerError> {
-    let errors = CHECKS.iter().filter_map(|check| check(config).err());
-    errors.chain(read_users(config).err()).collect()
+    let mut errors = Vec::from_iter(load_certificates(config).err());
+    errors.extend(CHECKS.iter().filter_map(|check| check(config).err()));
+    errors.extend(read_users(config).err());
+    errors
+}
+
+/// Whether the options contradict each other.
+pub(super) fn has_conflict(config: &Config) -> bool {
+    CHECKS.iter().any(|check| check(config).is_err())
 }
 
 fn load_certificates(config: &Config) -> Result<(), ServerError> {

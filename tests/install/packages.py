@@ -139,10 +139,21 @@ def _check_stale_backup(prefix: Path) -> None:
 
 
 def _check_mistakes(unit: Unit) -> None:
-    """Only a mistake in the configuration gets the status that stops the restarts."""
-    for flags in ("--maxmemroy 1gb", "--port many", "--tls-port 6380 --tls-cert-file /none", "--dir /usr/none", "--logfile /none/log"):
+    """Only a mistake in the configuration's text gets the status that stops the restarts."""
+    mistakes = ["--maxmemroy 1gb", "--port many --maxmemroy 1gb", "--port 0", "--tls-port 6380", "--http-port 6379", "--node-id 2"]
+    for flags in (*mistakes, "--bind 127.0.0.1,::1", "--user app +gte"):
         status, output = _refusal(unit, *flags.split())
         assert status == int(unit["RestartPreventExitStatus"]), output
+    paths = [f"--{option} /usr/none/late" for option in ("dir", "logfile", "unixsocket", "include", "aclfile", "requirepass-file")]
+    for flags in (
+        *paths,
+        "--requirepass-file /dev/null",
+        "--requirepass-file /none --cluster-secret-file /none",
+        "--tls-port 6380 --tls-auth-clients no --tls-cert-file /none --tls-key-file /none",
+        "--node-id-from-hostname yes --cluster 1=127.0.0.1:6379",
+    ):
+        status, output = _refusal(unit, *flags.split())
+        assert status == 1, output
     with socket.create_server(("127.0.0.1", 6379)):
         status, output = _refusal(unit)
     assert status == 1 and "cannot listen" in output, output
@@ -158,6 +169,8 @@ def _check_bare_mount_points(unit: Unit, prefix: Path) -> None:
     for flags in (f"--dir {point}/data", f"--dir {DATA}/new --holdfast-backup-location {location}"):
         status, output = _refusal(unit, *flags.split())
         assert status == 1 and f"nothing is mounted at {point}" in output, output
+    status, output = _refusal(unit, "--dir", f"{point}/data", "--check-config")
+    assert status == 0 and f"nothing is mounted at {point}" in output, output
     for arguments in (["backup", DATA, "--to", location], ["trial", "--exists", location]):
         done = subprocess.run([doctor, *arguments], capture_output=True, text=True, check=False)
         assert done.returncode == 4 and f"nothing is mounted at {point}" in done.stderr, done

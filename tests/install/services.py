@@ -86,11 +86,15 @@ def _crashes_and_passing_faults_restart_the_node(machine: Machine) -> None:
     wait_for(lambda: int(_show(machine, "NRestarts")) >= 2, "restarts while the port is in use")
     machine.run("systemctl stop squatter")
     _await_value(machine, "balance", "100")
+    machine.run(f"echo 'include /etc/holdfast/late.conf' >> {CONFIGURATION}")
+    assert machine.attempt("systemctl restart holdfast").returncode != 0
+    machine.run("touch /etc/holdfast/late.conf")
+    _await_value(machine, "balance", "100")
 
 
 def _mistakes_fail_the_unit(machine: Machine) -> None:
     correct = machine.path(CONFIGURATION).read_text()
-    for mistake in ("maxmemroy 1gb\n", "maxmemory lots\n", "dir /var/lib/holdfats\n", "user app on +gte\n", TLS_OPTIONS):
+    for mistake in ("maxmemroy 1gb\n", "maxmemory lots\n", "node-id 2\n", "user app on +gte\n", "tls-port 6380\n"):
         machine.write(CONFIGURATION, correct + mistake)
         assert machine.attempt("systemctl restart holdfast").returncode != 0, mistake
         wait_for(lambda: _show(machine, "ActiveState") == "failed", f"{mistake!r} fails the unit")
@@ -154,10 +158,12 @@ def _the_services_follow_a_moved_directory(machine: Machine) -> None:
     stale_since_ms = _status(machine, DATA)["current_at_ms"]
     assert machine.attempt("systemctl start holdfast-trial").returncode != 0
     _await_line(machine, "holdfast-trial", f"is stale: no node uses {DATA}")
+    uploader = machine.run("systemctl show --property MainPID holdfast-backup")
     machine.run(f"sed -i 's|^dir .*|dir {MOVED_DATA}|' {CONFIGURATION}; systemctl daemon-reload; systemctl start holdfast")
     _back_up(machine, "moved")
     wait_for(lambda: _status(machine, MOVED_DATA)["current_at_ms"], "the status in the new directory")
     assert _status(machine, DATA)["current_at_ms"] == stale_since_ms
+    assert machine.run("systemctl show --property MainPID holdfast-backup") == uploader
     machine.run("systemctl start holdfast-trial")
     _await_line(machine, "holdfast-trial", "restores 3 keys")
 
