@@ -46,7 +46,7 @@ pub enum Cause {
     LfToCrlf,
     /// Its CRLF sequences were converted to LF.
     #[error(
-        "the file's line endings were converted from CRLF to LF, as by a text-mode transfer; copy the original again in binary mode"
+        "the file's line endings were converted from CRLF to LF, as by Git or a text-mode transfer; copy the original again in binary mode, or run `holdfast-doctor repair`"
     )]
     CrlfToLf,
 }

@@ -7,6 +7,7 @@
 //! | `locate` | chooses one of them, or refuses with the candidates |
 //! | `dumps` | directories with one RDB file for each shard |
 //! | `parts` | the files of a multi-part AOF, by its manifest and by their names |
+//! | `only_part` | tells that a file is only one of them |
 //! | `open` | reads a file through gzip, zstd or an undone CRLF conversion |
 //! | `cause` | names what happened to a file that no server can load |
 //! | `tail` | what follows the end of RDB data |
@@ -19,6 +20,7 @@ mod dumps;
 mod error;
 mod locate;
 mod mounts;
+mod only_part;
 mod open;
 mod parts;
 mod scan;
@@ -30,6 +32,7 @@ pub use dumps::{dumps_in, for_each_leading_field, is_shard_file, leading_fields,
 pub use error::FilesError;
 pub use locate::{Located, locate};
 pub use mounts::refuse_unmounted;
+pub use only_part::OnlyPart;
 pub use open::{Decoding, Opened, has_valid_checksum, open};
 pub use parts::{ManifestState, MultiPart, Part, Role};
 pub use scan::{APPEND_DIR_NAME, DataSet, Names, RDB_NAME};

@@ -200,6 +200,11 @@ fn doubt(data: &DataSet, rival: &Path) -> Result<Option<String>, FilesError> {
     })
 }
 
+/// Whether a file has a key, a library or a command, or cannot be read far enough to tell.
+pub(crate) fn has_data(path: &Path) -> bool {
+    Beginning::of(path).has_data()
+}
+
 /// What the first records of a file say.
 #[derive(Default)]
 struct Beginning {
@@ -258,6 +263,6 @@ fn modified(path: &Path) -> Result<SystemTime, FilesError> {
     modified.map_err(FilesError::io(path))
 }
 
-fn name_of(path: &Path) -> &[u8] {
+pub(crate) fn name_of(path: &Path) -> &[u8] {
     path.file_name().unwrap_or_default().as_bytes()
 }

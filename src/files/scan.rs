@@ -129,7 +129,10 @@ fn in_append_dir(folder: &Path, names: &Names) -> Result<Vec<DataSet>, FilesErro
 }
 
 /// One set for each manifest, and one for each prefix of files that no manifest accounts for.
-fn multi_parts(folder: &Path, entries: &[Vec<u8>]) -> Result<Vec<MultiPart>, FilesError> {
+pub(crate) fn multi_parts(
+    folder: &Path,
+    entries: &[Vec<u8>],
+) -> Result<Vec<MultiPart>, FilesError> {
     let mut sets = Vec::new();
     for prefix in entries
         .iter()

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use holdfast_config::Config;
-use holdfast_files::{DataSet, FilesError, ManifestState, Names, locate};
+use holdfast_files::{DataSet, FilesError, ManifestState, Names, OnlyPart, locate};
 use tracing::{info, warn};
 
 use super::source::SourceError;
@@ -21,6 +21,17 @@ pub(super) fn names(config: &Config) -> Names {
 /// The files to read for a path, in replay order.
 pub(super) fn files_of(path: &Path, names: &Names) -> Result<Vec<PathBuf>, SourceError> {
     let located = locate(path, names)?;
+    match OnlyPart::of(path) {
+        Some(part) if part.builds_on_others => {
+            return Err(SourceError::Incomplete {
+                path: path.to_owned(),
+                defect: part.to_string(),
+                others: Vec::new(),
+            });
+        }
+        Some(part) => warn!(path = %path.display(), "{part}"),
+        None => {}
+    }
     if let DataSet::MultiPart(files) = &located.data {
         if let ManifestState::Damaged(source) = files.manifest {
             return Err(SourceError::Manifest {

@@ -357,6 +357,23 @@ fn a_directory_is_imported_by_the_configured_names_or_refused() {
 }
 
 #[test]
+fn a_file_that_builds_on_others_of_its_directory_is_refused() {
+    let mut importer = Importer::start(&[]);
+    let manifest = b"file a.2.base.rdb seq 2 type b\nfile a.2.incr.aof seq 2 type i\n";
+    importer.put("d/a.manifest", manifest);
+    importer.put("d/a.2.base.rdb", &rdb(&[KEY]));
+    importer.put("d/a.2.incr.aof", &aof(&["DECRBY wallet 30"]));
+    let error = importer.import_path("d/a.2.incr.aof");
+    let error = error.expect_err("a refusal");
+    assert!(error.contains("only one part"), "{error}");
+    assert!(error.contains("d/a.manifest"), "{error}");
+    importer
+        .import_path("d/a.2.base.rdb")
+        .expect("an earlier state");
+    expect(&mut importer.client, &[("DBSIZE", "1")]);
+}
+
+#[test]
 fn a_snapshot_from_the_middle_of_an_import_is_refused() {
     let mut importer = Importer::start(&[]);
     let part = rdb(&[&aux("hf-source", "partial"), KEY]);

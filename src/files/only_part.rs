@@ -1,0 +1,85 @@
+//! Tells whether a file that was given alone is only a part of a multi-part AOF.
+//!
+//! A server's error names one file of its directory, so that is the file that users give.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use crate::locate::{has_data, name_of};
+use crate::parts::{ManifestState, MultiPart, Part, Role, split_name};
+use crate::scan::{entries_of, multi_parts, without_compression};
+
+/// A file that is not all of its data set. `Display` says so, as a sentence about "the file".
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OnlyPart {
+    /// Whether other files come before it, so that its commands alone give wrong values. Otherwise
+    /// it is an earlier state, or nothing is known about the other files.
+    pub builds_on_others: bool,
+    /// The directory with the other files, if they are beside it.
+    pub folder: Option<PathBuf>,
+    manifest: Option<PathBuf>,
+}
+
+impl OnlyPart {
+    /// `None` if `path` is no part, or the other parts hold no data.
+    #[must_use]
+    pub fn of(path: &Path) -> Option<Self> {
+        let name = name_of(path);
+        let role = split_name(without_compression(name)).map(|(_, role, _)| role);
+        // Redis 7.0 adopts an older single file as the first base, under its own name.
+        if role.is_none() && !name.ends_with(b".aof") || !path.is_file() {
+            return None;
+        }
+        let Some(files) = set_with(path) else {
+            return (role == Some(Role::Incremental)).then_some(Self {
+                builds_on_others: false,
+                folder: None,
+                manifest: None,
+            });
+        };
+        let counts = |part: &Part| {
+            let is_loaded = part.is_named || part.is_left_out(&files.parts);
+            is_loaded && (part.is_emptied() || has_data(&files.path(part)))
+        };
+        let mut sides = files.parts.split(|part| part.name == name);
+        let builds_on_others = sides.next()?.iter().any(counts);
+        (builds_on_others || sides.next()?.iter().any(counts)).then(|| Self {
+            builds_on_others,
+            folder: Some(files.folder.clone()),
+            manifest: (files.manifest != ManifestState::Missing).then(|| files.manifest_path()),
+        })
+    }
+}
+
+impl fmt::Display for OnlyPart {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(folder) = self.folder.as_deref().map(Path::display) else {
+            return out.write_str(
+                "the file is named as one part of an append-only directory, but no manifest beside \
+                 it lists it; if it had a base file, keys are missing and values may be wrong",
+            );
+        };
+        write!(
+            out,
+            "the file is only one part of the append-only directory {folder}"
+        )?;
+        match &self.manifest {
+            Some(manifest) => write!(out, ", whose manifest is {}", manifest.display())?,
+            None => out.write_str(", whose manifest is missing")?,
+        }
+        out.write_str(match self.builds_on_others {
+            true => "; alone it lacks keys and gives wrong values, so give the directory",
+            false => "; it lacks the later writes, so give the directory for the newest data",
+        })
+    }
+}
+
+/// The files beside `path` that belong together with it.
+fn set_with(path: &Path) -> Option<MultiPart> {
+    let folder = path.parent().filter(|it| !it.as_os_str().is_empty());
+    let folder = folder.unwrap_or(Path::new("."));
+    let mut sets = multi_parts(folder, &entries_of(folder).ok()?).ok()?;
+    sets.retain(|files| files.manifest != ManifestState::Missing || files.parts.len() > 1);
+    sets.into_iter().find(|files| files.has(name_of(path)))
+}
