@@ -1,8 +1,8 @@
 """Files in real servers: repairs scored by element, and every length boundary in both directions.
 
-    python3 tests/dumps [--server PATH] [--megabytes N] [--trials N] [--seed N] [Repairs | Lengths | Starts]
+    python3 tests/dumps [--server PATH] [--megabytes N] [--trials N] [--seed N] [Repairs | Rates | Lengths | Starts]
 
-Needs redis-py, Redis 7.0 and 8.8, and Valkey 9.1.
+Rates runs only if it is named. Needs redis-py, Redis 7.0 and 8.8, and Valkey 9.1.
 """
 
 import argparse
@@ -14,11 +14,12 @@ sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1]))
 
 from case import Case
 from lengths import Lengths
+from rates import Rates
 from repairs import Repairs
 from servers import doctor_program, target_directory
 from starts import Starts
 
-__all__ = ["Lengths", "Repairs", "Starts"]
+__all__ = ["Lengths", "Rates", "Repairs", "Starts"]
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -28,4 +29,4 @@ if __name__ == "__main__":
     parser.add_argument("--seed", type=int, default=1)
     Case.options, rest = parser.parse_known_args()
     Case.doctor_binary = doctor_program()
-    unittest.main(argv=[sys.argv[0], *rest])
+    unittest.main(defaultTest=["Lengths", "Repairs", "Starts"], argv=[sys.argv[0], *rest])

@@ -99,6 +99,7 @@ def long_checks(server: Path) -> list[Suite]:
         Suite("faults", run("faults --mode long --minutes 10"), 1, _HOUR),
         Suite("resharding under faults", run("resharding --runs 4 --seconds 60"), 1, _HOUR),
         Suite("repairs by element", f"HOLDFAST_DOCTOR={doctor} {run('dumps Repairs --megabytes 10 --trials 20')}", 1, _HOUR),
+        Suite("recovery rates", f"HOLDFAST_DOCTOR={doctor} {run('dumps Rates --trials 20')}", 1, _HOUR),
         Suite("recovery drill", run("drill --runs 30"), 1, _HOUR),
         Suite("encrypted backups", run("backup --encrypted"), 1, _HOUR),
         Suite("repairs with mistakes", run("drill/repairs.py --runs 21"), 1, _HOUR),

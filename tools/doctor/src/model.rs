@@ -29,7 +29,7 @@ mod value;
 
 pub use aux_fields::AuxField;
 pub use digest::{digest, name_digest};
-pub(crate) use image::{ImageError, has_commands_behind, read_image, read_image_except};
+pub(crate) use image::{ImageError, read_image, read_image_except};
 pub use item::Item;
 pub(crate) use item::Sink;
 pub use kind::Kind;

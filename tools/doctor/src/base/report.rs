@@ -214,6 +214,37 @@ pub struct Finding {
     pub keys: Vec<KeyName>,
 }
 
+impl Finding {
+    /// Damage at `offset` that names no keys.
+    pub(crate) fn damage(
+        file: &Path,
+        offset: u64,
+        expected: impl Into<String>,
+        found: impl Into<String>,
+    ) -> Self {
+        Self {
+            file: file.to_path_buf(),
+            offset,
+            end: None,
+            severity: Severity::Damage,
+            expected: expected.into(),
+            found: found.into(),
+            keys: Vec::new(),
+        }
+    }
+
+    /// The same finding with an end offset.
+    pub(crate) fn until(self, end: u64) -> Self {
+        let end = Some(end);
+        Self { end, ..self }
+    }
+
+    /// The same finding with another severity.
+    pub(crate) fn rated(self, severity: Severity) -> Self {
+        Self { severity, ..self }
+    }
+}
+
 fn path_as_text<S: Serializer>(path: &Path, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(&path.to_string_lossy())
 }
@@ -359,7 +390,7 @@ pub(crate) fn shown_path(path: &Path) -> String {
     without_controls(&path.display().to_string())
 }
 
-fn without_controls(text: &str) -> String {
+pub(crate) fn without_controls(text: &str) -> String {
     let shown = |character: char| match character.is_control() {
         true => character.escape_default().to_string(),
         false => character.to_string(),

@@ -18,7 +18,7 @@ pub enum Target {
     /// Redis 7.2.
     #[serde(rename = "redis-7.2")]
     Redis7_2,
-    /// Redis 8, the newest release of it.
+    /// Redis 8.8, the newest release of Redis 8.
     #[serde(rename = "redis-8")]
     Redis8,
     /// Valkey 8.
@@ -50,7 +50,7 @@ impl Target {
             Self::Redis6_2 => "Redis 6.2",
             Self::Redis7_0 => "Redis 7.0",
             Self::Redis7_2 => "Redis 7.2",
-            Self::Redis8 => "Redis 8",
+            Self::Redis8 => "Redis 8.8",
             Self::Valkey8 => "Valkey 8",
             Self::Valkey9 => "Valkey 9",
             Self::Holdfast => "Holdfast",

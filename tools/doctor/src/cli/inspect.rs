@@ -102,6 +102,10 @@ pub(crate) fn run(
     if input.is_beyond_repair() {
         input.refuse_damage()?;
     }
+    // A listing of replayed keys has its own warning.
+    if !(arguments.key.is_some() || arguments.keys && kind.is_append_only()) {
+        input.warn_of_part();
+    }
     let out = BufWriter::new(stdout().lock());
     let is_json_lines = arguments.json && (arguments.keys || arguments.key.is_some());
     let mut out: Box<dyn Write> = match is_json_lines && arguments.lines.utf8 {
@@ -253,7 +257,7 @@ fn for_each_key(
     interrupt: &Interrupt,
     each: &mut dyn FnMut(&Key) -> Result<(), DoctorError>,
 ) -> Result<Outcome, DoctorError> {
-    let source = Source::open(path)?
+    let source = Source::of(Input::open(path)?)?
         .within(arguments.bound)
         .reading(arguments.lines);
     let skipped = source.read(interrupt, &mut |item| match item {
@@ -293,7 +297,7 @@ fn show_key(
 ) -> Result<Outcome, DoctorError> {
     let database = arguments.database.unwrap_or(0);
     let mut found = None;
-    let source = Source::open(path)?
+    let source = Source::of(Input::open(path)?)?
         .within(arguments.bound)
         .reading(arguments.lines);
     let is_replayed = source.kind().is_append_only();

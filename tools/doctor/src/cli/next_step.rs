@@ -10,6 +10,7 @@ use holdfast_formats::parse_i64;
 use super::server_folder::Server;
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
+use crate::base::os_memory::FileBytes;
 use crate::base::report::{Report, Severity};
 use crate::base::shell::quoted;
 use crate::base::target::{Action, Verdict};
@@ -21,6 +22,8 @@ use crate::inputs::{aof, rdb};
 
 /// The prefix of each suggested command.
 const RUN: &str = "run: ";
+/// More zeros than this at the end of a file are taken for lost data.
+const CRASH_ZEROS_MAX: usize = 64 * 1024;
 
 /// The command that imports a rebuilt file into a new data directory.
 pub(super) fn after_rebuild(output: &Path) -> String {
@@ -40,6 +43,9 @@ pub(super) fn start(server: Server, folder: &Path) -> String {
 
 /// The optional command that gets a server running on an intact RDB file or append-only file.
 pub(super) fn after_intact(input: &Input, report: &Report) -> Result<String, DoctorError> {
+    if let Some(text) = with_whole(input) {
+        return Ok(text);
+    }
     let mut image = input.path.clone();
     if input.kind.is_append_only() {
         let layout = Layout::of(&input.path)?;
@@ -74,6 +80,14 @@ pub(super) fn after_intact(input: &Input, report: &Report) -> Result<String, Doc
     ))
 }
 
+/// The command that checks the whole data set, if the input is only one of its files.
+fn with_whole(input: &Input) -> Option<String> {
+    let whole = quoted(input.part.as_ref()?.folder.as_deref()?, "");
+    Some(format!(
+        "to check all of the data:\n{RUN}holdfast-doctor check {whole}\n"
+    ))
+}
+
 /// The commands that separate two concatenated RDB files, if the report names such.
 pub(super) fn with_second_image(input: &Input, report: &Report) -> Option<String> {
     let at = rdb::second_image_at(report).filter(|_| !input.is_copy())?;
@@ -98,6 +112,9 @@ pub(super) fn after_check(input: &Input, report: &Report) -> Result<String, Doct
     let (path, kind) = (input.shown.as_path(), input.kind);
     if report.has(Severity::Unsupported) {
         return Ok("the input also has parts that this version of the doctor does not understand; keep it as it is\n".to_owned());
+    }
+    if let Some(text) = with_whole(input) {
+        return Ok(text);
     }
     if kind == InputKind::Empty {
         return Ok("nothing can be recovered from it; restore a backup\n".to_owned());
@@ -143,8 +160,35 @@ pub(super) fn with_suspects(place: &Path, output: Option<&Path>, form: Option<Fo
     )
 }
 
+/// Like `put_in_place`, unless the output has less than half of the input's data.
+pub(super) fn after_repair(place: &Path, output: &Path) -> Result<String, DoctorError> {
+    let (had, has) = (data_bytes(place)?, data_bytes(output)?);
+    if has * 2 >= had && has > 0 {
+        return Ok(put_in_place(place, output));
+    }
+    Ok(format!(
+        "the output has only {has} of the input's {had} bytes, so do not replace the input with it; \
+         see above for what is omitted, or restore a backup\n"
+    ))
+}
+
+/// The size of the files that hold a data set, without the zeros that a crash may leave at their ends.
+fn data_bytes(place: &Path) -> Result<u64, DoctorError> {
+    let (layout, mut sum) = (Layout::of(place)?, 0);
+    for part in layout
+        .believed()
+        .into_iter()
+        .filter(|it| it.bytes.is_some())
+    {
+        let bytes = FileBytes::open(&layout.path(part))?;
+        let end = bytes.iter().rev().take(CRASH_ZEROS_MAX);
+        sum += (bytes.len() - end.take_while(|byte| **byte == 0).count()) as u64;
+    }
+    Ok(sum)
+}
+
 /// The commands that put a repaired file or folder in its place, with the server stopped.
-pub(super) fn after_repair(place: &Path, output: &Path) -> String {
+pub(super) fn put_in_place(place: &Path, output: &Path) -> String {
     let input = quoted(place, "");
     let kept = quoted(place, ".damaged");
     let output = quoted(output, "");

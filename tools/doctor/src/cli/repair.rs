@@ -129,6 +129,10 @@ fn repair(
         input.refuse_damage()?;
     }
     refuse_options(arguments, path, kind)?;
+    // A repaired part can take its old place, but is no data set for another server.
+    if arguments.to.is_some() {
+        input.refuse_part()?;
+    }
     if let Some(undone) = Undone::of_kind(path, kind)? {
         return Ok((repair_payload(path, &undone, arguments)?, String::new()));
     }
@@ -276,11 +280,12 @@ fn repair_rdb(
             (None, None) => "",
         };
         written.to_owned() + &next_step::with_suspects(&input.shown, output, arguments.to)
-    } else if report.method != Method::Copied && good + suspect > 0 && is_replaced(input, arguments)
+    } else if let Some(output) = output
+        && report.method != Method::Copied
+        && good + suspect > 0
+        && is_replaced(input, arguments)
     {
-        output.map_or_else(String::new, |output| {
-            next_step::after_repair(&input.shown, output)
-        })
+        next_step::after_repair(&input.shown, output)?
     } else {
         String::new()
     };
@@ -315,7 +320,11 @@ fn repair_aof(
         Some(output)
             if is_replaced(input, arguments) && repair.outcome() != Outcome::Unsupported =>
         {
-            next_step::after_repair(&place, output)
+            // What the user has asked to omit is no loss.
+            match options.before_flush || options.until_seconds.is_some() {
+                true => next_step::put_in_place(&place, output),
+                false => next_step::after_repair(&place, output)?,
+            }
         }
         _ => String::new(),
     };
@@ -346,12 +355,15 @@ fn repair_log(
 }
 
 fn text_of(report: &RepairReport) -> String {
+    let mut findings = report.report.findings.iter();
+    let is_restarted = findings.any(|it| it.found.starts_with(rdb::RESTARTED_COPY));
     let method = match report.method {
         Method::Copied if report.report.findings.is_empty() => "nothing is damaged",
         Method::Copied if report.may_lack_more => {
             "only the data up to the first checksum is recovered; the rest of the file is omitted"
         }
         Method::Copied => "the decoded data is intact",
+        Method::Undone if is_restarted => "the whole copy is recovered, and nothing is lost",
         Method::Undone => {
             "the checksum located the changed bytes: they are corrected, and nothing is lost"
         }

@@ -3,6 +3,8 @@
 //! | file | job |
 //! |---|---|
 //! | `layout` | finds the files that make up the data set |
+//! | `sections` | decides where a file's image ends and its commands begin |
+//! | `line_ends`, `mend` | restore converted line ends, and repair a damaged image |
 //! | `item`, `scan` | parse a file into commands and damaged ranges |
 //! | `command_names` | which server knows which command, and where its keys are |
 //! | `replay` | executes commands on the engine, and the scripts in files from before Redis 7.0 |
@@ -11,7 +13,8 @@
 //! | `build`, `spill`, `key_groups` | replay within the memory limit, through temporary files |
 //! | `defrag` | keeps a replay's resident memory near the size of its keys |
 //! | `loader`, `server_behavior` | predict what each server would load |
-//! | `plan`, `suspect_keys`, `salvage` | decide what to keep, and track which keys the damage affects |
+//! | `file`, `plan`, `suspect_keys`, `salvage` | decide what to keep, and track which keys the damage affects |
+//! | `gaps` | infers what lost commands may have done |
 //! | `torn` | finds the writes behind a torn transaction |
 //! | `check`, `inspect`, `show`, `repair` | the subcommands |
 
@@ -20,16 +23,21 @@ mod check;
 mod command_filter;
 pub(crate) mod command_names;
 mod defrag;
+mod file;
+mod gaps;
 mod inspect;
 pub mod item;
 mod key_groups;
 pub mod layout;
+mod line_ends;
 pub mod loader;
+mod mend;
 pub mod plan;
 mod repair;
 pub mod replay;
 pub mod salvage;
 pub mod scan;
+pub(crate) mod sections;
 pub mod server_behavior;
 mod show;
 mod skipped;

@@ -1,28 +1,30 @@
-//! Detects the kind of an input by its content, never by its name alone.
+//! Detects the kind of an input from its content, its name and the files beside it.
 //!
-//! Every subcommand starts here. Detection reads the beginning of a file or the names in a
-//! directory; validating the rest is the job of `check`.
+//! Every subcommand starts here. An intact file shows its kind at its ends; the body is searched only
+//! if they disagree. Validating the rest is the job of `check`.
 
-use std::fs::{self, File};
-use std::io::{ErrorKind, Read, Seek, SeekFrom};
+use std::fs;
 use std::path::{Path, PathBuf};
 
-use holdfast_files::{DataSet, FilesError, Names, locate};
+use holdfast_files::{Cause, DataSet, FilesError, Names, locate};
 use holdfast_formats::crc64;
 use holdfast_formats::rdb::TYPE_CODE_MAX;
 use holdfast_wal::archive::{ArchivedSegment, Base};
 
 use super::aof::layout::{Layout, is_named_as_aof};
+use super::aof::sections::{Expected, begins_with_commands, is_append_only};
+use super::rdb;
 use crate::base::error::DoctorError;
+use crate::base::os_memory::FileBytes;
 use crate::base::output_file::folder_of;
-use crate::model::{has_commands_behind, json_lines};
+use crate::model::json_lines;
 
-/// The number of leading bytes read for detection.
-const BEGINNING_BYTES: usize = 4096;
+/// A payload is summed in steps of this many bytes.
+const SUMMED_BYTES: usize = 1 << 20;
 /// Larger files are not treated as DUMP payloads: allows a 512 MiB value plus overhead.
-const PAYLOAD_BYTES_MAX: u64 = 600 * 1024 * 1024;
+const PAYLOAD_BYTES_MAX: usize = 600 * 1024 * 1024;
 /// Type byte, one byte of value, version and checksum.
-const PAYLOAD_BYTES_MIN: u64 = 12;
+const PAYLOAD_BYTES_MIN: usize = 12;
 /// The default name of a server's RDB file.
 pub(crate) const RDB_NAME: &str = holdfast_files::RDB_NAME;
 const MANIFEST_ENDING: &str = ".manifest";
@@ -155,7 +157,9 @@ fn is_manifest(path: &Path) -> bool {
 /// If it cannot be read.
 pub fn kind_of(path: &Path, kind: InputKind) -> Result<InputKind, DoctorError> {
     Ok(match kind {
-        InputKind::Rdb if has_commands_behind(path)? => InputKind::Aof,
+        InputKind::Rdb if is_append_only(&FileBytes::open(path)?, Expected::by_name(path)) => {
+            InputKind::Aof
+        }
         InputKind::Unknown if path.is_dir() => match Layout::of(path) {
             Ok(_) => InputKind::AofDirectory,
             Err(error @ DoctorError::Io { .. }) => return Err(error),
@@ -183,77 +187,58 @@ fn recognise_any_version(path: &Path) -> Result<InputKind, DoctorError> {
     if is_manifest(path) {
         return Ok(InputKind::AofDirectory);
     }
-    let mut file = File::open(path).map_err(DoctorError::io("open", path))?;
-    let mut beginning = Vec::with_capacity(BEGINNING_BYTES);
-    Read::by_ref(&mut file)
-        .take(BEGINNING_BYTES as u64)
-        .read_to_end(&mut beginning)
-        .map_err(DoctorError::io("read", path))?;
-    if beginning.starts_with(AGE_MAGIC) {
+    let bytes = FileBytes::open(path)?;
+    if bytes.starts_with(AGE_MAGIC) {
         return Err(DoctorError::Unsupported {
             path: path.to_path_buf(),
             what: "this file is encrypted; give the whole backup with --key-file, or decrypt a base with `age -d -i KEY_FILE FILE | zstd -d > base.rdb`".to_owned(),
         });
     }
-    if let Some(kind) = by_beginning(&beginning) {
-        return Ok(kind);
-    }
-    if is_payload(&mut file, metadata.len()).map_err(DoctorError::io("read", path))? {
-        return Ok(InputKind::DumpPayload);
-    }
-    Ok(if begins_like_records(&beginning) {
+    Ok(of_file(&bytes, Expected::by_name(path)))
+}
+
+/// The kind of a file. The evidence is in order of strength.
+fn of_file(bytes: &FileBytes, expected: Expected) -> InputKind {
+    let begins_as_json = json_lines::begins(bytes);
+    let last_line = || bytes.trim_ascii_end().rsplit(|byte| *byte == b'\n').next();
+    let is_object = |line: &[u8]| json_lines::begins(line) && line.ends_with(b"}");
+    if bytes.is_empty() {
+        InputKind::Empty
+    } else if rdb::has_magic(bytes) {
+        InputKind::Rdb
+    } else if PACKED_MAGICS.iter().any(|magic| bytes.starts_with(magic)) {
+        InputKind::Packed
+    } else if bytes.starts_with(SEGMENT_MAGIC) {
+        InputKind::Segment
+    } else if begins_as_json && last_line().is_some_and(is_object) {
+        InputKind::JsonLines
+    } else if !begins_with_commands(bytes) && is_payload(bytes) {
+        InputKind::DumpPayload
+    } else if is_append_only(bytes, expected) {
+        InputKind::Aof
+    } else if rdb::holds_records(bytes) {
+        InputKind::RdbWithoutHeader
+    } else if begins_as_json {
+        InputKind::JsonLines
+    } else if begins_like_records(bytes) && Cause::of_beginning(bytes) != Some(Cause::Page) {
         InputKind::RdbWithoutHeader
     } else {
         InputKind::Unknown
-    })
-}
-
-/// The kind of a file, if its first bytes determine it.
-fn by_beginning(beginning: &[u8]) -> Option<InputKind> {
-    if beginning.is_empty() {
-        return Some(InputKind::Empty);
     }
-    if beginning.starts_with(b"REDIS") || beginning.starts_with(b"VALKEY") {
-        return Some(InputKind::Rdb);
-    }
-    if PACKED_MAGICS
-        .iter()
-        .any(|magic| beginning.starts_with(magic))
-    {
-        return Some(InputKind::Packed);
-    }
-    if beginning.starts_with(SEGMENT_MAGIC) {
-        return Some(InputKind::Segment);
-    }
-    if json_lines::begins(beginning) {
-        return Some(InputKind::JsonLines);
-    }
-    let is_command =
-        beginning.starts_with(b"*") && beginning.get(1).is_some_and(u8::is_ascii_digit);
-    let is_annotation = beginning.starts_with(b"#TS:");
-    (is_command || is_annotation).then_some(InputKind::Aof)
 }
 
 /// Whether the file ends with the CRC-64 of its other bytes, as a DUMP payload does.
-fn is_payload(file: &mut File, size: u64) -> std::io::Result<bool> {
-    if !(PAYLOAD_BYTES_MIN..=PAYLOAD_BYTES_MAX).contains(&size) {
-        return Ok(false);
-    }
-    file.seek(SeekFrom::Start(0))?;
-    let mut summed = Read::by_ref(file).take(size - 8);
-    let mut crc = 0;
-    let mut buffer = [0; 64 * 1024];
-    loop {
-        match summed.read(&mut buffer) {
-            Ok(0) => break,
-            Ok(count) => crc = crc64(crc, &buffer[..count]),
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-    let mut stored = [0; 8];
-    file.read_exact(&mut stored)?;
-    Ok(crc == u64::from_le_bytes(stored))
+fn is_payload(bytes: &FileBytes) -> bool {
+    let has_size = (PAYLOAD_BYTES_MIN..=PAYLOAD_BYTES_MAX).contains(&bytes.len());
+    let Some((summed, stored)) = bytes.split_last_chunk().filter(|_| has_size) else {
+        return false;
+    };
+    let steps = summed.chunks(SUMMED_BYTES).enumerate();
+    let crc = steps.fold(0, |crc, (step, chunk)| {
+        bytes.passed(step * SUMMED_BYTES);
+        crc64(crc, chunk)
+    });
+    crc == u64::from_le_bytes(*stored)
 }
 
 /// Whether an RDB record may start at offset 0, or after a damaged 9-byte header.

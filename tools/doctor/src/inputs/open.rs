@@ -7,12 +7,13 @@ use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
-use holdfast_files::{Cause, Decoding, FilesError, Opened};
+use holdfast_files::{Cause, Decoding, FilesError, OnlyPart, Opened};
 use tempfile::TempDir;
 
 use super::detect::{InputKind, kind_of, place_of, recognise};
 use crate::base::error::DoctorError;
-use crate::base::report::{Finding, Report, Severity};
+use crate::base::report::{Finding, Report, Severity, without_controls};
+use crate::base::stdio::note;
 
 const BUFFER_BYTES: usize = 256 * 1024;
 
@@ -30,6 +31,8 @@ pub(crate) struct Input {
     pub(crate) cause: Option<Cause>,
     /// Why the copy ends early: the compressed data is truncated or damaged.
     pub(crate) decoding_error: Option<String>,
+    /// Set if it is one file of a multi-part AOF whose other files hold data too.
+    pub(crate) part: Option<OnlyPart>,
     copy: Option<TempDir>,
 }
 
@@ -43,6 +46,7 @@ impl Input {
         let mut input = Self {
             kind: recognise(&path)?,
             shown: path.clone(),
+            part: OnlyPart::of(&path),
             path,
             decodings: Vec::new(),
             cause: None,
@@ -59,6 +63,10 @@ impl Input {
                 Ok(opened) if opened.decodings.is_empty() => {}
                 Ok(opened) => input.decode(opened)?,
                 Err(FilesError::Unreadable { .. }) if input.kind == InputKind::Empty => {}
+                // A page may have overwritten the beginning of a server's file.
+                Err(FilesError::Unreadable {
+                    cause: Cause::Page, ..
+                }) if input.kind != InputKind::Unknown => {}
                 Err(FilesError::Unreadable { cause, .. }) if is_damage(cause) => {
                     input.cause = Some(cause);
                 }
@@ -120,6 +128,27 @@ impl Input {
         }
     }
 
+    /// Refuses a part whose commands give wrong values without the files before it.
+    pub(crate) fn refuse_part(&self) -> Result<(), DoctorError> {
+        match self.part.as_ref().filter(|part| part.builds_on_others) {
+            None => Ok(()),
+            Some(part) => Err(DoctorError::NothingDone {
+                path: self.shown.clone(),
+                what: without_controls(&part.to_string()),
+            }),
+        }
+    }
+
+    /// Says on standard error if it is only a part.
+    pub(crate) fn warn_of_part(&self) {
+        if let Some(part) = &self.part {
+            note(&without_controls(&format!(
+                "warning: {}: {part}",
+                self.shown.display()
+            )));
+        }
+    }
+
     /// Replaces the decoded copy's path in an error with the original path.
     pub(crate) fn rename(&self, mut error: DoctorError) -> DoctorError {
         if let DoctorError::Unsupported { path, .. } | DoctorError::NothingDone { path, .. } =
@@ -148,18 +177,31 @@ impl Input {
                 format!("{decoding}; decompress it for Redis or Valkey"),
             ),
         });
-        let damage = self.cause.map(|cause| cause.to_string());
+        // The reader of commands reports converted line ends itself.
+        let is_told = |cause: &Cause| {
+            self.kind == InputKind::Aof && matches!(cause, Cause::CrlfToLf | Cause::LfToCrlf)
+        };
+        let damage = self
+            .cause
+            .filter(|it| !is_told(it))
+            .map(|it| it.to_string());
         let damage = damage.into_iter().chain(self.decoding_error.clone());
         let findings = decodings.chain(damage.map(|found| (Severity::Damage, found)));
-        let findings = findings.map(|(severity, found)| Finding {
-            file: self.shown.clone(),
-            offset: 0,
-            end: None,
-            severity,
-            expected: "the file as the server wrote it".to_owned(),
-            found: format!("that {found}"),
-            keys: Vec::new(),
-        });
+        let finding = |expected, (severity, found): (Severity, String)| {
+            Finding::damage(&self.shown, 0, expected, format!("that {found}")).rated(severity)
+        };
+        let part = self
+            .part
+            .iter()
+            .map(|part| without_controls(&part.to_string()));
+        let part = part.map(|found| finding("a whole data set", (Severity::Warning, found)));
+        let findings =
+            part.chain(findings.map(|it| finding("the file as the server wrote it", it)));
+        // The counts and the servers' verdicts would be those of wrong values.
+        if self.part.as_ref().is_some_and(|part| part.builds_on_others) {
+            report.counts_keys = false;
+            report.verdicts.clear();
+        }
         report.findings.splice(..0, findings);
     }
 }

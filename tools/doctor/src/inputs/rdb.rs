@@ -3,11 +3,12 @@
 //! | file | job |
 //! |---|---|
 //! | `survey`, `check`, `verdict` | validate a file in one pass, and predict what each server would do |
+//! | `signs` | recognizes an image, and a copy of one, in damaged bytes |
 //! | `unsupported` | tells a newer format from damage |
 //! | `inspect`, `show`, `fields` | summaries and key listings, and the fields at one offset |
 //! | `secrets` | hides a password in listings |
-//! | `repair` | tries the repair methods in order, and writes the result |
-//! | `syndrome`, `blocks` | locate changed bytes by the file checksum or a snapshot's block checksums |
+//! | `repair`, `output` | try the repair methods in order, and write the result |
+//! | `undo`, `syndrome`, `blocks` | locate changed bytes by the file checksum or a snapshot's block checksums |
 //! | `collect`, `walk`, `database`, `findings` | find the intact records of a damaged file |
 //! | `resync`, `key_profile` | find the next record after damage |
 //! | `partial_record`, `oddity`, `suspect_keys`, `key_names` | salvage parts of values, and decide which keys to trust |
@@ -33,16 +34,19 @@ mod large_key;
 mod library;
 mod name_hashes;
 mod oddity;
+mod output;
 mod partial_record;
 mod repair;
 mod resync;
 mod secrets;
 mod show;
+mod signs;
 mod stream;
 mod survey;
 mod suspect_keys;
 mod syndrome;
 mod tail;
+mod undo;
 mod unsupported;
 mod verdict;
 mod walk;
@@ -55,11 +59,14 @@ pub use inspect::{Summary, list_keys, summarise};
 pub(crate) use key_names::for_each_name;
 pub(crate) use library::checked_record;
 pub(crate) use name_hashes::{HASHES_BYTES_MAX, NameHashes};
+pub(crate) use output::read_back_and_finish;
+pub(crate) use repair::repair_in;
 pub use repair::{Method, RepairPaths, RepairReport, repair};
-pub(crate) use repair::{read_back_and_finish, undone};
 pub(crate) use show::print_fields;
 pub use show::show_offset;
+pub(crate) use signs::{RESTARTED_COPY, has_end_mark, has_magic, holds_records, longest_copy};
 pub(crate) use survey::has_distinct_keys;
 pub(crate) use syndrome::{Patch, explain};
 pub(crate) use tail::second_image_at;
-pub(crate) use unsupported::{newer_version, refuse_unsupported};
+pub(crate) use undo::undone;
+pub(crate) use unsupported::{newer_version, refuse_unsupported, version_note};

@@ -1,8 +1,6 @@
 //! Reads an intact RDB image into items. The image may be a file of its own, a snapshot, or the preamble
 //! of an append-only file. Damage ends the read with an error; `inputs::rdb` has the tolerant reader.
 
-use std::fs::File;
-use std::io::BufReader;
 use std::path::Path;
 
 use holdfast_engine::clock::{ClockRecord, FIELD as CLOCK_FIELD};
@@ -166,20 +164,4 @@ fn item_of(database: u64, record: KeyRecord, content: Content, value: Option<Val
         }),
         _ => Item::Note(format!("key {} is empty", printable(&record.key))),
     }
-}
-
-/// Whether an RDB file says that it is the preamble of an append-only file, or has commands
-/// appended to it.
-pub(crate) fn has_commands_behind(path: &Path) -> Result<bool, DoctorError> {
-    let file = File::open(path).map_err(DoctorError::io("open", path))?;
-    let Ok(mut reader) = RdbReader::new(BufReader::new(file), None) else {
-        // The later full read reports the error.
-        return Ok(false);
-    };
-    while let Ok(Some(Record::Aux { name, value })) = reader.next_record() {
-        if name == b"aof-preamble" && value == b"1" {
-            return Ok(true);
-        }
-    }
-    Ok(holdfast_files::has_commands_after_rdb(path)?)
 }

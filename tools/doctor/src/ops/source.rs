@@ -29,7 +29,7 @@ use crate::inputs::aof::scan::{Piece, Scan};
 use crate::inputs::aof::{Skipped, first_layout_damage};
 use crate::inputs::detect::InputKind;
 use crate::inputs::open::Input;
-use crate::inputs::rdb::refuse_unsupported;
+use crate::inputs::rdb::{has_magic, refuse_unsupported};
 use crate::model::{ImageError, Item, Key, Sink, ValueBuilder, json_lines, json_text, read_image};
 
 /// The number of records between progress updates.
@@ -51,6 +51,12 @@ impl Source {
     /// If it cannot be read, or its kind holds no keys.
     pub fn open(path: &Path) -> Result<Self, DoctorError> {
         let input = Input::open(path)?;
+        input.refuse_part()?;
+        Self::of(input)
+    }
+
+    /// Like `open`, but also takes a file that builds on others.
+    pub(crate) fn of(input: Input) -> Result<Self, DoctorError> {
         input.refuse_damage()?;
         let (path, kind) = (&input.shown, input.kind);
         match kind {
@@ -123,6 +129,7 @@ impl Source {
         interrupt: &Interrupt,
         sink: Sink<'_>,
     ) -> Result<Vec<String>, DoctorError> {
+        self.input.warn_of_part();
         let read = self.read_by_kind(interrupt, sink);
         read.map_err(|error| self.input.rename(error))
     }
@@ -359,7 +366,7 @@ fn execute_file(
     let progress = Progress::new("Executing", size, interrupt);
     build.begin_file()?;
     let mut at = 0;
-    if bytes.starts_with(b"REDIS") || bytes.starts_with(b"VALKEY") {
+    if has_magic(&bytes) {
         build.note_writer(&bytes);
         let unread = |error| unread(path, error, interrupt);
         let mut reader = RdbReader::new(&*bytes, Some(size))

@@ -23,6 +23,7 @@ mod convert_samples;
 mod damage;
 mod damage_told;
 mod documents;
+mod evidence;
 mod hostile_aof;
 mod large_keys;
 mod loadable;

@@ -66,13 +66,13 @@ fn a_torn_command_names_its_key_only_if_all_of_the_name_is_there() {
 }
 
 #[test]
-fn converted_line_ends_are_named_with_the_keys_that_they_cost() {
+fn converted_line_ends_are_named_and_cost_no_key() {
     let text = String::from_utf8(commands(&["SET a 1", "SET b 2"])).expect("text");
     let folder = folder_of(&[("in", text.replace("\r\n", "\n").as_bytes())]);
     let (status, said) = run(folder.path(), "check in");
     assert_eq!(status, 1, "{said}");
     assert!(said.contains("line ends"), "{said}");
-    assert!(said.contains("at least 2 lost"), "{said}");
+    assert!(said.contains("2 good, 0 suspect, 0 lost"), "{said}");
 }
 
 #[test]

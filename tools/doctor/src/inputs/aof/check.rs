@@ -3,7 +3,6 @@
 
 use std::path::Path;
 
-use super::item::FaultKind;
 use super::layout::{Layout, ManifestState};
 use super::loader::{Started, start};
 use super::plan::{Dropped, Plan, Reason, UnknownCommands};
@@ -115,9 +114,7 @@ fn import(layout: &Layout, salvage: &Salvage, gaps: &Gaps, keys: u64) -> Action 
         let end = file.plan.dropped.last().map(|one| one.range.end);
         file.plan.is_cut() && end == Some(file.bytes.len())
     });
-    let faults =
-        |file: &Salvaged| file.plan.dropped.len() + usize::from(file.image_damage.is_some());
-    let faults: usize = salvage.files.iter().map(faults).sum();
+    let faults: usize = salvage.files.iter().map(Salvaged::faults).sum();
     let is_damaged = faults > usize::from(is_torn) || first_layout_damage(layout).is_some();
     let refusal = is_damaged
         .then(|| "it refuses to import damaged files; run `repair` first".to_owned())
@@ -142,15 +139,7 @@ pub(super) fn layout_findings(layout: &Layout) -> Vec<Finding> {
     let manifest = layout.manifest_path();
     let mut findings = Vec::new();
     let mut add = |file: &Path, severity, expected: &str, found: String| {
-        findings.push(Finding {
-            file: file.to_path_buf(),
-            offset: 0,
-            end: None,
-            severity,
-            expected: expected.to_owned(),
-            found,
-            keys: Vec::new(),
-        });
+        findings.push(Finding::damage(file, 0, expected, found).rated(severity));
     };
     match &layout.manifest {
         ManifestState::Missing => add(
@@ -208,8 +197,19 @@ pub(super) fn layout_findings(layout: &Layout) -> Vec<Finding> {
 pub(super) fn file_findings(layout: &Layout, file: &Salvaged) -> Vec<Finding> {
     let path = layout.path(&file.part);
     let of_image = file.image_damage.iter().flat_map(|damage| &damage.findings);
-    let mut findings: Vec<Finding> = of_image.cloned().collect();
-    findings.extend(rdb::newer_version(&path, file.image()));
+    let undone = file.undone.map(|what| {
+        let found = format!("{what}; `repair` undoes that, and other offsets count without it");
+        Finding::damage(&path, 0, "the file as the server wrote it", found)
+    });
+    let mut findings: Vec<Finding> = undone.into_iter().chain(of_image.cloned()).collect();
+    findings.extend(rdb::version_note(&path, file.image()));
+    if file.database > 0 {
+        let found = format!(
+            "none; the keys resemble those of database {}",
+            file.database
+        );
+        findings.push(Finding::damage(&path, file.at as u64, "a SELECT", found));
+    }
     findings.extend(plan_findings(&path, &file.bytes, &file.plan));
     findings
 }
@@ -238,31 +238,11 @@ fn plan_findings(path: &Path, bytes: &[u8], plan: &Plan) -> Vec<Finding> {
         })
         .collect();
     for at in &plan.flushes {
-        findings.push(Finding {
-            file: path.to_path_buf(),
-            offset: of_size(*at),
-            end: None,
-            severity: Severity::Note,
-            expected: "no command that deletes all keys".to_owned(),
-            found: "a FLUSHALL or FLUSHDB; `repair --before-flush` recovers the earlier state"
-                .to_owned(),
-            keys: Vec::new(),
-        });
+        let expected = "no command that deletes all keys";
+        let found = "a FLUSHALL or FLUSHDB; `repair --before-flush` recovers the earlier state";
+        findings.push(Finding::damage(path, of_size(*at), expected, found).rated(Severity::Note));
     }
     findings
-}
-
-/// The likely cause of a fault, as a message suffix. Empty if unknown.
-fn cause(kind: FaultKind, found: &[u8]) -> &'static str {
-    match (kind, found) {
-        (FaultKind::Count, [b'\n', b'$', ..]) => {
-            ": the line ends were converted from CR LF to LF, as by a transfer in text mode; copy the file again in binary mode"
-        }
-        (FaultKind::Count, [b'\r', b'\r', b'\n', ..]) => {
-            ": the line ends were converted from LF to CR LF, as by a transfer in text mode; copy the file again in binary mode"
-        }
-        _ => "",
-    }
 }
 
 fn found_text(bytes: &[u8], dropped: &Dropped) -> String {
@@ -275,7 +255,7 @@ fn found_text(bytes: &[u8], dropped: &Dropped) -> String {
                 true => "the end of the file".to_owned(),
                 false => {
                     let text = crate::base::report::printable(shown);
-                    format!("{text} at byte {}{}", fault.at, cause(fault.kind, rest))
+                    format!("{text} at byte {}", fault.at)
                 }
             }
         }

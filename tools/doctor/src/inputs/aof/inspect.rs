@@ -104,7 +104,7 @@ pub fn summary(
 impl AofSummary {
     fn add(&mut self, file: &Salvaged) {
         let of_size = |size: usize| u64::try_from(size).unwrap_or(u64::MAX);
-        self.damaged += of_size(file.plan.dropped.len()) + u64::from(file.image_damage.is_some());
+        self.damaged += of_size(file.faults());
         let mut commands = 0;
         let mut scan = Scan::new(&file.bytes, file.at);
         while let Some(piece) = scan.next_piece() {

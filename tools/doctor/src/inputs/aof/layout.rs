@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use holdfast_files::{DataSet, FilesError, Names, locate};
 pub use holdfast_files::{ManifestState, Part, Role};
 
+use super::sections::Expected;
 use crate::base::error::DoctorError;
 
 /// The default name of a server's append-only directory.
@@ -78,6 +79,14 @@ impl Layout {
         self.folder.join(OsStr::from_bytes(&part.name))
     }
 
+    /// What a part should hold, by its role and its name.
+    pub(super) fn expected(&self, part: &Part) -> Expected {
+        match part.role {
+            Role::Incremental => Expected::Commands,
+            Role::Base => Expected::by_name(&self.path(part)),
+        }
+    }
+
     /// The path of the manifest, whether or not it exists.
     #[must_use]
     pub fn manifest_path(&self) -> PathBuf {
@@ -99,6 +108,11 @@ impl Layout {
     #[must_use]
     pub fn is_emptied(&self, part: &Part) -> bool {
         self.is_multi_part() && part.is_emptied()
+    }
+
+    /// Whether there is no base, and no manifest to say that there never was one.
+    pub(super) fn may_lack_base(&self) -> bool {
+        self.manifest != ManifestState::Whole && self.parts.iter().all(|it| it.role != Role::Base)
     }
 
     /// The parts to load: those that the manifest lists or wrongly omits. Without a manifest, the

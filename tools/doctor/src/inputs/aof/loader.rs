@@ -21,7 +21,7 @@ use crate::base::memory_bound::MemoryBound;
 use crate::base::os_memory::FileBytes;
 use crate::base::progress::Interrupt;
 use crate::base::target::{Action, Target};
-use crate::inputs::rdb::checked_record;
+use crate::inputs::rdb::{checked_record, has_magic};
 use crate::model::{Item, Key, ValueBuilder};
 
 /// The longest line that servers read at once.
@@ -229,7 +229,7 @@ impl Loader {
     fn load_file(&mut self, name: &str, bytes: &FileBytes, is_last: bool) -> Result<(), Stop> {
         self.build.begin_file()?;
         let mut at = 0;
-        if bytes.starts_with(b"REDIS") || bytes.starts_with(b"VALKEY") {
+        if has_magic(bytes) {
             self.build.note_writer(bytes);
             at = self.load_image(bytes)?;
         }
@@ -314,8 +314,7 @@ impl Loader {
         let size = bytes.len();
         let lost = size.saturating_sub(whole);
         let change = format!("{name} is truncated from {size} to {whole} bytes");
-        let has_preamble = bytes.starts_with(b"REDIS") || bytes.starts_with(b"VALKEY");
-        if whole == 0 && has_preamble {
+        if whole == 0 && has_magic(bytes) {
             self.destroyed
                 .push(format!("{change}, which removes its whole RDB preamble"));
             return;

@@ -80,6 +80,13 @@ pub struct Dropped {
     pub is_exec: bool,
 }
 
+impl Dropped {
+    /// What a repair writes in its place.
+    pub(super) const fn replacement(&self) -> &'static [u8] {
+        if self.is_exec { EXEC } else { &[] }
+    }
+}
+
 /// The repair plan for one file.
 #[derive(Clone, Debug, Default)]
 pub struct Plan {
@@ -113,16 +120,19 @@ impl Plan {
             UnknownCommands::Dropped,
             bytes,
             at..bytes.len(),
+            0,
             doubt,
             step,
         )
     }
 
     /// Like `of`, with a policy for unknown commands, and as if the file ended with `range`.
+    /// The commands before the first SELECT are in `database`.
     pub(super) fn with(
         unknown: UnknownCommands,
         file: &[u8],
         range: Range<usize>,
+        database: u64,
         doubt: SuspectKeys,
         step: &mut dyn FnMut(usize) -> Result<(), DoctorError>,
     ) -> Result<Self, DoctorError> {
@@ -135,7 +145,7 @@ impl Plan {
                 doubt,
                 ..Self::default()
             },
-            selected: None,
+            selected: (database > 0).then_some(database),
             doubtful_until: 0,
             in_doubt: false,
             open: None,
@@ -162,16 +172,14 @@ impl Plan {
     /// The kept bytes from `at` on, including any restored EXEC.
     pub fn kept<'a>(&'a self, bytes: &'a [u8], at: usize) -> impl Iterator<Item = &'a [u8]> {
         let starts = std::iter::once(at).chain(self.dropped.iter().map(|one| one.range.end));
-        let ends = self
-            .dropped
-            .iter()
-            .map(|one| (one.range.start, one.is_exec));
-        let ends = ends.chain(std::iter::once((bytes.len(), false)));
-        starts.zip(ends).flat_map(move |(start, (end, is_exec))| {
-            let kept = bytes.get(start..end).unwrap_or_default();
-            let exec = if is_exec { EXEC } else { &[] };
-            [kept, exec]
-        })
+        let ends = self.dropped.iter();
+        let ends = ends.map(|one| (one.range.start, one.replacement()));
+        let ends = ends.chain([(bytes.len(), &[][..])]);
+        starts
+            .zip(ends)
+            .flat_map(move |(start, (end, replacement))| {
+                [bytes.get(start..end).unwrap_or_default(), replacement]
+            })
     }
 
     /// Whether the last dropped range is a torn command or transaction, so an unknown amount may be
@@ -452,14 +460,7 @@ fn words_before_cut<'b>(bytes: &'b [u8], damage: &Damage) -> Vec<Vec<&'b [u8]>> 
 fn commands_in(text: &[u8]) -> Vec<Vec<&[u8]>> {
     let mut commands: Vec<Vec<&[u8]>> = vec![Vec::new()];
     let (mut from, mut is_word, mut is_wiped) = (0, false, false);
-    // A transfer in text mode changes all line ends.
-    let line_end = [&b"\r\r\n"[..], b"\r\n"]
-        .into_iter()
-        .find(|end| text.ends_with(end));
-    let line_end = line_end.unwrap_or(match text.contains(&b'\r') {
-        true => b"\r\n",
-        false => b"\n",
-    });
+    let line_end = b"\r\n";
     let ends = memchr::memmem::find_iter(text, line_end).chain(std::iter::once(text.len()));
     for end in ends {
         let line = text.get(from..end).unwrap_or_default();

@@ -133,7 +133,12 @@ pub fn repair(
         let Salvage { files, state, .. } = salvage;
         drop(state);
         let verify = |written: &Path| verify(written, output, &want, bound, interrupt);
-        let kept = Kept { files, deletions };
+        let selects = files.iter().map(Salvaged::select).collect();
+        let kept = Kept {
+            files,
+            selects,
+            deletions,
+        };
         match layout.is_multi_part() {
             true => write_folder(output, &layout, &kept, &verify, interrupt)?,
             false => write_file(output, model, &kept, &verify, interrupt)?,
@@ -188,6 +193,8 @@ fn deletions_of(keys: &BTreeSet<KeyName>) -> Vec<u8> {
 /// What a repair writes.
 struct Kept {
     files: Vec<Salvaged>,
+    /// The SELECT that each file has lost.
+    selects: Vec<Vec<u8>>,
     /// Commands that delete the suspect keys, appended to the last file.
     deletions: Vec<u8>,
 }
@@ -197,7 +204,8 @@ impl Kept {
     fn files(&self) -> impl Iterator<Item = (&Salvaged, Vec<&[u8]>)> {
         let last = self.files.len().saturating_sub(1);
         self.files.iter().enumerate().map(move |(index, file)| {
-            let mut pieces: Vec<&[u8]> = pieces(file).collect();
+            let mut pieces = vec![file.image(), &self.selects[index]];
+            pieces.extend(file.plan.kept(&file.bytes, file.at));
             if index == last {
                 pieces.push(&self.deletions);
             }
@@ -244,11 +252,6 @@ fn report(
 
 fn is_end(finding: &Finding, file: &Salvaged) -> bool {
     finding.end == u64::try_from(file.bytes.len()).ok()
-}
-
-/// The RDB preamble and kept commands of a file.
-fn pieces(file: &Salvaged) -> impl Iterator<Item = &[u8]> {
-    std::iter::once(file.image()).chain(file.plan.kept(&file.bytes, file.at))
 }
 
 /// Reads back what was written.
@@ -325,10 +328,7 @@ fn verify(
         bound,
         interrupt,
     )?;
-    let is_whole = found
-        .files
-        .iter()
-        .all(|file| file.plan.dropped.is_empty() && file.image_damage.is_none());
+    let is_whole = found.files.iter().all(|file| file.faults() == 0);
     let has = found.summary()?;
     let keys = |counts: &KeyCounts| counts.good.saturating_add(counts.suspect);
     if is_whole && has.digest == want.digest && keys(&has.counts) == keys(&want.counts) {

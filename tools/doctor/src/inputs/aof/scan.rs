@@ -119,9 +119,10 @@ impl<'a> Scan<'a> {
             .unwrap_or(self.bytes.len())
     }
 
-    /// Whether a run of valid commands begins at `at`, as after an RDB preamble.
-    pub(super) fn begins_at(bytes: &'a [u8], at: usize) -> bool {
-        Self::new(bytes, at).is_chain(at, CHAIN_COMMANDS, &mut Vec::new())
+    /// Whether a run of valid commands begins anywhere.
+    pub(super) fn finds_commands(bytes: &'a [u8]) -> bool {
+        let (scan, mut words) = (Self::new(bytes, 0), Vec::new());
+        memchr_iter(b'*', bytes).any(|at| scan.is_chain(at, CHAIN_COMMANDS, &mut words))
     }
 
     /// Whether `at` starts a run of `wanted` known commands, or a shorter run that ends the file.

@@ -7,8 +7,8 @@ use super::command_filter::CommandFilter;
 use super::command_names;
 use super::item::Item;
 use super::layout::Layout;
-use super::salvage::image_end;
 use super::scan::{Piece, Scan};
+use super::sections::{Expected, Sections};
 use crate::base::error::DoctorError;
 use crate::base::os_memory::FileBytes;
 use crate::base::outcome::Outcome;
@@ -42,13 +42,11 @@ pub(crate) fn list_commands_of(
     for part in layout.believed() {
         let path = layout.path(part);
         let bytes = FileBytes::open(&path)?;
-        let at = match image_end(&bytes) {
-            Ok(at) => at,
-            Err(error) => {
-                rdb::refuse_unsupported(&path, &error, interrupt)?;
-                bytes.len()
-            }
-        };
+        let Sections { at, error } = Sections::of(&bytes, layout.expected(part));
+        if let Some(error) = error {
+            rdb::refuse_unsupported(&path, &error, interrupt)?;
+            outcome = Outcome::Damaged;
+        }
         let name = printable(&part.name);
         let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
         let progress = Progress::new("Reading", size, interrupt);
@@ -95,7 +93,7 @@ pub(crate) fn list_commands_of(
 pub fn show_offset(path: &Path, offset: u64, out: &mut dyn Write) -> Result<Outcome, DoctorError> {
     let bytes = FileBytes::open(path)?;
     let wanted = usize::try_from(offset).unwrap_or(usize::MAX);
-    let begins = image_end(&bytes).unwrap_or(bytes.len());
+    let begins = Sections::of(&bytes, Expected::by_name(path)).at;
     if wanted < begins {
         return rdb::show_offset(path, offset, out);
     }

@@ -14,12 +14,12 @@ use holdfast_formats::rdb::{BlockMark, BlockScan, MarkedBlock, RdbReader, Record
 
 use super::digest::Digest;
 use super::header::{HEADER_BYTES, Header};
-use super::repair::undone;
 use super::stream::{self, Source};
 use super::syndrome::{self, Patch};
+use super::undo::undone;
 use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
-use crate::base::report::{Finding, Report, Severity};
+use crate::base::report::{Finding, Report};
 
 /// The minimum size of every block except a file's last.
 const BLOCK_BYTES_MIN: u64 = 64 * 1024;
@@ -134,15 +134,9 @@ impl Blocks {
                     "no checksum, so its keys cannot be verified",
                 ),
             };
-            report.add(Finding {
-                file: path.to_path_buf(),
-                offset: known.part.start,
-                end: Some(known.part.end),
-                severity: Severity::Damage,
-                expected,
-                found: found.to_owned(),
-                keys: Vec::new(),
-            });
+            report.add(
+                Finding::damage(path, known.part.start, expected, found).until(known.part.end),
+            );
         }
     }
 

@@ -7,7 +7,7 @@ use holdfast_formats::FormatError;
 
 use super::header::{HEADER_BYTES, Header};
 use super::survey::{Depth, Survey, SurveyError, VisitedKey, survey};
-use super::{newer_version, refuse_unsupported, repair, tail, verdict};
+use super::{refuse_unsupported, repair, stream, tail, verdict, version_note};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::progress::{Interrupt, Progress};
@@ -60,7 +60,7 @@ fn good(path: &Path, size: u64, survey: &Survey, tail: Option<Finding>) -> Repor
     report.verdicts = verdict::of_good(survey);
     report
         .findings
-        .extend(newer_version(path, &survey.header.bytes()));
+        .extend(version_note(path, &survey.header.bytes()));
     for (database, announced) in &survey.announced {
         let found = survey.by_database.get(database).copied().unwrap_or(0) + survey.empty;
         let Some(missing) = announced.checked_sub(found).filter(|missing| *missing > 0) else {
@@ -127,15 +127,7 @@ fn kind(header: Header) -> String {
 }
 
 fn note(path: &Path, offset: u64, expected: String, found: &str, severity: Severity) -> Finding {
-    Finding {
-        file: path.to_path_buf(),
-        offset,
-        end: None,
-        severity,
-        expected,
-        found: found.to_owned(),
-        keys: Vec::new(),
-    }
+    Finding::damage(path, offset, expected, found).rated(severity)
 }
 
 /// Finds all damage with a dry-run repair, and adds the servers' verdicts.
@@ -168,7 +160,7 @@ fn damaged(
         FormatError::Magic { .. } | FormatError::Version { .. }
     ) {
         report.kind = "a file without the header of a known RDB version".into();
-    } else if let Some(header) = Header::parse(&repair::beginning(path, HEADER_BYTES)?) {
+    } else if let Some(header) = Header::parse(&stream::beginning(path, HEADER_BYTES)?) {
         report.kind = kind(header);
     }
     Ok((report, repaired.may_lack_more.into()))
@@ -183,7 +175,7 @@ fn finding(path: &Path, broken: &SurveyError) -> Finding {
 
 /// Converts a reader error to a finding.
 pub(super) fn finding_of(path: &Path, error: &FormatError) -> Finding {
-    let (offset, expected, found) = match error {
+    let (offset, expected, found): (_, String, String) = match error {
         FormatError::Truncated { at } => (*at, "more bytes".into(), "the end of the file".into()),
         FormatError::Corrupt { at, what } => (*at, "valid data".into(), (*what).into()),
         FormatError::Refused { at, reason } => (*at, "distinct members".into(), (*reason).into()),
@@ -205,13 +197,5 @@ pub(super) fn finding_of(path: &Path, error: &FormatError) -> Finding {
             other.to_string(),
         ),
     };
-    Finding {
-        file: path.to_path_buf(),
-        offset,
-        end: None,
-        severity: Severity::Damage,
-        expected,
-        found,
-        keys: Vec::new(),
-    }
+    Finding::damage(path, offset, expected, found)
 }

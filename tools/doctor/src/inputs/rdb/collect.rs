@@ -16,6 +16,8 @@ use crate::base::progress::Progress;
 /// A damaged file and the facts that apply to all its ranges.
 pub(crate) struct Collector<'c> {
     pub(crate) source: Source<'c>,
+    /// The file without the corrections of `source`.
+    pub(crate) bytes: &'c [u8],
     pub(crate) size: u64,
     pub(crate) header: Header,
     /// The header is the file's own, not a guess.
@@ -28,6 +30,8 @@ pub(crate) struct Collector<'c> {
     pub(crate) is_short: bool,
     /// The file has block checksums, which locate the damage.
     pub(crate) has_marks: bool,
+    /// The likely database of keys that precede every SELECTDB.
+    pub(crate) first_database: u64,
     pub(crate) progress: &'c Progress,
 }
 
@@ -90,6 +94,12 @@ impl Collector<'_> {
             all.is_loss_unknown &= announced == 0;
             all.announced = announced.max(all.found);
         }
+        // Databases ascend, so a lost selector was lower than all others.
+        if others.databases.iter().all(|it| *it > self.first_database) {
+            for piece in all.pieces.iter_mut().filter(|piece| piece.database == 0) {
+                piece.database = self.first_database;
+            }
+        }
         Ok(collected)
     }
 
@@ -139,13 +149,13 @@ impl Collector<'_> {
             }
         }
         if !self.has_marks {
-            let doubt = suspect_keys::spread(&mut findings, self.is_sum_wrong);
+            let doubt = suspect_keys::spread(&mut findings, self.bytes, self.is_sum_wrong);
             return Ok((findings, doubt));
         }
         // Unlike truncation, corruption may have changed any key in the block undetectably.
         let is_cut = known.part.end == self.size && !findings.has_end_mark;
         if is_cut {
-            suspect_keys::spread(&mut findings, false);
+            suspect_keys::spread(&mut findings, self.bytes, false);
         } else {
             suspect_keys::suspect_all(&mut findings);
         }

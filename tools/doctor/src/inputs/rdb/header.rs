@@ -4,6 +4,8 @@ use holdfast_formats::rdb::{Dialect, VERSION_REDIS_MAX};
 
 /// Size of the header.
 pub(crate) const HEADER_BYTES: u64 = 9;
+/// The number of leading bytes examined to guess a missing header.
+const BEGINNING_BYTES: usize = 4096;
 /// Files before this version have no checksum.
 const VERSION_WITH_CHECKSUM: u32 = 5;
 /// The newest RDB version of Valkey.
@@ -17,9 +19,29 @@ pub(crate) struct Header {
 }
 
 impl Header {
+    /// The newest header of Redis.
+    pub(crate) const NEWEST: Self = Self {
+        version: VERSION_REDIS_MAX,
+        dialect: Dialect::Redis,
+    };
+
     /// Parses a header. `None` unless it has a known version.
     pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
         Self::all().find(|header| header.bytes() == bytes)
+    }
+
+    /// Guesses a missing header from auxiliary fields and size hints, which only newer versions have,
+    /// and from the position of the EOF opcode.
+    pub(crate) fn guess(file: &[u8]) -> Self {
+        let beginning = file.get(..BEGINNING_BYTES).unwrap_or(file);
+        let holds = |bytes: &[u8]| memchr::memmem::find(beginning, bytes).is_some();
+        let (version, dialect) = match file.last() {
+            _ if holds(b"valkey-ver") => (VERSION_VALKEY, Dialect::Valkey),
+            _ if holds(b"redis-ver") || holds(b"\xfe\x00\xfb") => (13, Dialect::Redis),
+            Some(255) => (4, Dialect::Redis),
+            _ => (6, Dialect::Redis),
+        };
+        Self { version, dialect }
     }
 
     /// The header as text, such as `REDIS0011`.

@@ -9,8 +9,8 @@ use serde::Serialize;
 
 use super::header::{HEADER_BYTES, Header};
 use super::refuse_unsupported;
-use super::repair::beginning;
 use super::secrets::shown_value;
+use super::stream::beginning;
 use super::survey::{Depth, Survey, VisitedKey, survey};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;

@@ -1,10 +1,5 @@
 //! Reads key names: the suspect ones for a repair report, or all names of an intact file.
 
-use std::fs::File;
-use std::io::BufReader;
-use std::path::Path;
-
-use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{RdbReader, Record};
 
 use super::findings::Findings;
@@ -17,32 +12,22 @@ use crate::base::report::{KeyName, Trust};
 /// The memory limit for reported names. Further keys are only counted.
 const NAMES_BYTES_MAX: usize = 4 << 20;
 
-/// Calls `each` with every key name of an intact file.
-///
-/// # Errors
-/// If it cannot be read.
-pub(crate) fn for_each_name(path: &Path, each: &mut dyn FnMut(KeyName)) -> Result<(), DoctorError> {
-    let file = BufReader::new(File::open(path).map_err(DoctorError::io("open", path))?);
-    let failed = |error: FormatError| DoctorError::NothingDone {
-        path: path.to_path_buf(),
-        what: error.to_string(),
+/// Calls `each` with every key name of an image that is known to be intact, or is empty.
+pub(crate) fn for_each_name(image: &[u8], each: &mut dyn FnMut(KeyName)) {
+    let Ok(mut reader) = RdbReader::new(image, None) else {
+        return;
     };
-    let mut reader = RdbReader::new(file, None).map_err(failed)?;
     let mut database = 0;
-    while let Some(record) = reader.next_record().map_err(failed)? {
+    while let Ok(Some(record)) = reader.next_record() {
         match record {
             Record::SelectDb(number) => database = number,
-            Record::Key(record) => {
-                each(KeyName {
-                    database,
-                    key: record.key,
-                });
-                reader.pass_over_value().map_err(failed)?;
-            }
+            Record::Key(record) if reader.pass_over_value().is_ok() => each(KeyName {
+                database,
+                key: record.key,
+            }),
             _ => {}
         }
     }
-    Ok(())
 }
 
 /// The keys of a damaged file's suspect pieces, in the file's order.

@@ -23,6 +23,7 @@ use super::digest::Hashes;
 use super::findings::Segment;
 use super::key_profile::{PLAUSIBLE_MIN, Profile};
 use super::resync::Scanner;
+use super::suspect_keys::PAGE_BYTES;
 use super::walk::TYPE_HASH_WITH_TTLS;
 use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
@@ -34,6 +35,8 @@ use shape::Shape;
 const ELEMENTS_MIN: u64 = 32;
 /// How many offsets of one gap are tried. Zeros do not count.
 const GAP_OFFSETS_MAX: u64 = 4 << 20;
+/// The most bytes of other keys that are skipped inside a collection.
+const FOREIGN_BYTES_MAX: u64 = 4 * PAGE_BYTES;
 /// No item starts with this many zeros.
 const ZEROS: [u8; 8] = [0; 8];
 /// The type code of plain hashes.
@@ -151,7 +154,7 @@ impl<R: Read + Seek> Salvage<'_, R> {
             if is_last || self.extent.is_cut {
                 return Ok(is_last.then_some(end));
             }
-            run = match self.search(from)? {
+            run = match self.search_past_page(from, end)? {
                 Behind::Items(next) if self.is_own(&next, end) => next,
                 Behind::StreamEnd(at) => return Ok(Some(at)),
                 Behind::Items(_) | Behind::Nothing => return Ok(None),
@@ -159,10 +162,35 @@ impl<R: Read + Seek> Salvage<'_, R> {
         }
     }
 
+    /// Like `search`, but omits the items in a page from elsewhere. They are stale or another key's,
+    /// and would make the real ones seem too many or out of order.
+    fn search_past_page(&mut self, from: u64, gap_start: u64) -> Result<Behind, DoctorError> {
+        let is_short = |run: &Run| !run.is_last && run.bytes.end - run.bytes.start <= PAGE_BYTES;
+        let first = match self.search(from)? {
+            Behind::Items(run) if is_short(&run) => run,
+            other => return Ok(other),
+        };
+        let mut from = first.search_from;
+        while let Behind::Items(next) = self.search(from)? {
+            if next.bytes.start >= gap_start + PAGE_BYTES && !is_short(&next) {
+                return Ok(Behind::Items(if self.is_own(&next, gap_start) {
+                    next
+                } else {
+                    first
+                }));
+            }
+            if next.bytes.end > first.bytes.start + PAGE_BYTES {
+                break;
+            }
+            from = next.search_from;
+        }
+        Ok(Behind::Items(first))
+    }
+
     fn search(&mut self, from: u64) -> Result<Behind, DoctorError> {
-        let mut tried = 0;
+        let (mut tried, mut foreign_end) = (0, from);
         for at in from..self.extent.items.end {
-            if self.scanner.window(at, ZEROS.len())? == ZEROS {
+            if at < foreign_end || self.scanner.window(at, ZEROS.len())? == ZEROS {
                 continue;
             }
             tried += 1;
@@ -175,8 +203,16 @@ impl<R: Read + Seek> Salvage<'_, R> {
             if self.is_stream_end(at)? {
                 return Ok(Behind::StreamEnd(at));
             }
-            if tried > GAP_OFFSETS_MAX || self.has_records_at(at)? {
+            if tried > GAP_OFFSETS_MAX {
                 break;
+            }
+            if self.has_records_at(at)? {
+                // Keys that break off again, long before this one can end, are from elsewhere.
+                let is_early = (at - from + PAGE_BYTES) < self.reach(&self.runs[0]);
+                match self.scanner.last_before_damage(at, FOREIGN_BYTES_MAX)? {
+                    Some(last) if is_early && at - from < FOREIGN_BYTES_MAX => foreign_end = last,
+                    _ => break,
+                }
             }
         }
         Ok(Behind::Nothing)
@@ -216,11 +252,14 @@ impl<R: Read + Seek> Salvage<'_, R> {
 
     /// Whether a run can be of this key. Damage may cover its end and the name of a similar one.
     fn is_own(&self, run: &Run, gap_start: u64) -> bool {
+        run.items < self.left && self.reach(run) > run.bytes.start - gap_start
+    }
+
+    /// How many bytes the remaining items may take, if they are like those of `run` or the first run.
+    fn reach(&self, run: &Run) -> u64 {
         let mean = |run: &Run| (run.bytes.end - run.bytes.start).div_ceil(run.items.max(1));
         // The first or the last node of a queue may be nearly empty.
-        let item_bytes = mean(&self.runs[0]).max(mean(run));
-        let reach = self.left.saturating_mul(item_bytes);
-        run.items < self.left && reach > run.bytes.start - gap_start
+        self.left.saturating_mul(mean(&self.runs[0]).max(mean(run)))
     }
 
     /// Whether the next key starts at `at`.

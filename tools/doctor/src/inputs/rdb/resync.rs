@@ -330,6 +330,31 @@ impl<R: Read + Seek> Scanner<R> {
         Ok(probe.first >= first_min && probe.is_plausible() && !probe.is_broken)
     }
 
+    /// The start of the last record that parses from `at` on, if damage follows within `bytes_max`.
+    pub(crate) fn last_before_damage(
+        &mut self,
+        at: u64,
+        bytes_max: u64,
+    ) -> Result<Option<u64>, DoctorError> {
+        self.bound.set(self.size);
+        self.reader.seek(at).map_err(stream_error)?;
+        let (mut last, mut start) = (at, at);
+        while start - at < bytes_max && start < self.size {
+            match self.reader.next_record() {
+                Ok(Some(Record::Key(key))) if key.key.is_empty() => return Ok(Some(last)),
+                Ok(Some(Record::Key(_)))
+                    if self.reader.read_value(&mut Digest::default()).is_err() =>
+                {
+                    return Ok(Some(last));
+                }
+                Ok(Some(_)) => (last, start) = (start, self.reader.position()),
+                Ok(None) if self.end_points() > 0 => break,
+                Ok(None) | Err(_) => return Ok(Some(last)),
+            }
+        }
+        Ok(None)
+    }
+
     /// A reader for items of `collection` that start at `at`, and take about `bytes_max` at most.
     pub(crate) fn items_at(
         &mut self,

@@ -150,6 +150,16 @@ pub(crate) fn read_whole(
     }
 }
 
+/// The first bytes of a file.
+pub(super) fn beginning(path: &Path, bytes: u64) -> Result<Vec<u8>, DoctorError> {
+    let mut beginning = Vec::new();
+    open_at(path, 0)?
+        .take(bytes)
+        .read_to_end(&mut beginning)
+        .map_err(DoctorError::io("read", path))?;
+    Ok(beginning)
+}
+
 /// The checksum of a stream's first `bytes` bytes.
 pub(crate) fn sum(stream: impl Read, bytes: u64, progress: &Progress) -> Result<u64, DoctorError> {
     let mut crc = 0;

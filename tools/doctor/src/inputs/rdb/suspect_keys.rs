@@ -4,6 +4,7 @@
 //! others. Several distant ones suggest random corruption, with about as many undetected hits. If
 //! that makes a wrong key likely enough, all keys are suspect.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::findings::{Findings, Piece};
@@ -20,16 +21,26 @@ const PLACES_MIN: u64 = 2;
 const KEYS_BETWEEN_MAX: u64 = 2;
 /// A flipped bit costs fewer keys than this.
 const WIDE_KEYS_MIN: u64 = 3;
+/// Copies and disks fail at multiples of this size.
+pub(super) const PAGE_BYTES: u64 = 4096;
+/// A smaller file is copied with one write.
+const PAGED_BYTES_MIN: u64 = 128 * 1024;
+/// A lost sector covers a whole sample of this size. One of noise has about 162 distinct values.
+const SAMPLE_BYTES: usize = 256;
+const NOISE_VALUES_MIN: usize = 145;
+/// The record that a seam cuts may still parse, and end this far after it.
+const SEAM_RECORD_BYTES_MAX: u64 = 128;
 
 /// Marks the keys that the damage makes suspect. Returns the reason if that is all keys.
 ///
 /// `is_sum_wrong` means that all records parse, and only the checksum shows damage.
-pub(crate) fn spread(findings: &mut Findings, is_sum_wrong: bool) -> Option<String> {
+pub(crate) fn spread(findings: &mut Findings, file: &[u8], is_sum_wrong: bool) -> Option<String> {
     let ranges = join_damage(findings);
     let odd = std::mem::take(&mut findings.odd);
     if is_sum_wrong && ranges.is_empty() {
         return locate_by_oddity(findings, &odd);
     }
+    suspect_other_pages(findings, &ranges, file);
     let touches = |piece: &Piece| {
         let is_adjacent = |range: &Range<u64>| range.start <= piece.end && piece.start <= range.end;
         ranges.iter().any(is_adjacent)
@@ -78,6 +89,36 @@ fn join_damage(findings: &mut Findings) -> Vec<Range<u64>> {
         ranges.push(damage.start..damage.end);
     }
     ranges
+}
+
+/// Makes the keys suspect that follow a seam: damage at a page boundary where nothing is overwritten,
+/// so that records of two files meet. They may be those of an older dump, up to the next damage.
+fn suspect_other_pages(findings: &mut Findings, ranges: &[Range<u64>], file: &[u8]) {
+    let is_seam = |range: &&Range<u64>| {
+        let boundary = range.end / PAGE_BYTES * PAGE_BYTES;
+        let bytes = file.get(range.start as usize..range.end as usize);
+        findings.end >= PAGED_BYTES_MIN
+            && boundary + SEAM_RECORD_BYTES_MAX >= range.start
+            && !bytes
+                .unwrap_or_default()
+                .as_chunks()
+                .0
+                .iter()
+                .any(is_overwritten)
+    };
+    let mut ranges = ranges.iter();
+    while let Some(seam) = ranges.find(is_seam) {
+        let other = seam.end..ranges.next().map_or(u64::MAX, |next| next.start);
+        let [first, end] =
+            [other.start, other.end].map(|at| findings.pieces.partition_point(|it| it.start < at));
+        suspect(findings.pieces.get_mut(first..end).unwrap_or_default());
+    }
+}
+
+/// Whether bytes are a filler or noise. Records, even compressed ones, are neither.
+fn is_overwritten(bytes: &[u8; SAMPLE_BYTES]) -> bool {
+    let distinct = bytes.iter().collect::<BTreeSet<_>>().len();
+    distinct == 1 || distinct >= NOISE_VALUES_MIN
 }
 
 /// Only the checksum shows damage. It would have located a change of a few bytes, so the one value

@@ -7,7 +7,7 @@ use holdfast_files::Tail;
 use super::stream::open_at;
 use crate::base::error::DoctorError;
 use crate::base::os_memory::FileBytes;
-use crate::base::report::{Finding, Report, Severity};
+use crate::base::report::{Finding, Report};
 
 const SECOND_IMAGE: &str = "a second RDB file, whose keys servers ignore and a repair omits";
 const OTHER_DATA: &str = "further data, which servers ignore and a repair omits";
@@ -24,15 +24,9 @@ pub(super) fn finding(path: &Path, end: u64) -> Result<Option<Finding>, DoctorEr
         .into_iter()
         .filter_map(find)
         .min();
-    Ok(Some(Finding {
-        file: path.to_path_buf(),
-        offset: end + second.unwrap_or(0) as u64,
-        end: Some(bytes.len() as u64),
-        severity: Severity::Damage,
-        expected: "the end of the file".into(),
-        found: second.map_or(OTHER_DATA, |_| SECOND_IMAGE).into(),
-        keys: Vec::new(),
-    }))
+    let (at, found) = second.map_or((0, OTHER_DATA), |at| (at as u64, SECOND_IMAGE));
+    let finding = Finding::damage(path, end + at, "the end of the file", found);
+    Ok(Some(finding.until(bytes.len() as u64)))
 }
 
 /// The offset of the second RDB file that a report names.

@@ -7,7 +7,8 @@ use std::path::Path;
 use holdfast_formats::{FormatError, crc64};
 
 use super::header::{HEADER_BYTES, Header};
-use super::repair::{beginning, can_be_undone};
+use super::stream::beginning;
+use super::undo::can_be_undone;
 use crate::base::error::DoctorError;
 use crate::base::os_memory::FileBytes;
 use crate::base::progress::Interrupt;
@@ -69,18 +70,24 @@ pub(super) fn may_be_new(error: &FormatError) -> bool {
 /// The note for an `image` that was read although its version is newer.
 pub(crate) fn newer_version(path: &Path, image: &[u8]) -> Option<Finding> {
     let header = Header::parse(image.get(..9)?).filter(|header| header.is_newer())?;
-    Some(Finding {
-        file: path.to_path_buf(),
-        offset: 0,
-        end: None,
-        severity: Severity::Note,
-        expected: "a version up to that of Redis 8.8 or Valkey 9.1".into(),
-        found: format!(
-            "the newer RDB version {}; all its record types are known, but the server that wrote it is not among those listed",
-            header.version
-        ),
-        keys: Vec::new(),
-    })
+    let expected = "a version up to that of Redis 8.8 or Valkey 9.1";
+    let found = format!(
+        "the newer RDB version {}; all its record types are known, but the server that wrote it is not among those listed",
+        header.version
+    );
+    Some(Finding::damage(path, 0, expected, found).rated(Severity::Note))
+}
+
+/// The note for an `image` that is newer, or that only the later releases of Redis 8 load.
+pub(crate) fn version_note(path: &Path, image: &[u8]) -> Option<Finding> {
+    let found = match image.get(..9)? {
+        b"REDIS0013" => "RDB 13, which needs Redis 8.6 or newer",
+        b"REDIS0014" => "RDB 14, which needs Redis 8.8 or newer",
+        _ => return newer_version(path, image),
+    };
+    let found = format!("{found}; `convert --for redis-7.4` writes a version for the earlier ones");
+    let expected = "a version that every Redis 8 loads";
+    Some(Finding::damage(path, 0, expected, found).rated(Severity::Note))
 }
 
 /// Whether an EOF opcode with a valid checksum occurs anywhere. Commands or padding may follow it.

@@ -195,6 +195,8 @@ pub(crate) struct Walk<'a, R> {
     is_cut: bool,
     has_sizes: bool,
     sized: DatabaseTally,
+    /// The offset from which the bytes are those of another dump.
+    foreign_from: Option<u64>,
     findings: Findings,
     progress: &'a Progress,
 }
@@ -232,6 +234,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             is_cut: false,
             has_sizes: stretch.has_sizes,
             sized: DatabaseTally::default(),
+            foreign_from: None,
             findings: Findings::default(),
             progress,
         }
@@ -447,7 +450,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
                     return corrupt(at, "an implausible database number", None);
                 }
                 self.settle(Trust::Good);
-                self.end_database();
+                self.end_database(Some(*database));
                 self.database = *database;
                 self.is_selected_again = !self.selected.insert(*database);
                 self.doubts_database = false;
@@ -549,9 +552,15 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         Ok(found.is_none())
     }
 
-    /// Makes the keys suspect that may belong to another database.
-    fn end_database(&mut self) {
-        if let Some(damaged) = std::mem::take(&mut self.sized).doubtful_from() {
+    /// Makes the keys suspect that may belong to another database or file.
+    fn end_database(&mut self, next: Option<u64>) {
+        let sized = std::mem::take(&mut self.sized);
+        if self.has_sizes && (next.is_some() || self.findings.has_end_mark) {
+            self.foreign_from = self
+                .foreign_from
+                .or(sized.foreign_from(self.database, next));
+        }
+        if let Some(damaged) = self.foreign_from.or(sized.doubtful_from()) {
             let behind = self.findings.pieces.iter_mut().rev();
             for piece in behind.take_while(|piece| piece.start >= damaged) {
                 piece.trust = Trust::Suspect;
@@ -562,9 +571,9 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
     /// Finishes the walk at offset `at`.
     fn end(&mut self, at: u64, has_end_mark: bool) {
         self.settle(Trust::Good);
-        self.end_database();
         self.findings.end = at;
         self.findings.has_end_mark = has_end_mark;
+        self.end_database(None);
     }
 
     /// Adds the pending record to the findings, with the worse of `trust` and its own trust level.

@@ -139,6 +139,7 @@ impl<R: Read + Seek> Walk<'_, R> {
             return Ok(None);
         }
         if value.is_end_known {
+            self.sized.rejoined_at.get_or_insert(start);
             (self.doubted_keys, self.doubts_next) = (0, false);
             self.reader.seek(end).map_err(stream_error)?;
             return Ok(Some(end));

@@ -1,0 +1,294 @@
+//! Reads one append-only file for `salvage`: undoes damage to the whole file, repairs its image, and
+//! plans its commands.
+
+use std::fs::File;
+use std::io::{self, BufWriter, Write as _};
+
+use super::command_names;
+use super::gaps::{self, Likeness};
+use super::item::Item;
+use super::layout::{Layout, Part};
+use super::line_ends::LineEnds;
+use super::mend::{ImageDamage, mend};
+use super::plan::{Dropped, Plan, Reason, UnknownCommands, cut_fault};
+use super::scan::{Piece, Scan};
+use super::sections::{Expected, Sections};
+use super::suspect_keys::SuspectKeys;
+use crate::base::error::DoctorError;
+use crate::base::os_memory::FileBytes;
+use crate::base::progress::{Interrupt, Progress};
+use crate::base::report::KeyName;
+use crate::inputs::rdb;
+
+/// One scanned file and its repair plan.
+#[derive(Debug)]
+pub struct Salvaged {
+    /// The file.
+    pub part: Part,
+    /// Its bytes, after any damage to the whole file was undone.
+    pub bytes: FileBytes,
+    /// That damage.
+    pub(super) undone: Option<&'static str>,
+    /// The offset of the first command, after any RDB preamble.
+    pub at: usize,
+    /// The damage to the RDB preamble, and its repair.
+    pub image_damage: Option<ImageDamage>,
+    /// The database of the first commands. It is inferred if their SELECT is lost, and otherwise zero.
+    pub(super) database: u64,
+    /// The suspect keys before the file's first command.
+    doubt_before: SuspectKeys,
+    /// What to do with its commands.
+    pub plan: Plan,
+}
+
+/// A step through the plan of a file.
+pub(super) enum Kept<'k> {
+    Command {
+        database: u64,
+        words: &'k [&'k [u8]],
+    },
+    Dropped(&'k Dropped),
+}
+
+impl Salvaged {
+    /// The file's RDB preamble, repaired if necessary. Empty if absent or unrecoverable.
+    #[must_use]
+    pub fn image(&self) -> &[u8] {
+        match &self.image_damage {
+            None => self.bytes.get(..self.at).unwrap_or_default(),
+            Some(damage) => damage.mended.as_ref().map_or(&[], |mended| &*mended.bytes),
+        }
+    }
+
+    /// The number of damaged places. The image counts as one.
+    pub(super) fn faults(&self) -> usize {
+        self.plan.dropped.len()
+            + usize::from(self.image_damage.is_some())
+            + usize::from(self.undone.is_some())
+    }
+
+    /// The SELECT that a repair writes before the first command. Empty if none is needed.
+    pub(super) fn select(&self) -> Vec<u8> {
+        let number = self.database.to_string();
+        match self.database {
+            0 => Vec::new(),
+            _ => format!("*2\r\n$6\r\nSELECT\r\n${}\r\n{number}\r\n", number.len()).into_bytes(),
+        }
+    }
+
+    /// Visits the commands that a repair writes, and the dropped ranges between them.
+    pub(super) fn for_each_kept(
+        &self,
+        each: &mut dyn FnMut(Kept<'_>) -> Result<(), DoctorError>,
+    ) -> Result<(), DoctorError> {
+        let (select, mut database) = (self.select(), 0);
+        let mut visit = |bytes: &[u8], at: usize, dropped: Option<&Dropped>| {
+            let mut scan = Scan::new(bytes, at);
+            while let Some(piece) = scan.next_piece() {
+                if let Piece::Item(Item::Command, range) = piece {
+                    let words = &scan.words().collect::<Vec<_>>();
+                    database = command_names::selected(words).unwrap_or(database);
+                    each(Kept::Command { database, words })?;
+                    self.bytes.passed(range.end);
+                }
+            }
+            dropped.map_or(Ok(()), |dropped| each(Kept::Dropped(dropped)))
+        };
+        visit(&select, 0, None)?;
+        let mut at = self.at;
+        for dropped in &self.plan.dropped {
+            visit(&self.bytes[..dropped.range.start], at, Some(dropped))?;
+            visit(dropped.replacement(), 0, None)?;
+            at = dropped.range.end;
+        }
+        visit(&self.bytes, at, None)
+    }
+
+    /// Visits the keys of the image and those that the kept commands name.
+    pub(super) fn for_each_name(&self, each: &mut dyn FnMut(KeyName)) -> Result<(), DoctorError> {
+        rdb::for_each_name(self.image(), each);
+        self.for_each_kept(&mut |kept| {
+            if let Kept::Command { database, words } = kept {
+                for key in command_names::keys(words) {
+                    let key = key.to_vec();
+                    each(KeyName { database, key });
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Plans the commands as if the file ended at `end`.
+    fn plan_until(
+        &mut self,
+        end: usize,
+        unknown: UnknownCommands,
+        interrupt: &Interrupt,
+    ) -> Result<(), DoctorError> {
+        let progress = Progress::new("Reading", end as u64, interrupt);
+        let (doubt, range) = (self.doubt_before.clone(), self.at..end);
+        self.plan = Plan::with(
+            unknown,
+            &self.bytes,
+            range,
+            self.database,
+            doubt,
+            &mut |at| {
+                self.bytes.passed(at);
+                progress.at(at as u64)
+            },
+        )?;
+        Ok(())
+    }
+}
+
+/// Reads the files of a layout.
+pub(super) struct Reader<'r> {
+    pub(super) unknown: UnknownCommands,
+    pub(super) layout: &'r Layout,
+    pub(super) interrupt: &'r Interrupt,
+}
+
+impl Reader<'_> {
+    /// Reads a file that follows the `earlier` ones, which leave `doubt`.
+    pub(super) fn read(
+        &self,
+        part: &Part,
+        earlier: &[Salvaged],
+        doubt: &SuspectKeys,
+    ) -> Result<Salvaged, DoctorError> {
+        let expected = self.layout.expected(part);
+        let read = |bytes: FileBytes, undone| {
+            let sections = Sections::of(&bytes, expected);
+            let file = self.plan(part, bytes, sections, earlier, doubt.clone())?;
+            Ok(Salvaged { undone, ..file })
+        };
+        let bytes = FileBytes::open(&self.layout.path(part))?;
+        let sections = Sections::of(&bytes, expected);
+        // Converted commands cannot be told from a damaged image, so both are searched.
+        let (image, rest) = bytes.split_at(sections.error.as_ref().map_or(sections.at, |_| 0));
+        let is_dump = sections.error.is_some() && expected == Expected::Image;
+        if let Some(conversion) = LineEnds::of(rest).filter(|_| !is_dump) {
+            let restored = temporary(|out| {
+                out.write_all(image)?;
+                conversion.undo(rest, out)
+            })?;
+            return read(restored, Some(conversion.found()));
+        }
+        let file = self.plan(part, bytes, sections, earlier, doubt.clone())?;
+        // Commands may repeat, so the copies must meet in damage.
+        let is_seam = |at: usize| {
+            let mut dropped = file.plan.dropped.iter();
+            rdb::has_magic(&file.bytes)
+                || at < file.bytes.len()
+                    && dropped.any(|it| it.range.start < at && at <= it.range.end)
+        };
+        match (file.faults() > 0)
+            .then(|| rdb::longest_copy(&file.bytes))
+            .flatten()
+        {
+            Some(copy) if is_seam(copy.start) || is_seam(copy.end) => {
+                let copy = temporary(|out| out.write_all(&file.bytes[copy]))?;
+                read(copy, Some(rdb::RESTARTED_COPY))
+            }
+            _ => Ok(file),
+        }
+    }
+
+    fn plan(
+        &self,
+        part: &Part,
+        bytes: FileBytes,
+        Sections { at, error }: Sections,
+        earlier: &[Salvaged],
+        mut doubt: SuspectKeys,
+    ) -> Result<Salvaged, DoctorError> {
+        let mut image_damage = None;
+        if let Some(error) = error {
+            let (path, database) = (self.layout.path(part), self.lowest_database()?);
+            let damage = mend(
+                &bytes[..at],
+                &path,
+                &error,
+                database,
+                &mut doubt,
+                self.interrupt,
+            )?;
+            image_damage = Some(damage);
+        }
+        let mut file = Salvaged {
+            part: part.clone(),
+            bytes,
+            undone: None,
+            at,
+            image_damage,
+            database: 0,
+            doubt_before: doubt,
+            plan: Plan::default(),
+        };
+        let keys = gaps::keys_without_select(&file.bytes, at);
+        if !keys.is_empty() {
+            let mut likeness = Likeness::to(&keys);
+            rdb::for_each_name(file.image(), &mut |name| likeness.note(&name));
+            for file in earlier {
+                file.for_each_name(&mut |name| likeness.note(&name))?;
+            }
+            file.database = likeness.database();
+        }
+        file.plan_until(file.bytes.len(), self.unknown, self.interrupt)?;
+        Ok(file)
+    }
+
+    /// The lowest database that the commands of any file select.
+    fn lowest_database(&self) -> Result<u64, DoctorError> {
+        let mut lowest = None;
+        for part in self
+            .layout
+            .believed()
+            .into_iter()
+            .filter(|it| it.bytes.is_some())
+        {
+            let bytes = FileBytes::open(&self.layout.path(part))?;
+            let mut scan = Scan::new(&bytes, 0);
+            while lowest != Some(0) && scan.next_piece().is_some() {
+                let selected = command_names::selected(&scan.words().collect::<Vec<_>>());
+                lowest = lowest.into_iter().chain(selected).min();
+            }
+        }
+        Ok(lowest.unwrap_or(0))
+    }
+
+    /// Ends the plan of file `number` at `at` and drops later files. Returns the number of commands
+    /// removed.
+    pub(super) fn cut(
+        &self,
+        files: &mut Vec<Salvaged>,
+        number: usize,
+        at: usize,
+    ) -> Result<u64, DoctorError> {
+        let commands = |files: &[Salvaged]| files.iter().map(|it| it.plan.commands).sum::<u64>();
+        let before = commands(files);
+        files.truncate(number + 1);
+        let file = &mut files[number];
+        // A transaction that is open there is dropped entirely.
+        file.plan_until(at, self.unknown, self.interrupt)?;
+        file.plan
+            .cut_at(at, &file.bytes, Reason::Cut(cut_fault(at)));
+        Ok(before.saturating_sub(commands(files)))
+    }
+}
+
+/// The bytes of an unnamed file in TMPDIR.
+fn temporary(
+    write: impl FnOnce(&mut BufWriter<&File>) -> io::Result<()>,
+) -> Result<FileBytes, DoctorError> {
+    let folder = std::env::temp_dir();
+    let written = tempfile::tempfile().and_then(|file| {
+        let mut out = BufWriter::new(&file);
+        write(&mut out)?;
+        out.into_inner().map_err(io::IntoInnerError::into_error)?;
+        Ok(file)
+    });
+    let file = written.map_err(DoctorError::io("write a file in", &folder))?;
+    FileBytes::of(&file, &folder)
+}

@@ -1,0 +1,149 @@
+//! Writes the files of a repair. The strict reader verifies each before it gets its final name.
+
+use std::io::Write as _;
+use std::ops::Range;
+use std::path::Path;
+
+use holdfast_formats::crc64;
+
+use super::findings::{Findings, Piece, Segment};
+use super::header::Header;
+use super::repair::RepairPaths;
+use super::stream::{self, Patched, Source};
+use super::syndrome::Patch;
+use crate::base::error::DoctorError;
+use crate::base::output_file::OutputFile;
+use crate::base::progress::Progress;
+use crate::base::report::Trust;
+
+const END_MARK: u8 = 255;
+const SELECT_DB: u8 = 254;
+
+/// Copies a range that is an intact image with `keys` keys.
+pub(super) fn write_whole(
+    source: Source<'_>,
+    image: Range<u64>,
+    keys: u64,
+    output: &Path,
+    progress: &Progress,
+) -> Result<(), DoctorError> {
+    let mut file = OutputFile::create_like(output, source.path)?;
+    let bytes = image.end - image.start;
+    stream::copy(source.part(image)?, bytes, &mut file, 0, progress)?;
+    read_back_and_finish(file, output, keys, progress)
+}
+
+/// Writes the good keys and the suspect keys of a walk.
+pub(super) fn write_outputs(
+    source: Source<'_>,
+    header: Header,
+    findings: &Findings,
+    paths: &RepairPaths,
+    progress: &Progress,
+) -> Result<(), DoctorError> {
+    let templates = findings.templates.iter().cloned().map(Segment::Copied);
+    let templates = Piece {
+        start: 0,
+        end: 0,
+        database: 0,
+        keys: 0,
+        trust: Trust::Good,
+        replacement: Some(templates.collect()),
+    };
+    for (output, trust) in [
+        (&paths.output, Trust::Good),
+        (&paths.suspects, Trust::Suspect),
+    ] {
+        let is_wanted =
+            |piece: &&Piece| piece.trust == trust || (trust == Trust::Good && paths.keeps_suspects);
+        let mut pieces = vec![&templates];
+        pieces.extend(findings.pieces.iter().filter(is_wanted));
+        // Write no empty file, which could be mistaken for a usable result.
+        if let Some(output) = output
+            && pieces.iter().any(|piece| piece.keys > 0)
+        {
+            write_pieces(source, header, &pieces, output, progress)?;
+        }
+    }
+    Ok(())
+}
+
+/// Writes a file of these pieces.
+fn write_pieces(
+    source: Source<'_>,
+    header: Header,
+    pieces: &[&Piece],
+    output: &Path,
+    progress: &Progress,
+) -> Result<(), DoctorError> {
+    let mut file = OutputFile::create_like(output, source.path)?;
+    let mut crc = 0;
+    let put = |file: &mut OutputFile, crc: &mut u64, bytes: &[u8]| {
+        *crc = crc64(*crc, bytes);
+        file.write_all(bytes)
+            .map_err(DoctorError::io("write", output))
+    };
+    put(&mut file, &mut crc, &header.bytes())?;
+    let (mut database, mut keys) = (None, 0);
+    for piece in pieces {
+        if piece.keys > 0 && database != Some(piece.database) {
+            put(&mut file, &mut crc, &selection(piece.database))?;
+            database = Some(piece.database);
+        }
+        keys += piece.keys;
+        let whole = [Segment::Copied(piece.start..piece.end)];
+        for segment in piece.replacement.as_deref().unwrap_or(&whole) {
+            match segment {
+                Segment::New(bytes) => put(&mut file, &mut crc, bytes)?,
+                Segment::Copied(range) => {
+                    let stream = source.part(range.clone())?;
+                    crc = stream::copy(stream, range.end - range.start, &mut file, crc, progress)?;
+                }
+            }
+        }
+    }
+    put(&mut file, &mut crc, &[END_MARK])?;
+    if header.has_checksum() {
+        let trailer = crc.to_le_bytes();
+        put(&mut file, &mut crc, &trailer)?;
+    }
+    read_back_and_finish(file, output, keys, progress)
+}
+
+/// Verifies an output with the strict reader, and gives it its final name if it has exactly `keys`
+/// keys.
+pub(crate) fn read_back_and_finish(
+    mut file: OutputFile,
+    output: &Path,
+    keys: u64,
+    progress: &Progress,
+) -> Result<(), DoctorError> {
+    file.flush().map_err(DoctorError::io("write", output))?;
+    let temporary = file.temporary_path();
+    let size = temporary
+        .metadata()
+        .map_err(DoctorError::io("read", output))?
+        .len();
+    let nothing = Patch::new();
+    let read = stream::read_whole(Patched::open(temporary, &nothing)?, size, progress)?;
+    let problem = match read {
+        Ok(whole) if whole.keys == keys => return file.finish(),
+        Ok(whole) => format!("{} keys were written, {} read back", keys, whole.keys),
+        Err(error) => format!("verification of the output failed: {error}"),
+    };
+    Err(DoctorError::NothingDone {
+        path: output.to_path_buf(),
+        what: problem,
+    })
+}
+
+/// Encodes a SELECTDB record, with a 6-bit or 32-bit database number.
+fn selection(database: u64) -> Vec<u8> {
+    match u8::try_from(database) {
+        Ok(number @ 0..=63) => vec![SELECT_DB, number],
+        _ => {
+            let number = u32::try_from(database).unwrap_or(u32::MAX);
+            [&[SELECT_DB, 0x80][..], &number.to_be_bytes()].concat()
+        }
+    }
+}
