@@ -3,8 +3,8 @@
     cargo xtask package [--binaries SERVER DOCTOR]
     python3 tests/install [--packages DIRECTORY] [--only NAME] [--server PATH]
 
-Needs root, git, curl, ip, strace, man, lintian, logrotate, systemd-analyze, redis-py and PyYAML. Whatever is
-installed or started is in private mount, network and process namespaces, so the machine stays as it is.
+Needs root, git, curl, ip, strace, man, lintian, logrotate, systemd-analyze, helm, promtool, redis-py and PyYAML.
+Whatever is installed or started is in private mount, network and process namespaces, so the machine stays as it is.
 `--only systemd` boots the Debian package under a real systemd, and installs debootstrap for that.
 """
 
@@ -19,11 +19,12 @@ from pathlib import Path
 
 sys.path.insert(1, str(Path(__file__).resolve().parents[1]))
 
+import chart
 import commits
 import containers
-import control_plane
 import crates
 import packages
+import releases
 import services
 from harness import ROOT, run
 
@@ -39,12 +40,14 @@ ISOLATED = {
     "lintian": packages.check_lintian,
     "compose": containers.check_compose,
     "kubernetes": containers.check_kubernetes,
-    "control-plane": control_plane.check_rollouts,
+    "chart": chart.check_chart,
+    "helm": releases.check_helm,
+    "control-plane": releases.check_manifest,
 }
 # These install a system from the network, and boot it in a container.
 BOOTED = {"systemd": services.check_services}
 # These need more programs, and run only with --only.
-LONG = {"control-plane", *BOOTED}
+LONG = {"helm", "control-plane", *BOOTED}
 UNSHARE = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
 SECONDS_MAX = 600
 CHECKS_AT_ONCE = 2
@@ -57,7 +60,7 @@ def attempt(name, directory, server):
         command = [sys.executable, "-B", Path(__file__).resolve(), "--packages", directory, "--only", name]
         command += ["--server", server.resolve()] if server else []
         command = [*(UNSHARE if name in ISOLATED else []), *command, "--scratch", scratch]
-        has_passed = subprocess.run(command, timeout=None if name in BOOTED else SECONDS_MAX, check=False).returncode == 0
+        has_passed = subprocess.run(command, timeout=None if name in LONG else SECONDS_MAX, check=False).returncode == 0
     print(f"{'ok    ' if has_passed else 'FAILED'} {name} ({time.monotonic() - began:.1f} s)", flush=True)
     return has_passed
 

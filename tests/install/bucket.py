@@ -27,7 +27,7 @@ class _Handler(BaseHTTPRequestHandler):
         if f"Credential={_KEY_ID}/" not in self.headers.get("Authorization", ""):
             self._reply(403)
         elif "list-type" in url.query:
-            self._list(parse_qs(url.query)["prefix"][0])
+            self._list(parse_qs(url.query))
         elif "If-None-Match" in self.headers and name in objects:
             self._reply(412)
         elif self.command == "PUT":
@@ -44,12 +44,17 @@ class _Handler(BaseHTTPRequestHandler):
 
     do_GET = do_HEAD = do_PUT = do_DELETE = _serve
 
-    def _list(self, prefix: str) -> None:
+    def _list(self, query: dict[str, list[str]]) -> None:
+        [prefix] = query["prefix"]
+        found = {name: body for name, body in sorted(self.server.objects.items()) if name.startswith(prefix)}
+        nested = {name for name in found if "delimiter" in query and "/" in name.removeprefix(prefix)}
+        folders = sorted({name.removeprefix(prefix).partition("/")[0] for name in nested})
         items = "".join(
             f"<Contents><Key>{name}</Key><Size>{len(body)}</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>"
-            for name, body in sorted(self.server.objects.items())
-            if name.startswith(prefix)
+            for name, body in found.items()
+            if name not in nested
         )
+        items += "".join(f"<CommonPrefixes><Prefix>{prefix}{folder}/</Prefix></CommonPrefixes>" for folder in folders)
         self._reply(200, f"<ListBucketResult>{items}</ListBucketResult>".encode())
 
     def _reply(self, status: int, body: bytes = b"", version: bytes = b"") -> None:

@@ -124,7 +124,7 @@ def _check_sidecar(engine: Engine, kubernetes: Kubernetes, pods: "Pods") -> None
 
 
 def _check_recovery(engine: Engine, kubernetes: Kubernetes, pods: "Pods") -> None:
-    """All volumes are lost. The new pods serve nothing until the steps of docs/install.md restore the backup."""
+    """All volumes are lost. The new pods serve nothing until the steps of docs/kubernetes.md restore the backup."""
     names = kubernetes.pod_names
     for pod in pods.running.values():
         pod.vanish()
@@ -217,25 +217,11 @@ class Pods:
             self._await(name, "readiness")
 
     def lose_a_volume(self):
-        """The steps of docs/install.md."""
-        first, *_, name = self._kubernetes.pod_names
+        """The new pod gets its vote back by itself."""
+        name = self._kubernetes.pod_names[-1]
         self.running[name].vanish()
         shutil.rmtree(self._kubernetes.volume(name, "data"))
-        self._kubernetes.config_maps["holdfast-flags"] = {name: "--rejoin"}
         self.recreate(name)
-        address = f"{self._kubernetes.dns_name(name).partition('.svc.')[0]}.svc:{self._kubernetes.ports['redis']}"
-
-        def replace():
-            if self.client(name).info("raft").get("raft_voters") == [1, 2, 3]:
-                return True
-            try:
-                self.client(first).execute_command("RAFT", "REPLACE", 3, address)
-            except redis.ResponseError:
-                # An election may have interrupted it after the node had joined.
-                self.client(first).execute_command("RAFT", "PROMOTE", 3)
-            return False
-
-        wait_for(replace, f"{name} votes again", tolerated=NOT_READY)
         self._await(name, "readiness")
 
 

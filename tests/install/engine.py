@@ -1,5 +1,6 @@
 """A stand-in for a container engine: namespaces on a bridge, and a read-only root with this machine's /usr."""
 
+import contextlib
 import itertools
 import json
 import os
@@ -8,11 +9,13 @@ import shlex
 import shutil
 import signal
 import subprocess
+import tempfile
+import time
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from dns import Dns
-from harness import ROOT, VERSION, WORKSPACE, child_of, package_in, run
+from harness import ROOT, VERSION, WORKSPACE, package_in, run
 
 FILES = ROOT / "tools" / "container"
 _SUBNET = "10.88.0"
@@ -69,9 +72,13 @@ class Engine:
         run("ip", "link", "set", "bridge0", "up")
         self.dns = Dns(GATEWAY)
 
-    def start(self, spec):
-        """Starts a container at an address that no other has had."""
-        return Container(self, spec, next(self._hosts))
+    def start(self, spec: Spec, network: "Network | None" = None) -> "Container":
+        """Starts a container in a pod's network, or else in a new one."""
+        return Container(self, spec, network or self.new_network())
+
+    def new_network(self) -> "Network":
+        """Its address is one that no other has had."""
+        return Network(next(self._hosts))
 
     def directory(self, name, owner, mode):
         """A directory for a volume, which is created at its first use."""
@@ -83,16 +90,26 @@ class Engine:
         return path
 
 
-class Container:
-    def __init__(self, engine, spec, number):
-        self.spec, self.address = spec, f"{_SUBNET}.{number}"
-        self._name = name = f"container{number}"
+class Network:
+    """A network namespace on the bridge."""
+
+    def __init__(self, number: int) -> None:
+        self.address = f"{_SUBNET}.{number}"
+        self.name = name = f"container{number}"
         run("ip", "netns", "add", name)
         run("ip", "link", "add", name, "type", "veth", "peer", "name", "eth0", "netns", name)
         run("ip", "link", "set", name, "master", "bridge0", "up")
         run("ip", "-n", name, "-batch", "-", input=f"addr add {self.address}/24 dev eth0\nlink set eth0 up\nlink set lo up\n")
 
-        image, root = engine.image, engine.scratch / name
+    def disconnect(self) -> None:
+        run("ip", "link", "delete", self.name)
+
+
+class Container:
+    def __init__(self, engine: Engine, spec: Spec, network: Network) -> None:
+        self.spec, self.address, self._network = spec, network.address, network
+        self._name = name = network.name
+        image, root = engine.image, Path(tempfile.mkdtemp(prefix=name, dir=engine.scratch))
         mounts = {"/usr": Path("/usr"), "/dev/null": Path("/dev/null"), image.programs_target: image.programs, **spec.mounts}
         self._make_root(root, mounts)
         Path(f"{root}{image.directory}").mkdir(exist_ok=True)
@@ -133,14 +150,28 @@ class Container:
         """The exit status of a container that ends by itself."""
         return self._process.wait()
 
+    def poll(self) -> int | None:
+        """The exit status, if the container has ended."""
+        return self._process.poll()
+
+    def send(self, number: int) -> None:
+        """Signals process 1 of the container, unless it has ended."""
+        children = Path(f"/proc/{self._process.pid}/task/{self._process.pid}/children")
+        while self.poll() is None:
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError, IndexError):
+                child = children.read_text().split()[0]
+                os.kill(int(child), number)
+                return
+            time.sleep(0.05)
+
     def stop(self):
         """Sends SIGTERM to process 1 of the container, which must end well within its grace period."""
-        os.kill(child_of(self._process.pid), signal.SIGTERM)
+        self.send(signal.SIGTERM)
         assert self._process.wait(self.spec.grace_seconds) == 0
-        run("ip", "link", "delete", self._name)
+        self._network.disconnect()
 
     def vanish(self):
         """Ends the container as a lost machine would: its peers see no connection close."""
-        run("ip", "link", "delete", self._name)
-        os.kill(child_of(self._process.pid), signal.SIGKILL)
+        self._network.disconnect()
+        self.send(signal.SIGKILL)
         self._process.wait()

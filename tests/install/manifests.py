@@ -2,11 +2,13 @@
 
 import http.client
 import re
+from pathlib import Path
 
 import yaml
 
 from engine import FILES, Container, Spec
 
+DOMAIN = "cluster.local"
 SECRETS = {"cluster-secret": "between-nodes", "password": "for-clients"}
 
 
@@ -54,7 +56,6 @@ class Compose:
 
 class Kubernetes:
     NAMESPACE = "shop"
-    _DOMAIN = "cluster.local"
 
     def __init__(self, engine):
         self._engine = engine
@@ -87,21 +88,11 @@ class Kubernetes:
         return self._start(name, container, template["spec"])
 
     def _start(self, name: str, container: dict, pod: dict) -> Container:
-        fields = {"metadata.name": name, "metadata.namespace": self.NAMESPACE}
-        # What a kubelet adds for the Service `holdfast`, should service links be turned on.
-        environment = {"HOLDFAST_PORT": "tcp://10.96.0.7:6379", "HOLDFAST_SERVICE_HOST": "10.96.0.7"}
-        for variable in container.get("env", []):
-            if "value" in variable:
-                environment[variable["name"]] = _expand(variable["value"], environment)
-            else:
-                environment[variable["name"]] = fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
-        command = [_expand(word, environment) for word in container["command"]]
-        security = pod["securityContext"]
-        user = f"{security['runAsUser']}:{security['runAsGroup']}"
         mounts = {it["mountPath"]: self.volume(name, it["name"], pod) for it in container["volumeMounts"]}
-        search = [f"{self.NAMESPACE}.svc.{self._DOMAIN}", f"svc.{self._DOMAIN}", self._DOMAIN]
-        grace_seconds = pod["terminationGracePeriodSeconds"]
-        return self._engine.start(Spec(name, command, environment, user, mounts, grace_seconds, search))
+        # What a kubelet adds for the Service `holdfast`, should service links be turned on.
+        links = {"HOLDFAST_PORT": "tcp://10.96.0.7:6379", "HOLDFAST_SERVICE_HOST": "10.96.0.7"}
+        metadata = {"name": name, "namespace": self.NAMESPACE}
+        return self._engine.start(container_spec({"metadata": metadata, "spec": pod}, container, mounts, links))
 
     def volume(self, pod_name, name, pod=None):
         pod = pod or self._pod
@@ -127,7 +118,7 @@ class Kubernetes:
         return path
 
     def dns_name(self, name):
-        return f"{name}.{self.stateful_set['serviceName']}.{self.NAMESPACE}.svc.{self._DOMAIN}"
+        return f"{name}.{self.stateful_set['serviceName']}.{self.NAMESPACE}.svc.{DOMAIN}"
 
     def publish(self, pod):
         self._engine.dns.records[self.dns_name(pod.spec.hostname)] = pod.address
@@ -141,6 +132,21 @@ class Kubernetes:
             return connection.getresponse().status
         finally:
             connection.close()
+
+
+def container_spec(pod: dict, container: dict, mounts: dict[str, Path], links: dict[str, str]) -> Spec:
+    """What a kubelet asks of the engine for one container of a pod."""
+    metadata, security, environment = pod["metadata"], pod["spec"]["securityContext"], dict(links)
+    for variable in container.get("env", []):
+        if source := variable.get("valueFrom"):
+            environment[variable["name"]] = metadata[source["fieldRef"]["fieldPath"].removeprefix("metadata.")]
+        else:
+            environment[variable["name"]] = _expand(variable.get("value", ""), environment)
+    command = [_expand(word, environment) for word in container["command"]]
+    user = f"{security['runAsUser']}:{security['runAsGroup']}"
+    search = [f"{metadata['namespace']}.svc.{DOMAIN}", f"svc.{DOMAIN}", DOMAIN]
+    grace_seconds = pod["spec"]["terminationGracePeriodSeconds"]
+    return Spec(metadata["name"], command, environment, user, mounts, grace_seconds, search)
 
 
 def _expand(text, environment):

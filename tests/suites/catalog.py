@@ -80,14 +80,17 @@ def long_checks(server: Path) -> list[Suite]:
     build_mutants = f"cargo build --features mutants --target-dir {shlex.quote(str(mutants))}"
     trials = ("faults --mutant all", "audit --mode mutants", "changes --mutant expiry-in-frozen-range --sessions 10000")
     convict = "; ".join(map(_commands_for(mutants / "debug" / "holdfast"), trials))
-    kubernetes = shlex.quote(str(target_directory().resolve() / "kubernetes"))
-    rollouts = (
-        f"micromamba create --quiet --yes --prefix {kubernetes} --override-channels --channel conda-forge"
-        f' kubernetes-server kubernetes-client etcd; PATH={kubernetes}/bin:"$PATH" python3 tests/install --only control-plane'
-    )
     # A debug build of the doctor is too slow for this much data.
     doctor = shlex.quote(str(server.with_name("holdfast-doctor")))
     rehearsal = f"HOLDFAST_DOCTOR={doctor} {run('rehearsal')}"
+    kubernetes = shlex.quote(str(target_directory().resolve() / "kubernetes"))
+    # The packages get a directory of their own, because another suite may be building its own.
+    on_kubernetes = (
+        f"micromamba create --quiet --yes --prefix {kubernetes} --override-channels --channel conda-forge"
+        f' kubernetes-helm kubernetes-server kubernetes-client etcd; PATH={kubernetes}/bin:"$PATH";'
+        f" HOLDFAST_DOCTOR={doctor}; {_package(server)} --output {kubernetes}/packages;"
+        f" python3 tests/install --packages {kubernetes}/packages --only helm --only control-plane"
+    )
     # Each commit gets new seeds. A failing seed is printed and reproduces the failure.
     simulation = (
         "cargo test --profile simulation -p holdfast-simulation; first=$((1 + $(git rev-list --count HEAD) * 1000));"
@@ -119,7 +122,7 @@ def long_checks(server: Path) -> list[Suite]:
         Suite("rehearsal at size", rehearsal, 2, 2 * _HOUR),
         Suite("restoring a journal of 3 GB", f"{rehearsal} --restore-only --shape journal --megabytes 3000", 2, _HOUR),
         Suite("rolling upgrades", run("upgrade"), 2, _HOUR, is_online=True),
-        Suite("Kubernetes rollouts", rollouts, 1, _HOUR, is_online=True),
+        Suite("Kubernetes", on_kubernetes, 2, _HOUR, is_online=True),
         Suite("systemd", f"HOLDFAST_DOCTOR={doctor}; {_package(server)}; python3 tests/install --only systemd", 1, _HOUR, is_online=True),
         Suite("Rust API", "python3 tests/api", 2, _HOUR, is_online=True),
         Suite("mutants", f"{build_mutants}; {convict}", 2, _HOUR, is_online=True),

@@ -1,11 +1,24 @@
 # A cluster of three nodes. It needs Kubernetes 1.29 or later, a Secret `holdfast` with the keys
-# `cluster-secret` and `password`, and the image in a registry of yours. See docs/install.md.
-
-# For clients. Any ready node serves every command.
+# `cluster-secret` and `password`, and the image in a registry of yours. The backup and the journal archive
+# are idle until the Secrets `holdfast-backup` and `holdfast-journal` exist. See docs/kubernetes.md.
+#
+# Generated from tools/chart by tools/container/generate-manifest.
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: holdfast
+spec:
+  maxUnavailable: 1
+  selector: {matchLabels: {app.kubernetes.io/name: holdfast}}
+---
+# For clients. Any ready node serves every command, so they get one in their own zone.
 apiVersion: v1
 kind: Service
 metadata:
   name: holdfast
+  annotations:
+    service.kubernetes.io/topology-mode: Auto
 spec:
   selector:
     app.kubernetes.io/name: holdfast
@@ -31,42 +44,27 @@ spec:
     - {name: http, port: 7379, targetPort: http}
     - {name: peer, port: 16379, targetPort: peer}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: holdfast
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: holdfast
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: holdfast
 spec:
-  # Membership does not follow this number: add or remove a node as docs/cluster.md describes.
+  # Membership does not follow this number by itself: see docs/kubernetes.md.
   replicas: 3
   serviceName: holdfast-peers
   # The first pod cannot become ready without the others, at bootstrap or after all have stopped.
   podManagementPolicy: Parallel
   # With Parallel, RollingUpdate deletes a pod even while one with a lower ordinal is down, and ignores
-  # the disruption budget. After a change, run `roll-out`, which evicts the pods within the budget.
+  # the disruption budget. The chart's hook, or `roll-out`, evicts the pods instead.
   updateStrategy:
     type: OnDelete
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: holdfast
+  selector: {matchLabels: {app.kubernetes.io/name: holdfast}}
   template:
     metadata:
       labels:
         app.kubernetes.io/name: holdfast
     spec:
-      automountServiceAccountToken: false
       enableServiceLinks: false
-      # For the node, and then for the last upload of the backup.
-      terminationGracePeriodSeconds: 90
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -75,35 +73,58 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
+      automountServiceAccountToken: false
+      # For the node, and then for the last upload of the backup.
+      terminationGracePeriodSeconds: 90
+      # Two nodes on one machine, or in one zone, would fail together.
       affinity:
-        # Two nodes on one machine would fail together. Remove this to try it on a single machine.
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels:
-                  app.kubernetes.io/name: holdfast
+              labelSelector: {matchLabels: {app.kubernetes.io/name: holdfast}}
+          # A preferred spread alone can be outweighed by the scheduler's liking for idle machines.
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: topology.kubernetes.io/zone
+                labelSelector: {matchLabels: {app.kubernetes.io/name: holdfast}}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          nodeTaintsPolicy: Honor
+          labelSelector: {matchLabels: {app.kubernetes.io/name: holdfast}}
       initContainers:
-        # A sidecar, which stops after the node. It is idle until the Secret `holdfast-backup` exists.
+        # A sidecar, which stops after the node.
         - name: backup
-          image: holdfast:0.5.0
+          image: "holdfast:0.5.0"
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
           restartPolicy: Always
-          # A container that exits makes its pod unready, so one expired token would take all nodes out
-          # of the Service. The loop prevents that, and picks up a changed Secret.
           command:
             - sh
             - -c
             - |
-              trap 'kill $!; wait; exit 0' TERM
+              # A container that exits makes its pod unready, so one expired token would take all nodes out of
+              # the Service. This loop never exits, and starts the uploader again when it ends or the Secret changes.
               settings=/run/secrets/backup/backup.env key=/run/secrets/backup/backup.key
-              [ -e $settings ] || echo "there is no backup until the Secret holdfast-backup has the key backup.env"
+              uploader= used=
+              stop() { [ -z "$uploader" ] || { kill $uploader 2>/dev/null; wait $uploader; }; uploader=; }
+              trap 'stop; exit 0' TERM
+              [ -e $settings ] || echo "there is no backup until its Secret has the key backup.env"
               while true; do
-                if [ -e $settings ]; then
+                present=$$(cat $settings $key 2>/dev/null | cksum)
+                [ "$present" = "$used" ] && kill -0 $uploader 2>/dev/null || stop
+                if [ -z "$uploader" ] && [ -e $settings ]; then
                   (set -ae
+                   AWS_SHARED_CREDENTIALS_FILE=$settings
                    [ ! -e $key ] || HOLDFAST_BACKUP_KEY_FILE=$key
                    eval "$$(tr -d '\r' <$settings)"
                    exec holdfast-doctor backup /data --follow --to "${BACKUP_TO:?}" $BACKUP_FLAGS) &
-                  wait $!
+                  uploader=$! used=$present
                 fi
                 sleep 5 &
                 wait $!
@@ -111,47 +132,44 @@ spec:
           resources:
             requests: {cpu: 100m, memory: 256Mi}
             limits: {memory: 256Mi}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
           volumeMounts:
             # It leaves its status there, for the node's metrics.
             - {name: data, mountPath: /data}
             - {name: backup, mountPath: /run/secrets/backup, readOnly: true}
       containers:
         - name: holdfast
-          image: holdfast:0.5.0
-          # A recovery flag such as --rejoin must reach one pod only, so it comes from that pod's key in
-          # the optional ConfigMap `holdfast-flags`. Kubernetes turns $$ into $.
-          # With the backup's settings, --import can read the backup, and empty volumes wait for that.
-          # The subshell keeps a mistake in them from stopping the node.
+          image: "holdfast:0.5.0"
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
           command:
             - sh
             - -c
             - |
-              settings=/run/secrets/backup/backup.env key=/run/secrets/backup/backup.key
-              [ ! -e $key ] || export HOLDFAST_BACKUP_KEY_FILE=$key
+              # With the backup's settings, the node can restore the backup, and empty volumes wait for that.
+              settings=/run/secrets/backup/backup.env
+              export AWS_SHARED_CREDENTIALS_FILE=$settings HOLDFAST_BACKUP_KEY_FILE=/run/secrets/backup/backup.key
+              # The subshell keeps a mistake in them from stopping the node.
               [ ! -e $settings ] || eval "$$(set -a; eval "$$(tr -d '\r' <$settings)" >&2; export -p)"
               export HOLDFAST_BACKUP_LOCATION="${HOLDFAST_BACKUP_LOCATION:-$BACKUP_TO}"
-              exec holdfast $$(cat /run/flags/$(POD_NAME) 2>/dev/null)
+              metrics=/run/secrets/metrics/password
+              [ ! -e $metrics ] || set -- --user prometheus reset on "#$$(sha256sum <$metrics | cut -c -64)" +info
+              # A recovery flag must reach one pod only, so it comes from that pod's key in an optional ConfigMap.
+              exec holdfast "$@" $$(cat "/run/flags/$POD_NAME" 2>/dev/null)
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-            - name: HOLDFAST_CLUSTER
-              value: >-
-                1=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:6379
-                2=holdfast-1.holdfast-peers.$(POD_NAMESPACE).svc:6379
-                3=holdfast-2.holdfast-peers.$(POD_NAMESPACE).svc:6379
-            - {name: HOLDFAST_NODE_ID_FROM_HOSTNAME, value: "yes"}
-            - {name: HOLDFAST_CLUSTER_SECRET_FILE, value: /run/secrets/holdfast/cluster-secret}
-            - {name: HOLDFAST_REQUIREPASS_FILE, value: /run/secrets/holdfast/password}
-            - {name: HOLDFAST_MAXMEMORY, value: 1gb}
             - {name: HOLDFAST_BALANCER_PORT, value: "6378"}
-            # Lets the Service drop this pod before it stops accepting connections.
+            - {name: HOLDFAST_CLUSTER, value: "1=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:6379 2=holdfast-1.holdfast-peers.$(POD_NAMESPACE).svc:6379 3=holdfast-2.holdfast-peers.$(POD_NAMESPACE).svc:6379"}
+            - {name: HOLDFAST_CLUSTER_SECRET_FILE, value: "/run/secrets/holdfast/cluster-secret"}
+            - {name: HOLDFAST_MAXMEMORY, value: "1024mb"}
+            - {name: HOLDFAST_NODE_ID_FROM_HOSTNAME, value: "yes"}
+            - {name: HOLDFAST_REQUIREPASS_FILE, value: "/run/secrets/holdfast/password"}
+            - {name: HOLDFAST_SELF_REPAIR, value: "yes"}
             - {name: HOLDFAST_SHUTDOWN_DRAIN_MS, value: "3000"}
           ports:
             - {name: redis, containerPort: 6379}
@@ -160,23 +178,18 @@ spec:
             - {name: peer, containerPort: 16379}
           # /health answers while the data loads, so there is no need for a startup probe.
           livenessProbe:
-            httpGet: {path: /health, port: http}
+            httpGet: {path: /health, port: http, scheme: HTTP}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: "/ready?voter", port: http}
+            httpGet: {path: "/ready?voter", port: http, scheme: HTTP}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3
           resources:
             requests: {cpu: "1", memory: 2Gi}
             limits: {memory: 2Gi}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: secrets, mountPath: /run/secrets/holdfast, readOnly: true}
@@ -185,13 +198,14 @@ spec:
             - {name: tmp, mountPath: /tmp}
       volumes:
         - name: secrets
-          secret: {secretName: holdfast, defaultMode: 0440}
+          secret: {secretName: "holdfast", defaultMode: 0440}
         - name: backup
-          secret: {secretName: holdfast-backup, defaultMode: 0440, optional: true}
+          secret: {secretName: "holdfast-backup", defaultMode: 0440, optional: true}
         - name: flags
           configMap: {name: holdfast-flags, optional: true}
         - name: tmp
           emptyDir: {}
+  # Kubernetes refuses to change this template. For the size, see docs/undo.md#size-the-history.
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -199,70 +213,9 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests:
-            # With 1 GB of data, this keeps 24 hours of history up to about 200 writes a second.
-            # 1,000 a second need 40Gi: see docs/undo.md#size-the-history. Choose before the first
-            # apply, because Kubernetes refuses to change this template.
             storage: 20Gi
 ---
-# Restores the backup once a day, and records the success there for the nodes' metrics.
-apiVersion: batch/v1
-kind: CronJob
-metadata:
-  name: holdfast-trial
-spec:
-  schedule: "0 3 * * *"
-  concurrencyPolicy: Forbid
-  jobTemplate:
-    spec:
-      backoffLimit: 2
-      activeDeadlineSeconds: 43200
-      template:
-        metadata:
-          labels:
-            app.kubernetes.io/name: holdfast-trial
-        spec:
-          restartPolicy: Never
-          automountServiceAccountToken: false
-          enableServiceLinks: false
-          terminationGracePeriodSeconds: 30
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 10001
-            runAsGroup: 10001
-            fsGroup: 10001
-            seccompProfile:
-              type: RuntimeDefault
-          containers:
-            - name: trial
-              image: holdfast:0.5.0
-              command:
-                - sh
-                - -aec
-                - |
-                  settings=/run/secrets/backup/backup.env key=/run/secrets/backup/backup.key
-                  [ -e $settings ] || exec echo "there is no backup until the Secret holdfast-backup has the key backup.env"
-                  [ ! -e $key ] || HOLDFAST_BACKUP_KEY_FILE=$key
-                  eval "$$(tr -d '\r' <$settings)"
-                  exec holdfast-doctor trial "${BACKUP_TO:?}" $TRIAL_FLAGS
-              resources:
-                # /tmp needs room for two snapshots.
-                requests: {cpu: 500m, memory: 2Gi, ephemeral-storage: 4Gi}
-                limits: {memory: 2Gi}
-              securityContext:
-                allowPrivilegeEscalation: false
-                readOnlyRootFilesystem: true
-                capabilities:
-                  drop: [ALL]
-              volumeMounts:
-                - {name: backup, mountPath: /run/secrets/backup, readOnly: true}
-                - {name: tmp, mountPath: /tmp}
-          volumes:
-            - name: backup
-              secret: {secretName: holdfast-backup, defaultMode: 0440, optional: true}
-            - name: tmp
-              emptyDir: {}
----
-# Moves old stream entries to a journal archive each hour. It is idle until the Secret `holdfast-journal` exists.
+# Moves old stream entries to a journal archive.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -280,38 +233,42 @@ spec:
           labels:
             app.kubernetes.io/name: holdfast-journal
         spec:
-          restartPolicy: Never
-          automountServiceAccountToken: false
           enableServiceLinks: false
-          terminationGracePeriodSeconds: 30
           securityContext:
             runAsNonRoot: true
             runAsUser: 10001
             runAsGroup: 10001
             fsGroup: 10001
+            fsGroupChangePolicy: OnRootMismatch
             seccompProfile:
               type: RuntimeDefault
+          restartPolicy: Never
+          automountServiceAccountToken: false
+          terminationGracePeriodSeconds: 30
           containers:
             - name: journal
-              image: holdfast:0.5.0
-              command:
-                - sh
-                - -aefc
-                - |
-                  settings=/run/secrets/journal/journal.env key=/run/secrets/journal/journal.key
-                  [ -e $settings ] || exec echo "nothing is archived until the Secret holdfast-journal has the key journal.env"
-                  [ ! -e $key ] || HOLDFAST_BACKUP_KEY_FILE=$key
-                  JOURNAL_URL=redis://holdfast:6379 REDISCLI_AUTH=$$(tr -d '\r' </run/secrets/holdfast/password)
-                  eval "$$(tr -d '\r' <$settings)"
-                  exec holdfast-doctor journal archive "$JOURNAL_URL" --to "${JOURNAL_TO:?}" --pattern "${JOURNAL_PATTERN:?}" $JOURNAL_FLAGS
-              resources:
-                requests: {cpu: 100m, memory: 256Mi}
-                limits: {memory: 256Mi}
+              image: "holdfast:0.5.0"
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
                 capabilities:
                   drop: [ALL]
+              command:
+                - sh
+                - -c
+                - |
+                  set -aef
+                  settings=/run/secrets/journal/journal.env key=/run/secrets/journal/journal.key
+                  [ -e $settings ] || exec echo "nothing is archived until the journal's Secret has the key journal.env"
+                  [ ! -e $key ] || HOLDFAST_BACKUP_KEY_FILE=$key
+                  REDISCLI_AUTH=$$(tr -d '\r' </run/secrets/holdfast/password)
+                  eval "$$(tr -d '\r' <$settings)"
+                  exec holdfast-doctor journal archive "$JOURNAL_URL" $TLS_FLAGS --to "${JOURNAL_TO:?}" --pattern "${JOURNAL_PATTERN:?}" $JOURNAL_FLAGS
+              env:
+                - {name: JOURNAL_URL, value: "redis://holdfast:6379"}
+              resources:
+                requests: {cpu: 100m, memory: 256Mi}
+                limits: {memory: 256Mi}
               volumeMounts:
                 - {name: journal, mountPath: /run/secrets/journal, readOnly: true}
                 - {name: password, mountPath: /run/secrets/holdfast, readOnly: true}
@@ -319,8 +276,68 @@ spec:
                 - {name: empty, mountPath: /data, readOnly: true}
           volumes:
             - name: journal
-              secret: {secretName: holdfast-journal, defaultMode: 0440, optional: true}
+              secret: {secretName: "holdfast-journal", defaultMode: 0440, optional: true}
             - name: password
-              secret: {secretName: holdfast, defaultMode: 0440, items: [{key: password, path: password}]}
+              secret: {secretName: "holdfast", defaultMode: 0440, items: [{key: password, path: password}]}
             - name: empty
+              emptyDir: {}
+---
+# Restores the backup, and records the success there for the nodes' metrics.
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: holdfast-trial
+spec:
+  schedule: "0 3 * * *"
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 2
+      activeDeadlineSeconds: 43200
+      template:
+        metadata:
+          labels:
+            app.kubernetes.io/name: holdfast-trial
+        spec:
+          enableServiceLinks: false
+          securityContext:
+            runAsNonRoot: true
+            runAsUser: 10001
+            runAsGroup: 10001
+            fsGroup: 10001
+            fsGroupChangePolicy: OnRootMismatch
+            seccompProfile:
+              type: RuntimeDefault
+          restartPolicy: Never
+          automountServiceAccountToken: false
+          terminationGracePeriodSeconds: 30
+          containers:
+            - name: trial
+              image: "holdfast:0.5.0"
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities:
+                  drop: [ALL]
+              command:
+                - sh
+                - -c
+                - |
+                  set -ae
+                  settings=/run/secrets/backup/backup.env key=/run/secrets/backup/backup.key
+                  [ -e $settings ] || exec echo "there is no backup until its Secret has the key backup.env"
+                  [ ! -e $key ] || HOLDFAST_BACKUP_KEY_FILE=$key
+                  eval "$$(tr -d '\r' <$settings)"
+                  exec holdfast-doctor trial "${BACKUP_TO:?}" $TRIAL_FLAGS
+              resources:
+                # /tmp needs room for two snapshots.
+                requests: {cpu: 500m, memory: 2Gi, ephemeral-storage: 4096Mi}
+                limits: {memory: 2Gi}
+              volumeMounts:
+                - {name: backup, mountPath: /run/secrets/backup, readOnly: true}
+                - {name: tmp, mountPath: /tmp}
+          volumes:
+            - name: backup
+              secret: {secretName: "holdfast-backup", defaultMode: 0440, optional: true}
+            - name: tmp
               emptyDir: {}

@@ -1,0 +1,81 @@
+"""Lints and renders the Helm chart, without a cluster."""
+
+import re
+import subprocess
+from pathlib import Path
+
+import yaml
+from harness import ROOT, VERSION, run
+
+from engine import FILES
+
+CHART = ROOT / "tools" / "chart"
+_EVERYTHING = (
+    "replicas=5,memory=3Gi,cpu=500m,storage.className=fast,spread.zones=required,spread.machines=preferred,"
+    "image.pullSecrets={registry},nodeSelector.pool=data,tolerations[0].operator=Exists,backup.secret=backup,"
+    "journal.secret=journal,tls.secret=tls,tls.clientCertificates=true,networkPolicy.enabled=true,"
+    "monitoring.podMonitor=true,monitoring.alerts=true,monitoring.labels.release=prometheus"
+)
+
+
+def check_chart(_packages: Path, scratch: Path) -> None:
+    metadata = yaml.safe_load((CHART / "Chart.yaml").read_text())
+    assert metadata["version"] == metadata["appVersion"] == VERSION
+    run("helm", "lint", "--strict", CHART)
+    run("helm", "lint", "--strict", CHART, "--set", _EVERYTHING)
+    manifest = (FILES / "kubernetes.yaml").read_text()
+    assert run(FILES / "generate-manifest") == manifest, "kubernetes.yaml is outdated: see generate-manifest"
+    assert all(it["kind"] != "Secret" for it in yaml.safe_load_all(manifest))
+    _check_names()
+    _check_options(scratch)
+    _check_alerts(scratch)
+    for mistake, complaint in (
+        ("replicas=4", "replicas"),
+        ("memory=2G", "memory"),
+        ("backup.secrets=backup", "secrets"),
+        ("options.cluster=x", "the chart sets this option"),
+        ("monitoring.alerts=true", "needs monitoring.podMonitor"),
+    ):
+        done = subprocess.run(["helm", "template", CHART, "--set", mistake], capture_output=True, text=True, check=False)
+        assert done.returncode != 0, mistake
+        assert complaint in done.stderr, done.stderr
+
+
+def _render(release: str, *options: str | Path) -> list[dict]:
+    return list(filter(None, yaml.safe_load_all(run("helm", "template", release, CHART, "--namespace", "123", *options))))
+
+
+def _check_names() -> None:
+    """Any release gets valid names, which it shares with no other."""
+    taken: set[str] = set()
+    for release in ("holdfast", "peers", "a", "a-holdfast", "1.2", "1-2", "x" * 35, "x" * 52, "x" * 53):
+        names = {it["metadata"]["name"] for it in _render(release, "--set", _EVERYTHING)}
+        assert all(re.fullmatch("[a-z][a-z0-9-]*[a-z0-9]", name) for name in names), names
+        assert all(len(name) <= 52 for name in names if not name.endswith("-reconcile")), names
+        assert not names & taken, names
+        taken |= names
+
+
+def _check_options(scratch: Path) -> None:
+    values = scratch / "values.yaml"
+    values.write_text("memory: 3Gi\noptions: {holdfast-self-repair: no, proto-max-bulk-len: 100000000, save: 60 1}")
+    [nodes] = (it for it in _render("shop", "--values", values) if it["kind"] == "StatefulSet")
+    variables = [(it["name"], it.get("value")) for it in nodes["spec"]["template"]["spec"]["containers"][0]["env"]]
+    assert len(dict(variables)) == len(variables)
+    expected = {"MAXMEMORY": "1536mb", "SELF_REPAIR": "no", "PROTO_MAX_BULK_LEN": "100000000", "SAVE": "60 1"}
+    assert {name: dict(variables)[f"HOLDFAST_{name}"] for name in expected} == expected
+
+
+def _check_alerts(scratch: Path) -> None:
+    """The rules are those of tools/monitoring, and each selector names the release's job."""
+    objects = {it["kind"]: it for it in _render("shop", "--set", _EVERYTHING)}
+    job = objects["PodMonitor"]["spec"]["podMetricsEndpoints"][0]["relabelings"][0]["replacement"]
+    rules, original = objects["PrometheusRule"]["spec"], yaml.safe_load((ROOT / "tools/monitoring/alerts.yml").read_text())
+    (scratch / "rules.yml").write_text(yaml.safe_dump(rules))
+    run("promtool", "check", "rules", scratch / "rules.yml")
+    for group, original_group in zip(rules["groups"], original["groups"], strict=True):
+        for rule, original_rule in zip(group["rules"], original_group["rules"], strict=True):
+            assert rule | {"expr": ""} == original_rule | {"expr": ""}
+            unscoped = re.sub(rf'\w+{{job="{job}"', "", rule["expr"])
+            assert unscoped != rule["expr"]
+            assert not re.search(r"\b(holdfast_|process_|up\b)", unscoped), rule["expr"]

@@ -1,0 +1,366 @@
+"""Follows docs/kubernetes.md on a real control plane, under a write load. Needs helm, and the programs of control_plane.py."""
+
+import base64
+import contextlib
+import http.client
+import json
+import os
+import signal
+import ssl
+import subprocess
+import time
+from collections import Counter
+from collections.abc import Iterator
+from pathlib import Path
+
+from bucket import URL, Bucket
+from control_plane import WAIT_SECONDS_MAX, ControlPlane
+from deployment import NAMESPACE, Deployment, Load, eventually, kubectl
+from harness import ROOT, await_backup, run
+from kubelet import Kubelet, Pod
+
+from engine import FILES, GATEWAY, Engine
+
+# Release 0.4.0.
+_RELEASED = "a5bc9ec"
+_NEW_KEY = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes")
+
+
+def check_helm(packages: Path, scratch: Path) -> None:
+    kubelet = _start(packages, scratch)
+    ledger = Deployment(kubelet, "ledger", "ledger-holdfast")
+    run(*ledger.helm("install"))
+    assert ledger.voters() == [1, 2, 3]
+    assert _zones(ledger) == [1, 1, 1]
+    assert json.loads(kubectl("get", "service", ledger.name, "--output=json"))["spec"]["trafficDistribution"]
+    secret, load = ledger.secret(), Load(ledger)
+    for step in (_upgrade, _roll_back, _grow, _fail_to_shrink, _shrink, _lose_a_volume, _back_up, _add_a_release):
+        began = time.monotonic()
+        step(ledger)
+        load.await_progress()
+        print(f"{step.__name__[1:]}: {time.monotonic() - began:.0f} s", flush=True)
+    run(*ledger.helm("uninstall"))
+    eventually(lambda: not ledger.pods(), "the pods stop")
+    run(*ledger.helm("install"))
+    assert ledger.secret() == secret
+    load.finish()
+    _restore(ledger, load)
+
+
+def check_manifest(packages: Path, scratch: Path) -> None:
+    """kubernetes.yaml replaces the released one, `roll-out` replaces the pods, and then Helm takes over."""
+    kubelet = _start(packages, scratch)
+    cluster, image = Deployment(kubelet, "holdfast", "holdfast"), kubelet.engine.image.name
+    _put_secret("holdfast", {"password": "for-clients", "cluster-secret": "between-nodes"})
+    released = run("git", "-C", ROOT, "show", f"{_RELEASED}:tools/container/kubernetes.yaml")
+    kubectl("apply", "--filename", "-", input=released.replace("holdfast:0.4.0", image))
+    cluster.await_ready(3)
+    budget = "poddisruptionbudget/holdfast"
+    _wait(budget, "--for=jsonpath={.status.disruptionsAllowed}=1")
+    load, pods = Load(cluster), cluster.pods()
+    kubectl("apply", "--validate=strict", "--filename", FILES / "kubernetes.yaml")
+    _wait("statefulset/holdfast", "--for=jsonpath={.status.observedGeneration}=2")
+
+    # The budget and the status of the last pod call it ready, so only asking its node shows the truth.
+    roll_out = [FILES / "roll-out", "--namespace", NAMESPACE]
+    with _hanging(pods[2]):
+        stuck = subprocess.run(roll_out, env={**os.environ, "TIMEOUT_SECONDS": "1"}, check=False)
+        assert stuck.returncode == 1
+        assert [_is_leaving(pod) for pod in pods] == [False, False, True]
+    eventually(lambda: pods[2].has_ended, "the hanging pod stops")
+
+    # This user cannot ask the nodes.
+    resources = "--resource=pods,pods/eviction,statefulsets,poddisruptionbudgets"
+    kubectl("create", "role", "deployer", "--verb=get,list,create", resources)
+    kubectl("create", "rolebinding", "deployer", "--role=deployer", "--user=deployer")
+    with _one_at_a_time(cluster) as stopped:
+        assert "by their status" in run(*roll_out, "--as=deployer")
+    assert stopped == pods[:2]
+    kubectl("rollout", "restart", "statefulset", "holdfast")
+    with _one_at_a_time(cluster) as stopped:
+        assert run(*roll_out).endswith("3 of 3 pods are up to date and ready\n")
+    assert len(stopped) == 3
+
+    cluster.values = {"existingSecret": "holdfast", "memory": "1Gi"}
+    kubectl("delete", "cronjob", "holdfast-trial", "holdfast-journal")
+    kubectl("delete", "statefulset", "holdfast", "--cascade=orphan")
+    with _one_at_a_time(cluster) as stopped:
+        run(*cluster.helm("install", "--take-ownership"))
+    assert len(stopped) == 3
+    load.finish()
+
+
+def _start(packages: Path, scratch: Path) -> Kubelet:
+    engine = Engine(packages.resolve(), scratch)
+    api = ControlPlane(scratch)
+    api.add_namespace(NAMESPACE)
+    return Kubelet(engine, api)
+
+
+@contextlib.contextmanager
+def _one_at_a_time(cluster: Deployment) -> Iterator[list[Pod]]:
+    """Collects the pods that are stopped, and checks that each went while no other was going or had yet to get ready."""
+    stopped: list[Pod] = []
+    faults: list[str] = []
+
+    def observe(pod: Pod) -> None:
+        if pod in cluster.pods():
+            stopped.append(pod)
+            others = [it for it in cluster.pods() if it is not pod and it.has_been_ready and not it.is_deleted.is_set()]
+            if len(others) != int(kubectl("get", "statefulset", cluster.name, "--output=jsonpath={.spec.replicas}")) - 1:
+                faults.append(f"{pod.name} went, leaving {[it.name for it in others]}")
+
+    cluster.kubelet.before_stop = observe
+    yield stopped
+    cluster.kubelet.before_stop = lambda _: None
+    assert not faults, faults
+
+
+@contextlib.contextmanager
+def _hanging(pod: Pod) -> Iterator[None]:
+    """The node stops answering, while its pod's status stays ready."""
+    pod.reports = False
+    pod.containers["holdfast"].send(signal.SIGSTOP)
+    yield
+    pod.containers["holdfast"].send(signal.SIGCONT)
+    pod.reports = True
+
+
+def _wait(resource: str, condition: str) -> None:
+    kubectl("wait", resource, condition, f"--timeout={WAIT_SECONDS_MAX}s")
+
+
+def _is_leaving(pod: Pod) -> bool:
+    state = kubectl("get", "pod", pod.name, "--ignore-not-found", "--output=jsonpath={.metadata.uid}{..deletionTimestamp}")
+    return state != pod.uid
+
+
+def _zones(cluster: Deployment) -> list[int]:
+    return sorted(Counter(pod.machine[0] for pod in cluster.pods()).values())
+
+
+def _await_hook(cluster: Deployment, text: str, seen: set[Path]) -> None:
+    """Waits for the text in the log of a hook's pod that is not among the `seen`."""
+    eventually(lambda: any(text in log.read_text() for log in _hook_logs(cluster) - seen), f"the hook says {text!r}")
+
+
+def _hook_logs(cluster: Deployment) -> set[Path]:
+    return set(cluster.kubelet.engine.scratch.glob(f"{cluster.name}-reconcile-*.log"))
+
+
+def _upgrade(cluster: Deployment) -> None:
+    """It waits for a hanging node, which is up to date, although Kubernetes calls that node ready."""
+    cluster.values["memory"] = "1Gi"
+    run(*cluster.helm("upgrade", "--no-hooks"))
+    _wait(f"statefulset/{cluster.name}", "--for=jsonpath={.status.observedGeneration}=2")
+    kubectl("delete", "pod", f"{cluster.name}-2")
+    cluster.await_ready(3)
+    _wait(f"pod/{cluster.name}-2", "--for=condition=Ready")
+    pods, seen = cluster.pods(), _hook_logs(cluster)
+    with _one_at_a_time(cluster) as stopped:
+        with _hanging(pods[2]):
+            upgrade = subprocess.Popen(cluster.helm("upgrade"), stdout=subprocess.DEVNULL)
+            _await_hook(cluster, f"not ready: {pods[2].name}", seen)
+            assert not any(map(_is_leaving, pods))
+        assert upgrade.wait() == 0
+    assert set(stopped) == set(pods[:2])
+    for pod in cluster.pods():
+        assert cluster.client(pod).config_get("maxmemory") == {"maxmemory": str(512 << 20)}
+
+
+def _roll_back(cluster: Deployment) -> None:
+    """An option that no node starts with costs one pod, which the rollback brings back."""
+    pods, seen = cluster.pods(), _hook_logs(cluster)
+    with _one_at_a_time(cluster):
+        broken = cluster.helm("upgrade", "--set=options.maxmemory-policy=mistyped")
+        upgrade = subprocess.Popen(broken, stdout=subprocess.DEVNULL)
+        eventually(lambda: any(pod.restart_count > 3 for pod in cluster.pods()), "the new pod crashes")
+        _await_hook(cluster, "not ready", seen)
+        upgrade.terminate()
+        assert upgrade.wait() != 0
+        run(*cluster.helm("rollback"))
+    assert len(set(pods) & set(cluster.pods())) == 2
+    cluster.await_ready(3)
+
+
+def _grow(cluster: Deployment) -> None:
+    with _one_at_a_time(cluster) as stopped:
+        cluster.upgrade({"replicas": 5})
+    assert len(stopped) == 3
+    assert cluster.voters() == [1, 2, 3, 4, 5]
+    assert _zones(cluster) == [1, 2, 2]
+
+
+def _fail_to_shrink(cluster: Deployment) -> None:
+    """Kubernetes refuses the StatefulSet after the members have left, so the rollback must add them again."""
+    assert "Forbidden" in cluster.fail_to_upgrade("--set=replicas=3,storage.size=10Gi")
+    assert cluster.voters() == [1, 2, 3]
+    run(*cluster.helm("rollback"))
+    assert cluster.voters() == [1, 2, 3, 4, 5]
+
+
+def _shrink(cluster: Deployment) -> None:
+    """One of the nodes that go is the leader."""
+    client = cluster.client(cluster.pods()[4])
+    eventually(lambda: client.info("raft")["raft_leader"] == 5 or client.execute_command("RAFT TRANSFER 5"), "node 5 leads")
+    leaving, voters = cluster.pods()[3:], []
+    cluster.kubelet.before_stop = lambda pod: voters.append(cluster.voters()) if pod in leaving else None
+    cluster.upgrade({"replicas": 3})
+    assert voters == [[1, 2, 3]] * 2
+    cluster.await_ready(3)
+    claims = [f"persistentvolumeclaim/data-{cluster.name}-{ordinal}" for ordinal in range(3)]
+    eventually(lambda: kubectl("get", "persistentvolumeclaims", "--output=name").split() == claims, "two claims go")
+
+
+def _lose_a_volume(cluster: Deployment) -> None:
+    lost = cluster.pods()[1]
+    lost.lose_machine()
+    kubectl("delete", "node", lost.machine)
+    kubectl("delete", "persistentvolumeclaim", f"data-{lost.name}", "--wait=false")
+    kubectl("delete", "pod", lost.name, "--force")
+    cluster.await_ready(3)
+    assert cluster.voters() == [1, 2, 3]
+    assert _zones(cluster) == [1, 1, 1]
+
+
+def _back_up(cluster: Deployment) -> None:
+    """The backup follows its Secret to another bucket, and no container restarts."""
+    doctor, first, second = cluster.kubelet.engine.image.programs / "holdfast-doctor", Bucket(GATEWAY), Bucket(GATEWAY)
+    _put_settings("backup", {"BACKUP_TO": URL, **first.variables})
+    cluster.upgrade({"backup.secret": "backup"})
+    pods = cluster.pods()
+    for bucket, key in ((first, "first"), (second, "second")):
+        _put_settings("backup", {"BACKUP_TO": URL, **bucket.variables})
+        os.environ.update(bucket.variables)
+        eventually(lambda bucket=bucket: bucket.objects, "an upload")
+        cluster.call("SET", key, "kept")
+        await_backup(doctor, URL, key)
+    _run_job(f"{cluster.name}-trial")
+    assert "ledger/holdfast-trial" in second.objects
+    assert [(pod, pod.restart_count) for pod in cluster.pods()] == [(pod, 0) for pod in pods]
+
+
+def _restore(cluster: Deployment, load: Load) -> None:
+    """All volumes are lost, and so is the generated Secret."""
+    doctor = cluster.kubelet.engine.image.programs / "holdfast-doctor"
+    cluster.call("SET", "last", "kept")
+    await_backup(doctor, URL, "last")
+    run(*cluster.helm("uninstall"))
+    kubectl("delete", "persistentvolumeclaims", "--selector", f"app.kubernetes.io/name={cluster.name}")
+    kubectl("delete", "secret", cluster.name)
+    restored = Deployment(cluster.kubelet, cluster.release, cluster.name)
+    restored.values = cluster.values
+    run(*restored.helm("install", "--no-hooks"))
+    eventually(lambda: len(restored.pods()) == 3, "the pods start")
+    # The nodes refuse it until they have found each other.
+    eventually(lambda: restored.client(restored.pods()[0], socket_timeout=None).execute_command("HOLDFAST RESTORE TAKEOVER"), "the restore")
+    restored.await_ready(3)
+    assert restored.call("EXISTS", *load.keys) == len(load.keys)
+    restored.call("SET", "restored", "kept")
+    await_backup(doctor, URL, "restored")
+
+
+def _add_a_release(first: Deployment) -> None:
+    """A second release has TLS and all else. It starts from an image that cannot be pulled."""
+    for kind in ("PodMonitor", "PrometheusRule"):
+        _define_resource(kind)
+    cluster, pods, bucket = Deployment(first.kubelet, "sessions", "sessions-holdfast"), first.pods(), Bucket(GATEWAY)
+    run("openssl", "req", "-x509", *_NEW_KEY, "-subj", "/CN=CA", "-keyout", "ca.key", "-out", "ca.crt")
+    _issue_certificate(cluster)
+    _put_settings("journal", {"JOURNAL_TO": URL, "JOURNAL_PATTERN": "*", "JOURNAL_FLAGS": "--older-than 0s", **bucket.variables})
+    cluster.tls = {"ssl": True, "ssl_ca_certs": "ca.crt", "ssl_certfile": "client.crt", "ssl_keyfile": "client.key"}
+    cluster.values = {"memory": "512Mi", "cpu": "100m", "spread.zones": "required", "journal.secret": "journal"}
+    cluster.values |= {"tls.secret": "tls", "tls.clientCertificates": "true", "networkPolicy.enabled": "true"}
+    cluster.values |= {"monitoring.podMonitor": "true", "monitoring.alerts": "true"}
+    run(*cluster.helm("install", "--no-hooks", "--set=image.tag=mistyped"))
+    _wait(f"pod/{cluster.name}-2", "--for=create")
+    cluster.upgrade({})
+    assert cluster.secret()["password"] != first.secret()["password"]
+    assert cluster.call("DBSIZE") == 0
+    load = Load(cluster)
+    _renew_certificate(cluster)
+    cluster.call("XADD", "journal", "*", "amount", "30")
+    _run_job(f"{cluster.name}-journal")
+    assert any(name.endswith(".jsonl.zst") for name in bucket.objects)
+    login = cluster.secret("-metrics")
+    kubectl("rollout", "restart", "statefulset", cluster.name)
+    with _one_at_a_time(cluster) as stopped:
+        cluster.upgrade({})
+    assert len(stopped) == 3
+    _scrape(cluster, login)
+    assert "all must stop" in cluster.fail_to_upgrade("--set=tls.secret=")
+    kubectl("delete", "statefulset", cluster.name, "--cascade=foreground")
+    eventually(lambda: not cluster.pods(), "the pods stop")
+    cluster.tls = {}
+    cluster.upgrade({"tls.secret": ""})
+    load.finish()
+    run(*cluster.helm("uninstall"))
+    assert first.pods() == pods
+
+
+def _issue_certificate(cluster: Deployment) -> bytes:
+    """Puts a new certificate into the Secret, and returns it."""
+    for name in ("tls", "client"):
+        subject = ("-subj", f"/CN={name}", "-addext", f"subjectAltName=DNS:{cluster.name}.{NAMESPACE}.svc")
+        issuer = ("-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE")
+        if name == "tls" or not Path("client.crt").exists():
+            run("openssl", "req", "-x509", *_NEW_KEY, *subject, *issuer, "-keyout", f"{name}.key", "-out", f"{name}.crt")
+    _put_secret("tls", {name: Path(name).read_text() for name in ("tls.crt", "tls.key", "ca.crt")})
+    return ssl.PEM_cert_to_DER_cert(Path("tls.crt").read_text())
+
+
+def _connect(cluster: Deployment, pod: Pod, port: int) -> http.client.HTTPConnection:
+    """Verifies the name that the PodMonitor expects."""
+    context = ssl.create_default_context(cafile="ca.crt")
+    context.load_cert_chain("client.crt", "client.key")
+    connection = http.client.HTTPConnection(pod.address, port, timeout=30)
+    connection.connect()
+    connection.sock = context.wrap_socket(connection.sock, server_hostname=f"{cluster.name}.{NAMESPACE}.svc")
+    return connection
+
+
+def _renew_certificate(cluster: Deployment) -> None:
+    pods, renewed = cluster.pods(), _issue_certificate(cluster)
+
+    def has_renewed(pod: Pod, port: int) -> bool:
+        with contextlib.closing(_connect(cluster, pod, port)) as connection:
+            return connection.sock.getpeercert(binary_form=True) == renewed
+
+    ports = (6378, 6379, 7379, 16379)
+    eventually(lambda: all(has_renewed(pod, port) for pod in pods for port in ports), "the new certificate")
+    assert [(pod, pod.restart_count) for pod in cluster.pods()] == [(pod, 0) for pod in pods]
+
+
+def _scrape(cluster: Deployment, login: dict[str, str]) -> None:
+    """The PodMonitor's user can read the metrics, and no data."""
+    basic = base64.b64encode(f"{login['username']}:{login['password']}".encode()).decode()
+    for pod in cluster.pods():
+        with contextlib.closing(_connect(cluster, pod, 7379)) as connection:
+            connection.request("GET", "/metrics", headers={"Authorization": f"Basic {basic}"})
+            assert "holdfast_ready" in connection.getresponse().read().decode()
+    assert "no permissions" in cluster.call("ACL", "DRYRUN", login["username"], "GET", "key")
+
+
+def _define_resource(kind: str) -> None:
+    """Stands in for the Prometheus operator's definition, without its schema."""
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    group, plural = "monitoring.coreos.com", f"{kind.lower()}s"
+    spec = {"group": group, "scope": "Namespaced", "names": {"kind": kind, "plural": plural}}
+    spec["versions"] = [{"name": "v1", "served": True, "storage": True, "schema": schema}]
+    head = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
+    kubectl("create", "--filename", "-", input=json.dumps({**head, "metadata": {"name": f"{plural}.{group}"}, "spec": spec}))
+    _wait(f"customresourcedefinition/{plural}.{group}", "--for=condition=Established")
+
+
+def _put_secret(name: str, files: dict[str, str]) -> None:
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": files}
+    kubectl("apply", "--filename", "-", input=json.dumps(secret))
+
+
+def _put_settings(name: str, variables: dict[str, str]) -> None:
+    _put_secret(name, {f"{name}.env": "".join(f'{variable}="{value}"\n' for variable, value in variables.items())})
+
+
+def _run_job(name: str) -> None:
+    kubectl("create", "job", name, f"--from=cronjob/{name}")
+    _wait(f"job/{name}", "--for=condition=Complete")

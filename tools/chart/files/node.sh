@@ -1,0 +1,10 @@
+# With the backup's settings, the node can restore the backup, and empty volumes wait for that.
+settings=/run/secrets/backup/backup.env
+export AWS_SHARED_CREDENTIALS_FILE=$settings HOLDFAST_BACKUP_KEY_FILE=/run/secrets/backup/backup.key
+# The subshell keeps a mistake in them from stopping the node.
+[ ! -e $settings ] || eval "$(set -a; eval "$(tr -d '\r' <$settings)" >&2; export -p)"
+export HOLDFAST_BACKUP_LOCATION="${HOLDFAST_BACKUP_LOCATION:-$BACKUP_TO}"
+metrics=/run/secrets/metrics/password
+[ ! -e $metrics ] || set -- --user prometheus reset on "#$(sha256sum <$metrics | cut -c -64)" +info
+# A recovery flag must reach one pod only, so it comes from that pod's key in an optional ConfigMap.
+exec holdfast "$@" $(cat "/run/flags/$POD_NAME" 2>/dev/null)
