@@ -64,8 +64,11 @@ def check_manifest(packages: Path, scratch: Path) -> None:
     # The budget and the status of the last pod call it ready, so only asking its node shows the truth.
     roll_out = [FILES / "roll-out", "--namespace", NAMESPACE]
     with _hanging(pods[2]):
-        stuck = subprocess.run(roll_out, env={**os.environ, "TIMEOUT_SECONDS": "1"}, check=False)
-        assert stuck.returncode == 1
+        with subprocess.Popen(roll_out, stdout=subprocess.PIPE, text=True) as stuck:
+            first = next(line for line in stuck.stdout if line.startswith("evicted"))
+            stuck.terminate()
+        assert first == f"evicted {pods[2].name}\n"
+        assert subprocess.run(roll_out, env={**os.environ, "TIMEOUT_SECONDS": "10"}, check=False).returncode == 1
         assert [_is_leaving(pod) for pod in pods] == [False, False, True]
     eventually(lambda: pods[2].has_ended, "the hanging pod stops")
 
