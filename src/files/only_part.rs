@@ -25,14 +25,15 @@ impl OnlyPart {
     /// `None` if `path` is no part, or the other parts hold no data.
     #[must_use]
     pub fn of(path: &Path) -> Option<Self> {
-        let name = name_of(path);
-        let role = split_name(without_compression(name)).map(|(_, role, _)| role);
-        // Redis 7.0 adopts an older single file as the first base, under its own name.
-        if role.is_none() && !name.ends_with(b".aof") || !path.is_file() {
+        if !path.is_file() {
             return None;
         }
-        let Some(files) = set_with(path) else {
-            return (role == Some(Role::Incremental)).then_some(Self {
+        // The name and the place of a link need not be those of its file.
+        let target = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        let paths = [path, target.as_path()];
+        let in_set = |path| Some((set_with(path)?, name_of(path)));
+        let Some((files, name)) = paths.into_iter().find_map(in_set) else {
+            return paths.into_iter().any(is_named_incremental).then_some(Self {
                 builds_on_others: false,
                 folder: None,
                 manifest: None,
@@ -75,11 +76,22 @@ impl fmt::Display for OnlyPart {
     }
 }
 
+/// Whether the name is that of an incremental file, with or without a suffix such as `.bak`.
+fn is_named_incremental(path: &Path) -> bool {
+    let name = name_of(path);
+    (0..=name.len()).any(|end| matches!(split_name(&name[..end]), Some((_, Role::Incremental, _))))
+}
+
 /// The files beside `path` that belong together with it.
 fn set_with(path: &Path) -> Option<MultiPart> {
+    let name = name_of(path);
+    // Redis 7.0 adopts an older single file as the first base, under its own name.
+    if split_name(without_compression(name)).is_none() && !name.ends_with(b".aof") {
+        return None;
+    }
     let folder = path.parent().filter(|it| !it.as_os_str().is_empty());
     let folder = folder.unwrap_or(Path::new("."));
     let mut sets = multi_parts(folder, &entries_of(folder).ok()?).ok()?;
     sets.retain(|files| files.manifest != ManifestState::Missing || files.parts.len() > 1);
-    sets.into_iter().find(|files| files.has(name_of(path)))
+    sets.into_iter().find(|files| files.has(name))
 }
