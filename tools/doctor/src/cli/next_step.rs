@@ -11,7 +11,7 @@ use super::server_folder::Server;
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::os_memory::FileBytes;
-use crate::base::report::{Report, Severity};
+use crate::base::report::{KeyCounts, Report, Severity};
 use crate::base::shell::quoted;
 use crate::base::target::{Action, Verdict};
 use crate::encode::format::Form;
@@ -22,8 +22,6 @@ use crate::inputs::{aof, rdb};
 
 /// The prefix of each suggested command.
 const RUN: &str = "run: ";
-/// More zeros than this at the end of a file are taken for lost data.
-const CRASH_ZEROS_MAX: usize = 64 * 1024;
 
 /// The command that imports a rebuilt file into a new data directory.
 pub(super) fn after_rebuild(output: &Path) -> String {
@@ -160,31 +158,49 @@ pub(super) fn with_suspects(place: &Path, output: Option<&Path>, form: Option<Fo
     )
 }
 
-/// Like `put_in_place`, unless the output has less than half of the input's data.
-pub(super) fn after_repair(place: &Path, output: &Path) -> Result<String, DoctorError> {
-    let (had, has) = (data_bytes(place)?, data_bytes(output)?);
-    if has * 2 >= had && has > 0 {
+/// Like `put_in_place` for a repair with losses, unless the output has less than half of the input's
+/// keys or bytes. `usable` counts the output's keys that are worth having.
+pub(super) fn after_loss(
+    place: &Path,
+    output: &Path,
+    keys: KeyCounts,
+    usable: u64,
+) -> Result<String, DoctorError> {
+    let known = (keys.good + keys.suspect).saturating_add(keys.lost);
+    let ((had, zeros), (has, _)) = (data_and_zeros(place)?, data_and_zeros(output)?);
+    let little = if usable == 0 && known > 0 {
+        "no good key".to_owned()
+    } else if usable * 2 < known {
+        format!("only {usable} of {known} keys")
+    } else if has * 2 < had || has == 0 {
+        format!("only {has} of the input's {} bytes", had + zeros)
+    } else if has * 2 < had + zeros {
+        return Ok(format!(
+            "the input has {had} bytes of data and ends in {zeros} zeros; a crash can leave those, \
+             but if they replaced data, prefer a backup\n{}",
+            put_in_place(place, output)
+        ));
+    } else {
         return Ok(put_in_place(place, output));
-    }
+    };
     Ok(format!(
-        "the output has only {has} of the input's {had} bytes, so do not replace the input with it; \
-         see above for what is omitted, or restore a backup\n"
+        "the output has {little}, so do not replace the input with it; \
+         see above for what is omitted or suspect, or restore a backup\n"
     ))
 }
 
-/// The size of the files that hold a data set, without the zeros that a crash may leave at their ends.
-fn data_bytes(place: &Path) -> Result<u64, DoctorError> {
-    let (layout, mut sum) = (Layout::of(place)?, 0);
-    for part in layout
-        .believed()
-        .into_iter()
-        .filter(|it| it.bytes.is_some())
-    {
-        let bytes = FileBytes::open(&layout.path(part))?;
-        let end = bytes.iter().rev().take(CRASH_ZEROS_MAX);
-        sum += (bytes.len() - end.take_while(|byte| **byte == 0).count()) as u64;
+/// The sizes of the data in the files of a data set, and of the zeros at their ends.
+fn data_and_zeros(place: &Path) -> Result<(u64, u64), DoctorError> {
+    let (layout, mut data, mut zeros) = (Layout::of(place)?, 0, 0);
+    for part in layout.believed() {
+        if part.bytes.is_some() {
+            let bytes = FileBytes::open(&layout.path(part))?;
+            let end = bytes.iter().rev().take_while(|byte| **byte == 0).count();
+            data += (bytes.len() - end) as u64;
+            zeros += end as u64;
+        }
     }
-    Ok(sum)
+    Ok((data, zeros))
 }
 
 /// The commands that put a repaired file or folder in its place, with the server stopped.

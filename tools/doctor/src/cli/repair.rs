@@ -285,7 +285,11 @@ fn repair_rdb(
         && good + suspect > 0
         && is_replaced(input, arguments)
     {
-        next_step::after_repair(&input.shown, output)?
+        let usable = good + if arguments.keep_suspects { suspect } else { 0 };
+        match report.outcome() {
+            Outcome::Good => next_step::put_in_place(&input.shown, output),
+            _ => next_step::after_loss(&input.shown, output, report.report.keys, usable)?,
+        }
     } else {
         String::new()
     };
@@ -304,9 +308,6 @@ fn repair_aof(
         before_flush: arguments.before_flush,
         until_seconds: arguments.until,
     };
-    for output in [&paths.output, &paths.suspects].into_iter().flatten() {
-        refuse_existing(output)?;
-    }
     let path = &input.path;
     // Locate the input first: an output written beside it would make that ambiguous.
     let place = aof::place_of(path)?;
@@ -320,10 +321,11 @@ fn repair_aof(
         Some(output)
             if is_replaced(input, arguments) && repair.outcome() != Outcome::Unsupported =>
         {
-            // What the user has asked to omit is no loss.
-            match options.before_flush || options.until_seconds.is_some() {
-                true => next_step::put_in_place(&place, output),
-                false => next_step::after_repair(&place, output)?,
+            match repair.has_loss() {
+                true => {
+                    next_step::after_loss(&place, output, repair.report.keys, repair.usable_keys())?
+                }
+                false => next_step::put_in_place(&place, output),
             }
         }
         _ => String::new(),

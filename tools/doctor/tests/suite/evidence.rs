@@ -241,6 +241,20 @@ fn converted_line_ends_are_restored_exactly() {
 }
 
 #[test]
+fn a_converted_preamble_is_damaged_only_where_it_held_crlf() {
+    let records = [
+        strings("wallet", 0..KEYS / 2, "1000"),
+        strings("text", 0..1, "one\r\ntwo"),
+        strings("wallet", KEYS / 2..KEYS, "1000"),
+    ];
+    let records = [PREAMBLE, &database(0, KEYS + 1), &records.concat()].concat();
+    let whole = [image("REDIS0009", &records), payments(0)].concat();
+    let folder = folder_of(&[("in", &replaced(&whole, b"\r\n", b"\n"))]);
+    let [wallets, orders] = repaired(folder.path(), "in", 0);
+    assert!(wallets >= KEYS - 2 && orders == KEYS, "{wallets}, {orders}");
+}
+
+#[test]
 fn a_value_with_both_line_ends_is_not_guessed() {
     let log = commands(&[
         "SET a 1",
@@ -274,6 +288,113 @@ fn an_output_that_saved_little_is_not_advised_as_a_replacement() {
         let (_, said) = run(folder.path(), &format!("repair in --output out{options}"));
         assert_eq!(said.contains("run: mv"), is_advised, "{said}");
     }
+}
+
+#[test]
+fn an_output_without_most_keys_is_not_advised_as_a_replacement() {
+    let (base, log) = (wallets("REDIS0010", b"", 0), payments(0));
+    let debit = |it| commands(&[&format!("DECRBY wallet:{it} 30")]);
+    let debits = [commands(&["SELECT 0"]), (0..400).flat_map(debit).collect()].concat();
+    let gap = overwritten(&log, PAGE, &[0; PAGE]);
+    let without_base = folder_of(&[("a.2.incr.aof", &debits), ("a.manifest", MANIFEST)]);
+    for (folder, options, is_advised) in [
+        (directory(&base, &gap), "", true),
+        (directory(&base, &gap), " --suspects apart", false),
+        (directory(&base[..300], &debits), "", false),
+        (without_base, "", false),
+    ] {
+        let line = format!("repair . --past-damage --output out{options}");
+        let (_, said) = run(folder.path(), &line);
+        assert_eq!(said.contains("run: mv"), is_advised, "{said}");
+        assert_eq!(said.contains("do not replace"), !is_advised, "{said}");
+    }
+}
+
+#[test]
+fn a_small_output_with_all_the_data_is_advised_as_a_replacement() {
+    let (dump, log) = (wallets("REDIS0010", b"", 0), payments(0));
+    let thrice = |it: &[u8]| [&it[..it.len() - 900], &it[..it.len() - 100], it].concat();
+    for (input, has_caution) in [
+        (thrice(&dump), false),
+        (thrice(&log), false),
+        ([&log[..], &vec![0; 200_000]].concat(), true),
+    ] {
+        let folder = folder_of(&[("in", &input)]);
+        let (_, said) = run(folder.path(), "repair in --output out");
+        assert!(said.contains("run: mv"), "{said}");
+        assert_eq!(said.contains("in 200000 zeros"), has_caution, "{said}");
+    }
+}
+
+#[test]
+fn a_value_that_looks_like_converted_commands_costs_nothing() {
+    let records = [
+        strings("script", 0..1, "*1\n$4\nPING\n"),
+        strings("text", 0..300, "one\ntwo"),
+    ];
+    let records = [PREAMBLE, &database(0, 301), &records.concat()].concat();
+    let base = image("REDIS0009", &records);
+    let flipped = overwritten(&base, 3000, &[base[3000] ^ 1]);
+    let log = commands(&["SELECT 0", "SET a 1", "SET b 1"]);
+    let converted = replaced(&log, b"\r\n", b"\n");
+    let whole = [&base[..], &log].concat();
+    for (input, want, is_converted) in [
+        ([&flipped[..], &log].concat(), &whole, false),
+        (flipped.clone(), &base, false),
+        ([&flipped[..], &converted].concat(), &whole, true),
+    ] {
+        let folder = folder_of(&[("a.aof", &input)]);
+        let (_, said) = run(folder.path(), "repair a.aof --output out");
+        assert_eq!(said.contains("line ends"), is_converted, "{said}");
+        let written = fs::read(folder.path().join("out")).expect("an output");
+        assert!(written == *want, "{said}");
+    }
+}
+
+#[test]
+fn the_report_says_that_a_gap_may_hide_writes_to_good_keys() {
+    let folder = folder_of(&[("in", &overwritten(&payments(0), PAGE, &[0; PAGE]))]);
+    for (line, has_gap) in [("repair in --past-damage", true), ("repair in", false)] {
+        let (_, said) = run(folder.path(), line);
+        assert_eq!(said.contains("even a good key"), has_gap, "{said}");
+    }
+}
+
+#[test]
+fn a_filler_at_the_start_is_no_copy_that_began_again() {
+    let log = payments(0);
+    let end = PAGE + memchr::memchr(b'*', &log[PAGE..]).expect("a command");
+    for page in pages() {
+        let folder = folder_of(&[("a.aof", &overwritten(&log, 0, &page))]);
+        let (_, said) = run(folder.path(), "check a.aof");
+        assert!(said.contains(&format!("byte 0..{end} ")), "{said}");
+        assert!(!said.contains("began again"), "{said}");
+    }
+}
+
+#[test]
+fn a_part_is_known_through_a_link_and_with_a_suffix() {
+    let folder = directory(&wallets("REDIS0010", b"", 0), &payments(0));
+    let (part, other) = (folder.path().join("a.2.incr.aof"), folder_of(&[]));
+    for name in ["link", "link.aof", "b.7.incr.aof"] {
+        std::os::unix::fs::symlink(&part, other.path().join(name)).expect("a link");
+        let (status, said) = run(other.path(), &format!("convert {name} --output out"));
+        assert!(status == 4 && said.contains("a.manifest"), "{name}: {said}");
+    }
+    fs::copy(&part, folder.path().join("a.2.incr.aof.bak")).expect("a copy");
+    let (status, said) = run(folder.path(), "convert a.2.incr.aof.bak --output out");
+    assert!(status == 0 && said.contains("named as one part"), "{said}");
+}
+
+#[test]
+fn an_older_tail_whose_records_line_up_is_not_good() {
+    let dump = |day| {
+        let records = [database(0, KEYS), strings("token", 0..KEYS, day)];
+        image("REDIS0010", &records.concat())
+    };
+    let joined = [&dump("friday")[..PAGE], &dump("monday")[PAGE..]].concat();
+    let (_, said) = run(folder_of(&[("in", &joined)]).path(), "repair in");
+    assert!(said.contains("0 good, 1000 suspect"), "{said}");
 }
 
 #[test]

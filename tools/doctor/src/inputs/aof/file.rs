@@ -8,11 +8,10 @@ use super::command_names;
 use super::gaps::{self, Likeness};
 use super::item::Item;
 use super::layout::{Layout, Part};
-use super::line_ends::LineEnds;
 use super::mend::{ImageDamage, mend};
 use super::plan::{Dropped, Plan, Reason, UnknownCommands, cut_fault};
 use super::scan::{Piece, Scan};
-use super::sections::{Expected, Sections};
+use super::sections::{Expected, Sections, begins_with_commands};
 use super::suspect_keys::SuspectKeys;
 use crate::base::error::DoctorError;
 use crate::base::os_memory::FileBytes;
@@ -165,10 +164,9 @@ impl Reader<'_> {
         };
         let bytes = FileBytes::open(&self.layout.path(part))?;
         let sections = Sections::of(&bytes, expected);
-        // Converted commands cannot be told from a damaged image, so both are searched.
-        let (image, rest) = bytes.split_at(sections.error.as_ref().map_or(sections.at, |_| 0));
         let is_dump = sections.error.is_some() && expected == Expected::Image;
-        if let Some(conversion) = LineEnds::of(rest).filter(|_| !is_dump) {
+        if let Some((conversion, at)) = sections.conversion(&bytes).filter(|_| !is_dump) {
+            let (image, rest) = bytes.split_at(at);
             let restored = temporary(|out| {
                 out.write_all(image)?;
                 conversion.undo(rest, out)
@@ -183,7 +181,9 @@ impl Reader<'_> {
                 || at < file.bytes.len()
                     && dropped.any(|it| it.range.start < at && at <= it.range.end)
         };
-        match (file.faults() > 0)
+        // A filler over the first bytes repeats too.
+        let has_start = rdb::has_magic(&file.bytes) || begins_with_commands(&file.bytes);
+        match (has_start && file.faults() > 0)
             .then(|| rdb::longest_copy(&file.bytes))
             .flatten()
         {

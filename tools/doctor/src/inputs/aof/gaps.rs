@@ -38,18 +38,7 @@ pub(super) struct Habits {
 impl Habits {
     /// `None` if no gap affects the final state.
     pub(super) fn of(files: &[Salvaged]) -> Result<Option<Self>, DoctorError> {
-        let last_with_commands = files.iter().rposition(|file| file.plan.commands > 0);
-        // What is lost at the very end leaves an earlier state, in which nothing is wrong. So does
-        // what is lost at the end of a base, except that keys are missing.
-        let is_gap = |number: usize, dropped: &Dropped| {
-            let file = &files[number];
-            let is_followed = Some(number) < last_with_commands && file.part.role != Role::Base;
-            (dropped.range.end < file.bytes.len() || is_followed) && hides_commands(file, dropped)
-        };
-        let has_gap = |(number, file): (usize, &Salvaged)| {
-            file.plan.dropped.iter().any(|it| is_gap(number, it))
-        };
-        if !files.iter().enumerate().any(has_gap) {
+        if !has_gap(files) {
             return Ok(None);
         }
         let (mut habits, mut is_affected) = (Self::default(), false);
@@ -60,7 +49,7 @@ impl Habits {
             let mut is_placed = true;
             file.for_each_kept(&mut |kept| {
                 match kept {
-                    Kept::Dropped(dropped) if is_gap(number, dropped) => {
+                    Kept::Dropped(dropped) if is_gap(files, number, dropped) => {
                         (is_affected, is_placed) = (true, false);
                         habits.overwritten.clear();
                     }
@@ -101,6 +90,20 @@ impl Habits {
         self.updated.contains(&family(key)) && !self.overwritten.contains(&hash)
             || self.databases.len() > 1 && self.unplaced.contains(&hash)
     }
+}
+
+/// Whether whole commands may be missing before others that are kept.
+pub(super) fn has_gap(files: &[Salvaged]) -> bool {
+    let mut numbered = files.iter().enumerate();
+    numbered.any(|(number, file)| file.plan.dropped.iter().any(|it| is_gap(files, number, it)))
+}
+
+/// What is lost at the very end leaves an earlier state, in which nothing is wrong. So does what is
+/// lost at the end of a base, except that keys are missing.
+fn is_gap(files: &[Salvaged], number: usize, dropped: &Dropped) -> bool {
+    let (file, later) = (&files[number], &files[number + 1..]);
+    let is_followed = file.part.role != Role::Base && later.iter().any(|it| it.plan.commands > 0);
+    (dropped.range.end < file.bytes.len() || is_followed) && hides_commands(file, dropped)
 }
 
 /// Whether a dropped range may be more than one command with one changed byte.

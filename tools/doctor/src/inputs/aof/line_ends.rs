@@ -40,6 +40,15 @@ impl LineEnds {
         memchr_iter(b'*', bytes).find_map(shown_at)?
     }
 
+    /// The conversion of a file that begins with an image, and the offset from which it can be undone.
+    /// Values may look like commands, so only the SELECT that servers write first counts.
+    pub(super) fn behind_image(bytes: &[u8]) -> Option<(Self, usize)> {
+        match memmem::find(bytes, b"*2\r\r\n$6\r\r\nSELECT\r\r\n") {
+            Some(_) => Some((Self::CrAdded, 0)),
+            None => Some((Self::CrDropped, memmem::find(bytes, b"*2\n$6\nSELECT\n")?)),
+        }
+    }
+
     /// What happened to the file, for a finding.
     pub(super) const fn found(self) -> &'static str {
         match self {

@@ -14,6 +14,7 @@ use holdfast_formats::aof::{AofWriter, Manifest, ManifestFile};
 use serde::Serialize;
 
 use super::check::{add_skipped, file_findings, layout_findings};
+use super::gaps::has_gap;
 use super::layout::{Layout, Role};
 use super::plan::UnknownCommands;
 use super::salvage::{Salvage, SalvageOptions, Salvaged, Summary, salvage_with};
@@ -49,6 +50,9 @@ pub struct AofRepair {
     /// Whether the user requested an end point, which explains the omitted commands.
     #[serde(skip)]
     is_cut_as_wished: bool,
+    /// Whether whole commands may be missing before those that are kept.
+    #[serde(skip)]
+    has_gap: bool,
 }
 
 impl AofRepair {
@@ -58,6 +62,22 @@ impl AofRepair {
         match self.commands_left_out {
             0 => self.report.outcome(),
             _ => Outcome::Damaged,
+        }
+    }
+
+    /// Whether anything may be lost or wrong, unless the user has chosen where the output ends.
+    pub(crate) fn has_loss(&self) -> bool {
+        let KeyCounts { suspect, lost, .. } = self.report.keys;
+        !self.is_cut_as_wished
+            && (suspect > 0 || lost > 0 || self.may_lack_more == LostKeys::Unknown)
+    }
+
+    /// The number of keys in the output, or zero if none is good: they may all build on lost ones.
+    pub(crate) const fn usable_keys(&self) -> u64 {
+        let KeyCounts { good, suspect, .. } = self.report.keys;
+        match good == 0 || self.suspects_apart {
+            true => good,
+            false => good + suspect,
         }
     }
 
@@ -71,6 +91,9 @@ impl AofRepair {
             (_, true) => "the suspect keys are in a separate file\n",
             (_, false) => "the suspect keys stay in the output; --suspects PATH separates them\n",
         };
+        if self.has_gap {
+            text += "the damage may hide whole commands, so even a good key may have an older value or have been deleted\n";
+        }
         text += &format!("commands: {} kept", self.commands_kept);
         if self.commands_left_out > 0 && self.is_cut_as_wished {
             text += &format!(", {} omitted as requested", self.commands_left_out);
@@ -247,6 +270,7 @@ fn report(
         suspects_apart: false,
         may_lack_more: salvage.lost_keys(layout),
         is_cut_as_wished: is_wished,
+        has_gap: has_gap(&salvage.files),
     }
 }
 

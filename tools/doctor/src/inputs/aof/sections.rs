@@ -78,6 +78,17 @@ impl Sections {
             }
         }
     }
+
+    /// How line ends were converted, and from which offset that is to be undone.
+    pub(super) fn conversion(&self, bytes: &[u8]) -> Option<(LineEnds, usize)> {
+        // A scan does not find converted commands, so they count as part of a damaged image.
+        let is_all_image = self.error.is_some() && self.at == bytes.len();
+        if is_all_image && rdb::has_magic(bytes) {
+            return LineEnds::behind_image(bytes);
+        }
+        let at = if is_all_image { 0 } else { self.at };
+        Some((LineEnds::of(&bytes[at..])?, at))
+    }
 }
 
 /// Whether a file is an append-only file. An intact dump is not read for this.
@@ -90,20 +101,18 @@ pub(crate) fn is_append_only(bytes: &FileBytes, expected: Expected) -> bool {
     if rdb::has_magic(bytes) && !may_have_commands && !expected.has_commands() {
         return false;
     }
-    let Sections { at, error } = Sections::of(bytes, expected);
-    let rest = &bytes[at..];
-    let is_behind_intact_image = at > 0 && error.is_none();
+    let sections = Sections::of(bytes, expected);
+    let rest = &bytes[sections.at..];
+    let is_behind_intact_image = sections.at > 0 && sections.error.is_none();
     if is_behind_intact_image && rest.first().copied().is_some_and(Tail::starts_commands) {
         return true;
     }
     if is_behind_intact_image && !expected.has_commands() {
         return false;
     }
-    // Converted line ends hide the commands from a scan, so they may count as part of the image.
-    let unscanned = if error.is_some() { &**bytes } else { rest };
     begins_with_commands(rest)
         || Scan::finds_commands(rest)
-        || expected.has_commands() && LineEnds::of(unscanned).is_some()
+        || expected.has_commands() && sections.conversion(bytes).is_some()
 }
 
 /// Whether an image says that commands follow it, as those of Redis 4 to 6 do.

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use holdfast_formats::crc64;
+use holdfast_formats::rdb::put_length;
 
 use super::findings::{Findings, Piece, Segment};
 use super::header::Header;
@@ -87,7 +88,9 @@ fn write_pieces(
     let (mut database, mut keys) = (None, 0);
     for piece in pieces {
         if piece.keys > 0 && database != Some(piece.database) {
-            put(&mut file, &mut crc, &selection(piece.database))?;
+            let mut selection = vec![SELECT_DB];
+            put_length(&mut selection, piece.database.min(u32::MAX.into()));
+            put(&mut file, &mut crc, &selection)?;
             database = Some(piece.database);
         }
         keys += piece.keys;
@@ -135,15 +138,4 @@ pub(crate) fn read_back_and_finish(
         path: output.to_path_buf(),
         what: problem,
     })
-}
-
-/// Encodes a SELECTDB record, with a 6-bit or 32-bit database number.
-fn selection(database: u64) -> Vec<u8> {
-    match u8::try_from(database) {
-        Ok(number @ 0..=63) => vec![SELECT_DB, number],
-        _ => {
-            let number = u32::try_from(database).unwrap_or(u32::MAX);
-            [&[SELECT_DB, 0x80][..], &number.to_be_bytes()].concat()
-        }
-    }
 }
