@@ -13,7 +13,6 @@ mod rules;
 
 use std::rc::Rc;
 
-use holdfast_config::Config;
 use holdfast_engine::repairs::Stage;
 use holdfast_http::report::Repairs;
 use tokio::sync::Notify;
@@ -30,14 +29,9 @@ pub(crate) const RESTART_CODE: i32 = 75;
 pub(crate) struct RepairWork {
     /// The nodes that RAFT REMOVE has named during their repair, with the waiting sessions.
     removals: Vec<(u64, SessionId)>,
-    /// Whether the nodes that `--force-new-cluster` has dropped are recorded as awaited.
-    has_invited: bool,
+    /// Whether the nodes that `--force-new-cluster` has dropped have yet to be recorded as awaited.
+    pub(crate) must_invite: bool,
     due: Rc<Notify>,
-}
-
-/// Whether this node asks for its own repair. It must know its id without its directory.
-pub(crate) fn is_applicant(config: &Config) -> bool {
-    config.repairs_itself && config.cluster.len() > 1 && config.node_id.is_some()
 }
 
 /// Wakes the leader's task if it has work. Called by the cron task.
@@ -50,8 +44,7 @@ pub(crate) fn plan(core: &Core) {
 }
 
 fn must_invite(core: &Core) -> bool {
-    let (config, work) = (&core.config, &core.process.topology().repair_work);
-    config.repairs_itself && config.once.force_new_cluster && !work.has_invited
+    core.process.topology().repair_work.must_invite
 }
 
 /// Whether node `id` would become a member again by itself.

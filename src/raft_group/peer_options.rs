@@ -138,7 +138,7 @@ pub(crate) fn peers(
         .with_format_levels(format_levels.clone())
         .with_initial_import(initial_import.clone())
         .with_previous_secret(config.previous_cluster_secret().map(String::into_bytes));
-    let belonging = match config.repairs_itself && config.node_id.is_some() {
+    let belonging = match is_applicant(config) {
         true => belonging.awaiting_repair(),
         false => belonging,
     };
@@ -156,6 +156,11 @@ pub(crate) fn peers(
         transfer_bytes_per_second: config.laggards.transfer_rate_bytes_max,
         clocks: PeerClocks::new(wall_ms),
     }))
+}
+
+/// Whether this node asks for its own repair. It must know its id without its directory.
+pub(crate) fn is_applicant(config: &Config) -> bool {
+    config.repairs_itself && config.cluster.len() > 1 && config.node_id.is_some()
 }
 
 /// Validates the options of a member. Its id is `None` if the data directory has it and is unreadable.

@@ -37,6 +37,7 @@ mod snapshots;
 mod timing;
 pub(crate) mod user_scan;
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -125,6 +126,8 @@ pub struct Replication {
     applied_index: Option<u64>,
     /// The end of the log when this process started.
     log_end_at_start: u64,
+    /// An applied membership has named this directory.
+    was_named: Cell<bool>,
     log_time_ms: i64,
     /// How often the batches in flight have been proposed again. Rejections of older attempts are
     /// ignored.
@@ -150,6 +153,7 @@ impl Replication {
         Self {
             lease: raft.lease(),
             log_end_at_start: raft.log_end(),
+            was_named: Cell::new(false),
             raft,
             phase: Phase::Loading,
             term: 0,

@@ -68,7 +68,8 @@ pub(super) fn record_start(config: &Config) -> io::Result<()> {
     }
 }
 
-fn is_new(dir: &Path) -> Result<bool, ServerError> {
+/// Whether the directory has neither joined a cluster nor served alone.
+pub(super) fn is_new(dir: &Path) -> Result<bool, ServerError> {
     // Releases up to 0.4.0 did not mark a directory that `--rejoin` had emptied.
     let is_marked = Marker::UNUSED.is_set(dir) || Marker::REJOINED.is_set(dir);
     Ok(!Identity::exists(dir) || is_marked && !Marker::COPY.is_set(dir) && !has_joined(dir)?)

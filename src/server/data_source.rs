@@ -80,7 +80,7 @@ pub(super) fn check_member(config: &Config) -> Result<(), ServerError> {
 pub(super) fn check_import_path(config: &Config) -> Result<(), ServerError> {
     let is_needed = || match config.cluster.is_empty() {
         true => !import::is_repeated(config),
-        false => !Identity::exists(&config.dir),
+        false => !Identity::exists(&config.dir) && !Marker::REPLACEMENT.is_set(&config.dir),
     };
     let source = config.once.import.as_deref();
     match source.filter(|path| !backup::is_url(path) && is_needed()) {

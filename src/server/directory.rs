@@ -68,6 +68,7 @@ impl Claim {
         if config.once.import.is_none() {
             identity::refuse_foreign_data(&config.dir)?;
         }
+        start_flags::ignore_force_without_data(config)?;
         let expectation = backup_guard::check(config)?;
         // A new member gets its level from its cluster.
         let level = if config.cluster.is_empty() {
@@ -96,9 +97,7 @@ impl Claim {
         }
         data_source::refuse_unfinished_import(config)?;
         if config.once.force_new_cluster {
-            Marker::REWOUND
-                .set(&config.dir)
-                .map_err(ServerError::Directory)?;
+            mark_forced(config).map_err(ServerError::Directory)?;
             identity.store(&config.dir)?;
         }
         Ok(Self {
@@ -110,6 +109,14 @@ impl Claim {
             _lock: lock,
         })
     }
+}
+
+/// Records what the node must log when it first leads, which may be after another start.
+fn mark_forced(config: &Config) -> std::io::Result<()> {
+    if config.repairs_itself {
+        Marker::INVITATION_DUE.set(&config.dir)?;
+    }
+    Marker::REWOUND.set(&config.dir)
 }
 
 fn format_levels(dir: &Path) -> Result<FormatLevels, IdentityError> {

@@ -84,10 +84,10 @@ const TASKS_PER_POLL: u32 = 61;
 /// # Errors
 /// The node could not start, and has served no data.
 pub fn run(config: Config) -> Result<i32, ServerError> {
-    let file = config.file.clone();
+    let (file, umask) = (config.file.clone(), permissions::current_umask());
     let code = run_supervised(config)?;
     if code == RESTART_CODE {
-        self_repair::restart(file.as_deref());
+        self_repair::restart(file.as_deref(), umask);
     }
     Ok(code)
 }

@@ -70,6 +70,13 @@ impl Umasks {
     }
 }
 
+/// Reading the umask changes it for a moment.
+pub(super) fn current_umask() -> Mode {
+    let current = umask(Mode::from_raw_mode(0o077));
+    umask(current);
+    current
+}
+
 /// An explicit mode replaces the operator's umask. Directories are searchable for everyone who may
 /// read or write files.
 fn data_umask(inherited: u32, file_mode: Option<u32>) -> u32 {

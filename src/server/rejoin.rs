@@ -58,11 +58,12 @@ pub(super) fn run(config: &Config) -> Result<(), ServerError> {
     Ok(())
 }
 
-/// Sets the node's files aside if a self-repair has removed them from the cluster.
+/// Sets the node's files aside if a self-repair has removed them from the cluster. The data then
+/// comes from the cluster, and not from a leftover `--import`.
 ///
 /// # Errors
 /// A file cannot be moved.
-pub(super) fn continue_repair(config: &Config) -> Result<(), ServerError> {
+pub(super) fn continue_repair(config: &mut Config) -> Result<(), ServerError> {
     let dir = &config.dir;
     if !is_ordered(dir) {
         return Ok(());
@@ -70,7 +71,11 @@ pub(super) fn continue_repair(config: &Config) -> Result<(), ServerError> {
     let marked = Marker::REPLACEMENT.set(dir);
     marked.map_err(ServerError::Directory)?;
     let aside = set_aside(dir, &files_to_move(config)?)?;
-    warn!(aside = %aside.display(), "this node's files were set aside, and are deleted once it votes again");
+    warn!(aside = %aside.display(), "this node's files were set aside, and are deleted once it is repaired");
+    if config.once.import.take().is_some() {
+        warn!("--import is ignored because this node gets its data from its cluster");
+        config.import_time = None;
+    }
     Ok(())
 }
 

@@ -10,6 +10,7 @@ use holdfast_config::Config;
 use holdfast_raft::{Applicant, Condition, RaftError, Verdict};
 use holdfast_wal::WalError;
 use holdfast_wal::mutants::Regression;
+use rustix::fs::Mode;
 use rustix::io::Errno;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::{error, warn};
@@ -17,16 +18,17 @@ use tracing::{error, warn};
 use super::ServerError;
 use super::directory::Claim;
 use super::shutdown::Signals;
+use crate::node::repair::RESTART_CODE;
 use crate::node::repair::applicant::{ASK_INTERVAL, Answers};
-use crate::node::repair::{self, RESTART_CODE};
 use crate::platform::logging;
+use crate::raft_group::peer_options::is_applicant;
 use crate::storage::marker::Marker;
 use crate::storage::set_aside;
 
 /// The node as it asks for its repair, if it does.
 pub(super) fn applicant(config: &Config, claim: &Claim) -> Option<Applicant> {
     let peers = claim.peers.clone();
-    let peers = peers.filter(|_| repair::is_applicant(config))?;
+    let peers = peers.filter(|_| is_applicant(config))?;
     let (id, dir_id) = (claim.identity.node_id, claim.identity.log_id);
     Some(Applicant::new(id, dir_id, peers, config.election_timeout))
 }
@@ -100,10 +102,12 @@ pub(super) async fn await_removal(applicant: &Applicant, dir: &Path) -> io::Resu
         while !Regression::SetAsideBeforeRemoval.is_enabled() {
             let verdict = applicant.ask(Condition::Unusable).await;
             answers.log(&verdict);
-            if verdict == Verdict::SetAside {
-                break;
+            match verdict {
+                Verdict::SetAside => break,
+                // After an exit, a service manager would start it again.
+                Verdict::Taken => std::future::pending::<()>().await,
+                _ => tokio::time::sleep(ASK_INTERVAL).await,
             }
-            tokio::time::sleep(ASK_INTERVAL).await;
         }
     };
     tokio::select! {
@@ -114,9 +118,9 @@ pub(super) async fn await_removal(applicant: &Applicant, dir: &Path) -> io::Resu
     set_aside::order(dir)
 }
 
-/// Replaces this process by a new start with the same arguments, so that no thread or memory of the
-/// old directory is left. Returns only if that is impossible.
-pub(super) fn restart(file: Option<&Path>) {
+/// Replaces this process by a new start with the same arguments and `umask`, so that no thread or memory
+/// of the old directory is left. Returns only if that is impossible.
+pub(super) fn restart(file: Option<&Path>, umask: Mode) {
     let arguments: Vec<_> = std::env::args_os().collect();
     let exec = |program: &Path| {
         let mut command = Command::new(program);
@@ -128,6 +132,7 @@ pub(super) fn restart(file: Option<&Path>) {
         io::Error::other("its configuration came from a pipe")
     } else {
         logging::flush();
+        rustix::process::umask(umask);
         // The path keeps the name of the process, but an upgrade may have removed that file.
         drop(std::env::current_exe().map(|program| exec(&program)));
         exec(Path::new("/proc/self/exe"))

@@ -9,8 +9,9 @@ use std::io;
 use holdfast_config::Config;
 use tracing::warn;
 
-use super::ServerError;
+use super::{ServerError, backup_guard};
 use crate::migration::import;
+use crate::raft_group::peer_options::is_applicant;
 use crate::storage::identity::Identity;
 use crate::storage::marker::Marker;
 
@@ -28,6 +29,7 @@ impl GivenFlags {
             has_import: config.once.import.is_some(),
             has_accept_data_loss: config.once.accept_data_loss,
         };
+        config.once.names_force = config.once.force_new_cluster;
         if import::is_repeated(config) {
             warn!(
                 "--import is ignored because this node has already imported that source; to import it \
@@ -87,10 +89,25 @@ impl GivenFlags {
     }
 }
 
+/// Ignores `--force-new-cluster` on a new directory that can be repaired. The flag shows that the
+/// cluster has had data, so the directory founds no empty one.
+pub(super) fn ignore_force_without_data(config: &mut Config) -> Result<(), ServerError> {
+    let dir = &config.dir;
+    if config.once.force_new_cluster && is_applicant(config) && backup_guard::is_new(dir)? {
+        warn!(
+            "--force-new-cluster is ignored because this node has no data; it waits for its cluster"
+        );
+        for marker in [Marker::REPLACEMENT, Marker::FORCED] {
+            marker.set(dir).map_err(ServerError::Directory)?;
+        }
+        config.once.force_new_cluster = false;
+    }
+    Ok(())
+}
+
 /// Ignores a `--force-new-cluster` left over from the previous start. The cluster that it created
 /// may have gained members, and would be split.
 pub(super) fn ignore_repeated_force(config: &mut Config, identity: &Identity) {
-    config.once.names_force = config.once.force_new_cluster;
     let is_complete = identity.cluster_id.is_some() || config.cluster.is_empty();
     if config.once.force_new_cluster && is_complete && Marker::FORCED.is_set(&config.dir) {
         warn!(

@@ -147,6 +147,8 @@ pub(super) fn build_core(
     core.clients.users_mut().is_loading = has_users;
     core.clients.users_mut().has_marker_file = has_users;
     core.process.topology_mut().is_rewound = Marker::REWOUND.is_set(&config.dir);
+    core.process.topology_mut().repair_work.must_invite =
+        Marker::INVITATION_DUE.is_set(&config.dir);
     core.clients.users_mut().configured = users;
     reconfigure::apply(&mut core);
     core

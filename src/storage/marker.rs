@@ -48,11 +48,14 @@ impl Marker {
     pub(crate) const OUTDATED: Self = Self("outdated");
     /// The directory was new when its cluster already existed, so it must not found an empty one.
     pub(crate) const REPLACEMENT: Self = Self("replacement");
+    /// `--force-new-cluster` has dropped members, and the log does not record yet that they may return.
+    pub(crate) const INVITATION_DUE: Self = Self("invitation-due");
     /// In a folder of files that are set aside: a self-repair has removed them from the cluster.
     pub(crate) const REPLACED: Self = Self("replaced");
 
     /// Every marker of the data directory. `--rejoin` leaves behind a file that is not listed here.
-    const ALL: [Self; 17] = [
+    const ALL: [Self; 18] = [
+        Self::INVITATION_DUE,
         Self::OUTDATED,
         Self::REPLACEMENT,
         Self::CONFIG_PENDING,

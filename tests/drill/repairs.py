@@ -60,7 +60,7 @@ class Repair:
         own = self.victim.extra
         listed = f"{self.bystander.id}={self.victim.member_address} {self.third.id}={self.third.member_address}"
         start(self.victim, "--node-id", str(self.bystander.id), "--cluster", listed)
-        await_log(self.victim, f"node {self.bystander.id} still answers")
+        await_log(self.victim, "a member with its `node-id` still answers")
         destroy([self.victim])
         self.victim.extra = own
         self.victim.start()

@@ -112,7 +112,7 @@ pub(crate) async fn run(
     if !needs_init(local) {
         log_at += LOG_INTERVAL;
     }
-    let mut ready_since = None;
+    let (mut ready_since, mut was_in_repair) = (None, false);
     loop {
         if raft.is_initialized().await.map_err(fatal)? {
             return Ok(());
@@ -140,6 +140,11 @@ pub(crate) async fn run(
         };
         // The server reports how the repair is going.
         let is_in_repair = is_wiped && local.options.belonging.awaits_repair;
+        if is_in_repair && !std::mem::replace(&mut was_in_repair, true) {
+            tracing::warn!(
+                "the cluster knows this node by another data directory; it waits for its repair"
+            );
+        }
         if !waits.is_empty() && !is_in_repair && Instant::now() >= log_at {
             log_at = Instant::now() + LOG_INTERVAL;
             tracing::warn!("no cluster yet: {}", describe_all(&waits));

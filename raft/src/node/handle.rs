@@ -52,7 +52,7 @@ pub(crate) struct Shared {
     pub(crate) peer_disks: PeerDisks,
     pub(crate) starting_peers: StartingPeers,
     pub(crate) repair_queue: RepairQueue,
-    /// Each change that has no outcome yet holds a clone.
+    /// Each change that still runs holds a clone.
     pub(crate) changes: Arc<()>,
     pub(crate) snapshot_suspected: Arc<tokio::sync::Notify>,
     pub(crate) proposals_count_max: usize,
@@ -374,16 +374,13 @@ impl Raft {
         done: impl FnOnce(Result<(), crate::ChangeError>) + Send + 'static,
     ) {
         let running = Arc::clone(&self.shared.changes);
-        let done = Box::new(move |outcome| {
-            drop(running);
-            done(outcome);
-        });
+        let request = Control::Change(change, Box::new(done), running);
         // A stopped node drops `done`. The process is exiting then, so the caller does not wait
         // forever.
-        drop(self.shared.control.send(Control::Change(change, done)));
+        drop(self.shared.control.send(request));
     }
 
-    /// Whether a change that this node was asked for has no outcome yet.
+    /// Whether a change that this node was asked for still runs, even if it was reported as unknown.
     #[must_use]
     pub fn is_changing(&self) -> bool {
         Arc::strong_count(&self.shared.changes) > 1

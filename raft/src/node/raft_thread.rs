@@ -43,7 +43,7 @@ use crate::{Node, Options, RaftError};
 /// one per snapshot, probe, operator command or forwarded client, and one at shutdown.
 pub(crate) enum Control {
     /// Change the cluster.
-    Change(Change, Done),
+    Change(Change, Done, Arc<()>),
     /// Open a forwarding connection to a node.
     Connect(forwarding::Request, Connected),
     /// Open a connection to another shard at this address, with this introduction.
@@ -138,7 +138,9 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
     }
     while let Some(control) = parts.control.recv().await {
         match control {
-            Control::Change(change, done) => start_change(&raft, &parts, change, done),
+            Control::Change(change, done, running) => {
+                start_change(&raft, &parts, change, done, running)
+            }
             Control::Connect(request, done) => {
                 tokio::spawn(connect(raft.clone(), parts.local.clone(), request, done));
             }
@@ -202,8 +204,8 @@ async fn connect(
     done(connected);
 }
 
-/// Starts a cluster change. Early appends pause until it has ended.
-fn start_change(raft: &OpenRaft, parts: &Parts, change: Change, done: Done) {
+/// Starts a cluster change. Early appends pause, and `running` is held, until it has ended.
+fn start_change(raft: &OpenRaft, parts: &Parts, change: Change, done: Done, running: Arc<()>) {
     let changing = membership::change(
         raft.clone(),
         Arc::clone(&parts.leadership),
@@ -215,7 +217,7 @@ fn start_change(raft: &OpenRaft, parts: &Parts, change: Change, done: Done) {
     let leadership = Arc::clone(&parts.leadership);
     tokio::spawn(async move {
         membership::run_to_completion(changing, &leadership, done).await;
-        drop(pause);
+        drop((pause, running));
     });
 }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::BufMut as _;
 use futures_util::StreamExt as _;
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use holdfast_wal::mutants::Regression;
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -25,7 +26,7 @@ use crate::transport::message::kind;
 use crate::transport::secrets::Secrets;
 use crate::transport::{CONNECT_MAX, LocalNode, PeerOptions, Purpose, probe};
 use crate::types::ElectionTimeout;
-use crate::{FORMAT_LEVEL_MAX, Node};
+use crate::{ClusterId, FORMAT_LEVEL_MAX, Node};
 
 /// How long an answer may take. The leader first tries each address of the member.
 const ANSWER_MAX: Duration = Duration::from_secs(20);
@@ -33,6 +34,8 @@ const ANSWER_MAX: Duration = Duration::from_secs(20);
 const QUEUED_COUNT_MAX: usize = 8;
 /// How much of a peer's reason is quoted.
 const REASON_CHARS_MAX: usize = 300;
+/// The shortest list with room for an empty node, a majority, and a node of another cluster.
+const SPLIT_COUNT_MIN: usize = 5;
 
 /// The state of the directory of a node that asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +60,8 @@ pub enum Verdict {
     Undecided(Option<(u64, String)>),
     /// The leader does not replace the node now, for this reason.
     Refused(String),
+    /// Another process answers as this member. Asking on would displace it at its next reboot.
+    Taken,
     /// The directory is no member and can never be one again, and the node may return with an empty one.
     SetAside,
     /// The node has been added as a learner.
@@ -86,26 +91,57 @@ impl Applicant {
     }
 
     /// Asks all listed nodes, and the leader if it is not listed. Returns the answer that says most.
+    /// That of another cluster counts only if this node's own gives none.
     pub async fn ask(&self, condition: Condition) -> Verdict {
-        let others = self.peers.list.iter().filter(|it| it.id != self.id);
-        let ask = |id, address| self.ask_one(id, address, condition);
-        let mut asked: Vec<_> = others.map(|it| (it.id, it.peer_address.clone())).collect();
+        let own = match self.peers.belonging.cluster() {
+            None => self.cluster_of_majority().await,
+            own => own,
+        };
+        let ask = |id, address| self.ask_one(id, address, condition, own);
+        let mut asked: Vec<_> = self.others().collect();
         let mut calls: FuturesUnordered<_> = (asked.iter().cloned())
             .map(|(id, address)| ask(id, address))
             .collect();
-        let mut best = Verdict::Unanswered;
-        while let Some(verdict) = calls.next().await {
-            match &verdict {
-                Verdict::Undecided(Some(leader)) if !asked.contains(leader) => {
-                    asked.push(leader.clone());
-                    calls.push(ask(leader.0, leader.1.clone()));
-                }
-                Verdict::Refused(_) | Verdict::SetAside | Verdict::Added => return verdict,
-                _ => {}
+        let (mut best, mut foreign) = (Verdict::Unanswered, Verdict::Unanswered);
+        while let Some((verdict, cluster)) = calls.next().await {
+            if let Verdict::Undecided(Some(leader)) = &verdict
+                && !asked.contains(leader)
+            {
+                asked.push(leader.clone());
+                calls.push(ask(leader.0, leader.1.clone()));
             }
-            best = best.max(verdict);
+            match verdict {
+                _ if own.is_some() && cluster != own => foreign = foreign.max(verdict),
+                Verdict::Unanswered | Verdict::Member | Verdict::Undecided(_) => {
+                    best = best.max(verdict);
+                }
+                decided => return decided,
+            }
         }
-        best
+        match best {
+            Verdict::Unanswered => foreign,
+            best => best,
+        }
+    }
+
+    fn others(&self) -> impl Iterator<Item = (u64, String)> {
+        let others = self.peers.list.iter().filter(|it| it.id != self.id);
+        others.map(|it| (it.id, it.peer_address.clone()))
+    }
+
+    /// The cluster that most listed nodes are in. An empty node joins no other, such as one that was
+    /// forced by mistake.
+    async fn cluster_of_majority(&self) -> Option<ClusterId> {
+        let listed_count = self.peers.list.len();
+        if listed_count < SPLIT_COUNT_MIN {
+            return None;
+        }
+        let look =
+            |(id, address): (u64, String)| async move { self.connect(id, &address).await.ok()?.1 };
+        let found = join_all(self.others().map(look)).await;
+        let count = |cluster: ClusterId| found.iter().filter(|it| **it == Some(cluster)).count();
+        let mut clusters = found.iter().flatten().copied();
+        clusters.find(|it| count(*it) > listed_count / 2)
     }
 
     /// Closes every connection to the peer port, so that no peer waits for a node that cannot run.
@@ -121,28 +157,40 @@ impl Applicant {
         std::future::pending().await
     }
 
-    async fn ask_one(&self, to: u64, address: String, condition: Condition) -> Verdict {
-        let limit = |limit| self.election_timeout.scale(limit);
+    /// Returns the node's answer and its cluster. An empty node asks no cluster other than `own`.
+    async fn ask_one(
+        &self,
+        to: u64,
+        address: String,
+        condition: Condition,
+        own: Option<ClusterId>,
+    ) -> (Verdict, Option<ClusterId>) {
         let asking = async {
-            let connecting = self.connect(to, &address);
-            let mut link = tokio::time::timeout(limit(CONNECT_MAX), connecting).await??;
+            let (mut link, cluster) = self.connect(to, &address).await?;
+            if own.is_some() && cluster != own && self.peers.belonging.cluster().is_none() {
+                return Ok((Verdict::Unanswered, cluster));
+            }
             send(&mut link, &condition).await?;
-            tokio::time::timeout(limit(ANSWER_MAX), receive(&mut link)).await?
+            let limit = self.election_timeout.scale(ANSWER_MAX);
+            let verdict: Verdict = tokio::time::timeout(limit, receive(&mut link)).await??;
+            io::Result::Ok((verdict, cluster))
         };
         match asking.await {
-            Ok(Verdict::Refused(reason)) => {
+            Ok((Verdict::Refused(reason), cluster)) => {
                 let shown = reason.chars().filter(|it| !it.is_control());
-                Verdict::Refused(shown.take(REASON_CHARS_MAX).collect())
+                let shown = shown.take(REASON_CHARS_MAX).collect();
+                (Verdict::Refused(shown), cluster)
             }
-            Ok(verdict) => verdict,
+            Ok(answer) => answer,
             Err(error) => {
                 tracing::debug!(node = to, "cannot ask for a repair: {error}");
-                Verdict::Unanswered
+                (Verdict::Unanswered, None)
             }
         }
     }
 
-    async fn connect(&self, to: u64, address: &str) -> io::Result<Link> {
+    /// Returns the connection, and the cluster of the node that answers.
+    async fn connect(&self, to: u64, address: &str) -> io::Result<(Link, Option<ClusterId>)> {
         let peers = &self.peers;
         let secrets = Secrets {
             current: &peers.secret,
@@ -168,10 +216,13 @@ impl Applicant {
             wall_ms: 0,
             log_time: None,
         };
-        let mut link = Link::new(peers.dial.dial(address).await?);
-        let (ids, own) = ((self.id, to), (announced, info));
-        handshake::call(&mut link, secrets, ids, Purpose::Repair, own).await?;
-        Ok(link)
+        let connecting = async {
+            let mut link = Link::new(peers.dial.dial(address).await?);
+            let (ids, own) = ((self.id, to), (announced, info));
+            let found = handshake::call(&mut link, secrets, ids, Purpose::Repair, own).await?;
+            io::Result::Ok((link, found.cluster))
+        };
+        tokio::time::timeout(self.election_timeout.scale(CONNECT_MAX), connecting).await?
     }
 }
 
@@ -264,8 +315,8 @@ async fn examine(
              if its data is not needed, start this node with --rejoin"
         ));
     }
-    if let Some(reason) = obstacle(local, caller, member, condition).await {
-        return Verdict::Refused(reason);
+    if let Some(verdict) = obstacle(local, caller, member, condition).await {
+        return verdict;
     }
     let (done, verdict) = oneshot::channel();
     let request = RepairRequest {
@@ -285,18 +336,21 @@ async fn obstacle(
     caller: &Caller,
     member: Option<&Node>,
     condition: Condition,
-) -> Option<String> {
+) -> Option<Verdict> {
     let (id, address) = (caller.id, &caller.info.peer_address);
-    if let Some(member) = member
-        && !Regression::RepairDisplacesMember.is_enabled()
-        && (id == local.id
-            || probe::call(local, id, member).await.is_ok()
-            || local.starting_peers.contains(id))
-    {
-        return Some(format!(
-            "node {id} still answers at {}; stop this process, or give it another `node-id`",
-            member.address
-        ));
+    if let Some(member) = member.filter(|_| !Regression::RepairDisplacesMember.is_enabled()) {
+        if id == local.id || probe::call(local, id, member).await.is_ok() {
+            tracing::warn!(
+                ?address,
+                "a second process has asked to replace node {id}, which still answers; stop that process"
+            );
+            return Some(Verdict::Taken);
+        }
+        // This may be the caller itself, a moment ago.
+        if local.starting_peers.contains(id) {
+            let reason = format!("node {id} is still starting at {}", member.address);
+            return Some(Verdict::Refused(reason));
+        }
     }
     if condition == Condition::Unusable {
         return None;
@@ -306,9 +360,9 @@ async fn obstacle(
         Ok(_) => "another process answers there".to_owned(),
         Err(error) => error.to_string(),
     };
-    Some(format!(
+    Some(Verdict::Refused(format!(
         "the leader cannot reach this node at {address} ({reason}); check its entry in `cluster`"
-    ))
+    )))
 }
 
 async fn send(link: &mut Link, message: &impl Serialize) -> io::Result<()> {

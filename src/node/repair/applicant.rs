@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use holdfast_engine::repairs::{Role, Stage};
 use holdfast_raft::{Applicant, Condition, ImportExpectation, RaftError, Verdict};
 use holdfast_wal::mutants::Regression;
 use tracing::{error, info, warn};
@@ -13,6 +14,7 @@ use super::RESTART_CODE;
 use crate::node::core::{Core, Shared};
 use crate::node::files;
 use crate::platform::thread;
+use crate::raft_group::peer_options::is_applicant;
 use crate::raft_group::replication::{Phase, ReplicationError};
 use crate::storage::marker::Marker;
 use crate::storage::set_aside;
@@ -36,6 +38,11 @@ impl Answers {
                     .to_owned()
             }
             Verdict::Refused(reason) => format!("this node is not repaired: {reason}"),
+            Verdict::Taken => {
+                "this node is not repaired: a member with its `node-id` still answers; stop this process, or \
+                 start it again once that member is gone"
+                    .to_owned()
+            }
             Verdict::SetAside => {
                 "the cluster has removed this node; it sets its files aside and starts again"
                     .to_owned()
@@ -51,14 +58,14 @@ impl Answers {
     }
 }
 
-/// Runs until the process exits.
+/// Runs until the process exits, or another one turns out to be this member.
 pub(crate) async fn run(shared: Shared, applicant: Applicant) {
     let dir = shared.borrow().config.dir.clone();
     let (mut answers, mut has_marker, mut may_have_old_files) = (Answers::default(), false, true);
     let cluster_id = || shared.borrow().group.replication().owner().cluster_id;
     loop {
         tokio::time::sleep(ASK_INTERVAL).await;
-        if may_have_old_files && is_promoted(&shared.borrow()) {
+        if may_have_old_files && is_repaired(&shared.borrow()) {
             may_have_old_files = false;
             delete_old_files(dir.clone(), cluster_id()).await;
         }
@@ -74,6 +81,9 @@ pub(crate) async fn run(shared: Shared, applicant: Applicant) {
         if verdict > Verdict::Member && is_empty && !std::mem::replace(&mut has_marker, true) {
             note_cluster(&shared, dir.clone()).await;
         }
+        if verdict == Verdict::Taken {
+            return;
+        }
     }
 }
 
@@ -81,7 +91,7 @@ pub(crate) async fn run(shared: Shared, applicant: Applicant) {
 /// for a repair in place of opening the log.
 pub(crate) async fn on_failure(shared: &Shared, error: &ReplicationError) {
     let is_outdated = matches!(error, ReplicationError::Raft(RaftError::Forgotten { .. }));
-    if is_outdated && super::is_applicant(&shared.borrow().config) {
+    if is_outdated && is_applicant(&shared.borrow().config) {
         restart_after(shared, |dir| Marker::OUTDATED.set(dir)).await;
     }
 }
@@ -106,16 +116,19 @@ fn must_ask(core: &Core) -> bool {
     is_lost || !raft.membership().nodes.contains_key(&raft.id())
 }
 
-/// Whether this directory's vote is committed, and this node has the data up to there.
-fn is_promoted(core: &Core) -> bool {
+/// Whether this node has applied its directory's promotion, or the end of its repair as a learner.
+fn is_repaired(core: &Core) -> bool {
     let (raft, replication) = (core.group.raft(), core.group.replication());
     let applied = replication.applied_index();
     let Some(members) = applied.and_then(|index| raft.membership_at(index)) else {
         return false;
     };
     let own = members.nodes.get(&raft.id());
+    let repair = core.group.keyspace().repairs.get(&raft.id());
+    let stays_learner =
+        repair.is_some_and(|it| (it.stage, it.role) == (Stage::Ended, Role::Learner));
     own.is_some_and(|it| it.dir_id == replication.owner().log_id)
-        && members.voters.iter().all(|it| it.contains(&raft.id()))
+        && (stays_learner || members.voters.iter().all(|it| it.contains(&raft.id())))
 }
 
 async fn delete_old_files(dir: PathBuf, cluster_id: Option<[u8; 16]>) {
@@ -124,7 +137,7 @@ async fn delete_old_files(dir: PathBuf, cluster_id: Option<[u8; 16]>) {
     });
     match deleting.await.flatten() {
         Ok(0) => {}
-        Ok(_) => info!("this node votes again, and has deleted the files that it had set aside"),
+        Ok(_) => info!("this node is repaired, and has deleted the files that it had set aside"),
         Err(error) => warn!(%error, "cannot delete the files that this node had set aside"),
     }
 }

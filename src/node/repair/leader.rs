@@ -8,16 +8,18 @@ use std::time::{Duration, Instant};
 
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::repairs::{self, Repair, Role, Stage};
-use holdfast_raft::{Change, ChangeError, RepairRequest, Verdict};
+use holdfast_raft::{Change, ChangeError, Membership, RepairRequest, Verdict};
 use holdfast_wal::mutants::Regression;
-use tracing::{debug, error};
+use tracing::{debug, error, warn};
 
 use super::rules::{self, Case, Objection};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
+use crate::node::files;
 use crate::node::tasks::admin::change;
 use crate::platform::clock;
 use crate::raft_group::peer_options::is_responsive;
+use crate::storage::marker::Marker;
 
 /// How long a member must have been silent, so that a mere restart does not cost it its place.
 const SILENCE_MIN: Duration = Duration::from_secs(5);
@@ -48,8 +50,8 @@ pub(crate) async fn run(shared: Shared) {
                 request.answer(verdict);
             }
             () = due.notified() => {
+                invite(&shared).await;
                 remove_named(&shared).await;
-                invite(&mut shared.borrow_mut());
                 complete(&shared, &mut memory).await;
             }
         }
@@ -207,24 +209,65 @@ async fn remove_named(shared: &Shared) {
     }
 }
 
-/// After `--force-new-cluster`, lets the other listed nodes return as voters.
-fn invite(core: &mut Core) {
-    if !super::must_invite(core) || !may_log(core) {
+/// After `--force-new-cluster`, lets the dropped members return.
+async fn invite(shared: &Shared) {
+    if !super::must_invite(&shared.borrow()) || !may_log(&shared.borrow()) {
         return;
     }
-    core.process.topology_mut().repair_work.has_invited = true;
-    if core.group.keyspace().format_level() < FormatLevel::SIX {
-        return;
-    }
-    let (own, listed) = (core.group.raft().id(), core.config.cluster.clone());
-    let recorded = core.group.keyspace().repairs.keys().copied();
-    let ids: BTreeSet<u64> = recorded.chain(listed.iter().copied()).collect();
-    for id in ids {
-        let mut repair = ended(core, id);
-        if id != own && listed.contains(&id) {
-            (repair.stage, repair.role) = (Stage::Awaited, Role::Voter);
+    let invitations = invitations(&shared.borrow());
+    for repair in invitations {
+        if commit(shared, repair).await.is_none() {
+            return;
         }
-        log(core, repair);
+    }
+    let dir = shared.borrow().config.dir.clone();
+    if let Err(error) = files::run(shared, move || Marker::INVITATION_DUE.remove(&dir)).await {
+        warn!(%error, "cannot remove the file `invitation-due`; delete it before the next start");
+    }
+    let process = &mut shared.borrow_mut().process;
+    process.topology_mut().repair_work.must_invite = false;
+}
+
+/// The records of the former members, and of the nodes that were on their way back. Each keeps its role.
+fn invitations(core: &Core) -> Vec<Repair> {
+    let keyspace = core.group.keyspace();
+    if keyspace.format_level() < FormatLevel::SIX {
+        return Vec::new();
+    }
+    let (present, former) = (core.group.raft().membership(), former_members(core));
+    let former = former.unwrap_or_else(|| {
+        warn!("the log names no former members; add any other nodes with RAFT ADD");
+        Membership::default()
+    });
+    let ids = keyspace.repairs.keys().chain(former.nodes.keys());
+    let ids: BTreeSet<u64> = ids.copied().collect();
+    let record = |id: u64| {
+        let (mut repair, is_open) = (ended(core, id), super::is_open(core, id));
+        if !present.nodes.contains_key(&id) && (is_open || former.nodes.contains_key(&id)) {
+            repair.stage = Stage::Awaited;
+            if former.voters.iter().any(|it| it.contains(&id)) {
+                repair.role = Role::Voter;
+            } else if !is_open {
+                repair.role = Role::Learner;
+            }
+        }
+        repair
+    };
+    ids.into_iter().map(record).collect()
+}
+
+/// The members before this node was last left alone, unless a snapshot has replaced that part of the log.
+fn former_members(core: &Core) -> Option<Membership> {
+    let raft = core.group.raft();
+    let (mut index, mut was_alone) = (core.group.replication().applied_index()?, false);
+    loop {
+        let members = raft.membership_at(index)?;
+        if was_alone && members.nodes.len() > 1 {
+            return Some(members);
+        }
+        was_alone = members.nodes.len() == 1;
+        let position = raft.snapshot_position(index)?;
+        index = position.membership_index.checked_sub(1)?;
     }
 }
 

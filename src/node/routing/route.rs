@@ -158,7 +158,7 @@ fn route_data_command(
         // The keyspace may hold writes that will be rolled back, or is empty during a reload.
         _ if core.group.phase() == Phase::Frozen => {}
         _ if core.group.replication().reload().is_some() => {}
-        Reads::Stale if !core.group.replication().has_replayed_log() => {
+        Reads::Stale if !core.group.replication().has_regained_data() => {
             let refusal = match core.group.replication().live_leader() {
                 Some(_) => Refusal::Loading,
                 None => Refusal::NoLeader,

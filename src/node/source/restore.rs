@@ -118,7 +118,7 @@ pub(crate) fn refusal(core: &Core) -> Refusal {
     // A node that replays its log passes through the same state.
     let is_awaited = group.keyspace().source == Some(Source::AWAITED)
         && group.phase() != Phase::Loading
-        && group.replication().has_replayed_log()
+        && group.replication().has_regained_data()
         && !group.raft().membership().nodes.into_keys().any(imports);
     match is_awaited {
         true => Refusal::NotWritable(AWAITED),

@@ -76,7 +76,11 @@ impl Replication {
             EntryKind::Blank { .. } if term > self.term && self.has_uncommitted() => {
                 Some(self.roll_back(keyspace, index))
             }
-            EntryKind::Blank { .. } | EntryKind::Membership(_) => None,
+            EntryKind::Blank { .. } => None,
+            EntryKind::Membership(_) => {
+                self.note_membership();
+                None
+            }
         };
         self.advance_to(index);
         Ok(change)

@@ -117,4 +117,21 @@ impl Replication {
         let end = self.applied_end();
         end > 0 && (end >= self.log_end_at_start || end >= self.raft.log_end())
     }
+
+    /// Whether the keyspace also contains all that this node may have served from an earlier
+    /// directory. A new one replays the cluster's past until it reaches its own addition.
+    pub(crate) fn has_regained_data(&self) -> bool {
+        self.note_membership();
+        self.was_named.get() && self.has_replayed_log()
+    }
+
+    /// Remembers if the applied membership names this directory, which a later one may not do.
+    pub(super) fn note_membership(&self) {
+        if let Some(index) = self.applied_index.filter(|_| !self.was_named.get())
+            && let Some(members) = self.raft.membership_at(index)
+            && let Some(own) = members.nodes.get(&self.raft.id())
+        {
+            self.was_named.set(own.dir_id == self.owner.log_id);
+        }
+    }
 }

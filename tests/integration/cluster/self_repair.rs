@@ -1,6 +1,8 @@
 //! `holdfast-self-repair` with real processes and files. The simulation has the races.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::PathBuf;
 
 use crate::harness::{Host, cluster, eventually, files_with, flip, free_ports, position_in};
 
@@ -34,14 +36,52 @@ fn await_field(host: &Host, line: &str) {
     eventually(line, || host.client().ask("INFO raft").contains(&wanted));
 }
 
-/// Waits until the node votes on a new directory, and has deleted its old files.
-fn await_repair(host: &Host, value: &str) {
-    host.await_log("the cluster has added this node");
-    await_value(host, value);
-    await_field(host, "raft_voters:1,2,3");
+/// The line that names the node's directory, if it has one.
+fn log_id(host: &Host) -> Option<String> {
+    let identity = fs::read_to_string(host.path("data/identity")).ok()?;
+    let line = identity.lines().find(|it| it.starts_with("log-id "));
+    line.map(str::to_owned)
+}
+
+/// Starts the node, and waits until it serves from a new directory and has deleted its old files.
+/// It must never answer from an older state.
+fn repair(host: &mut Host, flags: &[&str], value: &str) {
+    let old = log_id(host);
+    host.spawn(flags);
+    await_repair(host, old.as_deref(), value);
+}
+
+fn await_repair(host: &Host, old: Option<&str>, value: &str) {
+    eventually("the directory is new", || {
+        log_id(host).is_some_and(|it| Some(it.as_str()) != old)
+    });
+    eventually("the node has the data itself", || {
+        let mut client = host.client();
+        if client.ask("READONLY") != "OK" {
+            return false;
+        }
+        let reply = client.ask("GET balance");
+        let is_refused = reply.starts_with("LOADING") || reply.starts_with("CLUSTERDOWN");
+        assert!(is_refused || reply.contains(value), "{reply}");
+        !is_refused
+    });
     await_field(host, "self_repair_running:");
     let has_old_files = || !files_with(&host.path("data"), "set-aside-").is_empty();
     eventually("the old files are gone", || !has_old_files());
+}
+
+/// Stops the node, and damages the write of `balance` in its log. Returns that file.
+fn damage(host: &mut Host) -> PathBuf {
+    host.kill();
+    let segment = files_with(&host.path("data/wal"), ".seg").swap_remove(0);
+    flip(&segment, |bytes| {
+        position_in(bytes, "one-hundred").expect("the write is in the log")
+    });
+    segment
+}
+
+fn id_of(host: &Host) -> String {
+    host.options[option_at(host, "--node-id")].clone()
 }
 
 fn wipe(host: &mut Host) {
@@ -58,7 +98,7 @@ fn option_at(host: &Host, name: &str) -> usize {
 #[test]
 fn an_empty_node_returns_at_a_new_address_and_its_old_disk_meets_the_rate_limit() {
     let [one, two, mut lost] = repairing_cluster(&["--holdfast-self-repairs-per-day", "1"]);
-    let id = lost.options[option_at(&lost, "--node-id")].clone();
+    let id = id_of(&lost);
     let (at, [port]) = (option_at(&lost, "--cluster"), free_ports());
     let moved = |entry: &str| match entry.starts_with(&format!("{id}=")) {
         true => format!("{id}=127.0.0.1:{id}:{port}"),
@@ -68,12 +108,13 @@ fn an_empty_node_returns_at_a_new_address_and_its_old_disk_meets_the_rate_limit(
     lost.options[at] = entries.join(" ");
     lost.kill();
     fs::rename(lost.path("data"), lost.path("old")).expect("renamed");
-    lost.spawn(&[]);
-    await_repair(&lost, "one-hundred");
+    repair(&mut lost, &[], "one-hundred");
+    await_field(&lost, "raft_voters:1,2,3");
 
     write(&one, "SET balance two-hundred");
     wipe(&mut lost);
     fs::rename(lost.path("old"), lost.path("data")).expect("renamed");
+    let old = log_id(&lost);
     lost.spawn(&[]);
     lost.await_log("has reached `holdfast-self-repairs-per-day`");
     eventually("a leader raises the alarm", || {
@@ -82,7 +123,8 @@ fn an_empty_node_returns_at_a_new_address_and_its_old_disk_meets_the_rate_limit(
     await_field(&two, &format!("self_repair_halted:{id}"));
     let raise = "CONFIG SET holdfast-self-repairs-per-day 2";
     eventually(raise, || one.client().ask(raise) == "OK");
-    await_repair(&lost, "two-hundred");
+    await_repair(&lost, old.as_deref(), "two-hundred");
+    await_field(&lost, "raft_voters:1,2,3");
     await_field(&two, "self_repair_halted:");
 }
 
@@ -90,12 +132,8 @@ fn an_empty_node_returns_at_a_new_address_and_its_old_disk_meets_the_rate_limit(
 fn damaged_files_stay_in_place_until_a_majority_has_removed_their_node() {
     let [one, mut two, mut damaged] = repairing_cluster(&[]);
     write(&one, "SET after the-damage");
-    damaged.kill();
+    let segment = damage(&mut damaged);
     two.kill();
-    let segment = files_with(&damaged.path("data/wal"), ".seg").swap_remove(0);
-    flip(&segment, |bytes| {
-        position_in(bytes, "one-hundred").expect("the write is in the log")
-    });
     let bytes = fs::read(&segment).expect("a segment");
     damaged.put("data/notes.txt", "not the node's");
     damaged.spawn(&[]);
@@ -105,9 +143,9 @@ fn damaged_files_stay_in_place_until_a_majority_has_removed_their_node() {
     damaged.await_exit();
     assert!(fs::read(&segment).expect("it is still there") == bytes);
 
-    damaged.spawn(&[]);
     two.spawn(&[]);
-    await_repair(&damaged, "one-hundred");
+    repair(&mut damaged, &[], "one-hundred");
+    await_field(&damaged, "raft_voters:1,2,3");
     assert!(damaged.log().contains("this node's files were set aside"));
     assert!(damaged.path("data/notes.txt").exists());
 }
@@ -129,4 +167,78 @@ fn empty_nodes_return_after_a_forced_start_and_a_former_clusters_files_stay() {
     await_field(&survivor, "raft_voters:1,2,3");
     await_value(&former, "one-hundred");
     assert_eq!(files_with(&former.path("data"), "set-aside-").len(), 1);
+}
+
+#[test]
+fn a_new_directory_serves_nothing_of_the_past_that_it_replays() {
+    let [one, _two, mut lost] = repairing_cluster(&[]);
+    let filler = format!("SET filler {}", "x".repeat(50_000));
+    for _ in 0..200 {
+        eventually("a write", || one.client().ask(&filler) == "OK");
+    }
+    write(&one, "SET balance two-hundred");
+    wipe(&mut lost);
+    repair(&mut lost, &[], "two-hundred");
+}
+
+#[test]
+fn a_leftover_force_neither_stops_a_repair_nor_acts_after_it() {
+    let [one, _two, mut damaged] = repairing_cluster(&[]);
+    write(&one, "SET after the-damage");
+    damage(&mut damaged);
+    damaged.put("data/cluster-forced", "");
+    repair(&mut damaged, &["--force-new-cluster"], "one-hundred");
+    assert!(!damaged.path("data/rewound").exists());
+    damaged.spawn(&["--force-new-cluster"]);
+    write(&one, "SET balance two-hundred");
+    await_value(&damaged, "two-hundred");
+    await_field(&damaged, "raft_voters:1,2,3");
+}
+
+#[test]
+fn the_restart_of_a_repair_ignores_a_leftover_import_and_keeps_the_umask() {
+    let [one, _two, mut damaged] = repairing_cluster(&[]);
+    write(&one, "SET after the-damage");
+    damage(&mut damaged);
+    damaged.prelude = "umask 007";
+    repair(&mut damaged, &["--import", "gone.rdb"], "one-hundred");
+    await_field(&damaged, "raft_voters:1,2,3");
+    let socket = fs::metadata(damaged.path("socket")).expect("a socket");
+    assert_eq!(socket.permissions().mode() & 0o777, 0o770);
+}
+
+#[test]
+fn after_a_forced_start_a_learner_stays_one_and_a_removed_node_stays_out() {
+    let [mut survivor, mut learner, mut removed] = repairing_cluster(&[]);
+    let order = |line: &str, done: &str| {
+        eventually(line, || {
+            let reply = survivor.client().ask(line);
+            reply == "OK" || reply.contains(done)
+        });
+    };
+    for host in [&mut removed, &mut learner] {
+        order(&format!("RAFT REMOVE {}", id_of(host)), "not a member");
+        wipe(host);
+    }
+    let (id, voters) = (id_of(&learner), format!("raft_voters:{}", id_of(&survivor)));
+    let mut entries = learner.options[option_at(&learner, "--cluster")].split(' ');
+    let address = entries.find_map(|it| it.strip_prefix(&format!("{id}=")));
+    let add = format!("RAFT ADD {id} {}", address.expect("it is listed"));
+    learner.spawn(&[]);
+    order(&add, "already a member");
+    wipe(&mut learner);
+
+    survivor.spawn(&["--force-new-cluster"]);
+    await_field(&survivor, &format!("self_repair_awaited:{id}"));
+    removed.spawn(&[]);
+    removed.await_log("is not a member; to make it one");
+    assert!(!survivor.path("data/invitation-due").exists());
+    repair(&mut learner, &[], "one-hundred");
+    await_field(&survivor, &voters);
+
+    // A learner deletes its old files too.
+    learner.kill();
+    learner.put("data/outdated", "");
+    repair(&mut learner, &[], "one-hundred");
+    await_field(&survivor, &voters);
 }

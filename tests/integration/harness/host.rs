@@ -16,7 +16,7 @@ const NOBODY: u32 = 65534;
 /// A folder and a server in it, started from a shell that first runs `prelude`. If the tests run as root, the server does not.
 pub(crate) struct Host {
     folder: TempDir,
-    prelude: &'static str,
+    pub(crate) prelude: &'static str,
     pub(crate) user: Option<u32>,
     pub(crate) options: Vec<String>,
     pub(crate) process: Option<Child>,

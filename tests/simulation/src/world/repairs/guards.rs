@@ -16,8 +16,14 @@ impl World {
             is_displaced.then_some("a member that answers is displaced")
         };
         self.watch(WATCH_MS, is_displaced);
-        // A restart does not cost the member its place either.
+        // The twin has stopped asking, so a long outage does not cost the member its place.
         self.stop(member, Parting::Process);
+        self.watch(WATCH_MS, is_displaced);
+        self.restart(member);
+        self.watch(2000, is_displaced);
+        // Nor does a restart, while a new twin asks.
+        self.stop(member, Parting::Process);
+        self.restart_on(twin, Disk::empty());
         self.watch(2000, is_displaced);
         self.restart(member);
         self.watch(WATCH_MS, is_displaced);
