@@ -13,7 +13,7 @@ use crate::node::core::Core;
 use crate::node::exec::blocking;
 use crate::node::jobs::queue::{ImportOptions, Job, Present, resolve_path};
 use crate::node::sharding::plans::import::start_here;
-use crate::node::source::restore::{Request, may_be_awaited};
+use crate::node::source::restore::{Request, has_configured_password, may_be_awaited};
 use crate::raft_group::purges;
 
 /// The commands of this module.
@@ -157,11 +157,12 @@ fn restore(
         }
     }
     args.finish()?;
-    // The users and their passwords are in the backup, so anyone may be able to connect.
-    let why = if session.user.is_passwordless() && !Permission::Local.allows(&session.stream) {
-        "HOLDFAST RESTORE needs a user with a password, or a local connection"
-    } else if !may_be_awaited(core) {
+    let why = if !may_be_awaited(core) {
         NOT_AWAITED
+    } else if !has_configured_password(core, session) && !Permission::Local.allows(&session.stream)
+    {
+        // The users and their passwords are in the backup, so anyone may be able to connect.
+        "HOLDFAST RESTORE needs a user with a password from the configuration, or a local connection"
     } else if core.config.once.import.is_some() {
         "this node was started with --import, and imports that source"
     } else if !core.jobs.source_mut().restores.begin(request, session.id) {

@@ -12,15 +12,24 @@ from harness import expect
 from scene import KEY_FILE, Node, Scene
 from servers.polling import WAIT_SECONDS_MAX, wait_for
 from servers.resp3 import Client, ReplyError
+from sharded import Shards
 
 
 def ask(node, *words):
-    """The reply, or the text of the error."""
     with Client(node.port, timeout=WAIT_SECONDS_MAX) as client:
-        try:
-            return client(*words)
-        except ReplyError as error:
-            return str(error)
+        return send(client, *words)
+
+
+def send(client, *words):
+    """The reply, or the text of the error."""
+    try:
+        return client(*words)
+    except ReplyError as error:
+        return str(error)
+
+
+def may_have_restored(reply):
+    return reply == "OK" or "from this restore or another" in reply
 
 
 def restore(node, *words):
@@ -82,12 +91,15 @@ def one_command_restores_a_cluster_and_takes_its_backup_over(scene: Scene) -> No
     expect_in("--to-time", restore(nodes[1], "TIME", "noon", "TAKEOVER"))
     expect_in("syntax error", restore(nodes[1], "TAKE"))
     await_restore_advice(nodes[2])
+    old.client.set("balance", 150)
     scene.backup(old)
+    while_waiting = latest(scene, scene.url)
 
     # The restored password ends the login of a client that has sent one, but only after the reply.
     with Client(nodes[2].port, timeout=WAIT_SECONDS_MAX) as client:
         client("AUTH", "default", "any")
-        expect(wait_for(lambda: client("HOLDFAST", "RESTORE", "TAKEOVER"), "the restore", tolerated=ReplyError) == "OK", "no reply")
+        reply = wait_for(lambda: "has no quorum" not in (it := send(client, "HOLDFAST", "RESTORE", "TAKEOVER")) and it, "an answer", tolerated=())
+        expect(may_have_restored(reply), reply)
     client = wait_for(lambda: (it := nodes[2].redis_py(password="restored")).get("balance") == "150" and it, "the data", tolerated=redis.RedisError)
     expect_in("has its data already", error_of(client, "HOLDFAST", "RESTORE", "TIME", early, "TAKEOVER"))
     client.set("balance", 200)
@@ -98,6 +110,7 @@ def one_command_restores_a_cluster_and_takes_its_backup_over(scene: Scene) -> No
 
     found = [restored_digest(scene, scene.url, "--to-time", early), restored_digest(scene, f"{scene.url}/generations/1")]
     expect(found == digests, "the earlier backup has changed")
+    expect(restored_digest(scene, scene.url, "--to-time", while_waiting) == digests[1], "a time before the restore has another state")
     expect_in("generations/1", scene.run("check", scene.url))
     expect_in("restores 1 keys", scene.run("trial", scene.url))
     for flags in [], ["--follow"], ["--take-over"]:
@@ -121,13 +134,14 @@ def a_copy_for_tests_leaves_the_backup_alone(scene: Scene) -> None:
     early = latest(scene, scene.url)
     # With this interval, the uploader gets 20 s to answer.
     scene.follow(old, "--interval", "1500ms")
+    wait_for(lambda: '"follow_ms":1500' in read(scene, "holdfast-manifest"), "the interval in the manifest")
     nodes = waiting_cluster(scene, "copy")
     with ThreadPoolExecutor() as pool:
         refusal = pool.submit(restore, nodes[2], "TAKEOVER")
         wait_for(lambda: old.client.incr("balance") and refusal.done(), "the refusal")
         expect_in("an uploader of the old database is alive", refusal.result())
         replies = list(pool.map(lambda node: restore(node, "TIME", early), nodes[:2]))
-    expect("OK" in replies and any("has its data already" in it for it in replies), f"{replies}")
+    expect(any(map(may_have_restored, replies)) and any("has its data already" in it for it in replies), f"{replies}")
     expect(nodes[2].wait_until_serving().client.get("balance") == b"100", "the copy has another state")
     expect_in("another cluster", scene.run("backup", "copy1", "--to", scene.url, status=4))
     old.client.set("balance", "last")
@@ -174,6 +188,39 @@ def an_interrupted_takeover_loses_nothing_and_the_earlier_backups_expire(scene: 
     expect_in("store is intact", scene.run("check", "store"))
     for node in first, second:
         expect_in("has taken this backup over", scene.run("backup", node.name, "--to", "store", status=4))
+    (store / "holdfast-backup").unlink()
+    empty = Node(scene, "empty", ["--holdfast-backup-location", "store"]).launch()
+    expect(empty.process.wait(WAIT_SECONDS_MAX) == 1, "a location without its first root object counts as empty")
+
+
+def a_superseded_backup_is_restored_only_with_a_time(scene: Scene) -> None:
+    scene.backup(database(scene, "old", 100))
+    end = latest(scene, scene.url)
+    scene.run("backup", database(scene, "recovered", 150).name, "--to", scene.url, "--take-over")
+    node = waiting_cluster(scene, "new")[0]
+    expect_in("another database has taken this location over", restore(node))
+    expect(may_have_restored(reply := restore(node, "TIME", end)), reply)
+    expect(node.wait_until_serving().client.get("balance") == b"100", "the cluster has another state")
+
+
+def a_refused_restore_of_a_shard_takes_nothing_over(scene: Scene) -> None:
+    shard = Shards(scene).nodes[1]
+
+    def has_slot():
+        scene.backup(shard)
+        return "a 1" in scene.run("history", scene.url, "a", status=(0, 1))
+
+    wait_for(lambda: shard.call("SET", "a", 1), "a write")
+    wait_for(has_slot, "the backup")
+
+    def as_shard(nodes):
+        nodes[0].extra += ("--holdfast-import-as-shard", "yes")
+
+    node = waiting_cluster(scene, "new", as_shard)[0]
+    expect_in("still has a node at", restore(node, "TAKEOVER"))
+    shard.kill()
+    expect_in("lost-shard.md", restore(node, "TAKEOVER"))
+    expect_in("holdfast-backup 2" if KEY_FILE in scene.environment else "holdfast-backup 1", read(scene, "holdfast-backup"))
 
 
 def a_node_that_has_lost_writes_takes_its_own_backup_over(scene: Scene) -> None:
@@ -183,6 +230,7 @@ def a_node_that_has_lost_writes_takes_its_own_backup_over(scene: Scene) -> None:
     node.launch().wait_until_serving().client.set("balance", 150)
     scene.backup(node)
     node.kill()
+    expect_in("only behind", scene.run("backup", "older", "--to", scene.url, "--take-over", status=4))
     older = database(scene, "older", 120)
     expect_in("--take-over", scene.run("backup", older.name, "--to", scene.url, status=4))
     for reply in "now belongs", "already belongs":
@@ -217,6 +265,8 @@ CHECKS = [
     one_command_restores_a_cluster_and_takes_its_backup_over,
     a_copy_for_tests_leaves_the_backup_alone,
     an_interrupted_takeover_loses_nothing_and_the_earlier_backups_expire,
+    a_superseded_backup_is_restored_only_with_a_time,
+    a_refused_restore_of_a_shard_takes_nothing_over,
     a_node_that_has_lost_writes_takes_its_own_backup_over,
     a_failed_import_is_not_backed_up_and_can_be_repeated,
 ]

@@ -118,7 +118,8 @@ def lost_cluster_with_mistakes(drill):
         lost, wrong = drill.ledger.audit()
         assert not wrong, wrong
         assert all(any(first <= it.acknowledged_ms <= last for first, last in windows) for it in lost), (windows, lost)
-        assert "already belongs" in backup.run(nodes[0], "--take-over")
+        said = wait_for(lambda: "only behind" not in (it := backup.run(nodes[0], "--take-over")) and it, "the node to catch up")
+        assert "already belongs" in said, said
         expect_idle_uploader_to_refuse(drill, backup)
     return f"only the {len(lost)} transfers after the ends of the backup are lost"
 
@@ -179,7 +180,7 @@ def lost_quorum_with_mistakes(drill):
         assert survivor.process.wait(WAIT_SECONDS_MAX) != 0, "a leftover flag has made an empty database"
         survivor.extra = tuple(it for it in survivor.extra if it != "--force-new-cluster")
         drill.group.start()
-        assert restore(wiped) == "OK"
+        assert (reply := restore(wiped)) == "OK" or "from this restore or another" in reply, reply
         assert drill.deployment.call_by_key("GET", "mark") == "after"
         assert drill.ledger.audit() == (lost, set())
     return f"only the {len(lost)} transfers that the survivor lacked are lost"

@@ -24,6 +24,10 @@ const DOCTOR: &str = "holdfast-doctor";
 const DOCTOR_BYTES_DEFAULT: usize = 1 << 30;
 /// The file in the root of a backup.
 const BACKUP_FILE: &str = "holdfast-backup";
+/// The folder of its later generations, which restore without that file.
+const GENERATIONS_FOLDER: &str = "generations";
+/// Begins the doctor's warning that it has not restored the newest generation.
+const SUPERSEDED_PREFIX: &str = "WARNING: another database has taken";
 const KEY_FILE_VARIABLE: &str = "HOLDFAST_BACKUP_KEY_FILE";
 const URL_PREFIX: &[u8] = b"s3://";
 /// How often to check whether the doctor has exited.
@@ -36,6 +40,8 @@ const QUOTED_LINES_MAX: usize = 10;
 /// The files of an import. A restored backup is deleted when this is dropped.
 pub(super) struct Input {
     path: PathBuf,
+    /// The doctor's warning, which has the other's id, if another database has the location now.
+    pub(super) superseded: Option<String>,
     _folder: Option<Owned<Folder>>,
 }
 
@@ -50,6 +56,7 @@ impl Input {
         if !files::run(shared, move || is_backup(&given)).await {
             return Ok(Self {
                 path: source.to_owned(),
+                superseded: None,
                 _folder: None,
             });
         }
@@ -81,8 +88,10 @@ impl Input {
         for warning in output.lines().filter_map(|it| it.strip_prefix("WARNING: ")) {
             warn!(warning, "the restored backup may not be the intended state");
         }
+        let superseded = output.lines().find(|it| it.starts_with(SUPERSEDED_PREFIX));
         Ok(Self {
             path,
+            superseded: superseded.map(str::to_owned),
             _folder: Some(folder),
         })
     }
@@ -106,7 +115,7 @@ pub(super) fn normalized(source: &Path) -> PathBuf {
 
 /// Whether a source is a backup of `holdfast-doctor backup`.
 pub(crate) fn is_backup(source: &Path) -> bool {
-    is_url(source) || source.join(BACKUP_FILE).is_file()
+    is_url(source) || source.join(BACKUP_FILE).is_file() || source.join(GENERATIONS_FOLDER).is_dir()
 }
 
 /// Whether a backup is at a location, or why that is unknown. For a URL, this waits for the doctor.
@@ -115,6 +124,7 @@ pub(crate) fn exists(location: &Path) -> Result<bool, String> {
         let file = location.join(BACKUP_FILE);
         let found = links::refuse_dangling(&file).and_then(|()| file.try_exists());
         let found = match found {
+            Ok(false) if is_backup(location) => Ok(true),
             Ok(false) => holdfast_files::refuse_unmounted(location).map(|()| false),
             found => found,
         };

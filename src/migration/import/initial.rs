@@ -4,6 +4,7 @@
 //! attempt belongs to one term and starts from nothing. The last batch holds the imported users and
 //! ends the import, so an attempt that fails leaves no user behind.
 
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -23,18 +24,41 @@ use super::{
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{completion, internal};
 use crate::node::jobs::queue::{Counts, Present};
-use crate::node::sharding::claims;
+use crate::node::sharding::{self, claims, strangers};
 use crate::node::source;
 use crate::node::source::restore::Request;
 use crate::raft_group::replication::Phase;
+use crate::storage::identity::parse_hex;
 
 /// How often the node checks whether it is its turn to import.
 const TURN_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What to import.
+/// What to import, and which steps have had an effect that outlasts a failure.
 pub(super) struct Plan {
-    pub(super) path: PathBuf,
-    pub(super) request: Request,
+    path: PathBuf,
+    request: Request,
+    pub(super) takeover: Cell<Takeover>,
+    /// An attempt has logged its last batch, which a later leader may commit.
+    pub(super) has_logged_end: Cell<bool>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Takeover {
+    None,
+    /// The doctor goes on if the import is cancelled.
+    Running,
+    Done,
+}
+
+impl Plan {
+    pub(super) const fn new(path: PathBuf, request: Request) -> Self {
+        Self {
+            path,
+            request,
+            takeover: Cell::new(Takeover::None),
+            has_logged_end: Cell::new(false),
+        }
+    }
 }
 
 /// Imports whenever this node leads a cluster that waits for its data. Exits the process if the
@@ -44,7 +68,7 @@ pub(crate) async fn run(shared: Shared, path: PathBuf) {
         time: shared.borrow().config.import_time.clone(),
         takes_over: false,
     };
-    let plan = Plan { path, request };
+    let plan = Plan::new(path, request);
     match import_when_leading(&shared, &plan).await {
         Ok(Some(counts)) => log_success(&counts),
         Ok(None) if shared.borrow().group.initial_import().is_required() => {
@@ -83,7 +107,7 @@ pub(super) async fn import_when_leading(
                 }
                 input = Some(fetch(shared, plan).await?);
             }
-            (Some(term), Some(input)) => match in_term(shared, term, input.path()).await {
+            (Some(term), Some(input)) => match in_term(shared, term, plan, input.path()).await {
                 Err(ImportError::Stopped) => warn!("leadership moved; the import starts again"),
                 result => return result.map(Some),
             },
@@ -92,22 +116,60 @@ pub(super) async fn import_when_leading(
     Ok(None)
 }
 
-/// A takeover follows the doctor's restore, so that a backup that cannot be restored keeps its owner.
+/// A takeover follows the doctor's restore and the checks of its result, so that a backup that cannot
+/// be restored keeps its owner.
 async fn fetch(shared: &Shared, plan: &Plan) -> Result<Input, ImportError> {
     let fetch = || Input::fetch(shared, &plan.path, plan.request.time.clone());
-    if !plan.request.takes_over {
-        return fetch().await;
-    }
-    let end_ms = outdated::look_at(&plan.path).await.end_ms();
+    let end_ms = match plan.request.takes_over {
+        true => outdated::look_at(&plan.path).await.end_ms(),
+        false => None,
+    };
     let input = fetch().await?;
+    let checked = check(shared, plan, &input).await;
+    // Another leader may have imported meanwhile.
+    if is_settled(&shared.borrow()) {
+        return Ok(input);
+    }
+    checked?;
+    if !plan.request.takes_over {
+        return Ok(input);
+    }
     let dir = shared.borrow().config.dir.clone();
-    backup::take_over(dir, plan.path.clone()).await?;
+    plan.takeover.set(Takeover::Running);
+    let taken = backup::take_over(dir, plan.path.clone()).await;
+    taken.inspect_err(|_| plan.takeover.set(Takeover::None))?;
+    plan.takeover.set(Takeover::Done);
     // The old uploader may have run until a moment ago.
     if end_ms.is_some() && end_ms == outdated::look_at(&plan.path).await.end_ms() {
         return Ok(input);
     }
     drop(input);
     fetch().await
+}
+
+/// Refuses a restored state that this cluster cannot take, or that is probably not the intended one.
+async fn check(shared: &Shared, plan: &Plan, input: &Input) -> Result<(), ImportError> {
+    let own_id = shared.borrow().group.replication().owner().name();
+    if let Some(warning) = &input.superseded
+        && !warning.split(' ').any(|it| parse_hex(it) == Some(own_id))
+    {
+        return Err(ImportError::Backup(format!(
+            "{warning}. To restore it regardless, give the latest restorable moment of `holdfast-doctor check` as the time"
+        )));
+    }
+    if !shared.borrow().jobs.source().restores.is_running() {
+        return Ok(());
+    }
+    match identity::to_adopt(shared, input.path()).await? {
+        Some(map) if plan.request.time.is_none() && !sharding::is_alone(&map) => {
+            Err(ImportError::Backup(format!(
+                "it is of shard {} alone, and may not fit the other shards; use `holdfast-doctor recover` as in {}",
+                map.shard,
+                strangers::RUNBOOK
+            )))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Whether the cluster needs no import, and no rollback can change that.
@@ -129,8 +191,13 @@ fn turn(core: &Core) -> Option<u64> {
 
 /// Runs one attempt, and none of its steps in a later term: another leader may have finished the
 /// import by then.
-async fn in_term(shared: &Shared, term: u64, path: &Path) -> Result<Counts, ImportError> {
-    let mut attempt = pin!(attempt(shared, path));
+async fn in_term(
+    shared: &Shared,
+    term: u64,
+    plan: &Plan,
+    path: &Path,
+) -> Result<Counts, ImportError> {
+    let mut attempt = pin!(attempt(shared, plan, path));
     poll_fn(|context| {
         if shared.borrow().group.leading_term() != Some(term) {
             return Poll::Ready(Err(ImportError::Stopped));
@@ -140,7 +207,7 @@ async fn in_term(shared: &Shared, term: u64, path: &Path) -> Result<Counts, Impo
     .await
 }
 
-async fn attempt(shared: &Shared, path: &Path) -> Result<Counts, ImportError> {
+async fn attempt(shared: &Shared, plan: &Plan, path: &Path) -> Result<Counts, ImportError> {
     let shard_map = identity::to_adopt(shared, path).await?;
     let (source, names) = (path.to_owned(), files::names(&shared.borrow().config));
     let settings = in_background(move || state::leading_settings(&source, &names)).await?;
@@ -156,6 +223,7 @@ async fn attempt(shared: &Shared, path: &Path) -> Result<Counts, ImportError> {
         }
         state::finish(core, &tally.state, Route::Recovery)?;
         source::log(core, Source::default());
+        plan.has_logged_end.set(true);
         core.group.keyspace().dirty.need_of_all()
     };
     wait_until(shared, |core| core.group.committed() >= last_seq).await;

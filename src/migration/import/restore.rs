@@ -7,7 +7,7 @@ use std::time::Duration;
 use holdfast_engine::level::FormatLevel;
 use tracing::{error, info};
 
-use super::initial::{self, Plan};
+use super::initial::{self, Plan, Takeover};
 use super::{backup, log_success};
 use crate::node::core::{Core, Shared};
 use crate::node::source::restore::{self, Request};
@@ -48,15 +48,30 @@ async fn restore(shared: &Shared, request: Request) -> Result<(), String> {
         return Err(format!("this node finds no backup at {}", path.display()));
     }
     info!(location = %path.display(), time = request.time, request.takes_over, "HOLDFAST RESTORE has begun");
-    let plan = Plan { path, request };
+    let plan = Plan::new(path, request);
+    import(shared, &plan)
+        .await
+        .map_err(|why| match plan.takeover.get() {
+            Takeover::None => why,
+            Takeover::Running => {
+                format!("{why}; the takeover of the location has begun, and may complete")
+            }
+            Takeover::Done => format!("{why}; this cluster has taken the location over"),
+        })
+}
+
+async fn import(shared: &Shared, plan: &Plan) -> Result<(), String> {
     let imported = tokio::select! {
         biased;
-        imported = initial::import_when_leading(shared, &plan) => imported,
+        imported = initial::import_when_leading(shared, plan) => imported,
         why = await_obstacle(shared) => return Err(why.to_owned()),
     };
     let counts =
         imported.map_err(|error| format!("the cluster still waits for a restore: {error}"))?;
-    log_success(&counts.ok_or(NOT_AWAITED)?);
+    log_success(&counts.ok_or(match plan.has_logged_end.get() {
+        true => "this database has its data already, from this restore or another; leadership moved at its end",
+        false => NOT_AWAITED,
+    })?);
     Ok(())
 }
 

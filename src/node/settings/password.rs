@@ -160,6 +160,9 @@ impl PasswordChange {
 /// Makes this node go by its own `requirepass`, even an empty one, if `pairs` set that.
 pub(super) fn on_install(core: &mut Core, pairs: &[Pair<'_>]) {
     if pairs.iter().any(|[name, _]| is_named(name)) {
+        let is_open = core.clients.users().default_user().is_passwordless()
+            || core.config.passwords.is_empty();
+        core.jobs.source_mut().restores.was_open |= is_open;
         let (table, replayed) = (core.clients.users_mut(), &core.group.keyspace().users);
         let logged = table.unreplayed.as_ref().unwrap_or(replayed);
         table.shared_password.drop_current(logged);

@@ -7,6 +7,7 @@
 use holdfast_engine::source::Source;
 use tokio::sync::mpsc::UnboundedReceiver;
 
+use crate::client::acl::{DEFAULT_USER, shared_password};
 use crate::client::refusal::Refusal;
 use crate::client::session::{Session, SessionId};
 use crate::node::core::Core;
@@ -30,6 +31,8 @@ pub(crate) struct Restores {
     running: Option<Request>,
     waiters: Vec<Waiter>,
     requests: Mailbox<Request>,
+    /// CONFIG SET has given this node its password, which any client could have done.
+    pub(crate) was_open: bool,
 }
 
 #[derive(Debug)]
@@ -93,6 +96,14 @@ pub(crate) fn finish(core: &mut Core, result: &Result<(), String>) {
         }
     }
     core.clients.wake_pending();
+}
+
+/// Whether the session's user has a password that no client can have set while the cluster waited.
+pub(crate) fn has_configured_password(core: &Core, session: &Session) -> bool {
+    let is_shared = core.config.passwords.is_empty()
+        && shared_password::stored(&core.group.keyspace().users).is_some();
+    let was_open = is_shared || core.jobs.source().restores.was_open;
+    !(session.user.is_passwordless() || was_open && *session.user.name == *DEFAULT_USER)
 }
 
 /// Whether the cluster waits for its import, or this node is starting and cannot tell yet.

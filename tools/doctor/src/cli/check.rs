@@ -139,6 +139,8 @@ pub(crate) fn run(
 fn check_backup(arguments: &CheckArguments, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
     const ADVICE: &str = "Delete the damaged bases and chunks, and run `holdfast-doctor backup` again: it uploads them again \
      if the node still has their data.\n";
+    const EARLIER_ADVICE: &str = "The damage is in another generation. An earlier one is never uploaded again, \
+     and expires. To check only one, add /generations/NUMBER to the location.\n";
     let choice = Choice::at(
         &arguments.input,
         None,
@@ -152,11 +154,22 @@ fn check_backup(arguments: &CheckArguments, interrupt: &Interrupt) -> Result<Out
     )?;
     let (mut report, ranges, mut usage) = backup::check::check(&backup, interrupt)?;
     report.input.clone_from(&arguments.input);
+    let mut advice = report.has(Severity::Damage).then_some(ADVICE);
     for other in &choice.others {
         backup::check::add_generation(other, &mut report, &mut usage, interrupt)?;
     }
+    advice = advice.or(report.has(Severity::Damage).then_some(EARLIER_ADVICE));
     if let Some(warning) = choice.warning {
         note(&format!("WARNING: {warning}"));
+        report.add(Finding {
+            file: arguments.input.clone(),
+            offset: 0,
+            end: None,
+            severity: Severity::Damage,
+            expected: "a backup of the database that has taken the location over".to_owned(),
+            found: "that its first upload is unfinished".to_owned(),
+            keys: Vec::new(),
+        });
     }
     let is_damaged = report.has(Severity::Damage);
     print(&render(
@@ -166,8 +179,8 @@ fn check_backup(arguments: &CheckArguments, interrupt: &Interrupt) -> Result<Out
         Some(&ranges.into()),
         &usage,
     ))?;
-    if is_damaged && !arguments.json {
-        print(ADVICE)?;
+    if let Some(advice) = advice.filter(|_| !arguments.json) {
+        print(advice)?;
     }
     Ok(report.outcome())
 }

@@ -112,6 +112,13 @@ pub(super) fn run(
         print(&format!("{} is stale: {why}\n", shown_path(location)))?;
         return Ok(Outcome::Damaged);
     }
+    if choice.warning.is_some() {
+        print(&format!(
+            "{} is stale: the database that has taken it over has no backup yet\n",
+            shown_path(location)
+        ))?;
+        return Ok(Outcome::Damaged);
+    }
     if state.restored.outcome() == Outcome::Good {
         trial::record(&*store, now_ms())?;
         print(&format!(

@@ -36,6 +36,7 @@ pub(crate) fn is_backup(location: &Path) -> bool {
     store::is_s3(location)
         || has(manifest::ROOT_NAME)
         || has(manifest::MANIFEST_NAME)
+        || location.join(generations::FOLDER).is_dir()
         || generations::location_of_first(location)
             .is_some_and(|it| !location.exists() && is_backup(it))
 }

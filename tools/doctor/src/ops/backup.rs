@@ -6,6 +6,7 @@
 //! | module | job |
 //! |---|---|
 //! | `destination` | the backup as a session knows it, and the order of writes to it |
+//! | `opening` | finds the generation to write |
 //! | `agreement` | refuses another cluster's log, or a diverged one |
 //! | `recipients` | refuses keys that do not fit the backup |
 //! | `copier` | uploads new entries, and the base after a gap |
@@ -21,6 +22,7 @@ mod copier;
 mod destination;
 mod first_import;
 pub(crate) mod node;
+mod opening;
 mod plan;
 mod predecessor;
 pub(super) mod recipients;
@@ -37,8 +39,7 @@ use std::time::{Duration, Instant};
 
 use self::agreement::Agreement;
 use self::copier::{Copier, Goal};
-use self::destination::Destination;
-use self::predecessor::Predecessor;
+use self::destination::{Destination, REST_MAX};
 pub(crate) use self::report::BackupReport;
 pub(crate) use self::takeover::take_over;
 use self::upkeep::Upkeep;
@@ -47,7 +48,7 @@ use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
 use crate::inputs::backup::error::BackupError;
-use crate::inputs::backup::generations::{self, FIRST};
+use crate::inputs::backup::generations::FIRST;
 use crate::inputs::backup::manifest::Manifest;
 use crate::inputs::backup::store::{self, Access, Store};
 use crate::inputs::timeline::wall_clock::WallClock;
@@ -162,6 +163,7 @@ pub(crate) fn backup(
             what: "interrupted; the backup is valid, and the next run completes it".to_owned(),
         }),
         Err(error) => {
+            let error = run.explained(error, interrupt);
             run.report.publish_error(&error.to_string());
             Err(error.into())
         }
@@ -357,7 +359,14 @@ impl<'o> Run<'o> {
         let began_ms = now_ms();
         let wanted = self.options.reopen_source()?.horizon(interrupt)?;
         let grace = TAKEOVER_TIME_MAX.min(interval.saturating_mul(TAKEOVER_INTERVALS));
-        interrupt.sleep(interval.saturating_add(grace))?;
+        let mut left = interval.saturating_add(grace);
+        while !left.is_zero() {
+            interrupt.sleep(left.min(REST_MAX))?;
+            left = left.saturating_sub(REST_MAX);
+            if !left.is_zero() && self.is_claimed() {
+                break;
+            }
+        }
         let source = self.options.reopen_source()?;
         let mut destination = self.open_destination(&*source, interrupt)?;
         agreement::compare(&*source, &mut destination, interrupt)?;
@@ -388,9 +397,12 @@ impl<'o> Run<'o> {
         let mut idle_rounds = 0;
         while idle_rounds < IDLE_ROUNDS_MAX && interval.saturating_mul(idle_rounds) < IDLE_TIME_MAX
         {
-            if destination.is_audit_due() && destination.audit(&mut self.report)? {
-                // The next copier starts at the oldest state, and replaces what is lost.
-                return Ok(());
+            if destination.is_audit_due() {
+                if destination.audit(&mut self.report)? {
+                    // The next copier starts at the oldest state, and replaces what is lost.
+                    return Ok(());
+                }
+                self.keep_top_root()?;
             }
             let (began, chunks) = (Instant::now(), self.report.chunks_uploaded);
             let began_ms = now_ms();
@@ -417,53 +429,6 @@ impl<'o> Run<'o> {
                 self.report.note_current(destination.catalog(), began_ms);
             }
             destination.rest(interval.saturating_sub(began.elapsed()), interrupt)?;
-        }
-        Ok(())
-    }
-
-    /// Opens the newest generation, if the source may write it now.
-    fn open_destination(
-        &mut self,
-        source: &dyn Timeline,
-        interrupt: &Interrupt,
-    ) -> Result<Destination<'o>, BackupError> {
-        let is_importing = first_import::is_unfinished(source, interrupt)?;
-        self.move_to_newest_generation()?;
-        let root_id = Rc::clone(&self.root_id);
-        match Destination::open(&self.store, root_id, self.options, source, interrupt) {
-            Ok(destination) if !destination.catalog().is_empty() => return Ok(destination),
-            Ok(mut destination) => {
-                if self.generation > FIRST {
-                    let keep_ms =
-                        takeover::inherited_keep_ms(&self.top, self.generation, self.options);
-                    destination.begin_successor(keep_ms?);
-                }
-                destination.answer_claim(&self.report)?;
-                if !is_importing {
-                    return Ok(destination);
-                }
-            }
-            // The restore may yet take the location over.
-            Err(BackupError::Refused { .. } | BackupError::WrongKey { .. }) if is_importing => {}
-            Err(error @ (BackupError::Refused { .. } | BackupError::WrongKey { .. })) => {
-                if self.generation > FIRST {
-                    takeover::refuse_predecessor(&self.top, &source.data_set_id(), self.options)?;
-                }
-                return Err(error);
-            }
-            Err(error) => return Err(error),
-        }
-        let path = source.location().to_path_buf();
-        Err(BackupError::Importing { path })
-    }
-
-    fn move_to_newest_generation(&mut self) -> Result<(), BackupError> {
-        let newest = generations::newest(&*self.top)?;
-        if newest > self.generation {
-            let predecessors = Predecessor::all_before(newest, self.options)?;
-            self.store = generations::open(&self.top, newest, &self.options.access)?;
-            self.upkeep.move_to(Arc::clone(&self.store), predecessors);
-            (self.generation, self.root_id) = (newest, Rc::default());
         }
         Ok(())
     }

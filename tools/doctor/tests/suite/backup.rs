@@ -1,5 +1,7 @@
 //! Backups in a directory, through the program. `tests/backup` has S3 and running clusters.
 
+mod takeover;
+
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};

@@ -15,7 +15,7 @@ use crate::base::error::DoctorError;
 use crate::base::report::shown_path;
 use crate::base::stdio::note;
 
-const FOLDER: &str = "generations";
+pub(super) const FOLDER: &str = "generations";
 pub(crate) const FIRST: u32 = 1;
 
 /// The numbers of the generations at a location, in order. Expired ones are included.
@@ -54,6 +54,17 @@ pub(crate) fn open(
     }
 }
 
+/// Replaces the root object of a location with later generations, if it is lost. Otherwise an
+/// older release could write one that hides them.
+pub(crate) fn keep_top_root(top: &Arc<dyn Store>, access: &Access) -> Result<(), BackupError> {
+    if top.get(ROOT_NAME)?.is_none()
+        && let Some(&next) = numbers(&**top)?.get(1)
+    {
+        manifest::replace_top_root(&**top, &*open(top, next, access)?)?;
+    }
+    Ok(())
+}
+
 /// The path by which a user names one generation.
 pub(crate) fn path_of(location: &Path, number: u32) -> PathBuf {
     location.join(FOLDER).join(number.to_string())
@@ -75,6 +86,8 @@ pub(crate) struct Generation {
     number: u32,
     pub(super) path: PathBuf,
     span: Span,
+    /// Before this, its database was waiting for its data or loading it.
+    imported_ms: Option<i64>,
     /// Its first upload has ended. Until then it may end before the generation that it continues.
     is_complete: bool,
     pub(super) store: Arc<dyn Store>,
@@ -129,20 +142,26 @@ impl Choice {
                 number,
                 path: path_of(location, number),
                 span,
+                imported_ms: manifest.as_ref().and_then(|it| it.imported_ms),
                 is_complete: manifest.is_none_or(|it| !it.is_catching_up),
                 store,
             }));
         }
-        let has_begun = |it: &Generation| time_ms.is_none_or(|at| it.span.first_ms <= at);
+        let begin_ms = |it: &Generation| it.span.first_ms.max(it.imported_ms.unwrap_or(0));
+        let has_begun = |it: &Generation| time_ms.is_none_or(|at| begin_ms(it) <= at);
         let position = all.iter().rposition(|it| it.is_complete && has_begun(it));
         let Some(position) = position.or_else(|| all.iter().position(|it| it.is_complete)) else {
             return Ok(Self::only(open(&top, newest, access)?));
         };
         let chosen = all.remove(position);
+        // The server recognizes this warning by its first words, and looks for its own id in it.
+        let owner = manifest::log_id(&*open(&top, newest, access)?)?.unwrap_or_default();
         let warning = (time_ms.is_none() && chosen.number != newest).then(|| {
             format!(
                 "another database has taken this location over, but has not finished its first upload; \
-                 this is the backup of the one before, without any write of the other ({chosen})"
+                 this is the backup of the one before, without any write of the other ({chosen}); \
+                 the other has the id {}",
+                owner.escape_debug()
             )
         });
         Ok(Self {

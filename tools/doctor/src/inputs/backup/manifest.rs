@@ -28,19 +28,28 @@ pub(crate) struct Root {
     version: u32,
     pub(crate) log_id: String,
     is_encrypted: bool,
+    continues: Option<String>,
     taken_over_ms: Option<i64>,
+    tip: Option<Tip>,
 }
 
 impl Root {
-    /// The root object of the generation that continues `earlier`.
-    pub(crate) fn successor_text(earlier: &Self, log_id: &str, now_ms: i64) -> String {
+    /// The root object of the generation that continues `earlier`. `tip` is the end of the new log.
+    pub(crate) fn successor_text(
+        earlier: &Self,
+        log_id: &str,
+        now_ms: i64,
+        tip: Option<Tip>,
+    ) -> String {
         let version = match earlier.is_encrypted {
             true => VERSION_ENCRYPTED,
             false => VERSION_PLAIN,
         };
         let (lines, continues) = (earlier.lines(version, log_id), &earlier.log_id);
+        let tip = tip.map(|it| serde_json::to_string(&it).expect("numbers always serialize"));
+        let tip = tip.map(|it| format!("tip {it}\n")).unwrap_or_default();
         sealed(&format!(
-            "{lines}continues {continues}\ntaken-over-ms {now_ms}\n"
+            "{lines}continues {continues}\ntaken-over-ms {now_ms}\n{tip}"
         ))
     }
 
@@ -71,6 +80,21 @@ pub(crate) fn allow_successors(top: &dyn Store) -> Result<(), BackupError> {
         Err(BackupError::Conflict { .. }) if may_have_successors(top)? => Ok(()),
         swapped => swapped.map(drop),
     }
+}
+
+/// Writes the lost root object of a location again, from that of a later generation.
+pub(super) fn replace_top_root(top: &dyn Store, later: &dyn Store) -> Result<(), BackupError> {
+    let Some(root) = intact_root(later)? else {
+        return Ok(());
+    };
+    let log_id = root.continues.as_ref().unwrap_or(&root.log_id);
+    let text = sealed(&root.lines(VERSION_TAKEN_OVER, log_id));
+    top.swap(ROOT_NAME, None, text.as_bytes()).map(drop)
+}
+
+/// The end of the log that took the location over, if it has the log id of the generation before.
+pub(crate) fn first_tip(store: &dyn Store) -> Result<Option<Tip>, BackupError> {
+    Ok(intact_root(store)?.and_then(|root| root.tip))
 }
 
 /// When a generation began, by the clock of the machine that took the location over.
@@ -155,6 +179,8 @@ pub(crate) fn fetch_root(store: &dyn Store) -> Result<Option<Root>, BackupError>
         version: version.unwrap_or(VERSION_PLAIN),
         log_id,
         is_encrypted,
+        continues: field(&text, "continues"),
+        tip: field(&text, "tip").and_then(|it| serde_json::from_str(&it).ok()),
         taken_over_ms: field(&text, "taken-over-ms").and_then(|it| it.parse().ok()),
     }))
 }
@@ -188,6 +214,9 @@ pub(crate) struct Manifest {
     /// This generation follows another, and its first upload is unfinished.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_catching_up: bool,
+    /// The log time at which the database of a later generation finished its initial import.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) imported_ms: Option<i64>,
     /// The index and log time of each base, in order.
     bases: Vec<(u64, i64)>,
     /// The first and last index of each unbroken run of entries, in order.

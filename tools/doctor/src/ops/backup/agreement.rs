@@ -22,7 +22,7 @@ pub(super) enum Agreement {
     Behind,
 }
 
-/// Compares the source with the backup's tip. After a gap, `Destination::claim` compares terms.
+/// Compares the source with the backup's tip. After a gap, `Destination::announce` compares terms.
 pub(super) fn compare(
     source: &dyn Timeline,
     destination: &mut Destination<'_>,

@@ -181,7 +181,7 @@ impl<'s> Copier<'s> {
                 agreement::confirm(self.source, destination, interrupt)?;
                 self.is_confirmed = true;
             }
-            destination.claim(Tip::of(&last))?;
+            destination.announce(Tip::of(&last))?;
             let (chunk, bytes) =
                 destination::put_chunk(&*destination.store, &destination.log_id, writer)?;
             destination.update(|catalog| catalog.chunks.extend([(chunk, bytes)]));
@@ -246,7 +246,7 @@ impl<'s> Copier<'s> {
             path: base.location.clone(),
         })?;
         agreement::confirm(self.source, destination, interrupt)?;
-        destination.claim(Tip {
+        destination.announce(Tip {
             index: base.index,
             term: base_object::term_of(&file)?,
             checksum: None,

@@ -35,7 +35,7 @@ const KEEP_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
 const MANIFEST_INTERVALS: u32 = 60;
 const MANIFEST_PERIOD_MAX: Duration = Duration::from_secs(60);
 /// A run with a long interval looks for a claim this often.
-const REST_MAX: Duration = Duration::from_secs(5);
+pub(super) const REST_MAX: Duration = Duration::from_secs(5);
 
 pub(super) struct Destination<'o> {
     pub(super) store: Arc<dyn Store>,
@@ -124,13 +124,26 @@ impl<'o> Destination<'o> {
         manifest.claim = None;
     }
 
-    /// Begins a generation that follows another, which had the retention `keep_ms`.
-    pub(super) fn begin_successor(&mut self, keep_ms: Option<u64>) {
+    /// Begins a generation that follows another, with the retention and the recipients of `earlier`.
+    pub(super) fn begin_successor(
+        &mut self,
+        earlier: Option<Manifest>,
+        imported_ms: Option<i64>,
+    ) -> Result<(), BackupError> {
         self.manifest.is_catching_up = true;
-        let stored = self.catalog.manifest.as_ref().and_then(|it| it.keep_ms);
-        if self.options.keep.is_none() && stored.is_none() {
-            self.manifest.keep_ms = keep_ms.or(self.manifest.keep_ms);
+        self.manifest.imported_ms = imported_ms.or(self.manifest.imported_ms);
+        let Some(earlier) = earlier else {
+            return Ok(());
+        };
+        let stored = self.catalog.manifest.as_ref();
+        if self.options.keep.is_none() && stored.is_none_or(|it| it.keep_ms.is_none()) {
+            self.manifest.keep_ms = earlier.keep_ms;
         }
+        if stored.is_none_or(|it| it.keys.is_empty()) {
+            let dropped = &self.options.dropped_recipients;
+            self.manifest.keys = recipients::update(&*self.store, &earlier.keys, dropped)?;
+        }
+        Ok(())
     }
 
     /// Records that the backup has reached the end of the source.
@@ -168,7 +181,8 @@ impl<'o> Destination<'o> {
         Ok(interrupt.sleep(time)?)
     }
 
-    /// Takes the tip from the newest chunk, if the manifest is older or was lost.
+    /// Takes the tip from the newest chunk, if the manifest is older or was lost. A generation
+    /// without either may have one from its takeover.
     fn recover_tip(&mut self) -> Result<(), BackupError> {
         let newest = self.catalog.newest_chunk();
         if let Some(chunk) =
@@ -176,6 +190,9 @@ impl<'o> Destination<'o> {
         {
             let last = chunk.fetch(&*self.store, &self.log_id)?.last();
             self.manifest.tip = last.as_ref().map(Tip::of);
+        }
+        if self.tip().is_none() {
+            self.manifest.tip = manifest::first_tip(&*self.store)?;
         }
         Ok(())
     }
@@ -225,7 +242,7 @@ impl<'o> Destination<'o> {
     }
 
     /// Announces an upload that ends at `position`.
-    pub(super) fn claim(&mut self, position: Tip) -> Result<(), BackupError> {
+    pub(super) fn announce(&mut self, position: Tip) -> Result<(), BackupError> {
         self.check_source()?;
         let is_in_same_term = self.tip().is_some_and(|tip| tip.term == position.term);
         match self.tip() {

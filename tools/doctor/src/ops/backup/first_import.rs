@@ -12,6 +12,9 @@ use crate::inputs::timeline::Timeline;
 use crate::inputs::timeline::batch_cursor::BatchCursor;
 use crate::inputs::timeline::batches::Chain;
 
+/// The server's marker of a cluster that began with an import.
+const INITIAL_IMPORT: &str = "initial-import";
+
 pub(super) fn is_unfinished(
     node: &dyn Timeline,
     interrupt: &Interrupt,
@@ -22,7 +25,7 @@ pub(super) fn is_unfinished(
     if is_single && has("had-backup") && !has("copy-of-primary") || has("import-unfinished") {
         return Ok(true);
     }
-    if is_single || !has("initial-import") {
+    if is_single || !has(INITIAL_IMPORT) {
         return Ok(false);
     }
     let mut first = 1;
@@ -46,4 +49,24 @@ pub(super) fn is_unfinished(
     }
     // Damage must not keep a backup from beginning.
     Ok(batches.check_is_complete().is_ok())
+}
+
+/// The log time at which a cluster finished its import, if the node still has its log until then.
+pub(super) fn end_ms(
+    node: &dyn Timeline,
+    interrupt: &Interrupt,
+) -> Result<Option<i64>, DoctorError> {
+    if !node.location().join(INITIAL_IMPORT).exists() {
+        return Ok(None);
+    }
+    let last = node.horizon(interrupt)?;
+    let mut batches = BatchCursor::open(node, 1, Chain::default())?;
+    while let Some(batch) = batches.next(last, interrupt)?
+        && batches.resumed_at.is_none()
+    {
+        if source::last_in(&batch.body).is_some_and(|it| !it.is_partial()) {
+            return Ok(Some(batch.time_ms));
+        }
+    }
+    Ok(None)
 }

@@ -12,6 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::agreement::Agreement;
 use super::destination::Destination;
 use super::{BackupOptions, IDLE_ROUNDS_MAX, agreement};
 use crate::base::clock::now_ms;
@@ -22,17 +23,17 @@ use crate::base::stdio::note;
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::generations::{self, FIRST};
 use crate::inputs::backup::keys::Keys;
-use crate::inputs::backup::manifest::{self, MANIFEST_NAME, Manifest, ROOT_NAME, Root};
+use crate::inputs::backup::manifest::{self, MANIFEST_NAME, Manifest, ROOT_NAME, Root, Tip};
 use crate::inputs::backup::span::Span;
 use crate::inputs::backup::store::{self, Store};
-use crate::inputs::timeline::Timeline;
+use crate::inputs::timeline::{Next, Timeline};
 
 /// An idle uploader reads the manifest at least this often, whatever its interval.
 const CHECK_PERIOD_MAX: Duration = Duration::from_secs(15);
 /// The time that it gets for its answer.
 const ANSWER_TIME: Duration = Duration::from_secs(5);
-/// The interval of an uploader that has not recorded it.
-const INTERVAL_DEFAULT: Duration = Duration::from_secs(1);
+/// For an uploader of an older release, which records no interval and stands by before it answers.
+const OLDER_ANSWER_TIME: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Takes the location over for the source's database, and returns what to tell the user.
@@ -45,7 +46,7 @@ pub(crate) fn take_over(
         options.open_source()?,
     );
     // This waits until a new cluster has recorded its first commit.
-    source.horizon(interrupt)?;
+    let horizon = source.horizon(interrupt)?;
     agreement::check_has_log(&*source, interrupt)?;
     let (own_id, shown) = (source.data_set_id(), shown_path(&options.to));
     let number = generations::newest(&*top)?;
@@ -59,10 +60,23 @@ pub(crate) fn take_over(
             Some(_) => Err(agreement::without_root(&*store)),
         };
     };
-    if root.log_id != own_id {
-        refuse_predecessor(&top, &own_id, options)?;
-    } else if is_continued_by(&store, &*source, options, interrupt)? {
+    let (mut tip, mut found) = (None, None);
+    if root.log_id == own_id {
+        // Only its entries tell this log from the one that loses the location.
+        tip = entry_at(&*source, horizon.max(1), interrupt)?;
+        found = compare(&store, &*source, options, interrupt)?;
+    }
+    if found == Some(Agreement::Continues) {
         return Ok(format!("{shown} already belongs to this database\n"));
+    }
+    refuse_predecessor(&top, &*source, options, interrupt)?;
+    if found == Some(Agreement::Behind) {
+        return Err(BackupError::Doctor(DoctorError::NothingDone {
+            path: options.to.clone(),
+            what: "not taken over, because this node is only behind the backup. If it has lost writes, \
+                   repeat this after its first write; otherwise run it beside the leader"
+                .to_owned(),
+        }));
     }
     let stored = Manifest::read(&*store)?.0;
     if !stored.is_some_and(|it| it.is_closed) {
@@ -75,7 +89,7 @@ pub(crate) fn take_over(
     }
     let next = number.saturating_add(1);
     let new = generations::open(&top, next, &options.access)?;
-    let text = Root::successor_text(&root, &own_id, now_ms());
+    let text = Root::successor_text(&root, &own_id, now_ms(), tip);
     match new.swap(ROOT_NAME, None, text.as_bytes()) {
         // Another node of this database has been faster, or only the response was lost.
         Err(BackupError::Conflict { .. })
@@ -88,21 +102,49 @@ pub(crate) fn take_over(
     ))
 }
 
-/// Fails if the database `own_id` once had the location, and has lost it.
+fn entry_at(
+    source: &dyn Timeline,
+    index: u64,
+    interrupt: &Interrupt,
+) -> Result<Option<Tip>, BackupError> {
+    Ok(match source.entries(index)?.next(interrupt)? {
+        Next::Entry(entry) => Some(Tip::of(&entry)),
+        Next::End | Next::Gap { .. } | Next::Damaged(_) => None,
+    })
+}
+
+/// Fails if the source's database once had the location, and has lost it.
 pub(super) fn refuse_predecessor(
     top: &Arc<dyn Store>,
-    own_id: &str,
+    source: &dyn Timeline,
     options: &BackupOptions,
+    interrupt: &Interrupt,
 ) -> Result<(), BackupError> {
-    let mut had_it = Vec::new();
-    for number in generations::numbers(&**top)? {
+    let own_id = Some(source.data_set_id());
+    let mut earlier = generations::numbers(&**top)?;
+    let newest = generations::open(top, earlier.pop().unwrap_or(FIRST), &options.access)?;
+    let shares_id = manifest::log_id(&*newest)? == own_id;
+    for number in earlier {
         let store = generations::open(top, number, &options.access)?;
-        had_it.push(manifest::log_id(&*store)?.is_some_and(|it| it == own_id));
+        if manifest::log_id(&*store)? == own_id
+            && (!shares_id || has_tip_of(&*store, source, interrupt)?)
+        {
+            return Err(taken_over(&**top));
+        }
     }
-    match had_it.pop() == Some(false) && had_it.contains(&true) {
-        true => Err(taken_over(&**top)),
-        false => Ok(()),
-    }
+    Ok(())
+}
+
+/// Whether the source has the last entry of a closed generation.
+fn has_tip_of(
+    store: &dyn Store,
+    source: &dyn Timeline,
+    interrupt: &Interrupt,
+) -> Result<bool, BackupError> {
+    let Some(tip) = Manifest::read(store)?.0.and_then(|it| it.tip) else {
+        return Ok(false);
+    };
+    Ok(entry_at(source, tip.index, interrupt)?.is_some_and(|own| own.agrees_with(tip)))
 }
 
 pub(super) fn taken_over(store: &dyn Store) -> BackupError {
@@ -114,18 +156,17 @@ pub(super) fn taken_over(store: &dyn Store) -> BackupError {
     }
 }
 
-/// Whether a source with the backup's id may continue it, which it may not after a loss of data.
-fn is_continued_by(
+/// Compares a source that has the backup's id. `None` if it may never continue that generation, as
+/// after a loss of data.
+fn compare(
     store: &Arc<dyn Store>,
     source: &dyn Timeline,
     options: &BackupOptions,
     interrupt: &Interrupt,
-) -> Result<bool, BackupError> {
-    let Some(manifest) = Manifest::read(&**store)?.0 else {
-        return Ok(true);
-    };
+) -> Result<Option<Agreement>, BackupError> {
+    let manifest = Manifest::read(&**store)?.0.unwrap_or_default();
     if manifest.is_closed {
-        return Ok(false);
+        return Ok(None);
     }
     // Nothing is uploaded, so the recipients do not matter.
     let own = store.keys().map(Keys::fingerprints).unwrap_or_default();
@@ -135,8 +176,8 @@ fn is_continued_by(
     };
     let mut destination = Destination::open(store, Rc::default(), &options, source, interrupt)?;
     match agreement::compare(source, &mut destination, interrupt) {
-        Err(BackupError::Refused { .. }) => Ok(false),
-        compared => compared.map(|_| true),
+        Err(BackupError::Refused { .. }) => Ok(None),
+        compared => compared.map(Some),
     }
 }
 
@@ -167,9 +208,12 @@ fn claim(store: &dyn Store, own_id: &str, interrupt: &Interrupt) -> Result<(), B
 }
 
 fn wait_for_answer(follow_ms: Option<u64>) -> Duration {
-    match follow_ms.map_or(INTERVAL_DEFAULT, Duration::from_millis) {
-        Duration::ZERO => Duration::ZERO,
-        interval => CHECK_PERIOD_MAX.min(interval.saturating_mul(IDLE_ROUNDS_MAX)) + ANSWER_TIME,
+    match follow_ms.map(Duration::from_millis) {
+        None => OLDER_ANSWER_TIME,
+        Some(Duration::ZERO) => Duration::ZERO,
+        Some(interval) => {
+            CHECK_PERIOD_MAX.min(interval.saturating_mul(IDLE_ROUNDS_MAX)) + ANSWER_TIME
+        }
     }
 }
 
@@ -203,16 +247,18 @@ fn still_in_use(store: &dyn Store) -> BackupError {
     })
 }
 
-/// The retention that a generation inherits.
-pub(super) fn inherited_keep_ms(
+/// The manifest from which a generation inherits: that of the last one before it that was used.
+/// It is blank if it was lost.
+pub(super) fn inherited(
     top: &Arc<dyn Store>,
     number: u32,
     options: &BackupOptions,
-) -> Result<Option<u64>, BackupError> {
+) -> Result<Option<Manifest>, BackupError> {
     for earlier in (FIRST..number).rev() {
         let store = generations::open(top, earlier, &options.access)?;
-        if let Some(keep_ms) = Manifest::read(&*store)?.0.and_then(|it| it.keep_ms) {
-            return Ok(Some(keep_ms));
+        let manifest = Manifest::read(&*store)?.0.unwrap_or_default();
+        if manifest.keep_ms.is_some() || Span::of(&*store)?.is_some() {
+            return Ok(Some(manifest));
         }
     }
     Ok(None)

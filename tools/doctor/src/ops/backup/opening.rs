@@ -1,0 +1,90 @@
+//! Finds the generation that a run writes, and decides whether it may begin there.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use super::destination::Destination;
+use super::predecessor::Predecessor;
+use super::{Run, first_import, takeover};
+use crate::base::progress::Interrupt;
+use crate::inputs::backup::error::BackupError;
+use crate::inputs::backup::generations::{self, FIRST};
+use crate::inputs::timeline::Timeline;
+
+impl<'o> Run<'o> {
+    /// Opens the newest generation, if the source may write it now.
+    pub(super) fn open_destination(
+        &mut self,
+        source: &dyn Timeline,
+        interrupt: &Interrupt,
+    ) -> Result<Destination<'o>, BackupError> {
+        match self.open_newest(source, interrupt) {
+            Ok(destination) if !destination.catalog().is_empty() => {
+                return self.keep_top_root().map(|()| destination);
+            }
+            Ok(_) | Err(BackupError::Refused { .. } | BackupError::WrongKey { .. }) => {}
+            Err(error) => return Err(error),
+        }
+        // A restore takes the location over before its import ends, so open it again after this.
+        let is_importing = first_import::is_unfinished(source, interrupt)?;
+        match self.open_newest(source, interrupt) {
+            Ok(destination) if !destination.catalog().is_empty() => return Ok(destination),
+            Ok(mut destination) => {
+                if self.generation > FIRST {
+                    let earlier = takeover::inherited(&self.top, self.generation, self.options)?;
+                    let imported_ms = first_import::end_ms(source, interrupt)?;
+                    destination.begin_successor(earlier, imported_ms)?;
+                    self.keep_top_root()?;
+                }
+                destination.answer_claim(&self.report)?;
+                if !is_importing {
+                    return Ok(destination);
+                }
+            }
+            // The restore may yet take the location over.
+            Err(BackupError::Refused { .. } | BackupError::WrongKey { .. }) if is_importing => {}
+            Err(error) => return Err(error),
+        }
+        let path = source.location().to_path_buf();
+        Err(BackupError::Importing { path })
+    }
+
+    pub(super) fn keep_top_root(&self) -> Result<(), BackupError> {
+        match self.generation {
+            FIRST => Ok(()),
+            _ => generations::keep_top_root(&self.top, &self.options.access),
+        }
+    }
+
+    /// Replaces a refusal, which may advise a takeover, if the source has lost the location to one.
+    pub(super) fn explained(&self, error: BackupError, interrupt: &Interrupt) -> BackupError {
+        if self.generation > FIRST
+            && matches!(
+                error,
+                BackupError::Refused { .. } | BackupError::WrongKey { .. }
+            )
+            && let Ok(source) = self.options.reopen_source()
+            && let Err(lost @ BackupError::Refused { .. }) =
+                takeover::refuse_predecessor(&self.top, &*source, self.options, interrupt)
+        {
+            return lost;
+        }
+        error
+    }
+
+    fn open_newest(
+        &mut self,
+        source: &dyn Timeline,
+        interrupt: &Interrupt,
+    ) -> Result<Destination<'o>, BackupError> {
+        let newest = generations::newest(&*self.top)?;
+        if newest > self.generation {
+            let predecessors = Predecessor::all_before(newest, self.options)?;
+            self.store = generations::open(&self.top, newest, &self.options.access)?;
+            self.upkeep.move_to(Arc::clone(&self.store), predecessors);
+            (self.generation, self.root_id) = (newest, Rc::default());
+        }
+        let root_id = Rc::clone(&self.root_id);
+        Destination::open(&self.store, root_id, self.options, source, interrupt)
+    }
+}
