@@ -29,6 +29,7 @@ def check_chart(_packages: Path, scratch: Path) -> None:
     _check_names()
     _check_options(scratch)
     _check_alerts(scratch)
+    _check_hooks()
     for mistake, complaint in (
         ("replicas=4", "replicas"),
         ("memory=2G", "memory"),
@@ -64,6 +65,20 @@ def _check_options(scratch: Path) -> None:
     assert len(dict(variables)) == len(variables)
     expected = {"MAXMEMORY": "1536mb", "SELF_REPAIR": "no", "PROTO_MAX_BULK_LEN": "100000000", "SAVE": "60 1"}
     assert {name: dict(variables)[f"HOLDFAST_{name}"] for name in expected} == expected
+
+
+def _check_hooks() -> None:
+    """What the first job needs is made before it, and no job gets a private key that it does not use."""
+    objects = _render("shop", "--set", "tls.secret=tls,journal.secret=journal")
+    hooks = [(it["kind"], it["metadata"].get("annotations", {})) for it in objects]
+    weights = {kind: int(it.get("helm.sh/hook-weight", 0)) for kind, it in hooks if "pre-upgrade" in it.get("helm.sh/hook", "")}
+    assert weights == {"Secret": -1, "ServiceAccount": -1, "Role": -1, "RoleBinding": -1, "Job": 0}
+    jobs = [it["spec"].get("jobTemplate", it) for it in objects if it["kind"] in ("Job", "CronJob")]
+    assert len(jobs) == 3
+    for job in jobs:
+        [volume] = (it for it in job["spec"]["template"]["spec"]["volumes"] if it["name"] == "tls")
+        assert [it["key"] for it in volume["secret"]["items"]] == ["ca.crt"]
+        assert "tls.key" not in str(job)
 
 
 def _check_alerts(scratch: Path) -> None:

@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from bucket import URL, Bucket
+from chart import CHART
 from control_plane import WAIT_SECONDS_MAX, ControlPlane
 from deployment import NAMESPACE, Deployment, Load, eventually, kubectl
 from harness import ROOT, await_backup, run
@@ -182,6 +183,7 @@ def _roll_back(cluster: Deployment) -> None:
         upgrade.terminate()
         assert upgrade.wait() != 0
         run(*cluster.helm("rollback"))
+    assert "kind: Secret" not in run("helm", "get", "manifest", cluster.release, "--namespace", NAMESPACE)
     assert len(set(pods) & set(cluster.pods())) == 2
     cluster.await_ready(3)
 
@@ -192,10 +194,19 @@ def _grow(cluster: Deployment) -> None:
     assert len(stopped) == 3
     assert cluster.voters() == [1, 2, 3, 4, 5]
     assert _zones(cluster) == [1, 2, 2]
+    as_if_new = ["helm", "template", cluster.release, CHART, "--namespace", NAMESPACE, "--dry-run=server", "--take-ownership"]
+    assert "install with replicas=5" in subprocess.run(as_if_new, capture_output=True, text=True, check=False).stderr
 
 
 def _fail_to_shrink(cluster: Deployment) -> None:
-    """Kubernetes refuses the StatefulSet after the members have left, so the rollback must add them again."""
+    """The hook gives up on a hanging node. Then Kubernetes refuses the StatefulSet after the members have left."""
+    seen = _hook_logs(cluster)
+    with _hanging(cluster.pods()[1]):
+        cluster.fail_to_upgrade("--set=replicas=3")
+        _await_hook(cluster, "no progress", seen)
+    assert cluster.voters() == [1, 2, 3, 4, 5]
+    assert not kubectl("get", "persistentvolumeclaims", "--output=jsonpath={..deletionTimestamp}")
+    cluster.await_ready(5)
     assert "Forbidden" in cluster.fail_to_upgrade("--set=replicas=3,storage.size=10Gi")
     assert cluster.voters() == [1, 2, 3]
     run(*cluster.helm("rollback"))
@@ -250,7 +261,7 @@ def _restore(cluster: Deployment, load: Load) -> None:
     await_backup(doctor, URL, "last")
     run(*cluster.helm("uninstall"))
     kubectl("delete", "persistentvolumeclaims", "--selector", f"app.kubernetes.io/name={cluster.name}")
-    kubectl("delete", "secret", cluster.name)
+    _put_secret(cluster.name, {"password": "for-clients", "cluster-secret": "between-nodes"})
     restored = Deployment(cluster.kubelet, cluster.release, cluster.name)
     restored.values = cluster.values
     run(*restored.helm("install", "--no-hooks"))

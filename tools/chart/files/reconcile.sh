@@ -8,6 +8,8 @@
 set -uo pipefail
 trap 'exit 1' TERM
 idle_seconds_max=1800
+# Members must not be removed long after Helm has reported a failure.
+[[ $PHASE != before ]] || idle_seconds_max=60
 replicas_max=5
 account=/var/run/secrets/kubernetes.io/serviceaccount
 pods=api/v1/namespaces/$NAMESPACE/pods
@@ -15,7 +17,8 @@ claims=api/v1/namespaces/$NAMESPACE/persistentvolumeclaims
 REDISCLI_AUTH=$(tr -d '\r' </run/secrets/holdfast/password)
 export REDISCLI_AUTH
 nodes=$(seq "$REPLICAS")
-declare -A uid is_outdated is_ready is_down is_leaving
+declare -A uid is_outdated is_ready is_down
+voters=
 
 main() {
     local shown=
@@ -45,6 +48,7 @@ after() {
     ((replicas == REPLICAS)) || return
     waiting="the controller has not seen the new StatefulSet"
     [[ $revision ]] || return
+    [[ $voters ]] || read_members
     observe_pods && replace_down_pods && read_members && add_missing && remove_surplus || return
     # The leader goes last, so that it changes only once.
     for id in ${nodes/$leader/} $leader; do
@@ -92,11 +96,13 @@ are_ready_except() { # ID
 }
 
 # A pod in which no node runs has no vote to lose. This is how an upgrade corrects a release that never started.
-# While a pod of the new revision is down too, that revision may be the broken one, so the old pods stay.
+# While a pod of the new revision is down too, or is a voter and not ready, that revision may be the broken one,
+# so the old pods stay. `voters` is from the last leader that this run has seen.
 replace_down_pods() {
     local id
     for id in $nodes; do
         [[ ${uid[$id]} && (${is_outdated[$id]} || -z ${is_down[$id]}) ]] || return 0
+        [[ ${is_outdated[$id]} || ${is_ready[$id]} || " $voters " != *" $id "* ]] || return 0
     done
     for id in $nodes; do
         [[ ${is_down[$id]} ]] || continue
@@ -154,19 +160,14 @@ add_missing() {
 }
 
 # A removed member's directory could never join again, so its claim is deleted, and goes with its pod.
-# Only the claims of members that this run saw leave are touched: any other may hold another cluster's data.
+# The claim is first, because nothing tells a removed member's claim from one with another cluster's data.
+# A node under repair may be no member just now, and would block all later repairs.
 remove_surplus() {
     local id
-    for id in "${!is_leaving[@]}"; do
-        [[ " $voters $learners " != *" $id "* ]] || continue
-        api DELETE "$claims/data-$(pod "$id")" || ((status == 404)) || return
-        did "deleted the claim of $(pod "$id")"
-        unset "is_leaving[$id]"
-    done
-    for id in $learners $voters; do
+    for id in $repairing $learners $voters; do
         ((id > REPLICAS && id <= replicas_max)) || continue
         are_ready_except none || return
-        is_leaving[$id]=yes
+        api DELETE "$claims/data-$(pod "$id")" || ((status == 404)) || return
         raft remove "$id"
         return 1
     done

@@ -84,7 +84,7 @@ securityContext:
   secret: {secretName: {{ include "holdfast.secret" . }}, defaultMode: 0440, items: [{key: password, path: password}]}
 {{- with .Values.tls.secret }}
 - name: tls
-  secret: {secretName: {{ quote . }}, defaultMode: 0440}
+  secret: {secretName: {{ quote . }}, defaultMode: 0440{{ if not $.Values.tls.clientCertificates }}, items: [{key: ca.crt, path: ca.crt}]{{ end }}}
 {{- end }}
 {{- end }}
 
@@ -97,7 +97,7 @@ securityContext:
 
 {{/* For redis-cli and the doctor. */}}
 {{- define "holdfast.tlsFlags" -}}
---cacert /run/secrets/tls/ca.crt --cert /run/secrets/tls/tls.crt --key /run/secrets/tls/tls.key
+--cacert /run/secrets/tls/ca.crt{{ if .Values.tls.clientCertificates }} --cert /run/secrets/tls/tls.crt --key /run/secrets/tls/tls.key{{ end }}
 {{- end }}
 
 {{/* The server's options, as environment variables. */}}

@@ -6,6 +6,9 @@
     {{- fail (printf "nodes with and without TLS cannot reach each other, so all must stop for this change: run `kubectl delete statefulset %s --cascade=foreground`, which keeps the volumes, and upgrade again" $name) -}}
   {{- end -}}
 {{- end -}}
+{{- if and .Release.IsInstall (eq (int .Values.replicas) 3) (lookup "v1" "Pod" .Release.Namespace (printf "%s-3" $name)) -}}
+  {{- fail (printf "the pod %s-3 exists, and would stop while its node is a member: install with replicas=5, and then upgrade to 3" $name) -}}
+{{- end -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

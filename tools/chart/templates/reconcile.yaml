@@ -1,14 +1,21 @@
 {{- if not .Values.plainManifest -}}
 {{- $name := include "holdfast.name" . -}}
+{{- /* The first job runs before the release's ordinary objects exist, at least under Argo CD. */ -}}
+{{- $account := dict
+  "helm.sh/hook" "pre-upgrade,pre-rollback,post-install,post-upgrade,post-rollback"
+  "helm.sh/hook-weight" "-1"
+  "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}-reconcile
+  annotations: {{ toJson $account }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}-reconcile
+  annotations: {{ toJson $account }}
 rules:
   - apiGroups: [apps]
     resources: [statefulsets]
@@ -34,6 +41,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}-reconcile
+  annotations: {{ toJson $account }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-reconcile}
 subjects:
   - {kind: ServiceAccount, name: {{ $name }}-reconcile, namespace: {{ quote .Release.Namespace }}}
@@ -48,7 +56,13 @@ metadata:
     helm.sh/hook: {{ $hooks }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
+  {{- if eq $phase "before" }}
+  # It must not outlive Helm's default timeout, even if its pod is pending.
+  activeDeadlineSeconds: 280
+  backoffLimit: 0
+  {{- else }}
   backoffLimit: 2
+  {{- end }}
   template:
     metadata:
       labels:

@@ -1,13 +1,14 @@
-{{- if not .Values.existingSecret -}}
 {{- $name := include "holdfast.name" . -}}
+{{- if not (or .Values.existingSecret (lookup "v1" "Secret" .Release.Namespace $name)) -}}
 apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $name }}
   annotations:
-    # The volumes outlive the release too.
-    helm.sh/resource-policy: keep
+    # As a hook it outlives the release, like the volumes, and no rollback writes an old password back.
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-weight: "-1"
 data:
-  password: {{ include "holdfast.keptPassword" (list . $name "password") }}
-  cluster-secret: {{ include "holdfast.keptPassword" (list . $name "cluster-secret") }}
+  password: {{ randAlphaNum 40 | b64enc | quote }}
+  cluster-secret: {{ randAlphaNum 40 | b64enc | quote }}
 {{- end }}
