@@ -63,7 +63,9 @@ pub(crate) fn respond<Body>(
 }
 
 fn readiness(view: View, query: Option<&str>) -> Response {
-    let must_vote = query.is_some_and(|query| query.split('&').any(|word| word == "voter"));
+    // kubectl adds the equals sign.
+    let asks_for_voter = |word| matches!(word, "voter" | "voter=");
+    let must_vote = query.is_some_and(|query| query.split('&').any(asks_for_voter));
     let is_learner = view.report.is_some_and(|it| it.raft.role == Role::Learner);
     let lacks_vote = (must_vote && is_learner)
         .then(|| NotReady::new("learner", "the node has no vote until RAFT PROMOTE"));

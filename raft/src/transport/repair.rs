@@ -154,7 +154,7 @@ impl Applicant {
                 }
             }
         }
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 
     /// Returns the node's answer and its cluster. An empty node asks no cluster other than `own`.
