@@ -1,5 +1,6 @@
 """Lints and renders the Helm chart, without a cluster."""
 
+import os
 import re
 import subprocess
 from pathlib import Path
@@ -30,11 +31,15 @@ def check_chart(_packages: Path, scratch: Path) -> None:
     _check_options(scratch)
     _check_alerts(scratch)
     _check_hooks()
+    _check_broken_secrets(scratch)
     for mistake, complaint in (
         ("replicas=4", "replicas"),
         ("memory=2G", "memory"),
         ("backup.secrets=backup", "secrets"),
         ("options.cluster=x", "the chart sets this option"),
+        ("options.rename-command=x", "only in a configuration file"),
+        ("tls.clientCertificates=true", "needs tls.secret"),
+        ("image.repository=registry:5000/holdfast:0.5.0", "repository"),
         ("monitoring.alerts=true", "needs monitoring.podMonitor"),
     ):
         done = subprocess.run(["helm", "template", CHART, "--set", mistake], capture_output=True, text=True, check=False)
@@ -79,6 +84,28 @@ def _check_hooks() -> None:
         [volume] = (it for it in job["spec"]["template"]["spec"]["volumes"] if it["name"] == "tls")
         assert [it["key"] for it in volume["secret"]["items"]] == ["ca.crt"]
         assert "tls.key" not in str(job)
+
+
+def _check_broken_secrets(scratch: Path) -> None:
+    """A Secret that names no location keeps only an empty node from starting, and fails the jobs."""
+    secrets, data = scratch / "secrets", scratch / "data"
+    data.mkdir()
+
+    def succeeds(name: str) -> bool:
+        script = (CHART / "files" / name).read_text().replace("/run/secrets", str(secrets)).replace("exec holdfast", "exec echo")
+        variables = {"PATH": os.environ["PATH"], "HOLDFAST_DIR": str(data)}
+        return subprocess.run(["sh", "-c", script], env=variables, capture_output=True, check=False).returncode == 0
+
+    assert all(map(succeeds, ("node.sh", "trial.sh", "journal.sh")))
+    for folder in ("backup", "journal"):
+        (secrets / folder).mkdir(parents=True)
+        (secrets / folder / "other.env").write_text("BACKUP_TO=/backup\n")
+    assert not any(map(succeeds, ("node.sh", "trial.sh", "journal.sh")))
+    for text, is_valid in (("BACKUP_TO=/backup", True), ("BACKUP_TO = /backup", False), ('KEY=a"b\nBACKUP_TO=/backup', False)):
+        (secrets / "backup" / "backup.env").write_text(text)
+        assert succeeds("node.sh") == is_valid, text
+    (data / "identity").touch()
+    assert succeeds("node.sh")
 
 
 def _check_alerts(scratch: Path) -> None:

@@ -67,6 +67,7 @@ def check_learner(server: str) -> None:
         wait_for(lambda: first.call("RAFT", "ADD", 3, third.member_address), "the learner")
         await_answer(third, READY)
         await_answer(third, "learner: ", "/ready?voter")
+        await_answer(third, "learner: ", "/ready?timeout=5s&voter=")
         wait_for(lambda: first.call("RAFT", "PROMOTE", 3), "the promotion")
         await_answer(third, READY, "/ready?voter")
 

@@ -154,6 +154,10 @@ spec:
               # The subshell keeps a mistake in them from stopping the node.
               [ ! -e $settings ] || eval "$$(set -a; eval "$$(tr -d '\r' <$settings)" >&2; export -p)"
               export HOLDFAST_BACKUP_LOCATION="${HOLDFAST_BACKUP_LOCATION:-$BACKUP_TO}"
+              if [ -z "$HOLDFAST_BACKUP_LOCATION" ] && [ ! -e "$HOLDFAST_DIR/identity" ] && [ -n "$$(ls ${settings%/*} 2>/dev/null)" ]; then
+                echo "this volume is empty, and may need a restore, but the backup's Secret has no valid backup.env with BACKUP_TO" >&2
+                exit 1
+              fi
               metrics=/run/secrets/metrics/password
               [ ! -e $metrics ] || set -- --user prometheus reset on "#$$(sha256sum <$metrics | cut -c -64)" +info
               # A recovery flag must reach one pod only, so it comes from that pod's key in an optional ConfigMap.
@@ -259,7 +263,7 @@ spec:
                 - |
                   set -aef
                   settings=/run/secrets/journal/journal.env key=/run/secrets/journal/journal.key
-                  [ -e $settings ] || exec echo "nothing is archived until the journal's Secret has the key journal.env"
+                  [ -n "$$(ls ${settings%/*} 2>/dev/null)" ] || exec echo "nothing is archived until the journal's Secret has the key journal.env"
                   [ ! -e $key ] || HOLDFAST_BACKUP_KEY_FILE=$key
                   REDISCLI_AUTH=$$(tr -d '\r' </run/secrets/holdfast/password)
                   eval "$$(tr -d '\r' <$settings)"
@@ -325,7 +329,7 @@ spec:
                 - |
                   set -ae
                   settings=/run/secrets/backup/backup.env key=/run/secrets/backup/backup.key
-                  [ -e $settings ] || exec echo "there is no backup until its Secret has the key backup.env"
+                  [ -n "$$(ls ${settings%/*} 2>/dev/null)" ] || exec echo "there is no backup until its Secret has the key backup.env"
                   [ ! -e $key ] || HOLDFAST_BACKUP_KEY_FILE=$key
                   eval "$$(tr -d '\r' <$settings)"
                   exec holdfast-doctor trial "${BACKUP_TO:?}" $TRIAL_FLAGS

@@ -1,6 +1,6 @@
 set -ae
 settings=/run/secrets/backup/backup.env key=/run/secrets/backup/backup.key
-[ -e $settings ] || exec echo "there is no backup until its Secret has the key backup.env"
+[ -n "$(ls ${settings%/*} 2>/dev/null)" ] || exec echo "there is no backup until its Secret has the key backup.env"
 [ ! -e $key ] || HOLDFAST_BACKUP_KEY_FILE=$key
 eval "$(tr -d '\r' <$settings)"
 exec holdfast-doctor trial "${BACKUP_TO:?}" $TRIAL_FLAGS

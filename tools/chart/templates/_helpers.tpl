@@ -128,12 +128,17 @@ securityContext:
     "tls-ca-cert-file" "/run/secrets/tls/ca.crt"
     "tls-auth-clients" (ternary "yes" "no" .Values.tls.clientCertificates)) -}}
   {{- $_ := set $options "tls-auto-reload-interval" "5" -}}
+{{- else if .Values.tls.clientCertificates -}}
+  {{- fail "tls.clientCertificates needs tls.secret" -}}
 {{- end -}}
 {{- $reserved := list "bind" "dir" "port" "tls-port" "http-port" "http-tls" "node-id" "requirepass" "cluster-secret" -}}
 {{- range $option, $value := .Values.options -}}
   {{- $short := trimPrefix "holdfast-" $option -}}
   {{- if or (hasKey $fixed $short) (has $short $reserved) -}}
     {{- fail (printf "options.%s: the chart sets this option" $option) -}}
+  {{- end -}}
+  {{- if has $option (list "user" "rename-command" "include" "loadmodule") -}}
+    {{- fail (printf "options.%s: this works only in a configuration file, and the chart uses none; ACL SETUSER makes and limits users" $option) -}}
   {{- end -}}
   {{- /* YAML reads an unquoted `yes` as true, and Helm would print a large number with an exponent. */ -}}
   {{- if kindIs "bool" $value -}}
