@@ -220,6 +220,7 @@ fn converted_line_ends_are_restored_exactly() {
     for converted in [
         replaced(&log, b"\r\n", b"\n"),
         replaced(&log, b"\n", b"\r\n"),
+        replaced(&replaced(&log, b"\r\n", b"\n"), b"\n", b"\r\n"),
     ] {
         let with_preamble = [&base[..], &converted].concat();
         for (folder, output, want) in [
@@ -237,6 +238,19 @@ fn converted_line_ends_are_restored_exactly() {
             assert!(said.contains(" 0 suspect, 0 lost"), "{said}");
             assert!(fs::read(folder.path().join(output)).expect("an output") == *want);
         }
+    }
+}
+
+#[test]
+fn a_value_that_grew_on_its_way_through_git_is_restored() {
+    for value in ["a\nb", "\n", "a\n", "\n\n", "one\ntwo\nthree\n"] {
+        let log = commands(&["SELECT 0", &format!("SET a {value}"), "SET b x\r\ny"]);
+        let cloned = replaced(&replaced(&log, b"\r\n", b"\n"), b"\n", b"\r\n");
+        let folder = folder_of(&[("a.aof", &cloned)]);
+        let (_, said) = run(folder.path(), "repair a.aof --output out --past-damage");
+        assert!(said.contains("line ends in values"), "{value:?}: {said}");
+        let written = fs::read(folder.path().join("out")).expect("an output");
+        assert!(written == log, "{value:?}: {said}");
     }
 }
 
@@ -369,6 +383,19 @@ fn a_filler_at_the_start_is_no_copy_that_began_again() {
         let (_, said) = run(folder.path(), "check a.aof");
         assert!(said.contains(&format!("byte 0..{end} ")), "{said}");
         assert!(!said.contains("began again"), "{said}");
+    }
+}
+
+#[test]
+fn a_few_zeros_at_the_start_are_no_copy_that_began_again() {
+    for zeros in [9, 40, 64, 100] {
+        let log = overwritten(&payments(0), 0, &vec![0; zeros]);
+        let folder = directory(&wallets("REDIS0010", b"", 0), &log);
+        for line in ["check .", "check a.2.incr.aof", "repair . --past-damage"] {
+            let (status, said) = run(folder.path(), line);
+            assert!(status == 1 && said.contains("byte 0.."), "{said}");
+            assert!(!said.contains("began again"), "{said}");
+        }
     }
 }
 

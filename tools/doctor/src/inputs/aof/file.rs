@@ -8,6 +8,7 @@ use super::command_names;
 use super::gaps::{self, Likeness};
 use super::item::Item;
 use super::layout::{Layout, Part};
+use super::line_ends::{LineEnds, VALUES_GROWN, have_values_grown};
 use super::mend::{ImageDamage, mend};
 use super::plan::{Dropped, Plan, Reason, UnknownCommands, cut_fault};
 use super::scan::{Piece, Scan};
@@ -174,6 +175,16 @@ impl Reader<'_> {
             return read(restored, Some(conversion.found()));
         }
         let file = self.plan(part, bytes, sections, earlier, doubt.clone())?;
+        let damaged = file.plan.dropped.iter().map(|it| it.range.clone());
+        if have_values_grown(&file.bytes, file.at, damaged) {
+            let (image, rest) = file.bytes.split_at(file.at);
+            let with_lf = temporary(|out| LineEnds::CrAdded.undo(rest, out))?;
+            let restored = temporary(|out| {
+                out.write_all(image)?;
+                LineEnds::CrDropped.undo(&with_lf, out)
+            })?;
+            return read(restored, Some(VALUES_GROWN));
+        }
         // Commands may repeat, so the copies must meet in damage.
         let is_seam = |at: usize| {
             let mut dropped = file.plan.dropped.iter();

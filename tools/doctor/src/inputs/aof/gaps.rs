@@ -44,7 +44,7 @@ impl Habits {
         let (mut habits, mut is_affected) = (Self::default(), false);
         for (number, file) in files.iter().enumerate() {
             rdb::for_each_name(file.image(), &mut |name| {
-                habits.note(name.database, &name.key)
+                habits.note(name.database, &name.key);
             });
             let mut is_placed = true;
             file.for_each_kept(&mut |kept| {

@@ -4,6 +4,7 @@
 //! that had both kinds cannot be restored, and its command is left damaged.
 
 use std::io::{self, Write};
+use std::ops::Range;
 
 use holdfast_formats::parse_i64;
 use memchr::{memchr, memchr_iter, memmem};
@@ -12,6 +13,13 @@ use super::item::item_at;
 
 /// The longest line with a count, a length or a timestamp.
 const LINE_BYTES_MAX: usize = 32;
+
+/// How many damaged arguments are tested for line ends that grew.
+const TESTED_WORDS_MAX: usize = 16;
+
+/// The finding for a file in which `have_values_grown`.
+pub(super) const VALUES_GROWN: &str =
+    "line ends in values that were converted from LF to CR LF, as by Git with autocrlf";
 
 /// How line ends were converted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +76,42 @@ impl LineEnds {
             Self::CrAdded => replace(bytes, b"\r\n", b"\n", out),
         }
     }
+}
+
+/// Whether each CR LF of the commands from `at` on became LF, and then each LF became CR LF. That
+/// leaves no LF alone, and damages only arguments that held one: each is too long by its line ends.
+pub(super) fn have_values_grown(
+    bytes: &[u8],
+    at: usize,
+    damaged: impl Iterator<Item = Range<usize>>,
+) -> bool {
+    let marks = damaged.flat_map(|range| {
+        // An argument that ends in a line end may seem whole, and leave that over.
+        let start = match bytes[range.start..].starts_with(b"\r\n") {
+            true => memmem::rfind(&bytes[..range.start], b"\r\n$").unwrap_or(range.start),
+            false => range.start,
+        };
+        memchr_iter(b'$', &bytes[start..range.end]).map(move |mark| start + mark)
+    });
+    let words = marks.filter_map(|mark| number_line(&bytes[mark..], b"$", b"\r\n"));
+    let is_intact = |stated_bytes: usize, text: &[u8]| {
+        let rest = text.get(stated_bytes..);
+        rest.is_some_and(|rest| rest.starts_with(b"\r\n") && !rest.starts_with(b"\r\n\r\n"))
+    };
+    let has_grown = |(stated_bytes, text): (usize, &[u8])| {
+        let mut ends = memmem::find_iter(text, b"\r\n").enumerate();
+        let last = ends.find(|(added, end)| end - added >= stated_bytes);
+        last.is_some_and(|(added, end)| {
+            end - added == stated_bytes
+                && matches!(text.get(end + 2), None | Some(b'$' | b'*' | b'#'))
+        })
+    };
+    let commands = &bytes[at..];
+    let mut tested = words
+        .filter(|(stated_bytes, text)| !is_intact(*stated_bytes, text))
+        .take(TESTED_WORDS_MAX);
+    tested.any(has_grown)
+        && memchr_iter(b'\n', commands).all(|end| commands[..end].ends_with(b"\r"))
 }
 
 fn restore_commands(mut rest: &[u8], out: &mut impl Write) -> io::Result<()> {
