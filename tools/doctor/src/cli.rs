@@ -22,11 +22,14 @@ mod server_folder;
 mod staging;
 mod trial;
 
+use std::path::PathBuf;
+
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches, Parser, Subcommand};
 
 use crate::base::error::DoctorError;
 pub use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
+use crate::base::stdio::{note, print};
 
 /// Check, inspect, convert and repair RDB, AOF and Holdfast files offline.
 ///
@@ -122,7 +125,9 @@ fn arguments_of<T: FromArgMatches>(matches: &ArgMatches) -> Result<T, DoctorErro
 /// If it could not do its work at all.
 pub fn run(cli: &Cli) -> Result<Outcome, DoctorError> {
     let interrupt = Interrupt::install()?;
-    match &cli.command {
+    let inputs = data_sets_of(&cli.command).into_iter();
+    let last_words: String = inputs.filter_map(|it| next_step::with_whole(it)).collect();
+    let outcome = match &cli.command {
         Command::Check(arguments) => check::run(arguments, &interrupt),
         Command::Inspect(arguments) => inspect::run(arguments, &interrupt),
         Command::Convert(arguments) => convert::run(arguments, &interrupt),
@@ -136,6 +141,34 @@ pub fn run(cli: &Cli) -> Result<Outcome, DoctorError> {
         Command::Repair(arguments) => repair::run(arguments, &interrupt),
         Command::Restore(arguments) => restore::run(arguments, &interrupt),
         Command::Backup(arguments) => backup::run(arguments, &interrupt),
+    }?;
+    match &cli.command {
+        _ if last_words.is_empty() => {}
+        Command::Check(check::CheckArguments { json: false, .. }) | Command::Repair(_) => {
+            print(&last_words)?;
+        }
+        // Standard output may hold data.
+        _ => note(last_words.trim_end()),
+    }
+    Ok(outcome)
+}
+
+/// The inputs that may be one file of an append-only directory.
+fn data_sets_of(command: &Command) -> Vec<&PathBuf> {
+    match command {
+        Command::Check(arguments) => vec![&arguments.input],
+        Command::Inspect(arguments) => vec![&arguments.input],
+        Command::Convert(arguments) => vec![&arguments.input],
+        Command::Split(arguments) => vec![&arguments.input],
+        Command::Merge(arguments) => arguments.inputs.iter().collect(),
+        Command::Diff(arguments) => vec![&arguments.first, &arguments.second],
+        Command::Memory(arguments) => vec![&arguments.input],
+        Command::Repair(arguments) => vec![&arguments.input],
+        Command::History(_)
+        | Command::Man(_)
+        | Command::Completions(_)
+        | Command::Restore(_)
+        | Command::Backup(_) => Vec::new(),
     }
 }
 

@@ -4,6 +4,7 @@ use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use holdfast_files::OnlyPart;
 
 use super::next_step;
 use super::server_folder::Server;
@@ -74,7 +75,9 @@ pub(crate) fn run(
         return convert(&arguments.output);
     };
     let outcome = server.write_folder(&arguments.output, interrupt, convert)?;
-    print(&next_step::start(server, &arguments.output))?;
+    if OnlyPart::of(&arguments.input).is_none() {
+        print(&next_step::start(server, &arguments.output))?;
+    }
     Ok(outcome)
 }
 

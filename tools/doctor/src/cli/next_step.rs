@@ -2,16 +2,17 @@
 //!
 //! Each is on its own line, after `run: ` unless it is optional. None of them deletes or overwrites anything.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::ValueEnum as _;
+use holdfast_files::OnlyPart;
 use holdfast_formats::parse_i64;
 
 use super::server_folder::Server;
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::os_memory::FileBytes;
-use crate::base::report::{KeyCounts, Report, Severity};
+use crate::base::report::{KeyCounts, Report, Severity, shown_path};
 use crate::base::shell::quoted;
 use crate::base::target::{Action, Verdict};
 use crate::encode::format::Form;
@@ -41,8 +42,8 @@ pub(super) fn start(server: Server, folder: &Path) -> String {
 
 /// The optional command that gets a server running on an intact RDB file or append-only file.
 pub(super) fn after_intact(input: &Input, report: &Report) -> Result<String, DoctorError> {
-    if let Some(text) = with_whole(input) {
-        return Ok(text);
+    if input.part.is_some() {
+        return Ok(String::new());
     }
     let mut image = input.path.clone();
     if input.kind.is_append_only() {
@@ -71,7 +72,7 @@ pub(super) fn after_intact(input: &Input, report: &Report) -> Result<String, Doc
             "with --shift-ttls {age}s, `convert` gives each key the TTL that it had when it was saved\n"
         );
     }
-    let (server, output) = (server.get_name(), quoted(&input.shown, ".server"));
+    let (server, output) = (server.get_name(), quoted(&named(&input.shown), ".server"));
     Ok(format!(
         "{text}to write a directory that the server can start from, with or without appendonly:\n  \
          holdfast-doctor convert {path} --for {server} --output {output}\n"
@@ -79,11 +80,27 @@ pub(super) fn after_intact(input: &Input, report: &Report) -> Result<String, Doc
 }
 
 /// The command that checks the whole data set, if the input is only one of its files.
-fn with_whole(input: &Input) -> Option<String> {
-    let whole = quoted(input.part.as_ref()?.folder.as_deref()?, "");
-    Some(format!(
-        "to check all of the data:\n{RUN}holdfast-doctor check {whole}\n"
-    ))
+pub(super) fn with_whole(input: &Path) -> Option<String> {
+    let (part, file) = (OnlyPart::of(input)?, shown_path(input));
+    Some(match part.folder {
+        Some(folder) => format!(
+            "{file} is only a part of the data, so do not start a server from it or its output. \
+             For the whole directory:\n{RUN}holdfast-doctor check {}\n",
+            quoted(&folder, "")
+        ),
+        None => format!(
+            "by its name, {file} is only a part of the data. If it had a base file, keys are missing and \
+             values may be wrong. For the whole directory that it came from:\n  holdfast-doctor check DIRECTORY\n"
+        ),
+    })
+}
+
+/// The same place by a path that ends in its name, which can take a suffix and can be moved.
+fn named(place: &Path) -> PathBuf {
+    match place.file_name() {
+        Some(_) => place.components().collect(),
+        None => place.canonicalize().unwrap_or_else(|_| place.to_owned()),
+    }
 }
 
 /// The commands that separate two concatenated RDB files, if the report names such.
@@ -111,8 +128,8 @@ pub(super) fn after_check(input: &Input, report: &Report) -> Result<String, Doct
     if report.has(Severity::Unsupported) {
         return Ok("the input also has parts that this version of the doctor does not understand; keep it as it is\n".to_owned());
     }
-    if let Some(text) = with_whole(input) {
-        return Ok(text);
+    if input.part.as_ref().is_some_and(|it| it.folder.is_some()) {
+        return Ok(String::new());
     }
     if kind == InputKind::Empty {
         return Ok("nothing can be recovered from it; restore a backup\n".to_owned());
@@ -132,7 +149,7 @@ pub(super) fn after_check(input: &Input, report: &Report) -> Result<String, Doct
     if is_of_kind && !is_aof && report.keys.good == 0 && report.keys.suspect > 0 {
         return Ok(with_suspects(path, None, None));
     }
-    let (input, output) = (quoted(&place, ""), quoted(&place, ending));
+    let (input, output) = (quoted(&place, ""), quoted(&named(&place), ending));
     let mut text = String::from("to write the recoverable data to a new path:\n");
     if is_aof {
         text += "(without --past-damage, everything after the first damage is omitted; with --suspects PATH,\nkeys whose values may be wrong are written there instead)\n";
@@ -205,8 +222,9 @@ fn data_and_zeros(place: &Path) -> Result<(u64, u64), DoctorError> {
 
 /// The commands that put a repaired file or folder in its place, with the server stopped.
 pub(super) fn put_in_place(place: &Path, output: &Path) -> String {
-    let input = quoted(place, "");
-    let kept = quoted(place, ".damaged");
+    let place = named(place);
+    let input = quoted(&place, "");
+    let kept = quoted(&place, ".damaged");
     let output = quoted(output, "");
     format!(
         "to put it in place, stop the server first:\n{RUN}mv -n {input} {kept}\n{RUN}mv -n {output} {input}\n"

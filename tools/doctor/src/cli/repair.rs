@@ -4,6 +4,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use holdfast_files::OnlyPart;
 
 use super::next_step;
 use super::server_folder::Server;
@@ -100,6 +101,7 @@ fn repair_for(
     arguments: &RepairArguments,
     interrupt: &Interrupt,
 ) -> Result<(Outcome, String), DoctorError> {
+    let part = OnlyPart::of(&arguments.input);
     let (outcome, _) = server.write_folder(output, interrupt, |dump| {
         let (output, to) = (Some(dump.to_path_buf()), Some(server.form()));
         repair(
@@ -112,10 +114,15 @@ fn repair_for(
         )
     })?;
     let next = match output.exists() {
+        true if part.is_some() => String::new(),
         true => next_step::start(server, output),
         false => "no key is good, so no directory was written; --keep-suspects includes the suspect ones\n".to_owned(),
     };
-    Ok((outcome, next))
+    let lacks_writes = part.is_some_and(|part| part.folder.is_some());
+    match outcome {
+        Outcome::Good if lacks_writes => Ok((Outcome::Damaged, next)),
+        _ => Ok((outcome, next)),
+    }
 }
 
 /// Repairs any input and prints the report. Also returns the suggested next step.
@@ -129,7 +136,7 @@ fn repair(
         input.refuse_damage()?;
     }
     refuse_options(arguments, path, kind)?;
-    // A repaired part can take its old place, but is no data set for another server.
+    // A part can be repaired, but is no data set for another server.
     if arguments.to.is_some() {
         input.refuse_part()?;
     }
@@ -179,9 +186,10 @@ fn repair(
     Ok((outcome, next))
 }
 
-/// Whether the output can take the place of the input. One in another format is for another server.
+/// Whether the output can take the place of the input. One in another format is for another server,
+/// and a part is repaired with its directory.
 fn is_replaced(input: &Input, arguments: &RepairArguments) -> bool {
-    arguments.to.is_none() && !input.is_copy()
+    arguments.to.is_none() && !input.is_copy() && input.part.is_none()
 }
 
 /// Outputs that exist, or are the same file, are refused before any work is done.
@@ -265,7 +273,7 @@ fn repair_rdb(
     if let Some(path) = &arguments.report {
         write_report(path, &report)?;
     }
-    print(&text_of(&report))?;
+    print(&text_of(&report, input))?;
     let KeyCounts { good, suspect, .. } = report.report.keys;
     let output = arguments.output.as_deref();
     if good > 0 && suspect > 0 && output.is_some() && !arguments.keep_suspects {
@@ -356,7 +364,7 @@ fn repair_log(
     Ok((restored.outcome(), next.unwrap_or_default()))
 }
 
-fn text_of(report: &RepairReport) -> String {
+fn text_of(report: &RepairReport, input: &Input) -> String {
     let mut findings = report.report.findings.iter();
     let is_restarted = findings.any(|it| it.found.starts_with(rdb::RESTARTED_COPY));
     let method = match report.method {
@@ -365,6 +373,7 @@ fn text_of(report: &RepairReport) -> String {
             "only the data up to the first checksum is recovered; the rest of the file is omitted"
         }
         Method::Copied => "the decoded data is intact",
+        Method::Undone if input.part.is_some() => "this one file is restored",
         Method::Undone if is_restarted => "the whole copy is recovered, and nothing is lost",
         Method::Undone => {
             "the checksum located the changed bytes: they are corrected, and nothing is lost"

@@ -13,6 +13,7 @@ mod truth;
 #[path = "../world/mod.rs"]
 mod world;
 
+mod advice;
 mod aof_samples;
 mod backup;
 mod blocks;
