@@ -12,7 +12,7 @@ use holdfast_engine::level::FormatLevel;
 use holdfast_raft::{FormatLevels, InitialImport, PeerOptions};
 
 use super::start_flags::{self, GivenFlags};
-use super::{ServerError, backup_guard, data_source, rejoin};
+use super::{ServerError, backup_guard, data_source, force_guard, rejoin};
 use crate::raft_group::peer_options::{self, Transport};
 use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::identity::{self, Identity, IdentityError};
@@ -69,6 +69,7 @@ impl Claim {
             identity::refuse_foreign_data(&config.dir)?;
         }
         start_flags::ignore_force_without_data(config)?;
+        force_guard::check(config)?;
         let expectation = backup_guard::check(config)?;
         // A new member gets its level from its cluster.
         let level = if config.cluster.is_empty() {

@@ -6,6 +6,7 @@
 //! | `validation`, `check_config` | check the options together, for a start and for `--check-config` |
 //! | `directory`, `rejoin`, `permissions` | claim and prepare the data directory |
 //! | `start_flags` | ignores a flag that is left over from the previous start |
+//! | `force_guard` | refuses `--force-new-cluster` while the cluster has a quorum |
 //! | `data_source`, `backup_guard` | check `--import` and `replicaof`; look for a backup of a new directory |
 //! | `recovery` | falls back to older data if a snapshot or the log is damaged |
 //! | `self_repair` | asks the cluster to replace a member that cannot start |
@@ -28,6 +29,7 @@ mod data_source;
 mod directory;
 mod errors;
 mod file_system;
+mod force_guard;
 mod listeners;
 pub mod mistakes;
 mod permissions;

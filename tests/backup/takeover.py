@@ -233,7 +233,7 @@ def a_node_that_has_lost_writes_takes_its_own_backup_over(scene: Scene) -> None:
     expect_in("only behind", scene.run("backup", "older", "--to", scene.url, "--take-over", status=4))
     older = database(scene, "older", 120)
     expect_in("--take-over", scene.run("backup", older.name, "--to", scene.url, status=4))
-    for reply in "now belongs", "already belongs":
+    for reply in "lacks the end of the earlier backup", "already belongs":
         expect_in(reply, scene.run("backup", older.name, "--to", scene.url, "--take-over"))
         scene.backup(older)
     scene.expect_backup_equals(older)

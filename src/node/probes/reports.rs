@@ -111,9 +111,14 @@ impl Reports {
             return;
         }
         let members: BTreeSet<_> = voters.iter().chain(learners).collect();
+        let configured: BTreeSet<_> = view.core.config.cluster.iter().collect();
+        // A node that catches up sees a removal before the record of its repair.
+        let is_catching_up = view.core.config.repairs_itself && !self.was_ready;
+        let mut absent = configured.difference(&members);
+        let has_lost_node = !is_catching_up && absent.any(|id| !repair::is_open(view.core, **id));
         let advice = if !members.contains(&view.status.id) {
             "; this node is not a member"
-        } else if members != view.core.config.cluster.iter().collect() {
+        } else if has_lost_node || !members.is_subset(&configured) {
             "; update this node's `cluster` option before its next start"
         } else {
             ""

@@ -3,7 +3,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use holdfast_engine::repairs::{Role, Stage};
 use holdfast_raft::{Applicant, Condition, ImportExpectation, RaftError, Verdict};
@@ -13,7 +13,7 @@ use tracing::{error, info, warn};
 use super::RESTART_CODE;
 use crate::node::core::{Core, Shared};
 use crate::node::files;
-use crate::platform::thread;
+use crate::platform::{clock, thread};
 use crate::raft_group::peer_options::is_applicant;
 use crate::raft_group::replication::{Phase, ReplicationError};
 use crate::storage::marker::Marker;
@@ -63,6 +63,7 @@ pub(crate) async fn run(shared: Shared, applicant: Applicant) {
     let dir = shared.borrow().config.dir.clone();
     let (mut answers, mut has_marker, mut may_have_old_files) = (Answers::default(), false, true);
     let cluster_id = || shared.borrow().group.replication().owner().cluster_id;
+    let mut answered_at = clock::now();
     loop {
         tokio::time::sleep(ASK_INTERVAL).await;
         if may_have_old_files && is_repaired(&shared.borrow()) {
@@ -83,6 +84,15 @@ pub(crate) async fn run(shared: Shared, applicant: Applicant) {
         }
         if verdict == Verdict::Taken {
             return;
+        }
+        if verdict != Verdict::Unanswered {
+            answered_at = clock::now();
+        } else if has_marker && is_empty && must_forget(&shared.borrow(), answered_at) {
+            warn!(
+                "no node with this cluster's data answers any more; this node starts again, and waits for \
+                 such a node or for a restore"
+            );
+            return restart_after(&shared, |dir| Marker::REPLACEMENT.set(dir)).await;
         }
     }
 }
@@ -107,6 +117,15 @@ async fn restart_after(shared: &Shared, prepare: fn(&Path) -> io::Result<()>) {
     };
     let process = &mut shared.borrow_mut().process;
     process.request_shutdown(code, "self-repair");
+}
+
+/// Whether an empty node should start again because the cluster that it had found is gone. A process
+/// that a cluster has known by another directory helps to form no new one, not even for a restore.
+/// A leftover `--import` must not get its turn that way.
+fn must_forget(core: &Core, answered_at: Instant) -> bool {
+    core.config.backup_location.is_some()
+        && core.config.once.import.is_none()
+        && clock::elapsed(answered_at) > core.group.raft().scale_timeout(SILENCE_MAX)
 }
 
 fn must_ask(core: &Core) -> bool {

@@ -4,7 +4,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
-use crate::harness::{Host, cluster, eventually, files_with, flip, free_ports, position_in};
+use crate::harness::{
+    Host, cluster, eventually, files_with, flip, free_ports, hand_over, names_in, position_in,
+};
 
 /// Three nodes that all have the key `balance`, the leader first.
 fn repairing_cluster(options: &[&str]) -> [Host; 3] {
@@ -124,6 +126,7 @@ fn an_empty_node_returns_at_a_new_address_and_its_old_disk_meets_the_rate_limit(
     let raise = "CONFIG SET holdfast-self-repairs-per-day 2";
     eventually(raise, || one.client().ask(raise) == "OK");
     await_repair(&lost, old.as_deref(), "two-hundred");
+    assert!(!lost.log().contains("update this node's `cluster` option"));
     await_field(&lost, "raft_voters:1,2,3");
     await_field(&two, "self_repair_halted:");
 }
@@ -241,4 +244,58 @@ fn after_a_forced_start_a_learner_stays_one_and_a_removed_node_stays_out() {
     learner.put("data/outdated", "");
     repair(&mut learner, &[], "one-hundred");
     await_field(&survivor, &voters);
+}
+
+#[test]
+fn a_forced_start_is_refused_while_the_others_have_a_quorum() {
+    let [mut forced, two, mut three] = repairing_cluster(&[]);
+    forced.kill();
+    let state = |host: &Host| {
+        let identity = fs::read(host.path("data/identity")).expect("an identity");
+        (identity, names_in(&host.path("data")))
+    };
+    let before = state(&forced);
+    // The long timeout makes it wait for the answer of a stalled node.
+    let patient = ["--holdfast-election-timeout-ms", "12000"];
+    let refusal = forced.refusal(&[&patient[..], &["--force-new-cluster"]].concat());
+    assert!(refusal.contains("has a quorum without it"), "{refusal}");
+    assert_eq!(state(&forced), before);
+    forced.spawn(&[]);
+    write(&two, "SET balance two-hundred");
+
+    // One running node is no quorum, even if it has led.
+    hand_over(&two);
+    three.kill();
+    forced.spawn(&["--force-new-cluster"]);
+    await_field(&forced, &format!("raft_voters:{}", id_of(&forced)));
+    await_value(&forced, "two-hundred");
+}
+
+#[test]
+fn nodes_that_lose_their_disks_in_stages_wait_for_a_restore() {
+    let mut hosts = repairing_cluster(&["--holdfast-backup-location", "backup"]);
+    // The leader goes last, because it keeps calling the others by their old directories.
+    let [last, early @ ..] = &mut hosts;
+    early.iter_mut().for_each(wipe);
+    for host in early {
+        host.spawn(&[]);
+        host.await_log("the cluster knows this node by another data directory");
+        eventually("it has found its cluster", || {
+            host.path("data/replacement").exists()
+        });
+    }
+    wipe(last);
+    last.spawn(&[]);
+    // No backup exists, so only what the first two remember prevents an empty database.
+    eventually("a new cluster has formed", || {
+        let waits = |host: &Host| host.log().contains("serves nothing until its import");
+        hosts.iter().any(waits)
+    });
+    for host in &hosts {
+        eventually("it waits for a restore", || {
+            let reply = host.client().ask("SET balance none");
+            assert_ne!(reply, "OK");
+            reply.contains("waits for a restore")
+        });
+    }
 }

@@ -67,6 +67,11 @@ pub(crate) trait Timeline {
         self.log_id()
     }
 
+    /// The id of the cluster that `--force-new-cluster` has left.
+    fn former_data_set_id(&self) -> Option<String> {
+        None
+    }
+
     /// The bases that exist now, oldest first. Two files may have the same index.
     fn bases(&self) -> Result<Vec<Base>, DoctorError>;
 

@@ -267,6 +267,10 @@ impl Timeline for Origin {
         id.unwrap_or_else(|| hex(&self.log_id))
     }
 
+    fn former_data_set_id(&self) -> Option<String> {
+        field_in(self.identity.as_ref()?, "former-cluster-id").map(str::to_owned)
+    }
+
     fn bases(&self) -> Result<Vec<Base>, DoctorError> {
         let mut bases = Vec::new();
         for (location, position) in self.snapshots()? {

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use super::agreement::Agreement;
 use super::destination::Destination;
 use super::{BackupOptions, IDLE_ROUNDS_MAX, agreement};
-use crate::base::clock::now_ms;
+use crate::base::clock::{now_ms, utc_text};
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
@@ -87,6 +87,8 @@ pub(crate) fn take_over(
         manifest::allow_successors(&*top)?;
         close(&*store, &own_id)?;
     }
+    let earlier = shown_path(&generations::path_of(&options.to, number));
+    let lacked_until_ms = lacked_until_ms(&*store, &root, &*source, interrupt)?;
     let next = number.saturating_add(1);
     let new = generations::open(&top, next, &options.access)?;
     let text = Root::successor_text(&root, &own_id, now_ms(), tip);
@@ -96,10 +98,38 @@ pub(crate) fn take_over(
             if manifest::log_id(&*new)?.is_some_and(|it| it == own_id) => {}
         created => drop(created?),
     }
+    if let Some(end) = lacked_until_ms.map(utc_text) {
+        note(&format!(
+            "WARNING: this node lacks the end of the earlier backup, which has writes until {end}. \
+             To get them, run `holdfast-doctor restore {earlier} --output FILE`; to go back to that state, \
+             restore the cluster with that time (docs/runbooks/lost-cluster.md)"
+        ));
+    }
     Ok(format!(
-        "{shown} now belongs to this database; the earlier backup stays at {} until it expires\n",
-        shown_path(&generations::path_of(&options.to, number))
+        "{shown} now belongs to this database; the earlier backup stays at {earlier} until it expires\n"
     ))
+}
+
+/// The time of a generation's last write, if the source continues its log but lacks its last entry.
+/// A restored database has a log of its own, and a trimmed log cannot be compared.
+fn lacked_until_ms(
+    store: &dyn Store,
+    root: &Root,
+    source: &dyn Timeline,
+    interrupt: &Interrupt,
+) -> Result<Option<i64>, BackupError> {
+    let ids = [source.data_set_id(), source.log_id()].into_iter();
+    let mut ids = ids.chain(source.former_data_set_id());
+    let tip = Manifest::read(store)?.0.and_then(|it| it.tip);
+    let Some(tip) = tip.filter(|_| ids.any(|id| id == root.log_id)) else {
+        return Ok(None);
+    };
+    let is_lacking = match source.entries(tip.index)?.next(interrupt)? {
+        Next::Entry(entry) => !Tip::of(&entry).agrees_with(tip),
+        Next::End => source.bases()?.iter().all(|base| base.index < tip.index),
+        Next::Gap { .. } | Next::Damaged(_) => false,
+    };
+    Ok(Span::of(store)?.filter(|_| is_lacking).map(|it| it.last_ms))
 }
 
 fn entry_at(

@@ -38,7 +38,9 @@ fn assert_has(text: &str, part: &str) {
 #[test]
 fn the_old_log_with_the_same_id_gets_neither_the_new_generation_nor_the_location() {
     let (scene, new) = Scene::diverged();
-    assert_has(&scene.upload("new", TAKE_OVER, 0), "now belongs");
+    let said = scene.upload("new", TAKE_OVER, 0);
+    assert_has(&said, "now belongs");
+    assert_has(&said, "lacks the end of the earlier backup");
     for _ in ["before the first upload", "after it"] {
         for options in [&[], TAKE_OVER] {
             assert_has(&scene.upload("old", options, 4), "has taken this backup");
