@@ -201,6 +201,7 @@ def _grow(cluster: Deployment) -> None:
 def _fail_to_shrink(cluster: Deployment) -> None:
     """The hook gives up on a hanging node. Then Kubernetes refuses the StatefulSet after the members have left."""
     seen = _hook_logs(cluster)
+    deployed = json.loads(run("helm", "status", cluster.release, "--namespace", NAMESPACE, "--output=json"))["version"]
     with _hanging(cluster.pods()[1]):
         cluster.fail_to_upgrade("--set=replicas=3")
         _await_hook(cluster, "no progress", seen)
@@ -209,7 +210,7 @@ def _fail_to_shrink(cluster: Deployment) -> None:
     cluster.await_ready(5)
     assert "Forbidden" in cluster.fail_to_upgrade("--set=replicas=3,storage.size=10Gi")
     assert cluster.voters() == [1, 2, 3]
-    run(*cluster.helm("rollback"))
+    run(*cluster.helm("rollback", str(deployed)))
     assert cluster.voters() == [1, 2, 3, 4, 5]
 
 

@@ -1,6 +1,8 @@
 # With the backup's settings, the node can restore the backup, and empty volumes wait for that.
-settings=/run/secrets/backup/backup.env
-export AWS_SHARED_CREDENTIALS_FILE=$settings HOLDFAST_BACKUP_KEY_FILE=/run/secrets/backup/backup.key
+settings=/run/secrets/backup/backup.env key=/run/secrets/backup/backup.key
+export AWS_SHARED_CREDENTIALS_FILE=$settings
+# A restore fails if the key that is named is missing.
+[ ! -e $key ] || export HOLDFAST_BACKUP_KEY_FILE=$key
 # The subshell keeps a mistake in them from stopping the node.
 [ ! -e $settings ] || eval "$(set -a; eval "$(tr -d '\r' <$settings)" >&2; export -p)"
 export HOLDFAST_BACKUP_LOCATION="${HOLDFAST_BACKUP_LOCATION:-$BACKUP_TO}"
