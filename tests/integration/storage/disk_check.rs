@@ -79,8 +79,11 @@ fn await_gapless_from(client: &mut Client, index: usize) {
     await_text(client, &format!("history_gapless_from_index:{index}\r"));
 }
 
+/// Changes several bytes, because a compressed file with one changed byte often still has the same contents.
 fn flip_middle(path: &Path) {
-    flip(path, |bytes| bytes.len() / 2);
+    for offset in 0..16 {
+        flip(path, |bytes| bytes.len() / 2 + offset);
+    }
 }
 
 fn newest_snapshot(host: &Host) -> PathBuf {
