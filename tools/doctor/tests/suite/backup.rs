@@ -416,6 +416,20 @@ fn a_backup_of_format_1_restores() {
 }
 
 #[test]
+fn a_backup_of_format_3_restores_each_generation() {
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/backup-3");
+    let (scene, backup) = (Scene::new(), fixture.to_string_lossy());
+    scene.run(&["check", &backup], 0);
+    let before_takeover = ["--to-time", "2026-12-31T09:07:17.339Z"];
+    for (options, balance) in [(&before_takeover[..], "150"), (&[], "200")] {
+        let restore = ["restore", &backup, "--to", "json", "--output", balance];
+        scene.run(&[&restore, options].concat(), 0);
+        let line = fs::read_to_string(scene.path(balance)).expect("written");
+        assert!(line.contains(&format!(r#""value":"{balance}""#)), "{line}");
+    }
+}
+
+#[test]
 fn a_backup_of_format_2_restores_only_with_its_key() {
     let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/backup-2");
     let path = |name| fixture.join(name).to_string_lossy().into_owned();
