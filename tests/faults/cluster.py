@@ -23,7 +23,7 @@ _SMALL = (
 )
 # A disk on which some of the writes are always under way: else a power loss finds nothing to take.
 _SYNC_US = 2000
-_DEADLY = re.compile(r"panicked|ALARM(?!: the snapshot failed|: the system clock is far ahead)|diverged|assertion|this node must exit")
+_DEADLY = re.compile(r"panicked|ALARM(?!: the snapshot failed)|diverged|assertion|this node must exit")
 
 
 class Node:
@@ -34,6 +34,7 @@ class Node:
         self.cluster = cluster
         self.binary = binary
         self.damaged_segments = set()
+        self.had_wrong_clock = False
         self.had_failing_syncs = False
         self.host = cluster.network.host(number)
         self.directory = cluster.scratch / f"node{number}"
@@ -135,6 +136,9 @@ class Node:
         # If the log is idle, the history may be the first to meet a failing sync.
         if self.had_failing_syncs:
             expected.append(re.compile("ALARM: cannot maintain the history .*Input/output error"))
+        # A node that becomes the leader while its clock is wrong must say so.
+        if self.had_wrong_clock:
+            expected.append(re.compile("ALARM: the system clock is far from the log's time"))
         return [line for line in lines if _DEADLY.search(line) and not any(it.search(line) for it in expected)]
 
 

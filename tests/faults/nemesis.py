@@ -246,6 +246,7 @@ class ClockJump(Fault):
 
     def begin(self):
         self.before = self.victim.control.count("clocks_shifted")
+        self.victim.had_wrong_clock = True
         self.jump_ns = _HOUR_NS if self.random.random() < 0.75 else _HOUR_NS // 60
         self.victim.control.order(clock_offset_ns=self.random.choice((-1, 1)) * self.jump_ns)
 

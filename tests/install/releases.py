@@ -303,11 +303,11 @@ def _add_a_release(first: Deployment) -> None:
         cluster.upgrade({})
     assert len(stopped) == 3
     _scrape(cluster, login)
-    assert "all must stop" in cluster.fail_to_upgrade("--set=tls.secret=")
+    assert "all must stop" in cluster.fail_to_upgrade("--set=tls.secret=,tls.clientCertificates=false")
     kubectl("delete", "statefulset", cluster.name, "--cascade=foreground")
     eventually(lambda: not cluster.pods(), "the pods stop")
     cluster.tls = {}
-    cluster.upgrade({"tls.secret": ""})
+    cluster.upgrade({"tls.secret": "", "tls.clientCertificates": "false"})
     load.finish()
     run(*cluster.helm("uninstall"))
     assert first.pods() == pods
