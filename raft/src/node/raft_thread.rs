@@ -139,7 +139,7 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
     while let Some(control) = parts.control.recv().await {
         match control {
             Control::Change(change, done, running) => {
-                start_change(&raft, &parts, change, done, running)
+                start_change(&raft, &parts, change, done, running);
             }
             Control::Connect(request, done) => {
                 tokio::spawn(connect(raft.clone(), parts.local.clone(), request, done));
