@@ -18,6 +18,7 @@ DIGESTS = "digests of configured users"
 INDEXES = "search indexes"
 SETTINGS = "replicated settings"
 RULES = "rules of change streams"
+REPAIRS = "self-repairs"
 
 # The snapshot field of each kind, by its name in reports.
 PORTABLE = {
@@ -37,7 +38,7 @@ FIELDS = {
     "settings of the leader": "hf-config-leader",
     "sources of data": "hf-source",
     "slots": "hf-slots",
-    "self-repairs": "hf-repair",
+    REPAIRS: "hf-repair",
 }
 
 # These give a group a digest of configured users, and a setting of its leader.
@@ -70,7 +71,7 @@ def silent_primary():
 
 
 def fill(node, clock):
-    """Gives every kind to an empty leader that has OPTIONS and this clock."""
+    """Gives every kind to an empty leader that has OPTIONS and this clock, except repairs, which need other nodes."""
     with silent_primary() as primary:
         wait_for(lambda: node.call("REPLICAOF", *primary.getsockname()), "REPLICAOF")
         node.call("REPLICAOF", "NO", "ONE")
@@ -80,7 +81,7 @@ def fill(node, clock):
     define(node, "first")
     node.call("HOLDFAST", "HISTORY", "PURGE")
     clock.set(1)
-    wait_for(lambda: node.call("INCR", "writes") and all(state_of(node).values()), "every kind")
+    wait_for(lambda: node.call("INCR", "writes") and {kind for kind, it in state_of(node).items() if not it} == {REPAIRS}, "every kind")
 
 
 def doctor(*words, status=0):

@@ -1,5 +1,7 @@
 """Every kind of state through every path. It arrives whole, or is named as left behind."""
 
+import shutil
+
 import kinds
 from case import Case, hand_over, left_behind
 from kinds import DIGESTS, INDEXES, LIBRARIES, PORTABLE, RULES, SCRIPTS, SETTINGS, USERS, define, doctor, state_of
@@ -54,6 +56,21 @@ class Paths(Case):
         for node in group.nodes:
             node.launch()
         self.check_member(group.leader())
+
+    def test_a_repair_is_remembered_but_not_imported(self):
+        group = self.enterContext(self.group("--holdfast-self-repair", "yes", size=3))
+        lost = group.followers()[0]
+        lost.kill()
+        shutil.rmtree(lost.directory)
+        lost.launch()
+        wait_for(lambda: any(" ended " in it for it in state_of(group.leader())[kinds.REPAIRS]), "the repair")
+        records = state_of(group.leader())[kinds.REPAIRS]
+        snapshot = self.snapshot(group.leader(), "in.rdb")
+        group.kill()
+        for node in group.nodes:
+            node.launch()
+        self.assertEqual(state_of(group.leader())[kinds.REPAIRS], records)
+        self.assertEqual(state_of(self.node("--import", snapshot))[kinds.REPAIRS], [])
 
     def test_backup_and_recovery(self):
         source = self.source()
