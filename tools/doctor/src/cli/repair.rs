@@ -330,9 +330,12 @@ fn repair_aof(
             if is_replaced(input, arguments) && repair.outcome() != Outcome::Unsupported =>
         {
             match repair.has_loss() {
-                true => {
-                    next_step::after_loss(&place, output, repair.report.keys, repair.usable_keys())?
-                }
+                true => next_step::after_loss(
+                    &place,
+                    output,
+                    repair.report.keys,
+                    repair.usable_keys(&place),
+                )?,
                 false => next_step::put_in_place(&place, output),
             }
         }

@@ -72,10 +72,11 @@ impl AofRepair {
             && (suspect > 0 || lost > 0 || self.may_lack_more == LostKeys::Unknown)
     }
 
-    /// The number of keys in the output, or zero if none is good: they may all build on lost ones.
-    pub(crate) const fn usable_keys(&self) -> u64 {
+    /// The number of keys in the output of `place`. It is zero for a directory without a good key,
+    /// whose keys may all build on a lost base. What a single file has lost shows in its size.
+    pub(crate) fn usable_keys(&self, place: &Path) -> u64 {
         let KeyCounts { good, suspect, .. } = self.report.keys;
-        match good == 0 || self.suspects_apart {
+        match (good == 0 && place.is_dir()) || self.suspects_apart {
             true => good,
             false => good + suspect,
         }
