@@ -57,6 +57,8 @@ def _pause(deployment: Deployment, workloads: list[Workload]) -> None:
             stack.enter_context(workload.resting())
         time.sleep(_CALM_SECONDS)
         os.kill(leader.pid, signal.SIGSTOP)
+        # Its other threads run on until one has taken the signal, which takes a while on a busy machine.
+        os.waitid(os.P_PID, leader.pid, os.WSTOPPED | os.WNOWAIT)
     end = time.monotonic() + _PAUSE_SECONDS_MIN
     await_calm([it for it in workloads if it.route == Route.FOLLOWER])
     time.sleep(max(0, end - time.monotonic()))
