@@ -9,8 +9,10 @@ use crate::environment::Environment;
 use crate::file::{FileError, Reader};
 
 /// The `dir` of a node that starts with this file and these environment variables. Mistakes in other
-/// options do not matter: the node may have started before they were made. An included file may be for the
-/// node alone, so the second value is the first one that cannot be read.
+/// options do not matter: the node may have started before they were made.
+///
+/// Also returns the error of the first included file that cannot be read. That is no failure, because
+/// only the server may have access to it.
 ///
 /// # Errors
 /// A file cannot be read, and nothing else sets `dir`.
