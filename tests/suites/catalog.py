@@ -98,6 +98,10 @@ def long_checks(server: Path) -> list[Suite]:
         "; cargo simulate --from $first --seeds 300 --staged DisksFail"
         "; for name in TwinAsks RemovedNodeAsks AllDisksFail DiskKeepsFailing; do cargo simulate --from $first --seeds 20 --staged $name; done"
     )
+    properties = (
+        'for round in 1 2 3; do export PROPTEST_RNG_SEED=$round$(git rev-list --count HEAD); echo "PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED"'
+        "; cargo test --workspace --exclude holdfast-simulation --lib --test suite --test queries --test random_input; done"
+    )
     return [
         Suite("faults", run("faults --mode long --minutes 10"), 1, _HOUR),
         Suite("resharding under faults", run("resharding --runs 4 --seconds 60"), 1, _HOUR),
@@ -127,5 +131,6 @@ def long_checks(server: Path) -> list[Suite]:
         Suite("Rust API", "python3 tests/api", 2, _HOUR, is_online=True),
         Suite("mutants", f"{build_mutants}; {convict}", 2, _HOUR, is_online=True),
         Suite("mutants of the journal archiver", run("journal --mutants"), 2, _HOUR, is_online=True),
+        Suite("property tests with new cases", properties, 2, _HOUR, is_online=True),
         Suite("simulation", simulation, 2, _HOUR, is_online=True),
     ]
