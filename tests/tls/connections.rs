@@ -97,7 +97,12 @@ fn garbage_and_plain_commands_close_only_their_own_connection() {
 #[test]
 fn silent_connections_time_out_and_count_against_maxclients_until_then() {
     let authority = Authority::new();
-    let node = Node::start(&authority, &["--maxclients", "3"]);
+    let node = Node::start(&authority, &["--maxclients", "4"]);
+    let mut first = Client::connect(&node, &authority, Some("client")).expect("a connection");
+    // The connection that waited for the node's start would cost a silent one its place.
+    eventually("it is the only client", || {
+        String::from_utf8_lossy(&first.ask(&["INFO", "clients"])).contains("connected_clients:1\r")
+    });
     let silent: Vec<_> = (0..3).map(|_| node.tcp(node.tls_port)).collect();
     let outcome = || Client::outcome(&node, &authority, &authority, Some("client"));
     eventually("there is no room left", || outcome() == Outcome::Refused);

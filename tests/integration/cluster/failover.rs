@@ -175,9 +175,14 @@ fn a_client_that_its_node_closes_after_an_election_gets_its_replies() {
         assert!(client.ask("INFO replication").contains("role:slave"));
         client
     });
+    // Nobody can win until both nodes have read their command, which the ECHO shows.
     signal(&leader, Signal::STOP);
-    clients[0].tell("INCR one");
-    clients[1].tell("INCR two");
+    signal(&two, Signal::STOP);
+    assert_eq!(clients[0].ask("ECHO read\r\nINCR one"), "read");
+    signal(&one, Signal::STOP);
+    signal(&two, Signal::CONT);
+    assert_eq!(clients[1].ask("ECHO read\r\nINCR two"), "read");
+    signal(&one, Signal::CONT);
     leader.kill();
     assert_eq!(clients.each_mut().map(Client::next), ["1"; 2]);
 }

@@ -1,6 +1,6 @@
 //! Starts three-node clusters, and disturbs them.
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use super::{Host, Node, eventually, free_ports};
 
@@ -16,7 +16,13 @@ pub(crate) fn cluster(options: &[&str]) -> [Host; 3] {
 
 pub(crate) fn signal(host: &Host, signal: Signal) {
     let process = host.process.as_ref().expect("it runs");
-    kill_process(Pid::from_child(process), signal).expect("it is this process's child");
+    let pid = Pid::from_child(process);
+    kill_process(pid, signal).expect("it is this process's child");
+    // The threads of a process stop one by one, and may serve commands until then.
+    if signal == Signal::STOP {
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::NOWAIT;
+        waitid(WaitId::Pid(pid), options).expect("it stops");
+    }
 }
 
 /// Transfers leadership to `host`.
