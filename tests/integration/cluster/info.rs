@@ -13,7 +13,11 @@ fn a_survivor_without_a_quorum_reports_the_term_of_its_last_entry() {
     assert!(term > first_term, "term {term} after {first_term}");
     hosts.iter_mut().for_each(Host::kill);
     hosts[1].spawn(&[]);
-    assert_eq!(hosts[1].client().info("raft_last_log_term"), term);
+    let mut client = hosts[1].client();
+    eventually("it has read its users", || {
+        !client.ask("INFO raft").starts_with("LOADING")
+    });
+    assert_eq!(client.info("raft_last_log_term"), term);
 }
 
 #[test]
