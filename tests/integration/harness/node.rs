@@ -41,10 +41,15 @@ impl Node {
             .spawn()
             .expect("the server starts");
         let node = Self { process, folder };
+        let mut probe = None;
         eventually("the node serves", || {
-            let client = node.try_client();
-            client.is_some_and(|mut client| client.ask("PING") == "PONG")
+            probe = node.try_client();
+            probe.as_mut().is_some_and(|it| it.ask("PING") == "PONG")
         });
+        // Until the server has closed it, the probe counts as a client.
+        let probe = probe.expect("connected");
+        probe.hang_up();
+        probe.rest();
         node
     }
 
