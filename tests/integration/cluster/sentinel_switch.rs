@@ -9,6 +9,8 @@ use crate::harness::{Client, eventually};
 
 /// Long enough for any step of a test. The quiet period is then 0.5 s.
 const LONG_HOLD: [&str; 2] = ["--sentinel-switch-hold-ms", "10000"];
+/// Without a timeout, it gives up if no follower answers its first probe in time.
+const FAILOVER: &str = "FAILOVER TIMEOUT 50000";
 
 fn subscribed(mut client: Client, command: &str) -> Client {
     assert!(client.ask(command).ends_with(" 1]"));
@@ -85,7 +87,7 @@ fn check_handover(options: &[&str], command: &str, listen: fn(&Member, &Member) 
 
 #[test]
 fn a_transfer_drops_only_the_writes_of_clients_that_leave_for_the_new_leader() {
-    check_handover(&[], "FAILOVER", |leader, _| {
+    check_handover(&[], FAILOVER, |leader, _| {
         subscribed(leader.sentinel(), "SUBSCRIBE +switch-master")
     });
 }
@@ -99,7 +101,7 @@ fn a_shutdown_waits_for_the_listeners_of_another_node() {
 
 #[test]
 fn a_pattern_on_a_data_port_hears_of_a_transfer_with_io_threads() {
-    check_handover(&["--io-threads", "2"], "FAILOVER", |_, follower| {
+    check_handover(&["--io-threads", "2"], FAILOVER, |_, follower| {
         subscribed(follower.node.client(), "PSUBSCRIBE [+]switch-master")
     });
 }

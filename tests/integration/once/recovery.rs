@@ -85,7 +85,7 @@ fn a_blocked_command_keeps_its_key_through_a_leadership_transfer() {
         block(popper, &mut admin, pop);
         block(reader, &mut admin, read);
     }
-    expect(&mut admin, &[("FAILOVER", "OK")]);
+    expect(&mut admin, &[("FAILOVER TIMEOUT 50000", "OK")]);
     eventually("the leader follows", || {
         admin.ask("ROLE").starts_with("[slave")
     });
