@@ -76,13 +76,14 @@ fn watched_increments_lose_no_update_in_transfers() {
             expect(client, &[("MULTI", "OK"), (set.as_str(), "QUEUED")]);
         }
         let mut admin = hosts[round % 3].client();
-        admin.tell(&format!("RAFT TRANSFER {}", (round + 1) % 3 + 1));
+        let next = &hosts[(round + 1) % 3];
+        admin.tell(&format!("RAFT TRANSFER {}", next.node_id()));
         clients.iter_mut().for_each(|client| client.tell("EXEC"));
         let mut replies = clients.each_mut().map(Client::next);
         replies.sort();
         assert_eq!(replies, ["[OK]", "nil", "nil"]);
         admin.next();
-        hand_over(&hosts[(round + 1) % 3]);
+        hand_over(next);
     }
 }
 
@@ -102,7 +103,8 @@ fn a_transfer_loses_no_message() {
     let mut publisher = hosts[1].client();
     for round in 0..6 {
         let mut admin = hosts[round % 3].client();
-        admin.tell(&format!("RAFT TRANSFER {}", (round + 1) % 3 + 1));
+        let next = &hosts[(round + 1) % 3];
+        admin.tell(&format!("RAFT TRANSFER {}", next.node_id()));
         let mut publish = |numbers: std::ops::Range<usize>| {
             for number in numbers.clone() {
                 publisher.ask(&format!("PUBLISH news {number}"));
@@ -120,7 +122,7 @@ fn a_transfer_loses_no_message() {
         publish(0..30);
         admin.next();
         publish(30..31);
-        hand_over(&hosts[(round + 1) % 3]);
+        hand_over(next);
         publish(31..32);
     }
 }

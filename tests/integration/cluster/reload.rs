@@ -146,7 +146,9 @@ fn commands_wait_while_a_new_member_loads_its_first_snapshot() {
     };
     let mut client = leader.client();
     hand_over(&leader);
-    expect(&mut client, &[("RAFT REMOVE 3", "OK"), ("INCR n", "1")]);
+    let id = new.node_id().to_owned();
+    let remove = format!("RAFT REMOVE {id}");
+    expect(&mut client, &[(remove.as_str(), "OK"), ("INCR n", "1")]);
     new.kill();
     fs::remove_dir_all(new.path("data")).expect("removed");
     expect(
@@ -156,11 +158,14 @@ fn commands_wait_while_a_new_member_loads_its_first_snapshot() {
     eventually("the log is purged", || has_snapshot(&leader));
     new.spawn(&[]);
     let mut words = leader.options.iter().flat_map(|it| it.split(' '));
-    let address = words.find_map(|it| it.strip_prefix("3=")).expect("listed");
+    let address = words.find_map(|it| it.strip_prefix(&format!("{id}=")));
+    let add = format!("RAFT ADD {id} {}", address.expect("listed"));
     let mut reader = new.client();
     eventually("the node is added", || {
-        client.ask(&format!("RAFT ADD 3 {address}"));
-        client.ask("INFO raft").contains("raft_learners:3")
+        client.ask(&add);
+        client
+            .ask("INFO raft")
+            .contains(&format!("raft_learners:{id}"))
     });
     eventually("it has the snapshot", || has_snapshot(&new));
     expect(&mut reader, &[("GET n", "1")]);

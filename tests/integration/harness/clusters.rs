@@ -27,8 +27,7 @@ pub(crate) fn signal(host: &Host, signal: Signal) {
 
 /// Transfers leadership to `host`.
 pub(crate) fn hand_over(host: &Host) {
-    let at = host.options.iter().position(|word| word == "--node-id");
-    let transfer = format!("RAFT TRANSFER {}", host.options[at.expect("a member") + 1]);
+    let transfer = format!("RAFT TRANSFER {}", host.node_id());
     let mut client = host.client();
     eventually("it leads", || {
         client.ask(&transfer);

@@ -98,6 +98,12 @@ impl Host {
         hosts
     }
 
+    /// The id of a member.
+    pub(crate) fn node_id(&self) -> &str {
+        let at = self.options.iter().position(|word| word == "--node-id");
+        &self.options[at.expect("a member") + 1]
+    }
+
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
