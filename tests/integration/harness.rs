@@ -12,7 +12,9 @@ use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 pub(crate) use client::{Client, expect, expect_silence, number_in};
-pub(crate) use clusters::{await_blocked, cluster, hand_over, signal, start_cluster};
+pub(crate) use clusters::{
+    await_blocked, cluster, hand_over, signal, start_cluster, steady_cluster,
+};
 pub(crate) use damage::{files_with, flip, host_with_shim, position_in};
 pub(crate) use group::{Group, deployment};
 pub(crate) use host::{Host, names_in, write_megabytes};

@@ -1,6 +1,6 @@
 //! The role that a node reports on `balancer-port`.
 
-use crate::harness::{Client, cluster, eventually, free_ports, hand_over};
+use crate::harness::{Client, cluster, eventually, free_ports, hand_over, steady_cluster};
 
 fn has_role(client: &mut Client, role: &str) -> bool {
     client.ask("ROLE").starts_with(&format!("[{role} "))
@@ -11,7 +11,7 @@ fn has_role(client: &mut Client, role: &str) -> bool {
 
 #[test]
 fn a_follower_is_a_master_only_on_the_balancer_port() {
-    let [host, successor, _third] = cluster(&[]);
+    let [host, successor, _third] = steady_cluster(&[]);
     let port = host.open_port("port");
     let mut direct = Client::connect_tcp(port);
     let mut balanced = Client::connect_tcp(host.open_port("balancer-port"));
@@ -39,7 +39,7 @@ fn a_node_that_refuses_writes_is_a_replica_on_the_balancer_port_too() {
 
 #[test]
 fn a_number_can_pass_from_one_port_to_another() {
-    let hosts = cluster(&[]);
+    let hosts = steady_cluster(&[]);
     let [one, other] = free_ports();
     let mut client = hosts[1].client();
     // With a replicated option, a follower first tries the ports.

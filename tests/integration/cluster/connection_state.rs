@@ -2,7 +2,9 @@
 
 use rustix::process::Signal;
 
-use crate::harness::{Client, Host, cluster, eventually, expect, hand_over, signal};
+use crate::harness::{
+    Client, Host, cluster, eventually, expect, hand_over, signal, steady_cluster,
+};
 
 const SETUP: [&str; 6] = [
     "AUTH app secret",
@@ -75,7 +77,7 @@ fn caching_pair(tracks_at: &Host, listens_at: &Host) -> [Client; 2] {
 
 #[test]
 fn redirected_invalidations_continue_after_a_transfer() {
-    let hosts = cluster(&[]);
+    let hosts = steady_cluster(&[]);
     let mut pairs = Vec::new();
     for tracks_at in &hosts {
         pairs.extend(hosts.iter().map(|it| caching_pair(tracks_at, it)));
@@ -162,7 +164,7 @@ fn a_redirect_target_stays_one_after_reset() {
 
 #[test]
 fn reset_at_a_follower_has_ended_the_messages_at_the_leader_when_it_replies() {
-    let hosts = cluster(&[]);
+    let hosts = steady_cluster(&[]);
     let [mut observer, mut client] = [hosts[0].client(), hosts[1].client()];
     for (line, question, sign) in [
         ("SUBSCRIBE news", "PUBSUB CHANNELS", "news"),

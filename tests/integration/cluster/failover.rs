@@ -5,7 +5,9 @@ use std::thread::ScopedJoinHandle;
 
 use rustix::process::Signal;
 
-use crate::harness::{Client, Host, await_blocked, cluster, eventually, expect, hand_over, signal};
+use crate::harness::{
+    Client, Host, await_blocked, cluster, eventually, expect, hand_over, signal, steady_cluster,
+};
 
 /// One round of a client that counts: each reply reveals a lost or repeated command.
 fn count_once(client: &mut Client, key: &str, before: usize) {
@@ -93,7 +95,7 @@ fn blocked_commands_outlive_the_leader_and_subscribers_learn_of_the_gap() {
 
 #[test]
 fn the_clients_of_a_former_leader_follow_the_next_ones() {
-    let hosts = cluster(&[]);
+    let hosts = steady_cluster(&[]);
     let [mut worker, mut subscriber, mut queueing] = [(); 3].map(|()| hosts[0].client());
     worker.tell("BLPOP jobs 0");
     expect(&mut subscriber, &[("SUBSCRIBE a", "[subscribe a 1]")]);
@@ -112,7 +114,7 @@ fn the_clients_of_a_former_leader_follow_the_next_ones() {
 
 #[test]
 fn each_move_of_a_blocked_command_gets_the_whole_wait_for_a_leader() {
-    let hosts = cluster(&["--holdfast-leader-wait-ms", "5000"]);
+    let hosts = steady_cluster(&["--holdfast-leader-wait-ms", "5000"]);
     let mut worker = hosts[1].client();
     worker.tell("BLPOP jobs 0\r\nINCR taken");
     await_blocked(&hosts[0], 1);

@@ -1,10 +1,10 @@
 //! READONLY LINEARIZABLE on keys with a TTL: what a follower answers, and what only the leader may.
 
-use crate::harness::{Client, Host, cluster, eventually, expect, hand_over};
+use crate::harness::{Client, Host, eventually, expect, hand_over, steady_cluster};
 
 /// A cluster with a session and a hash field that outlive the test. Only reads expire keys there.
 fn start() -> [Host; 3] {
-    let hosts = cluster(&["--enable-debug-command", "yes"]);
+    let hosts = steady_cluster(&["--enable-debug-command", "yes"]);
     for host in &hosts {
         expect(&mut host.client(), &[("DEBUG SET-ACTIVE-EXPIRE 0", "OK")]);
     }

@@ -2,7 +2,9 @@
 
 use rustix::process::Signal;
 
-use crate::harness::{await_blocked, cluster, eventually, expect, hand_over, signal};
+use crate::harness::{
+    await_blocked, cluster, eventually, expect, hand_over, signal, steady_cluster,
+};
 
 #[test]
 fn a_client_may_send_its_whole_pipeline_first_and_holds_up_nobody() {
@@ -23,7 +25,7 @@ fn a_client_may_send_its_whole_pipeline_first_and_holds_up_nobody() {
 
 #[test]
 fn a_half_closed_client_gets_the_element_that_it_pops() {
-    let [leader, follower, _other] = cluster(&[]);
+    let [leader, follower, _other] = steady_cluster(&[]);
     let mut admin = leader.client();
     for _ in 0..20 {
         expect(&mut admin, &[("RPUSH q job", "1")]);
@@ -70,7 +72,7 @@ fn the_clients_of_a_silent_follower_end_at_the_leader() {
 
 #[test]
 fn subscriber_mode_follows_what_the_leader_has_accepted() {
-    let [leader, follower, _other] = cluster(&["--busy-reply-threshold", "1"]);
+    let [leader, follower, _other] = steady_cluster(&["--busy-reply-threshold", "1"]);
     let mut client = follower.client();
     client.tell("SUBSCRIBE a\r\nGET k\r\nUNSUBSCRIBE\r\nGET k");
     assert_eq!(client.next(), "[subscribe a 1]");
@@ -136,7 +138,7 @@ fn a_long_command_does_not_cost_a_follower_its_connection_to_the_leader() {
 
 #[test]
 fn client_list_and_kill_reach_the_clients_of_all_nodes() {
-    let hosts = cluster(&[]);
+    let hosts = steady_cluster(&[]);
     let names_at = |at: usize, command: &str| {
         let list = hosts[at].client().ask(command);
         let names = list
@@ -188,7 +190,7 @@ fn a_login_in_a_transaction_leaves_later_replies_in_step() {
 
 #[test]
 fn a_protocol_error_comes_after_the_replies_before_it() {
-    let [leader, follower, _other] = cluster(&[]);
+    let [leader, follower, _other] = steady_cluster(&[]);
     for (count, malformed) in [("1", "*1\r\n$999999999999"), ("2", "\"unbalanced")] {
         let mut client = follower.client();
         assert_eq!(client.ask(&format!("INCR n\r\n{malformed}")), count);

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::harness::{Client, Host, eventually, expect};
+use crate::harness::{Client, Host, eventually, expect, steady_cluster};
 
 /// So long that no test reaches its end, however slow the machine is.
 const LONG_GRACE: [&str; 4] = [
@@ -20,20 +20,10 @@ impl Host {
     }
 }
 
-/// A cluster in which every node forwards to the leader.
-fn ready_cluster(options: &[&str]) -> [Host; 3] {
-    let hosts = Host::cluster("true", options);
-    for host in &hosts {
-        let mut client = host.client();
-        eventually("the node serves", || client.ask("SET ready 1") == "OK");
-    }
-    hosts
-}
-
 #[test]
 fn a_client_that_checks_for_eof_before_it_sends_gets_every_reply() {
     for exiting in [0, 1] {
-        let mut hosts = ready_cluster(&LONG_GRACE);
+        let mut hosts = steady_cluster(&LONG_GRACE);
         let port = hosts[exiting].open_port("port");
         let writers = [(); 4].map(|()| {
             let mut connection = Client::connect_tcp(port);
@@ -62,7 +52,7 @@ fn a_client_that_checks_for_eof_before_it_sends_gets_every_reply() {
 fn a_client_that_pauses_is_closed_between_its_requests() {
     const PAUSE: Duration = Duration::from_millis(150);
     for exiting in [0, 1] {
-        let mut hosts = ready_cluster(&LONG_GRACE);
+        let mut hosts = steady_cluster(&LONG_GRACE);
         let mut client = Client::connect_tcp(hosts[exiting].open_port("port"));
         assert_eq!(client.ask("SET session cart"), "OK");
         hosts[exiting].terminate();
@@ -85,7 +75,7 @@ fn a_client_that_pauses_is_closed_between_its_requests() {
 #[test]
 fn an_open_transaction_may_finish() {
     for exiting in [0, 1] {
-        let mut hosts = ready_cluster(&LONG_GRACE);
+        let mut hosts = steady_cluster(&LONG_GRACE);
         let [mut client, idle] = [hosts[exiting].client(), hosts[exiting].client()];
         assert_eq!(client.ask("MULTI"), "OK");
         hosts[exiting].terminate();
@@ -110,7 +100,7 @@ fn watcher_in_grace(host: &Host) -> Client {
 #[test]
 fn the_unwatch_after_a_transaction_is_answered() {
     for (end, reply) in [("EXEC", "[]"), ("DISCARD", "OK")] {
-        let hosts = ready_cluster(&LONG_GRACE);
+        let hosts = steady_cluster(&LONG_GRACE);
         let mut client = watcher_in_grace(&hosts[1]);
         expect(
             &mut client,
@@ -122,7 +112,7 @@ fn the_unwatch_after_a_transaction_is_answered() {
 
 #[test]
 fn a_client_that_sends_no_unwatch_leaves_with_its_next_transaction() {
-    let hosts = ready_cluster(&LONG_GRACE);
+    let hosts = steady_cluster(&LONG_GRACE);
     let mut client = watcher_in_grace(&hosts[1]);
     expect(
         &mut client,
@@ -134,7 +124,7 @@ fn a_client_that_sends_no_unwatch_leaves_with_its_next_transaction() {
 
 #[test]
 fn a_draining_node_gives_up_leadership_and_serves_new_clients_until_a_second_signal() {
-    let mut hosts = ready_cluster(&[
+    let mut hosts = steady_cluster(&[
         "--holdfast-shutdown-drain-ms",
         "600000",
         "--holdfast-shutdown-grace-ms",
@@ -171,7 +161,7 @@ fn a_single_node_does_not_drain() {
 #[test]
 fn a_subscriber_stays_until_the_other_clients_have_their_replies() {
     for exiting in [0, 1] {
-        let mut hosts = ready_cluster(&LONG_GRACE);
+        let mut hosts = steady_cluster(&LONG_GRACE);
         let [mut subscriber, mut waiter, mut idle] = [(); 3].map(|()| hosts[exiting].client());
         assert_eq!(subscriber.ask("PSUBSCRIBE news.*"), "[psubscribe news.* 1]");
         waiter.tell("BLPOP jobs 0");
@@ -190,7 +180,7 @@ fn a_subscriber_stays_until_the_other_clients_have_their_replies() {
 
 #[test]
 fn a_subscriber_that_sends_commands_does_not_wait_for_other_clients() {
-    let hosts = ready_cluster(&LONG_GRACE);
+    let hosts = steady_cluster(&LONG_GRACE);
     let [mut subscriber, mut waiter] = [(); 2].map(|()| hosts[1].client());
     waiter.tell("BLPOP jobs 0");
     let mut observer = hosts[0].client();
@@ -210,7 +200,7 @@ fn a_subscriber_that_sends_commands_does_not_wait_for_other_clients() {
 
 #[test]
 fn a_blocked_client_is_served_during_the_grace_period() {
-    let mut hosts = ready_cluster(&LONG_GRACE);
+    let mut hosts = steady_cluster(&LONG_GRACE);
     let mut waiter = hosts[0].client();
     waiter.tell("BLPOP jobs 0");
     let mut observer = hosts[0].client();
@@ -225,7 +215,7 @@ fn a_blocked_client_is_served_during_the_grace_period() {
 #[test]
 fn no_element_is_lost_to_the_blocked_clients_of_an_exiting_node() {
     for exiting in [0, 1] {
-        let mut hosts = ready_cluster(&["--holdfast-shutdown-grace-ms", "0"]);
+        let mut hosts = steady_cluster(&["--holdfast-shutdown-grace-ms", "0"]);
         let mut waiters: Vec<_> = (0..200).map(|_| hosts[exiting].client()).collect();
         for waiter in &mut waiters {
             waiter.tell("BLPOP jobs 0");
@@ -247,7 +237,7 @@ fn no_element_is_lost_to_the_blocked_clients_of_an_exiting_node() {
 
 #[test]
 fn a_second_signal_ends_the_grace_period() {
-    let mut hosts = ready_cluster(&LONG_GRACE);
+    let mut hosts = steady_cluster(&LONG_GRACE);
     let mut client = hosts[1].client();
     assert_eq!(client.ask("MULTI"), "OK");
     hosts[1].terminate();

@@ -1,10 +1,10 @@
 //! INFO on the nodes of a cluster.
 
-use crate::harness::{Host, cluster, eventually, expect, hand_over};
+use crate::harness::{Host, cluster, eventually, expect, hand_over, steady_cluster};
 
 #[test]
 fn a_survivor_without_a_quorum_reports_the_term_of_its_last_entry() {
-    let mut hosts = cluster(&["--holdfast-election-timeout-ms", "2000"]);
+    let mut hosts = steady_cluster(&[]);
     let first_term = hosts[1].client().info("raft_last_log_term");
     hand_over(&hosts[1]);
     let mut client = hosts[1].client();
@@ -36,7 +36,7 @@ fn a_client_sees_its_watched_keys_on_every_node() {
 
 #[test]
 fn a_follower_counts_the_lookups_of_its_own_clients_once() {
-    let hosts = cluster(&[]);
+    let hosts = steady_cluster(&[]);
     let script = "EVAL \"return redis.call('GET', 'none')\" 0";
     let mut client = hosts[1].client();
     expect(
@@ -60,7 +60,7 @@ fn a_follower_counts_the_lookups_of_its_own_clients_once() {
 
 #[test]
 fn a_client_of_a_follower_sees_the_subscribed_channels() {
-    let hosts = cluster(&[]);
+    let hosts = steady_cluster(&[]);
     let [mut subscriber, mut client] = [(); 2].map(|()| hosts[1].client());
     assert_eq!(subscriber.ask("SUBSCRIBE news"), "[subscribe news 1]");
     assert_eq!(client.ask("PUBLISH news hello"), "1");

@@ -2,7 +2,7 @@
 
 use holdfast_engine::scripts::ScriptSha;
 
-use crate::harness::{Client, Host, cluster, eventually, expect, hand_over};
+use crate::harness::{Client, Host, cluster, eventually, expect, hand_over, steady_cluster};
 
 const NOSCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 
@@ -113,7 +113,7 @@ fn a_leader_knows_of_a_flush_from_its_snapshot() {
 
 #[test]
 fn the_scripts_of_other_connections_do_not_evict_it() {
-    let hosts = cluster(&[]);
+    let hosts = steady_cluster(&[]);
     let mut clients = senders(&hosts);
     let mut other = hosts[0].client();
     for number in 1000..=1500 {
@@ -125,7 +125,7 @@ fn the_scripts_of_other_connections_do_not_evict_it() {
 
 #[test]
 fn at_the_limit_the_connection_that_has_sent_the_most_loses_its_unused_scripts() {
-    let hosts = cluster(&["--holdfast-script-kept-bytes-max", "4kb"]);
+    let hosts = steady_cluster(&["--holdfast-script-kept-bytes-max", "4kb"]);
     let [mut steady, mut churning] = [(); 2].map(|()| hosts[2].client());
     eval(&mut steady, 0);
     for number in 1..=50 {
@@ -140,7 +140,7 @@ fn at_the_limit_the_connection_that_has_sent_the_most_loses_its_unused_scripts()
 
 #[test]
 fn scripts_in_use_outlast_the_one_offs_of_connections_that_have_sent_fewer() {
-    let hosts = cluster(&["--holdfast-script-kept-bytes-max", "4kb"]);
+    let hosts = steady_cluster(&["--holdfast-script-kept-bytes-max", "4kb"]);
     let mut library = hosts[2].client();
     for number in 0..6 {
         eval(&mut library, number);

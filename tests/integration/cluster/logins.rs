@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 
-use crate::harness::{Client, Host, cluster, eventually, expect, names_in, signal};
+use crate::harness::{Client, Host, cluster, eventually, expect, names_in, signal, steady_cluster};
 
 const OPTIONS: [&str; 4] = ["--cluster-secret", "the-secret", "--logfile", "server.log"];
 const NOAUTH: &str = "NOAUTH Authentication required.";
@@ -55,7 +55,7 @@ fn followers_see_each_acknowledged_password_and_permission() {
 #[test]
 fn a_login_at_a_follower_needs_no_leader_that_executes_commands() {
     let options = [&OPTIONS[..], &["--busy-reply-threshold", "1"]].concat();
-    let [leader, follower, _other] = cluster(&options);
+    let [leader, follower, _other] = steady_cluster(&options);
     let mut admin = leader.client();
     expect(&mut admin, &[("ACL SETUSER operator on >word +@all", "OK")]);
     let mut watcher = leader.client();

@@ -1,6 +1,6 @@
 //! Watches, subscriptions and tracking continue at the next leader, and through AUTH.
 
-use crate::harness::{Client, Host, cluster, eventually, expect, hand_over};
+use crate::harness::{Client, Host, cluster, eventually, expect, hand_over, steady_cluster};
 
 fn exec(client: &mut Client) -> String {
     expect(client, &[("MULTI", "OK"), ("ECHO ran", "QUEUED")]);
@@ -89,7 +89,7 @@ fn watched_increments_lose_no_update_in_transfers() {
 
 #[test]
 fn a_transfer_loses_no_message() {
-    let hosts = cluster(&["--notify-keyspace-events", "K$"]);
+    let hosts = steady_cluster(&["--notify-keyspace-events", "K$"]);
     let mut subscribers = hosts.each_ref().map(|host| {
         let mut client = host.client();
         let subscriptions = [
@@ -144,7 +144,7 @@ fn a_new_leader_keeps_few_messages_even_if_subscribers_have_no_limit() {
 
 #[test]
 fn a_subscriber_stays_when_its_leader_shuts_down() {
-    let mut hosts = cluster(&[]);
+    let mut hosts = steady_cluster(&[]);
     let mut subscribers = [1, 2].map(|at| hosts[at].client());
     for subscriber in &mut subscribers {
         expect(subscriber, &[("SUBSCRIBE news", "[subscribe news 1]")]);
@@ -163,7 +163,7 @@ fn a_subscriber_stays_when_its_leader_shuts_down() {
 
 #[test]
 fn a_transfer_invalidates_a_cache_and_keeps_its_tracking() {
-    let hosts = cluster(&[]);
+    let hosts = steady_cluster(&[]);
     let mut writer = hosts[0].client();
     let mut clients = Vec::new();
     for mode in ["", "OPTIN", "BCAST PREFIX k NOLOOP"] {
@@ -190,7 +190,7 @@ fn a_transfer_invalidates_a_cache_and_keeps_its_tracking() {
 
 #[test]
 fn auth_at_a_follower_keeps_subscriptions_tracking_and_watches() {
-    let hosts = cluster(&[]);
+    let hosts = steady_cluster(&[]);
     let mut admin = hosts[0].client();
     let user = "ACL SETUSER green on >word ~green* &* +@all";
     expect(&mut admin, &[(user, "OK")]);

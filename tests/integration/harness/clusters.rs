@@ -8,10 +8,40 @@ use super::{Host, Node, eventually, free_ports};
 pub(crate) fn cluster(options: &[&str]) -> [Host; 3] {
     let options = [&["--holdfast-leader-wait-ms", "50000"], options].concat();
     let hosts = Host::cluster("true", &options);
-    for host in &hosts {
+    await_service(&hosts);
+    hosts
+}
+
+/// Like [`cluster`], but a stall of a few seconds does not depose the leader. For tests in which
+/// leadership changes only by transfer: an election takes at least 8 s.
+pub(crate) fn steady_cluster(options: &[&str]) -> [Host; 3] {
+    let own = [
+        "--holdfast-leader-wait-ms",
+        "50000",
+        "--holdfast-leader-sync-max",
+        "0",
+    ];
+    let mut hosts = Host::members("true", &[&own, options].concat());
+    // Node 1 bootstraps after two of its own election timeouts, so it keeps the default and goes
+    // last. The other two refuse it their votes.
+    hosts.rotate_left(1);
+    for host in &mut hosts[..2] {
+        let patient = ["--holdfast-election-timeout-ms", "8000"];
+        host.options.extend(patient.map(String::from));
+    }
+    for host in &mut hosts {
+        host.spawn(&[]);
+    }
+    await_service(&hosts);
+    hand_over(&hosts[0]);
+    await_service(&hosts);
+    hosts
+}
+
+fn await_service(hosts: &[Host]) {
+    for host in hosts {
         eventually("it serves", || host.client().ask("DEL ready") == "0");
     }
-    hosts
 }
 
 pub(crate) fn signal(host: &Host, signal: Signal) {

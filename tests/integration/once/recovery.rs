@@ -1,7 +1,7 @@
 //! Records survive restarts and failovers, and ONCE works through a follower.
 
 use super::{block, transact};
-use crate::harness::{Client, Node, eventually, expect, start_cluster};
+use crate::harness::{Client, Node, eventually, expect, start_cluster, steady_cluster};
 
 const INCR: &str = "ONCE a 600000 INCR n";
 
@@ -76,7 +76,7 @@ fn a_retry_at_a_survivor_gets_the_reply_of_the_dead_leader() {
 
 #[test]
 fn a_blocked_command_keeps_its_key_through_a_leadership_transfer() {
-    let [follower, _other, leader] = start_cluster();
+    let [leader, follower, _other] = steady_cluster(&[]);
     let mut admin = leader.client();
     let pop = "ONCE a 600000 BLPOP q 600";
     let read = "ONCE b 600000 XREAD BLOCK 600000 STREAMS s $";
