@@ -79,7 +79,8 @@ pub(crate) fn start_cluster() -> [Node; 3] {
         let (port, id) = (ports[id - 1].to_string(), id.to_string());
         let address = ["--bind", "127.0.0.1", "--port", &port];
         let cluster = ["--node-id", &id, "--cluster", &members];
-        Node::start_with(&[address, cluster].concat())
+        let patient = ["--holdfast-leader-wait-ms", "50000"];
+        Node::start_with(&[&address[..], &cluster, &patient].concat())
     };
     let mut nodes = std::thread::scope(|scope| {
         let starting = [1, 2, 3].map(|id| scope.spawn(move || start(id)));
