@@ -51,6 +51,9 @@ fn a_single_node_that_becomes_a_cluster_is_told_each_next_step() {
     std::mem::swap(&mut first.options, &mut single.options);
     let mut client = first.start(&[]);
     first.await_log("lists 3 nodes, but this node is the only voter");
+    eventually("its own first snapshot has ended", || {
+        client.info("rdb_bgsave_in_progress") == 0
+    });
     assert_eq!(client.ask("SET a 2"), "OK");
     assert_eq!(client.ask("SAVE"), "OK");
     let names = names_in(&first.path("data"));

@@ -2,7 +2,9 @@
 
 use rustix::process::Signal;
 
-use crate::harness::{Client, Host, cluster, eventually, expect, names_in, signal, steady_cluster};
+use crate::harness::{
+    Client, Host, cluster, eventually, expect, names_in, position_in, signal, steady_cluster,
+};
 
 const OPTIONS: [&str; 4] = ["--cluster-secret", "the-secret", "--logfile", "server.log"];
 const NOAUTH: &str = "NOAUTH Authentication required.";
@@ -132,12 +134,14 @@ fn a_first_password_closes_every_node_and_only_its_hash_is_stored() {
     let reset = [("GET k", "nil"), ("RESET", "RESET"), ("GET k", NOAUTH)];
     expect(&mut earlier, &reset);
     let log = hosts[0].path("data/wal");
-    let segments = names_in(&log)
-        .into_iter()
-        .filter_map(|it| std::fs::read(log.join(it)).ok());
-    let bytes = segments.collect::<Vec<_>>().concat();
-    let has = |text: &[u8]| bytes.windows(text.len()).any(|it| it == text);
-    assert!(has(b"SETUSER") && !has(b"first-word"));
+    let has = |text: &str| {
+        let names = names_in(&log).into_iter();
+        let mut segments = names.filter_map(|it| std::fs::read(log.join(it)).ok());
+        segments.any(|bytes| position_in(&bytes, text).is_some())
+    };
+    // The other two nodes may have committed it without this one.
+    eventually("the change is in this log", || has("SETUSER"));
+    assert!(!has("first-word"));
 }
 
 #[test]
@@ -227,6 +231,9 @@ fn a_first_password_without_a_quorum_is_shared_when_it_is_repeated() {
         signal(host, Signal::CONT);
     }
     eventually("the quorum", || client.ask("GET k") == "1");
+    // The resumed nodes may still hold an election.
+    let patient = ("CONFIG SET holdfast-leader-wait-ms 50000", "OK");
+    expect(&mut client, &[patient]);
     expect(&mut client, &set);
     for host in [&leader, &other] {
         expect(&mut host.client(), &[("FLUSHALL", NOAUTH)]);
