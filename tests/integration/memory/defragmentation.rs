@@ -89,7 +89,7 @@ fn what_the_lazy_free_thread_has_released_is_returned() {
 
 #[test]
 fn each_node_defragments_its_own_memory() {
-    let hosts = cluster(OFF);
+    let hosts = cluster(&[OFF, &["--holdfast-election-timeout-ms", "2000"]].concat());
     fill(&mut hosts[0].client(), "'SET',i,v");
     thin_out(&mut hosts[0].client(), "'DEL',i");
     let applied = hosts[0].client().info("raft_applied_index");

@@ -205,7 +205,7 @@ fn a_restart_finishes_or_drops_the_upload_in_its_snapshot() {
 
 #[test]
 fn a_lost_client_a_rollback_and_a_failover_leave_the_old_value() {
-    let hosts = cluster(&[]);
+    let hosts = cluster(&["--holdfast-election-timeout-ms", "2000"]);
     let begin = |host: &Host| {
         let mut client = host.client();
         expect(
@@ -245,6 +245,8 @@ fn a_follower_gets_the_first_pieces_from_a_snapshot() {
         "server.log",
         "--holdfast-lagging-log-bytes-max",
         "0",
+        "--holdfast-election-timeout-ms",
+        "2000",
     ]);
     hosts[2].kill();
     let mut client = hosts[1].client();

@@ -336,6 +336,8 @@ fn a_waiting_replica_gets_newlines_and_is_listed_with_its_own_port() {
             "yes",
             "--holdfast-snapshot-rate-limit",
             "1kb",
+            "--holdfast-election-timeout-ms",
+            "2000",
         ],
     );
     let mut client = hosts[0].client();

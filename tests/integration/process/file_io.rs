@@ -187,7 +187,8 @@ fn options_users_snapshots_and_transfers_use_other_threads() {
 
 #[test]
 fn the_members_of_a_cluster_use_other_threads() {
-    let options = format!("{OPTIONS} --holdfast-snapshot-generations 1");
+    let options =
+        format!("{OPTIONS} --holdfast-snapshot-generations 1 --holdfast-election-timeout-ms 2000");
     let hosts = [(); 3].map(|()| traced_host(&options));
     let mut hosts = Group::start_on(1, hosts.into(), &[]).hosts;
     hosts.iter().for_each(await_tracer);

@@ -128,6 +128,8 @@ fn a_received_snapshot_is_private() {
         "1",
         "--holdfast-lagging-log-bytes-max",
         "0",
+        "--holdfast-election-timeout-ms",
+        "2000",
     ];
     let [leader, _follower, mut lagging] = Host::cluster("umask 022", &options);
     let mut client = lagging.client();

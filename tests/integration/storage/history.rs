@@ -318,6 +318,8 @@ fn a_snapshot_from_the_leader_becomes_a_base_and_idle_nodes_log_their_last_commi
         "1",
         "--holdfast-lagging-log-bytes-max",
         "0",
+        "--holdfast-election-timeout-ms",
+        "2000",
     ];
     let [leader, follower, mut lagging] = Host::cluster("true", &options);
     let mut client = lagging.client();

@@ -62,7 +62,8 @@ fn a_purge_erases_deleted_data_and_keeps_the_rest() {
 
 #[test]
 fn one_purge_reaches_every_node_even_one_that_is_down() {
-    let [leader, follower, mut absent] = Host::cluster("true", &PLAIN);
+    let options = [PLAIN, ["--holdfast-election-timeout-ms", "2000"]].concat();
+    let [leader, follower, mut absent] = Host::cluster("true", &options);
     let mut client = follower.client();
     spread_secret(&mut client);
     eventually("it has the secret", || {
