@@ -49,7 +49,7 @@ fn start_copy(host: &Host, port: &str) {
 fn a_copy_survives_a_failover_and_ends_at_any_node() {
     let (_node, mut writer, port) = primary(100);
     assert_eq!(writer.ask(LIBRARY), "lib");
-    let mut hosts = Host::cluster("true", &[]);
+    let mut hosts = Host::cluster("true", &["--holdfast-leader-wait-ms", "50000"]);
     start_copy(&hosts[1], &port);
     for host in &hosts {
         wait_for_info(

@@ -64,8 +64,10 @@ fn a_full_node_refuses_clients_and_still_grows_its_log_and_saves() {
 
 #[test]
 fn a_follower_has_two_descriptors_for_each_client() {
-    let [_leader, follower, _other] =
-        Host::cluster("export HOLDFAST_IO_THREADS=1 && ulimit -n 256", &[]);
+    let [_leader, follower, _other] = Host::cluster(
+        "export HOLDFAST_IO_THREADS=1 && ulimit -n 256",
+        &["--holdfast-leader-wait-ms", "50000"],
+    );
     let mut client = first_client(&follower);
     let room = maxclients(&mut client);
     assert_eq!(room, 80);
