@@ -14,7 +14,14 @@ const SLOT: u16 = 15_495;
 
 /// Group `number`, of one node, and the SHARD ADD that adds it.
 fn group(number: usize, options: &[&str]) -> (Host, String) {
-    let mut group = Group::start(number, 1, options);
+    // A stalled target neither aborts a move nor fails the commands that wait for it.
+    let patient = [
+        "--holdfast-move-freeze-max-ms",
+        "50000",
+        "--holdfast-move-wait-max-ms",
+        "50000",
+    ];
+    let mut group = Group::start(number, 1, &[&patient, options].concat());
     let add = format!("SHARD ADD {} NOREBALANCE", group.addresses[0]);
     (group.hosts.remove(0), add)
 }
