@@ -269,6 +269,8 @@ fn a_copy_that_a_restart_promotes_is_not_evicted_before_it_has_fit() {
         has_evicted
     });
     assert_eq!(client.ask("SET a 1"), "OK");
+    let marker = host.path("data/promoted-copy");
+    eventually("the marker is removed", || !marker.exists());
     host.kill();
     let mut client = host.start(&limit);
     eventually("the protection has ended for good", || {
