@@ -196,7 +196,7 @@ fn not_every_snapshot_becomes_a_base() {
 #[test]
 fn the_size_limit_prunes_base_by_base_and_says_so() {
     let mut host = Host::new("true");
-    let mut client = host.start(&["--logfile", "log"]);
+    let mut client = host.start(&["--logfile", "server.log"]);
     assert_eq!(
         client.ask("CONFIG SET holdfast-history-bytes-max 1200000"),
         "OK"
@@ -207,8 +207,7 @@ fn the_size_limit_prunes_base_by_base_and_says_so() {
         let is_archived = kept.segments().last().is_some_and(|it| it.sequence >= 7);
         is_archived && kept.bytes() <= 1_200_000 && kept.begins_with_base()
     });
-    let log = fs::read_to_string(host.path("log")).expect("a server log");
-    assert!(log.contains("the history window shrinks"), "{log}");
+    host.await_log("the history window shrinks");
     let first = kept.bases()[0];
     await_field(
         &mut client,

@@ -107,6 +107,7 @@ fn a_follower_catches_up_from_skipped_segments_or_else_from_the_snapshot() {
         await_all_items(&lagging);
         if is_damaged {
             leader.await_log(ALARM);
+            lagging.await_log("receiving a snapshot");
         }
         assert_eq!(leader.log().contains(ALARM), is_damaged);
         assert_eq!(lagging.log().contains("receiving a snapshot"), is_damaged);
