@@ -192,7 +192,6 @@ fn the_members_of_a_cluster_use_other_threads() {
     let hosts = [(); 3].map(|()| traced_host(&options));
     let mut hosts = Group::start_on(1, hosts.into(), &[]).hosts;
     hosts.iter().for_each(await_tracer);
-    let [port] = free_ports();
     let lines = [
         "ACL SETUSER app on",
         "CONFIG SET holdfast-compatibility 8 tls-cert-file pem tls-key-file pem tls-auth-clients no",
@@ -200,7 +199,7 @@ fn the_members_of_a_cluster_use_other_threads() {
         "ACL LOAD",
         "CONFIG REWRITE",
     ];
-    for host in &hosts {
+    for (host, port) in hosts.iter().zip(free_ports::<3>()) {
         run(host, &lines);
         run(host, &[&["MULTI"], &lines[..], &["EXEC"]].concat());
         let mixed = format!("CONFIG SET maxmemory 1gb tls-port {port}");
