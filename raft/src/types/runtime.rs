@@ -173,26 +173,15 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
-
     use super::*;
 
-    #[test]
-    fn a_pause_of_a_microsecond_does_not_wait_for_the_timer() {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_time()
-            .build()
-            .expect("a runtime");
-        runtime.block_on(async {
-            let before = Instant::now();
-            for _ in 0..100 {
-                RaftRuntime::sleep(Duration::from_micros(1)).await;
-            }
-            assert!(
-                before.elapsed() < Duration::from_millis(50),
-                "100 pauses took {:?}",
-                before.elapsed()
-            );
-        });
+    /// The paused clock advances only for a timer.
+    #[tokio::test(start_paused = true)]
+    async fn a_pause_of_a_microsecond_does_not_wait_for_the_timer() {
+        let before = tokio::time::Instant::now();
+        for _ in 0..100 {
+            RaftRuntime::sleep(Duration::from_micros(1)).await;
+        }
+        assert_eq!(before.elapsed(), Duration::ZERO);
     }
 }

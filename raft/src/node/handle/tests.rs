@@ -204,31 +204,19 @@ fn a_single_node_reports_decided_before_committed() {
 fn a_single_node_leads_soon_after_a_restart() {
     let dir = tempfile::tempdir().expect("a directory");
     Client::start(options(dir.path())).until_leading();
+    // A node that waits for an election timeout outlasts `until_leading`.
+    let mut patient = options(dir.path());
+    patient.election_timeout_min = TIMEOUT * 2;
+    patient.election_timeout_max = TIMEOUT * 3;
     // The first node is dropped, not shut down; its thread ends by itself and frees the directory.
     let mut client = loop {
-        match Raft::start(options(dir.path())) {
-            Ok(started) => break started,
+        match Raft::start(patient.clone()) {
+            Ok(started) => break Client::of(started),
             Err(RaftError::Log { .. }) => std::thread::yield_now(),
             Err(other) => panic!("{other}"),
         }
     };
-    let before = Instant::now();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .build()
-        .expect("a runtime");
-    let mut seen = Vec::new();
-    while !seen
-        .iter()
-        .any(|event| matches!(event, Event::LeaderStarted { .. }))
-    {
-        runtime.block_on(client.1.ready());
-        client.1.drain(&mut seen);
-    }
-    assert!(
-        before.elapsed() < Duration::from_millis(300),
-        "far below an election timeout: {:?}",
-        before.elapsed()
-    );
+    client.until_leading();
 }
 
 #[test]
