@@ -88,6 +88,10 @@ impl Client {
     }
 
     fn until_committed(&mut self, payload: &[u8]) {
+        // An earlier wait may have collected it along with its own event.
+        if self.payloads().contains(&Bytes::copy_from_slice(payload)) {
+            return;
+        }
         self.until(|event| matches!(event, Event::Committed(entry) if entry.kind == EntryKind::Normal(Bytes::copy_from_slice(payload))));
     }
 
