@@ -104,6 +104,8 @@ struct Cluster {
     log_disks: BTreeMap<u64, SimulatedDisk>,
     disks: BTreeMap<u64, Disk>,
     nodes: BTreeMap<u64, Node>,
+    /// The token of the last proposal. It counts down, away from those that tests choose.
+    token: u64,
 }
 
 /// These tests never take a snapshot.
@@ -155,6 +157,7 @@ impl Cluster {
                 .map(|id| (id, Disk::new(u8::try_from(id).expect("few nodes"))))
                 .collect(),
             nodes: BTreeMap::new(),
+            token: u64::MAX,
         }
     }
 
@@ -278,28 +281,46 @@ impl Cluster {
     }
 
     fn leader(&mut self) -> u64 {
-        self.until("a leader with a lease", |nodes| leader_of(nodes).is_some());
-        leader_of(&self.nodes).expect("just seen")
+        // The lease may be over at a second look.
+        let leader = std::cell::Cell::new(None);
+        self.until("a leader with a lease", |nodes| {
+            leader.set(leader_of(nodes));
+            leader.get().is_some()
+        });
+        leader.get().expect("just seen")
     }
 
-    fn propose(&mut self, text: &str) {
+    /// Returns the term of the proposal.
+    fn propose(&mut self, text: &str) -> u64 {
         let leader = self.leader();
+        self.token -= 1;
         let node = &self.nodes[&leader];
         let term = node.leading.expect("it leads");
         node.raft
-            .propose(term, 0, Bytes::from(text.to_owned()))
+            .propose(term, self.token, Bytes::from(text.to_owned()))
             .expect("room");
+        term
     }
 
-    /// Proposes and waits until these nodes have it.
-    fn write(&mut self, text: &str, nodes: &[u64]) {
-        self.propose(text);
-        let wanted = nodes.to_vec();
-        self.until(text, |nodes| {
-            wanted
-                .iter()
-                .all(|id| nodes[id].payloads.iter().any(|payload| payload == text))
-        });
+    /// Proposes and waits until these nodes have it. Like the server, it proposes again what can
+    /// never be committed: the leader has rejected it, or a later one has started without it.
+    fn write(&mut self, text: &str, wanted: &[u64]) {
+        let has_it = |node: &Node| node.payloads.iter().any(|payload| payload == text);
+        let began = Instant::now();
+        loop {
+            let term = self.propose(text);
+            let token = self.token;
+            self.until(text, |nodes| {
+                nodes.values().any(|node| {
+                    has_it(node) || node.rejected.contains(&token) || node.leading > Some(term)
+                })
+            });
+            if self.nodes.values().any(has_it) {
+                break;
+            }
+            assert!(began.elapsed() < TIMEOUT, "no leader takes: {text}");
+        }
+        self.until(text, |nodes| wanted.iter().all(|id| has_it(&nodes[id])));
     }
 
     fn change(&mut self, change: Change) -> Result<(), ChangeError> {
