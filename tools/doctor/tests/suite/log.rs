@@ -13,6 +13,7 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_wal::{Entry, EntryKind, GroupId, Wal, WalOptions};
 
 use crate::program::doctor;
+use crate::world::close_log;
 
 const GROUP: GroupId = GroupId(0);
 const ENTRIES: u64 = 20;
@@ -52,7 +53,7 @@ fn write_log(folder: &Path) -> PathBuf {
             .recv_timeout(Duration::from_secs(20))
             .expect("durable");
     }
-    wal.close().expect("nothing failed");
+    close_log(wal, folder);
     folder.join("wal/0000000000000001.seg")
 }
 

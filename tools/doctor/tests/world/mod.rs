@@ -31,6 +31,17 @@ const LARGE_BYTES: usize = 1_200_000;
 const DATABASES: u32 = 3;
 const WAIT: Duration = Duration::from_secs(60);
 
+/// Closes the log of a data directory, and waits until it is unlocked. A child that another test
+/// has just forked shares the lock until its `exec`.
+pub(crate) fn close_log(wal: Wal, data: &Path) {
+    wal.close().expect("nothing failed");
+    let began = Instant::now();
+    while holdfast_wal::is_in_use(&data.join("wal")).expect("a lock file") {
+        assert!(began.elapsed() < WAIT, "the log stays locked");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
 /// A seeded xorshift generator.
 pub(crate) struct Dice(u64);
 
@@ -416,7 +427,7 @@ impl Node {
             assert!(began.elapsed() < WAIT, "segments wait for the archive");
             std::thread::sleep(Duration::from_millis(5));
         }
-        self.wal.close().expect("nothing failed");
+        close_log(self.wal, &self.data);
         self.states
     }
 
