@@ -62,6 +62,8 @@ impl Node {
                 &listed,
                 "--node-id",
                 &id,
+                "--holdfast-leader-wait-ms",
+                "25000",
             ];
             let mut options = authority.options();
             options.extend(more.iter().chain(overrides).map(|&word| word.to_owned()));
@@ -165,7 +167,9 @@ pub(crate) fn free_port() -> u16 {
     let first: u16 = first.and_then(|port| port.parse().ok()).unwrap_or(7821);
     loop {
         let port = first + COUNT.fetch_add(1, Ordering::Relaxed);
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
+        if let Ok(listener) = TcpListener::bind(("127.0.0.1", port)) {
+            // A child that another test has just forked would keep it listening. Only Linux supports this.
+            let _ = rustix::net::shutdown(&listener, rustix::net::Shutdown::Read);
             return port;
         }
     }
