@@ -13,6 +13,7 @@ mod memory;
 mod migration;
 mod monitoring;
 mod once;
+mod pair;
 mod process;
 mod scripts;
 mod search;

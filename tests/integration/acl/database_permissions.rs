@@ -1,6 +1,7 @@
 //! ACL database rules hold on every path to a database, on the leader and through a follower.
 
 use crate::harness::{Client, Host, Node, eventually, expect};
+use crate::pair::leader_and_follower;
 
 const DENIED: &str = "NOPERM No permissions to access database";
 
@@ -110,7 +111,7 @@ fn every_path_to_another_database_is_denied() {
 
 #[test]
 fn every_path_to_another_database_is_denied_through_a_follower() {
-    let hosts = Host::cluster("true", &["--holdfast-leader-wait-ms", "50000"]);
+    let hosts = leader_and_follower(&[]);
     eventually("it serves at the newest level", || {
         hosts[1].client().ask("ACL SETUSER probe db=1") == "OK"
     });

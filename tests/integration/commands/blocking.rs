@@ -1,6 +1,7 @@
 //! Blocked and paused commands: permissions are checked again when they resume, and each is recorded once.
 
-use crate::harness::{Client, Node, eventually, expect, start_cluster};
+use crate::harness::{Client, Node, eventually, expect};
+use crate::pair::leader_and_follower;
 
 const NO_KEY: &str =
     "NOPERM this user has no permissions to access one of the keys used as arguments";
@@ -33,8 +34,7 @@ const BLOCKING: [(&str, &str, &str); 11] = [
 ];
 
 /// Empties the data and the statistics, and logs in as the user `u`, who may do everything.
-fn log_in(node: &Node) -> Client {
-    let mut client = node.client();
+fn log_in(mut client: Client) -> Client {
     for line in [
         "FLUSHALL",
         "ACL SETUSER u reset on nopass ~* +@all",
@@ -85,8 +85,8 @@ fn expect_recorded_once(admin: &mut Client, line: &str, failed_count: usize) {
     assert!(histogram.contains("[calls 1 "), "{histogram}");
 }
 
-fn check_revoked_permissions(node: &Node) {
-    let mut admin = node.client();
+fn check_revoked_permissions(connect: impl Fn() -> Client) {
+    let mut admin = connect();
     for (line, wake, count) in BLOCKING {
         let name = name_of(line);
         let no_command = format!("NOPERM this user has no permissions to run the '{name}' command");
@@ -99,7 +99,7 @@ fn check_revoked_permissions(node: &Node) {
             revocations.push(("resetkeys ~src".to_owned(), NO_KEY));
         }
         for (rules, refusal) in revocations {
-            let mut client = log_in(node);
+            let mut client = log_in(connect());
             block(&mut client, &mut admin, line);
             expect(&mut admin, &[(&format!("ACL SETUSER u {rules}"), "OK")]);
             admin.ask(wake);
@@ -114,13 +114,14 @@ fn check_revoked_permissions(node: &Node) {
 
 #[test]
 fn a_blocked_command_is_refused_once_its_user_has_lost_a_permission() {
-    check_revoked_permissions(&Node::start());
+    let node = Node::start();
+    check_revoked_permissions(|| node.client());
 }
 
-fn check_statistics(node: &Node) {
-    let mut admin = node.client();
+fn check_statistics(connect: impl Fn() -> Client) {
+    let mut admin = connect();
     for (line, wake, _) in BLOCKING {
-        let mut client = log_in(node);
+        let mut client = log_in(connect());
         block(&mut client, &mut admin, line);
         assert_eq!(counters(&mut admin, &name_of(line)), [0, 0, 0], "{line}");
         if !line.starts_with("XREADGROUP") {
@@ -133,11 +134,11 @@ fn check_statistics(node: &Node) {
         expect_recorded_once(&mut admin, line, 0);
     }
     for line in ["BLPOP src 0.01", "WAIT 5 10"] {
-        log_in(node).ask(line);
+        log_in(connect()).ask(line);
         expect_recorded_once(&mut admin, line, 0);
     }
     for (mode, failed_count) in [("TIMEOUT", 0), ("ERROR", 1)] {
-        let mut client = log_in(node);
+        let mut client = log_in(connect());
         let id = client.ask("CLIENT ID");
         block(&mut client, &mut admin, "BLPOP src 0");
         expect(&mut admin, &[(&format!("CLIENT UNBLOCK {id} {mode}"), "1")]);
@@ -145,7 +146,7 @@ fn check_statistics(node: &Node) {
         expect_recorded_once(&mut admin, "BLPOP src 0", failed_count);
         assert_eq!(admin.info("total_error_replies"), failed_count);
     }
-    let (mut client, line) = (log_in(node), "BLMOVE src other LEFT LEFT 0");
+    let (mut client, line) = (log_in(connect()), "BLMOVE src other LEFT LEFT 0");
     block(&mut client, &mut admin, line);
     expect(&mut admin, &[("SET other 1", "OK"), ("RPUSH src a", "1")]);
     assert!(client.next().starts_with("WRONGTYPE"));
@@ -155,11 +156,12 @@ fn check_statistics(node: &Node) {
 
 #[test]
 fn a_blocked_command_is_recorded_once_when_its_wait_ends() {
-    check_statistics(&Node::start());
+    let node = Node::start();
+    check_statistics(|| node.client());
 }
 
-fn check_paused_command(node: &Node) {
-    let (mut admin, mut client) = (node.client(), log_in(node));
+fn check_paused_command(connect: impl Fn() -> Client) {
+    let (mut admin, mut client) = (connect(), log_in(connect()));
     expect(&mut admin, &[("RPUSH src a", "1")]);
     expect(&mut admin, &[("CLIENT PAUSE 600000 WRITE", "OK")]);
     client.tell("LPOP src");
@@ -174,21 +176,22 @@ fn check_paused_command(node: &Node) {
 
 #[test]
 fn a_paused_command_is_refused_once_its_user_has_lost_the_key() {
-    check_paused_command(&Node::start());
+    let node = Node::start();
+    check_paused_command(|| node.client());
 }
 
 #[test]
 fn commands_that_wait_through_a_follower_are_checked_and_recorded_in_the_same_way() {
-    let nodes = start_cluster();
-    check_revoked_permissions(&nodes[0]);
-    check_statistics(&nodes[0]);
-    check_paused_command(&nodes[0]);
+    let [_leader, follower] = leader_and_follower(&["--save", ""]);
+    check_revoked_permissions(|| follower.client());
+    check_statistics(|| follower.client());
+    check_paused_command(|| follower.client());
 }
 
 #[test]
 fn the_element_of_a_refused_client_goes_to_the_next_one() {
     let node = Node::start();
-    let [mut refused, mut next, mut admin] = [log_in(&node), node.client(), node.client()];
+    let [mut refused, mut next, mut admin] = [log_in(node.client()), node.client(), node.client()];
     block(&mut refused, &mut admin, "BLPOP src 0");
     block(&mut next, &mut admin, "BLPOP src 0");
     admin.ask("ACL SETUSER u resetkeys");
@@ -207,7 +210,7 @@ fn the_element_of_a_refused_client_goes_to_the_next_one() {
 #[test]
 fn a_blocked_client_is_served_if_the_permission_is_back_in_time() {
     let node = Node::start();
-    let [mut client, mut admin] = [log_in(&node), node.client()];
+    let [mut client, mut admin] = [log_in(node.client()), node.client()];
     block(&mut client, &mut admin, "BLPOP src 0");
     for line in ["ACL SETUSER u resetkeys", "ACL SETUSER u ~src"] {
         expect(&mut admin, &[(line, "OK")]);
@@ -219,7 +222,7 @@ fn a_blocked_client_is_served_if_the_permission_is_back_in_time() {
 #[test]
 fn a_blocked_client_of_a_deleted_user_pops_nothing() {
     let node = Node::start();
-    let [mut client, mut admin] = [log_in(&node), node.client()];
+    let [mut client, mut admin] = [log_in(node.client()), node.client()];
     block(&mut client, &mut admin, "BLPOP src 0");
     assert_eq!(admin.ask("ACL DELUSER u\r\nRPUSH src a"), "1");
     assert_eq!(admin.next(), "1");

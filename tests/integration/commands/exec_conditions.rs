@@ -1,7 +1,8 @@
 //! The conditions of EXEC: IFEQ, IFNE, NX and XX.
 
 use crate::atomic::WRONG_TYPE;
-use crate::harness::{Client, Group, Host, Node, deployment, eventually, expect};
+use crate::harness::{Client, Group, Node, deployment, eventually, expect};
+use crate::pair::leader_and_follower;
 
 const ABORTED: &str = "EXECABORT Transaction discarded because of: ";
 
@@ -18,9 +19,9 @@ fn a_transaction_runs_only_if_all_conditions_hold_on_the_leader_or_a_follower() 
     let syntax = format!("{ABORTED}invalid check condition syntax");
     let arity = format!("{ABORTED}wrong number of arguments for 'exec' command");
     let wrong_type = format!("{ABORTED}{WRONG_TYPE}");
-    for host in &Host::cluster("true", &[]) {
+    for host in &leader_and_follower(&[]) {
         let mut client = host.client();
-        eventually("it serves", || client.ask("FLUSHALL") == "OK");
+        assert_eq!(client.ask("FLUSHALL"), "OK");
         expect(
             &mut client,
             &[("MSET n 7 nx xx", "OK"), ("SADD set a", "1")],

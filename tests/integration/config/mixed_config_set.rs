@@ -6,6 +6,7 @@ use rustix::process::Signal;
 
 use crate::atomic::transact;
 use crate::harness::{Client, cluster, eventually, signal};
+use crate::pair::leader_and_follower;
 
 const BOTH: &str = "CONFIG SET maxmemory-samples 9 timeout 777";
 const OLD: [&str; 2] = ["[maxmemory-samples 5]", "[timeout 0]"];
@@ -17,7 +18,7 @@ fn values(client: &mut Client) -> [String; 2] {
 
 #[test]
 fn a_refusal_by_either_node_changes_nothing() {
-    let [leader, follower, _other] = cluster(&["--busy-reply-threshold", "10"]);
+    let [leader, follower] = leader_and_follower(&["--busy-reply-threshold", "10"]);
     let (mut runner, mut killer, mut client) =
         (leader.client(), leader.client(), follower.client());
     runner.tell("EVAL 'while true do end' 0");

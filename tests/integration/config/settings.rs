@@ -3,6 +3,7 @@
 use std::fs;
 
 use crate::harness::{Client, Host, Node, eventually, expect, write_megabytes};
+use crate::pair::leader_and_follower;
 
 const LOGGED: [&str; 2] = ["--logfile", "server.log"];
 
@@ -56,7 +57,7 @@ fn notifications_set_at_a_follower_are_sent_and_survive_a_failover() {
 
 #[test]
 fn node_local_options_stay_on_the_node_of_the_client() {
-    let [leader, follower, _other] = cluster(&[]);
+    let [leader, follower] = leader_and_follower(&[]);
     let mut client = follower.client();
     for line in [
         "CONFIG SET maxmemory 5gb timeout x",
@@ -103,7 +104,7 @@ fn node_local_options_stay_on_the_node_of_the_client() {
 
 #[test]
 fn a_transaction_that_does_not_run_changes_no_option_of_its_follower() {
-    let [leader, follower, _other] = cluster(&[]);
+    let [leader, follower] = leader_and_follower(&[]);
     let mut client = follower.client();
     expect(&mut client, &[("WATCH w", "OK")]);
     expect(&mut leader.client(), &[("SET w 1", "OK")]);

@@ -1,6 +1,7 @@
 //! The filters of CLIENT LIST and CLIENT KILL, and the fields that CLIENT INFO has since Redis 7.0.
 
-use crate::harness::{Client, Host, Node, eventually, expect};
+use crate::harness::{Client, Node, eventually, expect};
+use crate::pair::leader_and_follower;
 
 fn field(line: &str, name: &str) -> String {
     let mut fields = line.split_whitespace().filter_map(|it| it.split_once('='));
@@ -135,8 +136,7 @@ fn client_info_counts_traffic_commands_and_watched_keys() {
 
 #[test]
 fn a_client_of_a_follower_is_judged_by_its_current_name() {
-    let hosts = Host::cluster("true", &["--holdfast-leader-wait-ms", "50000"]);
-    eventually("it serves", || hosts[1].client().ask("DEL k") == "0");
+    let hosts = leader_and_follower(&[]);
     let mut client = hosts[1].client();
     // The leader learns the first name only.
     expect(
