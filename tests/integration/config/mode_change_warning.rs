@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use crate::harness::{Client, Host, cluster, eventually};
+use crate::harness::{Client, Host, cluster, eventually, expect};
 
 const ADD_PRICE: &str = "EVAL \"return redis.call('sadd', KEYS[1], 19.99)\" 1 prices";
 const SEVEN: &[&str] = &[];
@@ -104,7 +104,8 @@ fn a_mode_that_cannot_be_recorded_does_not_stop_the_node() {
 #[test]
 fn a_member_compares_the_mode_that_it_has_after_replay() {
     let [_first, mut second, mut member] = cluster(&[]);
-    assert_eq!(member.client().ask(ADD_PRICE), "1");
+    // The other two are a quorum, and the member warns only if its own log has a key.
+    expect(&mut member.client(), &[(ADD_PRICE, "1"), ("WAIT 2 0", "2")]);
     assert_silent(&restart(&mut member, SEVEN));
     assert_warns(&restart(&mut member, EIGHT), 7, 8);
     // The quorum now needs the member, so the setting is in its log when it is killed.

@@ -6,6 +6,8 @@ use crate::harness::{Client, Host, Node, eventually, expect, write_megabytes};
 use crate::pair::leader_and_follower;
 
 const LOGGED: [&str; 2] = ["--logfile", "server.log"];
+/// For the tests that never wait for a quorum to be given up.
+const PATIENT: [&str; 2] = ["--holdfast-leader-wait-ms", "50000"];
 
 fn cluster(options: &[&str]) -> [Host; 3] {
     let hosts = Host::cluster("true", &[&LOGGED, options].concat());
@@ -38,7 +40,7 @@ fn await_log(host: &Host, text: &str) {
 
 #[test]
 fn notifications_set_at_a_follower_are_sent_and_survive_a_failover() {
-    let [mut leader, follower, other] = cluster(&[]);
+    let [mut leader, follower, other] = cluster(&PATIENT);
     let mut client = follower.client();
     client.tell("CONFIG SET notify-keyspace-events Eg\r\nCONFIG GET notify-keyspace-events");
     assert_eq!(
@@ -157,6 +159,8 @@ fn the_log_overrides_the_command_line_until_unset() {
 #[test]
 fn a_snapshot_brings_the_settings_to_a_lagging_follower() {
     let [leader, _follower, mut away] = cluster(&[
+        PATIENT[0],
+        PATIENT[1],
         "--holdfast-lagging-log-bytes-max",
         "0",
         "--holdfast-snapshot-generations",
@@ -190,7 +194,7 @@ fn a_snapshot_brings_the_settings_to_a_lagging_follower() {
 
 #[test]
 fn a_local_value_is_reported_and_does_not_affect_replay() {
-    let [leader, follower, other] = cluster(&[]);
+    let [leader, follower, other] = cluster(&PATIENT);
     let mut client = follower.client();
     expect(
         &mut client,
@@ -290,7 +294,7 @@ fn a_pending_unset_is_completed_and_a_restart_drops_a_pending_change() {
 
 #[test]
 fn requirepass_at_a_follower_changes_the_replicated_default_user() {
-    let hosts = cluster(&[]);
+    let hosts = cluster(&PATIENT);
     expect(
         &mut hosts[1].client(),
         &[

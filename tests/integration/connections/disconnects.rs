@@ -34,11 +34,11 @@ fn a_client_that_reads_a_long_reply_does_not_time_out() {
 
 #[test]
 fn a_client_with_a_waiting_command_does_not_time_out() {
-    let node = Node::start_with(&["--timeout", "2"]);
-    expect(
-        &mut node.client(),
-        &[("CLIENT PAUSE 4000 WRITE", "OK"), ("SET a 1", "OK")],
-    );
+    let node = Node::start();
+    let mut client = node.client();
+    // In one write, so that the client is never idle under the timeout.
+    client.tell("CONFIG SET timeout 2\r\nCLIENT PAUSE 4000 WRITE\r\nSET a 1");
+    assert_eq!([(); 3].map(|()| client.next()), ["OK"; 3]);
 }
 
 #[test]
