@@ -141,7 +141,11 @@ fn a_zeroed_range_loses_only_its_keys_and_their_neighbours() {
 /// Each case can mislead a repair into dropping many intact records.
 #[test]
 fn a_corrupt_length_or_type_loses_only_its_own_record() {
-    let flips: [(&str, &[(usize, u8)]); 10] = [
+    let flips: [(&str, &[(usize, u8)]); 11] = [
+        (
+            "a key's length makes the next 17 records look like its members",
+            &[(15922, 5), (16417, 5), (291, 6)],
+        ),
         (
             "a string becomes a list of the next 200 records",
             &[(839, 0), (854, 0), (0, 0)],

@@ -12,6 +12,7 @@ use crate::base::report::{KeyName, Trust};
 use crate::inputs::rdb::digest::hash_of;
 use crate::inputs::rdb::findings::{Damage, Piece, Segment};
 use crate::inputs::rdb::large_key::{self, Extent, Rebuilt};
+use crate::inputs::rdb::suspect_keys::PAGE_BYTES;
 
 /// What is left of the key whose record begins at `start`.
 pub(super) struct Remains {
@@ -76,6 +77,11 @@ impl<R: Read + Seek> Walk<'_, R> {
             is_cut: self.is_cut,
         };
         let value = large_key::rebuild(extent, &mut self.scanner, &self.profile, self.progress)?;
+        if let Some(value) = &value
+            && self.consists_of_records(start, value, &key)?
+        {
+            return Ok(None);
+        }
         Ok(value.map(|mut value| {
             value
                 .segments
@@ -87,6 +93,22 @@ impl<R: Read + Seek> Walk<'_, R> {
             }
             Remains { start, key, value }
         }))
+    }
+
+    /// A wrong type or name length can make the next keys pass for the elements of a small one. A real
+    /// run of elements may reach into other keys too, but only at its end.
+    fn consists_of_records(
+        &mut self,
+        start: u64,
+        value: &Rebuilt,
+        key: &KeyRecord,
+    ) -> Result<bool, DoctorError> {
+        let first_run_bytes = value.damaged.start - start;
+        if self.is_cut || first_run_bytes < (value.end - start) / 2 {
+            return Ok(false);
+        }
+        let end = start + (first_run_bytes / 2).min(PAGE_BYTES);
+        Ok(self.record_within(start, end, key)?.is_some())
     }
 
     /// Whether only redundant fields of a list's nodes are wrong, so that no element need be lost.
