@@ -6,6 +6,7 @@ mod damage;
 mod group;
 mod host;
 mod node;
+mod pair;
 mod resp_client;
 
 use std::net::{TcpListener, TcpStream};
@@ -19,6 +20,7 @@ pub(crate) use damage::{files_with, flip, host_with_shim, position_in};
 pub(crate) use group::{Group, deployment};
 pub(crate) use host::{Host, names_in, write_megabytes};
 pub(crate) use node::Node;
+pub(crate) use pair::leader_and_follower;
 pub(crate) use resp_client::RespClient;
 
 /// The longest wait for a reply or a condition.

@@ -13,7 +13,6 @@ mod memory;
 mod migration;
 mod monitoring;
 mod once;
-mod pair;
 mod process;
 mod scripts;
 mod search;

@@ -65,6 +65,8 @@ pub(crate) enum Message {
     UserChecked(UserAnswer),
     /// From the follower: a CONFIG change that it accepted without a quorum.
     Submit(Submission),
+    /// From the leader: writes on channels that are opened from now on get receipts.
+    LogsReceipts,
 }
 
 /// One user's pending changes of options, with the state by which their node has judged them.
@@ -133,6 +135,9 @@ pub(crate) struct Trunk {
     pub(crate) read_rounds: ReadRounds,
     pub(crate) user_checks: UserChecks,
     pub(crate) busy_script: RefCell<Option<BusyScript>>,
+    /// Whether the leader has sent `LogsReceipts`. The format level of a node that is loading or
+    /// behind does not show that.
+    pub(crate) has_receipts: Cell<bool>,
     is_retired: Cell<bool>,
     resolution: Cell<Resolution>,
     /// By channel.
@@ -151,6 +156,7 @@ impl Trunk {
             read_rounds: ReadRounds::default(),
             user_checks: UserChecks::default(),
             busy_script: RefCell::default(),
+            has_receipts: Cell::new(false),
             is_retired: Cell::new(false),
             resolution: Cell::new(Resolution::NotNeeded),
             undelivered: RefCell::default(),
@@ -234,7 +240,7 @@ impl TrunkChannel {
             trunk: Rc::clone(trunk),
             stream: channel.stream(),
             channel,
-            has_receipts,
+            has_receipts: has_receipts || trunk.has_receipts.get(),
             skips_count: trunk.skips_count.get(),
         }
     }
@@ -315,6 +321,7 @@ mod tests {
         let granted = ReadGrant::Granted { end: 7, time_ms: 9 };
         for (json, message) in [
             (r#""GrantsReads""#, Message::GrantsReads),
+            (r#""LogsReceipts""#, Message::LogsReceipts),
             (r#""ReadRound""#, Message::ReadRound),
             (r#""ChecksUsers""#, Message::ChecksUsers),
             (

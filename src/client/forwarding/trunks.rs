@@ -50,7 +50,7 @@ pub(crate) struct Trunks {
     accepted: Vec<AcceptedTrunk>,
     /// The trunks whose end marks this leader has yet to log.
     pub(crate) marks_due: Vec<TrunkId>,
-    /// Whether a channel may not know yet that its writes get receipts.
+    /// Whether a trunk or a channel may not know yet that its writes get receipts.
     pub(crate) has_unannounced: bool,
     pub(crate) surveys: OpenSurveys,
     /// Notifies the follower's tasks of another leader, or of the end of a trunk.

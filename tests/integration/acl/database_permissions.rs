@@ -1,7 +1,6 @@
 //! ACL database rules hold on every path to a database, on the leader and through a follower.
 
-use crate::harness::{Client, Host, Node, eventually, expect};
-use crate::pair::leader_and_follower;
+use crate::harness::{Client, Host, Node, eventually, expect, leader_and_follower};
 
 const DENIED: &str = "NOPERM No permissions to access database";
 

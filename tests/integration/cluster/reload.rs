@@ -72,6 +72,19 @@ fn a_reloading_node_forwards_commands_and_lets_a_ready_node_lead() {
 }
 
 #[test]
+fn the_first_write_of_a_client_at_a_reloading_node_survives_the_leader() {
+    let [deposed, mut leader, third] = deposed_after("INCRBY n 100");
+    expect(&mut deposed.client(), &[("INCR n", "2")]);
+    let mut client = deposed.client();
+    expect(&mut client, &[("PING", "PONG")]);
+    signal(&leader, Signal::STOP);
+    assert_eq!(client.ask("ECHO read\r\nINCR n"), "read");
+    leader.kill();
+    assert_eq!(client.next(), "3");
+    release(&deposed, &third);
+}
+
+#[test]
 fn a_reloading_node_with_the_longest_log_wins_and_transfers_leadership() {
     let [deposed, mut leader, mut third] = deposed_after("INCRBY n 100");
     third.kill();

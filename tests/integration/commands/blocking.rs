@@ -1,7 +1,6 @@
 //! Blocked and paused commands: permissions are checked again when they resume, and each is recorded once.
 
-use crate::harness::{Client, Node, eventually, expect};
-use crate::pair::leader_and_follower;
+use crate::harness::{Client, Node, eventually, expect, leader_and_follower};
 
 const NO_KEY: &str =
     "NOPERM this user has no permissions to access one of the keys used as arguments";

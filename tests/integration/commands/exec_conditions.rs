@@ -1,8 +1,7 @@
 //! The conditions of EXEC: IFEQ, IFNE, NX and XX.
 
 use crate::atomic::WRONG_TYPE;
-use crate::harness::{Client, Group, Node, deployment, eventually, expect};
-use crate::pair::leader_and_follower;
+use crate::harness::{Client, Group, Node, deployment, eventually, expect, leader_and_follower};
 
 const ABORTED: &str = "EXECABORT Transaction discarded because of: ";
 

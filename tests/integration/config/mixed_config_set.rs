@@ -5,8 +5,7 @@ use std::net::TcpListener;
 use rustix::process::Signal;
 
 use crate::atomic::transact;
-use crate::harness::{Client, cluster, eventually, signal};
-use crate::pair::leader_and_follower;
+use crate::harness::{Client, cluster, eventually, leader_and_follower, signal};
 
 const BOTH: &str = "CONFIG SET maxmemory-samples 9 timeout 777";
 const OLD: [&str; 2] = ["[maxmemory-samples 5]", "[timeout 0]"];

@@ -2,8 +2,9 @@
 
 use std::fs;
 
-use crate::harness::{Client, Host, Node, eventually, expect, write_megabytes};
-use crate::pair::leader_and_follower;
+use crate::harness::{
+    Client, Host, Node, eventually, expect, leader_and_follower, write_megabytes,
+};
 
 const LOGGED: [&str; 2] = ["--logfile", "server.log"];
 /// For the tests that never wait for a quorum to be given up.

@@ -1,7 +1,6 @@
 //! The filters of CLIENT LIST and CLIENT KILL, and the fields that CLIENT INFO has since Redis 7.0.
 
-use crate::harness::{Client, Node, eventually, expect};
-use crate::pair::leader_and_follower;
+use crate::harness::{Client, Node, eventually, expect, leader_and_follower};
 
 fn field(line: &str, name: &str) -> String {
     let mut fields = line.split_whitespace().filter_map(|it| it.split_once('='));

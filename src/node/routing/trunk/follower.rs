@@ -217,6 +217,7 @@ fn on_message(core: &mut Core, trunk: &Trunk, watchdog: &mut Watchdog, json: &[u
                 core.clients.wake(id);
             }
         }
+        Some(Message::LogsReceipts) => trunk.has_receipts.set(true),
         Some(Message::ChecksUsers) => trunk.user_checks.note_support(),
         Some(Message::UserChecked(answer)) => {
             if let Some(id) = trunk.user_checks.finish(answer) {

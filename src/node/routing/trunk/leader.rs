@@ -43,6 +43,7 @@ pub(in crate::node::routing) async fn serve(
     Message::Accepted.send(&multiplexer);
     Message::GrantsReads.send(&multiplexer);
     Message::ChecksUsers.send(&multiplexer);
+    resolve::announce_receipts_on_trunk(&mut shared.borrow_mut(), &multiplexer);
     let trunk = AcceptedTrunk {
         id,
         follower,
@@ -162,6 +163,7 @@ fn on_message(core: &mut Core, origin: (u64, Multiplexer), json: &[u8]) {
             | Message::Busy(_)
             | Message::GrantsReads
             | Message::ChecksUsers
+            | Message::LogsReceipts
             | Message::UserChecked(_)
             | Message::ReadGrant(_),
         )

@@ -6,6 +6,8 @@
 
 use std::rc::Rc;
 
+use holdfast_net::mux::Multiplexer;
+
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::forwarding::receipt::Receipt;
 use crate::client::forwarding::trunk::{Message, Resolution, Resolver, Trunk, TrunkId};
@@ -126,10 +128,21 @@ pub(crate) fn announce_receipts(group: &RaftGroup, session: &mut Session) -> boo
     true
 }
 
-/// After `RAFT UPGRADE`, announces receipts on the channels that were opened before it.
+/// Tells a new trunk's follower that its writes get receipts, now or after `RAFT UPGRADE`.
+pub(super) fn announce_receipts_on_trunk(core: &mut Core, multiplexer: &Multiplexer) {
+    match receipts::are_logged(core.group.keyspace()) {
+        true => Message::LogsReceipts.send(multiplexer),
+        false => core.clients.trunks_mut().has_unannounced = true,
+    }
+}
+
+/// After `RAFT UPGRADE`, announces receipts on the trunks and channels that were opened before it.
 pub(crate) fn announce_receipts_if_due(core: &mut Core) {
     if core.clients.trunks().has_unannounced && receipts::are_logged(core.group.keyspace()) {
         core.clients.trunks_mut().has_unannounced = false;
+        for trunk in core.clients.trunks().accepted() {
+            Message::LogsReceipts.send(&trunk.multiplexer);
+        }
         for session in core.clients.sessions_mut().iter_mut() {
             announce_receipts(&core.group, session);
         }

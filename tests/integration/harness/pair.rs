@@ -1,6 +1,6 @@
 //! A leader and a follower that keep their roles.
 
-use crate::harness::{Host, eventually, free_ports};
+use super::{Host, eventually, free_ports};
 
 /// Two nodes that serve, the leader first. No stall lasts as long as their election timeout. Three
 /// nodes would wait twice that long before they bootstrap, but RAFT INIT does not.
