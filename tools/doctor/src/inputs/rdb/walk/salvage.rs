@@ -78,7 +78,7 @@ impl<R: Read + Seek> Walk<'_, R> {
         };
         let value = large_key::rebuild(extent, &mut self.scanner, &self.profile, self.progress)?;
         if let Some(value) = &value
-            && self.consists_of_records(start, value, &key)?
+            && self.consists_of_records(value, &key)?
         {
             return Ok(None);
         }
@@ -99,16 +99,19 @@ impl<R: Read + Seek> Walk<'_, R> {
     /// run of elements may reach into other keys too, but only at its end.
     fn consists_of_records(
         &mut self,
-        start: u64,
         value: &Rebuilt,
         key: &KeyRecord,
     ) -> Result<bool, DoctorError> {
-        let first_run_bytes = value.damaged.start - start;
-        if self.is_cut || first_run_bytes < (value.end - start) / 2 {
+        let runs = value.segments.iter().filter_map(|segment| match segment {
+            Segment::Copied(run) => Some(run),
+            Segment::New(_) => None,
+        });
+        let longest = runs.max_by_key(|run| run.end - run.start);
+        let Some(run) = longest.filter(|_| !self.is_cut) else {
             return Ok(false);
-        }
-        let end = start + (first_run_bytes / 2).min(PAGE_BYTES);
-        Ok(self.record_within(start, end, key)?.is_some())
+        };
+        let end = run.start + ((run.end - run.start) / 2).min(PAGE_BYTES);
+        Ok(self.record_within(run.start, end, key)?.is_some())
     }
 
     /// Whether only redundant fields of a list's nodes are wrong, so that no element need be lost.
