@@ -7,7 +7,7 @@ import sys
 
 
 def main() -> int:
-    sys.path[:0] = os.environ["PINNED_PYTHON_PACKAGES"].split(os.pathsep)
+    sys.path[:0] = [os.getcwd(), *os.environ["PINNED_PYTHON_PACKAGES"].split(os.pathsep)]
     test = doctest.DocTestParser().get_doctest(sys.stdin.read(), runpy.run_path(sys.argv[1]), "the block", None, 0)
     result = doctest.DocTestRunner(optionflags=doctest.ELLIPSIS).run(test)
     if result.failed or not result.attempted:

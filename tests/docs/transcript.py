@@ -49,6 +49,7 @@ def _imitate_checkout(directory: Path, programs: Programs) -> Path:
     release.mkdir(parents=True)
     (release / "holdfast").symlink_to(programs.server)
     (release / "holdfast-doctor").symlink_to(programs.doctor)
+    (directory / "docs").symlink_to(ROOT / "docs")
     (directory / "tools").mkdir()
     for script in ("three-nodes", "three-shards", "slow-link"):
         (directory / "tools" / script).symlink_to(ROOT / "tools" / script)

@@ -8,7 +8,7 @@ import time
 from decimal import Decimal
 from typing import Any
 
-from servers import repository_root
+from servers import manual, repository_root
 from servers.resp3 import ReplyError
 from servers.shards import Deployment, spread_tags, wait_for
 
@@ -29,8 +29,11 @@ class Application:
         # For each id: the payer's bank, and when the step began and ended.
         self.steps: dict[int, tuple[str, float, float]] = {}
         self.connect()
-        for accounts in ACCOUNTS.values():
-            deployment.call_by_key("MSET", *(word for name in accounts for word in (name, str(OPENING_BALANCE))))
+        for bank, accounts in ACCOUNTS.items():
+            self.ledger.open(f"{bank}cash", "EUR", "external")
+            for name in accounts:
+                self.ledger.open(name, "EUR")
+                self.ledger.pay(self.program.Transfer(name, f"{bank}cash", name, str(OPENING_BALANCE), "EUR"))
 
     def connect(self) -> None:
         # Imported late, because the suite first puts a pinned version on the path.
@@ -40,23 +43,26 @@ class Application:
         options: dict[str, Any] = {"port": self.deployment.nodes[0].port, "decode_responses": True, **LOGIN}
         self.client: Any = wait_for(lambda: redis.RedisCluster("127.0.0.1", **options), "a client", tolerated=self.errors)
         self.recipes: dict[str, Any] = {"redis": redis, "client": self.client}
-        for code in _RECIPE.findall((repository_root() / "docs" / "recipes.md").read_text()):
+        sessions = (repository_root() / "docs" / "recipes.md").read_text().partition("## A ledger")[0]
+        for code in _RECIPE.findall(sessions):
             exec(code, self.recipes)  # noqa: S102 (the code of the manual is what is tested)
+        self.program = manual.program("ledger.py")
+        self.ledger = self.program.Ledger(self.client)
 
     def call(self, recipe: str, *arguments: object) -> None:
         """Every recipe is safe to repeat."""
         wait_for(lambda: [self.recipes[recipe](*arguments)], recipe, tolerated=self.errors)
+
+    def deliver(self, bank: str) -> None:
+        wait_for(lambda: [self.ledger.deliver(bank)], "an empty outbox", tolerated=(*self.errors, ExceptionGroup))
 
     def step(self, bank: str) -> None:
         number, began_ms, other = next(self.ids), time.time() * 1000, self.chance.choice(BANKS)
         payer, payee = self.chance.choice(ACCOUNTS[bank]), self.chance.choice(ACCOUNTS[other])
         amount = Decimal(self.chance.randint(1, 9999)) / 100
         self.call("log_in", f"session:{number}", payer)
-        if other == bank:
-            self.call("transfer", bank, number, payer, payee, amount)
-        else:
-            self.call("send", bank, number, payer, other, payee, amount)
-            self.call("deliver", bank)
+        transfer = self.program.Transfer(str(number), payer, payee, str(amount), "EUR")
+        wait_for(lambda: [self.ledger.pay(transfer)], "a transfer", tolerated=self.errors)
         self.deployment.call_by_key("DEL", f"session:{number - 1}")
         self.steps[number] = (bank, began_ms, time.time() * 1000)
 
@@ -74,20 +80,20 @@ class Application:
             wait_for(lambda count=count: len(self.steps) > count, "a transfer")
 
     def balances(self) -> dict[str, Decimal]:
-        return {name: Decimal(self.deployment.call_by_key("GET", name)) for names in ACCOUNTS.values() for name in names}
+        return {name: self.ledger.balance(name) for names in ACCOUNTS.values() for name in names}
 
     def audit(self) -> set[int]:
         """Checks each bank's balances against its journal. Returns the ids of the transfers that their payers have."""
-        want, paid = {name: OPENING_BALANCE for names in ACCOUNTS.values() for name in names}, set()
+        want, paid = {name: Decimal() for names in ACCOUNTS.values() for name in names}, set()
         for bank in BANKS:
             entries = [entry for _, entry in self.client.xrange(f"{bank}journal")]
             assert len(entries) == len({it["id"] for it in entries}), "a transfer ran twice"
             for entry in entries:
-                if entry["from"].startswith(bank):
-                    want[entry["from"]] -= Decimal(entry["amount"])
+                if entry["debit"] in want:
+                    want[entry["debit"]] -= Decimal(entry["amount"])
                     paid.add(int(entry["id"]))
-                if entry["to"].startswith(bank):
-                    want[entry["to"]] += Decimal(entry["amount"])
+                if entry["credit"] in want:
+                    want[entry["credit"]] += Decimal(entry["amount"])
         assert self.balances() == want
         return paid
 
@@ -97,7 +103,7 @@ class Mirror:
 
     def __init__(self, application: Application) -> None:
         self.application, self.deployment = application, application.deployment
-        self.deployment.shard("EACH", "CHANGES", "CREATE", "changes", *(word for bank in BANKS for word in ("PREFIX", f"{bank}acct:")))
+        self.deployment.shard("EACH", "CHANGES", "CREATE", "changes", *(word for bank in BANKS for word in ("PREFIX", f"account:{bank}acct:")))
         self.streams = [group.leader().call("CHANGES", "LIST")[0]["key"] for group in self.deployment.groups]
         self._copy()
 
@@ -119,9 +125,9 @@ class Mirror:
                 continue
             for _, fields in reply[stream] if reply else []:
                 change = dict(zip(fields[::2], fields[1::2], strict=True))
-                key, epoch = change["key"], int(change.get("epoch", 1))
+                key, epoch = change["key"].removeprefix("account:"), int(change.get("epoch", 1))
                 if epoch >= self.epochs[key]:
-                    self.epochs[key], self.balances[key] = epoch, Decimal(change["new"])
+                    self.epochs[key], self.balances[key] = epoch, Decimal(change["new:balance"])
         if rewound_count:
             self._copy()
         return rewound_count

@@ -118,7 +118,7 @@ class ShardsDrill:
 
     def _resume(self) -> None:
         for bank in BANKS:
-            self.application.call("deliver", bank)
+            self.application.deliver(bank)
         self.application.visit_all_banks()
         self.application.audit()
         assert self.mirror.catch_up() == 0 and self.mirror.balances == self.application.balances()

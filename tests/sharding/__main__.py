@@ -1,17 +1,20 @@
 """Unmodified cluster clients at default settings: on one shard, while slots move, and with a shard down.
 
-    python3 tests/sharding [--server PATH] [--part one-shard|moves|tls]
+    python3 tests/sharding [--server PATH] [--part one-shard|moves|tls|ledger]
 
 redis-py, ioredis, node-redis and valkey-glide each increment counters all the while. No acknowledged increment may be
 lost, and each client must find a new leader or owner by itself. redis-cli and redis-benchmark must work as well.
+The last part tests the manual's ledger. HOLDFAST_DOCTOR names the doctor for it; without it, one is built.
 
 Exit status: 0 all is well, 1 a check failed, 2 a tool is missing.
 """
 
 import argparse
 import itertools
+import os
 import pathlib
 import shutil
+import subprocess
 import sys
 import tempfile
 import time
@@ -20,6 +23,7 @@ TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path[1:1] = [str(TESTS), str(TESTS / "failover"), str(TESTS / "compat" / "skipped")]
 
 from libraries import HOST_NAME, TAGS, Libraries, check_undisturbed
+from packages import install
 from redis_tools import await_cli, await_cluster_check, benchmark
 from secured import Certificates
 from servers import target_directory
@@ -33,7 +37,7 @@ CHANNEL = f"news:{{{TAGS[-1]}}}"
 
 def main():
     """Runs the parts that were asked for."""
-    parts = {"one-shard": one_shard, "moves": several_shards, "tls": host_names_and_tls}
+    parts = {"one-shard": one_shard, "moves": several_shards, "tls": host_names_and_tls, "ledger": ledger}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"), help="binary to test")
     parser.add_argument("--part", choices=parts)
@@ -76,6 +80,13 @@ def several_shards(binary):
         use_redis_tools(deployment, ids)
         lose_a_shard(deployment, deployment.groups[1], ids[1])
         shrink(deployment, ids[2])
+
+
+def ledger(binary):
+    """It has a process of its own, because this one has imported the system's redis-py."""
+    path = os.pathsep.join(map(str, (install() / "python", TESTS)))
+    books = TESTS / "sharding" / "books.py"
+    subprocess.run([sys.executable, books, binary], env={**os.environ, "PYTHONPATH": path}, check=True)
 
 
 def terms(deployment):

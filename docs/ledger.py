@@ -1,0 +1,411 @@
+"""A double-entry ledger on Holdfast, to copy and adapt. recipes.md explains it.
+
+A bank is a hash tag, such as `{east}`, so its keys are on one shard and change atomically:
+
+    account:{east}NAME   a hash with the account's currency, kind and balance
+    {east}accounts       the names of those accounts
+    {east}journal        a stream with an entry for each movement between two of them
+    {east}ids            a digest of each entry, kept for good so that no retry can repeat it
+    {east}holds          the holds that are neither captured nor voided
+    {east}outbox         the transfers that another bank may not have received yet
+
+Every call is safe to repeat. It needs Python 3.11 and redis-py 8, and the audit needs holdfast-doctor.
+"""
+
+import functools
+import hashlib
+import json
+import re
+import subprocess
+import tempfile
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from dataclasses import asdict, dataclass, replace
+from decimal import Decimal, localcontext
+from typing import Any, Literal, ParamSpec, TypeVar
+
+import redis
+from redis.exceptions import ClusterError, RedisClusterException
+
+RETRY_SECONDS_MAX = 30
+# Names with a slash are reserved for the accounts that the ledger opens itself.
+ACCOUNT = re.compile(r"\{[\w-]+\}[^/]+")
+# The decimals are limited, because a balance keeps them for good.
+AMOUNT = re.compile(r"[0-9]{1,30}(\.[0-9]{1,18})?")
+DIGITS_MAX = 80
+
+Step = Literal["pay", "hold", "void", "release", "capture", "receive"]
+Arguments = ParamSpec("Arguments")
+Result = TypeVar("Result")
+
+
+class Refused(Exception):
+    """The call has moved no money. After any other error, repeat it to find out."""
+
+
+class Undelivered(Exception):
+    """The payer has paid, but the payee's bank refuses the money. It waits in the outbox."""
+
+
+class AuditFailed(Exception):
+    """The books are wrong, or a journal could not be read. `args` holds the findings."""
+
+
+def bank_of(account: str) -> str:
+    return account[: account.index("}") + 1]
+
+
+@dataclass(frozen=True)
+class Transfer:
+    """Its id must be unique in the payer's bank. Its amount is text, because floats are not exact."""
+
+    id: str
+    payer: str
+    payee: str
+    amount: str
+    currency: str
+
+    def __post_init__(self) -> None:
+        if not all(isinstance(field, str) and field for field in asdict(self).values()):
+            raise ValueError(f"each field must be a string, and not empty: {self}")
+        if not (ACCOUNT.fullmatch(self.payer) and ACCOUNT.fullmatch(self.payee)):
+            raise ValueError(f"an account must look like {{bank}}name, without a slash: {self}")
+        if not (AMOUNT.fullmatch(self.amount) and Decimal(self.amount) > 0):
+            raise ValueError(f"the amount must be positive, with at most 18 decimals: {self}")
+
+    @property
+    def is_local(self) -> bool:
+        return bank_of(self.payer) == bank_of(self.payee)
+
+
+@dataclass(frozen=True)
+class Entry:
+    """One step of a transfer. It moves the amount between two accounts of one bank."""
+
+    step: Step
+    transfer: Transfer
+
+    @property
+    def accounts(self) -> tuple[str, str]:
+        """The account that is debited, and the one that is credited."""
+        it = self.transfer
+        home, away = bank_of(it.payer), bank_of(it.payee)
+        match self.step:
+            case "pay" | "capture":
+                return it.payer, it.payee if it.is_local else f"{home}/clearing/{away}/{it.currency}"
+            case "hold":
+                return it.payer, f"{home}/held/{it.currency}"
+            case "void" | "release":
+                return f"{home}/held/{it.currency}", it.payer
+            case "receive":
+                return f"{away}/clearing/{home}/{it.currency}", it.payee
+        raise ValueError(f"unknown step {self.step}")
+
+    @property
+    def bank(self) -> str:
+        return bank_of(self.accounts[0])
+
+    @property
+    def id(self) -> str:
+        """Steps that exclude each other share an id. It names the payer's bank, as each bank has a transfer 9."""
+        step = {"hold": "pay", "release": "void"}.get(self.step, self.step)
+        return f"{step}:{bank_of(self.transfer.payer)}{self.transfer.id}"
+
+    @property
+    def fields(self) -> dict[str, str]:
+        debit, credit = self.accounts
+        return {"step": self.step, **asdict(self.transfer), "debit": debit, "credit": credit}
+
+    @property
+    def digest(self) -> str:
+        """It is the same for the amounts 10 and 10.00."""
+        fields = {**self.fields, "amount": Decimal(self.transfer.amount).as_integer_ratio()}
+        return hashlib.sha256(json.dumps(fields, sort_keys=True).encode()).hexdigest()[:16]
+
+
+# The scripts get these keys of a bank.
+KEYS = ("accounts", "journal", "ids", "holds", "outbox")
+PRELUDE = """
+local accounts, journal, ids, holds, outbox = unpack(KEYS)
+local function refuse(reason) error({err = 'REFUSED ' .. reason}) end
+local function open(name, currency, kind)
+  if redis.call('EXISTS', 'account:' .. name) == 1 then return end
+  redis.call('HSET', 'account:' .. name, 'currency', currency, 'kind', kind, 'balance', '0')
+  redis.call('SADD', accounts, name)
+end
+"""
+
+OPEN = """
+local name, currency, kind = unpack(ARGV)
+open(name, currency, kind)
+local found = redis.call('HMGET', 'account:' .. name, 'currency', 'kind')
+if found[1] ~= currency or found[2] ~= kind then refuse(name .. ' has another currency or kind') end
+"""
+
+POST = """
+redis.call('ATOMIC')
+local function add(name, amount, currency)
+  local key, own_kind = 'account:' .. name, name:match('}/(%a+)/')
+  if own_kind then open(name, currency, own_kind) end
+  if redis.call('HGET', key, 'currency') ~= currency then refuse(name .. ' is no account in ' .. currency) end
+  local balance = redis.call('HINCRBYDECIMAL', key, 'balance', amount)
+  local kind = redis.call('HGET', key, 'kind')
+  if balance:sub(1, 1) == '-' and kind ~= 'external' and kind ~= 'clearing' then refuse(name .. ' lacks the funds') end
+end
+
+for _, entry in ipairs(cjson.decode(ARGV[1])) do
+  local it, recorded = entry.fields, redis.call('HGET', ids, entry.id)
+  if not recorded then
+    add(it.debit, '-' .. it.amount, it.currency)
+    add(it.credit, it.amount, it.currency)
+    redis.call('HSET', ids, entry.id, entry.digest)
+    redis.call('XADD', journal, '*', 'step', it.step, 'id', it.id, 'payer', it.payer, 'payee', it.payee,
+               'amount', it.amount, 'currency', it.currency, 'debit', it.debit, 'credit', it.credit)
+    if it.debit:find('}/held/') then redis.call('HDEL', holds, it.id) end
+    if it.credit:find('}/held/') then redis.call('HSET', holds, it.id, cjson.encode(it)) end
+    if it.credit:find('}/clearing/') then redis.call('HSET', outbox, it.id, cjson.encode(it)) end
+  elseif recorded ~= entry.digest then
+    refuse(recorded:match('^refused: (.*)') or 'id ' .. it.id .. ' has been used differently')
+  end
+end
+"""
+
+SNAPSHOT = """
+if redis.call('EXISTS', journal) == 0 then refuse('it has no journal') end
+local state, info = {accounts = {}}, redis.call('XINFO', 'STREAM', journal)
+for i = 1, #info, 2 do
+  if info[i] == 'last-generated-id' then state.last_id = info[i + 1] end
+end
+for _, name in ipairs(redis.call('SMEMBERS', accounts)) do
+  state.accounts[name] = redis.call('HMGET', 'account:' .. name, 'balance', 'currency')
+end
+state.holds, state.outbox = redis.call('HVALS', holds), redis.call('HVALS', outbox)
+return cjson.encode(state)
+"""
+
+
+def retried(call: Callable[Arguments, Result]) -> Callable[Arguments, Result]:
+    """Repeats a call through a failover, whether or not its last attempt took effect."""
+
+    @functools.wraps(call)
+    def repeat(*args: Arguments.args, **kwargs: Arguments.kwargs) -> Result:
+        outages = (redis.ConnectionError, redis.TimeoutError, ClusterError, RedisClusterException)
+        deadline = time.monotonic() + RETRY_SECONDS_MAX
+        while True:
+            try:
+                return call(*args, **kwargs)
+            except (*outages, redis.ResponseError) as error:
+                is_outage = isinstance(error, outages) or str(error).startswith(("UNKNOWN ", "BUSY ", "NOREPLICAS "))
+                if not is_outage or time.monotonic() > deadline:
+                    raise
+            time.sleep(0.1)
+
+    return repeat
+
+
+class Ledger:
+    def __init__(self, client: redis.Redis | redis.RedisCluster) -> None:
+        self.client: Any = client
+
+    @retried
+    def open(self, account: str, currency: str, kind: Literal["customer", "external"] = "customer") -> None:
+        """Money enters and leaves the ledger through external accounts, which may be negative."""
+        if not (ACCOUNT.fullmatch(account) and currency.isalnum() and kind in ("customer", "external")):
+            raise ValueError(f"not an account like {{bank}}name, a currency and a kind: {account, currency, kind}")
+        self.run(OPEN, bank_of(account), account, currency, kind)
+
+    @retried
+    def balance(self, account: str) -> Decimal:
+        """What the account can spend, which excludes its holds."""
+        if (balance := self.field(f"account:{account}", "balance")) is None:
+            raise KeyError(account)
+        return Decimal(balance)
+
+    @retried
+    def pay(self, transfer: Transfer) -> None:
+        self._begin(Entry("pay", transfer))
+        self._deliver(transfer)
+
+    @retried
+    def hold(self, transfer: Transfer) -> None:
+        """Sets the amount aside, until the same transfer is captured or voided."""
+        self._begin(Entry("hold", transfer))
+
+    @retried
+    def capture(self, hold: Transfer, amount: str | None = None) -> None:
+        """Pays the held amount or a part of it. The payer gets the rest back."""
+        payment = hold if amount is None else replace(hold, amount=amount)
+        if Decimal(payment.amount) > Decimal(hold.amount):
+            raise Refused(f"only {hold.amount} is held")
+        self._end(hold, Entry("release", hold), Entry("capture", payment))
+        self._deliver(payment)
+
+    @retried
+    def void(self, hold: Transfer) -> None:
+        self._end(hold, Entry("void", hold))
+
+    def deliver(self, bank: str) -> None:
+        """Finishes the transfers to other banks that a crash has interrupted. Run it periodically."""
+        failures = []
+        for transfer in self.pending(bank, "outbox"):
+            try:
+                self._deliver(transfer)
+            except (Undelivered, redis.RedisError, RedisClusterException) as error:
+                failures.append(error)  # The other transfers go on.
+        if failures:
+            raise ExceptionGroup(f"transfers remain in {bank}outbox", failures)
+
+    def pending(self, bank: str, place: Literal["holds", "outbox"]) -> list[Transfer]:
+        return [parse(json.loads(fields)).transfer for fields in self.scan(bank + place).values()]
+
+    def _begin(self, entry: Entry) -> None:
+        it = entry.transfer
+        try:
+            # Checked before the money leaves, because the payee may be on another shard.
+            if self.field(f"account:{it.payee}", "currency") != it.currency:
+                raise Refused(f"{it.payee} is no account in {it.currency}")
+            self._post(entry)
+        except Refused as refusal:
+            # Make the refusal final, or a delayed attempt could still pay. If one has just paid, this call succeeds.
+            self.client.hsetnx(f"{entry.bank}ids", entry.id, f"refused: {refusal}")
+            self._post(entry)
+
+    def _end(self, hold: Transfer, *entries: Entry) -> None:
+        if not self.has(Entry("hold", hold)):
+            raise Refused("there is no such hold")
+        self._post(*entries)
+
+    def _deliver(self, transfer: Transfer) -> None:
+        if transfer.is_local:
+            return
+        try:
+            self._post(Entry("receive", transfer))
+        except Refused as refusal:
+            raise Undelivered(f"{transfer}: {refusal}") from None
+        self.client.hdel(f"{bank_of(transfer.payer)}outbox", transfer.id)
+
+    def _post(self, *entries: Entry) -> None:
+        """Books all of these entries or none. Those that are booked already are skipped."""
+        batch = [{"id": it.id, "digest": it.digest, "fields": it.fields} for it in entries]
+        self.run(POST, entries[0].bank, json.dumps(batch))
+
+    def has(self, entry: Entry) -> bool:
+        return self.field(f"{entry.bank}ids", entry.id) == entry.digest
+
+    def run(self, script: str, bank: str, *arguments: str) -> Any:
+        try:
+            return self.client.eval(PRELUDE + script, len(KEYS), *(bank + key for key in KEYS), *arguments)
+        except redis.ResponseError as error:
+            if str(error).startswith("REFUSED "):
+                raise Refused(str(error).removeprefix("REFUSED ").partition(" script: ")[0]) from None
+            raise
+
+    def field(self, key: str, name: str) -> str | None:
+        value = self.client.hget(key, name)
+        return None if value is None else text(value)
+
+    @retried
+    def scan(self, key: str) -> dict[str, str]:
+        return {text(name): text(value) for name, value in self.client.hscan_iter(key, count=1000)}
+
+
+def text(reply: bytes | str) -> str:
+    return reply.decode() if isinstance(reply, bytes) else reply
+
+
+def parse(fields: dict[str, Any]) -> Entry:
+    transfer = Transfer(fields["id"], fields["payer"], fields["payee"], fields["amount"], fields["currency"])
+    return Entry(fields["step"], transfer)
+
+
+class Audit:
+    """Checks the books while transfers go on. `archive` is the journal archive, and `url` names a running node."""
+
+    def __init__(self, ledger: Ledger, banks: list[str], archive: str, url: str) -> None:
+        self.ledger, self.banks, self.archive, self.url = ledger, banks, archive, url
+        self.ids: dict[str, dict[str, str]] = {}
+        self.checkpoint: dict[str, str] = {}
+
+    def run(self, since: dict[str, str] | None = None) -> dict[str, str]:
+        """Returns only if every bank could be read and is right. Give the result to the next audit, as `since`."""
+        self.checkpoint = dict(since or {})
+        # Read first, so that each of these ids has its entry in the journal that is read later.
+        self.ids = {bank: self.ledger.scan(f"{bank}ids") for bank in self.banks}
+        findings = [] if self.banks else ["no bank was named"]
+        with localcontext(prec=DIGITS_MAX):
+            for bank in self.banks:
+                try:
+                    findings += [f"{bank}: {finding}" for finding in self._check(bank)]
+                except (Refused, OSError) as error:
+                    findings.append(f"{bank}: cannot be audited: {error}")
+        if findings:
+            raise AuditFailed(*dict.fromkeys(findings))
+        return self.checkpoint
+
+    def _check(self, bank: str) -> Iterator[str]:
+        state = json.loads(retried(self.ledger.run)(SNAPSHOT, bank))
+        holds, outbox = ({parse(json.loads(it)) for it in state[place]} for place in ("holds", "outbox"))
+        sums: defaultdict[tuple[str, str], Decimal] = defaultdict(Decimal)
+        seen, held = set(), set()
+        awaited, self.checkpoint[bank] = self.checkpoint.get(bank), state["last_id"]
+        for line in self._journal(bank, state["last_id"]):
+            if line["id"] == awaited:
+                awaited = None
+            try:
+                entry = parse(line["fields"])
+                it, (debit, credit) = entry.transfer, entry.accounts
+            except (KeyError, ValueError):
+                yield f"entry {line['id']} is malformed"
+                continue
+            if entry.id in seen:
+                yield f"{entry.id} is doubled"
+            if entry.fields != line["fields"] or not self._is_booked(entry):
+                yield f"{entry.id} differs from what was booked"
+            seen.add(entry.id)
+            sums[debit, it.currency] -= Decimal(it.amount)
+            sums[credit, it.currency] += Decimal(it.amount)
+            if entry.step == "hold":
+                held.add(entry)
+            elif not it.is_local:
+                yield from self._check_other_bank(entry, outbox)
+
+        if awaited:
+            yield f"it has been rewound: entry {awaited}, which the last audit saw, is gone"
+        booked = {entry_id for entry_id, digest in self.ids[bank].items() if not digest.startswith("refused: ")}
+        yield from (f"{entry_id} is lost" for entry_id in sorted(booked - seen))
+        yield from (f"{entry.id} is in the outbox, but was not sent" for entry in outbox)
+        still_held = {entry for entry in held if Entry("void", entry.transfer).id not in seen}
+        yield from (f"hold {entry.transfer.id} disagrees with the journal" for entry in holds ^ still_held)
+        for account, (balance, currency) in sorted(state["accounts"].items()):
+            total = sums.pop((account, currency), Decimal())
+            if not (balance and re.fullmatch(r"-?[0-9]+(\.[0-9]+)?", balance) and Decimal(balance) == total):
+                yield f"{account} has {balance or 'no balance'}, but its entries add up to {total:f}"
+        yield from (f"{account} has entries, but is no account in {currency}" for account, currency in sums)
+
+    def _check_other_bank(self, entry: Entry, outbox: set[Entry]) -> Iterator[str]:
+        """Money is sent, then received, then taken off the outbox. So the other bank may be read at any later time."""
+        it = entry.transfer
+        home, away = bank_of(it.payer), bank_of(it.payee)
+        yield from (f"it deals with {bank}, which was not named" for bank in (home, away) if bank not in self.banks)
+        if entry.step == "receive" and not self._is_booked(Entry("pay", it), Entry("capture", it)):
+            yield f"it has received {it}, which {home} has not sent"
+        if entry.step in ("pay", "capture"):
+            if entry not in outbox and not self._is_booked(Entry("receive", it)):
+                yield f"it has delivered {it}, which {away} has not received"
+            outbox.discard(entry)
+
+    def _is_booked(self, *entries: Entry) -> bool:
+        """Whether any of them is. Only the server knows those that were booked during the audit."""
+        is_known = any(self.ids.get(it.bank, {}).get(it.id) == it.digest for it in entries)
+        return is_known or any(map(retried(self.ledger.has), entries))
+
+    def _journal(self, bank: str, last_id: str) -> Iterator[dict[str, Any]]:
+        """The archived entries, whose files the doctor verifies, and then those on the server."""
+        read = ["holdfast-doctor", "journal", "read", self.archive, f"{bank}journal", "--live", self.url]
+        with tempfile.TemporaryFile() as lines:
+            done = subprocess.run([*read, "--until", last_id], stdout=lines, stderr=subprocess.PIPE, check=False)
+            if done.returncode != 0:
+                raise OSError(f"{text(done.stderr).strip()} (exit status {done.returncode})")
+            lines.seek(0)
+            yield from map(json.loads, lines)
