@@ -72,7 +72,13 @@ def _kill(deployment: Deployment, workloads: list[Workload]) -> None:
     leader = _leader_away_from_home(deployment, workloads)
     excused = [it for it in _exposed(workloads) if it.library.needs_its_node]
     with _stopped(excused):
-        leader.kill()
+        with contextlib.ExitStack() as stack:
+            # The kill closes the subscriptions on the other nodes too.
+            for workload in workloads:
+                if workload.library.repeats_at_close:
+                    stack.enter_context(workload.resting())
+            time.sleep(_CALM_SECONDS)
+            leader.kill()
         await_calm([it for it in workloads if it not in excused])
         deployment.rejoin(leader)
     await_calm(workloads)

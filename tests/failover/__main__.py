@@ -121,9 +121,12 @@ class Trial:
                 write = functools.partial(client.set, "after-kill", leader.id)
                 wait_for(write, "a write", RECOVERY_SECONDS_MAX, tolerated=redis.RedisError, pause_seconds=0.01)
 
-            await_write()
-            began = time.monotonic()
-            leader.kill()
+            with contextlib.ExitStack() as stack:
+                for application in self.pinned.values():
+                    stack.enter_context(application.celery_resting())
+                await_write()
+                began = time.monotonic()
+                leader.kill()
             for application in self.pinned.values():
                 application.crashes += 1
             await_write()

@@ -6,10 +6,13 @@ JSON list with one report for each client, and exits. A report has a `client` an
 - a counter: its `key`, the increments `acknowledged`, and how many of them were `retried`;
 - a subscriber: how many messages were `published`, and the numbers of those `heard`, with a null at each reconnect;
 - a producer: its `queue` and the numbers of the jobs `enqueued`. A job appends its number to the file of its queue.
+
+A producer in Python enqueues under a lock on `QUEUE.enqueued`, and appends the number there.
 """
 
 import collections
 import contextlib
+import fcntl
 import itertools
 import json
 import os
@@ -129,6 +132,16 @@ class Application:
             assert _next_line(process) == b"ready\n", f"{label} does not start:\n{self._log(label)}"
         for queue in self.queues:
             assert self._await_jobs(queue, [0], _WAIT_SECONDS_MAX), f"{queue} runs no job; see {self.directory}"
+
+    @contextlib.contextmanager
+    def celery_resting(self):
+        """Celery has no job during the body. If its subscription is closed, it repeats one that it has not acknowledged."""
+        queue = f"{self.name}-celery"
+        with open(self.directory / f"{queue}.enqueued") as numbers:
+            fcntl.flock(numbers, fcntl.LOCK_EX)
+            self._await_jobs(queue, list(map(int, numbers)), _JOBS_SECONDS_MAX)
+            wait_for(lambda: queue not in str(self.cluster.leader().call("HVALS", "unacked")), "Celery's acknowledgement")
+            yield
 
     def finish(self, tally):
         """Ends the clients, lets the workers finish their jobs, and checks all reports."""

@@ -1,5 +1,6 @@
 """redis-py clients, and the producers for Celery and RQ, at default settings. `applications.py` has the protocol."""
 
+import fcntl
 import functools
 import itertools
 import json
@@ -141,7 +142,10 @@ class Producer(Client):
         runs = pathlib.Path(self.queue)
         if len(self.report["enqueued"]) > (len(runs.read_text().split()) if runs.exists() else 0):
             return
-        self.enqueue(self.queue, number)
+        with open(f"{self.queue}.enqueued", "a") as numbers:
+            fcntl.flock(numbers, fcntl.LOCK_EX)
+            self.enqueue(self.queue, number)
+            print(number, file=numbers)
         self.report["enqueued"].append(number)
 
 
