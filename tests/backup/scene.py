@@ -135,6 +135,8 @@ class Scene:
     def expect_backup_equals(self, node):
         """The backup is intact, and its newest state is the node's."""
         self.run("check", self.url)
+        # An import ends with a snapshot, during which SAVE is refused.
+        wait_for(lambda: not node.client.info("persistence")["rdb_bgsave_in_progress"], "the running snapshot")
         node.client.save()
         self.run("restore", self.url, "--output", "restored.rdb")
         self.run("diff", "restored.rdb", f"{node.name}/dump.rdb")
