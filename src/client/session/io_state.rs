@@ -12,6 +12,8 @@ pub(crate) struct IoState {
     output_seen: Instant,
     /// Whether the socket has accepted bytes since the last sample.
     has_sent: bool,
+    /// Whether a sample has found output since the last `take_has_output`.
+    has_sampled_output: bool,
     has_backlog: bool,
     refuses_input: bool,
 }
@@ -22,6 +24,7 @@ impl IoState {
             pipe: None,
             output_seen: now,
             has_sent: false,
+            has_sampled_output: false,
             has_backlog: false,
             refuses_input: false,
         }
@@ -50,10 +53,17 @@ impl IoState {
     /// idle check samples this once a second, so that sending needs no clock read.
     pub(crate) fn sample_output(&mut self, now: Instant, waits_for_server: bool) -> Duration {
         self.has_sent |= self.pipe().is_some_and(Pipe::take_has_written);
+        self.has_sampled_output |= self.has_sent;
         if std::mem::take(&mut self.has_sent) || waits_for_server {
             self.output_seen = now;
         }
         now.duration_since(self.output_seen)
+    }
+
+    /// Whether the socket has accepted bytes since the last call, even if the idle check saw them first.
+    pub(crate) fn take_has_output(&mut self, now: Instant) -> bool {
+        self.sample_output(now, false);
+        std::mem::take(&mut self.has_sampled_output)
     }
 
     /// Whether the input buffer holds complete commands that have not run yet.
@@ -73,5 +83,21 @@ impl IoState {
 
     pub(crate) const fn take_refuses_input(&mut self) -> bool {
         std::mem::replace(&mut self.refuses_input, false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_idle_check_hides_no_output() {
+        let began = Instant::now();
+        let at = |ms| began + Duration::from_millis(ms);
+        let mut io = IoState::new(began);
+        io.note_sent();
+        assert_eq!(io.sample_output(at(1), false), Duration::ZERO);
+        assert!(io.take_has_output(at(2)));
+        assert!(!io.take_has_output(at(3)));
     }
 }

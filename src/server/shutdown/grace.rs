@@ -133,7 +133,7 @@ impl Grace {
             if session.is_forwarded() {
                 continue;
             }
-            let has_sent = session.io.sample_output(now, false).is_zero();
+            let has_sent = session.io.take_has_output(now);
             let Some(departure) = self.open.get_mut(&session.id) else {
                 let mut departure = Departure::cork(session, now);
                 departure.follow_up.observe(session, core.group.watches());
@@ -157,6 +157,7 @@ impl Grace {
                     && (awaits_pause || departure.follow_up.predict(session))
             {
                 departure.flush();
+                departure.pauses.note_delivery(now, clock::now());
             }
             let is_idle =
                 departure.pauses.silence(now).min(elapsed) >= departure.silence_min(session);

@@ -45,6 +45,14 @@ impl Pauses {
         self.silent_since.get_or_insert(now);
     }
 
+    /// The reply that was seen at `seen` has left at `sent`. A stall of this node in between is no
+    /// silence of the client.
+    pub(super) fn note_delivery(&mut self, seen: Instant, sent: Instant) {
+        if self.silent_since == Some(seen) {
+            self.silent_since = Some(sent);
+        }
+    }
+
     /// The client last sent anything at `active`, and its command or transaction is unfinished.
     pub(super) fn note_work(&mut self, active: Instant) {
         self.has_been_active |= active != self.active;
@@ -111,6 +119,19 @@ mod tests {
             let found = (pauses.idle_min().as_millis(), pauses.are_regular());
             assert_eq!(found, (idle_min_ms, are_regular), "{silences_ms:?}");
         }
+    }
+
+    #[test]
+    fn a_silence_begins_when_the_reply_has_left() {
+        let began = Instant::now();
+        let at = |ms| began + Duration::from_millis(ms);
+        let mut pauses = Pauses::new(began, began);
+        pauses.note_rest(at(1), at(2));
+        pauses.note_delivery(at(2), at(100));
+        assert_eq!(pauses.silence(at(101)), Duration::from_millis(1));
+        // A later message to a subscriber does not end its silence.
+        pauses.note_delivery(at(200), at(201));
+        assert_eq!(pauses.silence(at(300)), Duration::from_millis(200));
     }
 
     #[test]
