@@ -35,6 +35,8 @@ pub const CLOCK: &[u8] = b"HOLDFAST.CLOCK";
 pub const CHANGES: &[u8] = b"HOLDFAST.CHANGES";
 /// Replaces the record of a node's self-repairs. Since format level 6.
 pub const REPAIR: &[u8] = b"HOLDFAST.REPAIR";
+/// Records whether a new search index fits in memory. Since format level 6.
+pub(crate) const BUILD: &[u8] = b"HOLDFAST.BUILD";
 
 /// The control effects that no [`Kind`] of state declares.
 const OTHERS: &[&[u8]] = &[comparison::EFFECT, LEVEL, RECEIPT, RESOLVED, MOVE];

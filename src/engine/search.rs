@@ -4,11 +4,15 @@
 //! | file | job |
 //! |---|---|
 //! | `definition` | the stored form of an index |
+//! | `build` | whether a new index fits in memory |
 //! | `maintained` | one index, and how it reads a hash or a JSON document |
 
+pub(crate) mod build;
 mod definition;
 mod maintained;
 
+pub(crate) use build::Build;
+pub use build::{accept_built, fail_pending};
 pub use definition::{Definition, FIELD};
 pub use holdfast_search::SearchError;
 pub use maintained::IndexStatus;

@@ -4,6 +4,7 @@
 //! | file | job |
 //! |---|---|
 //! | `parse` | the arguments |
+//! | `source` | what is loaded |
 //! | `cell` | the values in a row |
 //! | `group` | GROUPBY and its reducers |
 //! | `condition` | FILTER |
@@ -14,21 +15,24 @@ mod cell;
 mod condition;
 mod group;
 mod parse;
+mod source;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+
+use smallvec::SmallVec;
 
 use crate::error::{SearchError, excerpt};
 use crate::index::Index;
 use crate::limits::Budget;
 use crate::request::Request;
-use crate::schema::FieldKind;
 use crate::search::Hit;
 use arrange::Arrangement;
-use cell::Cell;
 pub use cell::Loaded;
+use cell::{CELL_STEPS, Cell};
 use condition::Condition;
 use group::Grouping;
+use source::Source;
 
 /// The property that is the key of a document.
 const KEY: &[u8] = b"__key";
@@ -40,8 +44,8 @@ pub struct Aggregation<'a> {
     pub request: Request<'a>,
     /// WITHCURSOR.
     pub has_cursor: bool,
-    /// What the first rows have: each column's field, JSONPath or distance.
-    sources: Vec<Vec<u8>>,
+    /// What the first rows have.
+    sources: Vec<Source>,
     /// Those of their columns that a reducer uses.
     reduced: BTreeSet<usize>,
     stages: Vec<Stage>,
@@ -77,7 +81,7 @@ pub struct Row<'a> {
 impl Aggregation<'_> {
     /// What must be loaded of each document, each with its column.
     pub fn sources(&self) -> impl Iterator<Item = (usize, &[u8])> {
-        let sources = self.sources.iter().map(Vec::as_slice).enumerate();
+        let sources = self.sources.iter().map(|it| &it.name[..]).enumerate();
         sources.filter(|it| it.1 != KEY)
     }
 
@@ -93,7 +97,7 @@ impl Aggregation<'_> {
     }
 
     /// Runs it on the index for whose schema it was parsed. `load` passes on what a document has of
-    /// [`Self::sources`].
+    /// [`Self::sources`], and pays for each value's bytes before that.
     ///
     /// # Errors
     /// The budget does not suffice, a total would be doubtful, or `load` fails.
@@ -110,33 +114,32 @@ impl Aggregation<'_> {
         {
             require_complete(index, budget)?;
         }
-        let is_numeric = |source: &Vec<u8>| {
-            let mut fields = index.schema.fields.iter();
-            fields.any(|it| it.name == *source && it.kind == FieldKind::Numeric)
-        };
-        let numeric: Vec<bool> = self.sources.iter().map(is_numeric).collect();
         let found = index.search(&self.request, budget)?;
         let mut rows = Vec::with_capacity(found.hits.len());
         for hit in found.hits {
-            let unloaded = |it: &Vec<u8>| {
-                if it == KEY {
-                    Cell::new(Loaded::Text(hit.key))
-                } else {
-                    Cell::Missing
-                }
-            };
-            let mut cells: Vec<Cell> = self.sources.iter().map(unloaded).collect();
+            let mut cells = Vec::with_capacity(self.sources.len());
+            for source in &self.sources {
+                cells.push(source.first_cell(hit.key, budget)?);
+            }
+            let mut numbers = SmallVec::<[usize; 8]>::new();
             load(&hit, budget, &mut |column, value| {
-                cells[column] = Cell::new(match value {
-                    Loaded::Text(text) if numeric[column] => Loaded::Number(text),
-                    _ => value,
-                });
+                cells[column] = self.sources[column].cell(value);
+                numbers.extend(self.sources[column].is_number(value).then_some(column));
             })?;
-            budget.spend(cells.iter().map(Cell::steps).sum())?;
+            for column in numbers {
+                budget.spend(cells[column].parsing_steps())?;
+                if let Some(number) = cells[column].to_number() {
+                    budget.spend(number.steps() - CELL_STEPS)?;
+                    cells[column] = number;
+                }
+            }
             rows.push(Row {
                 key: Some(hit.key),
                 cells,
             });
+        }
+        for (column, source) in self.sources.iter().enumerate() {
+            source.check(rows.iter().map(|it| &it.cells[column]))?;
         }
         let mut total = found.total;
         for stage in &self.stages {

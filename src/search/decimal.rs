@@ -1,8 +1,9 @@
-//! Exact decimal numbers of any length: parsing, comparison, addition and printing. It depends on
-//! nothing else in this crate.
+//! Exact decimal numbers of any length: parsing, comparison, addition, means and printing. It
+//! depends on nothing else in this crate.
 
 use std::cmp::Ordering;
 use std::fmt::{self, Write};
+use std::num::NonZeroUsize;
 use std::ops::Add;
 
 use smallvec::SmallVec;
@@ -42,6 +43,40 @@ impl Decimal {
     /// The number of digits that it prints. Every operation is linear in that.
     pub(crate) fn width(&self) -> usize {
         self.end().max(1).abs_diff(self.exponent.min(0))
+    }
+
+    /// The number of its significant digits, which bounds the work of a comparison.
+    pub(crate) fn digits_count(&self) -> usize {
+        self.digits.len()
+    }
+
+    /// The quotient, rounded half to even to `precision` significant digits.
+    pub(crate) fn divided(&self, divisor: NonZeroUsize, precision: usize) -> Self {
+        if self.digits.is_empty() {
+            return Self::default();
+        }
+        let (divisor, mut remainder) = (divisor.get() as u128, 0);
+        let (mut digits, mut power) = (Digits::new(), self.end());
+        while digits.len() <= precision {
+            power -= 1;
+            remainder = 10 * remainder + u128::from(self.digit(power));
+            if remainder >= divisor || !digits.is_empty() {
+                digits.insert(0, (remainder / divisor) as u8);
+            }
+            remainder %= divisor;
+        }
+        let dropped = digits.remove(0);
+        let is_tie = dropped == 5 && remainder == 0 && power <= self.exponent;
+        let rounds_up = dropped >= 5 && !(is_tie && digits[0].is_multiple_of(2));
+        let with = |digits| {
+            let number = Self {
+                is_negative: self.is_negative,
+                digits,
+                exponent: power + 1,
+            };
+            number.normalized()
+        };
+        &with(digits) + &with(Digits::from_slice(&[rounds_up.into()]))
     }
 
     /// The power of ten above its first digit.
@@ -159,6 +194,24 @@ mod tests {
             ),
         ] {
             assert_eq!((&number(one) + &number(other)).to_string(), sum);
+        }
+    }
+
+    #[test]
+    fn a_quotient_is_rounded_once_at_any_magnitude() {
+        for (dividend, divisor, quotient) in [
+            ("2e308", 2, "1e308"),
+            ("1e-400", 8, "1.25e-401"),
+            ("0", 3, "0"),
+            ("-2", 3, "-0.667"),
+            ("1", 7000, "0.000143"),
+            ("9995", 1, "10000"),
+            ("1225", 1, "1220"),
+            ("2450.0001", 2, "1230"),
+            ("3676", 3, "1230"),
+        ] {
+            let found = number(dividend).divided(NonZeroUsize::new(divisor).unwrap(), 3);
+            assert_eq!(found, number(quotient), "{dividend} / {divisor}");
         }
     }
 

@@ -19,6 +19,8 @@ pub enum SearchError {
     NoSuchIndex,
     #[error("LOADING the index is being built")]
     Building,
+    #[error("OOM the build of this index failed at maxmemory; raise the limit and create it again")]
+    BuildFailed,
     #[error("Cannot create index on db != 0")]
     CreateInOtherDatabase,
     #[error("ERR search indexes exist only in database 0")]
@@ -81,6 +83,10 @@ pub enum SearchError {
         "ERR a total could be incomplete: {key} is not indexed, because '{field}' does not fit"
     )]
     LeftOut { key: String, field: String },
+    #[error("ERR cannot load '{0}' from JSON: it is neither an indexed field nor a JSONPath")]
+    NotInJson(String),
+    #[error("ERR cannot load '{0}': no matching hash has a field of this name")]
+    NotInHashes(String),
     #[error("No such field")]
     NoField,
     #[error("Not a tag field")]

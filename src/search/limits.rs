@@ -6,6 +6,11 @@ use crate::error::SearchError;
 /// What a millisecond of TIMEOUT is worth.
 const STEPS_PER_MS: usize = 200_000;
 
+/// How many bytes one step copies or hashes. This also bounds the memory of a search.
+const COPIED_BYTES: usize = 16;
+/// How many bytes one step compares.
+pub(crate) const COMPARED_BYTES: usize = 128;
+
 /// The values of the `holdfast-search-*` options. They never apply to stored definitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -57,10 +62,38 @@ impl Budget {
     /// The budget is used up.
     pub fn spend(&mut self, steps: usize) -> Result<(), SearchError> {
         if steps > self.steps_left {
-            return Err(SearchError::TooManySteps(self.source));
+            return Err(self.refusal());
         }
         self.steps_left -= steps;
         Ok(())
+    }
+
+    /// Pays for copying or hashing some bytes.
+    ///
+    /// # Errors
+    /// The budget is used up.
+    pub fn spend_bytes(&mut self, bytes: usize) -> Result<(), SearchError> {
+        self.spend(bytes / COPIED_BYTES)
+    }
+
+    /// Pays for comparing a name with `count` others.
+    ///
+    /// # Errors
+    /// The budget is used up.
+    pub fn spend_comparisons(&mut self, name: &[u8], count: usize) -> Result<(), SearchError> {
+        self.spend(count.saturating_mul(COMPARED_BYTES + name.len()) / COMPARED_BYTES)
+    }
+
+    /// The limit for work whose cost shows only while it runs.
+    #[must_use]
+    pub const fn steps_left(&self) -> usize {
+        self.steps_left
+    }
+
+    /// The error for work that needs more than is left.
+    #[must_use]
+    pub const fn refusal(&self) -> SearchError {
+        SearchError::TooManySteps(self.source)
     }
 
     /// Pays `steps` for each of `count` documents.

@@ -104,6 +104,7 @@ impl<'a> Request<'a> {
         budget: &mut Budget,
     ) -> Result<Self, SearchError> {
         budget.spend(words.len() * ARGUMENT_STEPS)?;
+        budget.spend_bytes(words.iter().map(|it| it.len()).sum())?;
         let mut args = Arguments(words);
         let text = args.value("the query")?;
         let mut options = Options {

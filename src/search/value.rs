@@ -64,6 +64,11 @@ impl<'a> FieldValue<'a> {
             (Numeric, Scalar::Untyped(text)) => {
                 self.push(parse_float(text).map_or(Scalar::Other, Scalar::Number));
             }
+            // JSON keeps an exact amount only as a string.
+            (Numeric, Scalar::String(text)) => {
+                let number = parse_float(text).filter(|it| it.is_finite());
+                self.push(number.map_or(Scalar::Other, Scalar::Number));
+            }
             (Numeric, Scalar::Number(number)) => self.encoded.extend(number.to_le_bytes()),
             (Vector(_), Scalar::Untyped(blob @ [_, ..])) => self.encoded.extend_from_slice(blob),
             (Vector(_), Scalar::Number(it)) => self.encoded.extend((it as f32).to_le_bytes()),

@@ -1,5 +1,6 @@
 //! Search indexes, together with the server's other features.
 
+mod memory;
 mod recovery;
 
 use crate::harness::{Client, Group, Node, deployment, eventually, expect};
@@ -180,6 +181,12 @@ fn a_user_needs_permission_for_every_key_with_the_prefixes() {
         ),
         ("~s:* +@search", "FT.CREATE j SCHEMA a TAG", "NOPERM"),
         ("%R~s* +@search", FIND, "[1 s:1]"),
+        (
+            "~s:* +@all -@dangerous",
+            "FT.ALTER i SCHEMA ADD n TAG",
+            "NOPERM",
+        ),
+        ("~s:* +@search", "FT.ALTER i SCHEMA ADD n TAG", "OK"),
         ("%R~s:* +@search", "FT.DROPINDEX i DD", "NOPERM"),
         ("~s:* +@search", "FT.DROPINDEX i DD", "OK"),
     ] {

@@ -19,6 +19,7 @@ INDEXES = "search indexes"
 SETTINGS = "replicated settings"
 RULES = "rules of change streams"
 REPAIRS = "self-repairs"
+BUILDS = "builds of search indexes"
 
 # The snapshot field of each kind, by its name in reports.
 PORTABLE = {
@@ -39,6 +40,7 @@ FIELDS = {
     "sources of data": "hf-source",
     "slots": "hf-slots",
     REPAIRS: "hf-repair",
+    BUILDS: "hf-index-build",
 }
 
 # These give a group a digest of configured users, and a setting of its leader.
@@ -71,7 +73,7 @@ def silent_primary():
 
 
 def fill(node, clock):
-    """Gives every kind to an empty leader that has OPTIONS and this clock, except repairs, which need other nodes."""
+    """Gives every kind to an empty leader that has OPTIONS and this clock, except those that follow a failure."""
     with silent_primary() as primary:
         wait_for(lambda: node.call("REPLICAOF", *primary.getsockname()), "REPLICAOF")
         node.call("REPLICAOF", "NO", "ONE")
@@ -81,7 +83,8 @@ def fill(node, clock):
     define(node, "first")
     node.call("HOLDFAST", "HISTORY", "PURGE")
     clock.set(1)
-    wait_for(lambda: node.call("INCR", "writes") and {kind for kind, it in state_of(node).items() if not it} == {REPAIRS}, "every kind")
+    absent = {REPAIRS, BUILDS}
+    wait_for(lambda: node.call("INCR", "writes") and {kind for kind, it in state_of(node).items() if not it} == absent, "every kind")
 
 
 def doctor(*words, status=0):

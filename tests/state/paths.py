@@ -72,6 +72,15 @@ class Paths(Case):
         self.assertEqual(state_of(group.leader())[kinds.REPAIRS], records)
         self.assertEqual(state_of(self.node("--import", snapshot))[kinds.REPAIRS], [])
 
+    def test_a_failed_index_is_remembered_but_not_imported(self):
+        node = self.node("--maxmemory", "32mb")
+        node.call("EVAL", "for n = 1, 4000 do redis.call('HSET', n, 'f', string.rep('x', 500)) end", 0)
+        node.call("FT.CREATE", "large", "SCHEMA", *(word for n in range(40) for word in ("f", "AS", f"f{n}", "TAG")))
+        wait_for(lambda: "its build failed" in node.log_path.read_text(), "the failure")
+        self.assertIn("FAILED", state_of(node)[kinds.BUILDS][0])
+        copy = self.node("--maxmemory", "32mb", "--import", self.snapshot(node, "in.rdb"))
+        self.assertEqual((copy.call("DBSIZE"), state_of(copy)[INDEXES], state_of(copy)[kinds.BUILDS]), (4000, [], []))
+
     def test_backup_and_recovery(self):
         source = self.source()
         # These are in the backup's log, and the others in its base.

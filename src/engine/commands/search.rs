@@ -7,6 +7,7 @@
 //! | `find` | FT.SEARCH and FT.TAGVALS |
 //! | `aggregate` | FT.AGGREGATE |
 //! | `loader`, `content` | the values of a document; what a reply has of them |
+//! | `json` | the same for JSON: paths and printing, within the budget |
 //! | `info` | FT.INFO |
 
 mod aggregate;
@@ -14,6 +15,7 @@ mod content;
 mod define;
 mod find;
 mod info;
+mod json;
 mod loader;
 #[cfg(test)]
 mod tests;
@@ -139,9 +141,10 @@ fn require_built(keyspace: &mut Keyspace, name: &[u8]) -> Result<(), SearchError
     if keyspace.len(DATABASE) <= define::FIRST_KEYS_COUNT {
         keyspace.build_index(name, usize::MAX);
     }
-    match keyspace.index(name).and_then(|index| index.build_position) {
-        Some(_) => Err(SearchError::Building),
-        None => Ok(()),
+    match keyspace.index(name) {
+        Some(index) if index.build.has_failed() => Err(SearchError::BuildFailed),
+        Some(index) if index.build_position.is_some() => Err(SearchError::Building),
+        _ => Ok(()),
     }
 }
 

@@ -8,7 +8,7 @@ use super::budget::Budget;
 use super::database::place_of;
 use super::{DatabaseIndex, Discarded, Entry, Key, KeyHash, Keyspace, Mode, Part};
 use crate::effects::Effects;
-use crate::search::{DATABASE, Definition, IndexStatus, Maintained};
+use crate::search::{Build, DATABASE, Definition, IndexStatus, Maintained};
 
 /// How many noted keys keep their room between commands.
 const NOTED_KEPT_MAX: usize = 64;
@@ -52,9 +52,14 @@ impl Keyspace {
         !self.indexes.all.is_empty()
     }
 
-    /// The definitions of the search indexes, ordered by name.
+    /// The definitions of the search indexes, ordered by name, without those whose build has failed.
     pub fn index_definitions(&self) -> impl ExactSizeIterator<Item = &Definition> {
-        self.indexes.all.iter().map(|it| &it.definition)
+        let usable = self.indexes().filter(|it| !it.build.has_failed());
+        Vec::from_iter(usable.map(|it| &it.definition)).into_iter()
+    }
+
+    pub(crate) fn indexes(&self) -> impl ExactSizeIterator<Item = &Maintained> {
+        self.indexes.all.iter()
     }
 
     /// The state of each search index, ordered by name.
@@ -109,6 +114,23 @@ impl Keyspace {
             self.discarded
                 .push(Discarded::index(self.indexes.all.remove(at)));
         }
+        self.note_index_change();
+    }
+
+    /// Applies the leader's decision on an index. It logs nothing.
+    pub(crate) fn set_index_build(&mut self, name: &[u8], build: Build) {
+        if let Build::Failed(definition) = &build {
+            self.create_index(definition.clone());
+        }
+        if let Ok(at) = self.indexes.position(name) {
+            let index = &mut self.indexes.all[at];
+            index.build_position = index.build_position.filter(|_| !build.has_failed());
+            index.build = build;
+        }
+        self.note_index_change();
+    }
+
+    fn note_index_change(&mut self) {
         self.changes_count += 1;
         if self.mode == Mode::Execute {
             self.dirty.mark_indexes();
@@ -202,7 +224,9 @@ impl Keyspace {
             }
             let place = place_of(self.seed, bytes);
             index.update(Key { bytes, place }, Some(entry));
-            entry.budget_bytes()
+            let entry_bytes = entry.budget_bytes();
+            index.visited_bytes += entry_bytes;
+            entry_bytes
         });
         // The scan may have seen uncommitted changes that were never noted.
         self.dirty.raise_indexes_to(self.dirty.need_of_all());

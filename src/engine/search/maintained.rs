@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_formats::DecimalBuffer;
 use holdfast_search::{DocumentKey, FieldValue, Index, KeyType, Scalar};
 
-use super::Definition;
+use super::{Build, Definition};
 use crate::keyspace::{Entry, Key};
 use crate::prefixes;
 use crate::value::ValueRef;
@@ -32,12 +32,19 @@ pub struct IndexStatus<'a> {
     pub build_progress: Option<f64>,
     /// What keeps it from working as it was probably meant to.
     pub warning: Option<&'static str>,
+    /// Whether the leader has yet to see that it fits in memory.
+    pub is_pending: bool,
+    /// Whether it did not fit.
+    pub has_failed: bool,
 }
 
 #[derive(Debug)]
 pub(crate) struct Maintained {
     pub(crate) definition: Definition,
     pub(crate) index: Index,
+    pub(crate) build: Build,
+    /// The size of the keys that the build on this node has indexed.
+    pub(crate) visited_bytes: usize,
     /// The SCAN position at which the build continues; `None` once it is complete.
     pub(crate) build_position: Option<u64>,
     /// Whether the other nodes had it before this one started or installed a snapshot.
@@ -51,6 +58,8 @@ impl Maintained {
         Self {
             index: Index::new(definition.schema().clone()),
             definition,
+            build: Build::Accepted,
+            visited_bytes: 0,
             build_position: Some(0),
             is_recovered: false,
             hidden: BTreeSet::new(),
@@ -58,19 +67,37 @@ impl Maintained {
     }
 
     pub(crate) fn status(&self) -> IndexStatus<'_> {
+        let of_prefixes = || prefixes::warning(self.definition.prefixes());
         IndexStatus {
             name: self.definition.name(),
             documents_count: self.index.documents_count(),
             failures_count: self.index.failures().len(),
             build_progress: self.build_position.map(|at| at as f64 / SCAN_END),
-            warning: prefixes::warning(self.definition.prefixes()),
+            warning: self.build.warning().or_else(of_prefixes),
+            is_pending: self.build.is_pending(),
+            has_failed: self.build.has_failed(),
+        }
+    }
+
+    pub(crate) const fn awaits_acceptance(&self) -> bool {
+        self.build.is_pending() && self.build_position.is_none()
+    }
+
+    /// The newest of its definitions that is known to fit in memory.
+    pub(crate) fn fallback(&self) -> Option<Definition> {
+        match &self.build {
+            Build::Accepted | Build::Reverted => Some(self.definition.clone()),
+            Build::Pending(previous) => previous.clone(),
+            Build::Failed(_) => None,
         }
     }
 
     /// Whether a change of this key concerns the index. Before its build starts none does, so a
     /// replay that nobody searches, such as the doctor's, indexes nothing.
     pub(crate) fn follows(&self, key: &[u8]) -> bool {
-        self.build_position != Some(0) && self.definition.schema().covers(key)
+        self.build_position != Some(0)
+            && !self.build.has_failed()
+            && self.definition.schema().covers(key)
     }
 
     /// Indexes a key as it is stored.

@@ -13,7 +13,7 @@ use crate::keyspace::Keyspace;
 use crate::level::FormatLevel;
 use crate::repairs::Repair;
 use crate::scripts::{Header, ScriptSha};
-use crate::search::{self, Definition};
+use crate::search::{self, Build, Definition};
 use crate::settings::{self, PRIMARY_LOGIN, SettingStore};
 use crate::slots::{self, SlotMap};
 use crate::source::{self, Source};
@@ -51,6 +51,8 @@ pub enum Kind {
     Slots,
     /// The self-repairs of the group's nodes.
     Repairs,
+    /// The search indexes whose first build is unfinished or has failed.
+    IndexBuilds,
 }
 
 /// In the order of [`Kind`].
@@ -69,6 +71,7 @@ pub(super) static ALL: &[Declaration] = &[
     SOURCE,
     SLOTS,
     REPAIRS,
+    INDEX_BUILDS,
 ];
 
 const CLOCK_RECORDS: Declaration = Declaration {
@@ -318,6 +321,29 @@ const REPAIRS: Declaration = Declaration {
     encode: |from| values(from.repairs.values().map(|it| it.to_string().into_bytes())),
     decode: |value| update(Repair::parse(value), |to, it| it.store(to)),
     effect: Some((control::REPAIR, |it| replace(Kind::Repairs, it))),
+    portable: None,
+};
+
+const INDEX_BUILDS: Declaration = Declaration {
+    kind: Kind::IndexBuilds,
+    name: "builds of search indexes",
+    level: FormatLevel::SIX,
+    field: search::build::FIELD,
+    encode: |from| {
+        let all = from.indexes();
+        values(all.filter_map(|it| it.build.encode(it.definition.name())))
+    },
+    decode: |value| {
+        update(Build::decode(value), |to, it| {
+            to.set_index_build(it.0, it.1)
+        })
+    },
+    effect: Some((control::BUILD, |arguments| {
+        update(Build::parse(arguments), |to, it| {
+            to.set_index_build(it.0, it.1)
+        })
+    })),
+    // Another group has its own memory.
     portable: None,
 };
 

@@ -94,6 +94,13 @@ fn change(leader: &mut Harness, kind: Kind, sample: &Sample) {
         Kind::Source => source::log(keyspace, effects, source_of(sample)),
         Kind::Slots => slots::log(keyspace, effects, slots_of(sample)),
         Kind::Repairs => repairs::log(keyspace, effects, repair_of(sample)),
+        Kind::IndexBuilds => {
+            run(leader, &[b"HSET", b"large", b"f", &vec![b'x'; 100_000]]);
+            run(leader, &[b"FT.CREATE", name, b"SCHEMA", b"f", b"TAG"]);
+            if number % 2 == 0 {
+                crate::search::fail_pending(&mut leader.keyspace, &mut leader.effects);
+            }
+        }
     }
 }
 
@@ -165,6 +172,7 @@ fn contents(from: &Keyspace, kind: Kind) -> String {
         Kind::Source => &from.source,
         Kind::Slots => &from.slots,
         Kind::Repairs => &from.repairs,
+        Kind::IndexBuilds => &Vec::from_iter(from.indexes().map(|it| &it.build)),
     };
     format!("{kind:?}: {contents:?}")
 }

@@ -5,14 +5,15 @@
 //! limit is exceeded by at most one command's allocations.
 //!
 //! Only a leader evicts, only between commands, and not while a pending lazy free may release
-//! enough memory. During an import, every policy acts as `noeviction`.
+//! enough memory. During an import, every policy acts as `noeviction`. With no key left to evict, the
+//! build of a new index fails before any write does.
 
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use holdfast_engine::Engine;
 use holdfast_engine::keyspace::EvictionPolicy;
+use holdfast_engine::{Engine, search};
 use tokio::sync::Notify;
 
 use super::timed;
@@ -147,6 +148,23 @@ pub(crate) fn check_limit(core: &Core) {
 /// Whether no index has yet to take its memory.
 pub(crate) fn are_indexes_built(core: &Core) -> bool {
     core.group.keyspace().unbuilt_indexes().next().is_none()
+}
+
+/// Whether the build of a new index may take more memory now. A leader makes room as for a write,
+/// which may end that build.
+pub(crate) fn make_room_for_build(core: &mut Core) -> bool {
+    if !must_evict(core) {
+        return core.has_primary() || !is_over_limit(core);
+    }
+    core.tick();
+    let headroom = make_room(core);
+    blocking::serve_touched_keys(core);
+    headroom == Headroom::Enough
+}
+
+/// Whether memory is over the limit, and some is about to be freed.
+pub(crate) fn awaits_lazy_free(core: &Core) -> bool {
+    core.process.lazy_free().pending_count() > 0 && is_over_limit(core)
 }
 
 fn measure_copy(core: &Core) {
@@ -288,11 +306,12 @@ fn evict_one(core: &mut Core) -> Option<Headroom> {
     }
     let (policy, samples) = (policy_in_force(core), core.config.maxmemory_samples);
     let Engine { keyspace, effects } = core.group.engine();
-    let evicted = keyspace.evict_one(effects, policy, samples);
+    let has_freed = keyspace.evict_one(effects, policy, samples).is_some()
+        || search::fail_pending(keyspace, effects);
     completion::propagate(core);
     // Until the broadcast is sent, the tracking table keeps the name of the key.
     tracking::send_broadcasts(core);
-    evicted.is_none().then_some(Headroom::Lacking)
+    (!has_freed).then_some(Headroom::Lacking)
 }
 
 fn is_above(core: &Core, bytes_max: usize) -> bool {

@@ -1,15 +1,18 @@
 //! Builds search indexes in slices, on every node, and holds the commands that need an index until
 //! it is complete and has few expired keys left.
+//!
+//! A new index is pending: its build pauses at `maxmemory` on every node. The leader accepts it if it
+//! fits, and [`eviction`] fails it if it does not.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use holdfast_engine::Engine;
 use holdfast_engine::commands::search::{self, Usage};
-use holdfast_engine::{Engine, Keyspace};
 use tokio::sync::Notify;
 
-use super::timed;
+use super::{eviction, timed};
 use crate::client::registry::Registered;
 use crate::client::replicas::Grouping;
 use crate::client::session::{Session, SessionId};
@@ -20,6 +23,8 @@ use crate::platform::clock;
 
 /// How long a build runs before clients are served again.
 const SLICE: Duration = Duration::from_millis(1);
+/// How often a build that waits for memory looks again.
+const PAUSE: Duration = Duration::from_millis(2);
 /// How many keys a build visits between two clock reads.
 const STEP_COUNT: usize = 64;
 /// How many expired keys are removed per time slice for a command that waits.
@@ -33,17 +38,29 @@ pub(crate) struct Indexing {
     waiting: BTreeMap<SessionId, Instant>,
 }
 
+/// What is left to do after a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Progress {
+    Unfinished,
+    /// Until memory is free, or the leader has decided.
+    Paused,
+    Finished,
+}
+
 /// The task that builds indexes, and wakes the commands that [`holds`] has stopped.
 pub(crate) async fn run(shared: Shared) {
     let has_work = Rc::clone(&shared.borrow().process.indexing().has_work);
     loop {
         has_work.notified().await;
         tokio::task::yield_now().await;
+        let progress = build_slice(&mut shared.borrow_mut());
+        if progress == Progress::Paused {
+            tokio::time::sleep(PAUSE).await;
+        }
         let mut core = shared.borrow_mut();
-        if build_slice(core.group.keyspace_mut()) {
-            has_work.notify_one();
-        } else {
-            core.process.indexing_mut().waiting.clear();
+        match progress {
+            Progress::Finished => core.process.indexing_mut().waiting.clear(),
+            Progress::Unfinished | Progress::Paused => has_work.notify_one(),
         }
         core.clients.wake_parked();
     }
@@ -51,21 +68,63 @@ pub(crate) async fn run(shared: Shared) {
 
 /// Starts the builds that no command has waited for yet. Called on each cron tick.
 pub(crate) fn plan(core: &Core) {
-    if core.group.keyspace().unbuilt_indexes().next().is_some() {
+    let mut indexes = core.group.keyspace().index_statuses();
+    if indexes.any(|it| it.build_progress.is_some() || it.is_pending) {
         core.process.indexing().has_work.notify_one();
     }
 }
 
-/// Returns whether more may be left to build.
-fn build_slice(keyspace: &mut Keyspace) -> bool {
+fn build_slice(core: &mut Core) -> Progress {
     let began = clock::now();
-    while clock::elapsed(began) < SLICE {
-        let Some(name) = keyspace.unbuilt_indexes().next().map(<[u8]>::to_vec) else {
-            return false;
-        };
-        keyspace.build_index(&name, STEP_COUNT);
+    loop {
+        let progress = build_step(core);
+        if progress != Progress::Unfinished || clock::elapsed(began) >= SLICE {
+            return progress;
+        }
     }
-    true
+}
+
+/// Accepted indexes come first, so that a pending one is measured on top of them.
+fn build_step(core: &mut Core) -> Progress {
+    let keyspace = core.group.keyspace();
+    let has_pending = keyspace.index_statuses().any(|it| it.is_pending);
+    let unbuilt = keyspace
+        .index_statuses()
+        .filter(|it| it.build_progress.is_some());
+    let next = unbuilt.min_by_key(|it| it.is_pending);
+    let is_accepted_next = next.is_some_and(|it| !it.is_pending);
+    let name = next.map(|it| it.name.to_vec());
+    let has_room = match is_accepted_next {
+        true => !eviction::awaits_lazy_free(core),
+        false => !has_pending || check_pending(core),
+    };
+    if !has_room {
+        return Progress::Paused;
+    }
+    let Some(name) = name else {
+        return Progress::Finished;
+    };
+    core.group.keyspace_mut().build_index(&name, STEP_COUNT);
+    if !is_accepted_next {
+        // If that was the last step, the decision precedes the searches that have waited.
+        check_pending(core);
+    }
+    Progress::Unfinished
+}
+
+/// Returns whether the pending indexes fit so far. The leader then accepts the complete ones. Unlike
+/// expiry, that also happens while data arrives from an import or a primary.
+fn check_pending(core: &mut Core) -> bool {
+    let has_room = eviction::make_room_for_build(core);
+    let replication = core.group.replication();
+    if has_room && replication.may_serve() && !replication.is_reserve_spent() && !core.is_quiesced()
+    {
+        core.tick();
+        let Engine { keyspace, effects } = core.group.engine();
+        holdfast_engine::search::accept_built(keyspace, effects);
+        completion::propagate(core);
+    }
+    has_room
 }
 
 /// Whether a command must wait for an index.

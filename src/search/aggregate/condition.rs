@@ -3,27 +3,29 @@
 use std::cmp::Ordering;
 
 use super::Row;
-use super::cell::{Cell, Loaded};
+use super::cell::Cell;
 use super::parse::Columns;
 use crate::error::{SearchError, excerpt};
 use crate::limits::Budget;
 use crate::query::len_until;
 use crate::text;
 
-type Test = fn(Option<Ordering>) -> bool;
+type Test = fn(&Cell, &Cell) -> bool;
 
 /// Values that cannot be compared are only unequal.
 const COMPARISONS: [(&str, Test); 6] = [
-    ("==", |it| it.is_some_and(Ordering::is_eq)),
-    ("!=", |it| it.is_none_or(Ordering::is_ne)),
-    ("<=", |it| it.is_some_and(Ordering::is_le)),
-    (">=", |it| it.is_some_and(Ordering::is_ge)),
-    ("<", |it| it.is_some_and(Ordering::is_lt)),
-    (">", |it| it.is_some_and(Ordering::is_gt)),
+    ("==", are_equal),
+    ("!=", |a, b| !are_equal(a, b)),
+    ("<=", |a, b| compare(a, b).is_some_and(Ordering::is_le)),
+    (">=", |a, b| compare(a, b).is_some_and(Ordering::is_ge)),
+    ("<", |a, b| compare(a, b).is_some_and(Ordering::is_lt)),
+    (">", |a, b| compare(a, b).is_some_and(Ordering::is_gt)),
 ];
 
 /// What a byte costs to parse. It also bounds the memory of a condition.
 const BYTE_STEPS: usize = 10;
+/// What it costs to read a short text as a number, for one comparison.
+const AMOUNT_STEPS: usize = 12;
 
 #[derive(Debug)]
 pub(super) enum Condition {
@@ -89,16 +91,32 @@ impl Condition {
                     Operand::Column(column) => &row.cells[*column],
                     Operand::Literal(cell) => cell,
                 });
-                budget.spend(one.steps() + other.steps())?;
-                Ok(test(compare(one, other)))
+                for cell in [one, other] {
+                    let amount_steps = AMOUNT_STEPS * usize::from(cell.looks_like_amount());
+                    budget.spend(cell.steps() + amount_steps + cell.parsing_steps())?;
+                }
+                Ok(test(one, other))
             }
         }
     }
 }
 
-fn compare(one: &Cell, other: &Cell) -> Option<Ordering> {
+/// The ids `007` and `7` differ if either is known to be text.
+fn are_equal(one: &Cell, other: &Cell) -> bool {
     match (one, other) {
-        (Cell::Text(_), Cell::Text(_)) => Some(one.cmp(other)),
+        (Cell::Text(a), Cell::Text(b) | Cell::Untyped(b)) | (Cell::Untyped(a), Cell::Text(b)) => {
+            a == b
+        }
+        _ => compare(one, other).is_some_and(Ordering::is_eq),
+    }
+}
+
+fn compare(one: &Cell, other: &Cell) -> Option<Ordering> {
+    match (one.string(), other.string()) {
+        (Some(a), Some(b)) => {
+            let of_amounts = || Some(one.to_amount()?.cmp(&other.to_amount()?));
+            Some(of_amounts().unwrap_or_else(|| a.cmp(b)))
+        }
         _ => Some(one.to_number()?.cmp(&other.to_number()?)),
     }
 }
@@ -150,10 +168,7 @@ impl<'a> Parser<'a> {
             [quote @ (b'"' | b'\''), inside @ ..]
                 if let Some(len) = len_until(inside, &[*quote]) =>
             {
-                (
-                    len + 2,
-                    Cell::new(Loaded::Text(&text::unescape(&inside[..len]))),
-                )
+                (len + 2, Cell::of_text(&text::unescape(&inside[..len])))
             }
             rest => {
                 let len = len_until(rest, b" \t\r\n)&|<>=!").unwrap_or(rest.len());

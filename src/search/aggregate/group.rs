@@ -1,18 +1,22 @@
 //! GROUPBY and its reducers. No result depends on the order of the rows.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 
 use smallvec::SmallVec;
 
 use super::Row;
 use super::cell::Cell;
-use crate::arguments::parse_float;
 use crate::decimal::Decimal;
 use crate::error::{SearchError, excerpt};
 use crate::limits::Budget;
 
 /// What it costs to finish a reducer of one group.
 const RESULT_STEPS: usize = 20;
+/// What the division of AVG adds to that.
+const MEAN_STEPS: usize = 60;
+/// The significant digits of AVG: as many as a float preserves.
+const MEAN_DIGITS: usize = 15;
 
 #[derive(Debug)]
 pub(super) struct Grouping {
@@ -91,6 +95,7 @@ impl Reducer {
                 value: excerpt(&cell.text().unwrap_or_default()),
                 owner: row.key.map_or_else(|| "a group".to_owned(), excerpt),
             };
+            budget.spend(cell.parsing_steps())?;
             let value = cell.to_number().ok_or_else(refusal)?;
             budget.spend(cell.steps().max(value.steps()) + result.steps())?;
             result = match (self.function, result, value) {
@@ -101,22 +106,16 @@ impl Reducer {
             };
             count += 1;
         }
-        Ok(match self.function {
-            Function::Sum => result,
-            _ if count == 0 => Cell::Null,
-            Function::Avg => mean(&result, count),
+        Ok(match (self.function, NonZeroUsize::new(count)) {
+            (Function::Sum, _) => result,
+            (_, None) => Cell::Null,
+            (Function::Avg, Some(count)) if let Cell::Number(sum) = &result => {
+                budget.spend(MEAN_STEPS)?;
+                Cell::Number(sum.divided(count, MEAN_DIGITS))
+            }
             _ => result,
         })
     }
-}
-
-/// It has the 15 significant digits that a float preserves.
-fn mean(sum: &Cell, count: usize) -> Cell {
-    let sum = sum
-        .text()
-        .and_then(|it| parse_float(&it))
-        .expect("a sum is a number");
-    number(&format!("{:.14e}", sum / count as f64))
 }
 
 fn number(printed: &str) -> Cell {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::arrange::{Arrangement, SortKey};
 use super::condition::Condition;
 use super::group::{Function, Grouping, Reducer};
+use super::source::Source;
 use super::{Aggregation, KEY, Stage};
 use crate::arguments::Arguments;
 use crate::error::{SearchError, excerpt};
@@ -53,13 +54,20 @@ impl<'a> Aggregation<'a> {
         }
         let request = pipeline.request(query::parse(text, schema, &syntax, budget)?);
         pipeline.complete_columns(&request, schema)?;
+        let mut sources = Vec::new();
+        for name in pipeline.columns.sources {
+            budget.spend_comparisons(&name, schema.fields.len() + request.query.probes.len())?;
+            sources.push(Source::new(name, schema, &request));
+        }
+        for column in pipeline.columns.used {
+            sources[column].require()?;
+        }
         let mut names = Vec::from_iter(pipeline.columns.positions);
         names.sort_unstable_by_key(|it| it.1);
         Ok(Self {
             request,
-
             has_cursor: pipeline.has_cursor,
-            sources: pipeline.columns.sources,
+            sources,
             reduced: pipeline.columns.reduced,
             stages: pipeline.stages,
             names: names.into_iter().map(|it| it.0).collect(),
@@ -252,21 +260,27 @@ pub(super) struct Columns {
     sources: Vec<Vec<u8>>,
     /// Those of the sources that LOAD has not named.
     implied: BTreeSet<Vec<u8>>,
-    /// Those of their columns that a reducer uses.
+    /// Those of their columns that a stage uses.
+    used: BTreeSet<usize>,
+    /// Those that a reducer uses.
     reduced: BTreeSet<usize>,
     is_grouped: bool,
 }
 
 impl Columns {
     pub(super) fn position(&mut self, name: &[u8]) -> Result<usize, SearchError> {
-        match self.positions.get(name) {
-            Some(&position) => Ok(position),
-            None if self.is_grouped => Err(SearchError::NotSortable(excerpt(name))),
+        let position = match self.positions.get(name) {
+            Some(&position) => position,
+            None if self.is_grouped => return Err(SearchError::NotSortable(excerpt(name))),
             None => {
                 self.implied.insert(name.to_vec());
-                self.load(name, name)
+                self.load(name, name)?
             }
+        };
+        if !self.is_grouped {
+            self.used.insert(position);
         }
+        Ok(position)
     }
 
     fn load(&mut self, source: &[u8], name: &[u8]) -> Result<usize, SearchError> {

@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 
 use hashbrown::HashTable;
+use roaring::RoaringBitmap;
 
 use super::id_pool::IdPool;
 use super::paged::Paged;
 use super::{Bytes, Id};
+use crate::limits::COMPARED_BYTES;
 
 /// The key of a document.
 #[derive(Clone, Copy, Debug)]
@@ -32,6 +34,8 @@ pub(crate) struct Documents {
     ids: HashTable<(u32, Id)>,
     pool: IdPool,
     keys: Paged<Bytes>,
+    /// Those whose keys take more than a step to compare.
+    with_long_key: RoaringBitmap,
     expires_at_ms: Paged<Option<i64>>,
     by_expiry: BTreeSet<(i64, Id)>,
 }
@@ -39,6 +43,12 @@ pub(crate) struct Documents {
 impl Documents {
     pub(crate) fn key(&self, id: Id) -> &[u8] {
         self.keys.get(id)
+    }
+
+    /// What it costs to compare each of these keys once, beyond the cost of a short key.
+    pub(crate) fn comparison_steps(&self, ids: &RoaringBitmap) -> usize {
+        let long = (&self.with_long_key & ids).into_iter();
+        long.map(|id| self.key(id).len() / COMPARED_BYTES).sum()
     }
 
     pub(super) fn find(&self, key: DocumentKey<'_>) -> Option<Id> {
@@ -54,6 +64,9 @@ impl Documents {
         self.ids
             .insert_unique(widen(key.hash), (key.hash, id), |it| widen(it.0));
         self.keys.replace(id, Bytes::from_slice(key.name));
+        if key.name.len() >= COMPARED_BYTES {
+            self.with_long_key.insert(id);
+        }
         id
     }
 
@@ -64,6 +77,7 @@ impl Documents {
             .ok()?
             .remove();
         self.keys.replace(id, Bytes::new());
+        self.with_long_key.remove(id);
         self.set_expiry(id, None);
         self.pool.give_back(id);
         if self.ids.len() < self.ids.num_buckets() / 4 {

@@ -34,6 +34,11 @@ impl<T, C: Fn(&T, &T) -> Ordering> Best<T, C> {
         })
     }
 
+    /// About how often an item is compared.
+    pub(crate) fn comparisons_count(&self) -> usize {
+        2 + self.ranks.end.max(1).ilog2() as usize
+    }
+
     pub(crate) fn offer(&mut self, item: T) {
         if self
             .bound

@@ -10,6 +10,7 @@ use super::best::Best;
 use super::score::Scores;
 use crate::error::SearchError;
 use crate::index::{Column, Id};
+use crate::limits::COMPARED_BYTES;
 use crate::query::Probe;
 use crate::request::{Order, Request};
 use crate::schema::{Flag, KeyType};
@@ -40,6 +41,8 @@ impl<'a> Search<'a, '_> {
             a.0.cmp(&b.0)
                 .then_with(|| documents.key(a.1).cmp(documents.key(b.1)))
         })?;
+        self.budget
+            .spend(documents.comparison_steps(within) * best.comparisons_count())?;
         self.scan(probe, within, |id, distance| {
             best.offer((ordinal(distance.into()), id));
         })?;
@@ -109,6 +112,9 @@ impl<'a> Search<'a, '_> {
                 .then_with(|| a.0.cmp(&b.0))
                 .then_with(|| documents.key(a.1).cmp(documents.key(b.1)))
         })?;
+        let comparisons_count = best.comparisons_count();
+        self.budget
+            .spend(documents.comparison_steps(matches) * comparisons_count)?;
         for (position, id) in matches.iter().enumerate() {
             let value = match request.order {
                 Order::Any | Order::Key => None,
@@ -119,6 +125,10 @@ impl<'a> Search<'a, '_> {
                     distance.map(|it| SortValue::Number(ordinal(it.into())))
                 }
             };
+            if let Some(SortValue::Text(text)) = &value {
+                self.budget
+                    .spend(text.len() / COMPARED_BYTES * comparisons_count)?;
+            }
             best.offer((value, id));
         }
         let ids = best.into_sorted().into_iter().map(|it| it.1);

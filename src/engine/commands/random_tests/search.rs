@@ -42,6 +42,7 @@ const WRITES: &[&str] = &[
     r#"JSON.SET J $ {"a":[1,7],"b":["w1",true],"c":["w1.w2","w3"]}"#,
     r#"JSON.SET k $ {"a":-3,"c":"w2.w3"}"#,
     "JSON.SET J $.a i",
+    r#"JSON.SET J $.a "2.50""#,
 ];
 
 #[derive(Default)]
@@ -292,6 +293,10 @@ fn of_json(entry: &Entry) -> Option<Document> {
         for value in values {
             match (name.as_bytes(), value) {
                 (_, Node::Null) => {}
+                (b"a", Node::String(it)) => {
+                    let number = text(it.as_bytes()).parse::<f64>().ok();
+                    document.numbers.push(number.filter(|it| it.is_finite())?);
+                }
                 (b"a", _) => document.numbers.push(value.as_f64()?),
                 (b"b", Node::Bool(it)) => document.tags.as_mut()?.push(it.to_string()),
                 (b"b", Node::String(it)) => document.tags.as_mut()?.push(text(it.as_bytes())),

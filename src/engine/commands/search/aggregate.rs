@@ -71,18 +71,23 @@ fn aggregate(
     let aggregation = Aggregation::parse(args.take_rest(), schema, &mut budget)?;
     let request = &aggregation.request;
     let mut loader = Loader::new(context, schema, request, aggregation.sources(), &mut budget)?;
-    // The steps are paid for whole rows. This also stops one row that repeats a large value.
     let mut loaded = OutputBudget::of(context.keyspace);
     let table =
         aggregation.run::<CommandError>(&index.index, &mut budget, |hit, budget, set| {
             if !loader.is_empty() {
-                loader.load(hit.key, &hit.distances, budget, |column, value, count| {
-                    if count > 1 {
-                        aggregation.allow_first_match(column, hit.key)?;
-                    }
-                    let bytes = value.text().map_or(0, <[u8]>::len);
-                    loaded.spend(bytes).map(|()| set(column, value))
-                })?;
+                loader.load(
+                    hit.key,
+                    &hit.distances,
+                    budget,
+                    |column, value, count, budget| {
+                        if count > 1 {
+                            aggregation.allow_first_match(column, hit.key)?;
+                        }
+                        let bytes = value.text().map_or(0, <[u8]>::len);
+                        budget.spend_bytes(bytes)?;
+                        loaded.spend(bytes).map(|()| set(column, value))
+                    },
+                )?;
             }
             Ok(())
         })?;

@@ -63,7 +63,13 @@ impl<'a> ContentWriter<'a> {
     ) -> Result<(), CommandError> {
         write_map(reply, |reply| {
             for (name, value) in pairs {
-                write_pair(name, value.as_deref(), &mut self.output, reply)?;
+                write_pair(
+                    name,
+                    value.as_deref(),
+                    &mut self.steps,
+                    &mut self.output,
+                    reply,
+                )?;
             }
             match key.filter(|_| self.has_all_fields) {
                 Some(key) => Ok(pairs.len() + self.write_document(key, &[], pairs, reply)?),
@@ -81,26 +87,28 @@ impl<'a> ContentWriter<'a> {
         reply: &mut Reply,
     ) -> Result<usize, CommandError> {
         let mut count = 0;
-        let mut write = |name: &[u8], value: Option<&[u8]>| {
-            if written.iter().any(|it| it.0 == name) {
-                return Ok(());
-            }
-            count += 1;
-            write_pair(name, value, &mut self.output, reply)
-        };
-        let fields = self
-            .loader
-            .load(key, distances, &mut self.steps, |name, value, _| {
-                write(name, value.text())
-            })?;
+        let mut write =
+            |name: &[u8], value: Option<&[u8]>, steps: &mut Budget| -> Result<(), CommandError> {
+                steps.spend_comparisons(name, written.len())?;
+                if written.iter().any(|it| it.0 == name) {
+                    return Ok(());
+                }
+                count += 1;
+                write_pair(name, value, steps, &mut self.output, reply)
+            };
+        let fields =
+            self.loader
+                .load(key, distances, &mut self.steps, |name, value, _, steps| {
+                    write(name, value.text(), steps)
+                })?;
         let others = fields.filter(|_| self.has_all_fields).into_iter();
         let (mut name_text, mut value_text) = (DecimalBuffer::new(), DecimalBuffer::new());
         for (name, value) in others.flat_map(UnexpiredFields::iter) {
-            self.steps
-                .spend(ITEM_STEPS + self.names.len() + written.len())?;
             let name = name.to_bytes(&mut name_text);
+            self.steps.spend(ITEM_STEPS)?;
+            self.steps.spend_comparisons(name, self.names.len())?;
             if !self.names.contains(name) {
-                write(name, Some(value.to_bytes(&mut value_text)))?;
+                write(name, Some(value.to_bytes(&mut value_text)), &mut self.steps)?;
             }
         }
         Ok(count)
@@ -122,12 +130,16 @@ fn write_map(
 fn write_pair(
     name: &[u8],
     value: Option<&[u8]>,
+    steps: &mut Budget,
     output: &mut OutputBudget,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
+    let bytes = name.len() + value.map_or(0, <[u8]>::len);
+    output.spend(bytes)?;
+    steps.spend_bytes(bytes)?;
     reply.bulk(name);
     reply.bulk_or_null(value);
-    output.spend(name.len() + value.map_or(0, <[u8]>::len))
+    Ok(())
 }
 
 /// The name and the source of each item.

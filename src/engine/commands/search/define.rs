@@ -8,17 +8,19 @@ use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Categories, Command, Flags};
 use crate::context::WriteContext;
-use crate::control::INDEX;
+use crate::control::{BUILD, INDEX};
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
-use crate::search::{DATABASE, Definition};
+use crate::search::{Build, DATABASE, Definition};
 use crate::slots::SlotMap;
 use crate::slots::members::ShardState;
 
 /// FT.CREATE itself looks at up to this many keys, so an index of a small database is ready at once.
 pub(super) const FIRST_KEYS_COUNT: usize = 256;
+/// An index that is complete by then, with keys of up to this size in all, counts like any write.
+const SMALL_BYTES_MAX: usize = 64 << 10;
 
 const DEFINES: Flags = Flags::WRITE.with(Flags::IRREVERSIBLE);
 
@@ -65,6 +67,7 @@ pub(super) const CREATE: Command<Handler> = command("ft.create", Handler::Write(
 
 pub(super) const ALTER: Command<Handler> = command("ft.alter", Handler::Write(alter), DEFINES)
     .flags(Flags::DENY_OOM)
+    .categories(Categories::DANGEROUS)
     .arity(AtLeast(6))
     .doc(
         "1.0.0",
@@ -131,7 +134,7 @@ fn create(
         .format_level()
         .require(definition.level())?;
     check_may_create(context, &definition)?;
-    start_index(context, &definition);
+    start_index(context, &definition, None);
     reply.ok();
     Ok(())
 }
@@ -147,22 +150,35 @@ fn alter(
     let definition = index
         .definition
         .altered_within(args.take_rest(), json_limits)?;
+    let fallback = index.fallback();
     if definition.schema().fields.len() > context.keyspace.options.search.fields_max {
         return Err(SearchError::TooManyFields.into());
     }
     context.keyspace.drop_index(name);
     context.log(&[INDEX, b"DROP", name]);
-    start_index(context, &definition);
+    start_index(context, &definition, fallback);
     reply.ok();
     Ok(())
 }
 
-fn start_index(context: &mut WriteContext<'_>, definition: &Definition) {
+fn start_index(
+    context: &mut WriteContext<'_>,
+    definition: &Definition,
+    fallback: Option<Definition>,
+) {
     context.keyspace.create_index(definition.clone());
     context.log(&[&[INDEX, b"CREATE"], &definition.words()[..]].concat());
-    context
+    let name = definition.name();
+    context.keyspace.build_index(name, FIRST_KEYS_COUNT);
+    let is_small = context
         .keyspace
-        .build_index(definition.name(), FIRST_KEYS_COUNT);
+        .index(name)
+        .is_some_and(|it| it.build_position.is_none() && it.visited_bytes <= SMALL_BYTES_MAX);
+    if !is_small && context.keyspace.format_level() >= FormatLevel::SIX {
+        let build = Build::Pending(fallback);
+        context.log(&[&[BUILD], &build.words(name)[..]].concat());
+        context.keyspace.set_index_build(name, build);
+    }
 }
 
 fn check_may_create(
@@ -170,6 +186,8 @@ fn check_may_create(
     definition: &Definition,
 ) -> Result<(), SearchError> {
     let (limits, schema) = (context.keyspace.options.search, definition.schema());
+    let others = context.keyspace.indexes();
+    let others_count = others.filter(|it| it.definition != *definition).count();
     if context.database != DATABASE {
         Err(SearchError::CreateInOtherDatabase)
     } else if context
@@ -179,9 +197,12 @@ fn check_may_create(
         .is_some_and(has_other_shards)
     {
         Err(SearchError::Sharded)
-    } else if named(context, definition.name())?.is_some() {
+    } else if named(context, definition.name())?
+        .is_some_and(|it| !it.build.has_failed() || it.definition != *definition)
+    {
+        // A failed build may be repeated. Another definition would need the right to drop this one.
         Err(SearchError::IndexExists)
-    } else if context.keyspace.index_definitions().len() >= limits.indexes_max {
+    } else if others_count >= limits.indexes_max {
         Err(SearchError::TooManyIndexes)
     } else if schema.fields.len().max(schema.prefixes.len()) > limits.fields_max {
         Err(SearchError::TooManyFields)
@@ -243,7 +264,7 @@ fn list(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     context.keyspace.observe_indexes();
-    let definitions = context.keyspace.index_definitions();
+    let definitions = context.keyspace.indexes().map(|it| &it.definition);
     let visible: Vec<_> = definitions
         .filter(|_| context.database == DATABASE)
         .collect();

@@ -86,7 +86,9 @@ fn search(
     let request = Request::parse(args.take_rest(), schema, &mut budget)?;
     let found = index.index.search(&request, &mut budget)?;
     let mut output = OutputBudget::of(context.keyspace);
-    output.spend(found.hits.iter().map(|hit| hit.key.len()).sum())?;
+    let keys_bytes = found.hits.iter().map(|hit| hit.key.len()).sum();
+    output.spend(keys_bytes)?;
+    budget.spend_bytes(keys_bytes)?;
     let content = match request.content {
         Content::Nothing => None,
         _ => Some(ContentWriter::new(
@@ -174,7 +176,9 @@ fn tagvals(
     let (context, index) = searchable(context, args.next()?)?;
     let mut budget = Budget::new(context.keyspace.options.search);
     let tags = index.index.tags(args.next()?, &mut budget)?;
-    OutputBudget::of(context.keyspace).spend(tags.iter().map(|tag| tag.len()).sum())?;
+    let bytes = tags.iter().map(|tag| tag.len()).sum();
+    OutputBudget::of(context.keyspace).spend(bytes)?;
+    budget.spend_bytes(bytes)?;
     reply.set(tags.len());
     for tag in tags {
         reply.bulk(tag);

@@ -2,7 +2,7 @@
 //! the order that node-redis 4 expects.
 
 use holdfast_resp::{Protocol, Reply};
-use holdfast_search::{Field, FieldKind, Index, Schema, SearchError};
+use holdfast_search::{Field, FieldKind, Schema, SearchError};
 
 use super::{command, expire_overdue, named};
 use crate::args::Args;
@@ -11,6 +11,7 @@ use crate::command::{Argument, Command, Flags};
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
+use crate::search::Maintained;
 
 /// Figures on the internals of RediSearch. They only hold their places, and are 0.
 const FOREIGN_FIGURES: [&str; 14] = [
@@ -82,7 +83,8 @@ fn info(
         maintained.build_position.is_some().into(),
     );
     reply.simple("percent_indexed");
-    reply.double(status.build_progress.unwrap_or(1.0));
+    let final_progress = if status.has_failed { 0.0 } else { 1.0 };
+    reply.double(status.build_progress.unwrap_or(final_progress));
     for name in FOREIGN_SECTIONS {
         reply.simple(name);
         reply.map(0);
@@ -91,7 +93,7 @@ fn info(
         list(reply, "stopwords_list", stopwords.iter());
     }
     reply.simple("Index Errors");
-    write_errors(reply, index);
+    write_errors(reply, maintained);
     if let Some(warning) = status.warning {
         text(reply, "warning", warning);
     }
@@ -151,7 +153,8 @@ fn write_properties(reply: &mut Reply, field: &Field) -> usize {
     }
 }
 
-fn write_errors(reply: &mut Reply, index: &Index) {
+fn write_errors(reply: &mut Reply, maintained: &Maintained) {
+    let (index, has_failed) = (&maintained.index, maintained.build.has_failed());
     let example = index.failures().next();
     let reason = example.map(|(_, field)| {
         format!(
@@ -160,7 +163,7 @@ fn write_errors(reply: &mut Reply, index: &Index) {
             field.kind.name()
         )
     });
-    reply.map(3);
+    reply.map(3 + usize::from(has_failed));
     count(reply, "indexing failures", index.failures().len());
     text(
         reply,
@@ -172,6 +175,9 @@ fn write_errors(reply: &mut Reply, index: &Index) {
         "last indexing error key",
         example.map_or(&b"N/A"[..], |it| it.0),
     );
+    if has_failed {
+        text(reply, "background indexing status", "OOM failure");
+    }
 }
 
 fn text(reply: &mut Reply, name: &str, value: impl AsRef<[u8]>) {

@@ -1,23 +1,28 @@
 //! Reads chosen values of documents. They come from the key, not from the index.
 
 use holdfast_formats::DecimalBuffer;
-use holdfast_search::{Budget, KeyType, Loaded, Request, Schema, SearchError};
+use holdfast_search::{Budget, KeyType, Loaded, Request, Schema};
 
+use super::json::{Paths, with_loaded};
 use crate::context::ReadContext;
 use crate::error::CommandError;
 use crate::value::ValueRef;
 use crate::values::hash::UnexpiredFields;
-use crate::values::json::{self, Node, Path};
+use crate::values::json::{Path, View};
 
 /// What it costs to look a key up, and to look for one value in it.
 const KEY_STEPS: usize = 50;
 pub(super) const ITEM_STEPS: usize = 10;
+/// The search of a compact hash pays for each field beyond this many.
+const INCLUDED_FIELDS_COUNT: usize = 4;
+/// What it costs to print a distance.
+const DISTANCE_STEPS: usize = 40;
 
 /// Each item has a label, by which the caller knows it.
 pub(super) struct Loader<'a, Label> {
     context: ReadContext<'a>,
     items: Vec<(Label, Source<'a>)>,
-    path_steps: json::Budget,
+    paths: Paths,
 }
 
 enum Source<'a> {
@@ -36,11 +41,11 @@ impl<'a, Label: Copy> Loader<'a, Label> {
         wanted: impl IntoIterator<Item = (Label, &'a [u8])>,
         steps: &mut Budget,
     ) -> Result<Self, CommandError> {
-        let mut path_steps = json::Budget::new(context.keyspace.options.json);
+        let mut paths = Paths::new(context.keyspace.options.json);
         let mut items = Vec::new();
         let distances: Vec<_> = request.distance_names().collect();
         for (label, source) in wanted {
-            steps.spend(distances.len() + schema.fields.len())?;
+            steps.spend_comparisons(source, distances.len() + schema.fields.len())?;
             let identifier = schema
                 .position(source)
                 .map_or(source, |at| &schema.fields[at].identifier[..]);
@@ -49,18 +54,14 @@ impl<'a, Label: Copy> Loader<'a, Label> {
             } else if schema.key_type == KeyType::Hash {
                 items.push((label, Source::HashField(identifier)));
             } else if identifier.starts_with(b"$") {
-                std::str::from_utf8(identifier).map_err(|_| SearchError::bad_path(identifier))?;
-                items.push((
-                    label,
-                    Source::Path(Path::parse(identifier, &mut path_steps)?),
-                ));
+                items.push((label, Source::Path(paths.parse(identifier, steps)?)));
             }
         }
 
         Ok(Self {
             context,
             items,
-            path_steps,
+            paths,
         })
     }
 
@@ -69,60 +70,52 @@ impl<'a, Label: Copy> Loader<'a, Label> {
     }
 
     /// Visits the items that a document has, each with its first value and the number of its values.
-    /// Returns its fields, if it is a hash.
+    /// `visit` pays for what it copies. Returns the document's fields, if it is a hash.
     pub(super) fn load(
         &mut self,
         key: &[u8],
         distances: &[Option<f32>],
         steps: &mut Budget,
-        mut visit: impl FnMut(Label, Loaded<'_>, usize) -> Result<(), CommandError>,
+        mut visit: impl FnMut(Label, Loaded<'_>, usize, &mut Budget) -> Result<(), CommandError>,
     ) -> Result<Option<UnexpiredFields<'a>>, CommandError> {
         steps.spend(KEY_STEPS + ITEM_STEPS * self.items.len())?;
+        steps.spend_bytes(key.len())?;
         let (fields, root) = match self.context.value(self.context.key(key)) {
             Some(ValueRef::Hash(hash)) => (
                 Some(UnexpiredFields::new(hash, self.context.now_ms())),
                 None,
             ),
-            Some(ValueRef::Json(document)) => (None, Some(json::View::new(document))),
+            Some(ValueRef::Json(document)) => (None, Some(View::new(document))),
             _ => (None, None),
         };
         for &(label, ref source) in &self.items {
             match source {
                 Source::Distance(at) if let Some(&Some(distance)) = distances.get(*at) => {
-                    visit(label, Loaded::Number(distance_text(distance).as_bytes()), 1)?;
+                    steps.spend(DISTANCE_STEPS)?;
+                    let text = distance_text(distance);
+                    visit(label, Loaded::Number(text.as_bytes()), 1, steps)?;
                 }
-                Source::HashField(field)
-                    if let Some(value) = fields.and_then(|it| it.get(field)) =>
-                {
-                    visit(
-                        label,
-                        Loaded::Text(value.to_bytes(&mut DecimalBuffer::new())),
-                        1,
-                    )?;
+                Source::HashField(field) if let Some(fields) = fields => {
+                    let passed_count = fields.lookup_len().saturating_sub(INCLUDED_FIELDS_COUNT);
+                    steps.spend_comparisons(field, passed_count)?;
+                    steps.spend_bytes(field.len())?;
+                    if let Some(value) = fields.get(field) {
+                        let mut text = DecimalBuffer::new();
+                        visit(label, Loaded::Text(value.to_bytes(&mut text)), 1, steps)?;
+                    }
                 }
                 Source::Path(path) if let Some(root) = &root => {
-                    let nodes = root.select(path, &mut self.path_steps)?;
+                    let nodes = self.paths.select(root, path, steps)?;
                     if let Some(node) = nodes.first() {
-                        with_loaded(node, |value| visit(label, value, nodes.len()))?;
+                        with_loaded(node, steps, |value, steps| {
+                            visit(label, value, nodes.len(), steps)
+                        })?;
                     }
                 }
                 _ => {}
             }
         }
         Ok(fields)
-    }
-}
-
-fn with_loaded<T>(node: &Node, visit: impl FnOnce(Loaded<'_>) -> T) -> T {
-    match node {
-        Node::Null => visit(Loaded::Null),
-        Node::String(text) => visit(Loaded::Text(text.as_bytes())),
-        Node::Bool(value) => visit(Loaded::Number(if *value { b"1" } else { b"0" })),
-        Node::Float(number) if number.fract() == 0.0 && number.abs() < 1e17 => {
-            visit(Loaded::Number(number.to_string().as_bytes()))
-        }
-        _ if node.as_f64().is_some() => visit(Loaded::Number(&node.to_text())),
-        _ => visit(Loaded::Text(&node.to_text())),
     }
 }
 

@@ -1,6 +1,8 @@
 //! The replies and effects of the search commands. `holdfast-search` tests the query language.
 
 mod aggregate;
+mod budget;
+mod builds;
 
 use holdfast_resp::Protocol;
 

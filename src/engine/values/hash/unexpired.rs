@@ -57,6 +57,11 @@ impl<'a> UnexpiredFields<'a> {
         self.hash.get(name).filter(|_| self.shows(name))
     }
 
+    /// How many names [`Self::get`] may have to compare.
+    pub(crate) fn lookup_len(self) -> usize {
+        self.hash.as_listpack().map_or(1, |_| self.hash.len())
+    }
+
     /// Whether the field exists.
     pub(crate) fn contains(self, name: &[u8]) -> bool {
         self.hash.contains(name) && self.shows(name)

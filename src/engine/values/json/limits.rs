@@ -66,6 +66,24 @@ impl Budget {
         Ok(())
     }
 
+    /// Lets `work` use at most `steps_max` of the steps. Returns how many it has used, or `None` if
+    /// it needed more than that.
+    pub(crate) fn lend<T>(
+        &mut self,
+        steps_max: usize,
+        work: impl FnOnce(&mut Self) -> Result<T, JsonError>,
+    ) -> Result<Option<(T, usize)>, JsonError> {
+        let lent = self.steps_left.min(steps_max);
+        let kept = std::mem::replace(&mut self.steps_left, lent) - lent;
+        let result = work(self);
+        let used = lent - self.steps_left;
+        self.steps_left += kept;
+        match result {
+            Err(JsonError::TooManySteps) if kept > 0 => Ok(None),
+            result => result.map(|it| Some((it, used))),
+        }
+    }
+
     /// Pays for one operation on this many bytes.
     pub(crate) fn spend_bytes(&mut self, bytes: usize) -> Result<(), JsonError> {
         self.spend(1 + bytes / STEP_BYTES)

@@ -34,4 +34,16 @@ impl<'d> View<'d> {
         };
         path.select(root, budget)
     }
+
+    /// The size of what has been unpacked so far, and of the packed bytes that were read for it.
+    pub(crate) fn unpacked_bytes(&self) -> (usize, usize) {
+        let roots = self.parts.iter().chain([&self.whole]);
+        roots.fold((0, 0), |(unpacked, read), root| match root.get() {
+            Some(Cow::Owned(node)) => (
+                unpacked + node.bytes(),
+                read + self.document.allocated_bytes(),
+            ),
+            _ => (unpacked, read),
+        })
+    }
 }

@@ -145,3 +145,149 @@ fn errors_name_what_is_wrong() {
         );
     }
 }
+
+/// Accounts as hashes with the index `h`, and as JSON strings with `j` and the numeric index `n`.
+fn accounts() -> Harness {
+    let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+    for line in [
+        "FT.CREATE h SCHEMA id TAG",
+        "FT.CREATE j ON JSON SCHEMA $.id AS id TAG",
+        "FT.CREATE n ON JSON SCHEMA $.id AS id TAG $.balance AS balance NUMERIC $.floor AS floor NUMERIC",
+    ] {
+        assert!(harness.changes(line));
+    }
+    for (key, id, balance, floor) in [
+        ("a", "10", "9.00", "100.00"),
+        ("b", "007", "100.00", "20.00"),
+        ("c", "9", "-500.00", "-100.00"),
+        ("d", "7", "9007199254740993.10", "9007199254740993.11"),
+        ("e", "8", "7.0", "7"),
+    ] {
+        let json = format!(r#"{{"id":"{id}","balance":"{balance}","floor":"{floor}"}}"#);
+        assert!(harness.changes(&format!(
+            "HSET h:{key} id {id} balance {balance} floor {floor}"
+        )));
+        assert!(harness.changes(&format!("JSON.SET j:{key} $ '{json}'")));
+    }
+    harness
+}
+
+#[test]
+fn amounts_compare_exactly_and_ids_as_text() {
+    let mut harness = accounts();
+    for head in [
+        "h * LOAD 3 __key balance floor",
+        "j * LOAD 7 __key $.balance AS balance $.floor AS floor",
+        "n * LOAD 1 __key",
+    ] {
+        for (stages, keys) in [
+            ("FILTER @balance<@floor", "acd"),
+            ("FILTER @balance>=@floor", "be"),
+            ("FILTER @balance==@floor", "e"),
+            ("FILTER @balance!=@floor", "abcd"),
+            (r#"FILTER "@balance < '20.00'""#, "ace"),
+            (r#"FILTER "@id == '7'""#, "d"),
+            ("SORTBY 2 @balance DESC", "dbaec"),
+            ("SORTBY 1 @id", "badec"),
+            ("GROUPBY 2 @__key @floor SORTBY 1 @floor", "cebad"),
+        ] {
+            let reply = short(&mut harness, &format!("FT.AGGREGATE {head} {stages}"));
+            let rows = reply.split("__key ").skip(1);
+            let found: String = rows.map(|it| &it[2..3]).collect();
+            assert_eq!(found, keys, "{head} {stages}: {reply}");
+        }
+    }
+}
+
+#[test]
+fn amounts_sort_before_other_text_and_keep_their_spelling() {
+    let mut harness = accounts();
+    harness.changes("HSET h:d balance Infinity");
+    assert_eq!(
+        short(
+            &mut harness,
+            "FT.AGGREGATE h * LOAD 1 balance SORTBY 1 @balance LIMIT 2 3"
+        ),
+        "*4 :5 *2 balance 9.00 *2 balance 100.00 *2 balance Infinity"
+    );
+}
+
+#[test]
+fn a_json_string_is_indexed_as_a_number_only_if_it_is_one() {
+    let mut harness = accounts();
+    assert_eq!(
+        short(
+            &mut harness,
+            "FT.SEARCH n '@balance:[0 100]' SORTBY balance RETURN 1 balance"
+        ),
+        "*7 :3 j:e *2 balance 7.0 j:a *2 balance 9.00 j:b *2 balance 100.00"
+    );
+    let total = "FT.AGGREGATE n * GROUPBY 0 REDUCE SUM 1 @balance AS s";
+    assert_eq!(short(&mut harness, total), "*2 :1 *2 s 9007199254740609.1");
+    for text in ["1,5", "", "inf", "NaN"] {
+        harness.changes(&format!(r#"JSON.SET j:a $.balance '"{text}"'"#));
+        assert!(harness.run(total).contains("j:a is not indexed"), "{text}");
+    }
+}
+
+#[test]
+fn no_stage_uses_a_name_that_could_not_be_loaded() {
+    let mut harness = accounts();
+    for (head, error) in [
+        ("j * LOAD 3 balance AS x", "'balance' from JSON"),
+        ("j * LOAD 1 @x", "'x' from JSON"),
+        ("j * LOAD *", "'x' from JSON"),
+        ("j @id:{none} LOAD 3 .balance AS x", "'.balance' from JSON"),
+        ("h * LOAD 3 $.balance AS x", "'$.balance': no matching hash"),
+        ("h * LOAD 3 __score AS x", "'__score': no matching hash"),
+    ] {
+        for stage in [
+            "GROUPBY 0 REDUCE SUM 1 @x",
+            "GROUPBY 0 REDUCE AVG 1 @x",
+            "GROUPBY 0 REDUCE MIN 1 @x",
+            "GROUPBY 0 REDUCE MAX 1 @x",
+            "GROUPBY 1 @x",
+            "FILTER @x<0",
+            "SORTBY 1 @x",
+        ] {
+            let reply = harness.run(&format!("FT.AGGREGATE {head} {stage}"));
+            assert!(
+                reply.starts_with("-ERR") && reply.contains(error),
+                "{head} {stage}: {reply}"
+            );
+        }
+    }
+    harness.changes("HSET h:a __fee 2");
+    for (arguments, reply) in [
+        ("j @id:{7} LOAD 2 id balance", "*2 :1 *2 id 7"),
+        (
+            "h * LOAD 1 __fee GROUPBY 0 REDUCE SUM 1 @__fee AS s",
+            "*2 :1 *2 s 2",
+        ),
+    ] {
+        assert_eq!(
+            short(&mut harness, &format!("FT.AGGREGATE {arguments}")),
+            reply
+        );
+    }
+}
+
+#[test]
+fn a_mean_neither_overflows_nor_underflows() {
+    for (value, mean) in [
+        ("1e308", format!("1{}", "0".repeat(308))),
+        ("-1e400", format!("-1{}", "0".repeat(400))),
+        ("1e-400", format!("0.{}1", "0".repeat(399))),
+    ] {
+        let mut harness = ledger();
+        harness.changes(&format!("HSET x cur CHF n {value}"));
+        harness.changes(&format!("HSET y cur CHF n {value}"));
+        assert_eq!(
+            short(
+                &mut harness,
+                "FT.AGGREGATE i @cur:{chf} GROUPBY 0 REDUCE AVG 1 @n AS a"
+            ),
+            format!("*2 :1 *2 a {mean}")
+        );
+    }
+}
