@@ -22,7 +22,7 @@ pub(crate) mod tests;
 
 pub use entries::append_entries;
 pub(crate) use groups::GroupEvent;
-pub use groups::mark_recovery;
+pub use groups::{inherit_groups, mark_recovery};
 pub(crate) use pending::Pending;
 pub(crate) use rule::Op;
 pub use rule::{Rule, Rules};

@@ -2,7 +2,7 @@
 //! group that the stream lacks is *awaited*, and keeps all entries. After a recovery, each known group
 //! is owed one error.
 
-use super::rule::{GroupState, Rule};
+use super::rule::{GroupState, Rule, Rules};
 use crate::context::WriteContext;
 use crate::error::{ChangesError, CommandError};
 use crate::execute::Engine;
@@ -43,6 +43,32 @@ impl Rule {
                 self.groups.entry(name.into()).or_default();
             }
         }
+    }
+}
+
+impl Rules {
+    /// Whether any rule knows a group that the rule of its name in `other` does not.
+    pub fn know_more_groups_than(&self, other: &Self) -> bool {
+        self.iter().any(|rule| {
+            let theirs = other.named(rule.database, &rule.name);
+            let is_theirs = |name| theirs.is_some_and(|it| it.groups.contains_key(name));
+            !rule.groups.keys().all(is_theirs)
+        })
+    }
+}
+
+/// On the leader of a shard without slots, makes its future streams await the groups of the shard
+/// that offers it some. Nobody can create a group here before then.
+pub fn inherit_groups(engine: &mut Engine<'_>, source: &Rules) {
+    if are_kept(engine.keyspace) {
+        update(engine, |rule, _| {
+            let theirs = source.named(rule.database, &rule.name);
+            if let Some(theirs) = theirs.filter(|_| rule.stream.is_none()) {
+                for name in theirs.groups.keys() {
+                    rule.groups.entry(name.clone()).or_default();
+                }
+            }
+        });
     }
 }
 

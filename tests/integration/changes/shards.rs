@@ -123,6 +123,30 @@ fn each_change_has_one_entry_while_a_deployment_grows_and_shrinks() {
 }
 
 #[test]
+fn a_shard_that_is_older_than_the_groups_awaits_them() {
+    let groups = [1, 2].map(|number| Group::start(number, 1, &[]));
+    let add = format!("SHARD ADD {} NOREBALANCE", groups[1].addresses[0]);
+    expect(
+        &mut groups[0].client(),
+        &[
+            CREATE,
+            ("SHARD INIT", "OK"),
+            ("SHARD MODE STRICT", "OK"),
+            (&add, "[2]"),
+            ("XGROUP CREATE log audit 0", "OK"),
+            ("XGROUP CREATE log warehouse 0", "OK"),
+            ("SHARD MOVE 0 9 2", "OK"),
+        ],
+    );
+    groups[0].await_reply("SHARD STATUS", "move state done");
+    let listed = groups[1].client().ask("CHANGES LIST");
+    assert!(
+        listed.contains("awaited-groups [audit warehouse]"),
+        "{listed}"
+    );
+}
+
+#[test]
 fn no_slot_moves_to_a_shard_without_the_rule_and_a_stream_moves_last() {
     let groups = deployment::<2>(&[]);
     let mut admin = groups[0].client();

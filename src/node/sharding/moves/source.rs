@@ -6,8 +6,10 @@
 
 use std::time::Duration;
 
+use holdfast_engine::changes::Rules;
 use holdfast_engine::error::MoveError;
 use holdfast_engine::level::FormatLevel;
+use holdfast_engine::slots::SlotMap;
 use holdfast_engine::slots::moves::{OpenMove, Side, Step};
 use holdfast_engine::slots::transfer::{self, Piece};
 use holdfast_wal::mutants::{Mutant, has};
@@ -90,7 +92,7 @@ pub(super) fn abort(core: &mut Core, id: u64, error: MoveError) {
 
 async fn run_steps(shared: &Shared, attempt: Attempt) -> Result<(), MoveError> {
     let open = attempt.open;
-    offer(shared, attempt).await?;
+    let offered = offer(shared, attempt).await?;
     copy(shared, open).await?;
     for _ in 0..ROUNDS_MAX {
         let pieces = step(shared, open, "catch-up", |core| {
@@ -105,7 +107,11 @@ async fn run_steps(shared: &Shared, attempt: Attempt) -> Result<(), MoveError> {
     let pieces = step(shared, open, "check", |core| freeze(core, open)).await?;
     let decide = async {
         send_changes(shared, open, pieces).await?;
-        step(shared, open, "check", |core| give(core, open)).await
+        step(shared, open, "check", |core| {
+            check_groups(core, open, &offered)?;
+            give(core, open)
+        })
+        .await
     };
     let freeze_max = shared.borrow().config.sharding.moves.freeze_max;
     let decided = tokio::time::timeout(freeze_max, decide).await;
@@ -161,11 +167,13 @@ async fn measure(shared: &Shared, slot: u16) -> usize {
     total
 }
 
-async fn offer(shared: &Shared, Attempt { open, bytes, .. }: Attempt) -> Result<(), MoveError> {
+/// Returns the change rules that the target was told of.
+async fn offer(shared: &Shared, Attempt { open, bytes, .. }: Attempt) -> Result<Rules, MoveError> {
     let bytes = match bytes {
         Some(bytes) => bytes,
         None => measure(shared, open.first).await,
     };
+    let rules = shared.borrow().group.keyspace().change_rules.clone();
     committed(shared).await?;
     let (words, sent_ms) = step(shared, open, "offer", |core| {
         let expected = OpenMove {
@@ -183,7 +191,12 @@ async fn offer(shared: &Shared, Attempt { open, bytes, .. }: Attempt) -> Result<
     })
     .await?;
     let [expected, bytes, definitions] = words.each_ref().map(String::as_bytes);
-    let words: [&[u8]; 5] = [b"OFFER", expected, bytes, definitions, b"WITHLEVEL"];
+    let mut words: Vec<&[u8]> = vec![b"OFFER", expected, bytes, definitions, b"WITHLEVEL"];
+    // An older target ignores this argument.
+    let encoded = rules
+        .know_more_groups_than(&Rules::default())
+        .then(|| rules.encode());
+    words.extend(encoded.as_deref());
     let answer = call(shared, open, &words).await?;
     let (target_ms, target_level) = time_and_level(&answer).ok_or(MoveError::Malformed)?;
     running(&mut shared.borrow_mut(), open)?.target_level = Some(target_level);
@@ -195,7 +208,7 @@ async fn offer(shared: &Shared, Attempt { open, bytes, .. }: Attempt) -> Result<
             let shard = open.peer;
             return Err(MoveError::Clock { shard, ms });
         }
-        Ok(())
+        Ok(rules)
     })
     .await
 }
@@ -297,6 +310,20 @@ fn freeze(core: &mut Core, open: OpenMove) -> Result<Vec<Piece>, MoveError> {
         core.group.engine().effects.tap()?.skip_expiry();
     }
     Ok(pieces)
+}
+
+/// Fails if the target would start its change streams without a group that is newer than the offer.
+/// The next attempt tells it of that group.
+fn check_groups(core: &Core, open: OpenMove, offered: &Rules) -> Result<(), MoveError> {
+    let keyspace = core.group.keyspace();
+    let has_slots = |map: &SlotMap| map.ranges().iter().any(|it| it.owner == open.peer);
+    if keyspace.change_rules.know_more_groups_than(offered)
+        && !keyspace.slots.as_ref().is_some_and(has_slots)
+    {
+        let why = "TRYAGAIN a change stream got a new consumer group during the move";
+        return Err(MoveError::Refused(why.to_owned()));
+    }
+    Ok(())
 }
 
 /// Logs GIVE, unless the slots have changed since the freeze.
