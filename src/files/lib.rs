@@ -12,7 +12,7 @@
 //! | `cause` | names what happened to a file that no server can load |
 //! | `tail` | what follows the end of RDB data |
 //! | `mounts` | tells a bare mount point from an empty directory |
-//! | `backup_status` | what the doctor's continuous backup reports to a Holdfast node |
+//! | `backup_status`, `takeover` | what the doctor's backup reports to a Holdfast node |
 
 mod backup_status;
 mod cause;
@@ -25,6 +25,7 @@ mod open;
 mod parts;
 mod scan;
 mod tail;
+mod takeover;
 
 pub use backup_status::BackupStatus;
 pub use cause::Cause;
@@ -37,6 +38,7 @@ pub use open::{Decoding, Opened, has_valid_checksum, open};
 pub use parts::{ManifestState, MultiPart, Part, Role};
 pub use scan::{APPEND_DIR_NAME, DataSet, Names, RDB_NAME};
 pub use tail::{Tail, has_commands_after_rdb};
+pub use takeover::Takeover;
 
 #[cfg(test)]
 mod tests;

@@ -19,6 +19,7 @@
 //! | `source` | a cluster's initial import and REPLICAOF, as replicated state |
 //! | `sharding` | cluster mode: the slots, strict mode, and the nodes as cluster clients see them |
 //! | `probes`, `journal` | which members are down; the recent events of the cluster |
+//! | `predecessors` | the databases that this one continues after a recovery |
 //! | `repair` | replaces a member whose directory is empty, damaged or outdated |
 //! | `topology` | the cluster as ROLE, INFO and SENTINEL show it |
 //! | `monitoring` | what the HTTP port shows |
@@ -38,6 +39,7 @@ pub(crate) mod listeners;
 pub(crate) mod log_space;
 pub(crate) mod logins;
 pub(crate) mod monitoring;
+pub(crate) mod predecessors;
 pub(crate) mod probes;
 pub(crate) mod process;
 pub(crate) mod push;

@@ -16,6 +16,7 @@ use holdfast_raft::{ProbeAnswer, ProbeFailure, SentinelPorts, Status};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use crate::node::core::{Core, Shared};
+use crate::node::predecessors;
 use crate::node::push::sentinel::{events, promotion};
 use crate::node::settings::members::{MemberOptions, limit_databases};
 use crate::node::sharding::members::{self, Description};
@@ -258,6 +259,7 @@ fn describe(core: &Core) {
         description.options = Some(MemberOptions::own(core));
         description.backup = finding::announced(core);
         description.is_restoring = core.jobs.source().restores.is_running();
+        description.predecessors = predecessors::of_node(core);
         let json = serde_json::to_vec(&description);
         let json = json.expect("texts and integers always serialize");
         raft.describe(json.into());

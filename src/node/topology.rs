@@ -66,6 +66,8 @@ pub(crate) struct TopologyCache {
     pub(crate) recovery_seq: Option<u64>,
     /// Whether the data directory has the marker `rewound`.
     pub(crate) is_rewound: bool,
+    /// What the doctor has reported of a takeover of the backup.
+    pub(crate) takeover: Option<holdfast_files::Takeover>,
     /// Which members answer.
     pub(crate) probes: Probes,
     /// The recent events.

@@ -253,6 +253,7 @@ async fn serve(
     let unix_acceptor = listeners::spawn(shared, tcp_listeners, unix_listener);
     sentinel::spawn(shared, sentinel_listeners);
     timed::spawn(shared, "monitoring", monitoring::run);
+    timed::spawn(shared, "monitoring", crate::node::predecessors::run);
     if !config.cluster.is_empty() {
         timed::spawn(shared, "monitoring", crate::node::probes::run);
     }

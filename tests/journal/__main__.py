@@ -17,7 +17,9 @@ sys.path[1:1] = [str(TESTS), str(TESTS / "backup")]
 
 import damage
 import lifecycle
+import losses
 import mutants
+import owners
 import races
 import transfers
 from archives import Archive, Place
@@ -28,10 +30,11 @@ from servers import doctor_program, target_directory, temporary_directory
 
 def plan(options):
     """Each check with its place. CI uses one place for a check, and the long run all that it works in."""
-    anywhere = lifecycle.CHECKS + damage.CHECKS + transfers.CHECKS
+    anywhere = lifecycle.CHECKS + damage.CHECKS + losses.CHECKS + owners.CHECKS + transfers.CHECKS
     if options.long:
         anywhere = [(check, place) for check, _ in anywhere for place in Place]
-    planned = [(check, Place.S3) for check in races.CHECKS] + anywhere
+    planned = [(check, Place.S3) for check in races.CHECKS + losses.S3_CHECKS]
+    planned += [(check, Place.DIRECTORY) for check in owners.DIRECTORY_CHECKS] + anywhere
     return [(check, place) for check, place in planned if options.only in f"{check.__name__} {place.value}"]
 
 

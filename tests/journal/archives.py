@@ -30,9 +30,11 @@ class Archive:
 
     def start_node(self, *options):
         """Returns its client."""
-        self.node = self.scene.node(*options)
-        self.url, self.client = f"redis://{self.node.address}", self.node.client
+        self.use(self.scene.node(*options))
         return self.client
+
+    def use(self, node):
+        self.node, self.url, self.client = node, f"redis://{node.address}", node.client
 
     def add(self, times, key=KEY, value="x"):
         """Adds an entry at each of these milliseconds."""

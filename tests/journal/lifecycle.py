@@ -59,6 +59,7 @@ def groups_keep_what_they_need(archive):
     client.xreadgroup("slow", "worker", {KEY: ">"}, count=9)
     client.xack(KEY, "slow", 1, 2, 4, 5, 6, 7, 8, 9)
     assert "archived 12 entries in 1 files, trimmed 2" in archive.run()
+    assert "the group slow has read and acknowledged them only up to 2-" in archive.run()
     assert archive.times() == [*range(1, 13)]
     client.xack(KEY, "slow", 3)
     archive.refuse("no archive here", to="elsewhere")
@@ -68,7 +69,7 @@ def groups_keep_what_they_need(archive):
     assert "group slow" in output, output
     assert archive.times("--after", output.partition("--after ")[2].partition("`")[0]) == [10, 11, 12]
     assert client.xlen(KEY) == 0
-    archive.run("--trim-unread")
+    assert "warning" not in archive.run("--trim-unread")
 
 
 def an_awaited_group_keeps_its_changes(archive):
@@ -78,6 +79,7 @@ def an_awaited_group_keeps_its_changes(archive):
     client.flushall()
     client.set("account:1", 30)
     assert "archived 2 entries in 1 files, trimmed 0" in archive.run("--older-than", "0s")
+    assert "awaits the group mirror" in archive.run()
     client.xgroup_create("journal", "mirror", "$")
     archive.run()
     assert client.xlen("journal") == 0
@@ -104,8 +106,8 @@ def entries_that_others_remove_are_counted(archive):
 
 def restore(archive, name):
     archive.node.kill()
-    archive.node = Node(archive.scene, name, ("--import", f"{name}.rdb")).launch().wait_until_serving()
-    archive.url, archive.client = f"redis://{archive.node.address}", archive.node.client
+    archive.use(Node(archive.scene, name, ("--import", f"{name}.rdb")).launch().wait_until_serving())
+    archive.run("--take-over", "--older-than", "1000y")
 
 
 def a_restore_continues_or_rewinds(archive):

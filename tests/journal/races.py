@@ -101,8 +101,9 @@ def an_idle_stream_costs_no_request(archive):
     archive.run()
     archive.scene.gateway.requests.clear()
     archive.run()
-    names = [request.path.rpartition("/")[2] for request in archive.scene.gateway.requests]
-    assert names == ["holdfast-journal", "holdfast-manifest"], names
+    paths = [request.path for request in archive.scene.gateway.requests]
+    names = ["a listing" if "list-type" in path else path.rpartition("/")[2] for path in paths]
+    assert names == ["holdfast-journal", "holdfast-manifest", "a listing", "holdfast-manifest"], names
 
 
 CHECKS = [

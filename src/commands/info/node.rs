@@ -316,6 +316,7 @@ pub(super) fn cluster(core: &Core, _: &Session, text: &mut Text) {
         let is_down = |id: &u32| sharding::peers::view(core, *id).is_some_and(|it| it.is_down);
         let others = || sharding::other_shards(&map);
         text.line("shard_id", map.shard);
+        text.line("shard_deployment", format_args!("{:032x}", map.deployment));
         text.line("shard_fenced", u8::from(sharding::is_fenced(core)));
         text.line(
             "shards_known",

@@ -9,9 +9,11 @@ use super::sections::Text;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::jobs::primary_link::LinkState;
+use crate::node::predecessors;
 use crate::node::probes;
 use crate::node::repair;
 use crate::node::settings;
+use crate::node::sharding;
 use crate::node::topology;
 use crate::raft_group::format_level;
 use crate::raft_group::replication::Phase;
@@ -118,6 +120,13 @@ fn raft_role(core: &Core, status: &Status, text: &mut Text) {
     text.line("raft_quorum", u8::from(has_quorum));
 }
 
+fn group_ids(core: &Core, text: &mut Text) {
+    let id = sharding::group_id(&core.group);
+    text.line("raft_group_id", format_args!("{id:032x}"));
+    let earlier = Vec::from_iter(predecessors::of_group(core));
+    text.line("raft_earlier_ids", earlier.join(","));
+}
+
 /// `# Raft`: this node's Raft state and write-ahead log statistics.
 pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
     let raft = core.group.raft();
@@ -155,6 +164,7 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
         "raft_uncommitted_bytes",
         core.group.replication().uncommitted_bytes(),
     );
+    group_ids(core, text);
     repairs(core, text);
     options(core, text);
     for peer in &status.peers {

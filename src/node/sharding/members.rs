@@ -62,6 +62,9 @@ pub(crate) struct Description {
     /// Only in the answer to a probe: it runs HOLDFAST RESTORE, and so wants to lead.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_restoring: bool,
+    /// Only in the answer to a probe: the ids of the databases that its group continues.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) predecessors: Vec<String>,
 }
 
 /// One member, for one client.
@@ -130,6 +133,7 @@ impl Description {
             options: None,
             backup: None,
             is_restoring: false,
+            predecessors: Vec::new(),
         }
     }
 

@@ -7,6 +7,7 @@ use std::io::{self, BufWriter};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use chrono::NaiveDate;
 use clap::{Args, Parser};
 use holdfast_formats::rdb::StreamId;
 
@@ -18,9 +19,10 @@ use crate::base::report::printable;
 use crate::base::stdio::note;
 use crate::inputs::backup::store;
 use crate::inputs::journal::line::parse_id;
-use crate::ops::journal::archive::{self, OnMismatch, Options, Trim};
+use crate::ops::journal::archive::{self, OnMismatch, OnOtherOwner, Options, Trim};
 use crate::ops::journal::read::{self, Range};
 use crate::ops::live::server::{Endpoint, Login};
+use crate::ops::restore::parse_moment;
 
 pub(super) const JOURNAL: &str = "journal";
 
@@ -38,7 +40,7 @@ Exit status:
   1  a file is damaged or missing, or `archive` found lost entries or trimmed unread ones
   2  invalid command line
   3  a newer version wrote the archive
-  4  no such stream, an outage, a wrong key, or a refused stream";
+  4  no such stream, an outage, a wrong key, another deployment's archive, or a refused stream";
 
 /// Move old stream entries into verified files, and read them again
 #[derive(Debug, Parser)]
@@ -75,9 +77,12 @@ pub(super) struct ArchiveArguments {
     /// After a restore, move the files that no longer match their stream to set-aside-TIME/. Stop all other runs first
     #[arg(long, conflicts_with = "accept_gap")]
     rewind: bool,
-    /// After DEL or a flush, append the new stream to the old stream's archive, and record the gap
+    /// After DEL or a flush, append the new stream to the old stream's archive, and record the gap. Without a new stream, record that the old one has ended
     #[arg(long)]
     accept_gap: bool,
+    /// Give the archive to this deployment, after a recovery that has not taken over the backup. The earlier one is refused from then on
+    #[arg(long)]
+    take_over: bool,
     #[command(flatten)]
     encryption: Encryption,
     #[command(flatten)]
@@ -97,11 +102,11 @@ pub(super) struct ReadArguments {
     /// The stream's database [default: that of the URL, or 0]
     #[arg(long, value_name = "NUMBER")]
     db: Option<u64>,
-    /// Start after this id
-    #[arg(long, value_name = "ID", value_parser = |text: &str| id(text, 0))]
+    /// Start after this id, or after this whole millisecond: Unix milliseconds, 2026-11-25T04:30:00+01:00 (UTC without an offset), 2026-11-25 (its start) or "10m ago"
+    #[arg(long, value_name = "ID|TIME", value_parser = bound)]
     after: Option<StreamId>,
-    /// End with this id
-    #[arg(long, value_name = "ID", value_parser = |text: &str| id(text, u64::MAX))]
+    /// End with this id, or with this whole millisecond, in the same forms
+    #[arg(long, value_name = "ID|TIME", value_parser = bound)]
     until: Option<StreamId>,
     #[command(flatten)]
     key_file: KeyFile,
@@ -109,12 +114,42 @@ pub(super) struct ReadArguments {
     login: Login,
 }
 
-/// As in XRANGE, an id may lack its sequence number.
-fn id(text: &str, sequence: u64) -> Result<StreamId, &'static str> {
-    let of_time = text.parse().ok().map(|ms| StreamId { ms, sequence });
-    of_time
+/// The last id that a bound covers, so that equal bounds split a stream without an overlap.
+fn bound(text: &str) -> Result<StreamId, &'static str> {
+    let text = text.trim();
+    let whole = |ms| StreamId {
+        ms,
+        sequence: u64::MAX,
+    };
+    if let Some(id) = text
+        .parse()
+        .ok()
+        .map(whole)
         .or_else(|| parse_id(text.as_bytes()))
-        .ok_or("expected a stream id such as 1798000000123-0, or its milliseconds alone")
+    {
+        if looks_like_time(text) {
+            note(&format!(
+                "warning: {text} is read as a stream id, in milliseconds since 1970; write a date as in 2026-11-25"
+            ));
+        }
+        return Ok(id);
+    }
+    let time_ms = parse_moment(text).ok().and_then(|ms| ms.try_into().ok());
+    time_ms.map(whole).ok_or(
+        "expected a stream id such as 1798000000123-0, its milliseconds alone, or a time such as \
+         2026-11-25, 2026-11-25T04:30:00+01:00 or \"10m ago\"",
+    )
+}
+
+/// Whether a valid id may be meant as a month, as a date without hyphens or as Unix seconds.
+fn looks_like_time(id: &str) -> bool {
+    let is_date = |text: &str, format| NaiveDate::parse_from_str(text, format).is_ok();
+    match id.len() {
+        7 => is_date(&format!("{id}-01"), "%Y-%m-%d"),
+        8 => id.starts_with("20") && is_date(id, "%Y%m%d"),
+        10 => id.bytes().all(|byte| byte.is_ascii_digit()),
+        _ => false,
+    }
 }
 
 pub(super) fn run(command: &JournalCommand) -> Result<Outcome, DoctorError> {
@@ -152,6 +187,10 @@ fn run_archive(
             (true, _) => OnMismatch::Rewind,
             (_, true) => OnMismatch::AcceptGap,
             _ => OnMismatch::Refuse,
+        },
+        on_other_owner: match arguments.take_over {
+            true => OnOtherOwner::TakeOver,
+            false => OnOtherOwner::Refuse,
         },
     };
     Ok(
@@ -192,4 +231,45 @@ fn run_read(arguments: &ReadArguments, interrupt: &Interrupt) -> Result<Outcome,
         note(&format!("holdfast-doctor: {}: {error}", printable(key)));
         error.outcome()
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bound_covers_an_id_or_a_whole_millisecond() {
+        let midnight = Some((1_700_006_400_000, u64::MAX));
+        for (text, want) in [
+            ("1700006400000-2", Some((1_700_006_400_000, 2))),
+            ("7", Some((7, u64::MAX))),
+            ("1700006400000", midnight),
+            ("2023-11-15", midnight),
+            (" 2023-11-15 00:00:00\r\n", midnight),
+            ("2023-11-15T01:00:00+01:00", midnight),
+            ("2023-02-30", None),
+            ("01/02/2023", None),
+            ("1969-12-31", None),
+            ("", None),
+        ] {
+            let found = bound(text).ok().map(|id| (id.ms, id.sequence));
+            assert_eq!(found, want, "{text}");
+        }
+    }
+
+    #[test]
+    fn ids_that_resemble_times_are_noticed() {
+        let texts = [
+            "2023-11",
+            "20231115",
+            "1700006400",
+            "1700006400000",
+            "12345-0",
+            "7",
+        ];
+        assert_eq!(
+            texts.map(looks_like_time),
+            [true, true, true, false, false, false]
+        );
+    }
 }

@@ -20,7 +20,9 @@ use crate::inputs::timeline::wall_clock::{self, WallClock};
 use crate::inputs::timeline::{self, Timeline};
 use crate::ops::live::server::{Endpoint, Login};
 use crate::ops::restore::into::{self, Named, OnExisting, OnSurplus, Others, Plan, Tally};
-use crate::ops::restore::skip_flush::{OnDoubt, Repair, check_earlier_flushes};
+use crate::ops::restore::skip_flush::{
+    DeletedStreams, OnDoubt, Repair, before_deletion, check_earlier_flushes,
+};
 use crate::ops::restore::{
     IfNothingRemoved, Moment, OnDamage, Rebuilt, RestoreOptions, Restored, Target, Until,
     before_flush, output, parse_moment,
@@ -40,7 +42,8 @@ be reached.
 --skip-flush is for counters and lists that were written after a flush: it replays those writes on
 the old values. That is a repair and not the true history. A DEL of a missing key was never logged,
 so keys that clients deleted after the flush come back, such as a session after a logout. --pattern
-must therefore say which keys to repair.
+must therefore say which keys to repair. It also undoes the DEL of a stream, if --pattern is that
+stream's name or no flush has removed a selected key.
 
 Examples:
   holdfast-doctor restore /var/lib/holdfast --to-time '10m ago' --pattern 'acct:*' --into redis://127.0.0.1:6379
@@ -244,6 +247,9 @@ struct Run<'r> {
     interrupt: &'r Interrupt,
 }
 
+/// A state, which of its keys go to the server, and the streams whose deletion is undone in place of a flush.
+type Chosen<'r> = (Rebuilt<'r>, Selection, Option<DeletedStreams>);
+
 type Done<'r> = (Rebuilt<'r>, Moment, Option<Tally>);
 
 impl<'r> Run<'r> {
@@ -299,7 +305,7 @@ impl<'r> Run<'r> {
             ],
             arguments.keys_file.as_deref(),
         )?;
-        let (mut state, selection) = self.rebuild_for(endpoint)?;
+        let (mut state, selection, deleted) = self.rebuild_for(endpoint)?;
         let moment = Moment::of(&state, arguments.to_time)?;
         let base_index = state
             .restored
@@ -320,7 +326,7 @@ impl<'r> Run<'r> {
             is_dry_run: arguments.dry_run,
             interrupt: self.interrupt,
         };
-        let mut tally = self.put(plan, named, &mut state, &selection)?;
+        let mut tally = self.put(plan, named, &mut state, &selection, deleted)?;
         tally.undoes_flush = arguments.undoes_flush();
         state.warnings.append(&mut tally.warnings);
         state.restored.missing.append(&mut tally.missing);
@@ -341,9 +347,10 @@ impl<'r> Run<'r> {
         named: Named,
         state: &mut Rebuilt<'r>,
         selection: &Selection,
+        deleted: Option<DeletedStreams>,
     ) -> Result<Tally, DoctorError> {
         let arguments = self.arguments;
-        let others = match arguments.undoes_flush() {
+        let others = match arguments.undoes_flush() && deleted.is_none() {
             true => Others::before_flush(state, selection)?,
             false => Others::default(),
         };
@@ -353,7 +360,7 @@ impl<'r> Run<'r> {
         };
         let repair = arguments
             .skip_flush
-            .then(|| Repair::new(state, selection, arguments.bound, on_doubt));
+            .then(|| Repair::new(state, selection, deleted, arguments.bound, on_doubt));
         let mut repair = repair.transpose()?;
         let on_existing = plan
             .on_surplus
@@ -372,37 +379,46 @@ impl<'r> Run<'r> {
         ))
     }
 
-    /// The state, and which of its keys go to the server.
-    fn rebuild_for(&self, endpoint: &Endpoint) -> Result<(Rebuilt<'r>, Selection), DoctorError> {
+    fn rebuild_for(&self, endpoint: &Endpoint) -> Result<Chosen<'r>, DoctorError> {
         let (arguments, selection) = (self.arguments, &self.arguments.selection);
         if !arguments.undoes_flush() {
             let state = self.target().rebuild()?;
             if let Until::TimeMs(time_ms) = self.until {
                 state.check_is_certain(time_ms)?;
             }
-            return Ok((state, selection.clone()));
+            return Ok((state, selection.clone(), None));
         }
         let mut searched = selection.clone();
         if searched.databases.is_empty() {
             searched.databases.extend(endpoint.address().database);
         }
-        let (mut state, flush) = before_flush(
-            &self.target(),
-            &searched,
-            arguments.flush_lookback,
-            IfNothingRemoved::Fail,
-        )?;
+        let (target, lookback) = (self.target(), arguments.flush_lookback);
+        let flushed = before_flush(&target, &searched, lookback, IfNothingRemoved::Fail);
+        // Among many keys, some stream may have been deleted on purpose since the flush.
+        let is_one_key = searched
+            .pattern
+            .as_ref()
+            .is_some_and(|it| !it.contains(['*', '?', '[']));
+        if arguments.skip_flush && (is_one_key || flushed.is_err()) {
+            let after_index = flushed.as_ref().map_or(0, |(_, flush)| flush.index());
+            if let Some((state, streams)) =
+                before_deletion(&target, &searched, lookback, after_index)?
+            {
+                return Ok((state, searched, Some(streams)));
+            }
+        }
+        let (mut state, flush) = flushed?;
         let removed = flush.removed_of(&searched);
         // A time or an index says which flush the user means.
         if self.until == Until::End {
             state.restored.missing = check_earlier_flushes(&self.target(), &flush, &removed)?;
         }
         if arguments.skip_flush {
-            return Ok((state, removed));
+            return Ok((state, removed, None));
         }
         let note = "this also brings back keys that clients deleted after the flush, such as a session after a logout";
         state.restored.notes.push(note.to_owned());
-        Ok((state, flush.removed_of(selection)))
+        Ok((state, flush.removed_of(selection), None))
     }
 }
 

@@ -3,6 +3,7 @@
 //! | module | job |
 //! |---|---|
 //! | `root` | the object that names the format and the encryption, and the manifest |
+//! | `owner` | the deployment that may write |
 //! | `chain` | the numbered files of one stream |
 //! | `file` | one file, with the hash of the one before it |
 //! | `line` | one entry as JSON |
@@ -12,4 +13,5 @@ pub(crate) mod chain;
 pub(crate) mod check;
 pub(crate) mod file;
 pub(crate) mod line;
+pub(crate) mod owner;
 pub(crate) mod root;

@@ -6,20 +6,25 @@
 //! | file | job |
 //! |---|---|
 //! | `archive` | one run over all matching streams, and its report |
+//! | `admission` | refuses the server of another deployment |
+//! | `gone`, `lagging` | archived streams that the server lacks; groups that prevent a trim |
 //! | `archiver` | the steps that archive one stream |
-//! | `destination` | starts an archive, checks its keys, and sets files aside |
+//! | `destination` | starts an archive, keeps its manifest, and sets files aside |
 //! | `read` | prints the files, and then the stream |
 //! | `mark` | the mark, and the script that moves it and trims |
 //! | `cursor`, `state` | a stream's entries in pages; its counters and groups |
 //! | `client`, `reply` | requests that outlast a failover; their nested replies |
 //! | `error` | why a stream was not finished |
 
+mod admission;
 pub(crate) mod archive;
 mod archiver;
 mod client;
 mod cursor;
 mod destination;
 pub(crate) mod error;
+mod gone;
+mod lagging;
 mod mark;
 pub(crate) mod read;
 mod reply;

@@ -48,6 +48,11 @@ impl BackupError {
         matches!(self, Self::Missing { .. } | Self::Conflict { .. })
     }
 
+    /// Whether the store works, but denies this request, as S3 does for an object in cold storage.
+    pub(crate) fn is_denied(&self) -> bool {
+        matches!(self, Self::Doctor(DoctorError::Io { source, .. }) if source.kind() == io::ErrorKind::PermissionDenied)
+    }
+
     /// Passes this error through a reader or writer. `of_stream` gets it back.
     pub(super) fn into_io(self) -> io::Error {
         io::Error::other(self)

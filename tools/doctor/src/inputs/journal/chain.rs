@@ -17,7 +17,7 @@ const HASH_DIGITS: usize = 64;
 
 pub(crate) struct Chain<'s> {
     store: &'s dyn Store,
-    pub(super) database: u64,
+    pub(crate) database: u64,
     key_hash: String,
     /// The text buffer of an earlier file. A freed one would stay resident beside its successor.
     spare: Cell<Vec<u8>>,
@@ -51,7 +51,11 @@ impl<'s> Chain<'s> {
         Ok(folders.iter().filter_map(chain).collect())
     }
 
-    pub(super) fn folder(&self) -> String {
+    pub(crate) fn is_of(&self, key: &[u8]) -> bool {
+        hash_of(key) == self.key_hash
+    }
+
+    pub(crate) fn folder(&self) -> String {
         format!("{FOLDER}/{}-{}", self.database, self.key_hash)
     }
 
@@ -77,7 +81,7 @@ impl<'s> Chain<'s> {
         let file = File::decode(number, stored, self.spare.take());
         let file = file.map_err(|error| BackupError::of_stream(self.path(number), error))?;
         let Summary { key, header, .. } = &file.summary;
-        if hash_of(key) != self.key_hash {
+        if !self.is_of(key) {
             return Err(self.damaged(
                 number,
                 &format!("it belongs to the stream {}", printable(key)),
@@ -103,10 +107,11 @@ impl<'s> Chain<'s> {
         text_buffer(self.spare.take(), expected_bytes as u64)
     }
 
-    /// Like `load`, but a missing or damaged file is `None`.
+    /// Like `load`, but a file that is missing, damaged or in cold storage is `None`.
     pub(crate) fn probe(&self, number: u64) -> Result<Option<Summary>, BackupError> {
         match self.load(number) {
             Err(BackupError::Missing { .. } | BackupError::Damaged { .. }) => Ok(None),
+            Err(error) if error.is_denied() => Ok(None),
             loaded => Ok(Some(self.close(loaded?))),
         }
     }

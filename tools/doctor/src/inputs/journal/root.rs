@@ -1,5 +1,5 @@
 //! The two plaintext objects of an archive. The root object names the format and the encryption,
-//! and never changes. The manifest names the recipients of new files.
+//! and never changes. The manifest names the recipients of new files, and the server that writes them.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -8,6 +8,7 @@ use holdfast_engine::level::NewerFormat;
 use serde::{Deserialize, Serialize};
 
 use super::chain::Chain;
+use super::owner::Owner;
 use crate::base::error::DoctorError;
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::keys::KEY_FILE_VARIABLE;
@@ -86,6 +87,12 @@ pub(crate) fn wrong_checksum(store: &dyn Store, name: &str) -> BackupError {
 pub(crate) struct Manifest {
     /// The fingerprints of the public keys that new files must be encrypted to.
     pub(crate) keys: BTreeSet<String>,
+    /// Releases up to 0.4.0 record none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) owner: Option<Owner>,
+    /// The folders of the streams whose absence from the server has been accepted.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) ended: BTreeSet<String>,
 }
 
 impl Manifest {

@@ -102,30 +102,31 @@ impl StatusFile {
         let inode = fs::metadata(path).ok().map(|it| it.ino());
         let is_same = |file: &File| file.metadata().is_ok_and(|it| Some(it.ino()) == inode);
         let kept = self.file.take().filter(is_same);
-        let file = kept.map_or_else(|| self.open(path), Ok)?;
+        let file = kept.map_or_else(|| open_for_node(&self.directory, path), Ok)?;
         let file = self.file.insert(file);
         file.write_all_at(&self.status.to_bytes(), 0)
     }
+}
 
-    fn open(&self, path: &Path) -> io::Result<File> {
-        let node = fs::metadata(self.directory.join("identity"))?;
-        let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let mode = Mode::from_raw_mode(node.mode() & 0o666);
-        let file = File::from(rustix::fs::open(path, flags, mode)?);
-        file.try_lock().map_err(|error| match error {
-            fs::TryLockError::WouldBlock => {
-                io::Error::other("another backup process has locked that file")
-            }
-            fs::TryLockError::Error(error) => error,
-        })?;
-        // The node must be able to read it. Its own user needs no `fchown`, which the unit forbids.
-        if file.metadata()?.uid() != node.uid() {
-            drop(fchown(&file, None, Some(node.gid())));
-            // Only root may do this.
-            drop(fchown(&file, Some(node.uid()), None));
+/// Opens and locks a file in a data directory, which its node can read.
+pub(super) fn open_for_node(directory: &Path, path: &Path) -> io::Result<File> {
+    let node = fs::metadata(directory.join("identity"))?;
+    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let mode = Mode::from_raw_mode(node.mode() & 0o666);
+    let file = File::from(rustix::fs::open(path, flags, mode)?);
+    file.try_lock().map_err(|error| match error {
+        fs::TryLockError::WouldBlock => {
+            io::Error::other("another backup process has locked that file")
         }
-        Ok(file)
+        fs::TryLockError::Error(error) => error,
+    })?;
+    // The node must be able to read it. Its own user needs no `fchown`, which the unit forbids.
+    if file.metadata()?.uid() != node.uid() {
+        drop(fchown(&file, None, Some(node.gid())));
+        // Only root may do this.
+        drop(fchown(&file, Some(node.uid()), None));
     }
+    Ok(file)
 }
 
 fn shortened(text: &str) -> String {

@@ -8,13 +8,17 @@
 //!
 //! The backup restores after each step, and a second run completes an interrupted one.
 
+use std::fs::File;
+use std::io::Write as _;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use holdfast_files::Takeover;
+
 use super::agreement::Agreement;
 use super::destination::Destination;
-use super::{BackupOptions, IDLE_ROUNDS_MAX, agreement};
+use super::{BackupOptions, IDLE_ROUNDS_MAX, agreement, status};
 use crate::base::clock::{now_ms, utc_text};
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
@@ -67,6 +71,7 @@ pub(crate) fn take_over(
         found = compare(&store, &*source, options, interrupt)?;
     }
     if found == Some(Agreement::Continues) {
+        tell_node(&top, &own_id, options)?;
         return Ok(format!("{shown} already belongs to this database\n"));
     }
     refuse_predecessor(&top, &*source, options, interrupt)?;
@@ -98,6 +103,7 @@ pub(crate) fn take_over(
             if manifest::log_id(&*new)?.is_some_and(|it| it == own_id) => {}
         created => drop(created?),
     }
+    tell_node(&top, &own_id, options)?;
     if let Some(end) = lacked_until_ms.map(utc_text) {
         note(&format!(
             "WARNING: this node lacks the end of the earlier backup, which has writes until {end}. \
@@ -108,6 +114,38 @@ pub(crate) fn take_over(
     Ok(format!(
         "{shown} now belongs to this database; the earlier backup stays at {earlier} until it expires\n"
     ))
+}
+
+/// Leaves the ids of the earlier databases with the node, so that it may continue their journal archives.
+fn tell_node(
+    top: &Arc<dyn Store>,
+    own_id: &str,
+    options: &BackupOptions,
+) -> Result<(), BackupError> {
+    let mut takeover = Takeover::default();
+    own_id.clone_into(&mut takeover.id);
+    let earlier = generations::numbers(&**top)?.into_iter().rev().skip(1);
+    for number in earlier.take(Takeover::IDS_MAX) {
+        let store = generations::open(top, number, &options.access)?;
+        takeover.continues.extend(manifest::log_id(&*store)?);
+    }
+    if takeover.continues.is_empty() {
+        return Ok(());
+    }
+    let path = options.source.join(Takeover::FILE_NAME);
+    let written = status::open_for_node(&options.source, &path).and_then(|mut file| {
+        file.set_len(0)?;
+        file.write_all(&takeover.to_bytes())?;
+        file.sync_all()?;
+        File::open(&options.source)?.sync_all()
+    });
+    if let Err(error) = written {
+        note(&format!(
+            "warning: cannot write {}: {error}. To continue a journal archive, run `journal archive --take-over` once",
+            shown_path(&path)
+        ));
+    }
+    Ok(())
 }
 
 /// The time of a generation's last write, if the source continues its log but lacks its last entry.

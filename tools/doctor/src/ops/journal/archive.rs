@@ -1,6 +1,6 @@
 //! One run of `journal archive`: finds the streams, archives each, and reports.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -8,21 +8,26 @@ use std::time::{Duration, Instant};
 use holdfast_engine::pattern;
 use holdfast_formats::rdb::StreamId;
 
-use super::archiver::Archiver;
+pub(crate) use super::admission::OnOtherOwner;
+use super::archiver::{Archiver, Files};
 use super::client::Client;
 use super::destination::Destination;
 use super::error::JournalError;
 pub(crate) use super::mark::Trim;
 use super::state::State;
+use super::{admission, gone};
 use crate::base::outcome::Outcome;
 use crate::base::report::printable;
 use crate::base::stdio::{note, print};
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::store::{self, Access};
-use crate::inputs::journal::root;
+use crate::inputs::journal::chain::Chain;
+use crate::inputs::journal::root::{self, Manifest};
 use crate::ops::live::server::Endpoint;
 
 const PROGRESS_PERIOD: Duration = Duration::from_secs(2);
+/// S3 counts as down when this many streams have failed on it, with no new file in between.
+const STORE_FAILURES_MAX: usize = 2;
 
 pub(crate) struct Options {
     pub(crate) to: PathBuf,
@@ -34,6 +39,7 @@ pub(crate) struct Options {
     pub(crate) file_bytes: usize,
     pub(crate) trim: Trim,
     pub(crate) on_mismatch: OnMismatch,
+    pub(crate) on_other_owner: OnOtherOwner,
 }
 
 /// What to do if the file after a stream's mark holds other entries than the stream.
@@ -50,38 +56,199 @@ pub(crate) fn archive(endpoint: &Endpoint, options: &Options) -> Result<Outcome,
     let database = endpoint.address().database.unwrap_or(0);
     let mut client = Client::new(endpoint, database, &options.access.interrupt);
     let due = last_due_id(client.time()?, options.older_than);
-    let mut tally = Tally::new();
-    let keys = find_streams(&mut client, &options.patterns, &mut tally);
-    if keys.is_empty() {
-        return Ok(tally.outcome);
+    // Listed before the scan, so that a stream that another run has just begun does not seem gone.
+    let (manifest, chains) = match exists {
+        true => (destination.manifest()?.0, Chain::all(&*destination.store)?),
+        false => (None, Vec::new()),
+    };
+    let mut run = Run {
+        client,
+        destination: &destination,
+        options,
+        manifest: manifest.unwrap_or_default(),
+        chains: chains.into_iter().map(|it| (it.folder(), it)).collect(),
+        tally: Tally::new(),
+    };
+    let streams = run.find_streams();
+    if streams.keys.is_empty() && streams.gone.is_empty() {
+        return Ok(run.tally.outcome);
     }
     if !exists {
-        refuse_second_archive(&mut client, &destination, &keys)?;
+        refuse_second_archive(&mut run.client, &destination, &streams.keys)?;
         destination.start()?;
     }
-    destination.agree_on_keys()?;
-    tally.streams_count = keys.len();
-    for key in &keys {
-        let Err(error) =
-            Archiver::new(&mut client, &destination, options, key, &mut tally).run(due)
-        else {
-            tally.finished_count += 1;
-            continue;
-        };
-        tally.report(error.outcome(), &format!("{}: {error}", printable(key)));
-        // Each further stream would wait for the same outage.
-        match error {
-            JournalError::Outage(_) | JournalError::Interrupted => break,
-            JournalError::Store(BackupError::Doctor(_) | BackupError::Refused { .. })
-                if store::is_s3(&options.to) =>
-            {
-                break;
-            }
-            _ => {}
+    run.update_manifest(&streams)?;
+    for key in streams.gone.values() {
+        match options.on_mismatch {
+            OnMismatch::AcceptGap => note(&format!("{}: accepted that it is gone", printable(key))),
+            _ => run.tally.report(Outcome::NothingDone, &gone::text(key)),
         }
     }
-    print(&format!("{tally}\n"))?;
-    Ok(tally.outcome)
+    run.archive_all(&streams.keys, due);
+    print(&format!("{}\n", run.tally))?;
+    Ok(run.tally.outcome)
+}
+
+struct Run<'r> {
+    client: Client<'r>,
+    destination: &'r Destination<'r>,
+    options: &'r Options,
+    /// As it was at the start, like the chains.
+    manifest: Manifest,
+    /// By folder.
+    chains: BTreeMap<String, Chain<'r>>,
+    tally: Tally,
+}
+
+/// The streams of the run's database.
+#[derive(Default)]
+struct Streams {
+    /// The selected ones on the server.
+    keys: BTreeSet<Vec<u8>>,
+    /// The folders of all that are both on the server and in the archive.
+    present: BTreeSet<String>,
+    /// The selected ones that are only in the archive, by folder.
+    gone: BTreeMap<String, Vec<u8>>,
+}
+
+impl<'r> Run<'r> {
+    fn find_streams(&mut self) -> Streams {
+        let (database, patterns) = (self.client.database, &self.options.patterns);
+        let mut streams = Streams::default();
+        let scan = self.client.scan(&mut |key| {
+            let folder = Chain::of(&*self.destination.store, database, key).folder();
+            if self.chains.contains_key(&folder) {
+                streams.present.insert(folder);
+            }
+            patterns.iter().any(|it| pattern::matches(it, key))
+        });
+        streams.keys = scan.keys;
+        if let Some(error) = scan.failure {
+            self.tally.report(error.outcome(), &error.to_string());
+            return streams;
+        }
+        for (folder, chain) in &self.chains {
+            let is_known = streams.present.contains(folder) || self.manifest.ended.contains(folder);
+            if chain.database != database || is_known {
+                continue;
+            }
+            match gone::selected_key(chain, self.options) {
+                Ok(key) => streams.gone.extend(key.map(|key| (folder.clone(), key))),
+                Err(error @ JournalError::Interrupted) => {
+                    self.tally.report(error.outcome(), &error.to_string());
+                    return Streams::default();
+                }
+                Err(error) => self.tally.report(error.outcome(), &error.to_string()),
+            }
+        }
+        for pattern in patterns {
+            let mut keys = streams.keys.iter().chain(streams.gone.values());
+            if !keys.any(|key| key == pattern || pattern::matches(pattern, key)) {
+                let pattern = printable(pattern);
+                self.tally.report(
+                    Outcome::NothingDone,
+                    &format!("no stream in database {database} matches the pattern '{pattern}'"),
+                );
+            }
+        }
+        streams
+    }
+
+    /// Fails unless this server may write to the archive.
+    fn update_manifest(&mut self, streams: &Streams) -> Result<(), JournalError> {
+        let (options, owner) = (self.options, self.manifest.owner.as_ref());
+        let groups = admission::admitted_groups(&mut self.client, owner, options)?;
+        let owns = !groups.is_empty() && (owner.is_some() || self.is_adopted(&streams.keys)?);
+        self.destination.update_manifest(|manifest| {
+            admission::check(manifest.owner.as_ref(), &groups, options)?;
+            if owns {
+                manifest.owner.get_or_insert_default().record(&groups);
+            }
+            manifest.ended.retain(|it| !streams.present.contains(it));
+            if options.on_mismatch == OnMismatch::AcceptGap {
+                manifest.ended.extend(streams.gone.keys().cloned());
+            }
+            Ok(())
+        })
+    }
+
+    /// Whether an archive without an owner becomes this server's. An outdated copy agrees with the
+    /// files of its idle streams, so all must agree. Fails if none does.
+    fn is_adopted(&mut self, keys: &BTreeSet<Vec<u8>>) -> Result<bool, JournalError> {
+        if self.chains.is_empty() || self.options.on_other_owner == OnOtherOwner::TakeOver {
+            return Ok(true);
+        }
+        let (mut has_match, mut is_doubtful, mut failures) = (false, false, Vec::new());
+        for key in keys {
+            match self.archiver(key).continues_files() {
+                Ok(continues) => has_match |= continues,
+                // Another run is moving the mark.
+                Err(JournalError::Changed) => has_match = true,
+                Err(error @ (JournalError::Outage(_) | JournalError::Interrupted)) => {
+                    return Err(error);
+                }
+                Err(error) => {
+                    is_doubtful |= matches!(error, JournalError::Refused(_));
+                    failures.push((key, error));
+                }
+            }
+        }
+        if has_match || keys.is_empty() || self.options.on_mismatch != OnMismatch::Refuse {
+            return Ok(has_match && !is_doubtful);
+        }
+        for (key, error) in failures {
+            self.tally
+                .report(error.outcome(), &format!("{}: {error}", printable(key)));
+        }
+        Err(admission::unmatched(self.options))
+    }
+
+    fn archive_all(&mut self, keys: &BTreeSet<Vec<u8>>, due: StreamId) {
+        self.tally.streams_count = keys.len();
+        let (is_s3, mut failures_count) = (store::is_s3(&self.options.to), 0);
+        for key in keys {
+            let files_count = self.tally.files_count;
+            let result = self.archiver(key).run(due);
+            if self.tally.files_count > files_count {
+                failures_count = 0;
+            }
+            let Err(error) = result else {
+                self.tally.finished_count += 1;
+                continue;
+            };
+            self.tally
+                .report(error.outcome(), &format!("{}: {error}", printable(key)));
+            // Each further stream would wait for the same outage.
+            match error {
+                JournalError::Outage(_) | JournalError::Interrupted => break,
+                JournalError::Store(BackupError::Refused { .. }) if is_s3 => break,
+                JournalError::Store(error @ BackupError::Doctor(_))
+                    if is_s3 && !error.is_denied() =>
+                {
+                    failures_count += 1;
+                    if failures_count == STORE_FAILURES_MAX {
+                        break;
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn archiver<'a>(&'a mut self, key: &'a [u8]) -> Archiver<'a, 'r> {
+        let chain = Chain::of(&*self.destination.store, self.client.database, key);
+        let files = match self.chains.contains_key(&chain.folder()) {
+            true => Files::Listed,
+            false => Files::Unlisted,
+        };
+        Archiver::new(
+            &mut self.client,
+            self.destination,
+            self.options,
+            (key, files),
+            &mut self.tally,
+        )
+    }
 }
 
 fn last_due_id(now: Duration, older_than: Duration) -> StreamId {
@@ -93,28 +260,6 @@ fn last_due_id(now: Duration, older_than: Duration) -> StreamId {
             sequence: u64::MAX,
         },
     }
-}
-
-fn find_streams(
-    client: &mut Client<'_>,
-    patterns: &[Vec<u8>],
-    tally: &mut Tally,
-) -> BTreeSet<Vec<u8>> {
-    let scan = client.scan(patterns);
-    if let Some(error) = scan.failure {
-        tally.report(error.outcome(), &error.to_string());
-        return scan.keys;
-    }
-    for pattern in patterns {
-        if !scan.keys.iter().any(|key| pattern::matches(pattern, key)) {
-            let (database, pattern) = (client.database, printable(pattern));
-            tally.report(
-                Outcome::NothingDone,
-                &format!("no stream in database {database} matches the pattern '{pattern}'"),
-            );
-        }
-    }
-    scan.keys
 }
 
 /// With a mistyped path or an unmounted volume, the streams that are new would go to another place

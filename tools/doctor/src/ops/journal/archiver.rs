@@ -18,6 +18,7 @@ use super::destination::Destination;
 use super::error::JournalError;
 use super::mark::{Mark, Move, Moved, Trim};
 use super::state::State;
+use super::{gone, lagging};
 use crate::base::outcome::Outcome;
 use crate::base::report::{printable, shown_path};
 use crate::base::stdio::note;
@@ -33,12 +34,20 @@ pub(super) struct Archiver<'a, 'e> {
     destination: &'a Destination<'a>,
     options: &'a Options,
     key: &'a [u8],
+    files: Files,
     tally: &'a mut Tally,
     chain: Chain<'a>,
     /// The last file that this run has verified.
     verified: Option<Summary>,
     /// The groups that were reported as overtaken.
     overtaken: BTreeSet<Vec<u8>>,
+}
+
+/// Whether the archive had a folder for the stream when the run began.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Files {
+    Listed,
+    Unlisted,
 }
 
 enum Step {
@@ -59,7 +68,7 @@ impl<'a, 'e> Archiver<'a, 'e> {
         client: &'a mut Client<'e>,
         destination: &'a Destination<'a>,
         options: &'a Options,
-        key: &'a [u8],
+        (key, files): (&'a [u8], Files),
         tally: &'a mut Tally,
     ) -> Self {
         let chain = Chain::of(&*destination.store, client.database, key);
@@ -68,6 +77,7 @@ impl<'a, 'e> Archiver<'a, 'e> {
             destination,
             options,
             key,
+            files,
             tally,
             chain,
             verified: None,
@@ -100,6 +110,20 @@ impl<'a, 'e> Archiver<'a, 'e> {
         Err(JournalError::Changed)
     }
 
+    /// Whether the stream has files, which it continues. Fails if it disagrees with them.
+    pub(super) fn continues_files(mut self) -> Result<bool, JournalError> {
+        if self.files == Files::Unlisted {
+            return Ok(false);
+        }
+        let state = State::read(self.client, self.key)?;
+        let marked = self.marked_file(&state.mark)?;
+        match self.later_files(&state.mark, marked.as_ref(), state.last_id)? {
+            Later::Absent => Ok(marked.is_some()),
+            Later::Equal(..) => Ok(true),
+            Later::DifferentFrom(number) => Err(self.mismatch(number)),
+        }
+    }
+
     fn step(&mut self, state: &State, until: StreamId) -> Result<Step, JournalError> {
         let mark = &state.mark;
         if state.last_id < mark.id {
@@ -109,7 +133,9 @@ impl<'a, 'e> Archiver<'a, 'e> {
             )));
         }
         let first_due = self.first_entry(mark, until)?;
-        if first_due.is_none() && self.options.on_mismatch == OnMismatch::Refuse {
+        // A deleted stream must be reported while the history can still restore it.
+        let has_lost_mark = mark.number == 0 && self.files == Files::Listed;
+        if first_due.is_none() && !has_lost_mark && self.options.on_mismatch == OnMismatch::Refuse {
             return self.finish(state);
         }
         let previous = self.marked_file(mark)?;
@@ -146,7 +172,8 @@ impl<'a, 'e> Archiver<'a, 'e> {
         Ok(())
     }
 
-    /// With no entry due, trims what a group had kept, and reports a loss that no file records yet.
+    /// With no entry due, trims what a group had kept, and reports a loss that no file records yet
+    /// and the groups that still keep entries.
     fn finish(&mut self, state: &State) -> Result<Step, JournalError> {
         let mark = &state.mark;
         if mark.number == 0 && state.removed_count > 0 {
@@ -154,9 +181,14 @@ impl<'a, 'e> Archiver<'a, 'e> {
         }
         let trimmable = match self.options.trim {
             Trim::All => mark.id,
-            _ => mark.id.min(state.acknowledged_id),
+            _ => state
+                .groups
+                .iter()
+                .map(|(_, id)| *id)
+                .fold(mark.id, Ord::min),
         };
         let can_trim = state.first_id.is_some_and(|first| first <= trimmable);
+        let mut trimmed = None;
         if (can_trim || state.may_have_lost_entries())
             && let Some(file) = self.marked_file(mark)?
         {
@@ -164,7 +196,7 @@ impl<'a, 'e> Archiver<'a, 'e> {
             let mut lost = state.lost_since(counted);
             if can_trim {
                 self.move_mark(mark, mark, counted, None)?;
-                let trimmed = State::read(self.client, self.key)?;
+                let trimmed = trimmed.insert(State::read(self.client, self.key)?);
                 lost = trimmed
                     .lost_since(counted)
                     .filter(|_| trimmed.mark == *mark);
@@ -173,6 +205,7 @@ impl<'a, 'e> Archiver<'a, 'e> {
                 self.report_loss(&loss_text(lost));
             }
         }
+        lagging::warn(self.client, self.key, trimmed.as_ref().unwrap_or(state))?;
         Ok(Step::Done)
     }
 
@@ -236,7 +269,37 @@ impl<'a, 'e> Archiver<'a, 'e> {
             self.destination.store.sync(&self.chain.name(number))?;
             files.push(self.chain.close(file));
         }
-        Ok(last.map_or(Later::Absent, |last| Later::Equal(files, last)))
+        let Some(last) = last else {
+            return Ok(Later::Absent);
+        };
+        Ok(match self.first_undone_loss(mark, marked, &files)? {
+            Some(number) => Later::DifferentFrom(number),
+            None => Later::Equal(files, last),
+        })
+    }
+
+    /// The first later file that counts more lost entries than the stream lacks, as after a restore.
+    /// The surplus would hide as many future losses.
+    fn first_undone_loss(
+        &mut self,
+        mark: &Mark,
+        marked: Option<&Summary>,
+        later: &[Summary],
+    ) -> Result<Option<u64>, JournalError> {
+        // This state is newer than the files, so without a restore it has all their losses.
+        let state = State::read(self.client, self.key)?;
+        if state.mark != *mark {
+            return Err(JournalError::Changed);
+        }
+        let before = marked.filter(|_| !mark.is_gap);
+        let mut counted = state
+            .removed_count
+            .max(before.map_or(0, |it| it.header.counted));
+        let undone = later.iter().find(|file| {
+            counted += file.entries_count;
+            file.header.counted > counted
+        });
+        Ok(undone.map(|file| file.number))
     }
 
     /// Returns the file's last entry, if it has exactly the stream's entries that follow `after`.
@@ -293,7 +356,7 @@ impl<'a, 'e> Archiver<'a, 'e> {
     }
 
     fn resolve_mismatch(&mut self, mark: &Mark, number: u64) -> Result<(), JournalError> {
-        let advice = match (self.options.on_mismatch, number) {
+        match (self.options.on_mismatch, number) {
             (OnMismatch::Rewind, _) => {
                 if number == 1 && !self.starts_like_archive(mark)? {
                     self.report_loss("it is a new stream, so all its archived files are set aside and `journal read` no longer shows them; \
@@ -304,21 +367,26 @@ impl<'a, 'e> Archiver<'a, 'e> {
                 note(&format!(
                     "{key}: moved file {number} and all later ones to {folder}"
                 ));
-                return Ok(());
+                Ok(())
             }
-            (OnMismatch::AcceptGap, 1) => return self.accept_gap(mark),
-            (_, 1) => {
-                "The stream has no mark (the consumer group that records the archive position). After DEL or a flush, \
-                 restore it or use --accept-gap. After a restore from before the first run, use --rewind"
-            }
-            _ => {
-                "After a restore to an earlier moment, or if entries of that file were deleted from the stream, use --rewind"
-            }
+            (OnMismatch::AcceptGap, 1) => self.accept_gap(mark),
+            _ => Err(self.mismatch(number)),
+        }
+    }
+
+    fn mismatch(&self, number: u64) -> JournalError {
+        let advice = match number {
+            1 => format!(
+                "The stream has no mark (the consumer group that records the archive position). {}. \
+                 After a restore from before the first run, use --rewind",
+                gone::remedy(self.key)
+            ),
+            _ => "After a restore to an earlier moment, or if entries of that file were deleted from the stream, use --rewind".to_owned(),
         };
         let path = shown_path(&self.chain.path(number));
-        Err(JournalError::Refused(format!(
-            "{path} does not hold the stream's next entries. {advice}"
-        )))
+        JournalError::Refused(format!(
+            "{path} does not hold the stream's next entries, or counts a loss that was undone. {advice}"
+        ))
     }
 
     fn starts_like_archive(&mut self, mark: &Mark) -> Result<bool, JournalError> {

@@ -1,14 +1,14 @@
 //! `Client`: requests to one database. All of them are safe to repeat, so they outlast a failover.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use holdfast_engine::pattern;
 use holdfast_resp::ReplyError;
 
 use super::error::JournalError;
 use crate::base::progress::Interrupt;
+use crate::inputs::journal::owner::Group;
 use crate::ops::live::layout;
 use crate::ops::live::nodes::{ENTRY_NODE, NodeId, Nodes, Request, TEMPORARY_ERRORS, code_of};
 use crate::ops::live::server::Endpoint;
@@ -25,7 +25,7 @@ pub(super) struct Client<'e> {
     interrupt: &'e Interrupt,
 }
 
-/// The streams that match any pattern.
+/// The selected streams.
 #[derive(Default)]
 pub(super) struct Scan {
     pub(super) keys: BTreeSet<Vec<u8>>,
@@ -68,8 +68,27 @@ impl<'e> Client<'e> {
         Ok(Duration::from_secs(seconds).saturating_add(Duration::from_micros(micros)))
     }
 
-    /// Scans every shard. A stream whose slot moves meanwhile can be missed, so then it scans again.
-    pub(super) fn scan(&mut self, patterns: &[Vec<u8>]) -> Scan {
+    /// The Raft groups that answer and name themselves. The scan reports those that are down.
+    pub(super) fn groups(&mut self) -> Result<Vec<Group>, JournalError> {
+        self.retry(|nodes| {
+            let mut groups = Vec::from_iter(group_of(&nodes.info(ENTRY_NODE)?));
+            for node in layout::primaries(nodes)?.into_keys() {
+                let group = nodes.info(node).ok().as_ref().and_then(group_of);
+                // A node that is starting, or that has replaced a lost one, knows of no deployment.
+                let is_other_shard = |it: &Group| {
+                    let mut known = groups.iter();
+                    known.all(|known| known.deployment == it.deployment && known.shard != it.shard)
+                };
+                let group = group.filter(is_other_shard);
+                groups.extend(group);
+            }
+            Ok(groups)
+        })
+    }
+
+    /// Scans every shard, and keeps the streams that `wants` selects. A stream whose slot moves
+    /// meanwhile can be missed, so then it scans again.
+    pub(super) fn scan(&mut self, wants: &mut dyn FnMut(&[u8]) -> bool) -> Scan {
         let (database, interrupt) = (self.database, self.interrupt);
         let mut scan = Scan::default();
         // The slots of the shards that are done, so that a retry repeats only the others.
@@ -81,7 +100,7 @@ impl<'e> Client<'e> {
                 if scanned.contains(slots) {
                     continue;
                 }
-                match scan_node(nodes, node, database, patterns, interrupt) {
+                match scan_node(nodes, node, database, wants, interrupt) {
                     Ok(keys) => {
                         scan.keys.extend(keys);
                         scanned.insert(slots.clone());
@@ -140,11 +159,22 @@ impl<'e> Client<'e> {
     }
 }
 
+fn group_of(info: &HashMap<String, String>) -> Option<Group> {
+    let id = info.get("raft_group_id")?;
+    let earlier_ids = info.get("raft_earlier_ids")?.split_terminator(',');
+    Some(Group {
+        deployment: info.get("shard_deployment").unwrap_or(id).clone(),
+        shard: info.get("shard_id").map_or(Some(1), |it| it.parse().ok())?,
+        id: id.clone(),
+        earlier_ids: earlier_ids.map(str::to_owned).collect(),
+    })
+}
+
 fn scan_node(
     nodes: &mut Nodes<'_>,
     node: NodeId,
     database: u64,
-    patterns: &[Vec<u8>],
+    wants: &mut dyn FnMut(&[u8]) -> bool,
     interrupt: &Interrupt,
 ) -> Result<Vec<Vec<u8>>, String> {
     let (mut keys, mut cursor) = (Vec::new(), Some(b"0".to_vec()));
@@ -153,7 +183,7 @@ fn scan_node(
         let command: [&[u8]; 6] = [b"SCAN", &at, b"TYPE", b"stream", b"COUNT", SCAN_COUNT];
         let mut words = nodes.list(node, database, &command)?.into_iter();
         cursor = words.next().filter(|cursor| cursor != b"0");
-        keys.extend(words.filter(|key| patterns.iter().any(|it| pattern::matches(it, key))));
+        keys.extend(words.filter(|key| wants(key)));
     }
     Ok(keys)
 }

@@ -6,12 +6,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::archive::Options;
+use super::error::JournalError;
 use crate::base::clock::{now_ms, utc_text};
 use crate::base::output_file::folder_of;
 use crate::base::stdio::note;
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::manifest::{self, MANIFEST_NAME};
-use crate::inputs::backup::store::{self, ENCRYPTED_SUFFIX, JOURNAL_ROOT_NAME, Store};
+use crate::inputs::backup::store::{self, ENCRYPTED_SUFFIX, JOURNAL_ROOT_NAME, Store, Version};
 use crate::inputs::journal::chain::Chain;
 use crate::inputs::journal::root::{self, Manifest};
 use crate::ops::backup::recipients;
@@ -83,21 +84,30 @@ impl<'o> Destination<'o> {
         Ok(())
     }
 
-    /// Refuses a run that lacks a recipient of the archive, and records new ones.
-    pub(super) fn agree_on_keys(&self) -> Result<(), BackupError> {
+    pub(super) fn manifest(&self) -> Result<(Option<Manifest>, Option<Version>), BackupError> {
+        let (bytes, version) = self.store.get(MANIFEST_NAME)?.unzip();
+        let damaged = || root::wrong_checksum(&*self.store, MANIFEST_NAME);
+        let manifest = bytes.map(|bytes| Manifest::parse(&bytes).ok_or_else(damaged));
+        Ok((manifest.transpose()?, version))
+    }
+
+    /// Stores what `edit` changes. Refuses a run that lacks a recipient of the archive, and records new ones.
+    pub(super) fn update_manifest(
+        &self,
+        edit: impl Fn(&mut Manifest) -> Result<(), JournalError>,
+    ) -> Result<(), JournalError> {
         for _ in 0..SWAPS_MAX {
-            let (bytes, version) = self.store.get(MANIFEST_NAME)?.unzip();
-            let damaged = || root::wrong_checksum(&*self.store, MANIFEST_NAME);
-            let old = bytes
-                .map(|bytes| Manifest::parse(&bytes).ok_or_else(damaged))
-                .transpose()?;
+            let (old, version) = self.manifest()?;
             let mut new = old.clone().unwrap_or_default();
+            edit(&mut new)?;
             new.keys =
                 recipients::update(&*self.store, &new.keys, &self.options.dropped_recipients)?;
             if old.as_ref() == Some(&new) {
                 return Ok(());
             }
-            self.open_any_file()?;
+            if old.as_ref().is_none_or(|old| old.keys != new.keys) {
+                self.open_any_file()?;
+            }
             if old.is_none() && !Chain::all(&*self.store)?.is_empty() {
                 note(&format!(
                     "warning: {MANIFEST_NAME} is missing; a new one gets the recipients of this run"
@@ -108,12 +118,11 @@ impl<'o> Destination<'o> {
                 .swap(MANIFEST_NAME, version.as_ref(), new.to_text().as_bytes())
             {
                 Err(BackupError::Conflict { .. }) => {}
-                swapped => return swapped.map(drop),
+                swapped => return Ok(swapped.map(drop)?),
             }
         }
-        Err(BackupError::Conflict {
-            path: self.store.path_of(MANIFEST_NAME),
-        })
+        let path = self.store.path_of(MANIFEST_NAME);
+        Err(BackupError::Conflict { path }.into())
     }
 
     /// A wrong key must not get into the manifest.

@@ -1,12 +1,20 @@
 #!lua flags=allow-oom
 -- Moves a stream's mark and trims the stream. `Move` in mark.rs describes the arguments and the reply.
-redis.call('ATOMIC')
+
+-- The server's error for a missing permission does not name the command.
+local function call(command, ...)
+  local reply = redis.pcall(command, ...)
+  if type(reply) == 'table' and reply.err then error({err = reply.err .. ' (running ' .. command .. ')'}) end
+  return reply
+end
+
+call('ATOMIC')
 local key, WITNESS = KEYS[1], 7
 local mark, old_name, name, id, counted, trim = unpack(ARGV, 1, WITNESS - 1)
 
 local function xinfo(subject, ...)
   local by_name = {}
-  for _, list in ipairs(redis.call('XINFO', subject, key, ...)) do
+  for _, list in ipairs(call('XINFO', subject, key, ...)) do
     local fields = {}
     for at = 1, #list, 2 do fields[list[at]] = list[at + 1] end
     by_name[fields.name] = fields
@@ -26,7 +34,7 @@ local function lower(one, other)
 end
 
 local function has_witness()
-  local entry = redis.call('XRANGE', key, ARGV[WITNESS], ARGV[WITNESS])[1]
+  local entry = call('XRANGE', key, ARGV[WITNESS], ARGV[WITNESS])[1]
   if not entry or #entry[2] ~= #ARGV - WITNESS then return false end
   for at, word in ipairs(entry[2]) do
     if word ~= ARGV[WITNESS + at] then return false end
@@ -40,9 +48,9 @@ local moves = current ~= name or name == ''
 if moves then
   if current ~= old_name then return false end
   if not has_witness() then return false end
-  redis.call('XGROUP', groups[mark] and 'SETID' or 'CREATE', key, mark, id, 'ENTRIESREAD', counted)
-  if current ~= '' then redis.call('XGROUP', 'DELCONSUMER', key, mark, current) end
-  if name ~= '' then redis.call('XGROUP', 'CREATECONSUMER', key, mark, name) end
+  call('XGROUP', groups[mark] and 'SETID' or 'CREATE', key, mark, id, 'ENTRIESREAD', counted)
+  if current ~= '' then call('XGROUP', 'DELCONSUMER', key, mark, current) end
+  if name ~= '' then call('XGROUP', 'CREATECONSUMER', key, mark, name) end
 end
 local reply = {moves and 1 or 0, 0}
 if trim == 'nothing' then return reply end
@@ -50,7 +58,7 @@ if trim == 'nothing' then return reply end
 local first_kept
 local function keep(from) first_kept = lower(first_kept, from) end
 local function keep_after(last)
-  for _, entry in ipairs(redis.call('XRANGE', key, last, '+', 'COUNT', 2)) do
+  for _, entry in ipairs(call('XRANGE', key, last, '+', 'COUNT', 2)) do
     if entry[1] ~= last then keep(entry[1]) end
   end
 end
@@ -58,7 +66,7 @@ end
 keep_after(id)
 groups[mark] = nil
 for _, group in pairs(groups) do
-  local delivered, pending = group['last-delivered-id'], redis.call('XPENDING', key, group.name)[2]
+  local delivered, pending = group['last-delivered-id'], call('XPENDING', key, group.name)[2]
   if trim == 'acknowledged' then
     keep_after(delivered)
     keep(pending)
@@ -68,11 +76,11 @@ for _, group in pairs(groups) do
 end
 
 local function trim_before(bound, ...)
-  reply[2] = reply[2] + redis.call('XTRIM', key, bound and 'MINID' or 'MAXLEN', bound or 0, ...)
+  reply[2] = reply[2] + call('XTRIM', key, bound and 'MINID' or 'MAXLEN', bound or 0, ...)
 end
 if trim == 'acknowledged' then
   -- Only ACKED knows of the groups that a change stream awaits. It visits each entry, so it gets just the first.
-  local second = redis.call('XRANGE', key, '-', '+', 'COUNT', 2)[2]
+  local second = call('XRANGE', key, '-', '+', 'COUNT', 2)[2]
   trim_before(lower(first_kept, second and second[1]), 'ACKED')
   if reply[2] == 0 then return reply end
 end

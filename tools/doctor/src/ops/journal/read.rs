@@ -1,7 +1,7 @@
 //! `journal read`: prints a range of a stream from its files, and then from the server.
 //!
 //! A file is printed only after the next file or the mark has confirmed its hash. Without a server,
-//! nothing confirms the last one.
+//! nothing confirms the last one. The files after the range are read too, for their links.
 
 use std::io::Write;
 
@@ -185,11 +185,9 @@ impl Reader<'_> {
                 if file.summary.last_id < self.range.until {
                     self.warn_of_loss(&next.summary);
                 }
-                self.chain.close(next);
-                // The files must be this server's, even if the range ends before the mark.
-                return mark.map_or(Ok(()), |mark| {
-                    self.verify_mark(mark, &self.chain.load(last)?.summary)
-                });
+                self.out.flush().map_err(output_error)?;
+                let newest = self.follow_links(self.chain.close(next), last)?;
+                return mark.map_or(Ok(()), |mark| self.verify_mark(mark, &newest));
             }
             self.chain.close(std::mem::replace(&mut file, next));
         }
@@ -199,6 +197,17 @@ impl Reader<'_> {
         self.print_file(&file)?;
         self.last_file = Some(self.chain.close(file));
         Ok(())
+    }
+
+    /// Returns the file `last`. Stale files link to each other too, so only an unbroken chain up to
+    /// the end shows that a range is good.
+    fn follow_links(&self, mut file: Summary, last: u64) -> Result<Summary, JournalError> {
+        while file.number < last {
+            file = self
+                .chain
+                .close(self.load_after(Some(&file), file.number + 1)?);
+        }
+        Ok(file)
     }
 
     fn load_after(&self, previous: Option<&Summary>, number: u64) -> Result<File, JournalError> {

@@ -19,8 +19,8 @@ pub(super) struct State {
     pub(super) deleted_id: StreamId,
     /// All entries that were ever trimmed or deleted.
     pub(super) removed_count: u64,
-    /// Every group has read and acknowledged the entries up to this id.
-    pub(super) acknowledged_id: StreamId,
+    /// Each group, with the id up to which it has read and acknowledged all entries.
+    pub(super) groups: Vec<(Vec<u8>, StreamId)>,
 }
 
 impl State {
@@ -60,13 +60,12 @@ impl State {
 
     fn without_mark(info: Nested<'_>) -> Option<Self> {
         let first_id_in = |list: Nested<'_>| list.first()?.first()?.id();
-        let mut acknowledged_id = StreamId::MAX;
+        let mut groups = Vec::new();
         for group in info.field("groups")?.items()? {
             let before_pending = first_id_in(group.field("pending")?).and_then(StreamId::previous);
             let delivered = group.field("last-delivered-id")?.id()?;
-            acknowledged_id = acknowledged_id
-                .min(delivered)
-                .min(before_pending.unwrap_or(delivered));
+            let acknowledged = delivered.min(before_pending.unwrap_or(delivered));
+            groups.push((group.field("name")?.bytes()?.to_vec(), acknowledged));
         }
         let added_count = info.field("entries-added")?.count()?;
         Some(Self {
@@ -76,7 +75,7 @@ impl State {
             last_id: info.field("last-generated-id")?.id()?,
             deleted_id: info.field("max-deleted-entry-id")?.id()?,
             removed_count: added_count.saturating_sub(info.field("length")?.count()?),
-            acknowledged_id,
+            groups,
         })
     }
 

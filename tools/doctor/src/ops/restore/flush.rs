@@ -230,6 +230,10 @@ impl Search {
 }
 
 impl Flush {
+    pub(crate) const fn index(&self) -> u64 {
+        self.before.index
+    }
+
     fn empties(&self, database: u64) -> bool {
         self.databases
             .as_ref()

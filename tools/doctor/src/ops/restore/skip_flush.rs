@@ -8,9 +8,11 @@
 //! | `merge` | the repaired and the expected keys, and those that cannot be repaired |
 //! | `rules` | which effects keep their meaning on an old value |
 //! | `doubts` | finds the transactions that the old values might have prevented |
+//! | `deletion` | finds the DEL of a stream, which is skipped like a flush |
 //! | `earlier` | finds the damage of a flush shortly before the chosen one |
 //! | `once` | finds the requests that ran twice, because the flush removed their ONCE records |
 
+mod deletion;
 mod doubts;
 mod earlier;
 mod merge;
@@ -31,6 +33,7 @@ use crate::model::memory_estimate::memory_of;
 use crate::model::stored::Stored;
 use crate::ops::selection::Selection;
 
+pub(crate) use deletion::{DeletedStreams, before_deletion};
 pub(crate) use earlier::check_earlier_flushes;
 
 /// What to do with the keys of a transaction that the old values might have prevented.
@@ -54,16 +57,18 @@ pub(crate) struct Repair<'t> {
 
 impl<'t> Repair<'t> {
     /// Starts from the state just before the flush. `removed` selects keys of the flushed databases.
+    /// With `deleted`, the state is from before those streams were deleted, and only they are repaired.
     ///
     /// # Errors
     /// The keys do not fit into memory, or the later log is incomplete or cannot be followed.
     pub(crate) fn new(
         state: &mut Rebuilt<'t>,
         removed: &Selection,
+        deleted: Option<DeletedStreams>,
         bound: MemoryBound,
         on_doubt: OnDoubt,
     ) -> Result<Self, DoctorError> {
-        let mut repair = Self::start(state, removed, bound)?;
+        let mut repair = Self::start(state, Merge::new(removed, deleted), bound)?;
         repair.on_doubt = on_doubt;
         repair.catch_up(state)?;
         state.warnings.extend(repair.merge.warnings());
@@ -72,10 +77,10 @@ impl<'t> Repair<'t> {
 
     fn start(
         state: &mut Rebuilt<'t>,
-        removed: &Selection,
+        mut merge: Merge,
         bound: MemoryBound,
     ) -> Result<Self, DoctorError> {
-        let (mut merge, mut bytes, mut largest) = (Merge::new(removed), 0, 0);
+        let (mut bytes, mut largest) = (0, 0);
         state.for_each_part(&mut |part, _| {
             part.for_each_stored(&mut |key| {
                 if part.is_change_stream(key.database(), key.name()) {
@@ -85,7 +90,7 @@ impl<'t> Repair<'t> {
                     return Ok(());
                 }
                 let key_bytes = match &key {
-                    _ if !removed.wants_stored(&key) => 0,
+                    _ if !merge.wants(&key) => 0,
                     Stored::Decoded(key) => memory_of(key),
                     Stored::Large(key) => key.entry.allocated_bytes() as u64,
                 };

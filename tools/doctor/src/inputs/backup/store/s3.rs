@@ -152,6 +152,9 @@ impl S3Store {
                     "AWS_SESSION_TOKEN has expired ({what}). Start again with new credentials, or use a role, whose tokens are renewed"
                 ),
             },
+            Error::PermissionDenied { .. } => {
+                BackupError::io(doing, &path)(io::Error::new(io::ErrorKind::PermissionDenied, what))
+            }
             _ => BackupError::io(doing, &path)(io::Error::other(what)),
         }
     }

@@ -2,6 +2,7 @@
 //! INCRBY and FLUSHALL it has only the increment, and restoring that would prevent the real repair.
 
 use super::Repair;
+use super::merge::Merge;
 use crate::base::error::DoctorError;
 use crate::base::report::printable;
 use crate::inputs::timeline::batch_cursor::Batch;
@@ -56,7 +57,7 @@ fn repair_between<'t>(
 ) -> Result<Repair<'t>, DoctorError> {
     let mut repair = Repair::start(
         &mut target.rebuild_within(&earlier.before)?,
-        removed,
+        Merge::new(removed, None),
         target.options.bound,
     )?;
     let (index, time_ms) = (later.before.index, later.before.time_ms);

@@ -11,9 +11,10 @@ use holdfast_engine::pieces;
 use holdfast_engine::slots::moves::{OpenMove, Step};
 use holdfast_resp::{Token, tokens};
 
+use super::deletion::{DeletedStreams, is_deletion};
 use super::doubts::{Doubts, KeyId, Transaction};
 use super::once::{OnceKeys, Record};
-use super::rules::{Probe, Rule, is_idempotent, rule};
+use super::rules::{Probe, Rule, is_idempotent, is_of_consumer, rule};
 use crate::base::report::printable;
 use crate::inputs::aof::command_names::{
     changed_keys, for_each_independent, is_flush, keys, other_database, swapped,
@@ -28,6 +29,8 @@ use crate::ops::selection::Selection;
 #[derive(Default)]
 pub(super) struct Merge {
     selection: Selection,
+    /// Set if the repair is of deletions, which leave all other keys as they are.
+    deleted: Option<DeletedStreams>,
     /// The keys that a flush removed and that are not back yet, with their later effects.
     pub(super) repaired: Replay,
     /// The selected keys as the server has them, apart from the conflicts.
@@ -73,15 +76,29 @@ struct Effect<'e> {
 }
 
 impl Merge {
-    pub(super) fn new(selection: &Selection) -> Self {
+    pub(super) fn new(selection: &Selection, deleted: Option<DeletedStreams>) -> Self {
         Self {
             selection: selection.clone(),
+            deleted,
             ..Self::default()
+        }
+    }
+
+    pub(super) fn wants(&self, key: &Stored<'_>) -> bool {
+        match &self.deleted {
+            Some(streams) => streams.0.contains(&(key.database(), key.name().to_vec())),
+            None => self.selection.wants_stored(key),
         }
     }
 
     /// Takes a key of the state before the flush.
     pub(super) fn add_old(&mut self, key: Stored<'_>) {
+        if self.deleted.is_some() {
+            if self.wants(&key) {
+                self.actual.put_stored(key);
+            }
+            return;
+        }
         let is_record = self.selection.wants_database(key.database())
             && matches!(&key, Stored::Decoded(key) if self.once.add_old(key));
         match self.selection.wants_stored(&key) {
@@ -176,6 +193,9 @@ impl Merge {
             }
             return Ok(());
         }
+        if self.skips_for_deletion(effect) {
+            return Ok(());
+        }
         let other = other_database(words);
         let is_derived = other.is_some() || keys(words).len() > 1;
         let databases = match other {
@@ -199,8 +219,37 @@ impl Merge {
                 self.note_applied(effect, id, applied);
             }
         }
-        self.note_guards(effect);
+        // After a deletion, the keys that guard against duplicates were still there.
+        if self.deleted.is_none() {
+            self.note_guards(effect);
+        }
         Ok(())
+    }
+
+    /// Skips the deletion of a stream, and what consumers have done with its successor.
+    fn skips_for_deletion(&mut self, effect: Effect<'_>) -> bool {
+        let (database, words) = (u64::from(effect.database), effect.words);
+        if self.deleted.is_none() {
+            return false;
+        }
+        let [name] = changed_keys(words)[..] else {
+            return false;
+        };
+        if !self.follows(&(database, name.to_vec())) {
+            return false;
+        }
+        let is_deleted = is_deletion(effect.name());
+        if is_deleted
+            && !self.repaired.has(database, name)
+            && let Some(key) = self.actual.key(database, name)
+        {
+            self.repaired.put_stored(key);
+        }
+        let is_skipped = is_deleted || is_of_consumer(effect.name());
+        if is_skipped {
+            effect.run(&mut self.actual);
+        }
+        is_skipped
     }
 
     fn note_applied(&mut self, effect: Effect<'_>, id: KeyId, applied: Result<(), Reason>) {
@@ -256,6 +305,7 @@ impl Merge {
     fn follows(&self, id: &KeyId) -> bool {
         self.selection.wants_database(id.0)
             && self.selection.wants_name(&id.1)
+            && self.deleted.as_ref().is_none_or(|it| it.0.contains(id))
             && !self.conflicts.contains_key(id)
             && !self.change_streams.contains(id)
     }
@@ -382,6 +432,10 @@ impl Merge {
 
     /// What the user must know about the result.
     pub(super) fn warnings(&self) -> Vec<String> {
+        if self.deleted.is_some() {
+            let warning = "consumer groups return to their state before the deletion, so they get the later entries again";
+            return vec![warning.to_owned()];
+        }
         let mut warnings = vec![
             "this is a repair and not the true history: the commands after the flush ran without the flushed \
              keys. A DEL, SREM, HDEL or EXPIRE of a missing key was never logged, so data that clients deleted \

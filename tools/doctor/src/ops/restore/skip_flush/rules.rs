@@ -130,6 +130,14 @@ pub(super) fn is_idempotent(name: &[u8]) -> bool {
     )
 }
 
+/// Whether an effect changes only the consumer groups of a stream.
+pub(super) fn is_of_consumer(name: &[u8]) -> bool {
+    matches!(
+        name.to_ascii_lowercase().as_slice(),
+        b"xgroup" | b"xclaim" | b"xack" | b"xnack"
+    )
+}
+
 /// Whether LTRIM keeps a number of elements at one end, as opposed to dropping a number.
 fn is_length_limit(start: &[u8], stop: &[u8]) -> bool {
     matches!(

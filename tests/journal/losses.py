@@ -1,0 +1,145 @@
+"""A run that could not look, or that finds entries gone, does not pass."""
+
+from archives import KEY, Place, times_of
+from lifecycle import ONE_ENTRY_A_FILE, PERMISSIONS
+
+NOTHING_DUE = ("--older-than", "1000y")
+
+
+def a_deleted_stream_is_reported_and_restored(archive):
+    client = archive.start_node()
+    client.flushall()
+    for key in (KEY, "other-journal"):
+        archive.add([1], key=key)
+    archive.run()
+    archive.add([2])
+    client.xgroup_create(KEY, "workers", 0)
+    client.hset("account", "balance", 1)
+    client.delete(KEY)
+    archive.refuse(f"{KEY}: the stream is gone", *NOTHING_DUE)
+    archive.run(pattern="other-*")
+
+    client.xgroup_create(KEY, "workers", 0, mkstream=True)
+    client.pipeline().hset("account", "balance", 2).hincrby("account", "count").xadd(KEY, {"value": "x"}, id=3).execute()
+    client.xreadgroup("workers", "worker", {KEY: ">"})
+    archive.refuse(f"--skip-flush --pattern '{KEY}'", *NOTHING_DUE)
+    client.unlink("account", KEY)
+    archive.add([4])
+    for _ in range(2):
+        archive.scene.run("restore", "node", "--skip-flush", "--pattern", "*", "--into", archive.url)
+    assert not client.exists("account")
+    archive.run()
+    assert archive.times() == [1, 2, 3, 4]
+
+    # An earlier flush that was undone must not be chosen again.
+    client.flushall()
+    archive.scene.run("restore", "node", "--before-flush", "--into", archive.url)
+    client.delete(KEY)
+    archive.add([5])
+    repair = ("--skip-flush", "--flush-lookback", "0s", "--pattern", KEY)
+    archive.scene.run("restore", "node", *repair, "--into", archive.url)
+    archive.run()
+    assert archive.times() == [1, 2, 3, 4, 5]
+
+
+def a_stream_may_end_and_begin_again(archive):
+    client = archive.start_node()
+    for key in (KEY, "other-journal"):
+        archive.add([1], key=key)
+    archive.run()
+    for time in (2, 3):
+        client.delete(KEY)
+        archive.refuse("the stream is gone")
+        archive.run("--accept-gap", pattern=KEY)
+        archive.run()
+        archive.add([time])
+        archive.refuse("no mark")
+        archive.run("--accept-gap", pattern=KEY)
+    assert archive.times(message="gap") == [1, 2, 3]
+
+
+def an_undone_loss_hides_no_later_one(archive):
+    client = archive.start_node()
+    far = 2**60
+    archive.add([1])
+    archive.run()
+    archive.add([2, far, far + 1])
+    earlier = client.dump(KEY)
+    client.xdel(KEY, far, far + 1)
+    assert "2 lost" in archive.run(status=1)
+    client.restore(KEY, 0, earlier, replace=True)
+    archive.refuse("--rewind")
+    archive.run("--rewind")
+    assert "lost" not in archive.check()
+    client.xdel(KEY, far)
+    assert "1 lost" in archive.run(status=1)
+
+
+def a_bounded_read_notices_stale_files(archive):
+    client = archive.start_node()
+    archive.add([1])
+    archive.run()
+    earlier = client.dump(KEY)
+    archive.add([2, 3, 4], value="undone")
+    archive.run(*ONE_ENTRY_A_FILE)
+    stale = {name: archive.get(name) for name in map(archive.name, (2, 3, 4))}
+    client.restore(KEY, 0, earlier, replace=True)
+    archive.add([2, 3, 4, 5, 6])
+    archive.run("--rewind", *ONE_ENTRY_A_FILE)
+    for name, content in stale.items():
+        archive.put(name, content)
+    for flags in ((), ("--live", archive.url)):
+        archive.read("--until", 2, *flags, status=1, message=archive.name(4))
+
+
+def adjacent_ranges_share_no_entry(archive):
+    client, midnight = archive.start_node(), 1_700_006_400_000
+    ids = [f"{midnight - 1}-0", f"{midnight}-0", f"{midnight}-1", f"{midnight + 1}-0"]
+    for it in ids:
+        client.xadd(KEY, {"value": "x"}, id=it)
+    archive.run(*ONE_ENTRY_A_FILE)
+    for bound in (midnight, "2023-11-15", "2023-11-15T01:00:00+01:00"):
+        ranges = [[line["id"] for line in archive.read(flag, bound)] for flag in ("--until", "--after")]
+        assert ranges == [ids[:3], ids[3:]], (bound, ranges)
+
+
+def an_unreadable_file_stops_only_its_stream(archive):
+    client, keys = archive.start_node(), ["a-journal", "b-journal", "c-journal", "d-journal"]
+    for key in keys:
+        archive.add([1], key=key)
+    archive.run()
+    faults = {archive.name(1, key): (403, "InvalidObjectState") for key in keys[:2]}
+    faults[archive.name(1, keys[2])] = (400, "InvalidRequest")
+    archive.scene.gateway.fault = lambda request: faults.get(request.path.partition(archive.scene.prefix)[2])
+    for key in keys:
+        archive.add(range(2, 7), key=key)
+    assert "InvalidObjectState" in archive.run(*ONE_ENTRY_A_FILE, status=4)
+    assert [client.xlen(key) for key in keys] == [5, 5, 5, 0]
+
+    faults = {archive.name(number, keys[3]): (403, "InvalidObjectState") for number in range(1, 5)}
+    assert times_of(archive.read("--after", 5, key=keys[3])) == [6]
+    archive.read("--after", 2, key=keys[3], status=4, message="InvalidObjectState")
+
+
+def a_missing_permission_is_named(archive):
+    client = archive.start_node()
+    archive.url = archive.url.replace("//", "//journal:secret@")
+    for command in ("scan", "time", "info", "eval", "atomic", "xinfo", "xrange", "xpending", "xgroup", "xtrim"):
+        key = f"{len(client.keys())}-journal"
+        archive.add([1], key=key)
+        client.xgroup_create(key, "done", "$")
+        client.execute_command("ACL", "SETUSER", "journal", "on", ">secret", "~*", *PERMISSIONS.split(), f"-{command}")
+        output = archive.run(pattern=key, status=4)
+        assert command in output.lower(), (command, output)
+        assert client.xlen(key) == 1
+
+
+CHECKS = [
+    (a_deleted_stream_is_reported_and_restored, Place.DIRECTORY),
+    (a_stream_may_end_and_begin_again, Place.DIRECTORY),
+    (an_undone_loss_hides_no_later_one, Place.DIRECTORY),
+    (a_bounded_read_notices_stale_files, Place.DIRECTORY),
+    (adjacent_ranges_share_no_entry, Place.DIRECTORY),
+    (a_missing_permission_is_named, Place.DIRECTORY),
+]
+S3_CHECKS = [an_unreadable_file_stops_only_its_stream]

@@ -1,0 +1,76 @@
+//! Decides whether a server may write to an archive, before a run changes anything.
+
+use std::time::{Duration, Instant};
+
+use super::archive::Options;
+use super::client::Client;
+use super::error::JournalError;
+use crate::base::report::shown_path;
+use crate::base::stdio::note;
+use crate::inputs::journal::owner::{Group, Owner};
+
+/// The nodes of a cluster learn of a takeover of their backup within this time.
+const TAKEOVER_DELAY_MAX: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+const ADVICE: &str = "A copy for tests needs an archive of its own. If this server has replaced the archive's for good, \
+                      let it take the backup over, or run once with --take-over";
+
+/// What to do if the archive belongs to another deployment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OnOtherOwner {
+    Refuse,
+    TakeOver,
+}
+
+/// The server's groups, if they may write. A release up to 0.4.0 names none, and always may.
+pub(super) fn admitted_groups(
+    client: &mut Client<'_>,
+    owner: Option<&Owner>,
+    options: &Options,
+) -> Result<Vec<Group>, JournalError> {
+    let began = Instant::now();
+    loop {
+        let groups = client.groups()?;
+        if groups.is_empty() && owner.is_some() {
+            note(
+                "warning: this server's release does not name its deployment, so it may not be the archive's",
+            );
+        }
+        match check(owner, &groups, options) {
+            Err(_) if began.elapsed() < TAKEOVER_DELAY_MAX => {
+                options.access.interrupt.sleep(POLL_INTERVAL)?;
+            }
+            checked => return checked.map(|()| groups),
+        }
+    }
+}
+
+pub(super) fn check(
+    owner: Option<&Owner>,
+    groups: &[Group],
+    options: &Options,
+) -> Result<(), JournalError> {
+    let Some(owner) = owner.filter(|it| !groups.is_empty() && !it.admits(groups)) else {
+        return Ok(());
+    };
+    if options.on_other_owner == OnOtherOwner::TakeOver {
+        return Ok(());
+    }
+    let expected: Vec<_> = owner.shards.values().map(String::as_str).collect();
+    let found: Vec<_> = groups.iter().map(|it| it.id.as_str()).collect();
+    Err(JournalError::Refused(format!(
+        "{} belongs to another deployment: its `raft_group_id` is {}, and this server's is {}. {ADVICE}",
+        shown_path(&options.to),
+        expected.join(" or "),
+        found.join(" or "),
+    )))
+}
+
+/// For an archive that has files, but no owner yet.
+pub(super) fn unmatched(options: &Options) -> JournalError {
+    JournalError::Refused(format!(
+        "no selected stream continues the files in {}, so they may be another deployment's. {ADVICE}",
+        shown_path(&options.to)
+    ))
+}
