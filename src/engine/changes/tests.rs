@@ -266,6 +266,39 @@ fn a_stream_follows_the_slots_of_its_shard_and_overwrites_no_key() {
 }
 
 #[test]
+fn only_a_shard_without_slots_inherits_groups() {
+    let mut source = with_rule("log PREFIX a").at_level(FormatLevel::FIVE);
+    let without_groups = source.keyspace.change_rules.clone();
+    for group in ["audit", "warehouse"] {
+        source.run(&format!("XGROUP CREATE log {group} 0"));
+    }
+    trim_acknowledged(&mut source.engine());
+    let offered = &source.keyspace.change_rules;
+    assert!(offered.know_more_groups_than(&without_groups));
+    assert!(!without_groups.know_more_groups_than(offered));
+    assert!(!offered.know_more_groups_than(offered));
+
+    let set_slots = |harness: &mut Harness, ranges: &str| {
+        let map = SlotMap::parse(format!("ab 1 strict {ranges}").as_bytes()).unwrap();
+        slots::log(&mut harness.keyspace, &mut harness.effects, map);
+        harness.follow();
+    };
+    for (ranges, want) in [
+        ("0-16383:2:2", &["audit", "warehouse"][..]),
+        ("0-0:1:2 1-16383:2:2", &[]),
+    ] {
+        let mut target = with_rule("log PREFIX a").at_level(FormatLevel::FIVE);
+        set_slots(&mut target, ranges);
+        inherit_groups(&mut target.engine(), offered);
+        target.follow();
+        set_slots(&mut target, "0-9:1:3 10-16383:2:2");
+        let rule = target.keyspace.change_rules.iter().next().unwrap();
+        let awaited = rule.awaited_groups(&target.keyspace);
+        assert!(awaited.eq(want.iter().map(|it| it.as_bytes())), "{ranges}");
+    }
+}
+
+#[test]
 fn rules_keep_their_stored_form() {
     let rules = with_rule("log PREFIX \r\n MAXLEN 7 OPS DEL")
         .keyspace
