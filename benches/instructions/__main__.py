@@ -1,4 +1,4 @@
-"""Compares builds by the instructions of a GET and a SET: one client, one node, all threads. Needs valgrind.
+"""Compares builds by the instructions of a GET and a SET: one client, one node, all threads. Needs valgrind and cc.
 
 python3 benches/instructions OLD_BINARY NEW_BINARY
 python3 benches/instructions --changes BINARY       also a SET that a change stream captures, and a client's own outbox

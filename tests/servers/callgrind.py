@@ -11,13 +11,18 @@ _ROUNDS_COUNT = 5
 
 
 class Callgrind:
-    """`launcher` is a program that runs `binary` under callgrind, for use wherever a server binary is expected."""
+    """`launcher` is a program that runs `binary` under callgrind, for use wherever a server binary is expected.
+
+    The server gets the clock of `slow_clock.c`, so that its time slices hold as many commands as at full speed.
+    """
 
     def __init__(self, binary: str) -> None:
         self._directory = tempfile.TemporaryDirectory()
         self.launcher = Path(self._directory.name) / "holdfast"
         command = ["valgrind", "-q", "--tool=callgrind", f"--callgrind-out-file={self._directory.name}/counts-%p", binary]
-        self.launcher.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
+        clock = f"{self._directory.name}/slow_clock.so"
+        subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", clock, Path(__file__).with_name("slow_clock.c")], check=True)
+        self.launcher.write_text(f'#!/bin/sh\nLD_PRELOAD={shlex.quote(clock)} exec {shlex.join(command)} "$@"\n')
         self.launcher.chmod(0o700)
 
     def close(self) -> None:
