@@ -24,7 +24,9 @@ def install_pinned(name: str, folder: Path) -> Path:
     for path in lists:
         shutil.copy(path, place)
     pip = [sys.executable, "-m", "pip", "install", "--quiet", "--root-user-action=ignore", "--no-deps"]
-    commands = [[*pip, "--target", "python", "--requirement", "requirements.txt"]]
+    commands = []
+    if (place / "requirements.txt").exists():
+        commands.append([*pip, "--target", "python", "--requirement", "requirements.txt"])
     if (place / "package.json").exists():
         commands.append(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"])
     for command in commands:
